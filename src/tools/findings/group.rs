@@ -5,7 +5,7 @@ use serde::Serialize;
 use crate::cluster::count;
 use crate::group_lag::TopicVerdict;
 use crate::{Evidence, Finding, Kind, Severity, Subject};
-use logbus_lag::{Age, AgeSource, Assessment, Expectation, Policy, Status};
+use logbus_lag::{Age, AgeSource, Assessment, Expectation, Policy, Role, Status};
 use logbus_model::{SuggestedCommand, format};
 use logbus_ops::health::{Check, CheckId, Level, Unit};
 use logbus_ops::lag::{AssessedLag, Verdict, gap_hint};
@@ -394,13 +394,17 @@ pub fn undecided(groups: &[GroupVerdict]) -> Option<String> {
     Some(format!("{}: {}{more}", worst.group, worst.text))
 }
 
-/// Returns a warning for each declared service that matches none of `groups`, which are all that have partitions.
-pub fn absent_services<'a>(groups: impl Iterator<Item = &'a str> + Clone, policy: &Policy) -> Vec<Finding> {
+/// Returns a warning for each declared service that has no partitions, or does not exist. `groups` are all groups, each
+/// with whether it has partitions.
+pub fn absent_services<'a>(groups: impl Iterator<Item = (&'a str, bool)> + Clone, policy: &Policy) -> Vec<Finding> {
     let finding = |glob: &str| {
         let cause = format!("{glob} is declared a service, but no such group has offsets or a subscription");
         Finding::new(Kind::GroupStopped, Subject::Group(glob.to_owned()), Severity::Warn, cause, "logbus groups list")
     };
-    policy.unmatched_services(groups).into_iter().map(finding).collect()
+    let is_service = |group: &&str| policy.expectation(group).role == Some(Role::Service) && !policy.ignores(group);
+    let bare = groups.clone().filter(|(_, has_partitions)| !has_partitions).map(|(group, _)| group).filter(is_service);
+    let missing = policy.unmatched_services(groups.map(|(group, _)| group));
+    bare.map(finding).chain(missing.into_iter().map(finding)).collect()
 }
 
 /// Makes the check of the groups warn of absent services, unless it has a problem already.
@@ -488,6 +492,14 @@ mod tests {
         let verdict = group_with((Policy::IGNORE_CONFIG, "x, g*"), &[(1, of(Condition::Stalled))]);
         let check = check(std::slice::from_ref(&verdict), true);
         assert_eq!((ids(&verdict).len(), check.level, &*check.detail), (0, Level::Ok, "1 group ignored"));
+    }
+
+    #[test]
+    fn a_service_without_partitions_is_reported_although_its_pattern_matches_another_group() {
+        let policy = Policy::read(|key| (key == Policy::SERVICES_CONFIG).then_some("svc-*, shop")).unwrap();
+        let found = absent_services([("svc-a", true), ("svc-b", false), ("test", false)].into_iter(), &policy);
+        let ids = Vec::from_iter(found.iter().map(|finding| finding.id.to_string()));
+        assert_eq!(ids, ["group-stopped:svc-b", "group-stopped:shop"]);
     }
 
     #[test]

@@ -183,8 +183,8 @@ async fn evaluate_groups(cluster: &Cluster, inspection: &Inspection, options: &O
         findings.sort_rows_by_key(|finding| finding.id.kind != Kind::UnreadDeleted);
         findings.extend(high_lags.into_iter().chain(forecasts));
         if is_complete {
-            let with_partitions = groups.iter().filter(|group| !group.topics.is_empty()).map(|group| &*group.group);
-            let absent = group::absent_services(with_partitions, policy);
+            let all = groups.iter().map(|group| (&*group.group, !group.topics.is_empty()));
+            let absent = group::absent_services(all, policy);
             checks.iter_mut().for_each(|check| group::warn_of(check, &absent));
             findings.extend(absent);
         }

@@ -3,6 +3,7 @@
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 
+use crate::progress::{Progress, Step};
 use crate::readers::DEPLOYMENT_MS;
 use crate::rhythm::MAX_INTERVAL_MS;
 use crate::runs::{Runs, job_pause_ms};
@@ -228,9 +229,11 @@ impl GroupHistory {
         }
     }
 
-    /// Returns whether the last members stayed long enough to commit.
-    pub fn had_time_to_commit(&self) -> bool {
-        self.runs.last().is_some_and(|(start, end)| end.is_some_and(|end| end - start >= ASSUMED_INTERVAL_MS))
+    /// Returns the topics of a group without commits, if it has members, had time to commit, or keeps rejoining.
+    pub fn uncommitted_topics(&self, has_members: bool, now_ms: i64) -> &[String] {
+        let is_long = |(start, end): &(i64, Option<i64>)| end.is_some_and(|end| end - start >= ASSUMED_INTERVAL_MS);
+        let has_run = has_members || self.runs.last().is_some_and(is_long) || self.rebalance_loop(now_ms).is_some();
+        if has_run { &self.topics } else { &[] }
     }
 
     /// Returns the schedule on which the selected partitions were committed since the last member left, unless the next
@@ -315,7 +318,16 @@ impl GroupHistory {
         // Streams groups and regular expressions do not name their topics.
         let reads_unnamed = self.topics.is_empty() && !self.members.is_empty();
         let run_of_any_topic = self.last_run("", now_ms, limit_ms).filter(|_| reads_unnamed);
-        Summary { abandoned, last_runs, run_of_any_topic, history: self, now_ms, of_group, longest_interval_ms }
+        Summary {
+            abandoned,
+            last_runs,
+            run_of_any_topic,
+            history: self,
+            now_ms,
+            limit_ms,
+            of_group,
+            longest_interval_ms,
+        }
     }
 
     fn all_commits(&self) -> impl Iterator<Item = &[Commit]> {
@@ -361,6 +373,7 @@ pub struct Summary<'a> {
     run_of_any_topic: Option<LastRun>,
     history: &'a GroupHistory,
     now_ms: i64,
+    limit_ms: i64,
     of_group: Logged,
     longest_interval_ms: Option<i64>,
 }
@@ -403,8 +416,9 @@ impl Summary<'_> {
         };
         let silent_ms = (now_ms - all.last()?.time_ms).max(0);
         // Later records are newer than the offsets that were fetched, or belong to transactions that did not commit.
-        let commits = since_reset(&all[..=all.iter().rposition(|commit| commit.offset == committed)?]);
-        let (last, reached) = (commits.last()?, commits.iter().find(|commit| commit.offset == committed)?);
+        let all = &all[..=all.iter().rposition(|commit| commit.offset == committed)?];
+        let commits = since_reset(all);
+        let (last, reached) = (commits.last()?, last_progress(all, self.limit_ms)?);
         let intervals = intervals(commits);
         let usual_interval_ms = intervals.get(intervals.len().saturating_sub(1) / 2).copied();
         let window_ms = usual_interval_ms.map_or(0, |interval| interval * 5 / 2).max(RATE_WINDOW_MS);
@@ -419,6 +433,17 @@ impl Summary<'_> {
             has_advanced: commits[0].offset < committed,
         })
     }
+}
+
+/// Returns the last commit that made progress or started a replay.
+fn last_progress(commits: &[Commit], limit_ms: i64) -> Option<Commit> {
+    let (mut progress, mut last) = (Progress::default(), *commits.first()?);
+    for pair in commits.windows(2).filter(|pair| pair[0].offset != pair[1].offset) {
+        if progress.step(pair[0].offset, pair[1].offset, pair[1].time_ms, limit_ms) != Step::Repeat {
+            last = pair[1];
+        }
+    }
+    Some(last)
 }
 
 /// Returns the commits from the last move backward on. What came before says nothing about the consumer that runs now.

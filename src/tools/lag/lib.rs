@@ -15,6 +15,7 @@
 //! | `runs` | When a topic had a consumer, and whether that is a service |
 //! | `readers` | Whether the group has left a topic, or its consumer has stopped |
 //! | `arrivals` | When the unread records arrived |
+//! | `progress` | Whether a commit is progress, a rewind or a repetition |
 //! | `rhythm` | How long the group takes to commit |
 //! | `trend` | Whether a backlog grows |
 //! | `evidence` | The measurements that follow from the state |
@@ -30,6 +31,7 @@ mod logged;
 mod partition;
 mod policy;
 mod poll;
+mod progress;
 mod readers;
 mod rhythm;
 mod rules;

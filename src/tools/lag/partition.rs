@@ -1,6 +1,7 @@
 //! What is remembered about a group in one partition, and how a poll changes it.
 
 use crate::arrivals::Arrivals;
+use crate::progress::{Progress, Step};
 use crate::rhythm::PROMPT_MS;
 use crate::trend::{Sample, Trend};
 use crate::{GroupPoll, NextRecord, Offsets, PartitionPoll};
@@ -62,6 +63,7 @@ struct Events {
     rewind: Option<(i64, i64, i64)>,
     /// The number of records.
     loss: Option<(i64, i64)>,
+    progress: Progress,
 }
 
 impl PartitionState {
@@ -103,9 +105,12 @@ impl PartitionState {
             self.observe_deletion(before, offsets, at);
         }
         self.observe_markers(seen, offsets, has_moved);
-        let earlier_position = if committed.is_some() { before.position } else { self.first_new.unwrap_or(i64::MAX) };
-        let is_replay = has_moved && position < earlier_position;
-        if is_replay {
+        let step = has_moved.then(|| match committed {
+            Some(_) => self.step(before.position, position, poll),
+            None if position < self.first_new.unwrap_or(i64::MAX) => Step::Back,
+            None => Step::Forward,
+        });
+        if step == Some(Step::Back) {
             self.arrivals = Arrivals::default();
         }
         self.first_new = self.first_new.or(is_assigned.then_some(offsets.end)).filter(|_| offsets.committed.is_none());
@@ -115,12 +120,9 @@ impl PartitionState {
             Work::MaybeSkipped if previous.is_none() => {}
             _ => self.arrivals.add_idle(at),
         }
-        if !has_moved {
-            return None;
-        }
+        let step = step.filter(|step| *step != Step::Repeat)?;
         self.moved_at = Some(at);
-        if is_replay && committed.is_some() {
-            self.events.get_or_insert_default().rewind = Some((at, before.position, position));
+        if step == Step::Back && committed.is_some() {
             (self.trend, self.was_caught_up) = (Trend::new(now), false);
             return None;
         }
@@ -134,6 +136,14 @@ impl PartitionState {
         Some(SeenCommit { wait_ms: idle_ms.max(at - before.at) })
     }
 
+    fn step(&mut self, from: i64, to: i64, poll: &GroupPoll<'_>) -> Step {
+        if to < from {
+            self.events.get_or_insert_default().rewind = Some((poll.at, from, to));
+        }
+        let step = |events: &mut Events| events.progress.step(from, to, poll.at, poll.expectation.limit_ms);
+        self.events.as_deref_mut().map_or(Step::Forward, step)
+    }
+
     fn begin(&mut self, offsets: Offsets, now: Sample) {
         // One offset that was deleted unread is most likely the marker of the last transaction.
         let is_marker = offsets.committed.is_some_and(|committed| offsets.start.saturating_sub(committed) == 1);
@@ -142,7 +152,7 @@ impl PartitionState {
             trend: Trend::new(now),
             markers_until: if is_marker { offsets.start } else { 0 },
             first_new: self.is_added.then_some(offsets.start),
-            events: self.events.take(),
+            events: self.events.take().map(|events| Box::new(Events { progress: Progress::default(), ..*events })),
             ..PartitionState::default()
         };
     }

@@ -375,3 +375,9 @@ fn a_topic_that_lost_its_member_is_stopped_unless_a_deployment_replaced_it() {
     assert_eq!(after_generations(false, &[(58, &[]), (40, &[new])]), Condition::Unsubscribed);
     assert_eq!(after_generations(true, &[(300, &[old]), (58, &[("old", "u")])]), Condition::Unsubscribed);
 }
+
+#[test]
+fn a_consumer_that_keeps_replaying_the_same_records_is_stuck() {
+    let commits = (0..=300).rev().map(|n| (5 * n, COMMITTED - 20 * (n % 6)));
+    assert_eq!(at_once(Group::Member, &history(commits), 1_500).failure, Some(Failure::Stuck));
+}

@@ -33,7 +33,7 @@ pub use verdict::Verdict;
 pub use waiting::{Next, Unread, first_unread, since as waiting_since};
 #[doc(hidden)]
 pub use {
-    evidence::{Scan, scan_activities},
+    evidence::{Scan, ScannedGroup, scan_activities},
     measure::{Measurement, Query, Sample, measure},
     rows::{AssessedLag, gap_hint},
 };

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use logbus_client::Cluster;
 use logbus_lag::Policy;
 use logbus_ops::groups::{DescribedGroup, PartitionLag};
-use logbus_ops::lag::{self, Activity, Scan};
+use logbus_ops::lag::{self, Activity, Scan, ScannedGroup};
 
 const MIN_INTERVAL: Duration = Duration::from_secs(10);
 /// The next scan waits this many times as long as the last one took, so that a busy cluster is scanned less often.
@@ -19,6 +19,8 @@ pub(super) struct ActivityCache {
     scanned: Option<Instant>,
     /// The evidence by group, sorted by topic and partition.
     groups: HashMap<String, Vec<TopicEvidence>>,
+    /// The topics of groups that no poll has seen with a subscription or a commit.
+    pub(super) found_topics: Vec<(String, Vec<String>)>,
 }
 
 #[derive(Debug)]
@@ -42,10 +44,13 @@ impl ActivityCache {
             return;
         }
         let scan = if self.groups.is_empty() { Scan::First } else { Scan::Recent };
-        let activities = lag::scan_activities(cluster, groups, rows, policy, scan).await;
+        let scanned = lag::scan_activities(cluster, groups, rows, policy, scan).await;
         self.groups.clear();
         self.scanned = Some(Instant::now());
-        for ((group, rows), activities) in groups.iter().zip(rows).zip(activities) {
+        for ((group, rows), ScannedGroup { activities, uncommitted_topics }) in groups.iter().zip(rows).zip(scanned) {
+            if !uncommitted_topics.is_empty() {
+                self.found_topics.push((group.group.clone(), uncommitted_topics));
+            }
             let entry = |row: &PartitionLag| {
                 let activity = *activities.get(&(row.topic.clone(), row.partition))?;
                 // The group's state supplies the rest, so most entries need not be stored.

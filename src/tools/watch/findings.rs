@@ -147,8 +147,8 @@ pub fn of_cluster(cluster: &ClusterSnapshot) -> Vec<rules::Finding> {
     found.extend(rules::cluster::evaluate(&down, &storage, unhealthy, Limits::default().disk_percent));
     found.extend(cluster.hidden_groups_finding());
     if cluster.is_fresh(Part::Groups) && cluster.seen.gaps_of(Part::Groups).is_empty() && trust.away.is_empty() {
-        let known = snapshot.groups.iter().filter(|group| group.untold.is_some() || !group.offsets.is_empty());
-        found.extend(rules::group::absent_services(known.map(|group| group.id.as_str()), cluster.lag_policy()));
+        let all = snapshot.groups.iter().map(|group| (&*group.id, group.untold.is_some() || !group.offsets.is_empty()));
+        found.extend(rules::group::absent_services(all, cluster.lag_policy()));
     }
     found.extend(connect::findings(cluster));
     found.extend(cluster.forecasts());

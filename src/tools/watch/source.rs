@@ -116,6 +116,8 @@ pub struct ClusterSource {
     group_listing: GroupListing,
     hidden_groups: tokio::sync::Mutex<HiddenGroups>,
     uncommitted_groups: Mutex<UncommittedGroups>,
+    /// The epochs of the groups that were empty at the last poll.
+    empty_epochs: Mutex<HashMap<String, i32>>,
     lag_policy: Policy,
     inventory: tokio::sync::Mutex<InventoryPoller>,
     /// The topics that left the metadata since the last inventory.
@@ -167,6 +169,7 @@ impl ClusterSource {
             group_listing: GroupListing::default(),
             hidden_groups: tokio::sync::Mutex::default(),
             uncommitted_groups: Mutex::default(),
+            empty_epochs: Mutex::default(),
             lag_policy: Policy::default(),
             inventory: tokio::sync::Mutex::default(),
             vanished_topics: Mutex::default(),
@@ -331,6 +334,7 @@ impl ClusterSource {
         for batch in batches(&described, described.len() * PARTITIONS_PER_GROUP) {
             results.extend(groups::offsets_of(&self.cluster, batch).await?);
         }
+        let visited = self.visited_groups(&described);
         for (group, result) in described.into_iter().zip(results) {
             match result {
                 Ok(mut rows) => {
@@ -338,7 +342,8 @@ impl ClusterSource {
                     if !former_topics.is_empty() && !group.is_share() {
                         rows = group.uncommitted_offsets(&self.cluster, &former_topics).await?;
                     }
-                    samples.push(sample(&group, &rows));
+                    let members = group.members.len().max(visited.contains(&group.group).into());
+                    samples.push(GroupSample { members, ..sample(&group, &rows) });
                     positions.0.push(group);
                     positions.1.push(rows);
                 }
@@ -363,10 +368,23 @@ impl ClusterSource {
         Ok(Groups { groups: samples, told_by, gaps: silent.into_iter().map(gap).chain(caveats).collect() })
     }
 
+    /// Returns the groups whose member joined and left between two polls. It counts at the second one, because a crash
+    /// loop in the consumer protocol is too quick for any poll to see.
+    fn visited_groups(&self, groups: &[DescribedGroup]) -> BTreeSet<String> {
+        let empty = groups.iter().filter(|group| group.members.is_empty());
+        let epochs = empty.filter_map(|group| Some((group.group.clone(), group.group_epoch?)));
+        let mut known = self.empty_epochs.lock();
+        let before = std::mem::replace(&mut *known, epochs.collect());
+        before.into_iter().filter(|(id, epoch)| known.get(id) > Some(epoch)).map(|(id, _)| id).collect()
+    }
+
     async fn waiting(&self) -> HashMap<String, ByPartition<Waiting>> {
         let known = self.groups.get().await.unwrap_or_default();
         let (groups, rows) = &*known;
-        self.waiting.lock().await.poll(&self.cluster, groups, rows, &self.lag_policy).await
+        let mut poller = self.waiting.lock().await;
+        let waiting = poller.poll(&self.cluster, groups, rows, &self.lag_policy).await;
+        self.uncommitted_groups.lock().extend(poller.take_found_topics());
+        waiting
     }
 
     async fn sizes(&self) -> Result<Sizes> {

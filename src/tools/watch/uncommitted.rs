@@ -26,6 +26,11 @@ impl UncommittedGroups {
         Vec::new()
     }
 
+    /// Adds groups whose members came and went between polls, each with its topics.
+    pub(super) fn extend(&mut self, groups: Vec<(String, Vec<String>)>) {
+        self.0.extend(groups);
+    }
+
     pub(super) fn retain(&mut self, exists: impl Fn(&str) -> bool) {
         self.0.retain(|group, _| exists(group));
     }

@@ -84,6 +84,11 @@ impl WaitingPoller {
         }
         by_group
     }
+
+    /// Removes and returns the topics of the groups for which only the offsets topic names any.
+    pub(super) fn take_found_topics(&mut self) -> Vec<(String, Vec<String>)> {
+        std::mem::take(&mut self.activities.found_topics)
+    }
 }
 
 fn transaction_in<'a>(held: &'a BTreeMap<At, HeldBack>, row: &PartitionLag) -> Option<&'a HeldBack> {

@@ -176,7 +176,7 @@ impl Oracle {
         let runs = 2 * self.setup.schedule().filter(|_| self.setup.is_service()).unwrap_or(0);
         let settle = 3 * self.setup.commit_seconds().max(30) + self.setup.period + runs + RESOLVE + self.slack();
         for incident @ &Incident { about, start, deadline, end } in &self.incidents {
-            let end = end.expect("every step repairs what it broke");
+            let Some(end) = end else { return Err((start, format!("no step has repaired {incident:?}"))) };
             let mut take = |is_end: bool, times: RangeInclusive<i64>| {
                 let fits = |sent: &&Sent| sent.about == about && sent.is_end == is_end && times.contains(&sent.at);
                 unmatched.iter().position(fits).map(|index| unmatched.remove(index))

@@ -4,7 +4,7 @@ use super::Day;
 use super::oracle::About;
 use super::world::{Batch, Partition, Process, Style};
 
-pub(super) const NAMES: [&str; 30] = [
+pub(super) const NAMES: [&str; 31] = [
     "hang before the first commit",
     "be evicted before the first commit",
     "crash in a loop before the first commit",
@@ -28,6 +28,7 @@ pub(super) const NAMES: [&str; 30] = [
     "hang in one partition",
     "crash",
     "crash in a loop",
+    "replay in a loop",
     "lose the member of one topic",
     "slow down",
     "read 97% of the traffic",
@@ -84,6 +85,7 @@ impl Day {
             ("leave a topic", _) => is_member && partitions[0].is_needed,
             ("add a partition", _) => is_member && partitions.len() < 6,
             ("be evicted" | "rewind" | "expire while hung", _) => is_member,
+            ("replay in a loop", _) => is_member && is_dense && setup.commit_seconds() <= 30,
             ("roll a deployment during a catch-up", _) => is_member && is_dense,
             ("expire during a catch-up", style) => style != Style::Share && is_dense,
             ("slow down" | "read 97% of the traffic" | "drain a large backlog", _) => is_dense,
@@ -185,6 +187,7 @@ impl Day {
                 self.world.start();
             }
             "crash in a loop" | "crash in a loop before the first commit" => self.crash_in_a_loop(),
+            "replay in a loop" => self.replay_in_a_loop(),
             "debug again" => {
                 for _ in 0..4 {
                     self.run_for_up_to(600);
@@ -297,6 +300,25 @@ impl Day {
             self.world.start();
         }
         self.world.process = Process::Running;
+    }
+
+    /// The consumer commits some records, fails at the next one, and seeks back to the first.
+    fn replay_in_a_loop(&mut self) {
+        let setup = self.world.setup;
+        self.add_backlog(120);
+        let partition = &mut self.world.partitions[VICTIM];
+        let first = partition.position;
+        partition.replays = Some(first..partition.end);
+        let mut until = i64::MAX;
+        while self.world.now < until {
+            self.run(180 + 2 * setup.commit_seconds());
+            self.world.partitions[VICTIM].position = first;
+            self.world.commit();
+            if until == i64::MAX && self.oracle.is_page_due(About::Waiting) {
+                until = self.world.now + self.dice.below(900);
+            }
+        }
+        self.world.partitions[VICTIM].replays = None;
     }
 
     /// The deployment starts a new member before it stops an old one.

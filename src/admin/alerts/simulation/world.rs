@@ -1,6 +1,7 @@
 //! The truth: the topics of one group, their producers and its consumer, second by second.
 
 use std::collections::VecDeque;
+use std::ops::Range;
 
 use super::Dice;
 use super::commit_log::{CommitLog, Event};
@@ -128,6 +129,8 @@ pub(super) struct Partition {
     /// Whether the consumer reads only its other partitions.
     pub(super) is_paused: bool,
     pub(super) is_offline: bool,
+    /// The offsets that a broken consumer reads again and again.
+    pub(super) replays: Option<Range<i64>>,
     /// The part of a record that the consumer has processed.
     credit: f64,
 }
@@ -304,7 +307,8 @@ impl World {
         for p in self.partitions.iter_mut().filter(|p| p.is_assigned && !p.is_paused && !p.is_offline) {
             p.position = p.position.max(p.start);
             p.credit += self.speed * batch as f64 / period as f64;
-            p.position += (p.credit as i64).min(p.open_from.unwrap_or(p.end) - p.position).max(0);
+            let readable = p.replays.as_ref().map(|offsets| offsets.end).or(p.open_from).unwrap_or(p.end);
+            p.position += (p.credit as i64).min(readable - p.position).max(0);
             p.credit = p.credit.fract();
         }
         if schedule.is_some() && self.has_read_everything() {
@@ -324,7 +328,8 @@ impl World {
                     self.log.push(self.now, Event::Commit(p.topic, p.index, p.position, -self.setup.commit_ms));
                 }
                 self.log.push(self.now, Event::Commit(p.topic, p.index, p.position, 0));
-                p.batches.drain(..p.batches.partition_point(|batch| batch.end <= p.position));
+                let needed_from = p.replays.as_ref().map_or(p.position, |offsets| offsets.start);
+                p.batches.drain(..p.batches.partition_point(|batch| batch.end <= needed_from));
             }
         }
     }

@@ -25,7 +25,8 @@ pub async fn activities(
     groups: &[DescribedGroup],
     rows: &[Vec<PartitionLag>],
 ) -> Vec<BTreeMap<At, Activity>> {
-    scan_activities(cluster, groups, rows, Policy::DEFAULT, Scan::Recent).await
+    let scanned = scan_activities(cluster, groups, rows, Policy::DEFAULT, Scan::Recent).await;
+    scanned.into_iter().map(|group| group.activities).collect()
 }
 
 /// How much of the offsets topic to read.
@@ -37,6 +38,15 @@ pub enum Scan {
     First,
 }
 
+/// What the offsets topic shows of one group.
+#[derive(Debug)]
+pub struct ScannedGroup {
+    /// The evidence about each of its rows.
+    pub activities: BTreeMap<At, Activity>,
+    /// If it has no rows: the topics that its members have subscribed to.
+    pub uncommitted_topics: Vec<String>,
+}
+
 /// Like [`activities`], with the groups' limits.
 pub async fn scan_activities(
     cluster: &Cluster,
@@ -44,7 +54,7 @@ pub async fn scan_activities(
     rows: &[Vec<PartitionLag>],
     policy: &Policy,
     scan: Scan,
-) -> Vec<BTreeMap<At, Activity>> {
+) -> Vec<ScannedGroup> {
     let wanted = groups.iter().zip(rows).filter(|(group, rows)| !group.is_share() && needs_history(rows));
     let mut histories =
         commit_log::read(cluster, &Vec::from_iter(wanted.clone().map(|(group, _)| &*group.group))).await;
@@ -53,10 +63,16 @@ pub async fn scan_activities(
         histories.extend(commit_log::read_back(cluster, &Vec::from_iter(empty), commit_log::LAST_RUN_MS).await);
     }
     let all: Vec<_> = groups.iter().zip(rows).map(|(group, rows)| (group, rows.as_slice())).collect();
-    let by_partition = |(rows, activities): (&Vec<PartitionLag>, Vec<Activity>)| {
-        rows.iter().map(PartitionLag::at).zip(activities).collect()
+    let (activities, now_ms) = (summarize(cluster, &histories, &all, policy).await, TimestampMs::now().0);
+    let scanned = |(&(group, rows), activities): (&(&DescribedGroup, &[PartitionLag]), Vec<Activity>)| {
+        let history = histories.get(&group.group).filter(|_| rows.is_empty());
+        let topics = history.map(|history| history.uncommitted_topics(!group.members.is_empty(), now_ms));
+        ScannedGroup {
+            activities: rows.iter().map(PartitionLag::at).zip(activities).collect(),
+            uncommitted_topics: topics.unwrap_or_default().to_vec(),
+        }
     };
-    rows.iter().zip(summarize(cluster, &histories, &all, policy).await).map(by_partition).collect()
+    all.iter().zip(activities).map(scanned).collect()
 }
 
 /// Returns the evidence for each row of each group.

@@ -201,9 +201,9 @@ impl Run<'_> {
         for slot in slots {
             let (SampledGroup { group, rows, .. }, now) = (&self.groups[*slot], TimestampMs::now().0);
             let Some(history) = self.histories.get(&group.group).filter(|_| rows.is_empty()) else { continue };
-            let has_run = history.had_time_to_commit() || history.rebalance_loop(now).is_some();
-            if !group.is_share() && (!group.members.is_empty() || has_run) {
-                self.groups[*slot].rows = group.uncommitted_offsets(self.cluster, history.topics()).await?;
+            let topics = history.uncommitted_topics(!group.members.is_empty(), now);
+            if !group.is_share() && !topics.is_empty() {
+                self.groups[*slot].rows = group.uncommitted_offsets(self.cluster, topics).await?;
             }
         }
         Ok(())
