@@ -83,6 +83,7 @@ test-prepare: ## Run `setup-quick` and `test-build`
 # With a fixed seed, a property test cannot fail by chance. `make soak` tries other seeds.
 test-rust: export PROPTEST_RNG_SEED ?= 1
 test-rust: ## Run the quick tier's Rust tests, after `make test-prepare` (ARGS=NAME for those whose name contains NAME)
+	TMPDIR=$$(scripts/test-tmpdir) && export TMPDIR && \
 	PATH="$$PATH:$(CURDIR)/.cache/nextest/bin" cargo nextest run --cargo-profile quick --test-threads $(TEST_THREADS) $(ARGS)
 
 test-tools: ## Run the quick parts of the suites, after `make test-prepare`

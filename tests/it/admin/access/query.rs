@@ -24,7 +24,8 @@ fn start() -> (Broker, Setup, Client) {
     assert!(produce.stdin(file.reopen().unwrap()).output().unwrap().status.success());
     let properties = "{logbus.mask.fields: pin, logbus.read.only: 'true'}";
     let cluster = format!("{{name: prod, bootstrap_servers: '{bootstrap}', properties: {properties}}}");
-    let setup = Setup::with(&format!("clusters: [{cluster}]\n{ROLES}"));
+    // A slow disk would reach the time limit before the default limit for temporary files.
+    let setup = Setup::with(&format!("clusters: [{cluster}]\nqueries: {{max_disk: 32MiB}}\n{ROLES}"));
     let reader = setup.client(&basic("reader"));
     reader.wait_for_cluster();
     (broker, setup, reader)
