@@ -192,7 +192,9 @@ impl Tracker {
         for mut alert in std::mem::take(&mut self.firing) {
             let related = index.about(&alert.problem.id.subject).filter(|f| cause::continues(alert.rated(), rated(f)));
             let found = related.min_by_key(|finding| rated(finding) != alert.rated());
-            alert.latest = found.map(Problem::of).or(alert.latest);
+            // Only its first commit ends the alert of a group that has none, so that partition must not be forgotten.
+            let keeps_partition = |new: &Problem| new.partition.is_some() || !alert.latest().is_uncommitted;
+            alert.latest = found.map(Problem::of).filter(keeps_partition).or(alert.latest);
             let held_ms = alert.read(found.is_some(), seen, step_ms, self.watched_ms);
             match alert.reading {
                 Reading::Present => alert.progress_ms = 0,

@@ -58,7 +58,7 @@ pub(crate) struct Trends {
 pub(crate) struct Evidence {
     pub(crate) work: Work,
     pub(crate) duty: Duty,
-    /// The part of the latest run in which the group had no consumer.
+    /// The time since the start of the latest run in which the group is not known to have had a consumer.
     pub(crate) paused_ms: i64,
     pub(crate) presence: Presence,
     /// Whether a member or a recent commit shows a consumer.
@@ -129,7 +129,7 @@ impl Evidence {
         Evidence {
             work,
             duty,
-            paused_ms: case.topic.runs.last(at).map_or(0, |run| run.paused_ms),
+            paused_ms: case.topic.runs.last(at).map_or(0, |run| run.paused_ms + run.seen_ms),
             presence,
             has_consumer: case.has_consumer(),
             has_traffic: state.trend.first.end < offsets.end || seen.estimated_in_rate > Some(0.0),
@@ -208,6 +208,9 @@ impl Case<'_> {
     fn duty(&self, idle_ms: i64) -> Duty {
         let (at, expectation, runs) = (self.poll.at, self.poll.expectation, &self.topic.runs);
         let run = runs.last(at);
+        // The history may begin after the last progress of members that left as they should.
+        let known_ms = self.seen.logged.commits.map(|commits| commits.unchanged_ms.max(at - self.state.first_at));
+        let idle_ms = idle_ms.min(known_ms.unwrap_or(idle_ms));
         let was_evicted = self.presence == Presence::Left
             && run
                 .is_some_and(|run| idle_ms.min(run.started_ms) - run.seen_ms >= EVICTION_MS.min(expectation.limit_ms));

@@ -272,10 +272,10 @@ impl GroupHistory {
         self.commits.iter().filter_map(selected).max()
     }
 
-    /// Returns the last time at which a consumer was seen. A single commit may be an offset reset.
-    pub fn last_consumer_ms(&self) -> Option<i64> {
-        let commits = self.all_commits().filter(|all| all.len() > 1).filter_map(|all| Some(all.last()?.time_ms));
-        commits.max().max(self.membership_changed_ms)
+    /// Returns the time from which the group is known to have had no commit and no change of its members.
+    pub fn unused_since_ms(&self) -> Option<i64> {
+        let last_commit_ms = self.all_commits().filter_map(|all| Some(all.last()?.time_ms)).max();
+        self.covered_from_ms.max(last_commit_ms).max(self.membership_changed_ms)
     }
 
     /// Returns the latest known subscription. A group does not report one while it is empty or rebalancing.
@@ -316,8 +316,7 @@ impl GroupHistory {
         let last_runs =
             topics.iter().filter_map(|topic| Some((*topic, self.last_run(topic, now_ms, limit_ms)?))).to_map();
         // Streams groups and regular expressions do not name their topics.
-        let reads_unnamed = self.topics.is_empty() && !self.members.is_empty();
-        let run_of_any_topic = self.last_run("", now_ms, limit_ms).filter(|_| reads_unnamed);
+        let run_of_any_topic = self.last_run("", now_ms, limit_ms).filter(|_| self.topics.is_empty());
         Summary {
             abandoned,
             last_runs,

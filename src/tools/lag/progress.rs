@@ -23,10 +23,12 @@ struct Replay {
 pub(crate) struct Progress(Option<Replay>);
 
 impl Progress {
-    /// Applies a change of the offset. A rewind within `limit_ms` of another one repeats it, unless it goes further back.
+    /// Applies a change of the offset. A rewind within `limit_ms` of another one repeats it, unless it goes much further back.
     pub(crate) fn step(&mut self, from: i64, to: i64, at: i64, limit_ms: i64) -> Step {
         if to < from {
-            let Some(earlier) = self.0.filter(|earlier| at - earlier.at <= limit_ms && to >= earlier.start) else {
+            // A poll sees a replay only some time after its start.
+            let is_repeated = |earlier: &Replay| at - earlier.at <= limit_ms && earlier.start - to <= (from - to) / 4;
+            let Some(earlier) = self.0.filter(is_repeated) else {
                 self.0 = Some(Replay { at, start: to, reached: to });
                 return Step::Back;
             };

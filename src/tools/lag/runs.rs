@@ -16,6 +16,20 @@ struct Run {
     paused_ms: i64,
 }
 
+impl Run {
+    const fn running_ms(self) -> i64 {
+        self.end - self.start - self.paused_ms
+    }
+
+    /// Joins two views of a run. Only the time that they prove counts as running.
+    fn join(self, other: Run) -> Run {
+        let (start, end) = (self.start.min(other.start), self.end.max(other.end));
+        let gap_ms = (self.start.max(other.start) - self.end.min(other.end)).max(0);
+        let unproven_ms = end - start - self.running_ms().max(other.running_ms());
+        Run { start, end, paused_ms: unproven_ms.min(self.paused_ms + gap_ms + other.paused_ms) }
+    }
+}
+
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Runs {
     latest: Option<Run>,
@@ -25,9 +39,9 @@ pub(crate) struct Runs {
 impl Runs {
     /// Records that there was a consumer from `from` to `to`, and since it was last seen unless `has_paused`.
     pub(crate) fn add(&mut self, from: i64, to: i64, has_paused: bool, limit_ms: i64) {
-        let joined = self.latest.filter(|run| from - run.end <= limit_ms);
-        let paused_ms = joined.map_or(0, |run| run.paused_ms + if has_paused { (from - run.end).max(0) } else { 0 });
-        self.merge(Run { start: from, end: to, paused_ms }, limit_ms);
+        let continued = self.latest.filter(|run| !has_paused && from - run.end <= limit_ms);
+        let start = continued.map_or(from, |run| run.end.min(from));
+        self.merge(Run { start, end: to, paused_ms: 0 }, limit_ms);
     }
 
     /// Adds what the offsets topic shows at time `at`.
@@ -39,15 +53,11 @@ impl Runs {
     fn merge(&mut self, new: Run, limit_ms: i64) {
         let run = match self.latest {
             Some(known) if known.start - new.end > limit_ms => known,
-            Some(known) if new.start - known.end <= limit_ms => Run {
-                start: known.start.min(new.start),
-                end: known.end.max(new.end),
-                paused_ms: known.paused_ms.max(new.paused_ms),
-            },
+            Some(known) if new.start - known.end <= limit_ms => known.join(new),
             _ => new,
         };
         self.latest = Some(run);
-        self.is_service |= run.end - run.start - run.paused_ms > limit_ms;
+        self.is_service |= run.running_ms() > limit_ms;
     }
 
     pub(crate) fn last(&self, at: i64) -> Option<LastRun> {

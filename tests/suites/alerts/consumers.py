@@ -15,7 +15,7 @@ from contextlib import ExitStack
 from dataclasses import dataclass
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
-from confluent_kafka import Consumer, Producer, TopicPartition
+from confluent_kafka import OFFSET_BEGINNING, Consumer, Producer, TopicPartition
 
 from tests.harness import Cluster, waits
 from tests.suites.alerts.incidents import OF_THE_MACHINE, Daemon, log
@@ -138,7 +138,8 @@ class Application:
         elif not self.is_down and self._consumer is None:
             self._consumer, self._has_joined, self._paused = Consumer(self._config), False, []
             if self._assigns:
-                self._consumer.assign([TopicPartition(self.name, 0)])
+                # As Flink does, it knows its position, and does not ask a coordinator that may still be loading.
+                self._consumer.assign([TopicPartition(self.name, 0, OFFSET_BEGINNING)])
             else:
                 self._consumer.subscribe([self.name], on_assign=self._on_assign)
 
@@ -203,7 +204,8 @@ class Fleet:
 
     def flink(self):
         interval = {"auto.commit.interval.ms": self._limit * 1000 // 3}
-        self._service(self._application("flink", assigns=True, config=interval))
+        report = {"on_commit": lambda error, offsets: log(f"  flink commits: {error or offsets[0].offset}")}
+        self._service(self._application("flink", assigns=True, config=interval | report))
         self._stays("flink", "ok")
 
     def backfill(self):

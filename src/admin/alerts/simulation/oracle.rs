@@ -112,7 +112,9 @@ impl Oracle {
             if reached != *position {
                 (*position, *since) = (reached, now);
             }
-            standstill = standstill.max(wait(p, p.position).min(now - *since));
+            // Without the Read ACL, a single record cannot be distinguished from a transaction marker.
+            let first_certain = p.position + i64::from(!self.setup.may_read_records);
+            standstill = standstill.max(wait(p, first_certain).min(now - *since));
         }
         self.backlogs.push_front(needed().map(|p| p.end - p.position).sum());
         self.backlogs.truncate(limit as usize);
@@ -122,9 +124,9 @@ impl Oracle {
 
         // A backlog that clearly shrinks needs no one.
         let one_burst = self.setup.batch * needed().count() as i64;
-        // A daemon that did not see a record arrive has only its timestamp.
-        let is_misled =
-            (self.setup.skew < 0 || !self.setup.is_service()) && uncommitted_wait > now - self.daemon_started;
+        // A daemon that did not see a record arrive has only its timestamp. So has one whose group went back to it.
+        let has_no_arrival = uncommitted_wait > now - self.daemon_started || needed().any(|p| p.replays.is_some());
+        let is_misled = (self.setup.skew < 0 || !self.setup.is_service()) && has_no_arrival;
         let may_page =
             (uncommitted_wait > limit || is_misled) && growth(limit / 3).max(growth(limit / 3 * 2)) >= -one_burst;
         let is_dead = standstill > limit + DELAY + self.setup.commit_seconds() + self.slack();
