@@ -204,7 +204,7 @@ mod tests {
             act: act.clone(),
             says: vec!["would delete clicks".into()],
             sheet: Sheet::default(),
-            command: "logbus topics delete clicks --yes".into(),
+            command: "logbus topics delete clicks --execute".into(),
             plan: Some(Plan::AsOrdered),
         };
         press(update(model, Event::Foreseen(act, Ok(preview))), typed)

@@ -39,7 +39,7 @@ fn group_choices(group: String) -> Vec<(char, Operation)> {
     let reset = |to| Operation::ResetOffsets(group.clone(), to);
     vec![
         ('f', reset(ResetTo::Earliest)),
-        ('e', reset(ResetTo::Latest)),
+        ('l', reset(ResetTo::Latest)),
         ('t', reset(ResetTo::Time(String::new()))),
         ('d', Operation::DeleteGroup(group.clone())),
     ]

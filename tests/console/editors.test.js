@@ -112,7 +112,7 @@ test("a version and then the subject are deleted, softly and permanently", async
   await go("/schemas/returns-value");
   await press("Delete…");
   await press("Preview", dialog());
-  await apply("logbus schemas delete returns-value --version 2 --yes");
+  await apply("logbus schemas delete returns-value --version 2 --execute");
   assert.equal(await versions("returns-value"), "1\n");
   await follow("returns-value");
   await see("of 1 version");
@@ -120,12 +120,12 @@ test("a version and then the subject are deleted, softly and permanently", async
   await dialog().locator("[name=version]").selectOption("");
   await assertSound("schema-delete");
   await press("Preview", dialog());
-  await apply("logbus schemas delete returns-value --yes");
+  await apply("logbus schemas delete returns-value --execute");
   await follow("Soft-deleted");
   await see("returns-value", page.locator("tbody"));
   await assertSound("soft-deleted");
   await press("Delete permanently: returns-value");
-  await apply("--permanent --yes", "returns-value");
+  await apply("--permanent --execute", "returns-value");
   await see("No soft-deleted subjects");
 });
 
@@ -181,7 +181,7 @@ test("an edit shows a diff, and keeps a secret that cannot be moved", async (san
   await press("Save…");
   await see("orders,refunds", dialog().locator("tbody"));
   await assertSound("connector-diff");
-  await apply("--unset batch.size --set topics=orders,refunds --yes");
+  await apply("--unset batch.size --set topics=orders,refunds --execute");
   const { topics, "connection.password": password, "batch.size": size } = etl.connectors.get("orders").config;
   assert.deepEqual([topics, password, size], ["orders,refunds", "not-for-display", undefined]);
   assert.equal(cdc.connectors.get("orders").config.topics, "orders");

@@ -6,3 +6,4 @@ pub mod style;
 pub mod table;
 pub mod terminal;
 pub mod times;
+pub mod units;

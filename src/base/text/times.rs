@@ -1,8 +1,12 @@
 //! Parses and formats human-readable times and durations.
 
+mod parse;
+
 use std::time::Duration;
 
-use jiff::{Timestamp, ZonedDateTime, civil};
+use jiff::Timestamp;
+
+use crate::display;
 
 /// Parses a duration such as `5ms`, `1h30m` or `7d`. A bare number means seconds.
 ///
@@ -24,7 +28,16 @@ pub fn parse_lookback(text: &str) -> Result<Duration, String> {
     match iso.and_then(|d| Duration::try_from(d).ok()) {
         Some(duration) => Ok(duration),
         // Not every parser treats ISO 8601 days as a fixed duration. Here a day is 24 hours, as in Kafka's tool.
-        None => parse_iso_days(text).map_or_else(|| parse_duration(text), Ok),
+        None => parse_iso_days(text).map_or_else(|| check_unit(text).and_then(|()| parse_duration(text)), Ok),
+    }
+}
+
+/// Refuses `30M`, which is 30 months in a short duration, and 30 minutes in `PT30M`.
+fn check_unit(text: &str) -> Result<(), String> {
+    let mut units = text.split(|c: char| !c.is_ascii_alphabetic());
+    match units.any(|unit| unit == "M") {
+        true => Err(format!("`{text}` is ambiguous: write m for minutes, or months")),
+        false => Ok(()),
     }
 }
 
@@ -41,63 +54,47 @@ fn parse_iso_days(text: &str) -> Option<Duration> {
 
 /// Parses a time and returns it in milliseconds since the Unix epoch.
 ///
-/// Accepts `2026-11-22T00:00:00Z`, `2026-11-22 14:00`, `2026-11-22`, `yesterday 14:00Z`, `today`, `now`, `-1h` and
-/// `@1700000000` (seconds, or milliseconds if there are 12 or more digits). The default time zone is UTC, as in Kafka's
-/// tools.
+/// Accepts dates and times of day (`2026-11-22T14:00:00Z`, `2026/11/22 14:00 UTC`, `yesterday 9:00`, `14:00`), the output
+/// of `date` and of Java, relative times (`now`, `-1h`, `now-1h`, `1h ago`), and Unix time in seconds or milliseconds.
+/// The default time zone is UTC, as in Kafka's tools.
 ///
 /// # Errors
 /// Returns a message with examples of valid times.
 pub fn parse_time(text: &str, now_ms: i64) -> Result<i64, String> {
-    let invalid =
-        || format!("`{text}` is not a time such as 2026-11-22T14:00:00Z, `yesterday 14:00Z`, @1700000000 or -1h");
-    let text = text.trim();
-    if text == "now" {
-        return Ok(now_ms);
-    }
-    if let Some(epoch) = text.strip_prefix('@') {
-        let n: i64 = epoch.parse().map_err(|_| invalid())?;
-        return Ok(if epoch.len() >= 12 { n } else { n.saturating_mul(1000) });
-    }
-    if let Some(back) = text.strip_prefix('-') {
-        let back = humantime::parse_duration(back).map_err(|_| invalid())?;
-        return Ok(now_ms.saturating_sub(i64::try_from(back.as_millis()).map_err(|_| invalid())?));
-    }
-    let (day, rest) = match text.split_once([' ', 'T']) {
-        Some((day, rest)) => (day, rest.trim()),
-        None => (text, ""),
+    let trimmed = text.trim();
+    let back = trimmed.strip_prefix("now").unwrap_or(trimmed).trim_start().strip_prefix('-');
+    let parsed = match back.or_else(|| trimmed.strip_suffix(" ago")) {
+        _ if trimmed == "now" => Some(now_ms),
+        Some(back) => {
+            check_unit(back)?;
+            let ms = humantime::parse_duration(back.trim()).ok().and_then(|back| i64::try_from(back.as_millis()).ok());
+            ms.map(|ms| now_ms.saturating_sub(ms))
+        }
+        None => parse::unix_time(trimmed).or_else(|| parse::calendar_time(trimmed, now_ms)),
     };
-    let today =
-        Timestamp::from_millisecond(now_ms).map_err(|_| invalid())?.to_zoned_datetime(jiff::tz::TimeZone::UTC).date();
-    let date = match day {
-        "today" => today,
-        "yesterday" => today.yesterday().map_err(|_| invalid())?,
-        other => other.parse::<civil::Date>().map_err(|_| invalid())?,
-    };
-    let (clock, offset) = split_zone(rest).ok_or_else(invalid)?;
-    let clock: civil::Time =
-        if clock.is_empty() { civil::Time::midnight() } else { clock.parse().map_err(|_| invalid())? };
-    let zoned: ZonedDateTime =
-        date.to_datetime(clock).to_zoned_datetime(offset.to_time_zone()).map_err(|_| invalid())?;
-    // Round up: record timestamps are whole milliseconds, and we want the first record at or after this time.
-    let nanos = zoned.timestamp().as_nanosecond();
-    let whole = nanos.div_euclid(1_000_000) + i128::from(nanos.rem_euclid(1_000_000) > 0);
-    i64::try_from(whole).map_err(|_| invalid())
+    parsed.ok_or_else(|| {
+        format!("`{text}` is not a time such as 2026-11-22T14:00:00Z, `yesterday 14:00+01:00`, @1700000000 or -1h")
+    })
 }
 
-/// Splits `14:00Z`, `14:00+02` or `14:00:00-0530` into the time of day and the UTC offset.
-fn split_zone(text: &str) -> Option<(&str, jiff::tz::Offset)> {
-    if let Some(clock) = text.strip_suffix(['Z', 'z']) {
-        return Some((clock.trim(), jiff::tz::Offset::UTC));
+/// Returns a line that shows how a typed time was understood.
+pub fn as_understood(ms: i64, now_ms: i64) -> String {
+    format!("the time is {} ({})", display::time(ms), distance(ms, now_ms))
+}
+
+/// Returns a warning if a typed time is in the future. That is usually a local time, or one in microseconds.
+pub fn future_warning(ms: i64, now_ms: i64) -> Option<String> {
+    let (time, distance) = (display::time(ms), distance(ms, now_ms));
+    (ms > now_ms).then(|| format!("{time} is in the future ({distance}); a time without a zone is UTC"))
+}
+
+fn distance(ms: i64, now_ms: i64) -> String {
+    let whole_seconds = |ms: i64| display::millis(ms.saturating_add(500) / 1000 * 1000);
+    match now_ms.saturating_sub(ms) {
+        0..1000 => "now".to_owned(),
+        past @ 1000.. => format!("{} ago", whole_seconds(past)),
+        ahead => format!("{} from now", whole_seconds(ahead.saturating_neg())),
     }
-    let Some(at) = text.rfind(['+', '-']) else { return Some((text, jiff::tz::Offset::UTC)) };
-    let digits: String = text[at + 1..].chars().filter(|c| *c != ':').collect();
-    let (hours, minutes) = match digits.len() {
-        1 | 2 => (digits.parse::<i32>().ok()?, 0),
-        4 => (digits.get(..2)?.parse().ok()?, digits.get(2..)?.parse::<i32>().ok()?),
-        _ => return None,
-    };
-    let sign = if text[at..].starts_with('-') { -1 } else { 1 };
-    Some((text[..at].trim(), jiff::tz::Offset::from_seconds(sign * (hours * 3600 + minutes * 60)).ok()?))
 }
 
 /// Formats a timestamp as RFC 3339, for JSON output.
@@ -148,6 +145,22 @@ mod tests {
     }
 
     #[test]
+    fn a_named_zone_applies_or_the_time_is_refused() {
+        // A machine may have no time zone database.
+        let parsed = parse_time("2026-11-21T19:00[America/New_York]", 0).ok();
+        assert_eq!(parsed, jiff::tz::TimeZone::get("America/New_York").ok().map(|_| 1_795_305_600_000));
+    }
+
+    #[test]
+    fn a_time_is_shown_with_its_distance_and_only_a_future_one_is_a_warning() {
+        assert_eq!(as_understood(0, 1_800_000), "the time is 1970-01-01 00:00:00Z (30m ago)");
+        assert!(
+            future_warning(1_800_000, 0).unwrap().starts_with("1970-01-01 00:30:00Z is in the future (30m from now)")
+        );
+        assert_eq!(future_warning(5, 5), None);
+    }
+
+    #[test]
     fn parses_absolute_and_relative_times() {
         let now = 1_795_313_647_000; // 2026-11-22 02:14:07Z
         let midnight = 1_795_305_600_000;
@@ -165,10 +178,45 @@ mod tests {
             ("yesterday 14:00Z", midnight - 10 * 3_600_000),
             ("2026-11-22 02:00+02", midnight),
             ("2026-11-21 18:30-0530", midnight),
+            ("2026-11-22 00:00:00 UTC", midnight),
+            ("2026-11-22t02:00:00", midnight + 2 * 3_600_000),
+            ("2026/11/22 02:00", midnight + 2 * 3_600_000),
+            ("2026-11-22 02:00:00,004 +0200", midnight + 4),
+            ("2026-11-22 02:00 UTC+2", midnight),
+            ("2026-11-22T01:00+01:00[Europe/Paris]", midnight),
+            ("1700000000123", 1_700_000_000_123),
+            ("1700000000", 1_700_000_000_000),
+            ("yesterday 9:00", midnight - 15 * 3_600_000),
+            ("yesterday 9pm", midnight - 3 * 3_600_000),
+            ("today 18:00 -0600", midnight),
+            ("02:00", midnight + 2 * 3_600_000),
+            ("2h ago", now - 7_200_000),
+            ("2 hours ago", now - 7_200_000),
+            ("now-2h", now - 7_200_000),
+            ("Sun Nov 22 00:00:00 UTC 2026", midnight),
+            ("Sun Nov 22 01:00:00 AM CET 2026", midnight),
+            ("Sat 21 Nov 2026 12:00:00 PM UTC", midnight - 12 * 3_600_000),
+            ("Sun, 22 Nov 2026 01:00:00 +0100", midnight),
         ] {
             assert_eq!(parse_time(text, now), Ok(expected), "{text}");
         }
-        for bad in ["", "tomorrow", "2026-13-01", "12:00", "@x", "2026-11-22T25:00Z", "2026-11-22 12:00+1é1"] {
+        for bad in [
+            "",
+            "tomorrow",
+            "2026-13-01",
+            "12",
+            "@x",
+            "-30M",
+            "2026-11-22 14:00 XYZ",
+            "11/12/2026",
+            "Wed 9:00",
+            "Wed 2026-11-22",
+            "2026-11-22 14:00 15:00",
+            "2026-11-22 14:00 +01:00 +02:00",
+            "2026-11-22T14:00[Nowhere/Town]",
+            "2026-11-22T25:00Z",
+            "2026-11-22 12:00+1é1",
+        ] {
             assert!(parse_time(bad, now).is_err(), "{bad}");
         }
     }

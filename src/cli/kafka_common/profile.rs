@@ -6,7 +6,7 @@ use std::sync::OnceLock;
 
 use crate::grammar::usage::log4j;
 use logbus_client::{ClientConfig, ClientError, Properties};
-use logbus_settings::{BOOTSTRAP, Inputs, Layer, Source, belongs_to_cluster};
+use logbus_settings::{BOOTSTRAP, Inputs, Layer, Service, ServiceInput, Source, belongs_to_cluster};
 
 static PROFILE: OnceLock<(String, Properties)> = OnceLock::new();
 
@@ -18,24 +18,27 @@ pub fn select(name: String, properties: Properties) {
     let _ = PROFILE.set((name, properties.partly_resolved()));
 }
 
-fn resolve(list: Option<&str>, properties: &Properties) -> logbus_settings::Settings {
+fn resolve(list: Option<&str>, properties: &Properties, service: Option<ServiceInput>) -> logbus_settings::Settings {
     let mut properties = properties.clone();
     list.into_iter().for_each(|list| properties.set(BOOTSTRAP, list));
     let layers = vec![Layer { source: Source::CommandLine, properties }];
-    let inputs = Inputs { layers, profile_variable: PROFILE.get().map(|(name, _)| name.clone()), ..Inputs::default() };
+    let profile_variable = PROFILE.get().map(|(name, _)| name.clone());
+    let inputs = Inputs { layers, profile_variable, service, ..Inputs::default() };
     let Ok(settings) = inputs.resolve(|_| Ok::<_, Infallible>(PROFILE.get().cloned()));
     settings
 }
 
-/// Returns a tool's properties, with those of the profile that apply to their cluster.
-pub fn properties(list: Option<&str>, own: &Properties) -> Result<Properties, ClientError> {
-    resolve(list, own).properties.resolved()
+/// Returns the properties of the registry that belongs to the servers in `list`, and the URLs that replace their own.
+pub fn registry_properties(list: Option<&str>, own: &Properties) -> Result<(Properties, Option<String>), ClientError> {
+    let variable = std::env::var(Service::Registry.variable()).ok().filter(|url| !url.is_empty());
+    let settings = resolve(list, own, Some(ServiceInput { service: Service::Registry, typed: None, variable }));
+    Ok((settings.properties.resolved()?, settings.service_url.map(|(url, _)| url)))
 }
 
 /// Builds a client config from a bootstrap server list, a tool's properties and the profile.
 pub fn client_config(list: Option<&str>, own: &Properties) -> Result<ClientConfig, ClientError> {
     static WARNED: OnceLock<()> = OnceLock::new();
-    let settings = resolve(list, own);
+    let settings = resolve(list, own, None);
     for warning in settings.warnings.iter().filter(|_| WARNED.get().is_none()) {
         // Continue even if stderr is closed.
         let _ = log4j("WARN", warning, &mut io::stderr());

@@ -1,6 +1,8 @@
 //! Reports the changes that a command makes or would make: as sentences for people, or as the `actions` document for
 //! programs. The document has the same fields as in the Kafka-named tools.
 
+use std::io::IsTerminal as _;
+
 use serde::Serialize;
 
 use super::error::{CliError, Exit};
@@ -49,8 +51,13 @@ impl<'a> Actions<'a> {
         dry_run: bool,
     ) -> Result<Actions<'a>, CliError> {
         output.validate(&[(); 0], |_, _| table(&[]))?;
+        Ok(Actions::unchecked(output, action, resource, dry_run))
+    }
+
+    /// Like [`Actions::new`], for a command that prints a document of its own.
+    pub fn unchecked(output: &'a Output, action: &str, resource: &'static str, dry_run: bool) -> Actions<'a> {
         let action = if dry_run { format!("{action} (dry run)") } else { action.to_owned() };
-        Ok(Actions { output, action, resource, dry_run, actions: Vec::new(), has_problems: false })
+        Actions { output, action, resource, dry_run, actions: Vec::new(), has_problems: false }
     }
 
     fn is_human_readable(&self) -> bool {
@@ -81,16 +88,21 @@ impl<'a> Actions<'a> {
         self.print(message)
     }
 
-    /// Adds a field to the last action in the document.
-    pub fn detail(&mut self, name: &str, value: serde_json::Value) {
-        if let Some(action) = self.actions.last_mut() {
+    /// Adds a field to the action at `index` of the document.
+    pub fn detail_at(&mut self, index: usize, name: &str, value: serde_json::Value) {
+        if let Some(action) = self.actions.get_mut(index) {
             action.details.insert(name.to_owned(), value);
         }
     }
 
+    /// Adds a field to the last action in the document.
+    pub fn detail(&mut self, name: &str, value: serde_json::Value) {
+        self.detail_at(self.actions.len().saturating_sub(1), name, value);
+    }
+
     /// Like [`Self::succeeded`], for a result that expires at `expires_ms`.
-    pub fn succeeded_until(&mut self, name: &str, expires_ms: i64, message: &str) -> Result<(), CliError> {
-        self.record(name, Some(expires_ms), None);
+    pub fn succeeded_until(&mut self, name: &str, expires_ms: Option<i64>, message: &str) -> Result<(), CliError> {
+        self.record(name, expires_ms, None);
         self.print(message)
     }
 
@@ -130,7 +142,7 @@ impl<'a> Actions<'a> {
         self.finish(apply_hint)
     }
 
-    /// Completes the output. `apply_hint` explains how to turn a dry run into a real one, such as `add --yes to
+    /// Completes the output. `apply_hint` explains how to turn a dry run into a real one, such as `add --execute to
     /// delete`.
     pub fn finish(self, apply_hint: &str) -> Result<Exit, CliError> {
         let refused = self.actions.iter().filter(|action| !action.done).count();
@@ -172,12 +184,15 @@ pub fn print_notes(report: &Report) -> Exit {
         // Only the indented items of a list start a new line, so that a name cannot forge a message.
         note!("warning: {}", warning.split("\n  ").map(line_for_err).collect::<Vec<_>>().join("\n  "));
     }
-    report.errors().for_each(|error| CliError::from(error.clone()).print());
-    // Scripts read the line that names an undo file. The other changes are in the list of `logbus undo`.
-    let from_journal = report.journal_id.filter(|_| std::io::IsTerminal::is_terminal(&std::io::stderr()));
-    let hint =
-        report.undo.as_ref().and_then(Undo::hint).or_else(|| Some(format!("to undo: logbus undo {}", from_journal?)));
-    hint.into_iter().for_each(|hint| note!("{hint}"));
+    // The items of one request may all have the same error.
+    let mut printed = std::collections::BTreeSet::new();
+    report
+        .errors()
+        .filter(|error| printed.insert(&error.message))
+        .for_each(|error| CliError::from(error.clone()).print());
+    // A script gets the hint only for offsets and replicas, whose old values are hard to recover.
+    let is_wanted = report.undo.as_ref().and_then(Undo::file).is_some() || std::io::stderr().is_terminal();
+    report.undo_hint().filter(|_| is_wanted).into_iter().for_each(|hint| note!("{hint}"));
     match report.errors().next() {
         None => Exit::Done,
         Some(_) if report.failure().is_some() => Exit::Failed,

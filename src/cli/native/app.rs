@@ -54,7 +54,7 @@ enum Command {
     Topics(topics::Verb),
     /// Produce records from the lines of stdin or a file
     Produce(produce::Args),
-    /// Consume records from a topic
+    /// Consume records from topics
     Consume(consume::Args),
     /// Copy records to another topic or cluster
     Copy(copy::CopyArgs),
@@ -399,7 +399,7 @@ mod tests {
         );
         assert_eq!(tip.as_deref(), Some("a similar value exists: 'json'"));
         let (message, tip) = parse_error(&["logbus", "consume"]);
-        assert_eq!((message.as_str(), tip), ("the following required arguments were not provided: <TOPIC>", None));
+        assert_eq!((message.as_str(), tip), ("the following required arguments were not provided: <TOPIC>...", None));
     }
 
     #[test]

@@ -10,28 +10,31 @@ use logbus_settings::{Layer, Source};
 
 /// Loads a properties file of the Java client, librdkafka or kcat.
 pub fn load(path: &Path) -> Result<Properties, CliError> {
-    let translated = logbus_client_files::load(path).map_err(|error| file_error(path, error))?;
-    Ok(report(&path.display().to_string(), translated))
+    translate(&path.display().to_string(), draft(path)?)
 }
 
 /// Like [`load`], for an optional source of settings.
 pub fn layer(path: Option<&Path>) -> Result<Option<Layer>, CliError> {
-    let Some(path) = path else { return Ok(None) };
-    Ok(Some(Layer { source: Source::File(path.display().to_string()), properties: load(path)?.partly_resolved() }))
+    path.map(|path| layer_of(path, draft(path)?)).transpose()
 }
 
-/// Translates the values of an option such as `-X`, which may have the names of librdkafka.
-pub fn of_pairs(option: &str, pairs: &[(String, String)]) -> Result<Properties, CliError> {
-    let mut draft = Draft::default();
-    pairs.iter().for_each(|(key, value)| draft.set(key, value));
-    Ok(report(option, draft.translate().map_err(|problem| invalid(option, problem))?))
+/// Reads a file, without translating it.
+pub fn draft(path: &Path) -> Result<Draft, CliError> {
+    logbus_client_files::draft(path).map_err(|error| file_error(path, error))
 }
 
-/// Warns about the settings that have no effect, and returns the properties.
-pub fn report(source: &str, translated: Translated) -> Properties {
-    note::warn_once(source, &translated.warnings);
-    note::warn_about_properties(source, &translated.properties);
-    translated.properties
+/// Translates the draft of a file to a source of settings.
+pub fn layer_of(path: &Path, draft: Draft) -> Result<Layer, CliError> {
+    let name = path.display().to_string();
+    Ok(Layer { properties: translate(&name, draft)?.partly_resolved(), source: Source::File(name) })
+}
+
+/// Translates settings, which may have the names of librdkafka, and warns about those that have no effect.
+pub fn translate(source: &str, draft: Draft) -> Result<Properties, CliError> {
+    let Translated { properties, warnings } = draft.translate().map_err(|problem| invalid(source, problem))?;
+    note::warn_once(source, &warnings);
+    note::warn_about_properties(source, &properties);
+    Ok(properties)
 }
 
 /// Converts an error from reading the file at `path`.

@@ -16,6 +16,7 @@ use logbus_actions::undo::Journal;
 use logbus_actions::{Action, Context, Report};
 use logbus_cli_common::run_future::run_future;
 use logbus_client::{ClientConfig, Cluster, Guard, Properties};
+use logbus_client_files::Draft;
 use logbus_connect::ConnectClusters;
 use logbus_lag::Policy;
 use logbus_machine::profiles::Profiles;
@@ -24,7 +25,7 @@ use logbus_ops::cluster::Side;
 use logbus_ops::evidence::Evidence;
 use logbus_registry::{self as registry, RegistryClient};
 use logbus_settings::{
-    BOOTSTRAP, BOOTSTRAP_VARIABLE, Inputs, Layer, PROFILE_VARIABLE, ProfileChoice, Settings, Source,
+    BOOTSTRAP, BOOTSTRAP_VARIABLE, Inputs, Layer, PROFILE_VARIABLE, Service, ServiceInput, Settings, Source,
 };
 
 /// The options of every command that connects to a cluster.
@@ -86,7 +87,7 @@ impl ConnectionArgs {
 
     /// Like [`ConnectionArgs::settings`], for other servers than the bootstrap servers.
     pub(crate) fn settings_for(&self, servers: Option<&str>) -> Result<(ClientConfig, Properties), CliError> {
-        let (config, properties) = self.client_config(&self.resolve_for(servers)?)?;
+        let (config, properties) = self.client_config(&self.resolve_for(servers, None)?)?;
         config.route().prepare(config.connect_timeout);
         nearest::note_cluster(&config);
         Ok((config, properties))
@@ -100,9 +101,9 @@ impl ConnectionArgs {
     fn client_config(&self, settings: &Settings) -> Result<(ClientConfig, Properties), CliError> {
         // A file may name its cluster in an unknown way, and another source must not take its place.
         let is_named = settings.servers_source == Source::CommandLine || self.profile.is_some();
-        if let Some(path) = self.command_config.as_ref().filter(|_| !is_named) {
+        if let Some((path, file)) = self.command_config.as_ref().zip(settings.file()).filter(|_| !is_named) {
             let is_in_environment = env_var(BOOTSTRAP_VARIABLE).or_else(|| env_var(PROFILE_VARIABLE)).is_some();
-            logbus_client_files::check_names_cluster(&self.file_properties()?, is_in_environment)
+            logbus_client_files::check_names_cluster(file, is_in_environment)
                 .map_err(|problem| client_file::invalid(&path.display().to_string(), problem))?;
         }
         let (mut config, properties) = client_config(settings)?;
@@ -115,11 +116,41 @@ impl ConnectionArgs {
 
     /// Reads all sources of settings, and resolves them.
     pub(crate) fn resolve(&self) -> Result<Settings, CliError> {
-        self.resolve_for(None)
+        self.resolve_for(None, None)
     }
 
-    fn resolve_for(&self, other_servers: Option<&str>) -> Result<Settings, CliError> {
-        let mut typed = client_file::of_pairs("-X", &self.extra)?;
+    /// Like [`ConnectionArgs::resolve`], for a command that contacts a service. `url` is the value of its option.
+    pub(crate) fn resolve_service(&self, service: Service, url: Option<&str>) -> Result<Settings, CliError> {
+        let input = ServiceInput { service, typed: url.map(str::to_owned), variable: env_var(service.variable()) };
+        self.resolve_for(None, Some(input))
+    }
+
+    fn resolve_for(&self, other_servers: Option<&str>, service: Option<ServiceInput>) -> Result<Settings, CliError> {
+        let inputs = Inputs {
+            typed_profile: self.profile.clone(),
+            profile_variable: env_var(PROFILE_VARIABLE),
+            bootstrap_variable: env_var(BOOTSTRAP_VARIABLE),
+            other_servers: other_servers.map(str::to_owned),
+            ..Inputs::default()
+        };
+        resolve(Inputs { layers: self.layers(&inputs)?, service, ..inputs })
+    }
+
+    /// Translates the options and the file. As in kcat, each part of a login may come from another source.
+    fn layers(&self, others: &Inputs) -> Result<Vec<Layer>, CliError> {
+        let (mut pairs, mut options) = (self.extra.clone(), Draft::default());
+        let mut file = self.command_config.as_deref().map(client_file::draft).transpose()?;
+        file.iter_mut().for_each(|file| file.merge_login(&mut pairs));
+        pairs.iter().for_each(|(key, value)| options.set(key, value));
+        let servers = self.bootstrap.clone().or_else(|| options.servers()).or_else(|| file.as_ref()?.servers());
+        let weakest = file.as_mut().unwrap_or(&mut options);
+        if weakest.has_credentials() {
+            let properties = servers.map(|servers| (BOOTSTRAP.to_owned(), servers)).into_iter().collect();
+            let source = if self.bootstrap.is_some() { Source::CommandLine } else { Source::File(String::new()) };
+            let inputs = Inputs { layers: vec![Layer { source, properties }], ..others.clone() };
+            weakest.inherit_login(&inputs.resolve(load_profile)?.properties);
+        }
+        let mut typed = client_file::translate("-X", options)?;
         if let Some(servers) = &self.bootstrap {
             if typed.get(BOOTSTRAP).is_some_and(|other| other != servers) {
                 return Err(CliError::usage(format!("-b and -X {BOOTSTRAP} differ")).with_hint("remove one of them"));
@@ -127,15 +158,8 @@ impl ConnectionArgs {
             typed.set(BOOTSTRAP, servers);
         }
         self.route.apply(&mut typed)?;
-        let typed = Layer { source: Source::CommandLine, properties: typed };
-        resolve(Inputs {
-            layers: [typed].into_iter().chain(client_file::layer(self.command_config.as_deref())?).collect(),
-            typed_profile: self.profile.clone(),
-            profile_variable: env_var(PROFILE_VARIABLE),
-            bootstrap_variable: env_var(BOOTSTRAP_VARIABLE),
-            ignores_current_profile: false,
-            other_servers: other_servers.map(str::to_owned),
-        })
+        let file = self.command_config.as_deref().zip(file).map(|(path, file)| client_file::layer_of(path, file));
+        Ok([Layer { source: Source::CommandLine, properties: typed }].into_iter().chain(file.transpose()?).collect())
     }
 
     /// Returns the effective properties.
@@ -151,46 +175,33 @@ impl ConnectionArgs {
 
     /// Returns the Connect cluster that a name or a URL selects, or else all that are configured.
     pub fn connect_clusters(&self, name: Option<&str>, url: Option<&str>) -> Result<Option<ConnectClusters>, CliError> {
-        let properties = self.properties()?;
-        let from_env = self.url_from_env("LOGBUS_CONNECT_URL", logbus_connect::is_configured, &properties)?;
-        Ok(ConnectClusters::select(name, url.or(from_env.as_deref().filter(|_| name.is_none())), &properties)?)
+        let settings = self.resolve_connect(name, url)?;
+        let url = settings.service_url.as_ref().map(|(url, _)| url.as_str());
+        Ok(ConnectClusters::select(name, url, &settings.properties.resolved()?)?)
+    }
+
+    /// Like [`ConnectionArgs::resolve_service`]. The variable does not apply to a Connect cluster that is named.
+    pub(crate) fn resolve_connect(&self, name: Option<&str>, url: Option<&str>) -> Result<Settings, CliError> {
+        let variable = env_var(Service::Connect.variable()).filter(|_| name.is_none());
+        self.resolve_for(
+            None,
+            Some(ServiceInput { service: Service::Connect, typed: url.map(str::to_owned), variable }),
+        )
     }
 
     /// Returns a client for the Schema Registry, if one is configured.
     pub(crate) fn registry_client(&self, url: Option<&str>) -> Result<Option<RegistryClient>, CliError> {
-        let properties = self.properties()?;
-        let from_env = self.url_from_env(registry::URL_VARIABLE, has_registry, &properties)?;
-        let client = RegistryClient::from_properties(url.or(from_env.as_deref()), &properties)?;
+        let settings = self.resolve_service(Service::Registry, url)?;
+        let url = settings.service_url.as_ref().map(|(url, _)| url.as_str());
+        let client = RegistryClient::from_properties(url, &settings.properties.resolved()?)?;
         Ok(client.map(|client| client.with_timeout(self.timeout())))
     }
 
     /// Returns the URLs of the Schema Registry from the environment or the properties.
     pub(crate) fn registry_url(&self) -> Result<Option<String>, CliError> {
-        let properties = self.properties()?;
-        let from_env = self.url_from_env(registry::URL_VARIABLE, has_registry, &properties)?;
-        Ok(from_env.or_else(|| properties.get(registry::URL_CONFIG).map(str::to_owned)))
-    }
-
-    /// Returns a service's URL from the environment, unless the user named a profile or file that has one. This is the
-    /// same order of precedence as for the bootstrap servers.
-    fn url_from_env(
-        &self,
-        variable: &str,
-        has_url: fn(&Properties) -> bool,
-        properties: &Properties,
-    ) -> Result<Option<String>, CliError> {
-        let is_profile_named = self.profile.is_some() || env_var(PROFILE_VARIABLE).is_some();
-        let is_named = is_profile_named && has_url(properties) || has_url(&self.file_properties()?);
-        let url = env_var(variable).filter(|_| !is_named);
-        if url.is_some()
-            && let Some((profile, _)) = self.resolve()?.profile
-        {
-            static WARNED: std::sync::Once = std::sync::Once::new();
-            WARNED.call_once(|| {
-                note!("warning: {variable} is used, and may belong to another cluster than profile {profile}");
-            });
-        }
-        Ok(url)
+        let settings = self.resolve_service(Service::Registry, None)?;
+        let configured = settings.properties.resolved()?.get(registry::URL_CONFIG).map(str::to_owned);
+        Ok(settings.service_url.map(|(url, _)| url).or(configured))
     }
 
     /// Returns whether nothing selects a cluster, so that the local broker is meant.
@@ -206,10 +217,6 @@ impl ConnectionArgs {
     /// Returns the timeout for the whole operation.
     pub fn timeout(&self) -> Duration {
         self.timeout.unwrap_or(DEFAULT_TIMEOUT)
-    }
-
-    fn file_properties(&self) -> Result<Properties, CliError> {
-        self.command_config.as_deref().map_or_else(|| Ok(Properties::default()), client_file::load)
     }
 
     /// Returns options that select this cluster in a script, which may run with a different current profile.
@@ -261,7 +268,7 @@ impl ConnectionArgs {
 impl ConnectionArgs {
     /// Returns the context of a command's actions.
     pub fn context(&self) -> Result<Context, CliError> {
-        let (command_options, journal) = (self.typed_options(), Some(Journal::of_user()));
+        let (command_options, journal) = (self.typed_options(), Journal::of_user());
         Ok(Context { command_options, journal, ..Context::new(self.cluster()?) })
     }
 
@@ -275,13 +282,11 @@ impl ConnectionArgs {
         confirm::act(&self.context()?, action, dry_run, yes)
     }
 
-    /// Returns the context of an action that sends nothing to brokers. Only the profile's restrictions apply to it.
-    pub fn context_without_brokers(&self) -> Result<Context, CliError> {
+    /// Returns the context of an action on a service. It sends nothing to brokers, so only the guards apply to it.
+    pub fn service_context(&self, service: Service, settings: &Settings) -> Result<Context, CliError> {
         let mut config = ClientConfig::new(Vec::new());
-        let settings = self.resolve()?;
         config.guard = Guard::from_properties(&settings.properties.resolved()?)?;
-        let hidden = settings.profile.filter(|(_, choice)| *choice != ProfileChoice::Typed);
-        config.guard.set_notice(hidden.map(|(name, choice)| format!("using {}", Source::Profile(name, choice))));
+        config.guard.set_notice(settings.service_notice(service));
         Ok(Context { command_options: self.typed_options(), ..Context::new(Cluster::new(config)) })
     }
 
@@ -330,20 +335,23 @@ impl ConnectionArgs {
 
 /// Resolves settings with the user's profiles, and prints the warnings.
 pub(crate) fn resolve(inputs: Inputs) -> Result<Settings, CliError> {
-    let settings = inputs.resolve(|name| {
-        let name = match (name, Profiles::of_user()) {
-            (Some(name), _) => Some(name.to_owned()),
-            (None, Ok(profiles)) => profiles.current()?,
-            // Without a home directory there are no profiles, which is not an error.
-            (None, _) => None,
-        };
-        let Some(name) = name else { return Ok::<_, CliError>(None) };
-        let profile = Profiles::of_user()?.load(&name)?;
-        note::warn_about_properties(&format!("profile {name}"), &profile);
-        Ok(Some((name, profile.partly_resolved())))
-    })?;
+    let settings = inputs.resolve(load_profile)?;
     note::warn_once("", &settings.warnings);
     Ok(settings)
+}
+
+/// Loads the named profile, or else the current one.
+fn load_profile(name: Option<&str>) -> Result<Option<(String, Properties)>, CliError> {
+    let name = match (name, Profiles::of_user()) {
+        (Some(name), _) => Some(name.to_owned()),
+        (None, Ok(profiles)) => profiles.current()?,
+        // Without a home directory there are no profiles, which is not an error.
+        (None, _) => None,
+    };
+    let Some(name) = name else { return Ok(None) };
+    let profile = Profiles::of_user()?.load(&name)?;
+    note::warn_about_properties(&format!("profile {name}"), &profile);
+    Ok(Some((name, profile.partly_resolved())))
 }
 
 /// Returns the client config for resolved settings, and their properties.
@@ -351,7 +359,7 @@ pub(crate) fn client_config(settings: &Settings) -> Result<(ClientConfig, Proper
     let properties = settings.properties.resolved()?;
     let Some(servers) = &settings.servers else {
         let error = CliError::failed(format!("{} has no {BOOTSTRAP}", settings.servers_source));
-        return Err(error.with_hint("add it to the profile's file, or create the profile again with -b and --force"));
+        return Err(error.with_hint("add them with `logbus profiles set NAME -b HOST:PORT`"));
     };
     // The servers of a file or a profile may be a placeholder.
     let is_in_properties = settings.properties.get(BOOTSTRAP) == Some(servers);
@@ -360,12 +368,8 @@ pub(crate) fn client_config(settings: &Settings) -> Result<(ClientConfig, Proper
     Ok((config, properties))
 }
 
-fn has_registry(properties: &Properties) -> bool {
-    properties.get(registry::URL_CONFIG).is_some()
-}
-
 /// Returns an environment variable, unless it is unset or empty.
-fn env_var(name: &str) -> Option<String> {
+pub(crate) fn env_var(name: &str) -> Option<String> {
     std::env::var(name).ok().filter(|value| !value.is_empty())
 }
 
@@ -378,6 +382,15 @@ pub struct Controllers {
 }
 
 impl ConnectionArgs {
+    /// Like [`ConnectionArgs::context`], and returns whether it connects to brokers or controllers.
+    pub fn context_on(&self, controllers: &Controllers) -> Result<(Context, Side), CliError> {
+        match self.cluster_or_controllers(controllers)? {
+            (_, Side::Brokers) => Ok((self.context()?, Side::Brokers)),
+            // The journal identifies a cluster by its brokers.
+            (cluster, side) => Ok((Context::new(cluster), side)),
+        }
+    }
+
     /// Returns a cluster handle, and whether it connects to brokers or controllers.
     pub fn cluster_or_controllers(&self, controllers: &Controllers) -> Result<(Cluster, Side), CliError> {
         match &controllers.bootstrap_controller {

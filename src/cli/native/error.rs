@@ -31,13 +31,6 @@ impl CliError {
         CliError { exit: Exit::Failed, message, details: Vec::new(), hint: None }
     }
 
-    /// Appends a line to the details.
-    #[must_use]
-    pub(crate) fn with_extra_detail(mut self, line: String) -> CliError {
-        self.details.push(line);
-        self
-    }
-
     /// Creates a usage error.
     pub fn usage(message: impl Into<String>) -> CliError {
         CliError { exit: Exit::Usage, ..CliError::failed(message) }

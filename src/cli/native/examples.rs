@@ -34,11 +34,11 @@ pub const EXAMPLES: &[(&str, &str)] = &[
     ),
     (
         "topics delete",
-        "logbus topics delete old-clicks                  show what would be deleted\nlogbus topics delete old-clicks --yes",
+        "logbus topics delete old-clicks                  show what would be deleted\nlogbus topics delete old-clicks --execute",
     ),
     (
         "topics trim",
-        "logbus topics trim clicks --time -7d             show what would be deleted\nlogbus topics trim clicks --time -7d --yes",
+        "logbus topics trim clicks --time -7d             show what would be deleted\nlogbus topics trim clicks --time -7d --execute",
     ),
     (
         "produce",
@@ -74,7 +74,7 @@ pub const EXAMPLES: &[(&str, &str)] = &[
     (
         "schemas delete",
         "logbus schemas delete shipments-value            show what would be deleted\n\
-         logbus schemas delete shipments-value --version 1 --yes",
+         logbus schemas delete shipments-value --version 1 --execute",
     ),
     (
         "schemas compatibility",
@@ -87,7 +87,7 @@ pub const EXAMPLES: &[(&str, &str)] = &[
          logbus schemas mode shipments-value --unset",
     ),
     ("schemas export", "logbus schemas export --out schemas.json"),
-    ("schemas import", "logbus schemas import -f schemas.json --yes"),
+    ("schemas import", "logbus schemas import -f schemas.json --execute"),
     (
         "connect list",
         "logbus connect list\n\
@@ -106,7 +106,7 @@ pub const EXAMPLES: &[(&str, &str)] = &[
     (
         "connect update",
         "logbus connect update orders-sink --set tasks.max=4          show the diff\n\
-         logbus connect update -f clicks-sink.json --yes              replace the whole config",
+         logbus connect update -f clicks-sink.json --execute              replace the whole config",
     ),
     ("connect validate", "logbus connect validate -f clicks-sink.json"),
     ("connect pause", "logbus connect pause orders-sink"),
@@ -120,7 +120,7 @@ pub const EXAMPLES: &[(&str, &str)] = &[
     (
         "connect delete",
         "logbus connect delete audit-sink                 show what would be deleted\n\
-         logbus connect delete audit-sink --yes",
+         logbus connect delete audit-sink --execute",
     ),
     (
         "connect offsets",
@@ -138,11 +138,11 @@ pub const EXAMPLES: &[(&str, &str)] = &[
     ("groups describe", "logbus groups describe billing\nlogbus groups describe billing --members -o json"),
     (
         "groups delete",
-        "logbus groups delete old-billing                 show what would be deleted\nlogbus groups delete old-billing --yes",
+        "logbus groups delete old-billing                 show what would be deleted\nlogbus groups delete old-billing --execute",
     ),
     (
         "groups delete-offsets",
-        "logbus groups delete-offsets billing --topic clicks\nlogbus groups delete-offsets billing --topic clicks:0 --yes",
+        "logbus groups delete-offsets billing --topic clicks\nlogbus groups delete-offsets billing --topic clicks:0 --execute",
     ),
     (
         "lag",
@@ -211,7 +211,7 @@ pub const EXAMPLES: &[(&str, &str)] = &[
     ("acls list", "logbus acls list\nlogbus acls list --topic clicks"),
     (
         "acls remove",
-        "logbus acls remove --topic clicks --principal User:alice\nlogbus acls remove --topic clicks --principal User:alice --yes",
+        "logbus acls remove --topic clicks --principal User:alice\nlogbus acls remove --topic clicks --principal User:alice --execute",
     ),
     ("tokens create", "logbus tokens create --renewer User:alice"),
     ("tokens list", "logbus tokens list"),
@@ -232,7 +232,7 @@ pub const EXAMPLES: &[(&str, &str)] = &[
         "logbus partitions reassign move orders:0,1 --onto 1,2,3\nlogbus partitions reassign move orders:2 --replicas 3,1,2 --execute",
     ),
     ("partitions reassign status", "logbus partitions reassign status --sample 0s"),
-    ("partitions reassign cancel", "logbus partitions reassign cancel --yes"),
+    ("partitions reassign cancel", "logbus partitions reassign cancel --execute"),
     ("transactions list", "logbus transactions list\nlogbus transactions list --state Ongoing"),
     ("transactions describe", "logbus transactions describe payments-1"),
     ("transactions find-hanging", "logbus transactions find-hanging --older-than 30m"),
@@ -244,7 +244,7 @@ pub const EXAMPLES: &[(&str, &str)] = &[
     ("explain throttle", "logbus explain throttle reports\nlogbus explain throttle reports --user alice -o json"),
     (
         "transactions abort",
-        "logbus transactions abort payments-1             by transactional id; add --yes to abort it\n\
+        "logbus transactions abort payments-1             by transactional id; add --execute to abort it\n\
          logbus transactions abort clicks:0 --start-offset 4711",
     ),
     (

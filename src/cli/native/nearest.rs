@@ -26,6 +26,12 @@ pub(crate) fn note_error(message: &str) {
     SEEN.lock().1 |= ["does not exist", "no such", "not found"].iter().any(|words| message.contains(words));
 }
 
+/// Returns the name in `known` that `text` spells in any case. Brokers ignore a filter that they do not know.
+pub(crate) fn one_of(known: &[&str], text: &str) -> Result<String, String> {
+    let found = known.iter().find(|name| name.eq_ignore_ascii_case(text.trim()));
+    found.map(|name| (*name).to_owned()).ok_or_else(|| format!("expected one of {}", known.join(", ")))
+}
+
 /// Returns the subcommand of `command` that is most similar to `word`.
 pub(crate) fn subcommand<'a>(command: &'a Command, word: &str) -> Option<&'a str> {
     let names = || command.get_subcommands().filter(|sub| !sub.is_hide_set()).map(Command::get_name);

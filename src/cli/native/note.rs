@@ -31,6 +31,16 @@ pub fn warn(messages: &[String]) {
     }
 }
 
+/// Warns about a typed time in the future. In a preview, also prints how the time was understood.
+pub fn time(ms: i64, is_preview: bool) {
+    let now = logbus_model::TimestampMs::now().0;
+    match logbus_text::times::future_warning(ms, now) {
+        Some(warning) => warn_once("", &[warning]),
+        None if is_preview => note!("note: {}", logbus_text::times::as_understood(ms, now)),
+        None => {}
+    }
+}
+
 /// The client's warnings that wait for the end of [`with_client_warnings_deferred`].
 static DEFERRED: Mutex<Option<Vec<String>>> = Mutex::new(None);
 

@@ -20,7 +20,7 @@ use logbus_text::display;
 pub struct Totals {
     /// The number of records that were printed.
     pub records: u64,
-    /// Their size in the log.
+    /// The size of their keys and values.
     pub bytes: u64,
     /// The number of records that a search has examined.
     pub scanned: u64,
@@ -178,7 +178,8 @@ impl Printer<'_> {
                 scanned = *count;
             }
             self.totals.records += 1;
-            self.totals.bytes += record.size_in_bytes as u64;
+            self.totals.bytes +=
+                [record.key, record.value].iter().flatten().map(|bytes| bytes.len() as u64).sum::<u64>();
             written = self.format.write(&records.topic, records.partition, record, self.decoder, &mut scratch, out);
             written.is_ok() && !self.is_full()
         };

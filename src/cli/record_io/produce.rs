@@ -165,7 +165,7 @@ impl Sender<'_> {
                     }
                 }
                 sent.records += 1;
-                sent.bytes += line.len() as u64;
+                sent.bytes += (line.len() - self.find_separator(line).map_or(0, |found| found.len())) as u64;
             }
         }
     }
@@ -262,13 +262,20 @@ impl Sender<'_> {
         })
     }
 
+    /// `\t` means a tab, as in a template of `consume`, unless the line has these two characters.
+    fn find_separator(&self, line: &[u8]) -> Option<std::ops::Range<usize>> {
+        let find = |text: &str| memchr::memmem::find(line, text.as_bytes()).map(|at| at..at + text.len());
+        let separator = self.key_separator?;
+        find(separator).or_else(|| (separator == "\\t").then(|| find("\t"))?)
+    }
+
     fn split<'a>(&'a self, line: &'a [u8], number: u64) -> Result<KeyAndValue<'a>, ActionError> {
         let null = |text: &'a [u8]| (self.null.map(str::as_bytes) != Some(text)).then_some(text);
         let Some(separator) = self.key_separator else {
             return Ok((self.key.map(str::as_bytes), null(line)));
         };
-        match memchr::memmem::find(line, separator.as_bytes()) {
-            Some(at) => Ok((null(&line[..at]), null(&line[at + separator.len()..]))),
+        match self.find_separator(line) {
+            Some(found) => Ok((null(&line[..found.start]), null(&line[found.end..]))),
             None => {
                 let shown: String = String::from_utf8_lossy(line).chars().take(60).collect();
                 Err(ActionError::failed(format!(

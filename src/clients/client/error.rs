@@ -291,6 +291,9 @@ impl ClientError {
             ClientError::Unsupported { .. } => {
                 "`logbus brokers api-versions` shows the versions that the broker supports".into()
             }
+            ClientError::Guarded { profile, .. } if profile.is_empty() => {
+                "`logbus doctor` shows where each setting comes from".into()
+            }
             ClientError::Guarded { profile, .. } => {
                 let show = SuggestedCommand::new("profiles show").arg(profile);
                 format!("choose another profile with -C, or change this one: `{show}`")

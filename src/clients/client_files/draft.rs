@@ -5,6 +5,13 @@ use std::path::PathBuf;
 use crate::dialect::Dialect;
 use crate::{Privileged, Problem, Translated, librdkafka, trust};
 use logbus_client::Properties;
+use logbus_credentials::jaas;
+
+const JAAS: &str = "sasl.jaas.config";
+/// librdkafka's configs for a login with a password, each with its option in a JAAS entry.
+const CREDENTIALS: [(&str, &str); 2] = [("sasl.username", "username"), ("sasl.password", "password")];
+/// The configs that select the kind of login. The second and the third are the same.
+const LOGIN_KIND: [&str; 3] = ["security.protocol", "sasl.mechanism", "sasl.mechanisms"];
 
 /// The settings of one cluster, under the names of the Java client or of librdkafka.
 #[derive(Default)]
@@ -21,12 +28,61 @@ impl Draft {
         Draft { values, dialect, ..Draft::default() }
     }
 
-    /// Sets or replaces a setting.
+    /// Starts from settings that are translated already, such as those of a profile.
+    pub fn of_translated(values: Properties) -> Draft {
+        Draft::new(values, Dialect::Java)
+    }
+
+    /// Sets or replaces a setting. A username or a password replaces that part of a JAAS entry.
     pub fn set(&mut self, key: &str, value: &str) {
         if key == crate::BOOTSTRAP {
             self.values.remove(librdkafka::BROKER_LIST);
+        } else if LOGIN_KIND[1..].contains(&key) {
+            LOGIN_KIND[1..].iter().for_each(|spelling| self.values.remove(spelling));
+        } else if is_credential(key)
+            && let Some(entry) = self.take(JAAS)
+        {
+            self.fill_credentials(&entry);
         }
         self.values.set(key, value);
+    }
+
+    /// Takes the settings of a login from the stronger `pairs`, so that it is translated as a whole, as kcat does.
+    pub fn merge_login(&mut self, pairs: &mut Vec<(String, String)>) {
+        let has = |is_wanted: fn(&str) -> bool| pairs.iter().any(|(key, _)| is_wanted(key));
+        if (has(is_credential) || self.has_credentials()) && !has(|key| key == JAAS) {
+            for (key, value) in pairs.extract_if(.., |(key, _)| is_credential(key) || LOGIN_KIND.contains(&&**key)) {
+                self.set(&key, &value);
+            }
+        }
+    }
+
+    /// Returns whether it has a username or a password that are not in a JAAS entry.
+    pub fn has_credentials(&self) -> bool {
+        self.get(JAAS).is_none() && CREDENTIALS.iter().any(|(key, _)| self.get(key).is_some())
+    }
+
+    /// Completes such credentials with the login of a weaker source.
+    pub fn inherit_login(&mut self, weaker: &Properties) {
+        let [protocol, mechanism, other_spelling] = LOGIN_KIND;
+        let missing = [protocol].into_iter().chain(self.get(other_spelling).is_none().then_some(mechanism));
+        for key in missing {
+            weaker.get(key).into_iter().for_each(|value| self.set_default(key, value));
+        }
+        self.fill_credentials(weaker.get(JAAS).unwrap_or_default());
+    }
+
+    /// Returns the bootstrap servers.
+    pub fn servers(&self) -> Option<String> {
+        let list = self.get(crate::BOOTSTRAP).or_else(|| self.get(librdkafka::BROKER_LIST))?;
+        Some(librdkafka::with_ports(list.split(','), librdkafka::DEFAULT_PORT).join(","))
+    }
+
+    fn fill_credentials(&mut self, jaas_entry: &str) {
+        let Some(module) = jaas::parse_setting(jaas_entry).ok().and_then(|mut all| all.pop()) else { return };
+        for (key, option) in CREDENTIALS {
+            module.option(option).into_iter().for_each(|value| self.set_default(key, value));
+        }
     }
 
     /// Returns the settings that need the user's consent.
@@ -74,5 +130,41 @@ impl Draft {
         }
         self.warnings.push(problem.message);
         Ok(())
+    }
+}
+
+fn is_credential(key: &str) -> bool {
+    CREDENTIALS.iter().any(|(name, _)| *name == key)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn properties(pairs: &str) -> Properties {
+        Properties::parse(pairs.replace(' ', "\n").as_bytes()).unwrap()
+    }
+
+    /// Returns the username and the password with which a kcat file and `-X` log in, over a profile of `root`.
+    fn login(file: &str, options: &[(&str, &str)]) -> [String; 2] {
+        const SCRAM: &str = "security.protocol=SASL_SSL sasl.mechanism=SCRAM-SHA-512";
+        let profile =
+            Draft::new(properties(&format!("{SCRAM} sasl.username=root sasl.password=r")), Dialect::Librdkafka);
+        let mut draft = Draft::new(properties(&file.replace("SCRAM", SCRAM)), Dialect::Librdkafka);
+        draft.merge_login(&mut options.iter().map(|(key, value)| (key.to_string(), value.to_string())).collect());
+        draft.inherit_login(&profile.translate().unwrap().properties);
+        let Translated { properties, warnings } = draft.translate().unwrap();
+        assert_eq!(warnings, [""; 0]);
+        let module = jaas::parse_setting(properties.get(JAAS).unwrap()).unwrap().remove(0);
+        CREDENTIALS.map(|(_, option)| module.option(option).unwrap().to_owned())
+    }
+
+    #[test]
+    fn each_part_of_a_login_comes_from_the_strongest_source_that_has_it() {
+        let (alice, password) = (("sasl.username", "alice"), ("sasl.password", "a"));
+        assert_eq!(login("SCRAM sasl.username=admin sasl.password=x", &[alice, password]), ["alice", "a"]);
+        assert_eq!(login("SCRAM sasl.username=admin", &[password]), ["admin", "a"]);
+        assert_eq!(login("sasl.username=bob sasl.password=b", &[]), ["bob", "b"]);
+        assert_eq!(login("", &[password]), ["root", "a"]);
     }
 }

@@ -16,7 +16,8 @@ pub const REGISTRY: &str = "schema.registry.";
 /// A shell command for librdkafka, and the path of a program for Java.
 pub const KINIT: &str = "sasl.kerberos.kinit.cmd";
 
-const DEFAULT_PORT: u16 = 9092;
+/// The port of a server that has none.
+pub const DEFAULT_PORT: u16 = 9092;
 
 /// Returns whether only librdkafka has this config, and it selects the cluster or the credentials.
 fn is_connection_config(key: &str) -> bool {

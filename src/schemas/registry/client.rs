@@ -266,6 +266,12 @@ impl RegistryClient {
         self.get(format!("{}/referencedby", version_path(subject, Some(version))?)).await
     }
 
+    /// Returns an error if the settings forbid every change.
+    #[doc(hidden)]
+    pub fn check_may_change(&self) -> Result<()> {
+        Ok(self.guard.check_change("changing a subject")?)
+    }
+
     /// Returns an error if the profile forbids deleting from a subject.
     pub fn check_may_delete(&self, subject: &str) -> Result<()> {
         Ok(check_may_delete(&self.guard, subject)?)

@@ -18,7 +18,7 @@ pub struct Wanted {
 }
 
 /// A difference between a subject and its declaration.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq)]
 pub struct Change {
     /// The subject.
     pub subject: String,
@@ -29,7 +29,7 @@ pub struct Change {
 }
 
 /// The request that applies a change.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq)]
 pub enum Step {
     /// Sets the compatibility level.
     SetCompatibility {

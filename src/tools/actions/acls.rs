@@ -35,7 +35,7 @@ pub struct Plan {
     changed: BTreeSet<Acl>,
     /// Their resources to which no other ACL applies.
     uncovered: BTreeSet<Pattern>,
-    /// The prefixed pattern that a filter for `NAME*` was probably meant to match.
+    /// The prefixed pattern that a filter for `NAME` or `NAME*` was probably meant to match.
     meant: Option<Pattern>,
     /// Whether these facts were read.
     is_known: bool,
@@ -60,9 +60,9 @@ impl Action for ChangeAcls {
         let add = |acl| command("acls add", if denies(acl) { "--deny" } else { "--allow" }, acl);
         let remove = |acl| {
             command("acls remove", "--principal", acl).flag(if denies(acl) {
-                "--denying --yes"
+                "--denying --execute"
             } else {
-                "--allowing --yes"
+                "--allowing --execute"
             })
         };
         match &self.0 {
@@ -192,13 +192,18 @@ fn only_match(filter: &Filter) -> Option<Acl> {
 
 fn meant_as_prefix(filter: &Filter, existing: &BTreeSet<&Acl>, matched: &BTreeSet<Acl>) -> Option<Pattern> {
     let name = filter.name.as_deref().filter(|name| matched.iter().all(|acl| acl.pattern.name != *name))?;
-    let meant = Pattern { kind: filter.kind, name: name.strip_suffix('*')?.to_owned(), pattern: PatternType::Prefixed };
+    let meant = Pattern {
+        kind: filter.kind,
+        name: name.strip_suffix('*').unwrap_or(name).to_owned(),
+        pattern: PatternType::Prefixed,
+    };
     let is_selected = |acl: &&Acl| filter.principal.as_ref().is_none_or(|principal| *principal == acl.entry.principal);
-    existing.iter().any(|acl| acl.pattern == meant && is_selected(acl)).then_some(meant)
+    let is_missed = filter.pattern == PatternType::Literal || name.ends_with('*');
+    (is_missed && existing.iter().any(|acl| acl.pattern == meant && is_selected(acl))).then_some(meant)
 }
 
 fn prefix_error(meant: &Pattern) -> ActionError {
-    ActionError::failed(format!("the ACLs on {} stay, because the * in a name is no wildcard", resources(meant)))
+    ActionError::failed(format!("the ACLs on {} stay, because only --prefixed selects a prefix", resources(meant)))
         .with_hint(format!("pass {} with --prefixed", logbus_model::shell_word(&meant.name)))
 }
 

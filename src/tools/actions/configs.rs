@@ -17,7 +17,7 @@ use logbus_model::SuggestedCommand;
 use logbus_ops::configs::impact::{Impact, ValueChange, preview};
 use logbus_ops::configs::{self, Change, Resource, ResourceType, Source};
 use logbus_ops::tiering::protection;
-use logbus_text::{display, table::Table};
+use logbus_text::table::Table;
 
 /// Changes the configs of one resource.
 pub struct AlterConfigs {
@@ -150,7 +150,7 @@ impl Action for AlterConfigs {
             return Ok((report, impact.clone()));
         }
         report.lines.extend(impact.values.iter().map(value_line));
-        report.steps = before.iter().flat_map(|before| self.steps(before, impact)).collect();
+        report.steps = before.iter().flat_map(|before| self.steps(before, &impact.values)).collect();
         report.undo = before.as_ref().filter(|before| before.values().all(Option::is_some)).map(|before| {
             Undo::Values(
                 self.changes.iter().map(|(name, _)| (name.clone(), before.get(name).cloned().flatten())).collect(),
@@ -213,8 +213,8 @@ impl AlterConfigs {
         Ok(found)
     }
 
-    fn steps<'a>(&'a self, before: &'a Overrides, impact: &'a Impact) -> impl Iterator<Item = Step> + 'a {
-        self.changes.iter().zip(&impact.values).map(|((name, change), value)| {
+    fn steps<'a>(&'a self, before: &'a Overrides, values: &'a [ValueChange]) -> impl Iterator<Item = Step> + 'a {
+        self.changes.iter().zip(values).map(|((name, change), value)| {
             let new = match change {
                 Change::Set(new) => Some(new.clone()),
                 Change::Unset => None,
@@ -299,17 +299,6 @@ pub(crate) fn may_be_secret(name: &str) -> bool {
     ["password", "secret", "jaas", "keystore.key"].iter().any(|part| name.contains(part))
 }
 
-/// Converts a value with a unit, such as `retention.ms=7d` or `segment.bytes=1GiB`, to the number that brokers expect.
-pub fn without_unit(name: &str, value: String) -> String {
-    let number = match name.rsplit('.').next() {
-        _ if !value.ends_with(|c: char| c.is_ascii_alphabetic()) => None,
-        Some("ms") => display::parse_duration(&value).ok().map(|time| time.as_millis()),
-        Some("bytes") => display::parse_size(&value).ok().map(u128::from),
-        _ => None,
-    };
-    number.map_or(value, |number| number.to_string())
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -319,12 +308,5 @@ mod tests {
         let shows = |now: &str, new: &str| shows(Some(&Some(now.into())), &Change::Set(new.into()));
         assert!(shows("0.5", "0.50d") && shows("true", "TRUE") && shows("compact,delete", "compact, delete"));
         assert!(!shows("1000", "100") && !shows("compact,delete", "compact"));
-    }
-
-    #[test]
-    fn converts_units_and_leaves_other_values_to_the_broker() {
-        let cases =
-            [("retention.ms", "7d"), ("segment.bytes", "1MiB"), ("retention.ms", "5"), ("retention.ms", "soon")];
-        assert_eq!(cases.map(|(name, value)| without_unit(name, value.into())), ["604800000", "1048576", "5", "soon"]);
     }
 }

@@ -1,12 +1,14 @@
 //! Pauses, resumes, stops, restarts and deletes a connector. `config` creates and updates one.
 
 mod config;
+mod offsets;
 
 use std::time::Duration;
 
 use tokio::time::Instant;
 
 pub use self::config::{CreateConnector, UpdateConnector, UpdateResult};
+pub use self::offsets::{AlterOffsets, NewOffsets, OffsetsChange};
 
 use crate::command::Optional as _;
 use crate::{
@@ -84,7 +86,7 @@ impl Action for ChangeConnector {
         vec![match self.change {
             ConnectorChange::Restart(Restart::Failed) => command.flag("--failed"),
             ConnectorChange::Restart(Restart::Task(task)) => command.option("--task", task),
-            _ => command.flag_if(self.deletes(), "--yes"),
+            _ => command.flag_if(self.deletes(), "--execute"),
         }]
     }
 

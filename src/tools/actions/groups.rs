@@ -13,10 +13,11 @@ pub use delete_offsets::DeleteOffsets;
 pub use reset::{Reset, ResetOffsets};
 pub use restore::{OffsetsSource, RestoreOffsets};
 
-use crate::{ActionError, Result};
-use logbus_client::Cluster;
+use crate::{ActionError, Context, Result, undo};
+use logbus_client::{At, Cluster};
 use logbus_model::{ErrorCode, SuggestedCommand};
 use logbus_ops::groups::saved;
+use logbus_ops::usage::{self, Committing};
 use logbus_text::display;
 
 /// A topic with some of its partitions, or with `None` for all.
@@ -37,6 +38,17 @@ fn offsets_hint(group: &str) -> String {
 fn members_hint(group: &str) -> String {
     let members = SuggestedCommand::new("groups describe").arg(group).flag("--members");
     format!("stop the group's consumers first; `{members}` lists them")
+}
+
+/// Checks whether a consumer that is not a member commits these offsets. The user's own resets are no such consumer.
+async fn committing(context: &Context, group: &str, offsets: &[(At, Option<i64>)]) -> Committing {
+    let partitions = Vec::from_iter(offsets.iter().map(|(at, _)| at.clone()));
+    match Box::pin(usage::committing(&context.cluster, group, &partitions)).await {
+        Committing::Possibly | Committing::Unknown if undo::has_committed(context, group, offsets).await => {
+            Committing::No
+        }
+        committing => committing,
+    }
 }
 
 /// Refuses to create the group with the empty name. Kafka accepts its commits for old clients, but no consumer can join it.

@@ -1,17 +1,226 @@
-//! The risks and the undo of a manifest's changes. The risks are those of the actions that have the same effects.
+//! Applies a manifest. Its risks are those of the actions that have the same effects.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use crate::acls::{AclChange, ChangeAcls};
+use crate::command::Optional as _;
 use crate::credentials::AlterCredential;
 use crate::topics::{AddPartitions, DeleteTopics};
 use crate::undo::Step;
-use crate::{BoxedAction, Context, risks_of};
+use crate::{Action, ActionError, BoxedAction, Context, Purpose, Report, Resources, Result, Risk, risks_of};
+use logbus_client::{Cluster, Topics};
+use logbus_model::{SuggestedCommand, plural};
 use logbus_ops::acls::Filter;
 use logbus_ops::cluster::Side;
-use logbus_ops::manifest::{self, Change, Step as Request};
+use logbus_ops::configs::impact::Impact;
+use logbus_ops::manifest::{self, Change, Declared, Kind, Kinds, Step as Request};
 use logbus_ops::scram;
+use logbus_registry::RegistryClient;
+use logbus_registry::manifest::{self as subjects, Wanted};
+
+/// Makes the cluster and its Schema Registry match a manifest.
+pub struct ApplyManifest {
+    /// The name of the file.
+    pub file: String,
+    /// What it declares of the cluster.
+    pub declared: Declared,
+    /// What it declares of the registry.
+    pub subjects: BTreeMap<String, Wanted>,
+    /// Whether to delete what it omits.
+    pub prune: bool,
+}
+
+/// The differences from a manifest.
+#[derive(Default)]
+pub struct Differences {
+    /// Those of the cluster.
+    pub changes: Vec<Change>,
+    /// Those of the registry.
+    pub subjects: Vec<subjects::Change>,
+    /// The config names that the cluster knows.
+    pub known_names: BTreeSet<(Kind, String)>,
+}
+
+impl Differences {
+    /// Returns their number.
+    pub const fn count(&self) -> usize {
+        self.changes.len() + self.subjects.len()
+    }
+}
+
+/// A change that has failed, or would fail.
+pub struct FailedChange {
+    /// The change.
+    pub change: Change,
+    /// The reason.
+    pub reason: String,
+    /// Whether the cause is this caller's ACLs, profile or environment, so that the manifest itself may be valid.
+    pub depends_on_caller: bool,
+}
+
+/// The predicted or actual result of a manifest.
+#[derive(Default)]
+pub struct Applied {
+    /// The differences before.
+    pub differences: Arc<Differences>,
+    /// In a preview, the effects of the config changes.
+    pub impact: Impact,
+    /// The changes to the cluster that fail.
+    pub failures: Vec<FailedChange>,
+    /// After a run, a line for each change to a subject that has failed.
+    pub subject_failures: Vec<String>,
+}
+
+impl Action for ApplyManifest {
+    type Plan = Arc<Differences>;
+    type Output = Applied;
+
+    fn title(&self) -> String {
+        format!("apply {}", self.file)
+    }
+
+    fn commands(&self, _: Option<&Self::Plan>) -> Vec<SuggestedCommand> {
+        vec![SuggestedCommand::new("apply").option("-f", &self.file).flag_if(self.prune, "--prune --execute")]
+    }
+
+    async fn plan(&self, context: &Context, _: Purpose) -> Result<Self::Plan> {
+        let mut differences = Differences::default();
+        if self.concerns_cluster() {
+            check_cluster_id(&context.cluster, &self.declared).await?;
+            let read = Box::pin(manifest::read(&context.cluster, Kinds::of(&self.declared))).await?;
+            differences.changes = manifest::diff(&self.declared, &read, self.prune);
+            differences.known_names = read.names;
+        }
+        if !self.subjects.is_empty() {
+            differences.subjects = Box::pin(subjects::plan(crate::schemas::client(context)?, &self.subjects)).await?;
+        }
+        Ok(Arc::new(differences))
+    }
+
+    fn resources(&self, plan: &Self::Plan) -> Resources {
+        let deleted = plan.changes.iter().filter(|change| *change.step() == Request::DeleteTopic);
+        Resources::topics(deleted.map(|change| &change.name))
+    }
+
+    fn journal_title(&self, plan: &Self::Plan) -> String {
+        format!("apply {} of {}", plural(plan.count(), "change"), self.file)
+    }
+
+    async fn preview(&self, context: &Context, plan: &Self::Plan) -> Result<(Report, Applied)> {
+        let mut report = Report { has_changes: plan.count() > 0, ..Report::default() };
+        let mut output = Applied { differences: Arc::clone(plan), ..Applied::default() };
+        if plan.changes.is_empty() {
+            return Ok((report, output));
+        }
+        let validation = Box::pin(manifest::validate(&context.cluster, &plan.changes)).await?;
+        output.impact = Box::pin(manifest::preview(&context.cluster, &plan.changes)).await?;
+        output.impact.min_isr.extend(validation.min_isr);
+        output.failures.extend(validation.rejected.into_iter().map(|rejection| FailedChange {
+            change: rejection.change.clone(),
+            reason: rejection.reason,
+            depends_on_caller: rejection.depends_on_caller,
+        }));
+        report.warnings = Box::pin(warnings(context, &plan.changes)).await;
+        if output.impact.may_remove_records() {
+            report.risk = Risk::DeletesRecords;
+        } else if !report.warnings.is_empty() {
+            report.risk = Risk::Destructive;
+        }
+        Ok((report, output))
+    }
+
+    fn difference(&self, previewed: &Self::Plan, current: &Self::Plan) -> Option<String> {
+        let only_in = |one: &Differences, other: &Differences| {
+            let change = one.changes.iter().find(|change| !other.changes.contains(change))?;
+            Some(format!("{} changed", change.name))
+        };
+        let subjects = || (previewed.subjects != current.subjects).then(|| "a subject changed".to_owned());
+        match previewed.changes == current.changes {
+            true => subjects(),
+            false => only_in(previewed, current).or_else(|| only_in(current, previewed)),
+        }
+    }
+
+    async fn run(&self, context: &Context, plan: &Self::Plan) -> Result<(Report, Applied)> {
+        let (mut report, mut output) =
+            (Report::default(), Applied { differences: Arc::clone(plan), ..Applied::default() });
+        if !plan.subjects.is_empty() {
+            // The registry's settings may forbid what the cluster's allow.
+            crate::schemas::client(context)?.check_may_change()?;
+        }
+        if !plan.changes.is_empty() {
+            for (change, result) in Box::pin(manifest::apply(&context.cluster, &plan.changes)).await? {
+                match result {
+                    Ok(()) => report.steps.extend(step(change)),
+                    Err(reason) => {
+                        output.failures.push(FailedChange { change: change.clone(), reason, depends_on_caller: false })
+                    }
+                }
+            }
+        }
+        if !plan.subjects.is_empty() {
+            output.subject_failures = apply_subjects(crate::schemas::client(context)?, &plan.subjects).await;
+        }
+        if output.subject_failures.len() < plan.subjects.len() {
+            report.steps.push(Step::Irreversible { what: "subjects were changed".to_owned() });
+        }
+        Ok((Report { has_changes: !report.steps.is_empty(), ..report }, output))
+    }
+
+    /// Reading a large cluster again would double the time, so only the last new topic is checked.
+    async fn verify(&self, context: &Context, plan: &Self::Plan, output: &Applied) -> Result<bool> {
+        let is_created = |change: &&Change| {
+            matches!(change.step(), Request::CreateTopic { .. }) && output.failures.iter().all(|f| f.change != **change)
+        };
+        let Some(last) = plan.changes.iter().rfind(is_created) else { return Ok(true) };
+        let metadata = context.cluster.metadata(Topics::Named(std::slice::from_ref(&last.name))).await?;
+        crate::topics::find(&metadata, &last.name).map(|_| true)
+    }
+}
+
+impl ApplyManifest {
+    /// Returns whether it needs the brokers.
+    pub fn concerns_cluster(&self) -> bool {
+        !self.declared.is_empty() || self.declared.cluster.is_some()
+    }
+}
+
+/// Fails if the manifest is for a different cluster.
+async fn check_cluster_id(cluster: &Cluster, declared: &Declared) -> Result<()> {
+    let actual = cluster.metadata(Topics::None).await?.cluster_id;
+    let Some(wanted) = declared.cluster.as_ref().filter(|_| declared.cluster != actual) else { return Ok(()) };
+    Err(ActionError::blocked(
+        format!(
+            "the manifest is for cluster {wanted}, but the cluster ID is {}",
+            actual.as_deref().unwrap_or("unknown")
+        ),
+        "use -b to connect to the right cluster, or correct `cluster:` in the manifest",
+    ))
+}
+
+/// Changes the subjects, and returns one line for each change that failed.
+async fn apply_subjects(registry: &RegistryClient, changes: &[subjects::Change]) -> Vec<String> {
+    let mut failures: Vec<(&str, String)> = Vec::new();
+    for change in changes {
+        // A schema must not be registered under the wrong level, or refer to an outdated version.
+        let needs = |failed: &str| match &change.step {
+            subjects::Step::Register { definition, .. } => {
+                change.subject == failed || definition.references.iter().any(|each| each.subject == failed)
+            }
+            subjects::Step::SetCompatibility { .. } => false,
+        };
+        let result = match failures.iter().find(|(failed, _)| needs(failed)) {
+            Some((failed, _)) => Err(format!("skipped, because a change of {failed} failed")),
+            None => change.apply(registry).await.map_err(|error| error.to_string()),
+        };
+        failures.extend(result.err().map(|why| (change.subject.as_str(), why)));
+    }
+    failures.into_iter().map(|(subject, why)| format!("subject {subject}: {why}")).collect()
+}
 
 /// Returns the warnings about the changes. Those about configs are in their impact.
-pub async fn warnings(context: &Context, changes: &[Change]) -> Vec<String> {
+async fn warnings(context: &Context, changes: &[Change]) -> Vec<String> {
     let (mut warnings, mut names, mut added, mut removed) = (Vec::new(), Vec::new(), Vec::new(), Vec::new());
     for change in changes.iter().filter(|change| change.impossible.is_none()) {
         let name = change.name.clone();
@@ -44,11 +253,11 @@ pub async fn warnings(context: &Context, changes: &[Change]) -> Vec<String> {
 }
 
 /// Returns the record of a change that was made.
-pub fn step(change: &Change) -> Option<Step> {
+fn step(change: &Change) -> Option<Step> {
     let (name, now) = (&change.name, change.now.clone());
     let irreversible = |what: String| Step::Irreversible { what };
     Some(match change.step() {
-        Request::CreateTopic { .. } => Step::NewTopic { name: name.clone() },
+        Request::CreateTopic { .. } => Step::new_topic(name),
         Request::AddPartitions(_) => irreversible(format!("topic {name} got more partitions")),
         Request::DeleteTopic => irreversible(format!("topic {name} was deleted")),
         Request::Config { .. } if crate::configs::may_be_secret(&change.what) => {

@@ -12,6 +12,7 @@ mod watcher;
 
 pub use cancel::CancelReassignments;
 pub use elect::ElectLeaders;
+pub(crate) use goal::read_assignment;
 pub use goal::{Constraints, Goal};
 pub use move_dir::MoveToLogDirs;
 pub use placement::Placement;
@@ -65,7 +66,7 @@ impl Partitions {
 }
 
 /// Returns the current metadata of each partition.
-async fn describe(cluster: &Cluster, partitions: Vec<At>) -> Result<Vec<Option<Partition>>> {
+pub(crate) async fn describe(cluster: &Cluster, partitions: Vec<At>) -> Result<Vec<Option<Partition>>> {
     let metadata =
         cluster.metadata(Topics::Named(&Resources::topics(partitions.iter().map(|at| &at.0)).topics)).await?;
     let find = |(topic, index): &At| {

@@ -38,10 +38,12 @@ pub struct Report {
     pub problems: Vec<ActionError>,
     /// After a run, how to revert it.
     pub undo: Option<Undo>,
-    /// After a run, the parts of the change that have no undo file. The journal takes them.
+    /// After a run, the parts of the change. The journal takes them, and adds those of a group's undo file.
     pub steps: Vec<Step>,
-    /// Whether the run has resumed or reverted a change of the journal. `undo last` must not select such a run.
-    pub skips_journal: bool,
+    /// Whether the run has resumed a change that the journal has already.
+    pub is_resumed: bool,
+    /// After a run, the file whose content it has applied. That may be the undo file of another change.
+    pub applied_file: Option<PathBuf>,
     /// After a run, the number under which `logbus undo` can revert it.
     pub journal_id: Option<u64>,
 }
@@ -116,6 +118,16 @@ impl Report {
         self.has_changes |= result.is_ok();
         let error = result.map(|line| self.lines.push(line)).err();
         self.items.push(Item { name: name.to_owned(), error });
+    }
+
+    /// Returns the command that reverts the change. Without a journal, that applies its undo file.
+    pub fn undo_command(&self) -> Option<SuggestedCommand> {
+        self.journal_id.map(crate::undo::command).or_else(|| self.undo.as_ref()?.command())
+    }
+
+    /// Returns the line that shows that command.
+    pub fn undo_hint(&self) -> Option<String> {
+        self.undo_command().map(|command| format!("to undo: {command}"))
     }
 
     /// Returns the errors of the resources, and then the problems.

@@ -119,6 +119,11 @@ async fn plan_and_describe(
 }
 
 impl<A: Action> Preview<A> {
+    /// Makes the change right after its preview, without reading the cluster again. No user may have been asked.
+    pub fn run_unconfirmed(self, context: &Context) -> BoxFuture<'_, Result<(Report, A::Output)>> {
+        restore_output(self.change.run_checking(context, false))
+    }
+
     /// Makes exactly the change that was previewed. Fails without a change if the preview no longer holds.
     pub fn run(self, context: &Context) -> BoxFuture<'_, Result<(Report, A::Output)>> {
         restore_output(self.change.run(context))
@@ -127,11 +132,17 @@ impl<A: Action> Preview<A> {
 
 impl PreviewedChange {
     pub(crate) fn run(self, context: &Context) -> BoxFuture<'_, Result<AnyOutcome>> {
+        self.run_checking(context, true)
+    }
+
+    fn run_checking(self, context: &Context, may_be_stale: bool) -> BoxFuture<'_, Result<AnyOutcome>> {
         let PreviewedChange { action, plan, warnings, topic_ids, privilege } = self;
         Box::pin(async move {
             (context.audit)(action.title());
             authorize(context, privilege, &action.targets(Some(&plan)))?;
-            recheck(context, &*action, &plan, &topic_ids, Purpose::Preview).await?;
+            if may_be_stale {
+                recheck(context, &*action, &plan, &topic_ids, Purpose::Preview).await?;
+            }
             execute(context, &*action, &plan, warnings).await
         })
     }

@@ -3,7 +3,7 @@
 mod add_partitions;
 mod create;
 mod delete;
-mod readers;
+pub mod readers;
 pub mod trim;
 
 pub use add_partitions::AddPartitions;
@@ -13,6 +13,8 @@ pub use trim::TrimTopic;
 
 use crate::{ActionError, Result};
 use logbus_client::{ClientError, Cluster, Metadata, Topic, Topics};
+use logbus_config::Scope;
+use logbus_config::table;
 use logbus_model::{ErrorCode, SuggestedCommand};
 use logbus_ops::Refusal;
 use logbus_ops::configs::{self, Resource};
@@ -51,6 +53,8 @@ fn refused(verb: &str, name: &str, refusal: &Refusal) -> ActionError {
         _ => refusal.text().lines().next().unwrap_or_default(),
     };
     let error = ActionError::failed(format!("cannot {verb} topic {name}: {reason}")).with_code(refusal.code);
+    let unknown = reason.strip_prefix("Unknown topic config name: ");
+    let nearest = unknown.and_then(|name| table::nearest(Scope::Topic, name.trim()));
     let hint = match refusal.code {
         _ if is_being_deleted(refusal) => "the deletion ends once every broker with one of its replicas is running",
         ErrorCode::TopicAlreadyExists => {
@@ -61,6 +65,7 @@ fn refused(verb: &str, name: &str, refusal: &Refusal) -> ActionError {
             "use at most as many replicas as `logbus brokers list` shows brokers, or start more brokers"
         }
         ErrorCode::InvalidPartitions => "the partition count must be at least 1, and can only be increased",
+        ErrorCode::InvalidConfig if nearest.is_some() => &format!("did you mean {}?", nearest.unwrap_or_default()),
         ErrorCode::InvalidConfig => {
             "`logbus configs describe --all --topic TOPIC` shows the configs of any existing topic"
         }

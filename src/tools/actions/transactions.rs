@@ -44,7 +44,7 @@ impl Action for AbortTransaction {
                 command.arg(format!("{topic}:{index}")).option("--start-offset", start)
             }
         };
-        vec![command.flag("--yes")]
+        vec![command.flag("--execute")]
     }
 
     async fn plan(&self, Context { cluster, .. }: &Context, _: Purpose) -> Result<Plan> {

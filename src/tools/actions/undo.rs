@@ -1,46 +1,47 @@
 //! `logbus undo`: the journal of the changes that were made from this machine, and the actions that revert them.
 
 mod journal;
+mod record;
 mod revert;
 mod step;
+mod topic_state;
 
 pub use journal::{ClusterIdentity, Entry, Journal};
-pub use revert::{Reversal, plan};
+pub use record::{record, record_undo_files};
+pub use revert::{LaterChanges, Reversal, plan};
 pub use step::Step;
+pub use topic_state::TopicState;
 
-use std::collections::BTreeMap;
-use std::time::Duration;
+use std::collections::BTreeSet;
+use std::path::Path;
 
-use tokio::time::{Instant, sleep};
+use crate::{Context, Result};
+use logbus_client::At;
+use logbus_model::SuggestedCommand;
 
-use crate::resources::TopicIds;
-use crate::{Context, Report, Resources};
+/// Returns the command that reverts a change.
+pub fn command(id: u64) -> SuggestedCommand {
+    SuggestedCommand::new("undo").arg(id).flag("--execute")
+}
 
-const NEW_TOPIC_TIMEOUT: Duration = Duration::from_secs(5);
-const POLL_INTERVAL: Duration = Duration::from_millis(50);
-
-/// Records a change in the context's journal, if it has one. A failure becomes a warning, because the change was made.
-pub async fn record(context: &Context, title: String, report: &mut Report) {
-    let Some(journal) = context.journal.as_ref().filter(|_| report.has_changes && !report.skips_journal) else {
-        return;
+/// Returns a warning for each later change that applying an undo file overwrites.
+pub(crate) async fn overwritten_by(context: &Context, file: &Path) -> Result<Vec<String>> {
+    let Some(entry) = context.journal.as_ref().and_then(|journal| journal.entry_of(file)) else {
+        return Ok(Vec::new());
     };
-    let mut steps = std::mem::take(&mut report.steps);
-    steps.extend(report.undo.as_ref().and_then(Step::of_file));
-    let add = async {
-        let mut cluster = ClusterIdentity::of(&context.cluster).await?;
-        let topics = Resources::topics(steps.iter().filter_map(Step::topic)).topics;
-        cluster.topic_ids = TopicIds::read(&context.cluster, &topics).await?.into_text();
-        // A broker learns of a new topic after the controller has created it.
-        let deadline = Instant::now() + NEW_TOPIC_TIMEOUT;
-        let is_unknown = |step: &Step, ids: &BTreeMap<String, String>| matches!(step, Step::NewTopic { name } if !ids.contains_key(name));
-        while steps.iter().any(|step| is_unknown(step, &cluster.topic_ids)) && Instant::now() < deadline {
-            sleep(POLL_INTERVAL).await;
-            cluster.topic_ids = TopicIds::read(&context.cluster, &topics).await?.into_text();
-        }
-        journal.add(cluster, title, steps)
+    let reversal = Box::pin(plan(context, &entry, LaterChanges::Keep)).await?;
+    Ok(reversal.changed_since.iter().map(|fact| format!("{fact}, and this overwrites that")).collect())
+}
+
+/// Returns whether recorded changes have left a group at all of these offsets, which explains their commits.
+pub(crate) async fn has_committed(context: &Context, group: &str, offsets: &[(At, Option<i64>)]) -> bool {
+    let Some(journal) = &context.journal else { return false };
+    let Ok(cluster) = ClusterIdentity::of(&context.cluster).await else { return false };
+    let (entries, _) = journal.of_cluster(&cluster).unwrap_or_default();
+    let of_group = |step| match step {
+        Step::Offset(offset) if offset.group == group => Some((offset.at(), offset.new)),
+        _ => None,
     };
-    match add.await {
-        Ok(entry) => report.journal_id = entry.is_revertible().then_some(entry.id),
-        Err(error) => report.warnings.push(format!("`logbus undo` will not list this change: {}", error.message)),
-    }
+    let committed = BTreeSet::from_iter(entries.into_iter().flat_map(|entry| entry.steps).filter_map(of_group));
+    offsets.iter().all(|offset| committed.contains(offset))
 }

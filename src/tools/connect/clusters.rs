@@ -132,6 +132,12 @@ pub fn is_configured(properties: &Properties) -> bool {
     names(properties).into_iter().any(|name| properties.get(&url_config(name)).is_some())
 }
 
+/// Returns whether a client config has the URLs of a Connect cluster.
+pub fn is_url_config(key: &str) -> bool {
+    let name = key.strip_prefix(NAMED_PREFIX).and_then(|rest| rest.split('.').next());
+    key == url_config(name.unwrap_or(DEFAULT_NAME))
+}
+
 /// Returns whether a client config identifies the user to a cluster.
 pub fn is_credential_of(cluster: &str, key: &str) -> bool {
     key.strip_prefix(&prefix(cluster)).is_some_and(|rest| is_credential(&format!("{PREFIX}{rest}")))

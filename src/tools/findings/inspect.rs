@@ -174,7 +174,7 @@ struct GroupReport {
 async fn evaluate_groups(cluster: &Cluster, inspection: &Inspection, options: &Options) -> GroupReport {
     let Options { limits, lag_reach: reach, policy, .. } = options;
     let in_records = RecordLimits { limits, reach: *reach, policy };
-    let report = |groups: Vec<GroupVerdict>, is_complete: bool, forecasts: Vec<Finding>| {
+    let report = |groups: Vec<GroupVerdict>, without_topics: &[String], is_complete: bool, forecasts: Vec<Finding>| {
         let (lag_check, high_lags) = in_records.evaluate(inspection, &groups);
         let is_complete = is_complete && inspection.lag_coverage.is_complete();
         let mut checks = Vec::from_iter([lag_check].into_iter().chain(group_lag::checks(&groups, is_complete)));
@@ -184,7 +184,7 @@ async fn evaluate_groups(cluster: &Cluster, inspection: &Inspection, options: &O
         findings.extend(high_lags.into_iter().chain(forecasts));
         if is_complete {
             let all = groups.iter().map(|group| (&*group.group, !group.topics.is_empty()));
-            let absent = group::absent_services(all, policy);
+            let absent = group::absent_services(all.chain(without_topics.iter().map(|id| (&**id, false))), policy);
             checks.iter_mut().for_each(|check| group::warn_of(check, &absent));
             findings.extend(absent);
         }
@@ -195,7 +195,7 @@ async fn evaluate_groups(cluster: &Cluster, inspection: &Inspection, options: &O
         GroupReport { groups: Vec::new(), checks: vec![lag_check, Check::unknown(CheckId::Groups, why)], findings }
     };
     match &options.groups {
-        Groups::Polled { verdicts, forecasts } => report(verdicts.clone(), true, forecasts.clone()),
+        Groups::Polled { verdicts, forecasts } => report(verdicts.clone(), &[], true, forecasts.clone()),
         Groups::Skip => unchecked("not checked", &[]),
         // The requests would wait for the nodes that do not respond.
         Groups::Measure if !inspection.facts.evidence.is_complete() => {
@@ -212,7 +212,12 @@ async fn evaluate_groups(cluster: &Cluster, inspection: &Inspection, options: &O
             match lag::measure(cluster, Query { policy, ..Query::of(None, Sample::UntilDecided(GROUP_SAMPLE)) }).await {
                 Ok(measured) => {
                     let forecasts = forecasts(cluster, &measured, policy).await;
-                    report(verdicts(&measured, policy), measured.failures.is_empty(), forecasts)
+                    report(
+                        verdicts(&measured, policy),
+                        &measured.without_topics,
+                        measured.failures.is_empty(),
+                        forecasts,
+                    )
                 }
                 Err(error) => unchecked(&error.to_string(), &[]),
             }

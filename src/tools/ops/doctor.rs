@@ -106,13 +106,21 @@ pub async fn check(config: &ClientConfig, checkup: &Checkup, on_step: &mut (dyn 
         on_step(&step);
         report.steps.push(step);
     };
-    let mut has_broker = false;
+    let (mut has_broker, mut cluster_ids) = (false, Vec::new());
     for address in &config.bootstrap {
         let mut steps = Vec::new();
         let connected = reach::reach(address, config, &mut steps).await;
         steps.into_iter().for_each(|step| record(&mut report, step));
         report.reached |= connected.is_ok();
-        has_broker |= connected.is_ok_and(|open| open.versions().ranges.contains_key(&ApiKey::Metadata.code()));
+        if let Some(open) = connected.ok().filter(|open| open.versions().ranges.contains_key(&ApiKey::Metadata.code()))
+        {
+            has_broker = true;
+            cluster_ids.extend(reach::cluster_id(&open).await.map(|id| (address.as_str(), id)));
+        }
+    }
+    if let Some(step) = reach::different_clusters(&cluster_ids) {
+        record(&mut report, step);
+        return report;
     }
     if !report.reached {
         return report;

@@ -41,7 +41,8 @@ pub struct Feature {
 pub async fn describe(cluster: &Cluster, side: Side) -> Result<Features> {
     let cluster = cluster::administrator(cluster, side).await?;
     let connection = cluster.connection(Target::Any).await?;
-    let response = &connection.versions().response;
+    // The response from the start of the connection has the levels of that time.
+    let response = connection.send(&logbus_client::api_versions_request()).await?;
     let mut features: BTreeMap<&str, Feature> = BTreeMap::new();
     for f in &response.supported_features {
         let feature = Feature { name: f.name.clone(), min: f.min_version, max: f.max_version, finalized: 0 };

@@ -92,8 +92,8 @@ pub async fn committing(cluster: &Cluster, group: &str, partitions: &[At]) -> Co
 pub(crate) struct Use {
     /// Whether a consumer that is not a member commits on a schedule.
     pub(crate) is_committing: bool,
-    /// The last time at which a consumer was seen.
-    pub(crate) last_ms: Option<i64>,
+    /// The time from which it is known to have had no consumer.
+    pub(crate) unused_since_ms: Option<i64>,
 }
 
 /// Returns the use of each group whose commits can be read.
@@ -101,7 +101,7 @@ pub(crate) async fn recent(cluster: &Cluster, groups: &[&str]) -> BTreeMap<Strin
     let (histories, now_ms) = (commit_log::read(cluster, groups).await, TimestampMs::now().0);
     let of = |history: GroupHistory| Use {
         is_committing: history.schedule_without_members(|_, _| true, now_ms).is_some_and(|found| found.is_established),
-        last_ms: history.last_consumer_ms(),
+        unused_since_ms: history.unused_since_ms(),
     };
     histories.into_iter().map(|(group, history)| (group, of(history))).to_map()
 }

@@ -1,6 +1,6 @@
 //! Compares lists of `HOST:PORT`, without resolving their names.
 
-use logbus_client::{is_loopback, is_same_address, parse_bootstrap};
+use logbus_client::{is_same_address, parse_bootstrap};
 
 /// Returns whether every server of `list` is in one of the `known` lists.
 pub(crate) fn are_all_in(list: &str, known: &[&str]) -> bool {
@@ -8,12 +8,19 @@ pub(crate) fn are_all_in(list: &str, known: &[&str]) -> bool {
     servers(list).iter().all(|a| known.iter().any(|b| is_same_address(a, b)))
 }
 
-/// Returns the servers of a list that name this machine.
-pub(crate) fn local(list: &str) -> impl Iterator<Item = String> {
-    servers(list).into_iter().filter(|server| is_loopback(server))
+/// Returns the `HOST:PORT` of each URL in a list, without any password.
+pub(crate) fn of_urls(list: &str) -> Vec<String> {
+    let address = |url: &str| {
+        let (scheme, rest) = url.trim().split_once("://")?;
+        let host = rest.rsplit('@').next()?.split('/').next()?;
+        let has_port = !host.ends_with(']') && host.contains(':');
+        let default_port = if scheme.eq_ignore_ascii_case("https") { 443 } else { 80 };
+        Some(if has_port { host.to_owned() } else { format!("{host}:{default_port}") })
+    };
+    list.split(',').filter_map(address).collect()
 }
 
 /// An invalid list is reported when the client is created.
-fn servers(list: &str) -> Vec<String> {
+pub(crate) fn servers(list: &str) -> Vec<String> {
     parse_bootstrap(list).unwrap_or_default()
 }

@@ -1,4 +1,4 @@
-//! Resolves options, `-X`, files, the environment and profiles into a cluster, a route, an identity and guards. No I/O.
+//! Resolves options, `-X`, files, the environment and profiles into a cluster, its services, a route, an identity and guards. No I/O.
 //!
 //! The native commands, the Kafka-named tools, the destination of a copy and the daemon all call [`Inputs::resolve`].
 //! docs/tools/clusters.md states its rules.
@@ -6,10 +6,12 @@
 mod addresses;
 mod guards;
 mod resolve;
+mod service;
 mod source;
 
 pub use guards::add_guards;
 pub use resolve::{Inputs, Layer, Settings, belongs_to_cluster};
+pub use service::{Service, ServiceInput};
 pub use source::{ProfileChoice, Source};
 
 /// The config with the bootstrap servers.

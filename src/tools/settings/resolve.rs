@@ -1,9 +1,12 @@
 //! Merges the sources of settings.
 
-use logbus_client::{Guard, Properties};
+use logbus_client::{Guard, Properties, is_loopback};
 use logbus_route::{PROXY_CONFIG, Route, SSH_CONFIG};
 
-use crate::{BOOTSTRAP, DEFAULT_BOOTSTRAP, PROFILE_VARIABLE, ProfileChoice, Source, addresses, guards};
+use crate::{
+    BOOTSTRAP, BOOTSTRAP_VARIABLE, DEFAULT_BOOTSTRAP, PROFILE_VARIABLE, ProfileChoice, Service, ServiceInput, Source,
+    addresses, guards,
+};
 
 /// The settings of one source.
 #[derive(Clone, Debug)]
@@ -29,6 +32,8 @@ pub struct Inputs {
     pub ignores_current_profile: bool,
     /// Servers that a command contacts instead of the bootstrap servers: controllers, or the destination of a copy.
     pub other_servers: Option<String>,
+    /// The service that a command contacts.
+    pub service: Option<ServiceInput>,
 }
 
 /// The settings of one cluster.
@@ -44,6 +49,8 @@ pub struct Settings {
     pub profile: Option<(String, ProfileChoice)>,
     /// Whether the servers are not those of the profile, so that its route and credentials do not apply.
     pub is_other_cluster: bool,
+    /// The URLs of the service, if an option or a variable replaces those in the properties.
+    pub service_url: Option<(String, Source)>,
     /// The settings that were not applied, and why.
     pub warnings: Vec<String>,
     layers: Vec<Layer>,
@@ -79,21 +86,45 @@ impl Inputs {
         };
         let profile = loaded.as_ref().map(|(name, _)| (name.clone(), choice));
         let of_profile = loaded.map(|(name, properties)| Layer { source: Source::Profile(name, choice), properties });
+        // The current profile is loaded only if nothing else names the cluster, so it is that of other servers too.
+        let keeps_profile = self.other_servers.is_some() && choice == ProfileChoice::Current;
         let named = self.other_servers.map(|servers| (servers, Source::CommandLine)).or(named);
         let (servers, servers_source) = match (named, &of_profile, self.bootstrap_variable) {
             (Some((servers, source)), ..) => (Some(servers), source),
             (None, Some(layer), _) => (layer.properties.get(BOOTSTRAP).map(str::to_owned), layer.source.clone()),
-            (None, None, Some(servers)) => (Some(servers), Source::Variable),
+            (None, None, Some(servers)) => (Some(servers), Source::Variable(BOOTSTRAP_VARIABLE)),
             (None, None, None) => (Some(DEFAULT_BOOTSTRAP.to_owned()), Source::Default),
         };
-        let ((properties, is_other_cluster, warnings), layers) = (Default::default(), self.layers);
-        let mut settings =
-            Settings { properties, servers, servers_source, profile, is_other_cluster, warnings, layers };
-        settings.add_profile(of_profile);
+        let mut settings = Settings {
+            properties: Properties::default(),
+            servers,
+            servers_source,
+            profile,
+            is_other_cluster: false,
+            service_url: None,
+            warnings: Vec::new(),
+            layers: self.layers,
+        };
+        let mut conflict = of_profile.and_then(|layer| settings.add_profile(layer, keeps_profile));
         settings.merge();
-        settings.refuse_changes_if_ambiguous();
+        let mut contacted = settings.server_addresses();
+        if let Some(input) = self.service {
+            settings.service_url = settings.replacing_url(&input);
+            contacted.extend(settings.service_addresses(input.service));
+            conflict = conflict.or_else(|| settings.two_servers_of(input.service));
+        }
+        if let Some(Conflict { fact, advice }) = conflict.or_else(|| settings.hidden_route_to(&contacted)) {
+            settings.properties.set(Guard::REFUSAL, format!("{fact}; {advice}"));
+            settings.warnings.push(fact);
+        }
         Ok(settings)
     }
+}
+
+/// Two sources that may mean different clusters. A read warns, and a change is refused.
+struct Conflict {
+    fact: String,
+    advice: String,
 }
 
 impl Settings {
@@ -101,6 +132,11 @@ impl Settings {
     pub fn source_of(&self, key: &str) -> &Source {
         let layer = self.layers.iter().find(|layer| layer.properties.get(key).is_some());
         layer.map_or(&Source::Default, |layer| &layer.source)
+    }
+
+    /// Returns the settings of the client file.
+    pub fn file(&self) -> Option<&Properties> {
+        self.layers.iter().find(|layer| matches!(layer.source, Source::File(_))).map(|layer| &layer.properties)
     }
 
     /// Returns each guard of each source, with its value.
@@ -111,11 +147,35 @@ impl Settings {
         })
     }
 
-    /// Returns the sentence that names the cluster, unless the command line does.
+    /// Returns the line that names the cluster, unless the command line does, or it is the local default.
     pub fn cluster_notice(&self) -> Option<String> {
-        let servers = self.servers.as_ref().filter(|_| !self.servers_source.is_typed())?;
-        let tunnel = self.route().filter(Route::is_tunneled).map(|route| format!(" through {route}"));
-        Some(format!("cluster {servers}{}, from {}", tunnel.unwrap_or_default(), self.servers_source))
+        let is_hidden = !self.servers_source.is_typed() && self.servers_source != Source::Default;
+        let servers = self.servers.as_deref().filter(|_| is_hidden)?;
+        let first = servers.split_once(',').map_or_else(|| servers.to_owned(), |(first, _)| format!("{first},…"));
+        Some(format!("cluster {first}{}, from {}", self.tunnel_text(), self.servers_source))
+    }
+
+    /// Like [`Settings::cluster_notice`], for a service.
+    pub fn service_notice(&self, service: Service) -> Option<String> {
+        let (address, source) = self.service_addresses(service).into_iter().next()?;
+        let source = if source.is_typed() { self.hidden_tunnel_source()? } else { &source };
+        Some(format!("{} {address}{}, from {source}", service.noun(), self.tunnel_text()))
+    }
+
+    /// Returns the `HOST:PORT` of each server of a service, with its source.
+    pub fn service_addresses(&self, service: Service) -> Vec<(String, Source)> {
+        let configured =
+            service.urls(&self.properties).map(|(key, urls)| (urls.to_owned(), self.source_of(key).clone()));
+        let lists = self.service_url.clone().map_or_else(|| configured.collect(), |replacing| vec![replacing]);
+        let each = |(urls, source): (String, Source)| {
+            addresses::of_urls(&urls).into_iter().map(move |at| (at, source.clone()))
+        };
+        lists.into_iter().flat_map(each).collect()
+    }
+
+    fn server_addresses(&self) -> Vec<(String, Source)> {
+        let servers = addresses::servers(self.servers.as_deref().unwrap_or_default());
+        servers.into_iter().map(|server| (server, self.servers_source.clone())).collect()
     }
 
     /// An invalid route is reported when the client is created.
@@ -123,25 +183,73 @@ impl Settings {
         Route::from_configs(|key| self.properties.get(key)).ok()
     }
 
+    fn tunnel_text(&self) -> String {
+        self.route().filter(Route::is_tunneled).map(|route| format!(" through {route}")).unwrap_or_default()
+    }
+
+    /// Returns the source of a setting, if the command line does not show it.
+    fn hidden_source_of(&self, key: &str) -> Option<&Source> {
+        self.properties.get(key).map(|_| self.source_of(key)).filter(|source| !source.is_typed())
+    }
+
+    fn hidden_tunnel_source(&self) -> Option<&Source> {
+        self.hidden_source_of(SSH_CONFIG).or_else(|| self.hidden_source_of(PROXY_CONFIG))
+    }
+
+    /// Returns a service's typed URL, or else that of its variable. As for the servers, the variable replaces only
+    /// the current profile's.
+    fn replacing_url(&mut self, input: &ServiceInput) -> Option<(String, Source)> {
+        if let Some(url) = &input.typed {
+            return Some((url.clone(), Source::CommandLine));
+        }
+        let mut named =
+            self.layers.iter().filter(|layer| !matches!(layer.source, Source::Profile(_, ProfileChoice::Current)));
+        let is_named = named.any(|layer| input.service.urls(&layer.properties).next().is_some());
+        let (url, variable) = (input.variable.clone().filter(|_| !is_named)?, input.service.variable());
+        if let Some((profile, _)) = &self.profile {
+            self.warnings.push(format!("{variable} is used, and may belong to another cluster than profile {profile}"));
+        }
+        Some((url, Source::Variable(variable)))
+    }
+
+    /// Finds a client file and a profile, both typed, that give a service different servers. A typed URL settles it.
+    fn two_servers_of(&self, service: Service) -> Option<Conflict> {
+        let typed = self.layers.iter().filter(|layer| layer.source.is_typed() && self.service_url.is_none());
+        let servers = |layer: &Layer| {
+            Vec::from_iter(service.urls(&layer.properties).flat_map(|(_, urls)| addresses::of_urls(urls))).join(",")
+        };
+        let mut named = typed.map(|layer| (&layer.source, servers(layer))).filter(|(_, list)| !list.is_empty());
+        let ((first, used), (second, other)) = (named.next()?, named.next()?);
+        (*first != Source::CommandLine && !addresses::are_all_in(&used, &[&other])).then(|| Conflict {
+            fact: format!("{first} names the {} server {used}, but {second} names {other}", service.noun()),
+            advice: "leave out one of them, or pass the URL as an option".to_owned(),
+        })
+    }
+
     /// Adds the profile, without its route and credentials if the servers are not its own.
-    fn add_profile(&mut self, profile: Option<Layer>) {
-        let Some((mut layer, (name, choice))) = profile.zip(self.profile.clone()) else { return };
+    fn add_profile(&mut self, mut layer: Layer, keeps_profile: bool) -> Option<Conflict> {
         let own = [BOOTSTRAP, "bootstrap.controllers"].map(|key| layer.properties.get(key).unwrap_or_default());
-        let is_own = |servers: &String| addresses::are_all_in(servers, &own);
-        let are_both_typed = choice == ProfileChoice::Typed && self.servers_source == Source::CommandLine;
-        let is_foreign = !are_both_typed && self.servers_source != layer.source && own != [""; 2];
-        if let Some(servers) = self.servers.as_ref().filter(|servers| is_foreign && !is_own(servers)) {
+        // With -C and -b, the user states that this is an address of the profile's cluster.
+        let are_both_typed = layer.source.is_typed() && self.servers_source == Source::CommandLine;
+        let may_differ = !keeps_profile && !are_both_typed && self.servers_source != layer.source && own != [""; 2];
+        let foreign = self.servers.clone().filter(|servers| may_differ && !addresses::are_all_in(servers, &own));
+        let mut conflict = None;
+        if let Some(servers) = foreign {
             self.is_other_cluster = true;
-            let withheld = remove_if(&mut layer.properties, belongs_to_cluster);
-            self.warnings.extend(withheld.iter().any(|key| !key.starts_with("bootstrap.")).then(|| {
-                format!(
-                    "{servers} is not a server of {}, so its route and credentials are not used; if it is the same \
-                     cluster, add it to the profile or pass -C {name} with -b",
-                    layer.source
-                )
-            }));
+            let (withheld, profile) = (remove_if(&mut layer.properties, belongs_to_cluster), &layer.source);
+            if profile.is_typed() {
+                let fact = format!("{} names {servers}, which is not a server of {profile}", self.servers_source);
+                conflict =
+                    Some(Conflict { fact, advice: "leave out one of them, or name the servers with -b".to_owned() });
+            } else if withheld.iter().any(|key| !key.starts_with("bootstrap.")) {
+                self.warnings.push(format!(
+                    "{servers} is not a server of {profile}, so its route and credentials are not used; if it is the \
+                     same cluster, add it to the profile's bootstrap.servers or bootstrap.controllers"
+                ));
+            }
         }
         self.layers.push(layer);
+        conflict
     }
 
     fn merge(&mut self) {
@@ -161,19 +269,23 @@ impl Settings {
         }
     }
 
-    /// `localhost` may mean this machine, or the other end of a tunnel that an exported profile still selects.
-    fn refuse_changes_if_ambiguous(&mut self) {
-        let is_hidden = |key: &&str| self.properties.get(key).is_some() && !self.source_of(key).is_typed();
-        let hidden = Vec::from_iter(logbus_route::CONFIGS.into_iter().filter(is_hidden));
-        let Some(route) = self.route().filter(|_| self.servers_source.is_typed() && !hidden.is_empty()) else { return };
-        let has_tunnel = hidden.contains(&SSH_CONFIG) || hidden.contains(&PROXY_CONFIG);
-        let mut local = addresses::local(self.servers.as_deref().unwrap_or_default());
-        let Some(server) = local.find(|server| has_tunnel || route.is_mapped(server)) else { return };
-        let way = if has_tunnel { format!("through {route}") } else { format!("to {}", route.target(&server)) };
-        let fact = format!("{server} is not this machine: {} leads it {way}", self.source_of(hidden[0]));
-        let advice = "to change that cluster, pass the profile with -C, or its file with --command-config";
-        self.properties.set(Guard::REFUSAL, format!("{fact}; {advice}; otherwise unset {PROFILE_VARIABLE}"));
-        self.warnings.push(fact);
+    /// `localhost` may mean this machine, or the other end of a tunnel that a forgotten profile still selects.
+    fn hidden_route_to(&self, contacted: &[(String, Source)]) -> Option<Conflict> {
+        let profile = logbus_route::CONFIGS.into_iter().find_map(|key| self.hidden_source_of(key))?;
+        let (route, has_tunnel) = (self.route()?, self.hidden_tunnel_source().is_some());
+        let mut local = contacted.iter().filter(|(address, source)| source != profile && is_loopback(address));
+        let (address, _) = local.find(|(address, _)| has_tunnel || route.is_mapped(address))?;
+        let way = if has_tunnel { format!("through {route}") } else { format!("to {}", route.target(address)) };
+        let otherwise = match profile {
+            Source::Profile(_, ProfileChoice::Current) => "run `logbus profiles use --none`".to_owned(),
+            _ => format!("unset {PROFILE_VARIABLE}"),
+        };
+        Some(Conflict {
+            fact: format!("{address} is not this machine: {profile} leads it {way}"),
+            advice: format!(
+                "to change that cluster, pass the profile with -C, or its file with --command-config; otherwise {otherwise}"
+            ),
+        })
     }
 }
 

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use crate::{BOOTSTRAP_VARIABLE, PROFILE_VARIABLE};
+use crate::PROFILE_VARIABLE;
 
 /// How a profile was selected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -24,8 +24,8 @@ pub enum Source {
     File(String),
     /// A profile, with its name.
     Profile(String, ProfileChoice),
-    /// `LOGBUS_BOOTSTRAP_SERVER`.
-    Variable,
+    /// The environment variable with this name.
+    Variable(&'static str),
     /// Nothing sets it.
     Default,
 }
@@ -45,7 +45,7 @@ impl fmt::Display for Source {
             Source::Profile(name, ProfileChoice::Typed) => write!(f, "profile {name}"),
             Source::Profile(name, ProfileChoice::Variable) => write!(f, "profile {name} ({PROFILE_VARIABLE})"),
             Source::Profile(name, ProfileChoice::Current) => write!(f, "the current profile {name}"),
-            Source::Variable => f.write_str(BOOTSTRAP_VARIABLE),
+            Source::Variable(name) => f.write_str(name),
             Source::Default => f.write_str("the default"),
         }
     }

@@ -63,3 +63,66 @@ fn guards_add_up() {
 fn a_profile_without_servers_does_not_fall_back_to_the_default() {
     assert_eq!(resolve("", "", ProfileChoice::Typed, "bootstrap.server=typo:1").servers, None);
 }
+
+fn resolve_registry(typed: Option<&str>, variable: Option<&str>, typed_profile: Option<&str>) -> Settings {
+    let (typed, variable) = (typed.map(str::to_owned), variable.map(str::to_owned));
+    let inputs = Inputs {
+        service: Some(ServiceInput { service: Service::Registry, typed, variable }),
+        typed_profile: typed_profile.map(str::to_owned),
+        ..Inputs::default()
+    };
+    let profile = properties(&format!("{FAR} schema.registry.url=http://ann:secret@localhost:8082"));
+    inputs.resolve(|_| Ok::<_, ()>(Some(("p".into(), profile)))).unwrap()
+}
+
+#[test]
+fn a_local_url_behind_the_tunnel_of_the_current_profile_can_be_read_but_not_changed() {
+    let refuses = |settings: Settings| settings.properties.get(Guard::REFUSAL).is_some();
+    assert!(refuses(resolve_registry(Some("http://localhost:8082"), None, None)));
+    assert!(refuses(resolve_registry(None, Some("https://u:p@[::1]/path"), None)));
+    assert!(!refuses(resolve_registry(Some("http://localhost:8082"), None, Some("p"))));
+    assert!(!refuses(resolve_registry(Some("http://registry:8082"), None, None)));
+    let notice = resolve_registry(None, None, None).service_notice(Service::Registry).unwrap();
+    assert_eq!(notice, "registry localhost:8082 through ssh bastion, from the current profile p");
+}
+
+#[test]
+fn a_typed_profile_and_a_file_with_other_servers_can_be_read_but_not_changed() {
+    let refuses =
+        |typed, file| resolve(typed, file, ProfileChoice::Typed, FAR).properties.get(Guard::REFUSAL).is_some();
+    assert!(refuses("", "bootstrap.servers=other:1"));
+    assert!(
+        !refuses("", "bootstrap.servers=localhost:9092") && !refuses("bootstrap.servers=b:1", "bootstrap.servers=a:1")
+    );
+}
+
+#[test]
+fn a_typed_profile_and_a_file_with_another_registry_can_be_read_but_not_changed() {
+    let refuses = |url: &str| {
+        let file =
+            Layer { source: Source::File("f".into()), properties: properties(&format!("schema.registry.url={url}")) };
+        let service = Some(ServiceInput { service: Service::Registry, typed: None, variable: None });
+        let inputs = Inputs { layers: vec![file], service, typed_profile: Some("p".into()), ..Inputs::default() };
+        let settings =
+            inputs.resolve(|_| Ok::<_, ()>(Some(("p".into(), properties("schema.registry.url=http://a:1")))));
+        settings.unwrap().properties.get(Guard::REFUSAL).is_some()
+    };
+    assert!(refuses("http://b:1") && !refuses("http://a:1/"));
+}
+
+#[test]
+fn controllers_get_the_credentials_of_the_current_profile() {
+    let inputs = Inputs { other_servers: Some("controller:9093".into()), ..Inputs::default() };
+    let settings = inputs.resolve(|_| Ok::<_, ()>(Some(("p".into(), properties(FAR))))).unwrap();
+    assert_eq!((settings.properties.get("sasl.jaas.config"), settings.warnings.len()), (Some("secret"), 0));
+}
+
+#[test]
+fn the_notice_names_one_server_and_leaves_out_the_local_default() {
+    let notice = |variable: Option<&str>| {
+        let inputs = Inputs { bootstrap_variable: variable.map(str::to_owned), ..Inputs::default() };
+        inputs.resolve(|_| Ok::<_, ()>(None)).unwrap().cluster_notice()
+    };
+    assert_eq!(notice(Some("k1:9092,k2:9092")).unwrap(), "cluster k1:9092,…, from LOGBUS_BOOTSTRAP_SERVER");
+    assert_eq!(notice(None), None);
+}

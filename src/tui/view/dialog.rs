@@ -148,7 +148,7 @@ fn page<'a>(dialog: &'a Dialog, theme: &Theme, max_width: usize) -> Page<'a> {
 /// Returns the confirmation prompt.
 fn question(preview: &Preview, typed: &str, theme: &Theme, max_width: usize) -> Vec<(String, Style)> {
     let text = match (&preview.plan, preview.act.name_to_type()) {
-        (None, _) => return vec![("nothing to do".to_owned(), theme.heading())],
+        (None, _) => return vec![("nothing will be changed".to_owned(), theme.heading())],
         (_, None) => "press y to confirm".to_owned(),
         (_, Some(name)) => {
             let typed = format!("{typed}▏");

@@ -78,7 +78,7 @@ pub(super) fn all(watched: &Model) -> Vec<(&'static str, Model)> {
                          cluster's defaults (auto.create.topics.enable)",
                     ],
                     Sheet::default(),
-                    "topics delete clicks --yes",
+                    "topics delete clicks --execute",
                 ),
                 &[Key::Char('c'), Key::Char('l'), Key::Char('i')],
             ),
@@ -90,7 +90,7 @@ pub(super) fn all(watched: &Model) -> Vec<(&'static str, Model)> {
                 Operation::DeleteGroup("nightly-export".into()),
                 &["would delete nightly-export: Empty, 0 members"],
                 Sheet::default(),
-                "groups delete nightly-export --yes",
+                "groups delete nightly-export --execute",
             ),
         ),
         (
@@ -129,7 +129,7 @@ pub(super) fn all(watched: &Model) -> Vec<(&'static str, Model)> {
                 Operation::CancelMoves(Some(("clicks".into(), 0))),
                 &["would cancel 1 reassignment: replicas stay where they were"],
                 sheet(&["TOPIC", ">P", "REPLICAS", "ADDING", "REMOVING"], &[&["clicks", "0", "1,2,3", "2", "3"]]),
-                "partitions reassign cancel --partition clicks:0 --yes",
+                "partitions reassign cancel --partition clicks:0 --execute",
             ),
         ),
         (

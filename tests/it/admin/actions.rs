@@ -168,7 +168,7 @@ fn a_token_runs_once_and_only_with_its_confirmation() {
     let console = &setup.console;
     let preview = console.preview(&json!({"type": "delete_topic", "topic": "orders"}));
     assert_eq!(preview["title"], "Delete topic orders");
-    assert_eq!(preview["command"], format!("logbus topics delete orders --yes -b {}", setup.broker.bootstrap()));
+    assert_eq!(preview["command"], format!("logbus topics delete orders --execute -b {}", setup.broker.bootstrap()));
     assert_eq!((&preview["confirm_with"], &preview["is_destructive"]), (&json!("orders"), &json!(true)));
     assert_says(&preview, "lines", "Would delete topic orders (2 partitions, 10 records");
     for confirmation in [json!(null), json!("order")] {

@@ -73,7 +73,7 @@ fn native_and_kafka_named_tools_add_list_and_remove_acls() {
     assert_eq!((remove_with_input("n\n"), remove_with_input(""), remove_with_input("Y\n")), (5, 5, 4));
 
     let shown = run_ok(&kafka, "acls remove --topic clicks --principal User:bob");
-    assert!(shown.ends_with("Nothing was changed: add --yes to remove.\n"), "{shown}");
+    assert!(shown.ends_with("Nothing was changed: add --execute to remove.\n"), "{shown}");
     assert_eq!(run_ok(&kafka, "acls remove --topic clicks --principal User:bob --yes").lines().count(), 3);
     assert_eq!(json(&kafka, "acls list --topic clicks").as_array().unwrap().len(), 1);
     let wrong = run(&kafka, "acls add --topic clicks --allow User:alice --operation idempotent-write");
@@ -130,7 +130,7 @@ fn manifest_acls_are_applied_once_exported_unchanged_and_deleted_only_by_prune()
         (5, Some("+ create,acl,User:alice,read on group billing,,allow,"))
     );
     let shown = run_ok(&kafka, &format!("apply -f {file} --prune"));
-    assert!(shown.ends_with("Nothing was changed: add --yes to delete 1 of these.\n"), "{shown}");
+    assert!(shown.ends_with("Nothing was changed: add --execute to delete 1 of these.\n"), "{shown}");
     run_ok(&kafka, &format!("apply -f {file} --prune --yes"));
     let left = json(&kafka, "acls list");
     assert_eq!(left.as_array().unwrap().len(), 5);

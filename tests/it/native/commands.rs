@@ -70,7 +70,9 @@ fn the_forms_that_people_try_first_do_the_same_as_the_full_commands() {
     assert!(!overrides().contains("retention.ms"));
     done(&broker, alter);
     assert!(["max.message.bytes", "retention.ms"].iter().all(|name| overrides().contains(name)));
-    assert_eq!(run(&broker, &format!("{alter} -p 2")).code, 2, "one kind of change at a time");
+    assert!(done(&broker, &format!("{alter} -p 12")).contains("now has 12 partitions"));
+    assert_eq!(run(&broker, "topics alter clicks -p 13 -c retention.ms=soon").code, 1);
+    assert!(done(&broker, "topics describe clicks").contains("12 partitions"), "a refused config stops the rest");
 }
 
 #[test]
@@ -181,7 +183,7 @@ fn a_topic_is_trimmed_to_an_offset_a_time_or_its_end() {
     };
     let plan = done(&broker, "topics trim t -p 0 --offset 3");
     assert!(
-        plan.ends_with("would delete 3 records in 1 partition. Nothing was changed: add --yes to delete.\n"),
+        plan.ends_with("would delete 3 records in 1 partition. Nothing was changed: add --execute to delete.\n"),
         "{plan}"
     );
     assert_eq!(starts(), 0);

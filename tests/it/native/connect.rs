@@ -190,7 +190,7 @@ fn an_update_shows_a_diff_and_never_writes_a_mask() {
     sandbox.write("orders.json", &sandbox.out("connect describe orders -o json"));
     assert_eq!(
         sandbox.out("connect update -f orders.json --set topics=clicks"),
-        "- topics=orders\n+ topics=clicks\nwould change 1 key of connector orders\nNothing was changed: add --yes to apply.\n"
+        "- topics=orders\n+ topics=clicks\nwould change 1 key of connector orders\nNothing was changed: add --execute to apply.\n"
     );
     for refused in ["update orders --set url=db://ann:(hidden)@other --yes", "create copy -f orders.json"] {
         assert_contains(&sandbox.exits(2, &format!("connect {refused}")).err, "contains a mask");
@@ -239,7 +239,7 @@ fn offsets_change_only_while_stopped_and_can_be_undone() {
     for change in ["--reset", "--set orders:0=9 --set orders:1=2"] {
         let err = sandbox.exits(0, &format!("connect offsets orders {change} --execute")).err;
         assert_ne!(sandbox.json("connect offsets orders"), before);
-        sandbox.out(err.trim().strip_prefix("to undo: logbus ").unwrap());
+        sandbox.out(err.lines().find_map(|line| line.strip_prefix("to undo: logbus ")).unwrap());
         assert_eq!(sandbox.json("connect offsets orders"), before);
     }
 }

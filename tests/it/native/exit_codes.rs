@@ -7,8 +7,7 @@ use std::collections::BTreeSet;
 use std::net::TcpListener;
 use std::process::Stdio;
 
-use self::table::Row;
-pub(super) use self::table::TABLE;
+pub(super) use self::table::{Row, TABLE};
 use crate::support::harness::{Broker, CommandResult, command_result, free_port, logbus};
 
 /// Invalid command lines and the start of their errors. All are usage errors.
@@ -32,7 +31,6 @@ const USAGE_ERRORS: &[(&str, &str)] = &[
     ("produce clicks --acks 7", "Invalid value 7 for configuration acks: String must be one of: all, -1, 0, 1"),
     ("produce clicks --batch-size huge", "invalid value 'huge' for '--batch-size <SIZE>': "),
     ("consume clicks -X auto.offset.reset=x", "invalid auto.offset.reset=x: expected "),
-    ("groups reset-offsets g --to-earliest", "no topics given: "),
     ("groups reset-offsets g --topic t", "the following required arguments were not provided: "),
     ("groups reset-offsets g --topic t --to-datetime soon", "`soon` is not a time such as "),
     ("partitions elect t:x", "expected TOPIC or TOPIC:PARTITION, got `t:x`"),
@@ -110,7 +108,7 @@ fn every_command_has_a_row() {
 }
 
 /// Commands that connect to a cluster but change nothing, apart from the records and offsets that are their purpose.
-const NO_CHANGE: [&str; 24] = [
+const NO_CHANGE: [&str; 25] = [
     "admin",
     "backup create",
     "bench connections",
@@ -130,6 +128,7 @@ const NO_CHANGE: [&str; 24] = [
     "produce",
     "profiles create",
     "profiles import",
+    "profiles set",
     "report capacity",
     "report stale",
     "sql",

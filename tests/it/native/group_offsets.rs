@@ -1,6 +1,5 @@
 //! Group offsets: undoing a reset, cloning to another group, and unreadable partitions.
 
-use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::Relaxed;
@@ -42,12 +41,6 @@ fn with_orders(partitions: i32) -> Broker {
     broker
 }
 
-/// Returns the undo file that the command printed.
-fn undo_file(ran: &CommandResult) -> PathBuf {
-    let line = ran.err.lines().find_map(|line| line.strip_prefix("to undo: logbus groups undo-reset "));
-    PathBuf::from(line.unwrap_or_else(|| panic!("no undo file: {}", ran.err)).split(" --execute").next().unwrap())
-}
-
 #[test]
 fn undo_reset_restores_every_offset() {
     let broker = with_orders(3);
@@ -56,18 +49,22 @@ fn undo_reset_restores_every_offset() {
     let before = committed(&broker, "g");
     assert_eq!(before.len(), 2, "partition 2 has no commit");
 
-    let reset = done(&broker, "groups reset-offsets g --topic orders --to-earliest --execute");
-    let file = undo_file(&reset);
+    let directory = tempfile::tempdir().unwrap();
+    let [file, redo] = ["undo.json", "redo.json"].map(|name| directory.path().join(name));
+    done(
+        &broker,
+        &format!("groups reset-offsets g --topic orders --to-earliest --execute --backup {}", file.display()),
+    );
     assert_eq!(committed(&broker, "g").len(), 3);
     let shown = done(&broker, &format!("groups undo-reset {}", file.display()));
     assert!(shown.out.contains("commit deleted") && shown.out.ends_with("add --execute to apply.\n"), "{}", shown.out);
     assert_eq!(committed(&broker, "g").len(), 3, "nothing was changed");
-    let undone = done(&broker, &format!("groups undo-reset {} --execute", file.display()));
+    done(&broker, &format!("groups undo-reset {} --execute --backup {}", file.display(), redo.display()));
     assert_eq!(committed(&broker, "g"), before);
     let again = done(&broker, &format!("groups undo-reset {} --execute", file.display()));
     assert_eq!(again.out.lines().last(), Some("group g already has these offsets."));
     // An undo writes an undo file too.
-    done(&broker, &format!("groups undo-reset {} --execute", undo_file(&undone).display()));
+    done(&broker, &format!("groups undo-reset {} --execute", redo.display()));
     assert_eq!(committed(&broker, "g").len(), 3);
 
     let unwritable = run(&broker, "groups reset-offsets g --topic orders --to-latest --execute --backup /nowhere/x");

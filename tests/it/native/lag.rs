@@ -173,6 +173,10 @@ fn health_and_wait_agree_on_time_limits_services_jobs_and_ignored_groups() {
     assert!(absent.code == 0 && absent.out.contains("WARN  ghost is declared a service"), "{}", absent.out);
     let ignored = outcome("logbus.lag.max.time=g=1ms\nlogbus.groups.ignore=g*");
     assert!(ignored.code == 0 && ignored.out.contains("1 group ignored"), "{}", ignored.out);
+    done(&broker, "groups reset-offsets g2 --topic t --to-latest --execute");
+    done(&broker, "groups delete-offsets g --topic t --execute");
+    let bare = outcome("logbus.groups.services=g*");
+    assert!(bare.out.contains("WARN  g is declared a service"), "{}", bare.out);
 }
 
 #[test]

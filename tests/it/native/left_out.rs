@@ -215,9 +215,14 @@ fn offsets_that_were_deleted_before_a_read_are_reported() {
     [copy, redrive].iter().for_each(|line| drop(exits(0, &bootstrap, &format!("{line} --limit 2"))));
     exits(0, &bootstrap, "topics trim t --offset 7 --yes");
     let deleted = "the cluster deleted 5 offsets of t-0 before they were read";
-    for (line, code) in [(copy, 1), (redrive, 0), ("consume t --from 2 --until end", 0)] {
+    for (line, code) in [(copy, 1), (redrive, 0)] {
         let ran = exits(code, &bootstrap, line);
         assert!(ran.err.contains(deleted), "{line}: {}", ran.err);
+    }
+    for until in ["--until end", "--until 10", "-n 3"] {
+        let ran = exits(0, &bootstrap, &format!("consume t --from 2 {until}"));
+        let is_reported = ran.err.contains("offset 2 was deleted, so the read starts later: t-0 at 7");
+        assert!(is_reported && ran.out.lines().count() == 3, "{until}: {}{}", ran.out, ran.err);
     }
     assert!(page(&broker, "from=2")["missing"][0].as_str().unwrap().starts_with(deleted));
     // The log starts within a compressed batch.

@@ -99,7 +99,7 @@ fn only_owned_resources_are_pruned_and_only_with_yes() {
     let file = file.display();
     assert_eq!(fixture.done(&format!("plan -f {file}")).out, "No changes are needed.\n");
     let shown = fixture.done(&format!("apply -f {file} --prune"));
-    assert!(shown.out.ends_with("Nothing was changed: add --yes to delete 2 of these.\n"), "{}", shown.out);
+    assert!(shown.out.ends_with("Nothing was changed: add --execute to delete 2 of these.\n"), "{}", shown.out);
     assert_eq!(fixture.done("topics list -o name").out, "others\nteam.a\nteam.old\n");
     fixture.done(&format!("apply -f {file} --prune --yes"));
     assert_eq!(fixture.done("topics list -o name").out, "others\nteam.a\n");

@@ -70,7 +70,7 @@ fn a_profile_is_readable_only_by_its_owner_and_shown_without_secrets() {
     let again = run(home, &format!("profiles import {}", file.display()));
     assert_eq!(
         (again.code, again.err.as_str()),
-        (1, "error: profile eu already exists\nhint: use --force to replace it\n")
+        (1, "error: profile eu already exists\nhint: `logbus profiles set` changes it, and --force replaces it\n")
     );
     // An unusable profile is rejected before it is saved.
     let wrong = run(home, "profiles create x -b a:1 --set security.protocol=SASL_SSL");

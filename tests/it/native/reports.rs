@@ -4,12 +4,13 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::Relaxed;
 
-use logbus::model::ErrorCode;
+use logbus::model::{ErrorCode, TimestampMs};
 use logbus::wire::messages::offset_fetch::OffsetFetchRequest;
 use serde_json::Value;
 
 use crate::support::faults::{proxied_broker, rewrite_responses, when_enabled};
-use crate::support::harness::{Broker, CommandResult, command_result, logbus, run_with_stdin};
+use crate::support::harness::{Broker, CommandResult, command_result, logbus, logbus_bin, run_with_stdin};
+use crate::support::test_client::{TestClient, batch_of};
 
 fn run(broker: &Broker, words: &str) -> CommandResult {
     command_result(logbus(words.split(' ')).env("LOGBUS_BOOTSTRAP_SERVER", broker.bootstrap()).output().unwrap())
@@ -54,12 +55,21 @@ fn unused_resources_are_listed_with_a_reason_and_a_script() {
         .map(|row| (row["name"].as_str().unwrap(), row["is"].as_str().unwrap()))
         .collect();
     assert_eq!(report, [("idle", "idle"), ("never", "no-records"), ("left", "left-behind")]);
-    let text = std::fs::read_to_string(script).unwrap();
+    let text = std::fs::read_to_string(&script).unwrap();
     // The script names the cluster, because its user's current profile may point to another one.
     for line in ["topics delete 'idle'", "groups delete 'left'"] {
-        assert!(text.contains(&format!("\nlogbus {line} -b '{}' --yes\n", broker.bootstrap())), "{text}");
+        assert!(text.contains(&format!("\nlogbus {line} -b '{}' --execute\n", broker.bootstrap())), "{text}");
     }
+    assert!(text.contains("\n# logbus topics delete 'never'"), "an empty topic may be new: {text}");
     assert_eq!(done(&broker, "topics list -o name"), "idle\nnever\nused\n", "a report deletes nothing");
+    // However slowly the script starts, this record is recent.
+    let recent = batch_of(b"new", TimestampMs(TimestampMs::now().0 + 600_000));
+    assert_eq!(TestClient::connect(&broker.bootstrap()).produce("idle", 0, recent).error_code, 0);
+    let path = format!("{}:/usr/bin:/bin", logbus_bin().parent().unwrap().display());
+    let mut shell = std::process::Command::new("sh");
+    let ran = command_result(shell.arg(&script).env_clear().env("PATH", path).output().unwrap());
+    assert!(ran.code == 1 && ran.err.contains("topic idle is gone, or no longer stale"), "{}", ran.err);
+    assert_eq!(done(&broker, "topics list -o name"), "idle\nnever\nused\n");
 }
 
 #[test]
@@ -120,7 +130,7 @@ fn capacity_is_measured_or_given() {
 fn deleting_a_busy_topic_warns_and_detects_its_recreation() {
     let broker = Broker::start();
     done(&broker, "topics create idle -p 3");
-    assert_eq!(run(&broker, "topics delete idle --yes").err, "warning: the records are deleted permanently\n");
+    assert_eq!(run(&broker, "topics delete idle --yes").err, "", "an empty topic loses nothing");
     done(&broker, "topics create busy -p 3");
     let stop = Arc::new(AtomicBool::new(false));
     let writer = std::thread::spawn({

@@ -265,7 +265,7 @@ fn run_line(cluster: &NodeCluster, line: &str) {
 fn the_manual_writes_the_lost_records_of_a_replicated_partition_back_while_all_nodes_run() {
     let cluster = replicated_with_a_lost_record();
     let entry = data(&storage_of(&cluster, &["-o", "json"]))[0].clone();
-    let page = fs::read_to_string(repository().join("docs/tools/README.md")).unwrap();
+    let page = fs::read_to_string(repository().join("docs/tools/offline-repair.md")).unwrap();
     let section = page.split("### Write them back\n").nth(1).unwrap();
     let commands = section.split("```text\n").nth(1).unwrap().split("```").next().unwrap();
     let commands = commands.replace("TOPIC", "orders").replace("PARTITION", "0");

@@ -7,7 +7,7 @@ use super::{AclBinding, Action, ConfigResource, ConnectorOperation, NewRecord, R
 use crate::clusters::CONNECT_TIMEOUT;
 use crate::clusters::undo_files::{Subject, UndoFiles};
 use logbus_actions::acls::{AclChange, ChangeAcls, parse_principal};
-use logbus_actions::configs::{AlterConfigs, without_unit};
+use logbus_actions::configs::AlterConfigs;
 use logbus_actions::connectors::{ChangeConnector, ConnectorChange};
 use logbus_actions::groups::{DeleteGroup, OffsetsSource, ResetOffsets, RestoreOffsets};
 use logbus_actions::partitions::{
@@ -27,6 +27,7 @@ use logbus_ops::groups::reset::{ResetTo, Scope};
 use logbus_ops::quotas::{EntityType, Part};
 use logbus_ops::times::parse_time;
 use logbus_ops::topics::NewTopic;
+use logbus_text::units::without_unit;
 
 /// The default replication throttle of a reassignment, as in `top`.
 const DEFAULT_THROTTLE: &str = "50MB";

@@ -228,7 +228,7 @@ impl Broker {
                 let TopicPartition { topic, partition } = replica.name();
                 tracing::error!(partition = %replica.name(), "the last in-sync replica is offline because its log directory is missing. Restore the \
                      directory, or accept data loss with `logbus partitions elect {topic}:{partition} --unclean \
-                     --yes`");
+                     --execute`");
             }
             // After startup, a report comes from a replica that has caught up with a leader, even if the partition is
             // empty.

@@ -200,11 +200,11 @@ impl Deserializer {
 
 impl SchemaFormat {
     /// Reads the formatter's properties, and removes Confluent's deserializers from them, which it replaces.
-    fn new(settings: &mut Settings) -> Result<SchemaFormat, Stop> {
+    fn new(servers: Option<&str>, settings: &mut Settings) -> Result<SchemaFormat, Stop> {
         settings.retain(|key, class| !(DESERIALIZERS.contains(&key.as_str()) && class.starts_with("io.confluent.")));
         let prints_ids = settings.get("print.schema.ids").is_some_and(|text| text.trim().eq_ignore_ascii_case("true"));
         Ok(SchemaFormat {
-            decoder: Arc::new(schemas::decoder(settings)?),
+            decoder: Arc::new(schemas::decoder(servers, settings)?),
             decodes_keys: !settings.contains_key("key.deserializer"),
             id_separator: prints_ids.then(|| settings.get("schema.id.separator").cloned().unwrap_or("\t".to_owned())),
         })
@@ -251,7 +251,7 @@ impl Formatter {
             }
         }
         settings.extend(key_values(&options.values(name)));
-        let schemas = has_schemas.then(|| SchemaFormat::new(&mut settings)).transpose()?;
+        let schemas = has_schemas.then(|| SchemaFormat::new(value("bootstrap-server")?, &mut settings)).transpose()?;
         if form == Format::Default {
             let classes = DESERIALIZERS.iter().filter_map(|key| settings.get(*key));
             for class in classes.filter(|class| Deserializer::from_class(class).is_none()) {

@@ -192,11 +192,15 @@ pub fn run_with(kind: Option<SchemaType>, args: &[String], streams: &mut Streams
     let producer = ProducerConfig::from_properties(&properties).map_err(config_error)?;
     let topic = options.value("topic").map_err(option_error)?.unwrap_or_default();
     streams.out.flush()?;
+    if kind.is_some() {
+        // A schema must not be registered for records that will be refused.
+        client.guard.check_change("Produce").map_err(|error| Stop::Failure(error.to_string()))?;
+    }
     let max_request_size = producer.max_request_size;
     let producer = Producer::new(Cluster::new(client), producer);
     block_on(async {
         let schemas = match kind {
-            Some(kind) => Some(LineSchemas::new(kind, topic, &settings).await?),
+            Some(kind) => Some(LineSchemas::new(kind, bootstrap, topic, &settings).await?),
             None => None,
         };
         send(producer, max_request_size, topic, &reader, schemas.as_ref(), options.has("sync"), streams).await

@@ -7,9 +7,7 @@ use logbus_client::Properties;
 use logbus_kafka_common::cluster::{Failure, Settings};
 use logbus_kafka_common::grammar::usage::Stop;
 use logbus_records::{Decoder, Encoder, Part};
-use logbus_registry::{
-    Definition, RegisterOptions, RegistryClient, RegistryError, SchemaFile, SchemaId, URL_CONFIG, URL_VARIABLE,
-};
+use logbus_registry::{Definition, RegisterOptions, RegistryClient, RegistryError, SchemaFile, SchemaId, URL_CONFIG};
 use logbus_schema::{JsonStyle, SchemaType};
 
 /// The registry that Confluent's scripts use if none is given.
@@ -40,18 +38,17 @@ fn failure(error: impl std::fmt::Display) -> Stop {
     Stop::Failure(Failure::new("org.apache.kafka.common.errors.SerializationException", error.to_string()).to_string())
 }
 
-/// Creates the client from the properties of the formatter or reader.
-fn registry(settings: &Settings) -> Result<RegistryClient, Stop> {
+/// Creates the client from the properties of the formatter or reader, for the cluster with these servers.
+fn registry(servers: Option<&str>, settings: &Settings) -> Result<RegistryClient, Stop> {
     let own: Properties = settings.iter().map(|(key, value)| (key.clone(), value.clone())).collect();
-    let properties = logbus_kafka_common::profile::properties(None, &own).map_err(failure)?;
-    let from_env = std::env::var(URL_VARIABLE).ok().filter(|url| !url.is_empty());
-    let default = properties.get(URL_CONFIG).is_none().then(|| from_env.unwrap_or(DEFAULT_URL.to_owned()));
-    let client = RegistryClient::from_properties(default.as_deref(), &properties).map_err(failure)?;
+    let (properties, url) = logbus_kafka_common::profile::registry_properties(servers, &own).map_err(failure)?;
+    let url = url.as_deref().or(properties.get(URL_CONFIG).is_none().then_some(DEFAULT_URL));
+    let client = RegistryClient::from_properties(url, &properties).map_err(failure)?;
     client.ok_or_else(|| failure(format!("{URL_CONFIG} is empty")))
 }
 
-pub(super) fn decoder(settings: &Settings) -> Result<Decoder, Stop> {
-    Ok(Decoder::new(Some(registry(settings)?)).with_style(JsonStyle::Standard))
+pub(super) fn decoder(servers: Option<&str>, settings: &Settings) -> Result<Decoder, Stop> {
+    Ok(Decoder::new(Some(registry(servers, settings)?)).with_style(JsonStyle::Standard))
 }
 
 /// The schemas of the keys and values that a producer reads.
@@ -62,9 +59,15 @@ pub(super) struct LineSchemas {
 
 impl LineSchemas {
     /// Registers or looks up the schemas that the reader's properties name.
-    pub(super) async fn new(kind: SchemaType, topic: &str, settings: &Settings) -> Result<LineSchemas, Stop> {
-        let (registry, flag) =
-            (registry(settings)?, |key| settings.get(key).is_some_and(|text| text.trim().eq_ignore_ascii_case("true")));
+    pub(super) async fn new(
+        kind: SchemaType,
+        servers: &str,
+        topic: &str,
+        settings: &Settings,
+    ) -> Result<LineSchemas, Stop> {
+        let (registry, flag) = (registry(Some(servers), settings)?, |key| {
+            settings.get(key).is_some_and(|text| text.trim().eq_ignore_ascii_case("true"))
+        });
         let has_schema_key = match settings.get("key.serializer").map(|class| class.rsplit('.').next()) {
             None => flag("parse.key"),
             Some(Some("StringSerializer" | "ByteArraySerializer")) => false,

@@ -11,9 +11,8 @@ use crate::actions::{print_lines, print_notes};
 use crate::confirm;
 use crate::error::{CliError, Exit};
 use crate::output::Output;
+use logbus_actions::Context;
 use logbus_actions::acls::{AclChange, ChangeAcls, line, parse_principal, table};
-use logbus_actions::{Context, undo::Journal};
-use logbus_client::Cluster;
 use logbus_ops::acls::{Acl, CLUSTER_NAME, Pattern, PatternType, ResourceType};
 use logbus_ops::cluster::Side;
 
@@ -26,7 +25,7 @@ pub enum Verb {
     Add(add::Args),
     /// Explain why an operation is allowed or denied (exit code 5 if denied)
     Explain(explain::Args),
-    /// Remove ACLs (dry run without --yes)
+    /// Remove ACLs (dry run without --execute)
     Remove(remove::Args),
 }
 
@@ -92,7 +91,7 @@ fn names(found: &[Acl]) -> Vec<String> {
 
 /// Makes or previews a change, and prints it.
 fn change(
-    (cluster, side): (Cluster, Side),
+    (context, side): (Context, Side),
     output: &Output,
     change: AclChange,
     dry_run: bool,
@@ -102,11 +101,9 @@ fn change(
     let (kind, apply_hint) = match (&change, dry_run) {
         (AclChange::Create(_), true) => ("acls_to_add", Some("leave out --dry-run to add")),
         (AclChange::Create(_), false) => ("added_acls", None),
-        (AclChange::Delete(_), true) => ("acls_to_remove", Some("add --yes to remove")),
+        (AclChange::Delete(_), true) => ("acls_to_remove", Some("add --execute to remove")),
         (AclChange::Delete(_), false) => ("removed_acls", None),
     };
-    // The journal identifies a cluster by its brokers.
-    let context = Context { journal: (side == Side::Brokers).then(Journal::of_user), ..Context::new(cluster) };
     let (report, acls) = confirm::act(&context, ChangeAcls(change, side), dry_run, yes)?;
     if output.is_table() {
         print_lines(&report, apply_hint)?;

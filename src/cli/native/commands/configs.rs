@@ -32,7 +32,7 @@ impl Verb {
 }
 
 /// Flags that select the config resource.
-#[derive(Clone, Debug, Default, Args)]
+#[derive(Clone, Debug, Args)]
 #[group(required = true, multiple = false)]
 pub struct ConfigResourceArgs {
     /// Configs of a topic
@@ -56,11 +56,6 @@ pub struct ConfigResourceArgs {
 }
 
 impl ConfigResourceArgs {
-    /// Selects the configs of a topic.
-    pub fn topic(name: String) -> ConfigResourceArgs {
-        ConfigResourceArgs { topic: Some(name), ..ConfigResourceArgs::default() }
-    }
-
     fn resource(&self) -> Resource {
         match self {
             ConfigResourceArgs { topic: Some(name), .. } => Resource::topic(name),

@@ -26,7 +26,7 @@ pub enum Verb {
     Describe(describe::Args),
     /// Validate a config and create a connector
     Create(config::CreateArgs),
-    /// Change a connector's config; shows the diff unless --yes is given
+    /// Change a connector's config; shows the diff unless --execute is given
     Update(config::UpdateArgs),
     /// Validate a connector config without changing anything
     Validate(config::ValidateArgs),
@@ -38,7 +38,7 @@ pub enum Verb {
     Stop(lifecycle::TransitionArgs),
     /// Restart connectors and their tasks
     Restart(lifecycle::RestartArgs),
-    /// Delete connectors; shows them unless --yes is given
+    /// Delete connectors; shows them unless --execute is given
     Delete(lifecycle::DeleteArgs),
     /// Show, reset or alter a connector's offsets
     Offsets(offsets::Args),

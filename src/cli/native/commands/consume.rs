@@ -1,6 +1,7 @@
 //! `logbus consume`.
 
 mod ends;
+mod positions;
 mod search;
 mod stalls;
 
@@ -27,12 +28,14 @@ use logbus_transfer::read::parse_start;
 
 /// Maximum duration of a poll.
 const POLL: Duration = Duration::from_secs(1);
+const FROM_HINT: &str = "use --from-beginning to read existing records";
 
-/// Consume records from a topic
+/// Consume records from topics
 #[derive(Debug, clap::Args)]
 pub struct Args {
-    /// Topic to read
-    topic: String,
+    /// Topics to read
+    #[arg(required = true, value_name = "TOPIC")]
+    topics: Vec<String>,
     /// Read only these partitions
     #[arg(short, long, value_name = "PARTITION,…", value_delimiter = ',', conflicts_with = "group")]
     partitions: Vec<i32>,
@@ -117,7 +120,8 @@ impl Args {
             let waits_for_records = self.idle.is_some() || from == StartAt::Latest;
             self.until = self.until.or((!waits_for_records).then_some(Until::End));
         }
-        if matches!(self.until, Some(Until::End | Until::Time(_))) && properties.get("auto.offset.reset").is_none() {
+        let starts_at_offset = matches!(self.from, Some(StartAt::Offset(_)));
+        if (self.until.is_some() || starts_at_offset) && properties.get("auto.offset.reset").is_none() {
             // If retention overtakes the read, it goes on with the oldest record that is left.
             config.reset = Some(StartAt::Earliest);
         }
@@ -147,7 +151,7 @@ impl Args {
             note!("warning: {problem}");
         }
         if totals.unsearchable > 0 {
-            ends::warn(&Omission::Uncompared(self.topic.clone(), Some(totals.unsearchable)));
+            ends::warn(&Omission::Uncompared(self.topics.join(", "), Some(totals.unsearchable)));
             return Ok(Exit::Partly);
         }
         if !unusable.is_empty() {
@@ -183,6 +187,24 @@ impl Args {
         Ok(None)
     }
 
+    /// Returns the selected partitions of all topics.
+    async fn partitions(&self, cluster: &Cluster) -> Result<Vec<At>, CliError> {
+        let mut all = BTreeSet::new();
+        for name in &self.topics {
+            let existing = Vec::from_iter(cluster.topic(name, true).await?.partitions.iter().map(|p| p.index));
+            if let Some(index) = self.partitions.iter().find(|index| !existing.contains(index)) {
+                let count = plural(existing.len(), "partition");
+                return Err(CliError::failed(format!(
+                    "{name}: partition {index} does not exist: the topic has {count}"
+                ))
+                .with_hint("`logbus topics describe` lists its partitions"));
+            }
+            let chosen = if self.partitions.is_empty() { &existing } else { &self.partitions };
+            all.extend(chosen.iter().map(|index| (name.clone(), *index)));
+        }
+        Ok(Vec::from_iter(all))
+    }
+
     async fn read(
         &self,
         cluster: Cluster,
@@ -191,33 +213,25 @@ impl Args {
         decoder: &Decoder,
         totals: &mut Totals,
     ) -> Result<Ends, CliError> {
-        let known = cluster.topic(&self.topic, true).await?;
+        let partitions = self.partitions(&cluster).await?;
         let mut ends = Ends::default();
         let is_bounded = self.until.is_some() || self.max_messages.is_some() || self.idle.is_some();
         let mut stalls = Stalls::new(is_bounded.then_some(cluster.config().api_timeout));
         let mut consumer = if config.group.is_some() {
-            Consumer::subscribe(cluster, config, vec![self.topic.clone()])?
+            Consumer::subscribe(cluster, config, self.topics.clone())?
         } else {
-            let all = known.partitions.iter().map(|p| p.index);
-            let chosen: Vec<i32> = if self.partitions.is_empty() { all.collect() } else { self.partitions.clone() };
-            let from = match (self.from, self.from_beginning) {
-                (Some(at), _) => at,
-                (None, true) => StartAt::Earliest,
-                (None, false) => {
-                    if self.until.is_none() && !self.quiet && std::io::stderr().is_terminal() {
-                        note!(
-                            "waiting for new records in {}; use --from-beginning to read existing records",
-                            self.topic
-                        );
-                    }
-                    StartAt::Latest
+            if self.from.is_none() && !self.from_beginning && !self.quiet && std::io::stderr().is_terminal() {
+                match self.until {
+                    None => note!("waiting for new records in {}; {FROM_HINT}", self.topics.join(", ")),
+                    Some(Until::Offset(_)) => {}
+                    Some(_) => note!("note: without --from, the read starts at the end; {FROM_HINT}"),
                 }
-            };
-            if let Some(until) = self.until {
-                let all: Vec<At> = chosen.iter().map(|p| (self.topic.clone(), *p)).collect();
-                ends = Ends::find(&cluster, &all, until, config.isolation).await?;
             }
-            let wanted = chosen.iter().map(|p| ((self.topic.clone(), *p), from)).collect();
+            let from = self.from.unwrap_or(if self.from_beginning { StartAt::Earliest } else { StartAt::Latest });
+            let (wanted, until) = positions::resolve(&cluster, &partitions, from, self.until).await;
+            if let Some(until) = until {
+                ends = Ends::find(&cluster, &partitions, until, config.isolation).await?;
+            }
             Consumer::assign(cluster, config, wanted).await.map_err(ends::read_error)?
         };
         let mut printer = Printer {

@@ -12,6 +12,7 @@ use crate::output::{Output, print_out};
 use crate::table::Table;
 use logbus_client::ClientConfig;
 use logbus_ops::doctor::{Checkup, Health, Report, Step, check, node as nodes};
+use logbus_settings::Service;
 
 /// Timeout for each step.
 const STEP_TIMEOUT: Duration = Duration::from_secs(5);
@@ -44,7 +45,12 @@ impl Args {
             Some(_) => (ClientConfig::new(Vec::new()).impatient(), None),
             None => (self.connect.settings()?.0, Some(self.connect.resolve()?)),
         };
-        let settings = resolved.as_ref().map(|resolved| settings::describe(resolved, &config)).unwrap_or_default();
+        let mut settings = Vec::new();
+        if let Some(resolved) = &resolved {
+            let resolve = |service| Ok::<_, CliError>((service, self.connect.resolve_service(service, None)?));
+            settings =
+                settings::describe(resolved, &[resolve(Service::Registry)?, resolve(Service::Connect)?], &config);
+        }
         let step = STEP_TIMEOUT.min(self.connect.timeout());
         if resolved.is_none_or(|resolved| resolved.properties.get("socket.connection.setup.timeout.ms").is_none()) {
             config.connect_timeout = config.connect_timeout.min(step);

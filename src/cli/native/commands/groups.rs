@@ -16,7 +16,7 @@ use logbus_model::SuggestedCommand;
 /// The `groups` subcommands.
 #[derive(Debug, Subcommand)]
 pub enum Verb {
-    /// List groups with their state and coordinator
+    /// List groups with their state, coordinator and lag
     List(list::Args),
     /// Show a group's offsets, lag and members
     Describe(describe::Args),
@@ -25,7 +25,8 @@ pub enum Verb {
     Lag(super::lag::Args),
     /// Reset a group's offsets; shows the plan unless --execute is given
     ResetOffsets(reset_offsets::Args),
-    /// Restore a group's offsets from before a reset; shows the plan unless --execute is given
+    /// Restore a group's offsets from an undo file; `logbus undo` replaces this
+    #[command(hide = true)]
     UndoReset(restore::UndoArgs),
     /// Copy committed offsets to another group; shows the plan unless --execute is given
     Clone(restore::CloneArgs),

@@ -145,7 +145,7 @@ impl Args {
             expiring.retain(|backlog| !policy.ignores(&backlog.group));
             Ok::<_, OpsError>((lags, deliveries, expiring, gap))
         };
-        let ((Measurement { mut rows, failures: mut silent }, deliveries, expiring, gap), evidence) =
+        let ((Measurement { mut rows, failures: mut silent, .. }, deliveries, expiring, gap), evidence) =
             self.connect.run_with_evidence(&activity, operation)?;
         let mut missing = PartialResult::from_evidence(&evidence);
         if gap.is_some() {

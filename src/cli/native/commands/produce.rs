@@ -9,9 +9,12 @@ use self::encoding::Lines;
 use crate::connection::{ConnectionArgs, block_on};
 use crate::error::{CliError, Exit};
 use crate::{display, note};
-use logbus_client::{Cluster, Producer, ProducerConfig};
-use logbus_model::plural;
+use logbus_client::{Cluster, Producer, ProducerConfig, Topics};
+use logbus_config::table::nearest_of;
+use logbus_model::{ErrorCode, plural};
 use logbus_record_io::produce::{Sender, Totals};
+
+const TRANSACTIONAL_ID: &str = "transactional.id";
 
 /// Produce records from the lines of stdin or a file
 #[derive(Debug, clap::Args)]
@@ -118,11 +121,13 @@ impl Args {
         for (key, value) in given.into_iter().filter_map(|(key, value)| Some((key, value?))) {
             properties.set(key, value);
         }
+        if properties.get(TRANSACTIONAL_ID).is_some() {
+            note!("warning: {TRANSACTIONAL_ID} is ignored, because it would fence the application that has it");
+            properties.remove(TRANSACTIONAL_ID);
+        }
         let config = ProducerConfig::from_properties(&properties)?;
-        let max_request_size = config.max_request_size;
-        let producer = Producer::new(Cluster::new(client), config);
         let started = Instant::now();
-        let sent = block_on(self.send_all(producer, max_request_size))??;
+        let sent = block_on(self.send_all(Cluster::new(client), config))??;
         if !self.quiet {
             note!(
                 "sent {} ({}) in {}",
@@ -135,9 +140,24 @@ impl Args {
         Ok(if sent.truncated + sent.undecided + sent.losses > 0 { Exit::Partly } else { Exit::Done })
     }
 
-    async fn send_all(&self, mut producer: Producer, max_request_size: usize) -> Result<Totals, CliError> {
-        // Report a missing topic before the user types anything.
-        producer.prepare(&self.topic).await?;
+    /// Reports a missing topic before the user types anything, and one that the cluster has created for this command.
+    async fn prepare(&self, cluster: &Cluster, producer: &mut Producer) -> Result<(), CliError> {
+        let topic = &self.topic;
+        let before = cluster.metadata(Topics::Named(std::slice::from_ref(topic))).await?;
+        producer.prepare(topic).await?;
+        if before.topics.get(topic).is_some_and(|known| known.error == ErrorCode::UnknownTopicOrPartition) {
+            let all = cluster.metadata(Topics::All).await.map(|metadata| metadata.topics).unwrap_or_default();
+            let nearest = nearest_of(topic, all.keys().map(String::as_str).filter(|name| name != topic));
+            let suggestion = nearest.map(|name| format!("; did you mean {name}?")).unwrap_or_default();
+            note::warn(&[format!("topic {topic} did not exist, so the cluster has created it{suggestion}")]);
+        }
+        Ok(())
+    }
+
+    async fn send_all(&self, cluster: Cluster, config: ProducerConfig) -> Result<Totals, CliError> {
+        let max_request_size = config.max_request_size;
+        let mut producer = Producer::new(cluster.clone(), config);
+        self.prepare(&cluster, &mut producer).await?;
         let mut sent = Totals::default();
         let lines = match self.input_format {
             InputFormat::Json => Lines::Records,
@@ -191,7 +211,11 @@ impl Args {
 
 fn delivery_error(error: logbus_client::ClientError, producer: &Producer) -> CliError {
     let done = producer.delivered();
-    let error = CliError::from(error);
+    let is_invalid = error.code() == Some(ErrorCode::InvalidRecord);
+    let mut error = CliError::from(error);
+    if is_invalid {
+        error = error.with_hint("a compacted topic needs a key in every record: add --key or --key-separator");
+    }
     if done > 0 {
         error.with_details(vec![format!(
             "{} acknowledged before the error",

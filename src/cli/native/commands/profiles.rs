@@ -4,22 +4,27 @@ mod create;
 mod import;
 mod list;
 mod save;
+mod set;
 mod show;
 
 use clap::Subcommand;
 
+use crate::connection::env_var;
 use crate::error::{CliError, Exit};
 use crate::output::print_out;
 use logbus_machine::profiles::{ProfileError, Profiles};
+use logbus_settings::{BOOTSTRAP_VARIABLE, PROFILE_VARIABLE};
 
 /// Subcommands of `logbus profiles`.
 #[derive(Debug, Subcommand)]
 pub enum Verb {
     /// Create a connection profile
     Create(create::Args),
+    /// Change some settings of a profile, and keep the others
+    Set(set::Args),
     /// Set the default profile
     Use(UseArgs),
-    /// List profiles
+    /// List profiles, and mark the one in effect
     List(list::Args),
     /// Show a profile's configuration, with secrets hidden
     Show(show::Args),
@@ -53,6 +58,7 @@ impl Verb {
     pub fn run(self) -> Result<Exit, CliError> {
         match self {
             Verb::Create(args) => args.run(),
+            Verb::Set(args) => args.run(),
             Verb::Use(args) => args.run(),
             Verb::List(args) => args.run(),
             Verb::Show(args) => args.run(),
@@ -65,12 +71,29 @@ impl Verb {
 impl UseArgs {
     fn run(self) -> Result<Exit, CliError> {
         Profiles::of_user()?.choose(self.name.as_deref())?;
-        match self.name {
-            Some(name) => print_out(&format!("now using profile {name}\n"))?,
-            None => print_out("no profile is in use\n")?,
+        match (self.name, overriding_variable()) {
+            (Some(name), None) => print_out(&format!("now using profile {name}\n"))?,
+            (None, None) => print_out("no profile is in use\n")?,
+            (name, Some(variable)) => {
+                print_out(&format!("the default profile is now {}\n", name.as_deref().unwrap_or("unset")))?;
+                if name != in_effect(&Profiles::of_user()?)? {
+                    note!("warning: {variable} selects the cluster in this shell, so that has no effect here");
+                    note!("hint: run `unset {variable}`");
+                }
+            }
         }
         Ok(Exit::Done)
     }
+}
+
+/// Returns the exported variable that takes the place of the default profile.
+fn overriding_variable() -> Option<&'static str> {
+    [PROFILE_VARIABLE, BOOTSTRAP_VARIABLE].into_iter().find(|name| env_var(name).is_some())
+}
+
+/// Returns the profile that a command without connection options uses.
+fn in_effect(profiles: &Profiles) -> Result<Option<String>, CliError> {
+    Ok(if overriding_variable().is_some() { env_var(PROFILE_VARIABLE) } else { profiles.current()? })
 }
 
 impl DeleteArgs {
@@ -103,7 +126,7 @@ impl From<ProfileError> for CliError {
     fn from(error: ProfileError) -> CliError {
         let hint = match &error {
             ProfileError::Unknown(_) => "run `logbus profiles list` to see the available profiles",
-            ProfileError::Exists(_) => "use --force to replace it",
+            ProfileError::Exists(_) => "`logbus profiles set` changes it, and --force replaces it",
             ProfileError::Name(_) => "choose a name such as prod-eu",
             ProfileError::Homeless => "set the HOME environment variable",
             ProfileError::File { .. } => "check the path and its permissions with `ls -ld`",

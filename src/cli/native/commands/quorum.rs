@@ -1,7 +1,6 @@
 //! `logbus quorum`.
 
 mod change;
-mod checks;
 mod describe;
 
 use clap::Subcommand;

@@ -27,7 +27,7 @@ pub enum Verb {
     Check(register::CheckArgs),
     /// Show the changes between two versions, or to a file
     Diff(diff::Args),
-    /// Delete a subject or a version; shows it unless --yes is given
+    /// Delete a subject or a version; shows it unless --execute is given
     Delete(delete::Args),
     /// Show or set the compatibility level
     Compatibility(settings::CompatibilityArgs),
@@ -35,7 +35,7 @@ pub enum Verb {
     Mode(settings::ModeArgs),
     /// Write subjects with all versions and IDs to a file
     Export(backup::ExportArgs),
-    /// Import an export with its IDs; shows it unless --yes is given
+    /// Import an export with its IDs; shows it unless --execute is given
     Import(backup::ImportArgs),
 }
 

@@ -18,7 +18,7 @@ pub enum Verb {
     Describe(describe::Args),
     /// Find hanging transactions, which no coordinator will complete
     FindHanging(find_hanging::Args),
-    /// Abort an open transaction (dry run without --yes)
+    /// Abort an open transaction (dry run without --execute)
     Abort(abort::Args),
 }
 

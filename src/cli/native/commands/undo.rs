@@ -2,38 +2,46 @@
 
 use serde::Serialize;
 
-use crate::actions::{print_lines, print_notes};
+use crate::actions::{Actions, print_lines, print_notes};
+use crate::commands::partitions::execute::ExecuteArgs;
 use crate::connection::{ConnectionArgs, block_on};
 use crate::error::{CliError, Exit};
 use crate::output::{Output, print_out};
 use crate::table::Table;
-use logbus_actions::undo::{self, ClusterIdentity, Entry, Journal, Step};
-use logbus_actions::{Context, Report};
-use logbus_model::{SuggestedCommand, TimestampMs};
+use logbus_actions::partitions::Goal;
+use logbus_actions::undo::{self, ClusterIdentity, Entry, Journal, LaterChanges, Reversal, Step};
+use logbus_actions::{AnyAction, Context, Report};
+use logbus_model::TimestampMs;
 
 /// List the recent changes to a cluster, and revert one
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 The list has the changes that this user made from this machine, but not those of the Kafka-named tools.
-A setting that has changed again since is left as it is, and so is a new topic that has received records.
+Whatever has changed again since is left as it is, and so is a new topic that has received records.
+An undo is listed too, and can be undone by its number.
 
 Examples:
   logbus undo                  list the recent changes
   logbus undo last             preview the undo of the newest one
-  logbus undo last --yes       revert it; a number from the list selects another")]
+  logbus undo 7 --execute      revert change 7")]
 pub struct Args {
     /// Number of the change to revert, or `last`
     #[arg(value_name = "CHANGE", value_parser = parse_change)]
     change: Option<Selected>,
     /// Apply the undo; without this flag, only show it
-    #[arg(short, long, alias = "execute", requires = "change")]
-    yes: bool,
+    #[arg(short = 'y', long, alias = "yes", requires = "change")]
+    execute: bool,
     /// Only show the undo (the default)
-    #[arg(long, conflicts_with = "yes", requires = "change")]
+    #[arg(long, conflicts_with = "execute", requires = "change")]
     dry_run: bool,
+    /// Also revert what has changed again since, such as offsets that a consumer has committed
+    #[arg(long, requires = "change")]
+    force: bool,
     /// List at most this many changes
     #[arg(short = 'n', long, value_name = "N", default_value_t = 20, conflicts_with = "change")]
     limit: usize,
+    #[command(flatten)]
+    reassignment: ExecuteArgs,
     #[command(flatten)]
     connect: ConnectionArgs,
     #[command(flatten)]
@@ -84,20 +92,30 @@ struct Outcome {
     warnings: Vec<String>,
     /// The reasons why parts of the change stay.
     left: Vec<String>,
+    /// Whether it has, or would have, anything to change.
+    #[serde(skip)]
+    has_changes: bool,
+    /// The number of the undo itself.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    recorded_as: Option<u64>,
 }
 
 impl Args {
     /// Runs the command.
     pub fn run(self) -> Result<Exit, CliError> {
         self.output.validate(&[(); 0], |_, _| self.table(&[]))?;
-        // The undo is not recorded, so that repeating `undo last` does not repeat the mistake.
-        let (context, journal) = (Context { journal: None, ..self.connect.context()? }, Journal::of_user());
+        let context = self.connect.context()?;
+        let journal = context.journal.clone().ok_or_else(|| {
+            CliError::failed("changes are not recorded without a home directory")
+                .with_hint("set HOME or XDG_STATE_HOME")
+        })?;
         let (entries, unreadable) = journal.of_cluster(&block_on(ClusterIdentity::of(&context.cluster))??)?;
         let found = match self.change {
             Some(Selected::Id(id)) => entries.iter().find(|entry| entry.id == id),
-            // An unreadable file may be the last change, and then another one would be reverted.
-            Some(Selected::Last) | None => entries.first(),
+            // Repeating `undo last` must not repeat the mistake.
+            Some(Selected::Last) | None => entries.iter().find(|entry| !entry.is_undo),
         };
+        // An unreadable file may be the last change, and then another one would be reverted.
         let hidden = unreadable.iter().filter(|(id, _)| match self.change {
             Some(Selected::Id(selected)) => *id == selected,
             Some(Selected::Last) => found.is_none_or(|entry| *id > entry.id),
@@ -109,7 +127,9 @@ impl Args {
         match (self.change, found) {
             (None, _) => self.list(&entries).map(|()| if hidden.is_empty() { Exit::Done } else { Exit::Partly }),
             _ if !hidden.is_empty() => Ok(Exit::Failed),
-            (_, Some(entry)) => self.revert(&context, &journal, entry),
+            (_, Some(entry)) => {
+                self.revert(&Context { journal: Some(journal.undoing(entry)), ..context }, &journal, entry)
+            }
             (_, None) => Err(CliError::failed("there is no such change on this cluster")
                 .with_hint("`logbus undo` lists the changes")),
         }
@@ -145,50 +165,94 @@ impl Args {
             );
         }
         self.show(&Report::unchanged(format!("{subject}:")), &mut Outcome::default())?;
-        let reversal = block_on(undo::plan(context, entry))??;
+        let later_changes = if self.force { LaterChanges::Overwrite } else { LaterChanges::Keep };
+        let Reversal { actions, replicas, changed_since, impossible, left_steps, is_unchecked, .. } =
+            block_on(undo::plan(context, entry, later_changes))??;
+        let (overwritten, kept) = if self.force { (changed_since, Vec::new()) } else { (Vec::new(), changed_since) };
+        let mut warnings = Vec::from_iter(overwritten.iter().map(|fact| format!("{fact}, and this overwrites that")));
+        warnings
+            .extend(is_unchecked.then(|| "an earlier release made this change, so later ones are overwritten".into()));
+        self.show(&Report { warnings, ..Report::default() }, &mut outcome)?;
+        let may_be_cancelled = replicas.is_some() && !self.reassignment.waits();
+        let exit = match replicas {
+            Some(goal) => self.move_replicas(context, goal, &mut outcome)?,
+            None => self.run_actions(context, actions, &mut outcome)?,
+        };
+        if self.execute && exit == Exit::Done && !may_be_cancelled {
+            journal.mark_undone(entry, left_steps)?;
+        }
+        impossible.iter().for_each(|reason| CliError::failed(reason).print());
+        for fact in &kept {
+            CliError::failed(fact).with_hint("this part is left as it is; --force reverts it too").print();
+        }
+        outcome.left = [impossible, kept].concat();
+        if outcome.has_changes && !self.execute && self.output.is_table() {
+            print_out("Nothing was changed: add --execute to apply.\n")?;
+        } else if !outcome.has_changes && outcome.left.is_empty() {
+            self.show(&Report::unchanged("the cluster already is as it was before"), &mut outcome)?;
+        }
+        self.finish(entry, &outcome)?;
+        Ok(match (outcome.left.is_empty(), outcome.has_changes) {
+            (true, _) => exit,
+            (false, true) => exit.or(Exit::Partly),
+            (false, false) => Exit::Failed,
+        })
+    }
+
+    fn run_actions(
+        &self,
+        context: &Context,
+        actions: Vec<Box<dyn AnyAction>>,
+        outcome: &mut Outcome,
+    ) -> Result<Exit, CliError> {
         // All parts are previewed first, so that an obstacle does not stop the undo halfway.
         let mut dialogs = Vec::new();
-        for action in reversal.actions {
+        for action in actions {
             let dialog = block_on(action.dialog(context))??;
             let is_needed = dialog.report.has_changes || dialog.report.blocked.is_some();
             let obstacle = dialog.obstacles().next().filter(|_| is_needed).cloned();
             match obstacle {
-                Some(obstacle) if self.yes || !dialog.report.has_changes => return Err(obstacle.into()),
+                Some(obstacle) if self.execute || !dialog.report.has_changes => return Err(obstacle.into()),
                 _ => dialogs.push(dialog),
             }
         }
-        let (mut exit, has_changes) = (Exit::Done, dialogs.iter().any(|dialog| dialog.report.has_changes));
+        let mut exit = Exit::Done;
         for dialog in dialogs {
-            let report = match dialog.confirm.filter(|_| self.yes) {
+            let report = match dialog.confirm.filter(|_| self.execute) {
                 Some(confirm) => match block_on(confirm(context.clone()))? {
                     Err(error) if outcome.changed => {
                         CliError::from(error).print();
-                        exit = Exit::Partly;
-                        break;
+                        return Ok(Exit::Partly);
                     }
-                    report => Report { undo: None, ..report? },
+                    report => report?,
                 },
                 None => dialog.report,
             };
-            outcome.changed |= self.yes && report.has_changes;
-            exit = exit.or(self.show(&report, &mut outcome)?);
+            // `logbus undo` lists the undo, and nobody needs a hint after each of its parts.
+            outcome.recorded_as = report.journal_id.or(outcome.recorded_as);
+            exit = exit.or(self.show(&Report { undo: None, journal_id: None, ..report }, outcome)?);
         }
-        if self.yes && exit == Exit::Done {
-            journal.mark_undone(entry, reversal.left_steps)?;
+        Ok(exit)
+    }
+
+    /// Runs the reassignment as the forward one did: throttled, in batches, and to its end.
+    fn move_replicas(&self, context: &Context, goal: Goal, outcome: &mut Outcome) -> Result<Exit, CliError> {
+        let action = self.reassignment.action(goal);
+        let (report, started) = crate::confirm::act(context, action, !self.execute, true)?;
+        if !self.execute {
+            return self.show(&report, outcome);
         }
-        outcome.left = reversal.left;
-        outcome.left.iter().for_each(|reason| CliError::failed(reason).print());
-        if has_changes && !self.yes && self.output.is_table() {
-            let command = SuggestedCommand::new("undo").arg(entry.id).flag("--yes");
-            print_out(&format!("Nothing was changed: run `{}`.\n", crate::follow_up::with_options(command)))?;
-        } else if !has_changes && outcome.left.is_empty() {
-            self.show(&Report::unchanged("the cluster already is as it was before"), &mut outcome)?;
-        }
-        self.finish(entry, &outcome)?;
-        Ok(if outcome.left.is_empty() { exit } else { exit.or(if has_changes { Exit::Partly } else { Exit::Failed }) })
+        (outcome.has_changes, outcome.changed) = (report.has_changes, report.has_changes);
+        outcome.effects.extend(report.lines.iter().cloned());
+        outcome.warnings.extend(report.warnings.iter().cloned());
+        outcome.recorded_as = report.journal_id;
+        let mut actions = Actions::unchecked(&self.output, "move", "partition", false);
+        Ok(self.reassignment.follow(&self.connect, &report, started, &mut actions)?.exit)
     }
 
     fn show(&self, report: &Report, outcome: &mut Outcome) -> Result<Exit, CliError> {
+        outcome.has_changes |= report.has_changes;
+        outcome.changed |= self.execute && report.has_changes;
         outcome.effects.extend(report.lines.iter().cloned());
         outcome.warnings.extend(report.warnings.iter().cloned());
         if self.output.is_table() {

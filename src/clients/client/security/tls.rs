@@ -108,6 +108,15 @@ impl Tls {
         rustls::ClientConfig::clone(&self.config.lock())
     }
 
+    /// Returns the subject of the client's certificate, which is its principal unless the broker maps it.
+    #[doc(hidden)]
+    pub fn own_subject(&self) -> Option<String> {
+        let config = Arc::clone(&self.config.lock());
+        let schemes = config.crypto_provider().signature_verification_algorithms.supported_schemes();
+        let key = config.client_auth_cert_resolver.resolve(&[], &schemes)?;
+        logbus_credentials::distinguished_name::subject(key.cert.first()?).ok()
+    }
+
     fn config(properties: &Properties) -> Result<Arc<rustls::ClientConfig>> {
         client_config(properties, Roots::TrustStore).map(Arc::new)
     }

@@ -20,8 +20,18 @@ pub(super) fn find(Acl { pattern, entry }: &Acl) -> impl Iterator<Item = String>
         None => Some(format!("no topic can be named {name}: pass one name for each --topic")),
     };
     let address = entry.host.split('/').next().unwrap_or_default();
-    let host = (entry.host != "*" && address.parse::<IpAddr>().is_err())
-        .then(|| format!("host {} matches no client: brokers compare IP addresses", entry.host));
+    let host = match address.parse::<IpAddr>() {
+        Err(_) if entry.host != "*" => {
+            Some(format!("host {} matches no client: brokers compare IP addresses", entry.host))
+        }
+        // Brokers compare a single address as text, in the form in which Java writes it.
+        Ok(IpAddr::V6(ip)) if address == entry.host => {
+            let in_full = ip.segments().map(|segment| format!("{segment:x}")).join(":");
+            let java = ip.to_ipv4_mapped().map_or(in_full, |ip| ip.to_string());
+            (java != address).then(|| format!("host {address} matches no client: write it as {java}"))
+        }
+        _ => None,
+    };
     let principal =
         entry.principal.split_once(':').filter(|(kind, _)| *kind != "User" && kind.eq_ignore_ascii_case("user"));
     let principal = principal.map(|(_, name)| format!("{} matches no user: write User:{name}", entry.principal));
@@ -31,5 +41,9 @@ pub(super) fn find(Acl { pattern, entry }: &Acl) -> impl Iterator<Item = String>
         Some(name) => Some(format!("`{name}` is one user's exact name: pass each principal alone, without spaces")),
         None => None,
     };
-    [resource, host, principal, name].into_iter().flatten()
+    let wildcard = user.filter(|name| *name != "*" && name.contains('*'));
+    let wildcard = wildcard.map(|name| format!("the * in {name} is no wildcard: only User:* matches several users"));
+    let spaced = user.filter(|name| name.contains('=') && name.replace("\\,", "").contains(", "));
+    let spaced = spaced.map(|name| format!("{name} matches no certificate: its subject has no space after a comma"));
+    [resource, host, principal, name, wildcard, spaced].into_iter().flatten()
 }

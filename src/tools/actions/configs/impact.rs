@@ -3,7 +3,7 @@
 use logbus_model::{SortRows as _, plural};
 use logbus_ops::configs::impact::{Cause, Effective, Impact, MinIsrExcess, RecordsAtRisk, ValueChange};
 use logbus_ops::configs::{ResourceType, Source};
-use logbus_text::display;
+use logbus_text::{display, units};
 
 /// Maximum number of topics listed in one warning. A broker default may affect thousands.
 const MAX_LISTED: usize = 20;
@@ -27,13 +27,7 @@ pub fn old_and_new(change: &ValueChange) -> [String; 2] {
 }
 
 fn value_text(change: &ValueChange, value: &Effective) -> String {
-    let readable = match value.value.trim().parse::<i64>() {
-        Ok(-2) if change.name.contains("local.retention.") => Some("same as the total retention".to_owned()),
-        Ok(-1) if change.name.contains("retention.") => Some("unlimited".to_owned()),
-        Ok(ms @ 1000..) if change.name.ends_with(".ms") => Some(display::millis(ms)),
-        Ok(bytes @ 1024..) if change.name.ends_with(".bytes") => Some(display::size(bytes)),
-        _ => None,
-    };
+    let readable = units::readable(&change.name, &value.value);
     let notes: Vec<String> = readable.into_iter().chain(inherited_from(change, value).map(str::to_owned)).collect();
     let text = if value.value.is_empty() { "\"\"" } else { &value.value };
     if notes.is_empty() { text.to_owned() } else { format!("{text} ({})", notes.join(", ")) }

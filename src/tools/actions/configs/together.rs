@@ -58,10 +58,16 @@ impl Action for AlterConfigsTogether {
     }
 
     async fn run(&self, context: &Context, impact: &Impact) -> Result<(Report, ())> {
+        let mut report = self.report("changed", impact);
+        for each in &self.0 {
+            let before = each.overrides(&context.cluster).await?;
+            let values = impact.values.iter().filter(|value| value.resource == each.resource);
+            report.steps.extend(each.steps(&before, &Vec::from_iter(values.cloned())));
+        }
         for (resource, changes) in self.requests(impact) {
             configs::alter(&context.cluster, &resource, &changes, false).await?;
         }
-        Ok((self.report("changed", impact), ()))
+        Ok((report, ()))
     }
 
     async fn verify(&self, context: &Context, _: &Impact, (): &()) -> Result<bool> {

@@ -169,7 +169,7 @@ impl Action for UpdateConnector {
                 None => Some(command.option("--unset", key)),
             })
         };
-        vec![plan.and_then(with_options).unwrap_or_else(|| command.clone().flag("-f FILE")).flag("--yes")]
+        vec![plan.and_then(with_options).unwrap_or_else(|| command.clone().flag("-f FILE")).flag("--execute")]
     }
 
     async fn plan(&self, context: &Context, _: Purpose) -> Result<Update> {

@@ -2,11 +2,10 @@
 
 use std::path::PathBuf;
 
-use crate::{ActionError, Failure, Result};
+use crate::{ActionError, Context, Failure, Result};
 use logbus_client::{At, Cluster};
 use logbus_ops::groups::saved::{self, SavedOffset};
 use logbus_ops::groups::undo_file;
-use logbus_ops::usage;
 
 /// A group's offsets before their deletion.
 pub(super) struct Backup {
@@ -33,8 +32,9 @@ impl Backup {
     }
 
     /// Returns a warning if a consumer that is not a member still commits these offsets.
-    pub(super) async fn consumer(&self, cluster: &Cluster, group: &str) -> Option<String> {
-        Box::pin(usage::committing(cluster, group, &self.partitions())).await.describe(group)
+    pub(super) async fn consumer(&self, context: &Context, group: &str) -> Option<String> {
+        let offsets = self.partitions().into_iter().zip(self.offsets.iter().flatten().map(|saved| saved.offset));
+        super::committing(context, group, &Vec::from_iter(offsets)).await.describe(group)
     }
 
     fn partitions(&self) -> Vec<At> {

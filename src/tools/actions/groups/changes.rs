@@ -2,14 +2,14 @@
 
 use std::ops::RangeInclusive;
 
-use crate::{ActionError, Report, Resources, Result, Risk, list};
+use crate::{ActionError, Context, Report, Resources, Result, Risk, list};
 use logbus_client::{At, Cluster, Isolation, OffsetAt};
 use logbus_model::acl::Operation;
 use logbus_model::plural;
 use logbus_ops::OpsError;
 use logbus_ops::groups::reset::check_inactive;
 use logbus_ops::groups::saved::{self, Restored};
-use logbus_ops::usage::{self, Committing};
+use logbus_ops::usage::Committing;
 use logbus_text::{display, style::Style, table::Table};
 
 /// The change of one committed offset.
@@ -156,12 +156,12 @@ impl OffsetChanges {
     }
 
     /// Completes a preview. It is shown even if the group is active, so that the consumers can be stopped afterwards.
-    pub(super) async fn preview(&self, cluster: &Cluster, mut report: Report, table: Table) -> Result<Report> {
-        match check_inactive(cluster, &self.group).await {
+    pub(super) async fn preview(&self, context: &Context, mut report: Report, table: Table) -> Result<Report> {
+        match check_inactive(&context.cluster, &self.group).await {
             Err(error @ OpsError::Blocked { .. }) => report.blocked = Some(error.into()),
             other => other?,
         }
-        match self.check_not_committing(cluster).await {
+        match self.check_not_committing(context).await {
             Ok(doubt) => report.warnings.extend(doubt),
             Err(error) => report.blocked = report.blocked.or(Some(error)),
         }
@@ -173,14 +173,15 @@ impl OffsetChanges {
     }
 
     /// Returns whether a consumer that is not a member commits the offsets that change.
-    pub async fn committing(&self, cluster: &Cluster) -> Committing {
+    pub async fn committing(&self, context: &Context) -> Committing {
         let committed = self.changed().filter(|change| change.offsets.committed.is_some());
-        Box::pin(usage::committing(cluster, &self.group, &Vec::from_iter(committed.map(OffsetChange::at)))).await
+        let offsets = Vec::from_iter(committed.map(|change| (change.at(), change.offsets.committed)));
+        super::committing(context, &self.group, &offsets).await
     }
 
     /// Fails if a consumer would overwrite the change. Returns a warning if one may.
-    pub(super) async fn check_not_committing(&self, cluster: &Cluster) -> Result<Option<String>> {
-        let committing = self.committing(cluster).await;
+    pub(super) async fn check_not_committing(&self, context: &Context) -> Result<Option<String>> {
+        let committing = self.committing(context).await;
         let Some(consumer) = committing.describe(&self.group) else { return Ok(None) };
         let text = format!("{consumer}; its next commit would overwrite the new offsets");
         let hint = "stop that consumer first; a Flink or Spark job may also keep its own offsets in a checkpoint";

@@ -32,7 +32,7 @@ impl Action for DeleteGroup {
     }
 
     fn commands(&self, _: Option<&Plan>) -> Vec<SuggestedCommand> {
-        vec![SuggestedCommand::new("groups delete").arg(&self.0).flag("--yes")]
+        vec![SuggestedCommand::new("groups delete").arg(&self.0).flag("--execute")]
     }
 
     async fn plan(&self, context: &Context, purpose: Purpose) -> Result<Plan> {
@@ -61,7 +61,7 @@ impl Action for DeleteGroup {
             Err(reason) => report.warnings.push(no_undo(reason)),
         }
         if report.has_changes {
-            report.warnings.extend(plan.backup.consumer(&context.cluster, &self.0).await);
+            report.warnings.extend(plan.backup.consumer(context, &self.0).await);
         }
         report.confirm_with = (!report.warnings.is_empty()).then(|| self.0.clone());
         report.warnings.extend(plan.hidden.clone().filter(|_| report.has_changes));

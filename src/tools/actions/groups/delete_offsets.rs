@@ -41,7 +41,10 @@ impl Action for DeleteOffsets {
     }
 
     fn commands(&self, _: Option<&Plan>) -> Vec<SuggestedCommand> {
-        vec![with_topics(SuggestedCommand::new("groups delete-offsets").arg(&self.group), &self.topics).flag("--yes")]
+        vec![
+            with_topics(SuggestedCommand::new("groups delete-offsets").arg(&self.group), &self.topics)
+                .flag("--execute"),
+        ]
     }
 
     async fn plan(&self, context: &Context, purpose: Purpose) -> Result<Plan> {
@@ -66,7 +69,7 @@ impl Action for DeleteOffsets {
         .at_risk()
     }
 
-    async fn preview(&self, Context { cluster, .. }: &Context, plan: &Plan) -> Result<(Report, Vec<At>)> {
+    async fn preview(&self, context @ Context { cluster, .. }: &Context, plan: &Plan) -> Result<(Report, Vec<At>)> {
         let (mut codes, mut has_members) = (BTreeMap::new(), false);
         // An offset fetch for an unknown group returns no offsets rather than an error.
         for (_, group) in groups::describe_any(cluster, std::slice::from_ref(&self.group)).await? {
@@ -77,7 +80,7 @@ impl Action for DeleteOffsets {
         let (mut report, deleted) = self.report("would delete", plan, codes);
         if report.has_changes {
             report.warnings.push("a consumer that reads these partitions again starts at auto.offset.reset".to_owned());
-            report.warnings.extend(plan.backup.consumer(cluster, &self.group).await);
+            report.warnings.extend(plan.backup.consumer(context, &self.group).await);
             match &plan.backup.offsets {
                 Ok(offsets) => report.table = Some(table(offsets)),
                 Err(reason) => {

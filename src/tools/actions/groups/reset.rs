@@ -13,7 +13,7 @@ use logbus_ops::groups::reset::{ClampReason, OffsetReset, ResetPlan, ResetTo, Sc
 use logbus_ops::groups::{self, saved::Restored};
 use logbus_ops::reassign::name;
 use logbus_ops::workflows::offset_reset::{self, ActiveMembers};
-use logbus_text::{display, style::Style, table::Table};
+use logbus_text::{display, style::Style, table::Table, times};
 
 /// Resets a group's offsets.
 pub struct ResetOffsets {
@@ -33,6 +33,10 @@ impl ResetOffsets {
     /// Creates a reset that requires the group to be empty.
     pub const fn new(group: String, scope: Scope, to: ResetTo) -> ResetOffsets {
         ResetOffsets { group, scope, to, evict: false, undo_file: None }
+    }
+
+    const fn time(&self) -> Option<i64> {
+        if let ResetTo::Time(time) = self.to { Some(time.0) } else { None }
     }
 
     /// Returns a warning if a reset by time asks for records that may have been deleted.
@@ -136,6 +140,7 @@ impl Action for ResetOffsets {
                 .extend(no_offsets.into_iter().chain(hidden_offsets(cluster, &self.group, "the reset").await?));
         }
         changes.warnings.extend(self.missing_history(&plan, &changes));
+        changes.warnings.extend(self.time().and_then(|ms| times::future_warning(ms, TimestampMs::now().0)));
         if self.scope == Scope::Committed
             && !matches!(self.to, ResetTo::Each(_) | ResetTo::Current | ResetTo::ShiftBy(_))
         {
@@ -162,7 +167,8 @@ impl Action for ResetOffsets {
     }
 
     async fn preview(&self, context: &Context, reset: &Reset) -> Result<(Report, Reset)> {
-        let report = reset.changes.preview(&context.cluster, reset.report("would"), reset.table(Style::Human)).await?;
+        let mut report = reset.changes.preview(context, reset.report("would"), reset.table(Style::Human)).await?;
+        report.lines.extend(self.time().map(|ms| times::as_understood(ms, TimestampMs::now().0)));
         Ok((report, reset.clone()))
     }
 
@@ -173,7 +179,7 @@ impl Action for ResetOffsets {
     async fn run(&self, context: &Context, reset: &Reset) -> Result<(Report, Reset)> {
         let mut report = reset.report(&format!("reset group {}:", self.group));
         if report.has_changes {
-            reset.changes.check_not_committing(&context.cluster).await?;
+            reset.changes.check_not_committing(context).await?;
             let members = if self.evict { ActiveMembers::Evict } else { ActiveMembers::Reject };
             let changed =
                 offset_reset::apply(&context.cluster, &reset.plan, members, self.undo_file.as_deref()).await?;

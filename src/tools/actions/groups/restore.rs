@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use super::{OffsetChanges, Selection, check_group_name, hidden_offsets, offsets_hint, with_topics};
-use crate::{Action, ActionError, Context, Purpose, Report, Resources, Result, Role, Undo};
+use crate::{Action, ActionError, Context, Purpose, Report, Resources, Result, Role, Undo, undo};
 use logbus_client::{Cluster, read_text};
 use logbus_grants::Resource;
 use logbus_model::{ErrorCode, SuggestedCommand, plural};
@@ -27,6 +27,8 @@ pub enum OffsetsSource {
     File(PathBuf),
     /// Those that a group had before its last change from this host.
     LastUndoFile(String),
+    /// Those from before the change with this number in the journal.
+    Journal(u64, SavedOffsets),
     /// Those of the first group, for the second group. An empty list selects all topics.
     Clone(String, String, Vec<Selection>),
 }
@@ -49,7 +51,7 @@ impl Action for RestoreOffsets {
 
     fn title(&self) -> String {
         match &self.source {
-            OffsetsSource::File(_) => "restore the offsets".to_owned(),
+            OffsetsSource::File(_) | OffsetsSource::Journal(..) => "restore the offsets".to_owned(),
             OffsetsSource::LastUndoFile(group) => format!("undo the last offset reset of group {group}"),
             OffsetsSource::Clone(from, to, _) => format!("copy the offsets of group {from} to group {to}"),
         }
@@ -61,7 +63,7 @@ impl Action for RestoreOffsets {
 
     fn targets<'a>(&'a self, plan: Option<&'a Self::Plan>) -> Vec<Resource<'a>> {
         let group = match &self.source {
-            OffsetsSource::File(_) => plan.map(|plan| &plan.saved.group),
+            OffsetsSource::File(_) | OffsetsSource::Journal(..) => plan.map(|plan| &plan.saved.group),
             OffsetsSource::LastUndoFile(group) | OffsetsSource::Clone(_, group, _) => Some(group),
         };
         group.into_iter().map(|group| Resource::Group(group)).collect()
@@ -70,6 +72,7 @@ impl Action for RestoreOffsets {
     fn commands(&self, _: Option<&Self::Plan>) -> Vec<SuggestedCommand> {
         let command = match &self.source {
             OffsetsSource::File(file) => SuggestedCommand::new("groups undo-reset").arg(file.display()),
+            OffsetsSource::Journal(id, _) => return vec![undo::command(*id)],
             OffsetsSource::LastUndoFile(group) => SuggestedCommand::new("groups undo-reset").arg(group),
             OffsetsSource::Clone(from, to, topics) => {
                 with_topics(SuggestedCommand::new("groups clone").arg(from).arg(to), topics)
@@ -78,7 +81,7 @@ impl Action for RestoreOffsets {
         vec![command.flag("--execute")]
     }
 
-    async fn plan(&self, Context { cluster, .. }: &Context, _: Purpose) -> Result<Self::Plan> {
+    async fn plan(&self, context @ Context { cluster, .. }: &Context, _: Purpose) -> Result<Self::Plan> {
         let (mut saved, file) = self.source.load(cluster).await?;
         let origin = file.as_deref().map(Origin::from_attribute).unwrap_or_default();
         let is_last = matches!(self.source, OffsetsSource::LastUndoFile(_));
@@ -110,6 +113,9 @@ impl Action for RestoreOffsets {
         }
         let mut changes = OffsetChanges::read(cluster, &saved.group, saved::diff(cluster, &saved).await?).await;
         changes.warnings.extend(recreated.iter().map(|text| format!("{text}, so the group may skip records")));
+        if let Some(file) = file.as_deref().filter(|_| !is_foreign && !is_undone) {
+            changes.warnings.extend(undo::overwritten_by(context, file).await?);
+        }
         if let OffsetsSource::Clone(from, _, topics) = &self.source
             && topics.is_empty()
         {
@@ -136,7 +142,7 @@ impl Action for RestoreOffsets {
 
     async fn preview(&self, context: &Context, plan: &Plan) -> Result<(Report, OffsetChanges)> {
         let changes = &plan.changes;
-        let report = changes.preview(&context.cluster, plan.report("would set"), changes.table(Style::Human)).await?;
+        let report = changes.preview(context, plan.report("would set"), changes.table(Style::Human)).await?;
         Ok((report, changes.clone()))
     }
 
@@ -147,16 +153,12 @@ impl Action for RestoreOffsets {
     async fn run(&self, context: &Context, plan: &Plan) -> Result<(Report, OffsetChanges)> {
         let mut report = plan.report("set");
         if report.has_changes {
-            plan.changes.check_not_committing(&context.cluster).await?;
+            plan.changes.check_not_committing(context).await?;
             let of_undo = plan.file.as_ref().map(|_| undo_file::for_undo(&plan.saved.group));
             let file = self.undo_file.clone().or(of_undo);
             let restored = offset_reset::restore(&context.cluster, &plan.saved, file.as_deref()).await?;
             report.undo = Some(Undo::Offsets(restored.undo_file));
-            if let Some((applied, journal)) = plan.file.as_ref().zip(context.journal.as_ref())
-                && !plan.is_foreign
-            {
-                journal.mark_applied(applied, &mut report);
-            }
+            report.applied_file = plan.file.clone().filter(|_| !plan.is_foreign);
         }
         Ok((report, plan.changes.clone()))
     }
@@ -181,8 +183,7 @@ impl OffsetsSource {
     /// Returns the offsets, and their undo file.
     async fn load(&self, cluster: &Cluster) -> Result<(SavedOffsets, Option<PathBuf>)> {
         let failed = |message| {
-            ActionError::failed(message)
-                .with_hint("pass the undo file that `logbus groups reset-offsets … --execute` printed")
+            ActionError::failed(message).with_hint("`logbus undo` lists the changes that were made from this machine")
         };
         match self {
             OffsetsSource::File(file) => {
@@ -202,6 +203,7 @@ impl OffsetsSource {
                 last.map(|(file, saved)| (saved, Some(file)))
                     .ok_or_else(|| missing().with_code(ErrorCode::ResourceNotFound))
             }
+            OffsetsSource::Journal(_, saved) => Ok((saved.clone(), None)),
             OffsetsSource::Clone(from, to, _) if from == to => {
                 Err(ActionError::usage("the source and destination groups must be different"))
             }

@@ -44,7 +44,7 @@ impl Action for CancelReassignments {
         vec![
             SuggestedCommand::new("partitions reassign cancel")
                 .options("--partition", partitions.arguments())
-                .flag("--yes"),
+                .flag("--execute"),
         ]
     }
 

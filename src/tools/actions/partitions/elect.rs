@@ -34,7 +34,7 @@ impl Action for ElectLeaders {
 
     fn commands(&self, _: Option<&Self::Plan>) -> Vec<SuggestedCommand> {
         let command = self.1.arguments().fold(SuggestedCommand::new("partitions elect"), SuggestedCommand::arg);
-        vec![command.flag_if(self.1.0.is_none(), "--all").flag_if(self.is_unclean(), "--unclean --yes")]
+        vec![command.flag_if(self.1.0.is_none(), "--all").flag_if(self.is_unclean(), "--unclean --execute")]
     }
 
     async fn plan(&self, context: &Context, _: Purpose) -> Result<Self::Plan> {

@@ -21,6 +21,8 @@ pub enum Goal {
     Drain(Vec<i32>),
     /// The one in a plan or undo file.
     File(PathBuf),
+    /// The one from before the change with this number in the journal.
+    Undo(u64, BTreeMap<At, Vec<i32>>),
     /// These partitions of a topic are on other brokers.
     Partitions(Selection, Placement),
     /// This topic has this replication factor.
@@ -51,6 +53,7 @@ impl Goal {
         match self {
             Goal::Drain(brokers) => brokers.iter().fold(SuggestedCommand::new("brokers drain"), |all, id| all.arg(id)),
             Goal::File(file) => SuggestedCommand::new("partitions reassign apply").arg(file.display()),
+            Goal::Undo(id, _) => crate::undo::command(*id),
             Goal::Partitions(partitions, to) => to.command(partitions),
             Goal::ReplicationFactor(topic, n) => SuggestedCommand::new("topics alter").arg(topic).option("-r", n),
             Goal::Rebalance { replicas, leaders, tolerance } => SuggestedCommand::new("brokers rebalance")
@@ -63,17 +66,23 @@ impl Goal {
         }
     }
 
+    /// Returns the assignment that a file or the journal spells out. That of a file that cannot be read is empty.
+    pub(super) fn assignment(&self) -> Option<BTreeMap<At, Vec<i32>>> {
+        match self {
+            Goal::File(path) => Some(read(path).unwrap_or_default()),
+            Goal::Undo(_, wanted) => Some(wanted.clone()),
+            _ => None,
+        }
+    }
+
     /// Reads the cluster, and plans. The snapshot has only the topics that the goal is about.
     pub async fn plan(&self, cluster: &Cluster, constraints: &Constraints) -> Result<(Snapshot, planner::Plan)> {
         let mut survey = Survey { disk_size: constraints.disk_size, ..Survey::default() };
         let mut chosen = None;
         let goal = match self {
             Goal::Drain(brokers) => planner::Goal::Drain(brokers.iter().copied().to_set()),
-            Goal::File(path) => {
-                let wanted = read(path)?;
-                check_not_recreated(cluster, path).await?;
-                return assign(cluster, &wanted, constraints).await;
-            }
+            Goal::File(path) => return assign(cluster, &read_assignment(cluster, path).await?, constraints).await,
+            Goal::Undo(_, wanted) => return assign(cluster, wanted, constraints).await,
             Goal::Partitions(selection @ (topic, _), placement) => {
                 let partitions = placement.check(cluster, selection).await?;
                 survey.topics = Some(vec![topic.clone()]);
@@ -137,14 +146,15 @@ async fn assign(
     Ok((snapshot, plan))
 }
 
-/// Fails if an undo file is for an earlier topic of the same name.
-async fn check_not_recreated(cluster: &Cluster, path: &Path) -> Result<()> {
+/// Reads a plan or an undo file. Fails if that is for an earlier topic of the same name.
+pub(crate) async fn read_assignment(cluster: &Cluster, path: &Path) -> Result<BTreeMap<At, Vec<i32>>> {
+    let wanted = read(path)?;
     let saved = file::topic_ids(&read_text(path).map_err(|e| ActionError::file("read", path, &e))?);
     if saved.is_empty() {
-        return Ok(());
+        return Ok(wanted);
     }
     let current = apply::topic_ids(cluster, saved.keys()).await?;
-    let Some((topic, _)) = current.iter().find(|(topic, id)| saved.get(*topic) != Some(id)) else { return Ok(()) };
+    let Some((topic, _)) = current.iter().find(|(topic, id)| saved.get(*topic) != Some(id)) else { return Ok(wanted) };
     let message = format!("topic {topic} was deleted and created again after this undo file was written");
     Err(ActionError::blocked(message, "to apply its replicas to the new topic, remove `topic_ids` from the file"))
 }

@@ -8,6 +8,7 @@ use super::unfinished::{Claim, Unfinished};
 use super::{Constraints, Goal, describe, placement};
 use crate::command::Optional as _;
 use crate::configs::impact::min_isr_warning;
+use crate::undo::{Step, overwritten_by};
 use crate::{
     Action, ActionError, Context, Purpose, Report, Resources, Result, Risk, Role, Undo, list, with_connection_options,
 };
@@ -92,7 +93,7 @@ impl Action for Reassign {
     fn title(&self) -> String {
         match &self.goal {
             Goal::Drain(brokers) => format!("drain {}", named(brokers)),
-            Goal::File(_) => "move the replicas".to_owned(),
+            Goal::File(_) | Goal::Undo(..) => "move the replicas".to_owned(),
             Goal::Partitions((topic, _), _) => format!("reassign partitions of topic {topic}"),
             Goal::ReplicationFactor(topic, _) => format!("change the replication factor of topic {topic}"),
             Goal::Rebalance { .. } => "balance the brokers".to_owned(),
@@ -143,6 +144,9 @@ impl Action for Reassign {
         report.blocked = self.check_start(&context.cluster, planned).await.err();
         if plan.moves.iter().any(|m| m.to.len() < m.from.len()) {
             report.risk = Risk::Destructive;
+        }
+        if let Goal::File(file) = &self.goal {
+            report.warnings.extend(overwritten_by(context, file).await?);
         }
         if report.has_changes {
             report.lines.extend(output.pace());
@@ -203,7 +207,15 @@ impl Action for Reassign {
             Some((earlier, true)) => (self.resume(context, earlier).await?, earlier.record.undo_file.clone()),
             _ => Box::pin(self.start(context, &mut output, &mut report)).await?,
         };
-        report.skips_journal = output.is_resumed;
+        report.is_resumed = output.is_resumed;
+        report.steps.extend(
+            planned.plan.moves.iter().cloned().map(|Move { topic, partition, from, to, .. }| Step::Assignment {
+                topic,
+                partition,
+                old: from,
+                new: to,
+            }),
+        );
         match &context.watcher {
             Some(watcher) => {
                 let again = with_connection_options(&self.command(self.throttle), &context.command_options);
@@ -220,8 +232,8 @@ impl Action for Reassign {
             }
             None => output.running = Some(running),
         }
-        if let (Goal::File(applied), Some(journal), false) = (&self.goal, &context.journal, output.is_resumed) {
-            journal.mark_applied(applied, &mut report);
+        if let Goal::File(applied) = &self.goal {
+            report.applied_file = Some(applied.clone());
         }
         Ok((Report { undo: Some(Undo::Replicas(file)), ..report }, output))
     }
@@ -292,17 +304,15 @@ impl Reassign {
     /// Returns the unfinished moves of an earlier run of the same command, if the cluster is as that run has left it.
     async fn remaining(&self, cluster: &Cluster, earlier: &Unfinished) -> Result<Option<(Snapshot, planner::Plan)>> {
         let job = &earlier.record.job;
-        let is_same_file = |path: &Path| {
-            let wanted = read(path).unwrap_or_default();
-            job.moves.iter().all(|m| wanted.get(&(m.topic.clone(), m.partition)) == Some(&m.to))
-        };
-        let is_same = match &self.goal {
-            Goal::File(path) => {
+        let assignment = self.goal.assignment();
+        let is_same = match &assignment {
+            Some(wanted) => {
                 let Constraints { limits, disk_size } = &self.constraints;
                 let excludes = job.moves.iter().flat_map(|m| m.adding()).any(|id| limits.excluded.contains(&id));
-                is_same_file(path) && !excludes && (job.disk_limit, job.disk_size) == (limits.disk_percent, *disk_size)
+                let has_moves = job.moves.iter().all(|m| wanted.get(&(m.topic.clone(), m.partition)) == Some(&m.to));
+                has_moves && !excludes && (job.disk_limit, job.disk_size) == (limits.disk_percent, *disk_size)
             }
-            _ => earlier.record.command == self.command(None).to_string(),
+            None => earlier.record.command == self.command(None).to_string(),
         };
         let mut states = earlier.states(cluster).await?;
         let is_moving = states.iter().any(|(_, state)| *state == MoveState::Running);
@@ -318,7 +328,7 @@ impl Reassign {
         }
         states.retain(|(_, state)| matches!(state, MoveState::Running | MoveState::NotStarted));
         // If nothing moves, a new plan is better than an old one. A file stays the same, and keeps its undo file.
-        if states.is_empty() || !is_same || !is_moving && !matches!(self.goal, Goal::File(_)) {
+        if states.is_empty() || !is_same || !is_moving && assignment.is_none() {
             return Ok(None);
         }
         let moves = Vec::from_iter(states.into_iter().map(|(m, _)| m));
@@ -412,7 +422,7 @@ impl Reassign {
         let label = match &self.goal {
             Goal::Drain(_) => "drain",
             Goal::ReplicationFactor(topic, _) | Goal::Partitions((topic, _), _) => topic,
-            Goal::File(_) | Goal::Rebalance { .. } => "rebalance",
+            Goal::File(_) | Goal::Undo(..) | Goal::Rebalance { .. } => "rebalance",
         };
         let path = self.undo_file.clone().unwrap_or_else(|| undo::file(label));
         let prior = job.throttle.as_ref().map(|(_, prior)| prior);

@@ -64,7 +64,7 @@ impl Action for DeleteSchemas {
         let number = plan.and_then(|plan| self.number(plan));
         let version = self.version.map(|given| given.or(number).map_or("latest".to_owned(), |n| n.to_string()));
         let command = SuggestedCommand::new("schemas delete").arg(&self.subject).options("--version", version);
-        vec![command.flag_if(self.permanent, "--permanent").flag("--yes")]
+        vec![command.flag_if(self.permanent, "--permanent").flag("--execute")]
     }
 
     async fn plan(&self, context: &Context, purpose: Purpose) -> Result<Self::Plan> {

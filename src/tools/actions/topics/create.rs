@@ -65,7 +65,7 @@ impl Action for CreateTopics {
     async fn run(&self, context: &Context, (): &()) -> Result<(Report, Self::Output)> {
         let (mut report, outcomes) = self.send(&context.cluster, false).await?;
         let created = outcomes.iter().filter(|outcome| outcome.result.is_ok());
-        report.steps.extend(created.map(|outcome| Step::NewTopic { name: outcome.name.clone() }));
+        report.steps.extend(created.map(|outcome| Step::new_topic(&outcome.name)));
         let layouts = list(outcomes.iter().filter_map(|outcome| layout(outcome.result.as_ref().ok()?)));
         let configs = list(self.topics.iter().flat_map(|topic| &topic.configs).map(|(name, _)| name.clone()));
         let layouts = if report.has_changes { format!("{layouts}, ") } else { String::new() };
@@ -91,7 +91,7 @@ impl CreateTopics {
             o.result.as_ref().is_err_and(|e| e.code == ErrorCode::TopicAlreadyExists && !super::is_being_deleted(e))
         };
         let existing = outcomes.extract_if(.., |outcome| self.if_not_exists && exists(outcome));
-        report.warnings.extend(existing.map(|outcome| format!("topic {} already exists", outcome.name)));
+        report.lines.extend(existing.map(|outcome| format!("topic {} already exists", outcome.name)));
         let verb = if validate_only { "would create" } else { "created" };
         for Outcome { name, result } in &outcomes {
             let layout =

@@ -1,11 +1,13 @@
 //! Deletes topics.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use tokio::time::timeout;
 
 use super::{find, readers, refused};
 use crate::command::Optional as _;
+use crate::undo::{Step, TopicState};
 use crate::{Action, ActionError, Context, Purpose, Report, Resources, Result, Risk, list};
 use logbus_client::{At, Metadata, Topic, Topics};
 use logbus_grants::Resource;
@@ -35,6 +37,8 @@ pub struct Plan {
     active: Option<Vec<BusyTopic>>,
     /// The offsets and sizes, for a preview.
     logs: Logs,
+    /// The topics that have never had a record, which an undo can create again.
+    unused: BTreeMap<String, TopicState>,
 }
 
 impl Action for DeleteTopics {
@@ -52,7 +56,7 @@ impl Action for DeleteTopics {
 
     fn commands(&self, _: Option<&Plan>) -> Vec<SuggestedCommand> {
         let command = self.names.iter().fold(SuggestedCommand::new("topics delete"), SuggestedCommand::arg);
-        vec![command.flag_if(self.if_exists, "--if-exists").flag("--yes")]
+        vec![command.flag_if(self.if_exists, "--if-exists").flag("--execute")]
     }
 
     async fn plan(&self, Context { cluster, .. }: &Context, purpose: Purpose) -> Result<Plan> {
@@ -65,7 +69,13 @@ impl Action for DeleteTopics {
         let brokers: Vec<i32> = metadata.brokers.keys().copied().filter(|_| purpose.is_detailed()).collect();
         let logs = log_size::measure(cluster, &all, &brokers).await?;
         let active = timeout(CLIENTS_TIMEOUT, busy(cluster, &self.names)).await.ok().transpose()?;
-        Ok(Plan { metadata, active, logs })
+        let is_unused = |name: &&String| {
+            logs.of_topic(name).next().is_some() && logs.of_topic(name).all(|(_, log)| log.end == Some(0))
+        };
+        let mut unused =
+            TopicState::read(cluster, &Vec::from_iter(self.names.iter().filter(is_unused).cloned())).await?;
+        unused.retain(|_, state| state.is_complete());
+        Ok(Plan { metadata, active, logs, unused })
     }
 
     fn resources(&self, _: &Plan) -> Resources {
@@ -79,8 +89,10 @@ impl Action for DeleteTopics {
             self.add(&mut report, name, find(&plan.metadata, name).map(|topic| would_delete(topic, &plan.logs)));
         }
         if report.has_changes {
-            report.warnings.push("the records are deleted permanently".to_owned());
             let existing = self.names.iter().filter_map(|name| find(&plan.metadata, name).ok());
+            if existing.clone().any(|topic| records(topic, &plan.logs) != Some(0)) {
+                report.warnings.push("the records are deleted permanently".to_owned());
+            }
             report.warnings.extend(existing.filter_map(state_warning));
             let (readers, is_complete) = readers::find(&context.cluster, &self.names).await;
             if !readers.is_empty() {
@@ -99,7 +111,10 @@ impl Action for DeleteTopics {
             let end_before = |at| previewed.logs.partitions.get(at).map_or(Some(0), |log| log.end);
             current.logs.of_topic(name).any(|(at, log)| end_before(at).is_some_and(|end| log.end > Some(end)))
         };
-        self.names.iter().filter(was_idle).find(has_grown).map(|name| format!("topic {name} received records"))
+        let is_changed = |name: &&String| previewed.unused.get(*name) != current.unused.get(*name);
+        let grown = self.names.iter().filter(was_idle).find(has_grown);
+        let changed = || self.names.iter().find(is_changed).map(|name| format!("topic {name} changed"));
+        grown.map(|name| format!("topic {name} received records")).or_else(changed)
     }
 
     async fn run(&self, Context { cluster, .. }: &Context, plan: &Plan) -> Result<(Report, Vec<String>)> {
@@ -110,6 +125,10 @@ impl Action for DeleteTopics {
         let mut deleted = Vec::new();
         for Outcome { name, result } in deletion.outcomes {
             deleted.extend((result.is_ok() && recreated.iter().all(|t| t.before.topic != name)).then(|| name.clone()));
+            report.steps.extend(result.is_ok().then(|| match plan.unused.get(&name) {
+                Some(state) => Step::DeletedTopic { name: name.clone(), state: state.clone() },
+                None => Step::Irreversible { what: format!("topic {name} was deleted") },
+            }));
             let line = result.map(|()| format!("deleted topic {name}"));
             self.add(&mut report, &name, line.map_err(|refusal| refused("delete", &name, &refusal)));
         }
@@ -139,11 +158,14 @@ impl Plan {
     }
 }
 
+fn records(topic: &Topic, logs: &Logs) -> Option<i64> {
+    logs.of_topic(&topic.name).map(|(_, log)| log.records()).sum()
+}
+
 /// Describes what deleting a topic would remove.
 fn would_delete(topic: &Topic, logs: &Logs) -> String {
     let (name, partitions, size) = (&topic.name, topic.partitions.len(), logs.topic_size(&topic.name));
-    let records: Option<i64> = logs.of_topic(name).map(|(_, log)| log.records()).sum();
-    let records = records.map(|records| plural(display::count(records), "record"));
+    let records = records(topic, logs).map(|records| plural(display::count(records), "record"));
     let records = records.unwrap_or_else(|| "an unknown number of records".to_owned());
     let size = match (size.bytes().map(display::size), size.remote) {
         (Some(size), None) => size,

@@ -1,12 +1,12 @@
-//! Finds the groups that a deletion of records affects.
+//! Finds the groups that read topics.
 
 use std::time::Duration;
 
 use tokio::time::timeout;
 
 use crate::Result;
-use logbus_client::Cluster;
-use logbus_ops::groups::{self, saved::SavedOffset};
+use logbus_client::{Cluster, ErrorKind};
+use logbus_ops::groups::{self, Member, saved::SavedOffset};
 
 /// Time to look for the groups. A slow broker must not prevent the deletion.
 const TIMEOUT: Duration = Duration::from_secs(5);
@@ -15,22 +15,34 @@ const TIMEOUT: Duration = Duration::from_secs(5);
 pub(super) const UNKNOWN: &str = "other groups may read the records too, because not all groups could be checked";
 
 /// A group, and its committed offsets for the topics.
-pub(super) type Reader = (String, Vec<SavedOffset>);
+pub type Reader = (String, Vec<SavedOffset>);
 
-/// Returns the groups that have committed offsets for the topics, and whether all groups could be checked.
-pub(super) async fn find(cluster: &Cluster, topics: &[String]) -> (Vec<Reader>, bool) {
+/// Returns the groups that have members or committed offsets on the topics, and whether all groups could be checked.
+pub(crate) async fn find(cluster: &Cluster, topics: &[String]) -> (Vec<Reader>, bool) {
+    find_within(cluster, topics, TIMEOUT).await
+}
+
+/// Like `find`, with another timeout.
+pub async fn find_within(cluster: &Cluster, topics: &[String], limit: Duration) -> (Vec<Reader>, bool) {
     let found = async { Result::<_>::Ok((search(cluster, topics).await?, cluster.visibility().await?.all_groups)) };
-    timeout(TIMEOUT, found).await.ok().and_then(Result::ok).unwrap_or_default()
+    timeout(limit, found).await.ok().and_then(Result::ok).unwrap_or_default()
 }
 
 async fn search(cluster: &Cluster, topics: &[String]) -> Result<Vec<Reader>> {
     let mut readers = Vec::new();
     let (all, mut failed) = groups::list_consuming(cluster).await?;
     failed.pop().map_or(Ok(()), |(_, refusal)| Err(refusal.about("cannot list the groups")))?;
-    for listed in all {
-        let mut offsets = groups::saved::save(cluster, &listed.group, None).await?.offsets;
+    let reads_topic = |member: &Member| {
+        member.subscribed.iter().chain(member.assignment.iter().map(|(topic, _)| topic)).any(|t| topics.contains(t))
+    };
+    for (name, group) in groups::describe_listed(cluster, &all).await? {
+        let mut offsets = groups::saved::save(cluster, &name, None).await?.offsets;
         offsets.retain(|offset| topics.contains(&offset.topic));
-        readers.extend((!offsets.is_empty()).then_some((listed.group, offsets)));
+        let has_member = match group {
+            Err(error) if error.kind() == ErrorKind::Absent => false,
+            group => group?.members.iter().any(reads_topic),
+        };
+        readers.extend((has_member || !offsets.is_empty()).then_some((name, offsets)));
     }
     Ok(readers)
 }

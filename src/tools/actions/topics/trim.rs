@@ -5,11 +5,11 @@ use crate::command::Optional as _;
 use crate::{Action, ActionError, Context, Item, Purpose, Report, Resources, Result, Risk, list};
 use logbus_client::Cluster;
 use logbus_grants::Resource;
-use logbus_model::{ErrorCode, SuggestedCommand, plural};
+use logbus_model::{ErrorCode, SuggestedCommand, TimestampMs, plural};
 use logbus_ops::groups::saved::SavedOffset;
 use logbus_ops::records::{self, Trim, TrimTo};
 use logbus_ops::tiering::protection::{self, Damage};
-use logbus_text::{display, style::Style, table::Table};
+use logbus_text::{display, style::Style, table::Table, times};
 
 const COMPACTED_HINT: &str =
     "produce tombstones for the keys to remove, or set the topic's cleanup.policy to compact,delete first";
@@ -43,7 +43,7 @@ impl Action for TrimTopic {
             TrimTo::Time(time) => command.option("--time", display::rfc3339(time.0)),
             TrimTo::End => command.flag("--all"),
         };
-        vec![command.options("--partitions", self.partitions.as_deref().map(display::ids)).flag("--yes")]
+        vec![command.options("--partitions", self.partitions.as_deref().map(display::ids)).flag("--execute")]
     }
 
     async fn plan(&self, context: &Context, _: Purpose) -> Result<Vec<Trim>> {
@@ -62,6 +62,11 @@ impl Action for TrimTopic {
             report.warnings = self.warnings(&context.cluster, plan).await?;
         }
         report.warnings.extend(self.incomplete_warning(&context.cluster, plan).await?);
+        if let TrimTo::Time(TimestampMs(ms)) = self.to {
+            let now_ms = TimestampMs::now().0;
+            report.lines.push(times::as_understood(ms, now_ms));
+            report.warnings.splice(..0, times::future_warning(ms, now_ms));
+        }
         Ok((report, plan.clone()))
     }
 

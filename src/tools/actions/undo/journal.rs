@@ -5,11 +5,13 @@ use std::fs::{self, OpenOptions};
 use std::io::{self, Write as _};
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
+use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
 use super::Step;
-use crate::{ActionError, Report, Result};
+use crate::{ActionError, Result};
 use logbus_client::{Cluster, Topics, is_loopback};
 use logbus_model::{CollectRows as _, TimestampMs, Uuid};
 
@@ -35,12 +37,33 @@ pub struct Entry {
     pub steps: Vec<Step>,
     /// The time at which it was undone.
     pub undone_ms: Option<i64>,
+    /// Whether it has undone another change. The undo of an undo makes that change again, and does not count.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_undo: bool,
+    /// The undo file that was written for it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    undo_file: Option<PathBuf>,
+}
+
+/// A change to record.
+pub(super) struct NewEntry {
+    pub(super) cluster: ClusterIdentity,
+    pub(super) title: String,
+    pub(super) steps: Vec<Step>,
+    pub(super) undo_file: Option<PathBuf>,
 }
 
 impl Entry {
     /// Returns whether any part of it can be reverted.
     pub fn is_revertible(&self) -> bool {
         self.steps.iter().any(|step| !matches!(step, Step::Irreversible { .. }))
+    }
+
+    fn undo_file(&self) -> Option<&PathBuf> {
+        match &self.steps[..] {
+            [Step::Offsets { file } | Step::Replicas { file }] => Some(file),
+            _ => self.undo_file.as_ref(),
+        }
     }
 }
 
@@ -99,29 +122,54 @@ impl ClusterIdentity {
 
 /// The directory with the recorded changes.
 #[derive(Clone, Debug)]
-pub struct Journal(PathBuf);
+pub struct Journal {
+    dir: PathBuf,
+    undoing: Option<Arc<Undoing>>,
+}
+
+/// An undo in progress. All of its actions are recorded as one change.
+#[derive(Debug)]
+struct Undoing {
+    title: String,
+    is_undo: bool,
+    recorded: Mutex<Option<Entry>>,
+}
 
 impl Journal {
+    const fn new(dir: PathBuf) -> Journal {
+        Journal { dir, undoing: None }
+    }
+
+    /// Returns the same journal, for the actions that undo `entry`.
+    #[must_use]
+    pub fn undoing(&self, entry: &Entry) -> Journal {
+        let undoing =
+            Undoing { title: format!("undo change {}", entry.id), is_undo: !entry.is_undo, recorded: Mutex::default() };
+        Journal { dir: self.dir.clone(), undoing: Some(Arc::new(undoing)) }
+    }
+
     /// Returns the user's journal. Scripts list `LOGBUS_UNDO_DIR`, so that is used only without a state directory.
-    pub fn of_user() -> Journal {
+    /// Without either, there is none.
+    pub fn of_user() -> Option<Journal> {
         let state = logbus_ops::undo::state_dir().map(|state| state.join("changes"));
         let is_writable =
             |dir: &PathBuf| dir.ancestors().find_map(|dir| fs::metadata(dir).ok()).is_some_and(|m| m.is_dir());
-        Journal(state.filter(is_writable).unwrap_or_else(logbus_ops::undo::dir))
+        let dir = state.filter(is_writable).unwrap_or_else(logbus_ops::undo::dir);
+        (!dir.as_os_str().is_empty()).then(|| Journal::new(dir))
     }
 
     /// Returns the directory for the reassignments that can be resumed.
     pub(crate) fn reassignments(&self) -> PathBuf {
-        self.0.join("reassignments")
+        self.dir.join("reassignments")
     }
 
     fn path(&self, id: u64) -> PathBuf {
-        self.0.join(format!("{FILE_PREFIX}{id}.json"))
+        self.dir.join(format!("{FILE_PREFIX}{id}.json"))
     }
 
     /// Returns the numbers of all changes, the newest first.
     fn ids(&self) -> Result<Vec<u64>> {
-        let dir = if self.0.as_os_str().is_empty() { Path::new(".") } else { &self.0 };
+        let dir = &self.dir;
         let files = match fs::read_dir(dir) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
             files => files.map_err(|error| ActionError::file("read", dir, &error))?,
@@ -132,11 +180,26 @@ impl Journal {
         Ok(files.flatten().filter_map(id).to_set().into_iter().rev().collect())
     }
 
-    pub(super) fn add(&self, cluster: ClusterIdentity, title: String, steps: Vec<Step>) -> Result<Entry> {
-        fs::create_dir_all(&self.0).map_err(|error| ActionError::file("create", &self.0, &error))?;
+    pub(super) fn add(&self, new: NewEntry) -> Result<Entry> {
+        let Some(undoing) = &self.undoing else { return self.create(new, false) };
+        let mut recorded = undoing.recorded.lock();
+        let entry = match recorded.take() {
+            None => self.create(NewEntry { title: undoing.title.clone(), ..new }, undoing.is_undo)?,
+            Some(mut entry) => {
+                entry.steps.extend(new.steps);
+                entry.cluster.topic_ids.extend(new.cluster.topic_ids);
+                self.replace(&entry).map(|()| entry)?
+            }
+        };
+        Ok(recorded.insert(entry).clone())
+    }
+
+    fn create(&self, NewEntry { cluster, title, steps, undo_file }: NewEntry, is_undo: bool) -> Result<Entry> {
+        fs::create_dir_all(&self.dir).map_err(|error| ActionError::file("create", &self.dir, &error))?;
         let ids = self.ids()?;
         let (id, time_ms) = (ids.first().map_or(1, |last| last + 1), TimestampMs::now().0);
-        let mut entry = Entry { version: VERSION, id, time_ms, cluster, title, steps, undone_ms: None };
+        let mut entry =
+            Entry { version: VERSION, id, time_ms, cluster, title, steps, undone_ms: None, is_undo, undo_file };
         // Another process may take the same number.
         while let Err(error) = publish(&self.path(entry.id), &entry) {
             if error.kind() != io::ErrorKind::AlreadyExists {
@@ -177,33 +240,25 @@ impl Journal {
 
     /// Records that a change was undone, except for the steps that are `left`. Only those are tried again.
     pub fn mark_undone(&self, entry: &Entry, left: Vec<Step>) -> Result<()> {
-        let (path, rest) = (self.path(entry.id), Entry { steps: left, ..entry.clone() });
-        let undone =
-            if rest.is_revertible() { rest } else { Entry { undone_ms: Some(TimestampMs::now().0), ..entry.clone() } };
+        let rest = Entry { steps: left, ..entry.clone() };
+        let undone = || Entry { undone_ms: Some(TimestampMs::now().0), ..entry.clone() };
+        self.replace(&if rest.is_revertible() { rest } else { undone() })
+    }
+
+    fn replace(&self, entry: &Entry) -> Result<()> {
+        let path = self.path(entry.id);
         let new = path.with_extension(format!("{}.new", std::process::id()));
-        let replaced = write_new(&new, &undone).and_then(|()| fs::rename(&new, &path));
+        let replaced = write_new(&new, entry).and_then(|()| fs::rename(&new, &path));
         replaced.map_err(|error| ActionError::file("write", &path, &error))
     }
 
-    /// Records that another command has applied an undo file, if it is that of a change.
-    pub(crate) fn mark_applied(&self, file: &Path, report: &mut Report) {
-        let marked =
-            self.entry_of(file).and_then(|found| found.map(|entry| self.mark_undone(&entry, Vec::new())).transpose());
-        report.skips_journal = matches!(marked, Ok(Some(())));
-        report.warnings.extend(marked.err().map(|error| error.message));
-    }
-
-    fn entry_of(&self, file: &Path) -> Result<Option<Entry>> {
-        let file = fs::canonicalize(file).ok();
-        let is_applied = |entry: &Entry| match &entry.steps[..] {
-            [Step::Offsets { file: own } | Step::Replicas { file: own }] => {
-                entry.undone_ms.is_none()
-                    && own.file_name() == file.as_deref().and_then(Path::file_name)
-                    && fs::canonicalize(own).ok() == file
-            }
-            _ => false,
-        };
-        Ok(self.ids()?.into_iter().filter_map(|id| self.read(id).ok()).find(is_applied))
+    /// Returns the latest change for which an undo file was written.
+    pub(super) fn entry_of(&self, file: &Path) -> Option<Entry> {
+        let file = fs::canonicalize(file).ok()?;
+        let is_same =
+            |own: &PathBuf| own.file_name() == file.file_name() && fs::canonicalize(own).is_ok_and(|own| own == file);
+        let mut entries = self.ids().ok()?.into_iter().filter_map(|id| self.read(id).ok());
+        entries.find(|entry| entry.undo_file().is_some_and(is_same))
     }
 }
 
@@ -231,20 +286,24 @@ mod tests {
 
     #[test]
     fn a_stored_change_of_every_kind_opens() {
-        let journal = Journal(concat!(env!("CARGO_MANIFEST_DIR"), "/../../../tests/data/fixtures/journal").into());
+        let journal = Journal::new(concat!(env!("CARGO_MANIFEST_DIR"), "/../../../tests/data/fixtures/journal").into());
+        for (id, steps) in [(7, 7), (8, 4)] {
+            let entry = journal.read(id).unwrap();
+            assert_eq!(serde_json::to_string(&entry).unwrap(), fs::read_to_string(journal.path(id)).unwrap().trim());
+            assert_eq!(entry.steps.len(), steps);
+        }
         let entry = journal.read(7).unwrap();
-        assert_eq!(serde_json::to_string(&entry).unwrap(), fs::read_to_string(journal.path(7)).unwrap().trim());
-        assert_eq!(entry.steps.len(), 7);
         let clone = ClusterIdentity { servers: ["other:9092".to_owned()].into(), ..entry.cluster.clone() };
-        assert_eq!([&entry.cluster, &clone].map(|cluster| journal.of_cluster(cluster).unwrap().0.len()), [1, 0]);
+        assert_eq!([&entry.cluster, &clone].map(|cluster| journal.of_cluster(cluster).unwrap().0.len()), [2, 0]);
     }
 
     #[test]
     fn changes_are_listed_without_errors_while_others_are_added_and_removed() {
         let dir = tempfile::tempdir().unwrap();
-        let journal = Journal(dir.path().to_owned());
+        let journal = Journal::new(dir.path().to_owned());
         let cluster: ClusterIdentity = serde_json::from_str(r#"{"id":"c","servers":["a:1"],"topic_ids":{}}"#).unwrap();
-        let add = || journal.add(cluster.clone(), "a change".to_owned(), Vec::new()).unwrap();
+        let new = || NewEntry { cluster: cluster.clone(), title: "a change".into(), steps: vec![], undo_file: None };
+        let add = || journal.add(new()).unwrap();
         let first = add();
         for id in 2..=MAX_ENTRIES {
             write_new(&journal.path(id), &Entry { id, ..first.clone() }).unwrap();

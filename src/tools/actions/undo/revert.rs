@@ -1,116 +1,81 @@
 //! Turns a recorded change into the actions that revert it. A part that has changed again since is left alone.
 
 use std::collections::BTreeMap;
+use std::path::Path;
 
-use super::step::{entity_of, resource_of};
-use super::{Entry, Step};
+use super::step::{OffsetStep, entity_of, resource_of};
+use super::{Entry, Step, TopicState};
 use crate::acls::{AclChange, ChangeAcls};
 use crate::configs::{AlterConfigs, AlterConfigsTogether};
 use crate::groups::{OffsetsSource, RestoreOffsets};
-use crate::partitions::{Goal, Reassign};
+use crate::partitions::{self, Goal};
 use crate::quotas::{AlterQuotas, entity_text};
 use crate::resources::TopicIds;
-use crate::topics::DeleteTopics;
-use crate::{AnyAction, Context, Resources, Result};
-use logbus_client::{Cluster, Isolation, OffsetAt};
+use crate::topics::{CreateTopics, DeleteTopics, readers};
+use crate::{AnyAction, Context, Resources, Result, list};
+use logbus_client::{At, Cluster, Isolation, OffsetAt};
 use logbus_ops::acls::Filter;
 use logbus_ops::cluster::Side;
 use logbus_ops::configs::Change;
 use logbus_ops::groups::origin::Origin;
+use logbus_ops::groups::{saved, undo_file};
 use logbus_ops::offsets;
+use logbus_ops::reassign::{name, requests};
+use logbus_text::display;
+
+/// What an undo does with a part that has changed again since.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum LaterChanges {
+    /// It leaves the part alone.
+    #[default]
+    Keep,
+    /// It reverts the part too.
+    Overwrite,
+}
 
 /// How to revert a change.
 #[derive(Default)]
 pub struct Reversal {
     /// The actions, in their order.
     pub actions: Vec<Box<dyn AnyAction>>,
-    /// The reasons why parts of the change stay.
-    pub left: Vec<String>,
-    /// Those parts.
+    /// The assignment to restore. The caller chooses the throttle and the batches.
+    pub replicas: Option<Goal>,
+    /// The parts that have changed again since.
+    pub changed_since: Vec<String>,
+    /// The reasons why other parts cannot be reverted.
+    pub impossible: Vec<String>,
+    /// The parts that stay.
     pub left_steps: Vec<Step>,
+    /// Whether it applies a file of logbus 0.5.0, which did not record what the change had left.
+    pub is_unchecked: bool,
+    later_changes: LaterChanges,
 }
 
 /// The name of a config or a quota, with its old and new values and its step.
 type Values<'a, T> = Vec<(String, Option<T>, Option<T>, &'a Step)>;
 
 /// Reads the cluster, and decides how to revert a change.
-pub async fn plan(Context { cluster, .. }: &Context, entry: &Entry) -> Result<Reversal> {
+pub async fn plan(Context { cluster, .. }: &Context, entry: &Entry, later_changes: LaterChanges) -> Result<Reversal> {
     let topics = Resources::topics(entry.steps.iter().filter_map(Step::topic)).topics;
     let current = TopicIds::read(cluster, &topics).await?.into_text();
-    let (mut reversal, mut new_topics, mut added, mut removed) =
-        (Reversal::default(), Vec::new(), Vec::new(), Vec::new());
-    let (mut configs, mut quotas) = (BTreeMap::<_, Values<'_, String>>::new(), BTreeMap::<_, Values<'_, f64>>::new());
+    let (mut reversal, mut steps) = (Reversal { later_changes, ..Reversal::default() }, Vec::new());
     for step in &entry.steps {
-        if let Some(topic) = step.topic().filter(|topic| current.get(*topic) != entry.cluster.topic_ids.get(*topic)) {
-            let is_as_wanted = matches!(step, Step::NewTopic { .. }) && !current.contains_key(topic);
-            if !is_as_wanted {
-                reversal.leave(step, format!("topic {topic} was deleted or recreated since"));
-            }
-            continue;
-        }
-        match step.clone() {
-            Step::Config { resource_type, resource, name, old, new } => {
-                configs.entry((resource_type, resource)).or_default().push((name, old, new, step));
-            }
-            Step::Quota { entity, name, old, new } => quotas.entry(entity).or_default().push((name, old, new, step)),
-            Step::Acl { acl, was_added: true } => added.push(acl.to_acl()),
-            Step::Acl { acl, was_added: false } => removed.push(acl.to_acl()),
-            Step::NewTopic { name } if has_had_records(cluster, &name).await? => {
-                let reason = format!("topic {name} has received records, so only `logbus topics delete` removes it");
-                reversal.leave(step, reason);
-            }
-            Step::NewTopic { name } => new_topics.push(name),
-            Step::Offsets { file } if has_other_topics(cluster, &file).await? => {
-                reversal
-                    .leave(step, "a topic of the group was recreated since, so its old offsets do not apply".into());
-            }
-            Step::Offsets { file } => {
-                reversal.add(RestoreOffsets { source: OffsetsSource::File(file), undo_file: None })
-            }
-            Step::Replicas { file } => reversal.add(Reassign::at_once(Goal::File(file), None)),
-            Step::Irreversible { what } => reversal.leave(step, format!("{what}, which cannot be undone")),
+        let replaced = step.topic().filter(|topic| current.get(*topic) != entry.cluster.topic_ids.get(*topic));
+        match (step, replaced) {
+            (Step::NewTopic { name, .. }, Some(_)) if !current.contains_key(name) => {}
+            (_, Some(topic)) => reversal.leave(step, format!("topic {topic} was deleted or recreated since")),
+            (Step::Irreversible { what }, _) => reversal.leave(step, format!("{what}, which cannot be undone")),
+            _ => steps.push(step),
         }
     }
-    let mut reverted = Vec::new();
-    for ((resource_type, name), values) in configs {
-        let Some(resource) = resource_of(resource_type, &name) else { continue };
-        let changes = values.iter().map(|(name, ..)| (name.clone(), Change::Unset)).collect();
-        let mut action = AlterConfigs { resource, changes, measures_impact: true };
-        let now = action.overrides(cluster).await?;
-        let is_current = |name: &String, value: &Option<String>| {
-            crate::configs::shows(now.get(name), &value.clone().map_or(Change::Unset, Change::Set))
-        };
-        let old = reversal.unless_changed(&action.resource.to_string(), values, is_current);
-        action.changes = old.into_iter().map(|(name, old)| (name, old.map_or(Change::Unset, Change::Set))).collect();
-        reverted.extend((!action.changes.is_empty()).then_some(action));
-    }
-    if reverted.len() > 1 {
-        reversal.add(AlterConfigsTogether(reverted));
-    } else {
-        reverted.into_iter().for_each(|action| reversal.add(action));
-    }
-    for (entity, values) in quotas {
-        let changes = values.iter().map(|(name, ..)| (name.clone(), None)).collect();
-        let mut action = AlterQuotas { entity: entity_of(&entity), changes };
-        let now = action.read(cluster).await?;
-        let is_current = |name: &String, value: &Option<f64>| now.contains(&(name.clone(), *value));
-        action.changes = reversal.unless_changed(&entity_text(&action.entity), values, is_current);
-        if !action.changes.is_empty() {
-            reversal.add(action);
-        }
-    }
-    // Add before removing, so that no principal loses access in between.
-    if !removed.is_empty() {
-        reversal.add(ChangeAcls(AclChange::Create(removed), Side::Brokers));
-    }
-    if !added.is_empty() {
-        let filters = added.iter().map(|acl| Filter::exactly(&acl.pattern, &acl.entry)).collect();
-        reversal.add(ChangeAcls(AclChange::Delete(filters), Side::Brokers));
-    }
-    if !new_topics.is_empty() {
-        reversal.add(DeleteTopics { names: new_topics, if_exists: true });
-    }
-    reversal.left.dedup();
+    reversal.create_topics(cluster, &steps).await?;
+    reversal.restore_offsets(cluster, entry, &steps).await?;
+    reversal.restore_replicas(cluster, entry, &steps).await?;
+    reversal.restore_configs(cluster, &steps).await?;
+    reversal.restore_quotas(cluster, &steps).await?;
+    reversal.restore_acls(&steps);
+    reversal.delete_topics(cluster, &steps).await?;
+    reversal.impossible.dedup();
     Ok(reversal)
 }
 
@@ -120,11 +85,205 @@ impl Reversal {
     }
 
     fn leave(&mut self, step: &Step, reason: String) {
-        self.left.push(reason);
+        self.impossible.push(reason);
         self.left_steps.push(step.clone());
     }
 
-    /// Returns the old values of those settings that still have the new ones.
+    /// Records that steps have changed again since, and returns whether they are reverted anyway.
+    fn overwrites<'a>(&mut self, steps: impl IntoIterator<Item = &'a Step>, fact: String) -> bool {
+        self.changed_since.push(fact);
+        if self.later_changes == LaterChanges::Keep {
+            self.left_steps.extend(steps.into_iter().cloned());
+        }
+        self.later_changes == LaterChanges::Overwrite
+    }
+
+    async fn create_topics(&mut self, cluster: &Cluster, steps: &[&Step]) -> Result<()> {
+        let mut topics = Vec::new();
+        for step in steps {
+            let Step::DeletedTopic { name, state } = step else { continue };
+            if TopicIds::read(cluster, std::slice::from_ref(name)).await?.into_text().is_empty() {
+                topics.push(state.to_new_topic(name));
+            } else {
+                self.leave(step, format!("topic {name} was created again since"));
+            }
+        }
+        if !topics.is_empty() {
+            self.add(CreateTopics { topics, if_not_exists: false });
+        }
+        Ok(())
+    }
+
+    async fn delete_topics(&mut self, cluster: &Cluster, steps: &[&Step]) -> Result<()> {
+        let mut names = Vec::new();
+        for step in steps {
+            let Step::NewTopic { name, state } = step else { continue };
+            let now = TopicState::read(cluster, std::slice::from_ref(name)).await?.remove(name);
+            let (readers, _) = readers::find(cluster, std::slice::from_ref(name)).await;
+            let later_use = match readers.first() {
+                Some((group, _)) => Some(format!("group {group} has begun to read topic {name} since")),
+                None if state.is_none() || *state == now => None,
+                None => Some(format!("the partitions or configs of topic {name} have changed since")),
+            };
+            if let Some(reason) = reason_to_keep(cluster, name).await? {
+                self.leave(step, format!("topic {name} {reason}, so only `logbus topics delete` removes it"));
+            } else if later_use.is_none_or(|fact| self.overwrites([*step], fact)) {
+                names.push(name.clone());
+            }
+        }
+        if !names.is_empty() {
+            self.add(DeleteTopics { names, if_exists: true });
+        }
+        Ok(())
+    }
+
+    /// A group's offsets count as one value: restoring only some would mix two positions of its consumers.
+    async fn restore_offsets(&mut self, cluster: &Cluster, entry: &Entry, steps: &[&Step]) -> Result<()> {
+        let mut groups: BTreeMap<&str, Vec<(&Step, &OffsetStep)>> = BTreeMap::new();
+        for step in steps {
+            match step {
+                Step::Offset(offset) if offset.old_offset() != offset.new => {
+                    groups.entry(&offset.group).or_default().push((step, offset));
+                }
+                Step::Offsets { file } => self.restore_offset_file(cluster, step, file).await?,
+                _ => {}
+            }
+        }
+        for (group, changed) in groups {
+            let partitions = Vec::from_iter(changed.iter().map(|(_, offset)| offset.at()));
+            let mut saved = saved::save(cluster, group, Some(&partitions)).await?;
+            let text = |offset: Option<i64>| offset.map_or_else(|| "none".to_owned(), display::grouped);
+            let pairs = changed.iter().zip(&saved.offsets).map(|((_, offset), now)| (offset, now.offset));
+            let moved = pairs.filter(|(offset, now)| *now != offset.new && *now != offset.old_offset());
+            let moved = Vec::from_iter(
+                moved.map(|(offset, now)| format!("{} from {} to {}", name(&offset.at()), text(offset.new), text(now))),
+            );
+            let fact = || format!("the offsets of group {group} have changed again since ({})", list(moved.clone()));
+            if moved.is_empty() || self.overwrites(changed.iter().map(|(step, _)| *step), fact()) {
+                saved.offsets = changed.iter().map(|(_, offset)| offset.saved()).collect();
+                let undo_file = (!entry.is_undo).then(|| undo_file::for_undo(group));
+                self.add(RestoreOffsets { source: OffsetsSource::Journal(entry.id, saved), undo_file });
+            }
+        }
+        Ok(())
+    }
+
+    async fn restore_offset_file(&mut self, cluster: &Cluster, step: &Step, file: &Path) -> Result<()> {
+        let origin = Origin::from_attribute(file);
+        if origin.differences(&Origin::of(cluster, &origin.topics()).await?).is_empty() {
+            self.is_unchecked = true;
+            self.add(RestoreOffsets { source: OffsetsSource::File(file.to_owned()), undo_file: None });
+        } else {
+            self.leave(step, "a topic of the group was recreated since, so its old offsets do not apply".to_owned());
+        }
+        Ok(())
+    }
+
+    async fn restore_replicas(&mut self, cluster: &Cluster, entry: &Entry, steps: &[&Step]) -> Result<()> {
+        let (mut moved, mut wanted) = (Vec::new(), BTreeMap::<At, Vec<i32>>::new());
+        for step in steps {
+            match step {
+                Step::Assignment { topic, partition, old, new } => {
+                    moved.push(((topic.clone(), *partition), old, new, *step))
+                }
+                Step::Replicas { file } => {
+                    self.is_unchecked = true;
+                    wanted.extend(partitions::read_assignment(cluster, file).await?);
+                }
+                _ => {}
+            }
+        }
+        if !moved.is_empty() {
+            // The reassignment itself waits for a partition that is moving, or resumes its move.
+            let moving = requests::moving(cluster, None).await?;
+            let now = partitions::describe(cluster, moved.iter().map(|(at, ..)| at.clone()).collect()).await?;
+            let is_changed = |(at, old, new, _): &(At, &Vec<i32>, &Vec<i32>, &Step), now: &[i32]| {
+                !moving.contains_key(at) && now != &old[..] && now != &new[..]
+            };
+            let all = moved.iter().zip(now).map(|(step, now)| (step, now.map(|p| p.replicas).unwrap_or_default()));
+            let (changed, unchanged): (Vec<_>, Vec<_>) = all.partition(|(step, now)| is_changed(step, now));
+            let places = changed.iter().map(|((at, ..), now)| format!("{} (now on {})", name(at), display::ids(now)));
+            let fact = format!("the replicas of {} have changed again since", list(places));
+            let is_all = changed.is_empty() || self.overwrites(changed.iter().map(|((.., step), _)| *step), fact);
+            let restored = unchanged.iter().chain(changed.iter().filter(|_| is_all));
+            wanted.extend(restored.map(|((at, old, ..), _)| (at.clone(), (*old).clone())));
+        }
+        self.replicas = (!wanted.is_empty()).then_some(Goal::Undo(entry.id, wanted));
+        Ok(())
+    }
+
+    async fn restore_configs(&mut self, cluster: &Cluster, steps: &[&Step]) -> Result<()> {
+        let mut by_resource = BTreeMap::<_, Values<'_, String>>::new();
+        for step in steps {
+            let Step::Config { resource_type, resource, name, old, new } = step else { continue };
+            by_resource.entry((*resource_type, resource)).or_default().push((
+                name.clone(),
+                old.clone(),
+                new.clone(),
+                step,
+            ));
+        }
+        let mut reverted = Vec::new();
+        for ((resource_type, name), values) in by_resource {
+            let Some(resource) = resource_of(resource_type, name) else { continue };
+            let changes = values.iter().map(|(name, ..)| (name.clone(), Change::Unset)).collect();
+            let mut action = AlterConfigs { resource, changes, measures_impact: true };
+            let now = action.overrides(cluster).await?;
+            let is_current = |name: &String, value: &Option<String>| {
+                crate::configs::shows(now.get(name), &value.clone().map_or(Change::Unset, Change::Set))
+            };
+            let old = self.unless_changed(&action.resource.to_string(), values, is_current);
+            action.changes =
+                old.into_iter().map(|(name, old)| (name, old.map_or(Change::Unset, Change::Set))).collect();
+            reverted.extend((!action.changes.is_empty()).then_some(action));
+        }
+        if reverted.len() > 1 {
+            self.add(AlterConfigsTogether(reverted));
+        } else {
+            reverted.into_iter().for_each(|action| self.add(action));
+        }
+        Ok(())
+    }
+
+    async fn restore_quotas(&mut self, cluster: &Cluster, steps: &[&Step]) -> Result<()> {
+        let mut by_entity = BTreeMap::<_, Values<'_, f64>>::new();
+        for step in steps {
+            let Step::Quota { entity, name, old, new } = step else { continue };
+            by_entity.entry(entity).or_default().push((name.clone(), *old, *new, step));
+        }
+        for (entity, values) in by_entity {
+            let changes = values.iter().map(|(name, ..)| (name.clone(), None)).collect();
+            let mut action = AlterQuotas { entity: entity_of(entity), changes };
+            let now = action.read(cluster).await?;
+            let is_current = |name: &String, value: &Option<f64>| now.contains(&(name.clone(), *value));
+            action.changes = self.unless_changed(&entity_text(&action.entity), values, is_current);
+            if !action.changes.is_empty() {
+                self.add(action);
+            }
+        }
+        Ok(())
+    }
+
+    fn restore_acls(&mut self, steps: &[&Step]) {
+        let acls = |wanted: bool| {
+            let of_step = |step: &&Step| match step {
+                Step::Acl { acl, was_added } if *was_added == wanted => Some(acl.to_acl()),
+                _ => None,
+            };
+            Vec::from_iter(steps.iter().filter_map(of_step))
+        };
+        let (added, removed) = (acls(true), acls(false));
+        // Add before removing, so that no principal loses access in between.
+        if !removed.is_empty() {
+            self.add(ChangeAcls(AclChange::Create(removed), Side::Brokers));
+        }
+        if !added.is_empty() {
+            let filters = added.iter().map(|acl| Filter::exactly(&acl.pattern, &acl.entry)).collect();
+            self.add(ChangeAcls(AclChange::Delete(filters), Side::Brokers));
+        }
+    }
+
+    /// Returns the old values of the settings to restore.
     fn unless_changed<T>(
         &mut self,
         subject: &str,
@@ -133,23 +292,18 @@ impl Reversal {
     ) -> Vec<(String, Option<T>)> {
         let mut restored = Vec::new();
         for (name, old, new, step) in values.into_iter().filter(|(name, old, ..)| !is_current(name, old)) {
-            if is_current(&name, &new) {
+            if is_current(&name, &new)
+                || self.overwrites([step], format!("{name} of {subject} has changed again since"))
+            {
                 restored.push((name, old));
-            } else {
-                self.leave(step, format!("{name} of {subject} has changed again since; undo that change first"));
             }
         }
         restored
     }
 }
 
-/// An end offset that is unknown counts as a record.
-async fn has_had_records(cluster: &Cluster, topic: &str) -> Result<bool> {
+async fn reason_to_keep(cluster: &Cluster, topic: &str) -> Result<Option<&'static str>> {
     let ends = offsets::get(cluster, &[topic.to_owned()], None, OffsetAt::Latest, Isolation::ReadUncommitted).await?;
-    Ok(ends.iter().any(|end| end.offset != Some(0)))
-}
-
-async fn has_other_topics(cluster: &Cluster, undo_file: &std::path::Path) -> Result<bool> {
-    let origin = Origin::from_attribute(undo_file);
-    Ok(!origin.differences(&Origin::of(cluster, &origin.topics()).await?).is_empty())
+    let has_records = ends.iter().any(|end| end.offset > Some(0)).then_some("has received records");
+    Ok(has_records.or(ends.iter().any(|end| end.offset != Some(0)).then_some("has a partition that cannot be checked")))
 }

@@ -1,14 +1,16 @@
-//! One part of a recorded change, with what is needed to revert it. This is a stored format.
+//! One part of a recorded change, with the state before and after it. This is a stored format.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 use serde::{Deserialize, Serialize};
 
-use crate::Undo;
+use super::TopicState;
+use logbus_client::At;
 use logbus_model::CollectRows as _;
 use logbus_ops::acls::{Acl, Entry, Operation, Pattern, PatternType, Permission, ResourceType};
 use logbus_ops::configs::{self, Resource};
+use logbus_ops::groups::saved::SavedOffset;
 use logbus_ops::quotas::{EntityType, Part};
 
 /// One part of a change. A value of `None` means that it is not set.
@@ -22,14 +24,59 @@ pub enum Step {
     Quota { entity: BTreeMap<String, Option<String>>, name: String, old: Option<f64>, new: Option<f64> },
     /// An ACL was added or removed.
     Acl { acl: StoredAcl, was_added: bool },
-    /// A topic was created.
-    NewTopic { name: String },
-    /// A group's offsets were changed, and this undo file has the old ones.
+    /// A topic was created. logbus 0.5.0 did not store its state.
+    NewTopic {
+        name: String,
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        state: Option<TopicState>,
+    },
+    /// A topic that had never had a record was deleted.
+    DeletedTopic { name: String, state: TopicState },
+    /// An offset was committed or deleted.
+    Offset(OffsetStep),
+    /// A partition was reassigned.
+    Assignment { topic: String, partition: i32, old: Vec<i32>, new: Vec<i32> },
+    /// logbus 0.5.0 changed a group's offsets, and this undo file has the old ones.
     Offsets { file: PathBuf },
-    /// Replicas were moved, and this undo file has the old assignment.
+    /// logbus 0.5.0 moved replicas, and this undo file has the old assignment.
     Replicas { file: PathBuf },
     /// A part that cannot be reverted.
     Irreversible { what: String },
+}
+
+/// A group's offset in one partition, before and after a change.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct OffsetStep {
+    pub(super) group: String,
+    pub(super) topic: String,
+    pub(super) partition: i32,
+    pub(super) old: Option<Commit>,
+    pub(super) new: Option<i64>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Commit {
+    pub(super) offset: i64,
+    pub(super) leader_epoch: i32,
+    pub(super) metadata: String,
+}
+
+impl OffsetStep {
+    pub(super) fn at(&self) -> At {
+        (self.topic.clone(), self.partition)
+    }
+
+    pub(super) fn old_offset(&self) -> Option<i64> {
+        self.old.as_ref().map(|commit| commit.offset)
+    }
+
+    /// Returns the commit that reverts it.
+    pub(super) fn saved(&self) -> SavedOffset {
+        let (leader_epoch, metadata) =
+            self.old.clone().map_or((-1, String::new()), |commit| (commit.leader_epoch, commit.metadata));
+        let (topic, partition) = self.at();
+        SavedOffset { topic, partition, offset: self.old_offset(), leader_epoch, metadata }
+    }
 }
 
 /// An ACL, with the codes of the protocol.
@@ -68,15 +115,17 @@ impl Step {
         Step::Acl { acl, was_added }
     }
 
-    pub(super) fn of_file(undo: &Undo) -> Option<Step> {
-        let file = undo.file().map(|file| std::path::absolute(file).unwrap_or_else(|_| file.clone()))?;
-        Some(if let Undo::Offsets(_) = undo { Step::Offsets { file } } else { Step::Replicas { file } })
+    /// Returns the step of a new topic. The journal adds its state.
+    pub(crate) fn new_topic(name: &str) -> Step {
+        Step::NewTopic { name: name.to_owned(), state: None }
     }
 
     /// Returns the topic that must not have been recreated since. An undo file has the IDs of its own topics.
     pub(super) fn topic(&self) -> Option<&String> {
         match self {
-            Step::NewTopic { name } => Some(name),
+            Step::NewTopic { name: topic, .. }
+            | Step::Offset(OffsetStep { topic, .. })
+            | Step::Assignment { topic, .. } => Some(topic),
             Step::Config { resource_type, resource, .. } => {
                 (*resource_type == configs::ResourceType::Topic as i8).then_some(resource)
             }

@@ -10,10 +10,26 @@ use logbus_client::{ClientConfig, ClientError, Connection, Security};
 use logbus_model::plural;
 use logbus_model::{ErrorCode, TimestampMs};
 use logbus_route::{Route, Stream};
+use logbus_wire::messages::metadata::MetadataRequest;
 use logbus_wire::messages::sasl_handshake::SaslHandshakeRequest;
 
 /// Clock skew that brokers allow for tokens (`sasl.oauthbearer.clock.skew.seconds`).
 const SKEW_MS: i64 = 30_000;
+
+/// Returns the ID of a broker's cluster. A later step reports a failure of this request.
+pub(super) async fn cluster_id(connection: &Connection) -> Option<String> {
+    let request = MetadataRequest { topics: Some(Vec::new()), allow_auto_topic_creation: false, ..Default::default() };
+    connection.send(&request).await.ok()?.cluster_id
+}
+
+/// Returns a failed step if the bootstrap servers, each with its cluster ID, are not all of one cluster.
+pub(super) fn different_clusters(servers: &[(&str, String)]) -> Option<Step> {
+    let (first, first_id) = servers.first()?;
+    let (other, other_id) = servers.iter().find(|(_, id)| id != first_id)?;
+    let detail = format!("{first} is in cluster {first_id}, and {other} in cluster {other_id}");
+    let hint = "list the servers of only one cluster: a command uses whichever responds first";
+    Some(Step::new("metadata", "the bootstrap servers", Health::Failed, detail).with_hint(hint))
+}
 
 /// Runs the steps for one address, and returns the connection if a broker responded.
 ///

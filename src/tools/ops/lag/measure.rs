@@ -61,6 +61,8 @@ pub struct Measurement {
     pub rows: Vec<AssessedLag>,
     /// Each failed subject, such as `group billing` or `groups of broker 3`, with its error.
     pub failures: Vec<(String, OpsError)>,
+    /// The groups that have no row, because they have neither offsets nor a subscription.
+    pub without_topics: Vec<String>,
 }
 
 impl Measurement {
@@ -104,10 +106,12 @@ pub fn measure<'a>(cluster: &'a Cluster, query: Query<'a>) -> BoxFuture<'a, Resu
         run.find_stopped_services().await;
         let Run { groups, failures, arrival, .. } = run;
         let is_fixed = matches!(query.sample, Sample::Fixed(_));
+        let without_topics = groups.iter().filter(|g| g.rows.is_empty()).map(|g| g.group.group.clone()).collect();
         let rows = groups.into_iter().flat_map(|group| group.into_rows(&arrival, is_fixed));
         Ok(Measurement {
             rows: rows.filter(|row| query.topic.is_none_or(|topic| topic == row.topic)).collect(),
             failures,
+            without_topics,
         })
     })
 }

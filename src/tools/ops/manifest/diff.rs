@@ -279,7 +279,7 @@ fn diff_configs(
     let keys: BTreeSet<&String> = wanted.keys().chain(pruned.map(|(key, _)| key)).to_set();
     for key in keys {
         let (value, existing) = (wanted.get(key), now.get(key));
-        if value.zip(existing).is_some_and(|(value, existing)| is_same_value(&value.0, &existing.0)) {
+        if value.zip(existing).is_some_and(|(value, existing)| is_same_value(key, &value.0, &existing.0)) {
             continue;
         }
         changes.push(Change {
@@ -301,7 +301,11 @@ fn belongs_to_reassignment(resource: &Resource, key: &str, value: &Scalar) -> bo
 }
 
 /// Brokers report values in a normal form: lists without spaces, booleans in lower case, `1.0` for the ratio `1`.
-fn is_same_value(wanted: &str, reported: &str) -> bool {
+fn is_same_value(name: &str, wanted: &str, reported: &str) -> bool {
+    // The order matters in other lists, such as those of ciphers and assignors.
+    if name.ends_with("cleanup.policy") {
+        return wanted.split(',').map(str::trim).to_set() == reported.split(',').map(str::trim).to_set();
+    }
     let is_same_item = |(a, b): (&str, &str)| {
         let (a, b) = (a.trim(), b.trim());
         let is_same_ratio = b.contains('.') && b.parse::<f64>().is_ok_and(|ratio| a.parse() == Ok(ratio));
@@ -451,11 +455,12 @@ acls:
     #[test]
     fn another_spelling_of_the_reported_value_is_no_drift() {
         for (wanted, reported) in [("compact, delete", "compact,delete"), ("TRUE", "true"), ("1", "1.0")] {
-            assert!(is_same_value(wanted, reported), "{wanted}");
+            assert!(is_same_value("x", wanted, reported), "{wanted}");
         }
         for (wanted, reported) in [("compact", "compact,delete"), ("9007199254740993", "9007199254740992")] {
-            assert!(!is_same_value(wanted, reported), "{wanted}");
+            assert!(!is_same_value("x", wanted, reported), "{wanted}");
         }
+        assert!(is_same_value("cleanup.policy", "delete,compact", "compact,delete"));
     }
 
     #[test]

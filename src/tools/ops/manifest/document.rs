@@ -61,7 +61,8 @@ impl Manifest {
     pub fn parse(text: &str) -> Result<Manifest> {
         let Sections { cluster, owns, topics, configs, quotas, users, acls, schemas } =
             yaml::parse(text).map_err(OpsError::Invalid)?;
-        let cluster = Declared { cluster, owns, topics, configs, quotas, users, acls };
+        let mut cluster = Declared { cluster, owns, topics, configs, quotas, users, acls };
+        cluster.remove_units();
         cluster.check()?;
         Ok(Manifest { cluster, schemas })
     }

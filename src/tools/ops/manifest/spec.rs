@@ -157,7 +157,8 @@ impl Declared {
     /// # Errors
     /// [`OpsError::Invalid`] with the position of a syntax error, or the name of an invalid entry.
     pub fn parse(text: &str) -> Result<Declared> {
-        let declared: Declared = yaml::parse(text).map_err(OpsError::Invalid)?;
+        let mut declared: Declared = yaml::parse(text).map_err(OpsError::Invalid)?;
+        declared.remove_units();
         declared.check()?;
         Ok(declared)
     }
@@ -166,6 +167,17 @@ impl Declared {
     pub fn is_empty(&self) -> bool {
         let Declared { cluster: _, owns: _, topics, configs, quotas, users, acls } = self;
         topics.is_none() && configs.is_none() && quotas.is_none() && users.is_none() && acls.is_none()
+    }
+
+    /// Converts values such as `7d` to numbers, as `configs set` does.
+    pub(super) fn remove_units(&mut self) {
+        let of_topics = self.topics.iter_mut().flatten().map(|(_, topic)| &mut topic.configs);
+        let others = self.configs.iter_mut().flat_map(|DeclaredConfigs { all_brokers, brokers, groups }| {
+            [all_brokers].into_iter().chain(brokers.values_mut()).chain(groups.values_mut())
+        });
+        for (name, value) in of_topics.chain(others).flatten() {
+            value.0 = logbus_text::units::without_unit(name, std::mem::take(&mut value.0));
+        }
     }
 
     pub(super) fn check(&self) -> Result<()> {

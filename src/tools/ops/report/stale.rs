@@ -93,8 +93,8 @@ struct Reader {
     has_read_recently: bool,
     /// Whether it has unread records that are older than the threshold.
     has_old_lag: bool,
-    /// Whether the offsets topic shows a consumer within the threshold.
-    was_in_use: bool,
+    /// Whether it has offsets, and the offsets topic does not rule out a consumer within the threshold.
+    may_be_in_use: bool,
 }
 
 impl Reader {
@@ -111,7 +111,7 @@ impl Reader {
             committed: rows.into_iter().filter(|row| row.committed.is_some()).collect(),
             has_read_recently: false,
             has_old_lag: false,
-            was_in_use: false,
+            may_be_in_use: false,
         }
     }
 
@@ -172,7 +172,7 @@ pub async fn stale_with_doubts(cluster: &Cluster, older_than_ms: i64, now_ms: i6
     Ok(QualifiedReport { report: Report { stale, untold: failures }, doubts, offline_topics })
 }
 
-/// Marks the groups without members whose offsets move as active, and those that had a consumer since `since_ms`.
+/// Marks the groups without members whose offsets move as active, and those that may have had a consumer since `since_ms`.
 async fn find_consumers(cluster: &Cluster, readers: &mut [Reader], since_ms: i64) -> Result<()> {
     let is_candidate = |reader: &Reader| !reader.is_active && !reader.committed.is_empty();
     let names = Vec::from_iter(readers.iter().filter(|reader| !reader.is_active).map(|reader| reader.name.as_str()));
@@ -182,8 +182,11 @@ async fn find_consumers(cluster: &Cluster, readers: &mut [Reader], since_ms: i64
         tokio::time::sleep(COMMIT_SAMPLE).await;
     }
     for reader in readers.iter_mut().filter(|reader| !reader.is_active) {
-        match recent.get(&reader.name) {
-            Some(used) => (reader.is_active, reader.was_in_use) = (used.is_committing, used.last_ms >= Some(since_ms)),
+        let used = recent.get(&reader.name);
+        let is_unused = used.and_then(|used| used.unused_since_ms).is_some_and(|ms| ms < since_ms);
+        reader.may_be_in_use = !is_unused && !reader.committed.is_empty();
+        match used {
+            Some(used) => reader.is_active = used.is_committing,
             None if is_candidate(reader) => {
                 let now = cluster.committed(&reader.name, None).await.unwrap_or_default();
                 let offset = |row: &PartitionLag| Some(now.get(&row.at())?.as_ref().ok()?.offset);
@@ -206,15 +209,17 @@ async fn emptied(cluster: &Cluster, topics: &[ListedTopic]) -> Result<BTreeSet<S
 
 fn doubts(stale: &[Stale], readers: &[Reader], emptied: &BTreeSet<String>) -> Doubts {
     const EMPTIED: &str = "records were deleted, so the time of the last one is unknown";
-    const READ: &str = "a consumer has used it within that time";
-    let read: BTreeSet<&str> = readers.iter().filter(|reader| reader.was_in_use).flat_map(Reader::topics).to_set();
+    const READ: &str = "a consumer may have used it within that time";
+    const NEW: &str = "it has never had a record, so it may be new";
+    let read: BTreeSet<&str> = readers.iter().filter(|reader| reader.may_be_in_use).flat_map(Reader::topics).to_set();
     let readers: HashMap<&str, &Reader> = readers.iter().map(|reader| (reader.name.as_str(), reader)).collect();
     let doubt = |one: &Stale| match (one.kind, readers.get(one.name.as_str())) {
         (Kind::Topic, _) if emptied.contains(&one.name) => Some(EMPTIED),
+        (Kind::Topic, _) if one.why == StaleReason::NoRecords => Some(NEW),
         (Kind::Topic, _) => read.contains(one.name.as_str()).then_some(READ),
         (Kind::Group, Some(reader)) if reader.topics().iter().any(|topic| emptied.contains(*topic)) => Some(EMPTIED),
         (Kind::Group, reader) => {
-            reader.filter(|reader| reader.was_in_use && one.why != StaleReason::TopicsGone).map(|_| READ)
+            reader.filter(|reader| reader.may_be_in_use && one.why != StaleReason::TopicsGone).map(|_| READ)
         }
     };
     stale.iter().filter_map(|one| Some(((one.kind, one.name.clone()), doubt(one)?))).to_map()

@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use super::{Conclusion, LineKind, Outcome, Result, Run, Runbook};
 use crate::hook::Hook;
 use logbus_actions::groups::{Reset, ResetOffsets, Selection};
-use logbus_actions::{ActionError, Preview};
+use logbus_actions::{ActionError, Context, Preview};
 use logbus_client::Cluster;
 use logbus_model::{SuggestedCommand, plural};
 use logbus_ops::groups::reset::{ClampReason, ResetTo, Scope};
@@ -108,14 +108,16 @@ impl OffsetReset {
         }
         // A consumer that uses `assign()` is not a member, but its next commit would overwrite the reset too.
         let changes = &preview.output.changes;
-        let committing = changes.committing(&run.cluster()).await;
+        let committing = changes.committing(&run.context).await;
         let may_commit = matches!(committing, Committing::Yes | Committing::Probably(_));
         let preview = if preview.report.blocked.is_some() || self.stop_with.is_some() || may_commit {
             if preview.report.blocked.is_some() || self.stop_with.is_some() {
                 self.stop_consumers(run, committing).await?;
             }
             if may_commit {
-                let obstacle = async |cluster: &Cluster| Ok(changes.committing(cluster).await.describe(group));
+                let obstacle = async |cluster: &Cluster| {
+                    Ok(changes.committing(&Context::new(cluster.clone())).await.describe(group))
+                };
                 run.wait(&format!("{group} has missed a commit"), obstacle).await?;
             }
             // The consumers commit until they stop.

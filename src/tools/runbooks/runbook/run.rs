@@ -40,7 +40,7 @@ impl<R: Runbook> AnyRunbook for R {
 
 /// One run of a runbook.
 pub struct Run<'a> {
-    context: Context,
+    pub(super) context: Context,
     pub(super) execute: bool,
     /// The limit for each hook and each wait.
     pub(super) timeout: Duration,
@@ -207,7 +207,7 @@ impl<'a> Run<'a> {
             return Ok(None);
         }
         let (report, output) = preview.run(&self.context).await?;
-        if let Some(undo) = report.undo.as_ref().and_then(Undo::command) {
+        if let Some(undo) = report.undo.as_ref().and_then(Undo::file).and(report.undo_command()) {
             self.print(LineKind::Undo, self.command(&undo));
         }
         report.errors().next().map_or(Ok(Some(output)), |error| Err(error.clone().into()))

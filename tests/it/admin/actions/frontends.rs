@@ -156,7 +156,7 @@ fn open_dialog(world: &World, profile: &str, words: &[&str]) -> Result<Confirm, 
         assert!(wait_until(|| selected().is_some_and(|name| name != other)), "no row {row}:\n{}", top.text());
     }
     top.type_text(&format!("a{key}"));
-    let screen = top.wait_for_any_text(&["to confirm", "nothing to do", "press any key to close"]);
+    let screen = top.wait_for_any_text(&["to confirm", "nothing will be changed", "press any key to close"]);
     done(screen.contains("to confirm"), screen.clone())?;
     Ok(Box::new(move || {
         top.type_text(if screen.contains("press y") { "y" } else { "t\r" });

@@ -59,7 +59,7 @@ fn roles_limit_actions_and_runs_are_audited_without_secrets() {
     admin.run(&preview);
 
     let audit = || fs::read_to_string(home.join("audit.json")).unwrap();
-    let deletion = format!("Delete topic orders: logbus topics delete orders --yes -b {bootstrap}");
+    let deletion = format!("Delete topic orders: logbus topics delete orders --execute -b {bootstrap}");
     assert!(wait_until(|| audit().lines().filter(|line| line.contains(&deletion)).count() == 2), "{}", audit());
     let audit = audit();
     assert!(audit.contains("Produce a record to orders: logbus produce orders -b"), "{audit}");

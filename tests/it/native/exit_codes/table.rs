@@ -423,6 +423,7 @@ pub(crate) const TABLE: &[Row] = &[
         false,
         &[("prod -b a:9092", "cannot write "), (".prod -b a:9092", "invalid profile name `.prod`: ")],
     ),
+    row("profiles set", "prod --set a=b", false, &[("prod --set a=b", "profile prod does not exist")]),
     row("profiles use", "prod", false, &[("prod", "profile prod does not exist")]),
     row("profiles list", "", false, &[]),
     row("profiles show", "prod", false, &[("prod", "profile prod does not exist"), ("", "no profile is in use")]),

@@ -78,7 +78,8 @@ fn a_replay_preserves_every_format_byte_for_byte() {
         expected += &raw(&topic);
     }
     let replay = sandbox.feed(0, "produce copy --input-format json --schema-registry @R -q", &dump);
-    assert_eq!((raw("copy"), replay.err), (expected, String::new()));
+    let created = "warning: topic copy did not exist, so the cluster has created it\n";
+    assert_eq!((raw("copy"), &*replay.err), (expected, created));
 
     for options in ["--schema-file v1.avsc", "--value-format avro --schema-registry @R"] {
         sandbox.add_hex("t", &["0e0278"]);

@@ -14,8 +14,8 @@ BY_REASON = {
     "works on local files": """
         admin explain, backup list, backup prune, backup verify, bench floor, cluster history, completions,
         kafka-metadata, kafka-metadata-shell, kafka-storage, links install, links list, links remove, man,
-        metadata shell, profiles create, profiles delete, profiles import, profiles list, profiles show, profiles use,
-        storage format, storage info, storage random-uuid, storage set-aside""",
+        metadata shell, profiles create, profiles delete, profiles import, profiles list, profiles set,
+        profiles show, profiles use, storage format, storage info, storage random-uuid, storage set-aside""",
     "only lists its subcommands": "runbook",
     "runs on simulated time": "sim, sim check, sim scale",
     "only explains that it needs a JVM": """

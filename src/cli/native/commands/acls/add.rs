@@ -57,8 +57,8 @@ impl Args {
         if self.consumer && self.resources.groups.is_empty() {
             note!("warning: without --group, the consumer cannot join a group or commit offsets");
         }
-        let cluster = self.connect.cluster_or_controllers(&self.controllers)?;
-        super::change(cluster, &self.output, change, self.dry_run, self.confirmation.yes)
+        let context = self.connect.context_on(&self.controllers)?;
+        super::change(context, &self.output, change, self.dry_run, self.confirmation.yes)
     }
 
     fn requested_acls(&self) -> Result<Vec<Acl>, CliError> {

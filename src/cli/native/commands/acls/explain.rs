@@ -203,7 +203,7 @@ impl Args {
                     .option("--principal", &entry.entry.principal)
                     .option("--host", &entry.entry.host)
                     .option("--operation", entry.entry.operation.typed())
-                    .flag("--denying --yes");
+                    .flag("--denying --execute");
                 format!("`{remove}` removes the ACL")
             }
             None => {

@@ -6,7 +6,7 @@ use crate::error::{CliError, Exit};
 use crate::output::Output;
 use logbus_ops::acls::{Filter, Operation, PatternType, Permission};
 
-/// Remove ACLs (dry run without --yes)
+/// Remove ACLs (dry run without --execute)
 #[derive(Debug, clap::Args)]
 pub struct Args {
     #[command(flatten)]
@@ -30,10 +30,10 @@ pub struct Args {
     #[arg(long, conflicts_with = "denying")]
     allowing: bool,
     /// Apply the change; without this flag, only show it
-    #[arg(short, long, alias = "execute")]
-    yes: bool,
+    #[arg(short = 'y', long, alias = "yes")]
+    execute: bool,
     /// Only show the change (the default)
-    #[arg(long, conflicts_with = "yes")]
+    #[arg(long, conflicts_with = "execute")]
     dry_run: bool,
     #[command(flatten)]
     controllers: Controllers,
@@ -46,7 +46,7 @@ pub struct Args {
 impl Args {
     pub(super) fn run(self) -> Result<Exit, CliError> {
         let change = AclChange::Delete(self.filters()?);
-        super::change(self.connect.cluster_or_controllers(&self.controllers)?, &self.output, change, !self.yes, true)
+        super::change(self.connect.context_on(&self.controllers)?, &self.output, change, !self.execute, true)
     }
 
     fn filters(&self) -> Result<Vec<Filter>, CliError> {

@@ -43,7 +43,7 @@ pub struct Args {
     #[arg(long)]
     ignore_retention: bool,
     /// Apply the change; without this flag, only show it
-    #[arg(short = 'y', long, visible_alias = "yes")]
+    #[arg(short = 'y', long, alias = "yes")]
     execute: bool,
     /// Only show the change (the default)
     #[arg(long, conflicts_with = "execute")]

@@ -13,7 +13,7 @@ use crate::progress::PercentBar;
 use crate::style::Style;
 use crate::table::Table;
 use crate::{display, note};
-use logbus_client::Topics;
+use logbus_client::{Cluster, Topics};
 use logbus_model::plural;
 use logbus_ops::groups::translated::TranslationState;
 use logbus_ops::topic_patterns::Rename;
@@ -56,7 +56,7 @@ pub struct Args {
     #[arg(long, value_name = "DIR")]
     spool_dir: Option<PathBuf>,
     /// Apply the change; without this flag, only show it
-    #[arg(short = 'y', long, visible_alias = "yes")]
+    #[arg(short = 'y', long, alias = "yes")]
     execute: bool,
     /// Only show the change (the default)
     #[arg(long, conflicts_with = "execute")]
@@ -78,6 +78,7 @@ impl Args {
     pub(super) fn run(self) -> Result<Exit, CliError> {
         self.output.validate(&(), |_, style| table(&RestoreReport::default(), style))?;
         let options = self.options()?;
+        self.before.into_iter().for_each(|ms| note::time(ms, !self.execute));
         // A mistyped URL is a usage error, also if the cluster is down.
         self.source.bucket.url(&self.source.path)?;
         // Fail before a long stream is read.
@@ -97,7 +98,7 @@ impl Args {
             let (stop, bar) = (stop_on_interrupt(), PercentBar::new("restoring"));
             restore.execute(&stop, &mut |done, total| bar.show(done, total)).await
         })??;
-        self.show(&report)
+        self.show(&cluster, &report)
     }
 
     fn options(&self) -> Result<RestoreOptions, CliError> {
@@ -116,7 +117,7 @@ impl Args {
         })
     }
 
-    fn show(&self, report: &RestoreReport) -> Result<Exit, CliError> {
+    fn show(&self, cluster: &Cluster, report: &RestoreReport) -> Result<Exit, CliError> {
         let names = || report.topics.iter().map(|topic| topic.topic.clone()).collect();
         self.output.show("backup-restore", report, names, |_, style| table(report, style))?;
         if report.interrupted {
@@ -128,7 +129,7 @@ impl Args {
             let groups = translated::render(&report.groups, self.output.is_wide());
             print_out(&format!("{groups}{}{}", acl_lines(report, self.output.is_wide()), summary(report)))?;
         }
-        let mut exit = translated::report_problems(&report.groups);
+        let mut exit = translated::report_problems(cluster, &report.groups)?;
         if !report.missing_results.is_empty() {
             CliError::failed("a named query or a redrive would skip records")
                 .with_details(report.missing_results.clone())

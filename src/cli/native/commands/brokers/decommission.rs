@@ -89,7 +89,8 @@ impl CommonArgs {
             let (report, _) = self.connect.act(action, false)?;
             report.errors().next().cloned().map_or(Ok(()), Err)?;
             let unset = SuggestedCommand::new("configs unset").option("--broker", id).arg(CORDON_CONFIG);
-            note!("cordoned broker {id}; to undo: {unset}");
+            note!("cordoned broker {id}");
+            note!("to undo: {}", report.undo_command().unwrap_or(unset));
         }
         Ok(())
     }

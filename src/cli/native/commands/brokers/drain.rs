@@ -40,7 +40,7 @@ pub struct RebalanceArgs {
 #[derive(Debug, clap::Args)]
 pub(super) struct CommonArgs {
     /// Apply the change; without this flag, only show it
-    #[arg(short = 'y', long, visible_alias = "yes")]
+    #[arg(short = 'y', long, alias = "yes")]
     pub(super) execute: bool,
     /// Only show the change (the default)
     #[arg(long, conflicts_with = "execute")]

@@ -26,7 +26,7 @@ pub struct Args {
     #[arg(long, value_name = "COMMAND", value_parser = clap::builder::NonEmptyStringValueParser::new())]
     with: String,
     /// Restart the brokers; without this flag, only show the plan
-    #[arg(short = 'y', long, visible_alias = "yes")]
+    #[arg(short = 'y', long, alias = "yes")]
     execute: bool,
     /// Only show the plan (the default)
     #[arg(long, conflicts_with = "execute")]

@@ -8,9 +8,10 @@ use crate::connection::ConnectionArgs;
 use crate::error::{CliError, Exit};
 use crate::output::Output;
 use logbus_actions::Report;
-use logbus_actions::configs::{AlterConfigs, impact::value_line, without_unit};
-use logbus_ops::configs::Change;
+use logbus_actions::configs::{AlterConfigs, impact::value_line};
 use logbus_ops::configs::impact::Impact;
+use logbus_ops::configs::{Change, Resource};
+use logbus_text::units::without_unit;
 
 /// Set configs
 #[derive(Debug, clap::Args)]
@@ -56,7 +57,7 @@ pub struct Mode {
 
 impl SetArgs {
     pub(super) fn run(self) -> Result<Exit, CliError> {
-        apply_pairs(&self.connect, &self.output, &self.subject, self.pairs, self.mode)
+        apply(&self.connect, &self.output, &self.subject, self.pairs.into_iter().map(parse_change).collect(), self.mode)
     }
 }
 
@@ -67,19 +68,8 @@ impl UnsetArgs {
     }
 }
 
-/// Applies `NAME=VALUE` arguments to a resource.
-pub fn apply_pairs(
-    connect: &ConnectionArgs,
-    output: &Output,
-    subject: &ConfigResourceArgs,
-    pairs: Vec<(String, String)>,
-    mode: Mode,
-) -> Result<Exit, CliError> {
-    apply(connect, output, subject, pairs.into_iter().map(parse_change).collect(), mode)
-}
-
 /// Parses the operation: `+=` appends to a list, `-=` subtracts from it, and `=` sets the value.
-fn parse_change((name, value): (String, String)) -> (String, Change) {
+pub fn parse_change((name, value): (String, String)) -> (String, Change) {
     match (name.strip_suffix('+'), name.strip_suffix('-')) {
         (Some(name), _) => (name.to_owned(), Change::Append(value)),
         (_, Some(name)) => (name.to_owned(), Change::Subtract(value)),
@@ -92,10 +82,23 @@ fn apply(
     output: &Output,
     subject: &ConfigResourceArgs,
     changes: Vec<(String, Change)>,
-    Mode { dry_run, yes }: Mode,
+    mode: Mode,
 ) -> Result<Exit, CliError> {
     let resource = subject.resource();
-    let mut actions = Actions::new(output, "alter", resource.kind.name(), dry_run)?;
+    let mut actions = Actions::new(output, "alter", resource.kind.name(), mode.dry_run)?;
+    change(connect, output, &mut actions, resource, changes, mode)?;
+    actions.finish("leave out --dry-run to apply the change")
+}
+
+/// Changes the configs of a resource, and adds the result to `actions`.
+pub fn change(
+    connect: &ConnectionArgs,
+    output: &Output,
+    actions: &mut Actions<'_>,
+    resource: Resource,
+    changes: Vec<(String, Change)>,
+    Mode { dry_run, yes }: Mode,
+) -> Result<(), CliError> {
     let action = AlterConfigs { resource: resource.clone(), changes, measures_impact: true };
     let values =
         |effects: &Impact| -> Vec<_> { effects.values.iter().map(|v| format!("  {}", value_line(v))).collect() };
@@ -118,5 +121,5 @@ fn apply(
     }
     let warnings = report.warnings.iter().filter(|warning| !of_impact.contains(warning)).cloned().collect();
     let rest = Report { lines: Vec::new(), warnings, ..report };
-    actions.finish_with(&rest, "leave out --dry-run to apply the change")
+    actions.report(&rest)
 }

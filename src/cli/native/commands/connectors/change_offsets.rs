@@ -1,7 +1,5 @@
-//! `logbus connect offsets --reset`, `--alter` and `--set`: the preview, the undo file and the change.
+//! `logbus connect offsets --reset`, `--alter` and `--set`.
 
-use std::fs::File;
-use std::io::Write as _;
 use std::path::{Path, PathBuf};
 
 use clap::ArgGroup;
@@ -14,10 +12,11 @@ use crate::output::Output;
 use crate::style::Style;
 use crate::table::Table;
 use crate::watch;
+use logbus_actions::connectors::{AlterOffsets, NewOffsets, OffsetsChange};
+use logbus_actions::preview_or_run;
 use logbus_cli_common::terminal::cell;
 use logbus_connect::{Connector, Offsets, PartitionOffset, State};
 use logbus_model::plural;
-use logbus_ops::undo;
 
 /// The options that change offsets.
 #[derive(Debug, clap::Args)]
@@ -45,7 +44,7 @@ pub struct Options {
 }
 
 /// A change of offsets. `before` and `after` have the same partitions in the same order.
-#[derive(Serialize)]
+#[derive(Default, Serialize)]
 struct Plan<'a> {
     connector: &'a str,
     executed: bool,
@@ -79,46 +78,22 @@ impl Options {
 
     /// Shows the change, and applies it with `--execute`.
     pub fn run(&self, name: &str, workers: &Workers, output: &Output) -> Result<Exit, CliError> {
-        let given = self.alter.as_deref().map_or_else(|| Ok(Offsets { offsets: self.set.clone() }), load)?;
-        let client = workers.client()?;
-        // The state is read first: the offsets of a stopped connector are final, so the undo file is exact.
-        let connector = wait_for(client.connector(name))?;
-        if !self.set.is_empty() && connector.kind != "sink" {
-            let error = CliError::usage(format!("--set is for sink connectors, and {name} is not one"));
-            return Err(error.with_hint("use --alter FILE, because a source defines its own offset format"));
-        }
-        let current = wait_for(client.offsets(name))?;
-        let after = if self.reset { current.reset() } else { given };
-        client.check_offsets(&connector, &after)?;
-        let mut plan =
-            Plan { connector: name, executed: false, undo_file: None, before: current.undo_of(&after), after };
-        output.validate(&plan, |_, style| table(&plan, style))?;
-        let undo_hint = |file: &Path| {
-            let undo = workers.suggest("connect offsets", name).option("--alter", file.display()).flag("--execute");
-            format!("to undo: {undo}")
+        let offsets = match &self.alter {
+            Some(path) => NewOffsets::Any(load(path)?),
+            None if self.reset => NewOffsets::Reset,
+            None => NewOffsets::OfSink(Offsets { offsets: self.set.clone() }),
         };
-        if self.execute && !plan.after.offsets.is_empty() {
-            if connector.state != State::Stopped {
-                let message =
-                    format!("connector {name} is {}; offsets change only while it is stopped", connector.state);
-                return Err(
-                    CliError::failed(message).with_hint(format!("run `{}`", workers.suggest("connect stop", name)))
-                );
-            }
-            let file = self.write_undo_file(name, &plan.before)?;
-            let changed = if self.reset {
-                wait_for(client.reset_offsets(name))
-            } else {
-                wait_for(client.alter_offsets(name, &plan.after))
-            };
-            // A failed request may have changed some of the offsets.
-            changed.map_err(|error| error.with_extra_detail(undo_hint(&file)))?;
-            (plan.executed, plan.undo_file) = (true, Some(file));
-        }
+        let empty = Plan { connector: name, ..Plan::default() };
+        output.validate(&empty, |_, style| table(&empty, style))?;
+        let (context, connect_cluster) = workers.context()?;
+        let action = AlterOffsets { name: name.to_owned(), connect_cluster, offsets, undo_file: self.backup.clone() };
+        let (report, OffsetsChange { connector, before, after, undo_file }) =
+            wait_for(preview_or_run(&context, action, !self.execute))?;
+        let plan = Plan { connector: name, executed: undo_file.is_some(), undo_file, before, after };
         let names = || plan.after.offsets.iter().map(partition_text).collect();
         let page = |_| self.page(&plan, &connector, workers);
         output.show_pages("connector-offsets-change", &plan, names, page, |_, style| table(&plan, style))?;
-        plan.undo_file.iter().for_each(|file| note!("{}", undo_hint(file)));
+        report.lines.iter().for_each(|line| note!("{line}"));
         Ok(Exit::Done)
     }
 
@@ -145,24 +120,6 @@ impl Options {
             lines.push("Nothing was changed: add --execute to apply.".to_owned());
         }
         format!("{}\n{}\n", table(plan, Style::Human).render(), lines.join("\n"))
-    }
-
-    fn write_undo_file(&self, name: &str, offsets: &Offsets) -> Result<PathBuf, CliError> {
-        // Never overwrite: an existing undo file may be the only record of earlier offsets.
-        let created = match &self.backup {
-            Some(path) => File::create_new(path).map(|file| (path.clone(), file)).map_err(|e| (path.clone(), e)),
-            None => undo::create(&format!("connector-{name}")),
-        };
-        let written = created.and_then(|(path, mut file)| {
-            match file.write_all(format!("{:#}\n", json!(offsets)).as_bytes()).and_then(|()| file.sync_all()) {
-                Ok(()) => Ok(path),
-                Err(error) => Err((path, error)),
-            }
-        });
-        written.map_err(|(path, error)| {
-            CliError::failed(format!("cannot write undo file {}, so nothing was changed: {error}", path.display()))
-                .with_hint("set LOGBUS_UNDO_DIR to use another directory, or use --backup to name the file")
-        })
     }
 }
 

@@ -41,7 +41,7 @@ pub struct CreateArgs {
     output: Output,
 }
 
-/// Change a connector's config; shows the diff unless --yes is given
+/// Change a connector's config; shows the diff unless --execute is given
 #[derive(Debug, clap::Args)]
 pub struct UpdateArgs {
     #[command(flatten)]
@@ -50,10 +50,10 @@ pub struct UpdateArgs {
     #[arg(long, value_name = "KEY")]
     unset: Vec<String>,
     /// Apply the change, which restarts the connector; without this flag, only show it
-    #[arg(short, long, alias = "execute")]
-    yes: bool,
+    #[arg(short = 'y', long, alias = "yes")]
+    execute: bool,
     /// Only show the change (the default)
-    #[arg(long, conflicts_with = "yes")]
+    #[arg(long, conflicts_with = "execute")]
     dry_run: bool,
     #[command(flatten)]
     workers: Workers,
@@ -129,7 +129,7 @@ impl CreateArgs {
 
 impl UpdateArgs {
     pub(super) fn run(self) -> Result<Exit, CliError> {
-        let mut actions = Actions::new(&self.output, "update", "connector", !self.yes)?;
+        let mut actions = Actions::new(&self.output, "update", "connector", !self.execute)?;
         if self.input.file.is_none() && self.input.settings.is_empty() && self.unset.is_empty() {
             return Err(CliError::usage("no change given: use --file, --set or --unset"));
         }
@@ -144,13 +144,13 @@ impl UpdateArgs {
         let (context, connect_cluster) = self.workers.context()?;
         let (set, replaces_all) = (definition.config, self.input.file.is_some());
         let action = UpdateConnector { name: name.clone(), connect_cluster, set, unset: self.unset, replaces_all };
-        let (report, UpdateResult { changes, unknown_keys }) = wait_for(ensure(&context, action, !self.yes))?;
+        let (report, UpdateResult { changes, unknown_keys }) = wait_for(ensure(&context, action, !self.execute))?;
         unknown_keys.iter().for_each(|key| note!("warning: {key} is not set"));
         changes.iter().flat_map(diff_lines).try_for_each(|line| actions.print(&line))?;
         actions.report(&report)?;
         actions.all_succeeded("connector", [name]);
         actions.detail("changes", json!(changes));
-        actions.finish(if changes.is_empty() { "there is no difference" } else { "add --yes to apply" })
+        actions.finish(if changes.is_empty() { "there is no difference" } else { "add --execute to apply" })
     }
 }
 

@@ -46,14 +46,14 @@ pub struct RestartArgs {
     targets: Targets,
 }
 
-/// Delete connectors; shows them unless --yes is given
+/// Delete connectors; shows them unless --execute is given
 #[derive(Debug, clap::Args)]
 pub struct DeleteArgs {
     /// Apply the change; without this flag, only show it
-    #[arg(short, long, alias = "execute")]
-    yes: bool,
+    #[arg(short = 'y', long, alias = "yes")]
+    execute: bool,
     /// Only show the change (the default)
-    #[arg(long, conflicts_with = "yes")]
+    #[arg(long, conflicts_with = "execute")]
     dry_run: bool,
     #[command(flatten)]
     targets: Targets,
@@ -96,6 +96,6 @@ impl RestartArgs {
 
 impl DeleteArgs {
     pub(super) fn run(self) -> Result<Exit, CliError> {
-        self.targets.change(ConnectorChange::Delete, !self.yes, "add --yes to delete")
+        self.targets.change(ConnectorChange::Delete, !self.execute, "add --execute to delete")
     }
 }

@@ -15,6 +15,7 @@ use logbus_connect::{ConnectClient, ConnectClusters};
 use logbus_findings::connectors::health;
 use logbus_model::{SuggestedCommand, shell_word};
 use logbus_records::Mask;
+use logbus_settings::Service;
 
 /// Far more than Connect can store: a config is one Kafka record.
 const MAX_FILE_BYTES: u64 = 16 << 20;
@@ -91,7 +92,9 @@ impl Workers {
 
     /// Returns the context for actions on connectors, and the name of its Connect cluster if there are several.
     pub fn context(&self) -> Result<(Context, Option<String>), CliError> {
-        let (context, client) = (self.connection().context_without_brokers()?, self.client()?);
+        let (connection, ConnectUrl { connect_url, connect_cluster }) = (self.connection(), &self.url);
+        let settings = connection.resolve_connect(connect_cluster.as_deref(), connect_url.as_deref())?;
+        let (context, client) = (connection.service_context(Service::Connect, &settings)?, self.client()?);
         let url: String =
             self.url.connect_url.iter().map(|url| format!(" --connect-url {}", shell_word(url))).collect();
         let cluster = client.cluster().map(str::to_owned);

@@ -236,6 +236,7 @@ impl Common {
         is_read_only: bool,
     ) -> Result<(Job, Options), CliError> {
         let (config, properties) = self.connect.settings()?;
+        self.since.iter().map(|since| since.ms).chain(self.before).for_each(|ms| note::time(ms, self.dry_run));
         if let Resume::Group(group) = &resume {
             let hint = "use --state FILE to save progress in a file instead of committing offsets";
             config.guard.check_commit(group, &from).map_err(|e| CliError::from(e).with_hint(hint))?;

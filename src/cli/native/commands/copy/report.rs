@@ -108,7 +108,7 @@ pub(super) fn finish(
         exit = exit.or(Exit::Partly);
     }
     if let Some(translation) = &finished.translation {
-        exit = exit.or(translation_problems(translation));
+        exit = exit.or(translation_problems(&plan.template, translation)?);
     }
     if !finished.left_behind.is_empty() {
         let hint = "stop the source's producers, and run the command again; if the destination has lost records or a \
@@ -136,11 +136,11 @@ fn not_copied(plan: &Plan, preflight: &Preflight) -> Vec<String> {
     all.filter(|_| plan.template.until == Until::End).cloned().collect()
 }
 
-fn translation_problems(translation: &Translation) -> Exit {
+fn translation_problems(job: &Job, translation: &Translation) -> Result<Exit, CliError> {
     note::warn(&translation.warnings);
-    let exit = translated::report_problems(&translation.groups);
+    let exit = translated::report_problems(&job.destination, &translation.groups)?;
     if translation.failures.is_empty() {
-        return exit;
+        return Ok(exit);
     }
     CliError::failed("the records were copied, but some offsets were not translated")
         .with_details(translation.failures.clone())
@@ -148,7 +148,7 @@ fn translation_problems(translation: &Translation) -> Exit {
             "choose those offsets in the destination with `logbus groups reset-offsets`; --to-earliest skips no record",
         )
         .print();
-    Exit::Partly
+    Ok(Exit::Partly)
 }
 
 /// Prints what the copies left out, and returns the exit code for it.

@@ -4,12 +4,12 @@ use serde::Serialize;
 
 use logbus_client::{ClientConfig, Guard};
 use logbus_route::{ADDRESS_MAP_CONFIG, PROXY_CONFIG, SSH_CONFIG};
-use logbus_settings::{Settings, Source};
+use logbus_settings::{Service, Settings, Source};
 
 /// One part of the settings.
 #[derive(Serialize)]
 pub(super) struct Setting {
-    /// `cluster`, `route`, `protocol`, `identity` or `guard`.
+    /// `cluster`, `route`, `protocol`, `identity`, `registry`, `Connect` or `guard`.
     setting: &'static str,
     value: String,
     source: String,
@@ -21,7 +21,7 @@ impl Setting {
     }
 }
 
-pub(super) fn describe(settings: &Settings, config: &ClientConfig) -> Vec<Setting> {
+pub(super) fn describe(settings: &Settings, services: &[(Service, Settings)], config: &ClientConfig) -> Vec<Setting> {
     let mut all = Vec::new();
     let mut add = |setting, value: String, source: &Source| {
         all.push(Setting { setting, value, source: source.to_string() });
@@ -40,7 +40,14 @@ pub(super) fn describe(settings: &Settings, config: &ClientConfig) -> Vec<Settin
     }
     let certificates = ["ssl.keystore.location", "ssl.keystore.certificate.chain"].into_iter();
     for key in certificates.filter(|key| config.security.tls.is_some() && get(key).is_some()) {
-        add("identity", format!("the client certificate of {key}"), settings.source_of(key));
+        let subject = config.security.tls.as_ref().and_then(|tls| tls.own_subject());
+        let principal = subject.map(|subject| format!("User:{subject}, ")).unwrap_or_default();
+        add("identity", format!("{principal}the client certificate of {key}"), settings.source_of(key));
+    }
+    for (service, settings) in services {
+        for (address, source) in settings.service_addresses(*service) {
+            add(service.noun(), address, &source);
+        }
     }
     for (key, value, source) in settings.guards() {
         let text = match key {

@@ -3,14 +3,14 @@
 use std::collections::BTreeMap;
 
 use crate::actions::Actions;
+use crate::confirm;
 use crate::connection::{ConnectionArgs, Controllers, block_on};
 use crate::error::{CliError, Exit};
-use crate::note;
 use crate::output::Output;
+use logbus_actions::features::{LevelChange, UpdateFeatures};
 use logbus_client::Cluster;
-use logbus_ops::Outcome;
 use logbus_ops::cluster::Side;
-use logbus_ops::features::{self, KRAFT_VERSION, METADATA_VERSION, UpgradeType, level_text};
+use logbus_ops::features::{self, METADATA_VERSION, UpgradeType};
 use logbus_state::controller::changes_metadata_format;
 
 /// Arguments shared by `upgrade` and `downgrade`.
@@ -23,7 +23,7 @@ struct UpdateArgs {
     #[arg(long, value_name = "RELEASE")]
     release: Option<String>,
     /// Apply the change; without this flag, only validate and show it
-    #[arg(short = 'y', long, visible_alias = "yes")]
+    #[arg(short = 'y', long, alias = "yes")]
     execute: bool,
     /// Only show the change (the default)
     #[arg(long, conflicts_with = "execute")]
@@ -92,50 +92,18 @@ impl UpdateArgs {
     }
 
     fn run(self, kind: UpgradeType) -> Result<Exit, CliError> {
-        let (cluster, side) = self.connect.cluster_or_controllers(&self.controllers)?;
-        let levels = self.levels(&cluster, side)?;
+        let (context, side) = self.connect.context_on(&self.controllers)?;
+        let levels = self.levels(&context.cluster, side)?;
         let verb = if kind == UpgradeType::Upgrade { "upgrade" } else { "downgrade" };
         let mut actions = Actions::new(&self.output, verb, "feature", !self.execute)?;
-        let before = block_on(features::describe(&cluster, side))??.features;
-        let mut warnings = Vec::new();
-        let outcomes = block_on(features::update(&cluster, side, &levels, kind, !self.execute))??;
-        for Outcome { name, result } in &outcomes {
-            let old = before.iter().find(|feature| feature.name == *name).map_or(0, |feature| feature.finalized);
-            let new = levels.get(name).copied().unwrap_or_default();
-            let level = level_text(name, new);
-            match result {
-                Ok(()) if old == new => actions.succeeded(name, &format!("{name} is already {level}"))?,
-                Ok(()) if self.execute => actions.succeeded(name, &format!("set {name} to {level}"))?,
-                Ok(()) => {
-                    actions.succeeded(name, &format!("would set {name}: {} -> {level}", level_text(name, old)))?
-                }
-                Err(refusal) => {
-                    let error = CliError::failed(format!("cannot set {name} to {level}: {}", refusal.text()))
-                        .with_hint("`logbus features describe` shows the supported and finalized versions");
-                    actions.failed(name, &error);
-                }
-            }
-            let warning = irreversible_effect(name, old, new);
-            actions.detail("old_level", old.into());
-            actions.detail("new_level", new.into());
-            actions.detail("is_irreversible", warning.is_some().into());
-            warnings.extend(warning.filter(|_| result.is_ok()));
+        let action = UpdateFeatures { levels, kind, side, changes_metadata_format };
+        let (report, changes) = confirm::act(&context, action, !self.execute, true)?;
+        actions.report(&report)?;
+        for (index, LevelChange { old, new, is_irreversible, .. }) in changes.into_iter().enumerate() {
+            actions.detail_at(index, "old_level", old.into());
+            actions.detail_at(index, "new_level", new.into());
+            actions.detail_at(index, "is_irreversible", is_irreversible.into());
         }
-        note::warn(&warnings);
         actions.finish("add --execute to apply the change")
     }
-}
-
-/// Returns a warning if the controller would refuse to revert a change.
-fn irreversible_effect(name: &str, old: i16, new: i16) -> Option<String> {
-    let effect = match name {
-        KRAFT_VERSION if old == 0 && new > 0 => {
-            "it converts the static quorum to a dynamic one, whose voters no longer come from controller.quorum.voters"
-        }
-        METADATA_VERSION if changes_metadata_format(old, new) => {
-            "it changes the metadata format, so releases without this version can no longer run the cluster"
-        }
-        _ => return None,
-    };
-    Some(format!("the upgrade of {name} to {} cannot be undone: {effect}", level_text(name, new)))
 }

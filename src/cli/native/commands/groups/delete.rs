@@ -14,10 +14,10 @@ pub struct Args {
     #[arg(required = true, value_name = "GROUP")]
     groups: Vec<String>,
     /// Apply the change; without this flag, only show it
-    #[arg(short, long, alias = "execute")]
-    yes: bool,
+    #[arg(short = 'y', long, alias = "yes")]
+    execute: bool,
     /// Only show the change (the default)
-    #[arg(long, conflicts_with = "yes")]
+    #[arg(long, conflicts_with = "execute")]
     dry_run: bool,
     #[command(flatten)]
     connect: ConnectionArgs,
@@ -31,13 +31,13 @@ pub struct OffsetsArgs {
     /// Consumer group
     group: String,
     /// Topic whose offsets to delete, as TOPIC or TOPIC:0,1,2; may be repeated
-    #[arg(long = "topic", required = true, value_name = "TOPIC", value_parser = super::parse_topic)]
+    #[arg(short = 't', long = "topic", required = true, value_name = "TOPIC", value_parser = super::parse_topic)]
     topics: Vec<(String, Option<Vec<i32>>)>,
     /// Apply the change; without this flag, only show it
-    #[arg(short, long, alias = "execute")]
-    yes: bool,
+    #[arg(short = 'y', long, alias = "yes")]
+    execute: bool,
     /// Only show the change (the default)
-    #[arg(long, conflicts_with = "yes")]
+    #[arg(long, conflicts_with = "execute")]
     dry_run: bool,
     #[command(flatten)]
     connect: ConnectionArgs,
@@ -47,13 +47,13 @@ pub struct OffsetsArgs {
 
 impl Args {
     pub(super) fn run(self) -> Result<Exit, CliError> {
-        let mut actions = Actions::new(&self.output, "delete", "group", !self.yes)?;
+        let mut actions = Actions::new(&self.output, "delete", "group", !self.execute)?;
         // One at a time, so that earlier deletions are still reported if a coordinator does not respond.
         let context = self.connect.context()?;
         let results = block_on(async {
             let mut results = Vec::new();
             for group in &self.groups {
-                results.push(preview_or_run(&context, DeleteGroup(group.clone()), !self.yes).await);
+                results.push(preview_or_run(&context, DeleteGroup(group.clone()), !self.execute).await);
             }
             match &results[..] {
                 [Err(error), rest @ ..] if rest.iter().all(Result::is_err) => Err(error.clone()),
@@ -66,14 +66,14 @@ impl Args {
                 Err(error) => actions.failed(group, &error.into()),
             }
         }
-        actions.finish("add --yes to delete")
+        actions.finish("add --execute to delete")
     }
 }
 
 impl OffsetsArgs {
     pub(super) fn run(self) -> Result<Exit, CliError> {
-        let actions = Actions::new(&self.output, "delete", "offset", !self.yes)?;
+        let actions = Actions::new(&self.output, "delete", "offset", !self.execute)?;
         let action = DeleteOffsets { group: self.group, topics: self.topics };
-        actions.finish_with(&self.connect.act(action, !self.yes)?.0, "add --yes to delete")
+        actions.finish_with(&self.connect.act(action, !self.execute)?.0, "add --execute to delete")
     }
 }

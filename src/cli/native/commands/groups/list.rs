@@ -1,19 +1,33 @@
 //! `logbus groups list`.
 
+use std::collections::BTreeMap;
+use std::time::Duration;
+
 use crate::connection::ConnectionArgs;
+use crate::display;
 use crate::error::{CliError, Exit};
+use crate::nearest::one_of;
 use crate::output::Listing;
 use crate::table::Table;
-use logbus_ops::groups;
+use logbus_client::Cluster;
+use logbus_ops::groups::{self, ListedGroup, PartitionLag};
 
-/// List groups with their state and coordinator
+#[rustfmt::skip]
+const STATES: [&str; 9] = [
+    "Stable", "Empty", "PreparingRebalance", "CompletingRebalance", "Assigning", "Reconciling", "NotReady", "Dead", "Unknown",
+];
+const TYPES: [&str; 5] = ["Classic", "Consumer", "Share", "Streams", "Unknown"];
+/// The lag is an extra, which must not keep the list waiting.
+const LAG_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// List groups with their state, coordinator and lag
 #[derive(Debug, clap::Args)]
 pub struct Args {
     /// Only groups in these states, such as Stable or Empty
-    #[arg(long, value_name = "STATE", value_delimiter = ',')]
+    #[arg(long, value_name = "STATE", value_delimiter = ',', value_parser = |text: &str| one_of(&STATES, text))]
     state: Vec<String>,
     /// Only groups of these types, such as classic or consumer
-    #[arg(long = "type", value_name = "TYPE", value_delimiter = ',')]
+    #[arg(long = "type", value_name = "TYPE", value_delimiter = ',', value_parser = |text: &str| one_of(&TYPES, text))]
     kind: Vec<String>,
     #[command(flatten)]
     connect: ConnectionArgs,
@@ -27,19 +41,20 @@ impl Args {
     }
 
     fn report(self) -> Result<Exit, CliError> {
-        let (listed, failed) =
-            self.connect.run(|cluster| async move { groups::list(&cluster, &self.state, &self.kind).await })?;
+        let (listed, failed, lags) = self.connect.run(async |cluster| {
+            let (listed, failed) = groups::list(&cluster, &self.state, &self.kind).await?;
+            let lags = if self.output.is_table() { Some(lags(&cluster, &listed).await) } else { None };
+            Ok::<_, CliError>((listed, failed, lags))
+        })?;
         let names = || listed.iter().map(|g| g.group.clone()).collect();
         self.output.show("groups", &listed, names, |_, _| {
-            let mut table = Table::new(&["GROUP", "STATE", "TYPE", "PROTOCOL", ">COORDINATOR"]);
+            let columns = ["GROUP", "STATE", "TYPE", "PROTOCOL", ">COORDINATOR"].into_iter();
+            let mut table = Table::new(&Vec::from_iter(columns.chain(lags.as_ref().map(|_| ">LAG"))));
             for g in &listed {
-                table.row([
-                    g.group.clone(),
-                    g.state.clone(),
-                    g.kind.clone(),
-                    g.protocol_type.clone(),
-                    g.coordinator.to_string(),
-                ]);
+                let lag = lags.as_ref().map(|lags| display::or_empty(lags.get(&g.group).copied(), display::grouped));
+                let cells =
+                    [&g.group, &g.state, &g.kind, &g.protocol_type, &g.coordinator.to_string()].map(String::clone);
+                table.row(cells.into_iter().chain(lag));
             }
             table
         })?;
@@ -48,4 +63,22 @@ impl Args {
         }
         Ok(if failed.is_empty() { Exit::Done } else { Exit::Partly })
     }
+}
+
+/// Returns the lag of each group for which it is known in every partition.
+async fn lags(cluster: &Cluster, listed: &[ListedGroup]) -> BTreeMap<String, i64> {
+    let measure = async {
+        let described = groups::describe_listed(cluster, listed).await.ok()?;
+        let described = Vec::from_iter(described.into_iter().filter_map(|(_, group)| group.ok()));
+        let rows = groups::offsets_of(cluster, &described).await.ok()?;
+        let total = |rows: Vec<PartitionLag>| rows.first().and(rows.iter().map(|row| row.lag).sum::<Option<i64>>());
+        Some(
+            described
+                .into_iter()
+                .zip(rows)
+                .filter_map(|(group, rows)| Some((group.group, total(rows.ok()?)?)))
+                .collect(),
+        )
+    };
+    tokio::time::timeout(LAG_TIMEOUT, measure).await.ok().flatten().unwrap_or_default()
 }

@@ -1,5 +1,6 @@
 //! `logbus groups reset-offsets`.
 
+use std::collections::BTreeSet;
 use std::io;
 use std::path::PathBuf;
 use std::time::Duration;
@@ -18,7 +19,7 @@ use logbus_client::read_text;
 use logbus_model::TimestampMs;
 use logbus_ops::groups::origin::Origin;
 use logbus_ops::groups::reset::{self, ResetPlan, ResetTo, Scope};
-use logbus_ops::groups::{Member, describe_one};
+use logbus_ops::groups::{Member, describe_one, saved};
 use logbus_ops::times;
 
 /// Reset a group's offsets; shows the plan unless --execute is given
@@ -28,14 +29,14 @@ Examples:
   logbus groups reset-offsets billing --topic orders --to-earliest
   logbus groups reset-offsets billing --topic orders:0,1 --to-datetime 2026-11-22T00:00:00Z --execute
   logbus groups reset-offsets billing --all-topics --to-current --export > offsets.csv
-  logbus groups reset-offsets billing --topic orders --to-latest --execute --evict --yes
+  logbus groups reset-offsets billing --topic orders --to-latest --evict --yes
 
---execute first saves the current offsets in an undo file. `logbus groups undo-reset GROUP` restores them.")]
+`logbus undo` reverts a reset.")]
 pub struct Args {
     /// Consumer group
     group: String,
-    /// Topic to reset, as TOPIC or TOPIC:0,1,2; may be repeated
-    #[arg(long = "topic", value_name = "TOPIC", value_parser = super::parse_topic)]
+    /// Topic to reset, as TOPIC or TOPIC:0,1,2; may be repeated [default: the group's only topic]
+    #[arg(short = 't', long = "topic", value_name = "TOPIC", value_parser = super::parse_topic)]
     topics: Vec<(String, Option<Vec<i32>>)>,
     /// Reset every topic for which the group has committed offsets
     #[arg(long, conflicts_with = "topics")]
@@ -52,7 +53,7 @@ pub struct Args {
     /// the new offsets
     #[arg(long)]
     evict: bool,
-    /// Like --execute, and also confirm --evict, which otherwise only lists the members to remove
+    /// Apply a change with --evict, for which --execute only lists the members to remove
     #[arg(short, long)]
     yes: bool,
     /// Path of the undo file, which is written before any change [default: a new file in LOGBUS_UNDO_DIR or
@@ -89,7 +90,7 @@ struct To {
     /// Shift offsets by N records, backward if N is negative
     #[arg(long, value_name = "N", allow_negative_numbers = true)]
     shift_by: Option<i64>,
-    /// Reset to the first record at or after this time (UTC unless it has a time zone)
+    /// Reset to the first record at or after this time, such as `yesterday 14:00` or `2h ago`; UTC unless it has a zone
     #[arg(long, value_name = "TIME", allow_hyphen_values = true)]
     to_datetime: Option<String>,
     /// Reset to this long ago, such as 2h or, in ISO 8601, P1DT2H
@@ -142,10 +143,7 @@ impl Args {
         let scope = match (self.topics.is_empty(), self.all_topics, &to) {
             (false, _, _) => Scope::Topics(self.topics.clone()),
             (true, true, _) | (true, false, ResetTo::Each(_)) => Scope::Committed,
-            _ => {
-                return Err(CliError::usage("no topics given: add --topic NAME or --all-topics")
-                    .with_hint(format!("`{}` shows the group's topics", describe_command(&self.group))));
-            }
+            _ => Scope::Topics(vec![(self.only_topic()?, None)]),
         };
         let empty = ResetPlan { group: self.group.clone(), state: String::new(), moves: Vec::new() };
         self.output.validate(&empty, |_, _| Table::new(&Reset::COLUMNS))?;
@@ -159,7 +157,10 @@ impl Args {
         if self.execute && !runs && report.has_changes {
             return self.preview_eviction();
         }
-        report.lines.iter().skip(1).for_each(|line| note!("{line}"));
+        let remarks = report.lines.split_off(1);
+        if self.export || !self.output.is_table() {
+            remarks.iter().for_each(|line| note!("{line}"));
+        }
         if self.export {
             print_out(&reset::to_csv(plan))?;
             self.export_origin(plan)?;
@@ -173,9 +174,20 @@ impl Args {
         }
         let exit = print_notes(&report);
         if self.output.is_table() {
+            remarks.iter().try_for_each(|line| print_out(&format!("{line}\n")))?;
             print_out(&summary(&reset.changes, self.execute || self.yes))?;
         }
         Ok(exit)
+    }
+
+    /// Returns the topic for which the group has offsets, if there is exactly one.
+    fn only_topic(&self) -> Result<String, CliError> {
+        let saved = self.connect.run(async |cluster| saved::save(&cluster, &self.group, None).await)?;
+        let topics = BTreeSet::from_iter(saved.offsets.into_iter().map(|offset| offset.topic));
+        topics.first().filter(|_| topics.len() == 1).cloned().ok_or_else(|| {
+            CliError::usage("no topics given: add --topic NAME or --all-topics")
+                .with_hint(format!("`{}` shows the group's topics", describe_command(&self.group)))
+        })
     }
 
     fn origin_of(&self, plan: &ResetPlan) -> Result<Origin, CliError> {

@@ -18,7 +18,7 @@ Examples:
   logbus groups undo-reset logbus-undo-reset-billing-1790000000000.json --execute")]
 pub struct UndoArgs {
     /// Group whose last reset from this machine to undo, or the undo file that a reset wrote
-    #[arg(value_name = "GROUP|FILE")]
+    #[arg(id = "group", value_name = "GROUP|FILE")]
     what: PathBuf,
     #[command(flatten)]
     common: Common,
@@ -32,13 +32,13 @@ Examples:
   logbus groups clone billing billing-v2 --topic orders --execute")]
 pub struct CloneArgs {
     /// Source group
-    #[arg(value_name = "FROM")]
+    #[arg(id = "group", value_name = "FROM")]
     from: String,
     /// Destination group; it may be new, and must have no members
     #[arg(value_name = "TO")]
     to: String,
     /// Copy only this topic's offsets, as TOPIC or TOPIC:0,1,2; may be repeated
-    #[arg(long = "topic", value_name = "TOPIC", value_parser = super::parse_topic)]
+    #[arg(short = 't', long = "topic", value_name = "TOPIC", value_parser = super::parse_topic)]
     topics: Vec<(String, Option<Vec<i32>>)>,
     #[command(flatten)]
     common: Common,
@@ -47,7 +47,7 @@ pub struct CloneArgs {
 #[derive(Debug, clap::Args)]
 struct Common {
     /// Apply the change; without this flag, only show it
-    #[arg(short = 'y', long, visible_alias = "yes")]
+    #[arg(short = 'y', long, alias = "yes")]
     execute: bool,
     /// Only show the change (the default)
     #[arg(long, conflicts_with = "execute")]

@@ -1,10 +1,13 @@
 //! The output about translated group offsets, for `backup restore` and `copy`.
 
+use crate::connection::block_on;
 use crate::display;
 use crate::error::{CliError, Exit};
 use crate::table::Table;
-use logbus_actions::Undo;
+use logbus_actions::undo::{self, Journal};
+use logbus_actions::{Context, Report, Undo};
 use logbus_cli_common::terminal::line_for_err;
+use logbus_client::Cluster;
 use logbus_model::plural;
 use logbus_ops::groups::translated::{GroupTranslation, TranslationState};
 
@@ -32,12 +35,20 @@ pub fn render(groups: &[GroupTranslation], wide: bool) -> String {
     if table.is_empty() { String::new() } else { format!("\n{}", table.render()) }
 }
 
-/// Reports undo files and the groups that were not moved. Returns [`Exit::Partly`] if a group was skipped.
-pub fn report_problems(groups: &[GroupTranslation]) -> Exit {
+/// Records the commits for `logbus undo`, and reports the groups that were not moved. Returns [`Exit::Partly`] if a
+/// group was skipped.
+pub fn report_problems(destination: &Cluster, groups: &[GroupTranslation]) -> Result<Exit, CliError> {
+    let files = Vec::from_iter(groups.iter().filter_map(|group| group.undo_file.clone()));
+    let context = Context { journal: Journal::of_user(), ..Context::new(destination.clone()) };
+    let mut report = Report { has_changes: !files.is_empty(), ..Report::default() };
+    let title = format!("commit the translated offsets of {}", plural(files.len(), "group"));
+    block_on(undo::record_undo_files(&context, title, &files, &mut report))?;
+    crate::note::warn(&report.warnings);
+    match report.undo_hint() {
+        Some(hint) => note!("{hint}"),
+        None => files.into_iter().filter_map(|file| Undo::Offsets(file).hint()).for_each(|hint| note!("{hint}")),
+    }
     for group in groups {
-        if let Some(hint) = group.undo_file.clone().and_then(|file| Undo::Offsets(file).hint()) {
-            note!("{hint}");
-        }
         if let count @ 1.. = group.ahead().count() {
             let (name, partitions) = (line_for_err(&group.group), plural(count, "partition"));
             note!("warning: group {name} already has later offsets in {partitions}, and keeps them");
@@ -46,7 +57,7 @@ pub fn report_problems(groups: &[GroupTranslation]) -> Exit {
     let reason = |group: &GroupTranslation| Some(format!("{}: {}", group.group, group.reason.as_ref()?));
     let skipped: Vec<String> = groups.iter().filter_map(reason).collect();
     if skipped.is_empty() {
-        return Exit::Done;
+        return Ok(Exit::Done);
     }
     CliError::failed(format!("cannot set the offsets of {}", plural(skipped.len(), "group")))
         .with_details(skipped)
@@ -54,5 +65,5 @@ pub fn report_problems(groups: &[GroupTranslation]) -> Exit {
             "remove each cause, such as consumers in the destination or a missing ACL, then run the same command again",
         )
         .print();
-    Exit::Partly
+    Ok(Exit::Partly)
 }

@@ -4,21 +4,22 @@ use std::io::Read as _;
 use std::path::{Path, PathBuf};
 
 use super::report::{failure_lines, show};
-use super::subjects::SubjectPlan;
+use super::subjects;
+use crate::actions::print_notes;
 use crate::commands::configs::impact;
 use crate::confirm;
 use crate::connection::{ConnectionArgs, block_on};
 use crate::decoding::RegistryUrl;
 use crate::error::{CliError, Exit};
 use crate::output::{Output, print_out};
-use logbus_actions::{Report, manifest as actions, undo};
+use crate::progress::with_spinner;
+use logbus_actions::manifest::{Applied, ApplyManifest, FailedChange};
+use logbus_actions::{Context, Preview, Report, Risk, preview};
+use logbus_client::Cluster;
 use logbus_client::text_file::decoded;
 use logbus_model::{SuggestedCommand, plural};
-use logbus_ops::configs::impact::Impact;
-use logbus_ops::manifest::{
-    self, Action, Change, ChangeResult, Declared, Kinds, MAX_BYTES, Manifest, Rejection, Unknown,
-};
-use logbus_ops::{OpsError, Result as OpsResult};
+use logbus_ops::manifest::{Action, Change, MAX_BYTES, Manifest, Unknown};
+use logbus_settings::Service;
 
 /// Maximum number of rejections listed in one error.
 const MAX_LISTED: usize = 20;
@@ -81,16 +82,16 @@ A risky change needs confirmation on a terminal. `logbus undo` reverts the chang
 Examples:
   logbus apply -f cluster.yaml
   logbus apply -f cluster.yaml --prune          preview the deletions without changing anything
-  logbus apply -f cluster.yaml --prune --yes")]
+  logbus apply -f cluster.yaml --prune --execute")]
 pub struct ApplyArgs {
     #[command(flatten)]
     file: ManifestArgs,
     /// Validate and show the changes, without applying them
     #[arg(long)]
     dry_run: bool,
-    /// Confirm the deletions of --prune, and do not ask before a risky change
-    #[arg(short, long, alias = "execute")]
-    yes: bool,
+    /// Also make the deletions of --prune, and do not ask before a risky change
+    #[arg(short = 'y', long, alias = "yes")]
+    execute: bool,
     #[command(flatten)]
     connect: ConnectionArgs,
     #[command(flatten)]
@@ -132,11 +133,6 @@ impl ManifestArgs {
         Ok(manifest)
     }
 
-    fn compare_subjects(&self, manifest: &Manifest, connect: &ConnectionArgs) -> Result<SubjectPlan, CliError> {
-        let compare = |declared| SubjectPlan::new(declared, &self.file, &self.registry, connect);
-        Ok(manifest.schemas.as_ref().map(compare).transpose()?.unwrap_or_default())
-    }
-
     /// Reads the file, or returns `None` as soon as it exceeds the limit.
     fn text(&self) -> std::io::Result<Option<String>> {
         let input: Box<dyn std::io::Read> = if self.file == Path::new("-") {
@@ -157,12 +153,10 @@ impl ManifestArgs {
         flags.into_iter().filter(|(is_set, _)| *is_set).fold(command, |command, (_, flag)| command.flag(flag))
     }
 
-    fn rejection(&self, rejected: &[Rejection<'_>], subjects: &SubjectPlan) -> CliError {
+    fn rejection(&self, rejected: &[&FailedChange], of_subjects: Vec<String>) -> CliError {
         let message = format!("{} failed validation; nothing was changed", self.file.display());
         let hint = format!("fix the manifest, then check it again with `{}`", self.command("apply").flag("--dry-run"));
-        CliError::failed(message)
-            .with_details([rejection_lines(rejected), subjects.rejections()].concat())
-            .with_hint(hint)
+        CliError::failed(message).with_details([rejection_lines(rejected), of_subjects].concat()).with_hint(hint)
     }
 
     /// Rejects the whole manifest if it contains an unknown config or quota name.
@@ -173,107 +167,96 @@ impl ManifestArgs {
         Err(error.with_hint("if a plugin on the cluster defines this name, add --allow-unknown"))
     }
 
-    fn compare(&self, declared: &Declared, connect: &ConnectionArgs) -> Result<Vec<Change>, CliError> {
-        if declared.is_empty() && declared.cluster.is_none() {
-            return Ok(Vec::new());
+    /// Returns the action for a manifest, and its context.
+    fn action(&self, manifest: Manifest, connect: &ConnectionArgs) -> Result<(ApplyManifest, Context), CliError> {
+        let subjects = subjects::wanted(&manifest.schemas.unwrap_or_default(), &self.file)?;
+        let file = self.file.display().to_string();
+        let action = ApplyManifest { file, declared: manifest.cluster, subjects, prune: self.prune };
+        let of_registry = || connect.resolve_service(Service::Registry, self.registry.schema_registry.as_deref());
+        let mut context = if action.concerns_cluster() {
+            connect.context()?
+        } else {
+            connect.service_context(Service::Registry, &of_registry()?)?
+        };
+        if !action.subjects.is_empty() {
+            // The cluster's notice does not cover a registry that the command line does not show.
+            if let Some(notice) = of_registry()?.service_notice(Service::Registry).filter(|_| action.concerns_cluster())
+            {
+                note!("note: {notice}");
+            }
+            context.registry = Some(self.registry.client(connect)?.ok_or_else(|| {
+                CliError::usage("the manifest has schemas, but no Schema Registry URL is configured")
+                    .with_hint("pass --schema-registry URL, or set schema.registry.url in the profile")
+            })?);
         }
+        Ok((action, context))
+    }
+
+    /// Compares a manifest with the cluster, validates the changes, and prints them.
+    fn compare(
+        &self,
+        action: ApplyManifest,
+        context: &Context,
+        output: &Output,
+    ) -> Result<Preview<ApplyManifest>, CliError> {
+        let declared = &action.declared;
         // A cluster of another release may know a name that logbus does not.
         let mut unknown = if self.allow_unknown { Vec::new() } else { declared.unknown_names() };
-        let (prune, wanted) = (self.prune, declared);
-        let compared = connect.run(|cluster| async move {
-            let cluster_id = cluster.metadata(logbus_client::Topics::None).await?.cluster_id;
-            check_cluster_id(wanted, cluster_id.as_deref())?;
-            let read = manifest::read(&cluster, Kinds::of(wanted)).await?;
-            Ok::<_, OpsError>((manifest::diff(wanted, &read, prune), read.names))
-        });
-        if let Ok((_, names)) = &compared {
-            unknown.retain(|unknown| !names.contains(&(unknown.kind, unknown.name.clone())));
+        let owns = declared.topics.as_ref().filter(|_| self.prune).map(|_| declared.owns.clone());
+        let compared = block_on(with_spinner("comparing the manifest", preview(context, action)))?;
+        if let Ok(Preview { output, .. }) = &compared {
+            unknown.retain(|unknown| !output.differences.known_names.contains(&(unknown.kind, unknown.name.clone())));
         }
         // A name close to a known one is a typo, which is worth reporting even without a cluster.
         self.reject_unknown(unknown.iter().filter(|unknown| unknown.nearest.is_some()))?;
-        let (changes, _) = compared?;
+        let compared = compared?;
         self.reject_unknown(unknown.iter())?;
-        if self.prune && declared.topics.is_some() && declared.owns.is_empty() {
-            note!("note: no topics are pruned, because the manifest lists no topic prefixes in `owns`");
+        match owns {
+            Some(owns) if owns.is_empty() => {
+                note!("note: no topics are pruned, because the manifest lists no topic prefixes in `owns`");
+            }
+            Some(owns) if owns.iter().any(String::is_empty) => {
+                note!("warning: `owns` has an empty prefix, so every topic that the manifest omits is pruned");
+            }
+            _ => {}
         }
-        if self.prune && declared.topics.is_some() && declared.owns.iter().any(String::is_empty) {
-            note!("warning: `owns` has an empty prefix, so every topic that the manifest omits is pruned");
-        }
-        if declared.cluster.is_none() {
-            note!("note: the manifest applies to any cluster; add `cluster: ID` to restrict it to one");
-        }
-        Ok(changes)
+        let Applied { differences, impact, .. } = &compared.output;
+        show(&differences.changes, &subjects::rows(&differences.subjects), impact, output)?;
+        Ok(compared)
     }
 }
 
-/// Fails if the manifest is for a different cluster.
-fn check_cluster_id(declared: &Declared, cluster_id: Option<&str>) -> OpsResult<()> {
-    match (&declared.cluster, cluster_id) {
-        (Some(wanted), cluster_id) if Some(wanted.as_str()) != cluster_id => Err(OpsError::Blocked {
-            message: format!(
-                "the manifest is for cluster {wanted}, but the cluster ID is {}",
-                cluster_id.unwrap_or("unknown")
-            ),
-            details: Vec::new(),
-            hint: "use -b to connect to the right cluster, or correct `cluster:` in the manifest".into(),
-        }),
-        _ => Ok(()),
-    }
-}
-
-fn rejection_lines(rejected: &[Rejection<'_>]) -> Vec<String> {
-    let mut lines = failure_lines(rejected.iter().map(|rejection| (rejection.change, rejection.reason.as_str())));
+fn rejection_lines(rejected: &[&FailedChange]) -> Vec<String> {
+    let mut lines = failure_lines(rejected.iter().map(|rejection| (&rejection.change, rejection.reason.as_str())));
     let more = lines.len().saturating_sub(MAX_LISTED);
     lines.truncate(MAX_LISTED);
     lines.extend((more > 0).then(|| format!("and {more} more")));
     lines
 }
 
-/// Validates the changes and previews their effects.
-fn check<'a>(changes: &'a [Change], connect: &ConnectionArgs) -> Result<(Vec<Rejection<'a>>, Impact), CliError> {
-    if changes.is_empty() {
-        return Ok((Vec::new(), Impact::default()));
-    }
-    connect.run_with_spinner("validating the changes", |cluster| async move {
-        let validation = manifest::validate(&cluster, changes).await?;
-        let mut impact = manifest::preview(&cluster, changes).await?;
-        impact.min_isr.extend(validation.min_isr);
-        Ok::<_, OpsError>((validation.rejected, impact))
-    })
-}
-
-/// Prints the warnings about the changes. Returns whether any of them is risky.
-fn warn(
-    changes: &[Change],
-    effects: &Impact,
-    connect: &ConnectionArgs,
-    output: &Output,
-    is_preview: bool,
-) -> Result<bool, CliError> {
-    impact::warn(effects, output, is_preview)?;
-    let warnings =
-        if changes.is_empty() { Vec::new() } else { block_on(actions::warnings(&connect.context()?, changes))? };
-    crate::note::warn(&warnings);
-    Ok(effects.may_remove_records() || !warnings.is_empty())
+fn warn(compared: &Preview<ApplyManifest>, output: &Output, is_preview: bool) -> Result<(), CliError> {
+    impact::warn(&compared.output.impact, output, is_preview)?;
+    crate::note::warn(&compared.report.warnings);
+    Ok(())
 }
 
 impl PlanArgs {
     /// Runs the command.
     pub fn run(self) -> Result<Exit, CliError> {
-        let manifest = self.file.read()?;
-        let declared = &manifest.cluster;
-        let changes = self.file.compare(declared, &self.connect)?;
-        let subjects = self.file.compare_subjects(&manifest, &self.connect)?;
-        let (rejected, effects) = check(&changes, &self.connect)?;
-        show(&changes, &subjects.rows(), &effects, &self.output)?;
-        if changes.len() + subjects.len() == 0 {
+        let (action, mut context) = self.file.action(self.file.read()?, &self.connect)?;
+        // Only a command that can change the cluster names it.
+        let mut config = context.cluster.config().clone();
+        config.guard.set_notice(None);
+        context.cluster = Cluster::new(config);
+        let allowed = if self.file.allow_unknown { action.declared.unknown_names() } else { Vec::new() };
+        let compared = self.file.compare(action, &context, &self.output)?;
+        if !compared.report.has_changes {
             return Ok(Exit::Done);
         }
-        warn(&changes, &effects, &self.connect, &self.output, true)?;
+        warn(&compared, &self.output, true)?;
         // Drift is often checked with read-only credentials and without the passwords. That must not fail a valid
         // manifest.
-        let allowed = if self.file.allow_unknown { declared.unknown_names() } else { Vec::new() };
-        let (unverified, invalid): (Vec<_>, Vec<_>) = rejected.into_iter().partition(|rejection| {
+        let (unverified, invalid): (Vec<_>, Vec<_>) = compared.output.failures.iter().partition(|rejection| {
             rejection.depends_on_caller || allowed.iter().any(|unknown| rejection.reason.contains(&unknown.name))
         });
         if !unverified.is_empty() {
@@ -282,8 +265,9 @@ impl PlanArgs {
                 rejection_lines(&unverified).join("\n  ")
             );
         }
-        if !invalid.is_empty() || !subjects.rejections().is_empty() {
-            return Err(self.file.rejection(&invalid, &subjects));
+        let of_subjects = subjects::rejections(&compared.output.differences.subjects);
+        if !invalid.is_empty() || !of_subjects.is_empty() {
+            return Err(self.file.rejection(&invalid, of_subjects));
         }
         let error = CliError::failed(format!("the cluster differs from {}", self.file.file.display()));
         Err(error
@@ -295,71 +279,54 @@ impl PlanArgs {
 impl ApplyArgs {
     /// Runs the command.
     pub fn run(self) -> Result<Exit, CliError> {
-        let manifest = self.file.read()?;
-        let changes = self.file.compare(&manifest.cluster, &self.connect)?;
-        let subjects = self.file.compare_subjects(&manifest, &self.connect)?;
-        let (rejected, effects) = check(&changes, &self.connect)?;
-        show(&changes, &subjects.rows(), &effects, &self.output)?;
-        if !rejected.is_empty() || !subjects.rejections().is_empty() {
-            return Err(self.file.rejection(&rejected, &subjects));
-        }
-        if changes.len() + subjects.len() == 0 {
+        let (action, context) = self.file.action(self.file.read()?, &self.connect)?;
+        let compared = self.file.compare(action, &context, &self.output)?;
+        let Applied { differences, failures, .. } = &compared.output;
+        let of_subjects = subjects::rejections(&differences.subjects);
+        if !failures.is_empty() || !of_subjects.is_empty() {
+            return Err(self.file.rejection(&Vec::from_iter(failures), of_subjects));
+        } else if !compared.report.has_changes {
             return Ok(Exit::Done);
         }
-        let deletes = changes.iter().filter(|change| change.action == Action::Delete).count();
-        let awaits_yes = deletes > 0 && !self.yes;
-        let is_risky = warn(&changes, &effects, &self.connect, &self.output, self.dry_run || awaits_yes)?;
+        let deletes = differences.changes.iter().filter(|change| change.action == Action::Delete).count();
+        let awaits_flag = deletes > 0 && !self.execute;
+        warn(&compared, &self.output, self.dry_run || awaits_flag)?;
         if self.dry_run {
-            let impossible: Vec<_> = changes.iter().filter_map(|c| Some((c, c.impossible.as_deref()?))).collect();
-            let exit = Exit::after(impossible.len(), changes.len() + subjects.len());
+            let impossible =
+                Vec::from_iter(differences.changes.iter().filter_map(|c| Some((c, c.impossible.as_deref()?))));
+            let exit = Exit::after(impossible.len(), differences.count());
             print_failures(impossible, "`apply` skips this change and applies the others");
             print_or_note(&self.output, "Nothing was changed: leave out --dry-run to apply.\n")?;
             return Ok(exit);
-        }
-        if awaits_yes {
-            print_or_note(&self.output, &format!("Nothing was changed: add --yes to delete {deletes} of these.\n"))?;
+        } else if awaits_flag {
+            print_or_note(
+                &self.output,
+                &format!("Nothing was changed: add --execute to delete {deletes} of these.\n"),
+            )?;
             return Ok(Exit::Done);
         }
-        if is_risky && !self.yes && confirm::is_interactive() {
-            confirm::ask("Apply these changes?")?;
-        }
-        let to_apply = &changes;
-        let apply = |cluster| async move { manifest::apply(&cluster, to_apply).await };
-        let done = if changes.is_empty() {
-            Vec::new()
+        compared.report.denied.clone().map_or(Ok(()), Err)?;
+        let shown = compared.report.warnings.clone();
+        let run = if compared.report.risk != Risk::None && !self.execute && confirm::is_interactive() {
+            confirm::ask("Apply these changes?", compared.report.risk)?;
+            compared.run(&context)
         } else {
-            self.connect.run_with_spinner("applying the changes", apply)?
+            compared.run_unconfirmed(&context)
         };
-        self.record(&done)?;
-        self.report(&done, subjects.len(), subjects.apply()?)
+        let (mut report, applied) = block_on(with_spinner("applying the changes", run))??;
+        report.warnings.retain(|warning| !shown.contains(warning));
+        self.report(&report, applied)
     }
 
-    fn record(&self, done: &[ChangeResult<'_>]) -> Result<(), CliError> {
-        let steps =
-            Vec::from_iter(done.iter().filter(|(_, result)| result.is_ok()).filter_map(|(c, _)| actions::step(c)));
-        if !steps.is_empty() {
-            let title = format!("apply {} of {}", plural(steps.len(), "change"), self.file.file.display());
-            let mut report = Report { has_changes: true, steps, ..Report::default() };
-            block_on(undo::record(&self.connect.context()?, title, &mut report))?;
-            crate::actions::print_notes(&report);
-        }
-        Ok(())
-    }
-
-    fn report(
-        &self,
-        done: &[ChangeResult<'_>],
-        subjects: usize,
-        subject_failures: Vec<String>,
-    ) -> Result<Exit, CliError> {
-        let failed: Vec<_> =
-            done.iter().filter_map(|(change, result)| Some((*change, result.as_ref().err()?.as_str()))).collect();
-        let (count, total) = (failed.len() + subject_failures.len(), done.len() + subjects);
+    fn report(&self, report: &Report, applied: Applied) -> Result<Exit, CliError> {
+        let Applied { differences, failures, subject_failures, .. } = applied;
+        let (count, total) = (failures.len() + subject_failures.len(), differences.count());
         let hint = format!("`{}` shows the remaining changes", self.file.command("plan"));
-        print_failures(failed, &hint);
+        let exit = print_notes(report);
+        print_failures(failures.iter().map(|failed| (&failed.change, failed.reason.as_str())).collect(), &hint);
         subject_failures.into_iter().for_each(|line| CliError::failed(line).with_hint(&hint).print());
         print_or_note(&self.output, &format!("applied {} of {}\n", total - count, plural(total, "change")))?;
-        Ok(Exit::after(count, total))
+        Ok(Exit::after(count, total).or(exit))
     }
 }
 
@@ -375,18 +342,4 @@ fn print_or_note(output: &Output, text: &str) -> Result<(), CliError> {
     }
     note!("{}", text.trim_end());
     Ok(())
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn rejects_a_manifest_for_another_cluster() {
-        let file = |text: &str| Declared::parse(text).unwrap();
-        assert!(check_cluster_id(&file("cluster: abc"), Some("abc")).is_ok());
-        assert!(check_cluster_id(&file("cluster: abc"), Some("xyz")).is_err());
-        assert!(check_cluster_id(&file("cluster: abc"), None).is_err());
-        assert!(check_cluster_id(&file("topics: {}"), Some("xyz")).is_ok());
-    }
 }

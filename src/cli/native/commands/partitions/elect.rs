@@ -21,8 +21,8 @@ pub struct Args {
     #[arg(long, requires = "sure")]
     unclean: bool,
     /// Confirm --unclean
-    #[arg(long, alias = "execute", group = "sure")]
-    yes: bool,
+    #[arg(long, alias = "yes", group = "sure")]
+    execute: bool,
     /// Show the partitions that would get a new leader, without electing
     #[arg(long, group = "sure")]
     dry_run: bool,

@@ -13,10 +13,10 @@ use crate::connection::ConnectionArgs;
 use crate::display;
 use crate::error::{CliError, Exit};
 use crate::output::{Output, print_out};
-use logbus_actions::Undo;
 use logbus_actions::partitions::reassign::summary;
 use logbus_actions::partitions::throttle::down_broker_lines;
 use logbus_actions::partitions::{Goal, Reassign, Reassignment, Running};
+use logbus_actions::{Report, Undo};
 use logbus_cli_common::terminal;
 use logbus_model::{SuggestedCommand, plural};
 use logbus_ops::reassign::{Plan, name};
@@ -121,10 +121,7 @@ impl ExecuteArgs {
         let mut actions = Actions::new(output, "move", "partition", false)?;
         let Ran { exit, plan } = self.move_replicas(connect, goal, &mut actions)?;
         if plan.moves.is_empty() {
-            return Ok(Ran {
-                exit: actions.finish_with(&logbus_actions::Report::unchanged("No reassignment is needed."), "")?,
-                plan,
-            });
+            return Ok(Ran { exit: actions.finish_with(&Report::unchanged("No reassignment is needed."), "")?, plan });
         }
         actions.finish("")?;
         Ok(Ran { exit, plan })
@@ -155,10 +152,21 @@ impl ExecuteArgs {
     }
 
     fn round(&self, connect: &ConnectionArgs, action: Reassign, actions: &mut Actions<'_>) -> Result<Ran, CliError> {
-        let (report, mut started) = connect.act_or_ask(action, false, !self.asks)?;
+        let (report, started) = connect.act_or_ask(action, false, !self.asks)?;
+        self.follow(connect, &report, started, actions)
+    }
+
+    /// Reports a reassignment that has started, and waits for its end.
+    pub fn follow(
+        &self,
+        connect: &ConnectionArgs,
+        report: &Report,
+        mut started: Reassignment,
+        actions: &mut Actions<'_>,
+    ) -> Result<Ran, CliError> {
         started.impact.notes.iter().for_each(|line| note!("note: {line}"));
         // The user needs the undo command most after a failure, so it is printed before the wait.
-        let mut exit = print_notes(&report);
+        let mut exit = print_notes(report);
         let (Some(undo), Some(mut running)) = (report.undo.as_ref().and_then(Undo::file), started.running.take())
         else {
             return Ok(Ran { exit, plan: started.plan });

@@ -21,7 +21,7 @@ pub enum Verb {
     Move(chosen::Args),
     /// Show reassignment progress, and remove the throttle when finished
     Status(status::Args),
-    /// Cancel reassignments (dry run without --yes)
+    /// Cancel reassignments (dry run without --execute)
     Cancel(cancel::Args),
 }
 

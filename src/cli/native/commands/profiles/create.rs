@@ -26,10 +26,7 @@ pub struct Args {
 impl Args {
     pub(super) fn run(self) -> Result<Exit, CliError> {
         let (source, draft) = match &self.command_config {
-            Some(path) => {
-                let draft = logbus_client_files::draft(path).map_err(|error| client_file::file_error(path, error))?;
-                (path.display().to_string(), draft)
-            }
+            Some(path) => (path.display().to_string(), client_file::draft(path)?),
             None => (format!("profile {}", self.name), Draft::default()),
         };
         self.options.save(&self.name, &source, draft, self.bootstrap.as_deref())?;

@@ -10,7 +10,7 @@ use logbus_client::Guard;
 use logbus_machine::profiles::Profiles;
 use logbus_route::{ADDRESS_MAP_CONFIG, PROXY_CONFIG, SSH_CONFIG};
 
-/// List profiles
+/// List profiles, and mark the one in effect
 #[derive(Debug, clap::Args)]
 pub struct Args {
     #[command(flatten)]
@@ -24,7 +24,10 @@ struct Row {
     security: String,
     read_only: bool,
     protect: String,
+    /// Whether `profiles use` has selected it.
     current: bool,
+    /// Whether it applies, given the environment.
+    in_use: bool,
     ssh: String,
     proxy: String,
     address_map: String,
@@ -41,7 +44,7 @@ impl Row {
 impl Args {
     pub(super) fn run(self) -> Result<Exit, CliError> {
         let profiles = Profiles::of_user()?;
-        let current = profiles.current()?;
+        let (current, in_effect) = (profiles.current()?, super::in_effect(&profiles)?);
         let mut rows = Vec::new();
         for name in profiles.names()? {
             let properties = profiles.load(&name)?;
@@ -52,6 +55,7 @@ impl Args {
                 read_only: get(Guard::READ_ONLY).eq_ignore_ascii_case("true"),
                 protect: get(Guard::PROTECT),
                 current: current.as_deref() == Some(&name),
+                in_use: in_effect.as_deref() == Some(&name),
                 ssh: get(SSH_CONFIG),
                 proxy: shown_value(PROXY_CONFIG, &get(PROXY_CONFIG)),
                 address_map: get(ADDRESS_MAP_CONFIG),
@@ -65,13 +69,16 @@ impl Args {
                 let mut limits: Vec<String> = Vec::new();
                 limits.extend(row.read_only.then(|| "read-only".to_owned()));
                 limits.extend((!row.protect.is_empty()).then(|| format!("protects {}", row.protect)));
-                let in_use = if row.current { "yes" } else { "" };
+                let in_use = if row.in_use { "yes" } else { "" };
                 let cells: [&str; 6] =
                     [&row.name, &row.bootstrap, &row.security, &limits.join(", "), in_use, &row.route()];
                 table.row(cells.map(str::to_owned));
             }
             table
         })?;
+        if let Some(variable) = super::overriding_variable().filter(|_| current.is_some() && current != in_effect) {
+            note!("note: {variable} takes the place of the default profile {}", current.unwrap_or_default());
+        }
         Ok(Exit::Done)
     }
 }

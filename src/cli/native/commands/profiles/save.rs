@@ -1,4 +1,4 @@
-//! Completes, validates and saves a profile, for `create` and `import`.
+//! Completes, validates and saves a profile, for `create`, `import` and `set`.
 
 use crate::client_file;
 use crate::error::CliError;
@@ -13,9 +13,22 @@ use logbus_records::{FORMAT_CONFIGS, FormatRules, MASK_CONFIG};
 use logbus_registry::RegistryClient;
 use logbus_settings::add_guards;
 
-/// Options shared by `create` and `import`: further configs, the URLs of services, and the profile's restrictions.
+/// The options of `create` and `import`.
 #[derive(Debug, clap::Args)]
 pub struct SaveOptions {
+    #[command(flatten)]
+    fields: Fields,
+    /// Replace an existing profile with the same name; its guards are kept
+    #[arg(long)]
+    force: bool,
+    /// Accept settings in the file that run a program, redirect connections or read local secrets
+    #[arg(long)]
+    trust: bool,
+}
+
+/// The options for a profile's settings: client configs, the URLs of services, and restrictions.
+#[derive(Debug, clap::Args)]
+pub struct Fields {
     /// Set a client config; may be repeated
     #[arg(long = "set", value_name = "KEY=VALUE")]
     settings: Vec<String>,
@@ -56,12 +69,6 @@ pub struct SaveOptions {
     /// config changes that can lose records
     #[arg(long, value_name = "GLOB", value_parser = parse_glob)]
     protect: Vec<String>,
-    /// Replace an existing profile with the same name; its guards are kept
-    #[arg(long)]
-    force: bool,
-    /// Accept settings in the file that run a program, redirect connections or read local secrets
-    #[arg(long)]
-    trust: bool,
     #[command(flatten)]
     route: RouteOptions,
 }
@@ -69,22 +76,58 @@ pub struct SaveOptions {
 impl SaveOptions {
     /// Returns the options that make sense for only one cluster, and whether each was given.
     pub(super) fn for_one_cluster(&self) -> [(&'static str, bool); 4] {
+        let Fields { settings, connect_url, connect_cluster, schema_registry, .. } = &self.fields;
         [
-            ("--set", !self.settings.is_empty()),
-            ("--connect-url", self.connect_url.is_some()),
-            ("--connect-cluster", !self.connect_cluster.is_empty()),
-            ("--schema-registry", self.schema_registry.is_some()),
+            ("--set", !settings.is_empty()),
+            ("--connect-url", connect_url.is_some()),
+            ("--connect-cluster", !connect_cluster.is_empty()),
+            ("--schema-registry", schema_registry.is_some()),
         ]
     }
 
     /// Adds the options to the settings that were read from `source`, validates the result, and saves the profile.
-    pub(super) fn save(
-        &self,
-        name: &str,
-        source: &str,
-        mut draft: Draft,
-        bootstrap: Option<&str>,
-    ) -> Result<(), CliError> {
+    pub(super) fn save(&self, name: &str, source: &str, draft: Draft, bootstrap: Option<&str>) -> Result<(), CliError> {
+        let (mut privileged, mut typed) = (draft.privileged(), self.fields.typed(bootstrap)?);
+        let mut properties = self.fields.translate(draft, source, bootstrap)?;
+        self.fields.route.apply(&mut typed)?;
+        // A setting that an option has replaced or removed is no longer the file's.
+        privileged.retain(|setting| typed.get(&setting.key).is_none() && properties.get(&setting.key).is_some());
+        if !self.trust && !privileged.is_empty() {
+            return Err(untrusted(source, &privileged));
+        }
+        self.fields.apply(&mut properties)?;
+        let profiles = Profiles::of_user()?;
+        // A profile that cannot be read has to be replaceable.
+        let old = profiles.load(name).unwrap_or_default();
+        let kept = add_guards(&mut properties, &old);
+        validate(&properties)?;
+        profiles.save(name, &properties, self.force)?;
+        if !kept.is_empty() {
+            note!("note: kept {} of the old profile; to lift a guard, delete the profile first", kept.join(" and "));
+        }
+        // No client file has these, so a new file does not bring them back.
+        let is_own =
+            |key: &str| key.starts_with("logbus.") && key != Guard::PROFILE || key == logbus_registry::URL_CONFIG;
+        let dropped =
+            Vec::from_iter(old.iter().map(|(key, _)| key).filter(|key| is_own(key) && properties.get(key).is_none()));
+        if !dropped.is_empty() {
+            note!("warning: profile {name} no longer has {}", dropped.join(", "));
+            note!("hint: `logbus profiles set {name}` adds settings, and changes one without losing the others");
+        }
+        print_out(&format!("saved profile {name}\n"))?;
+        Ok(())
+    }
+}
+
+impl Fields {
+    /// Returns the settings of `source`, with those of the options.
+    pub(super) fn add_to(&self, draft: Draft, source: &str, bootstrap: Option<&str>) -> Result<Properties, CliError> {
+        let mut properties = self.translate(draft, source, bootstrap)?;
+        self.apply(&mut properties)?;
+        Ok(properties)
+    }
+
+    fn typed(&self, bootstrap: Option<&str>) -> Result<Properties, CliError> {
         let mut typed = Properties::default();
         for setting in &self.settings {
             let (key, value) = setting
@@ -92,32 +135,17 @@ impl SaveOptions {
                 .ok_or_else(|| CliError::usage(format!("invalid --set {setting}: expected KEY=VALUE")))?;
             typed.set(key, value);
         }
-        if let Some(bootstrap) = bootstrap {
-            typed.set(BOOTSTRAP, bootstrap);
-        }
-        let mut privileged = draft.privileged();
-        typed.iter().for_each(|(key, value)| draft.set(key, value));
-        let translated = draft.translate().map_err(|problem| client_file::invalid(source, problem))?;
-        let mut properties = client_file::report(source, translated);
+        bootstrap.into_iter().for_each(|servers| typed.set(BOOTSTRAP, servers));
+        Ok(typed)
+    }
+
+    /// Adds the client configs and the route.
+    fn translate(&self, mut draft: Draft, source: &str, bootstrap: Option<&str>) -> Result<Properties, CliError> {
+        self.typed(bootstrap)?.iter().for_each(|(key, value)| draft.set(key, value));
+        let mut properties = client_file::translate(source, draft)?;
         self.route.apply(&mut properties)?;
-        self.route.apply(&mut typed)?;
-        // A setting that an option has replaced or removed is no longer the file's.
-        privileged.retain(|setting| typed.get(&setting.key).is_none() && properties.get(&setting.key).is_some());
-        if !self.trust && !privileged.is_empty() {
-            return Err(untrusted(source, &privileged));
-        }
-        self.apply(&mut properties)?;
         logbus_client_files::make_stores_absolute(&mut properties);
-        let profiles = Profiles::of_user()?;
-        // A profile that cannot be read has to be replaceable.
-        let kept = profiles.load(name).map(|old| add_guards(&mut properties, &old)).unwrap_or_default();
-        validate(&properties)?;
-        profiles.save(name, &properties, self.force)?;
-        if !kept.is_empty() {
-            note!("note: kept {} of the old profile; to lift a guard, delete the profile first", kept.join(" and "));
-        }
-        print_out(&format!("saved profile {name}\n"))?;
-        Ok(())
+        Ok(properties)
     }
 
     /// Adds the services and the restrictions.
@@ -175,7 +203,7 @@ fn parse_glob(glob: &str) -> Result<String, String> {
 }
 
 /// Reports an invalid configuration now, instead of when the profile is first used.
-fn validate(properties: &Properties) -> Result<(), CliError> {
+pub(super) fn validate(properties: &Properties) -> Result<(), CliError> {
     if properties.get(BOOTSTRAP).is_none() {
         let hint = format!("add -b HOST:PORT, or set {BOOTSTRAP} or the brokers in the file");
         return Err(CliError::from(ClientError::Config("no bootstrap server is specified".into())).with_hint(hint));

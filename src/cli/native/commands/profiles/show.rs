@@ -26,7 +26,7 @@ impl Args {
         let profiles = Profiles::of_user()?;
         let name = match self.name {
             Some(name) => name,
-            None => profiles.current()?.ok_or_else(|| {
+            None => super::in_effect(&profiles)?.or(profiles.current()?).ok_or_else(|| {
                 CliError::failed("no profile is in use")
                     .with_hint("run `logbus profiles list` to see the available profiles")
             })?,

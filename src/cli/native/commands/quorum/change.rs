@@ -2,15 +2,14 @@
 
 use std::path::PathBuf;
 
-use super::checks::{check_addition, check_dynamic, check_majority, is_static};
 use crate::actions::Actions;
-use crate::connection::{ConnectionArgs, Controllers, block_on};
+use crate::confirm;
+use crate::connection::{ConnectionArgs, Controllers};
 use crate::error::{CliError, Exit};
 use crate::output::Output;
+use logbus_actions::quorum::{AddVoter, RemoveVoter};
 use logbus_client::Properties;
-use logbus_model::{ErrorCode, Uuid, plural};
-use logbus_ops::OpsError;
-use logbus_ops::cluster::{Side, unregister};
+use logbus_model::Uuid;
 use logbus_ops::quorum;
 
 /// Add a controller to the quorum as a voter
@@ -22,7 +21,7 @@ pub struct AddArgs {
     #[arg(short, long, value_name = "FILE")]
     config: PathBuf,
     /// Apply the change; without this flag, only show it
-    #[arg(short = 'y', long, visible_alias = "yes")]
+    #[arg(short = 'y', long, alias = "yes")]
     execute: bool,
     /// Only show the change (the default)
     #[arg(long, conflicts_with = "execute")]
@@ -43,23 +42,10 @@ impl AddArgs {
                 "pass the new controller's config file as --config, on the machine with its formatted directories";
             CliError::failed(format!("{}: {message}", self.config.display())).with_hint(hint)
         })?;
-        let description = format!(
-            "controller {} with directory ID {} at {}",
-            voter.id,
-            voter.directory_id,
-            voter.addresses().join(", ")
-        );
-        let mut actions = Actions::new(&self.output, "add", "controller", !self.execute)?;
-        let name = voter.id.to_string();
-        let (cluster, side) = self.connect.cluster_or_controllers(&self.controllers)?;
-        if !self.execute {
-            block_on(check_addition(&cluster, side, &voter))??;
-            actions.succeeded(&name, &format!("would add {description}"))?;
-            return actions.finish("add --execute to apply the change");
-        }
-        block_on(quorum::add_voter(&cluster, side, &voter))?.map_err(with_unknown_outcome)?;
-        actions.succeeded(&name, &format!("added {description}"))?;
-        actions.finish("")
+        let actions = Actions::new(&self.output, "add", "controller", !self.execute)?;
+        let (context, side) = self.connect.context_on(&self.controllers)?;
+        let (report, ()) = confirm::act(&context, AddVoter(voter, side), !self.execute, true)?;
+        actions.finish_with(&report, "add --execute to apply the change")
     }
 }
 
@@ -76,7 +62,7 @@ pub struct RemoveArgs {
     #[arg(long)]
     unregister: bool,
     /// Apply the change; without this flag, only show it
-    #[arg(short = 'y', long, visible_alias = "yes")]
+    #[arg(short = 'y', long, alias = "yes")]
     execute: bool,
     /// Only show the change (the default)
     #[arg(long, conflicts_with = "execute")]
@@ -91,57 +77,10 @@ pub struct RemoveArgs {
 
 impl RemoveArgs {
     pub(super) fn run(self) -> Result<Exit, CliError> {
-        let (cluster, side) = self.connect.cluster_or_controllers(&self.controllers)?;
-        let id = self.id;
-        block_on(async {
-            let quorum = quorum::describe(&cluster, side).await?;
-            let found = quorum
-                .voters
-                .iter()
-                .filter(|voter| voter.id == id)
-                .find(|voter| self.directory_id.is_none_or(|directory| directory == voter.directory_id));
-            let voter = found.ok_or_else(|| {
-                let voters: Vec<String> = quorum.voters.iter().map(|voter| voter.id.to_string()).collect();
-                CliError::failed(format!("controller {id} is not a voter (current voters: {})", voters.join(", ")))
-                    .with_hint("`logbus quorum describe -o wide` shows node IDs and directory IDs")
-            })?;
-            let left = quorum.voters.len() - 1;
-            if left == 0 {
-                let hint = "add another controller first: `logbus quorum add`";
-                return Err(CliError::failed(format!("controller {id} is the only voter")).with_hint(hint));
-            }
-            if !self.execute {
-                check_dynamic(&quorum, &format!("remove controller {id}"))?;
-            }
-            if !is_static(&quorum) {
-                // Apache Kafka's leader does not check this, and would stop the quorum.
-                check_majority(&cluster, side, &quorum, id).await?;
-            }
-            let left = plural(left, "voter");
-            let description = format!("controller {id} with directory ID {}, leaving {left}", voter.directory_id);
-            let mut actions = Actions::new(&self.output, "remove", "controller", !self.execute)?;
-            if !self.execute {
-                actions.succeeded(&id.to_string(), &format!("would remove {description}"))?;
-                if self.unregister {
-                    actions.succeeded(&id.to_string(), &format!("would unregister controller {id}"))?;
-                }
-                return actions.finish("add --execute to apply the change");
-            }
-            quorum::remove_voter(&cluster, side, id, voter.directory_id).await.map_err(with_unknown_outcome)?;
-            actions.succeeded(&id.to_string(), &format!("removed {description}"))?;
-            if self.unregister {
-                unregister(&cluster, side, Side::Controllers, id).await?;
-                actions.succeeded(&id.to_string(), &format!("unregistered controller {id}"))?;
-            }
-            actions.finish("")
-        })?
+        let actions = Actions::new(&self.output, "remove", "controller", !self.execute)?;
+        let (context, side) = self.connect.context_on(&self.controllers)?;
+        let action = RemoveVoter { id: self.id, directory_id: self.directory_id, unregisters: self.unregister, side };
+        let (report, ()) = confirm::act(&context, action, !self.execute, true)?;
+        actions.finish_with(&report, "add --execute to apply the change")
     }
-}
-
-/// Converts the error of a change. A leader that timed out or lost its role may already have appended it.
-fn with_unknown_outcome(error: OpsError) -> CliError {
-    let is_interrupted = |code| matches!(code, ErrorCode::RequestTimedOut | ErrorCode::NotLeaderOrFollower);
-    let is_unknown = matches!(&error, OpsError::Client(e) if e.is_transport() || e.code().is_some_and(is_interrupted));
-    let line = "check with `logbus quorum describe` whether the change took effect";
-    if is_unknown { CliError::from(error).with_extra_detail(line.to_owned()) } else { error.into() }
 }

@@ -72,6 +72,9 @@ fn apply(
     let actions = Actions::new(output, "alter", "quota", dry_run)?;
     let parts = entity.parts();
     parts.iter().filter_map(|part| part.name.as_deref()).for_each(crate::commands::users::warn_about_principal);
+    for name in parts.iter().filter_map(|part| part.name.as_deref()).filter(|name| ["*", "<default>"].contains(name)) {
+        note!("warning: {name} is taken as an exact name; --default-user and --default-client select the defaults");
+    }
     let (report, ()) = connect.act(AlterQuotas { entity: parts, changes }, dry_run)?;
     actions.finish_with(&report, "leave out --dry-run to apply the change")
 }

@@ -87,11 +87,13 @@ impl Args {
             ))?;
         }
         report.unknown.iter().for_each(|reason| note!("warning: {reason}"));
-        Ok(match report.losses.iter().any(Row::is_outage) {
-            true => Exit::ConditionFails,
-            false if report.unknown.is_empty() => Exit::Done,
-            false => Exit::Partly,
-        })
+        let outages = Vec::from_iter(report.losses.iter().filter(|row| row.is_outage()).map(Row::name));
+        if outages.is_empty() {
+            return Ok(if report.unknown.is_empty() { Exit::Done } else { Exit::Partly });
+        }
+        Err(CliError::failed(format!("each of these losses causes an outage: {}", logbus_actions::list(outages)))
+            .with_exit(Exit::ConditionFails)
+            .with_hint("-o wide names the partitions"))
     }
 }
 

@@ -22,10 +22,10 @@ deleted, receive no records, or have records that it has not consumed. If the su
 any group are unknown, no topic is reported as stale.
 
 A group whose offsets keep moving is in use, even without members. The script comments out what may
-still be in use: compacted topics, emptied topics, and what a consumer has used within that time.
-Check before you delete: a cluster does not report consumers that commit nothing, commits that are
-more than an hour old, the creation time of an empty topic, or when a record arrived. A topic that was
-just filled with old timestamps looks stale.
+still be in use: compacted topics, topics without records, and groups with offsets and their topics,
+unless the last commit is known to be older than that time. It stops at a topic that is in use again.
+Check before you delete: a cluster does not report consumers that commit nothing, the creation time
+of an empty topic, or when a record arrived. A topic that was just filled with old timestamps looks stale.
 
 Examples:
   logbus report stale --older-than 90d
@@ -64,11 +64,11 @@ impl Args {
             partial.add_line(&format!("cannot check {count} with an offline partition, such as {first}"));
         }
         if let Some(path) = &self.script {
-            std::fs::write(path, script(&found, &self.connect.script_options()?))
+            std::fs::write(path, script(&found, older, &self.connect.script_options()?))
                 .map_err(|e| CliError::file("write", path, &e))?;
             note!("wrote {}: review it before you run it", path.display());
             if found.iter().any(|row| row.stale.kind == Kind::Topic && row.caveat().is_none()) {
-                note!("warning: a topic also looks stale if it is new and empty, or was filled with old timestamps");
+                note!("warning: a topic also looks stale if it was filled with old timestamps");
             }
         }
         if !found.is_empty() || !self.output.is_table() {
@@ -141,18 +141,20 @@ fn table(found: &[Row], style: Style) -> Table {
 
 /// Returns a script with one delete command per resource, each below its reason. `cluster` contains the connection
 /// options. Commands for resources that may still be in use are commented out.
-fn script(found: &[Row], cluster: &str) -> String {
-    let mut text = String::new();
+fn script(found: &[Row], older_than_ms: i64, cluster: &str) -> String {
+    let has_topics = found.iter().any(|row| row.stale.kind == Kind::Topic);
+    let mut text = if has_topics { recheck(older_than_ms, cluster) } else { String::new() };
     for row @ Row { stale: item, .. } in found {
         let name = shell_quoted(&item.name);
         let comment = if row.caveat().is_some() { "# " } else { "" };
         let arguments = if item.name.starts_with('-') {
-            format!("{cluster} --yes -- {name}")
+            format!("{cluster} --execute -- {name}")
         } else {
-            format!(" {name}{cluster} --yes")
+            format!(" {name}{cluster} --execute")
         };
+        let check = if item.kind == Kind::Topic { format!("{comment}still_stale {name}\n") } else { String::new() };
         text.push_str(&format!(
-            "# {}\n{comment}logbus {}s delete{arguments}\n",
+            "# {}\n{check}{comment}logbus {}s delete{arguments}\n",
             reason(row, Style::Human),
             kind(item.kind)
         ));
@@ -160,6 +162,19 @@ fn script(found: &[Row], cluster: &str) -> String {
     // Control characters are quoted as $'\x0a', which not every sh supports.
     let shell = if text.contains("$'\\x") { "bash" } else { "sh" };
     format!("#!/bin/{shell}\nset -eu\n{text}")
+}
+
+/// Defines `still_stale`, because a script runs long after its report. CSV has a quote before a leading hyphen.
+fn recheck(older_than_ms: i64, cluster: &str) -> String {
+    format!(
+        r#"stale=$(logbus report stale --older-than {older_than_ms}ms -o csv --columns kind,name{cluster}) || [ $? = 4 ]
+still_stale() {{
+    printf '%s\n' "$stale" | grep -Fqx -e "topic,$1" -e "topic,'$1" && return
+    echo "error: topic $1 is gone, or no longer stale; write this script again" >&2
+    exit 1
+}}
+"#
+    )
 }
 
 #[cfg(test)]
@@ -183,14 +198,14 @@ mod tests {
             compacted: true,
             ..group.clone()
         };
-        let script = |found: &[Stale], cluster| script(&[Row { stale: found[0].clone(), doubt: None }], cluster);
+        let script = |found: &[Stale], cluster| script(&[Row { stale: found[0].clone(), doubt: None }], 0, cluster);
         let named = |name: &str| script(&[Stale { name: name.into(), ..group.clone() }], "");
-        assert!(named("--help").ends_with("\nlogbus groups delete --yes -- '--help'\n"));
+        assert!(named("--help").ends_with("\nlogbus groups delete --execute -- '--help'\n"));
         assert!(named("a\nb").starts_with("#!/bin/bash\n"));
         assert_eq!(
             script(&[group], " -b 'b:9'"),
-            "#!/bin/sh\nset -eu\n# no members, no offsets\nlogbus groups delete 'it'\\''s' -b 'b:9' --yes\n"
+            "#!/bin/sh\nset -eu\n# no members, no offsets\nlogbus groups delete 'it'\\''s' -b 'b:9' --execute\n"
         );
-        assert!(script(&[topic], "").ends_with("\n# logbus topics delete '_schemas' --yes\n"));
+        assert!(script(&[topic], "").ends_with("\n# logbus topics delete '_schemas' --execute\n"));
     }
 }

@@ -18,7 +18,7 @@ const COLUMNS: [&str; 2] = ["KIND", "TEXT"];
 #[derive(Debug, clap::Args)]
 pub(crate) struct Common {
     /// Run the steps; without this flag, only show them
-    #[arg(short = 'y', long, visible_alias = "yes")]
+    #[arg(short = 'y', long, alias = "yes")]
     execute: bool,
     /// Only show the steps (the default)
     #[arg(long, conflicts_with = "execute")]

@@ -4,17 +4,16 @@ use std::io::Read as _;
 use std::path::{Path, PathBuf};
 
 use super::options::{Registry, wait_for};
-use crate::actions::Actions;
+use crate::actions::{Actions, ensure};
 use crate::error::{CliError, Exit};
 use crate::output::{Output, print_out};
+use logbus_actions::schemas::ImportSchemas;
 use logbus_cli_common::terminal::cell;
 use logbus_client::text_file::decoded;
 use logbus_model::plural;
-use logbus_registry::backup::{self, Backup, Import};
+use logbus_registry::backup::{self, Backup};
 
 const MAX_FILE_BYTES: u64 = 1 << 30;
-/// Maximum number of conflicts that an error lists.
-const MAX_LISTED: usize = 20;
 
 /// Write subjects with all versions and IDs to a file
 #[derive(Debug, clap::Args)]
@@ -29,17 +28,17 @@ pub struct ExportArgs {
     registry: Registry,
 }
 
-/// Import an export with its IDs; shows it unless --yes is given
+/// Import an export with its IDs; shows it unless --execute is given
 #[derive(Debug, clap::Args)]
 pub struct ImportArgs {
     /// File that `logbus schemas export` wrote, or `-` for stdin
     #[arg(short, long, value_name = "FILE")]
     file: PathBuf,
     /// Apply the changes; without this flag, only show them
-    #[arg(short, long, alias = "execute")]
-    yes: bool,
+    #[arg(short = 'y', long, alias = "yes")]
+    execute: bool,
     /// Only show the changes (the default)
-    #[arg(long, conflicts_with = "yes")]
+    #[arg(long, conflicts_with = "execute")]
     dry_run: bool,
     #[command(flatten)]
     registry: Registry,
@@ -78,39 +77,16 @@ impl ExportArgs {
 
 impl ImportArgs {
     pub(super) fn run(self) -> Result<Exit, CliError> {
-        let mut actions = Actions::new(&self.output, "import", "subject", !self.yes)?;
+        let actions = Actions::new(&self.output, "import", "subject", !self.execute)?;
         let text = self.read().map_err(|error| CliError::file("read", &self.file, &error))?;
         let backup =
             Backup::parse(&text).map_err(|error| CliError::from(error).about(&self.file.display().to_string()))?;
-        let client = self.registry.client()?;
-        let import = wait_for(Import::plan(&client, &backup))?;
-        if !import.conflicts.is_empty() {
-            let message = format!(
-                "the registry has {} with the file; nothing was changed",
-                plural(import.conflicts.len(), "conflict")
-            );
-            return Err(CliError::failed(message)
-                .with_details(import.conflicts.iter().take(MAX_LISTED).cloned().collect())
-                .with_hint("import into an empty registry, because records would be decoded with the wrong schemas"));
-        }
         warn_of_unparsable(&backup);
-        if import.is_empty() {
-            actions.print("the registry already has everything in the file")?;
-        }
-        if self.yes {
-            wait_for(import.run(&client)).map_err(|error| {
-                error.with_extra_detail("fix the cause, then run the command again to continue".to_owned())
-            })?;
-        }
-        let (imports, sets) = if self.yes { ("imported", "set") } else { ("would import", "would set") };
-        for (subject, count) in import.versions_by_subject() {
-            actions.succeeded(subject, &format!("{imports} {} of {subject}", plural(count, "version")))?;
-        }
-        for (subject, setting, value) in &import.settings {
-            let message = format!("{sets} the {setting} of {} to {value}", subject.unwrap_or("the registry"));
-            actions.succeeded(subject.unwrap_or_default(), &message)?;
-        }
-        actions.finish(if import.is_empty() { "there is nothing to import" } else { "add --yes to import" })
+        let (report, ()) = wait_for(ensure(&self.registry.context()?, ImportSchemas(backup), !self.execute))?;
+        actions.finish_with(
+            &report,
+            if report.has_changes { "add --execute to import" } else { "there is nothing to import" },
+        )
     }
 
     fn read(&self) -> std::io::Result<String> {

@@ -7,7 +7,7 @@ use crate::output::Output;
 use logbus_actions::preview_or_run;
 use logbus_actions::schemas::DeleteSchemas;
 
-/// Delete a subject or a version; shows it unless --yes is given
+/// Delete a subject or a version; shows it unless --execute is given
 #[derive(Debug, clap::Args)]
 #[command(disable_version_flag = true)]
 pub struct Args {
@@ -20,10 +20,10 @@ pub struct Args {
     #[arg(long)]
     permanent: bool,
     /// Apply the change; without this flag, only show it
-    #[arg(short, long, alias = "execute")]
-    yes: bool,
+    #[arg(short = 'y', long, alias = "yes")]
+    execute: bool,
     /// Only show the change (the default)
-    #[arg(long, conflicts_with = "yes")]
+    #[arg(long, conflicts_with = "execute")]
     dry_run: bool,
     #[command(flatten)]
     registry: Registry,
@@ -33,12 +33,12 @@ pub struct Args {
 
 impl Args {
     pub(super) fn run(self) -> Result<Exit, CliError> {
-        let mut actions = Actions::new(&self.output, "delete", "subject", !self.yes)?;
+        let mut actions = Actions::new(&self.output, "delete", "subject", !self.execute)?;
         let version = self.version.map(|version| version.0);
         let action = DeleteSchemas { subject: self.subject.clone(), version, permanent: self.permanent };
-        let (report, ()) = wait_for(preview_or_run(&self.registry.context()?, action, !self.yes))?;
+        let (report, ()) = wait_for(preview_or_run(&self.registry.context()?, action, !self.execute))?;
         actions.report(&report)?;
         actions.all_succeeded("subject", [self.subject]);
-        actions.finish("add --yes to delete")
+        actions.finish("add --execute to delete")
     }
 }

@@ -13,6 +13,7 @@ use logbus_actions::Context;
 use logbus_model::shell_word;
 use logbus_registry::{Definition, Reference, RegistryClient, SchemaFile};
 use logbus_schema::SchemaType;
+use logbus_settings::Service;
 
 /// The registry of a plain `logbus broker`.
 const DEFAULT_URL: &str = "http://127.0.0.1:8082";
@@ -56,7 +57,9 @@ impl Registry {
 
     /// Returns the context for actions on schemas.
     pub fn context(&self) -> Result<Context, CliError> {
-        let context = self.connection().context_without_brokers()?;
+        let connection = self.connection();
+        let settings = connection.resolve_service(Service::Registry, self.url.schema_registry.as_deref())?;
+        let context = connection.service_context(Service::Registry, &settings)?;
         let url: String =
             self.public_url().iter().map(|url| format!(" --schema-registry {}", shell_word(url))).collect();
         Ok(Context { registry: Some(self.client()?), command_options: url + &context.command_options, ..context })

@@ -8,7 +8,9 @@ use crate::actions::Actions;
 use crate::error::{CliError, Exit};
 use crate::output::Output;
 use crate::table::Table;
-use logbus_registry::{Compatibility, RegistryClient, Setting};
+use logbus_actions::preview_or_run;
+use logbus_actions::schemas::{ChangeSetting, SettingValue};
+use logbus_registry::{Compatibility, Setting};
 
 const MODES: [&str; 4] = ["READWRITE", "READONLY", "READONLY_OVERRIDE", "IMPORT"];
 
@@ -54,8 +56,8 @@ pub(super) struct Target {
 impl Target {
     pub(super) fn run(&self, setting: Setting, value: Option<String>, force: bool) -> Result<Exit, CliError> {
         let client = self.registry.client()?;
-        let (now, is_inherited) = self.current(&client, setting)?;
         let subject = self.subject.as_deref();
+        let SettingValue { value: now, is_inherited } = wait_for(SettingValue::read(&client, setting, subject))?;
         if let Some(subject) = subject.filter(|_| is_inherited)
             && wait_for(client.version_numbers(subject, true))?.is_empty()
         {
@@ -77,29 +79,10 @@ impl Target {
             self.output.show_pages("schema_setting", &document, || vec![now.clone()], page, table)?;
             return Ok(Exit::Done);
         }
-        let mut actions = Actions::new(&self.output, &format!("set {setting}"), "subject", self.dry_run)?;
+        let actions = Actions::new(&self.output, &format!("set {setting}"), "subject", self.dry_run)?;
         let value = value.map(|value| value.to_ascii_uppercase());
-        match (&value, subject) {
-            _ if self.dry_run => {}
-            (Some(value), _) => wait_for(client.set(setting, subject, value, force)).map_err(|error| {
-                let needs_force = value == "IMPORT" && !force && error.exit() == Exit::Failed;
-                if needs_force { error.with_hint("--force sets IMPORT even if there are schemas") } else { error }
-            })?,
-            (None, subject) => wait_for(client.unset(setting, subject.unwrap_or_default()))?,
-        }
-        let verb = if self.dry_run { "would change" } else { "changed" };
-        let what = subject.map_or(format!("the global {setting}"), |subject| format!("the {setting} of {subject}"));
-        let message = format!("{verb} {what} from {now} to {}", value.as_deref().unwrap_or("the global one"));
-        actions.succeeded(subject.unwrap_or_default(), &message)?;
-        actions.finish("remove --dry-run to apply")
-    }
-
-    /// Returns the value that applies, and whether a subject inherits it.
-    fn current(&self, client: &RegistryClient, setting: Setting) -> Result<(String, bool), CliError> {
-        match (wait_for(client.setting(setting, self.subject.as_deref()))?, &self.subject) {
-            (Some(own), _) => Ok((own, false)),
-            (None, Some(subject)) => Ok((wait_for(client.effective_setting(setting, subject))?, true)),
-            (None, None) => Err(CliError::failed(format!("the registry did not return its {setting}"))),
-        }
+        let action = ChangeSetting { setting, subject: self.subject.clone(), value, force };
+        let (report, ()) = wait_for(preview_or_run(&self.registry.context()?, action, self.dry_run))?;
+        actions.finish_with(&report, "remove --dry-run to apply")
     }
 }

@@ -31,7 +31,7 @@ pub struct Args {
     #[arg(long, value_name = "ID,…", value_delimiter = ',', group = "change", conflicts_with = watch::OPTION)]
     discard: Vec<String>,
     /// Do not ask before --discard; logbus asks only on a terminal
-    #[arg(short, long, visible_alias = "execute", requires = "discard")]
+    #[arg(short, long, alias = "execute", requires = "discard")]
     yes: bool,
     /// Show what --restore or --discard would do, without changing anything
     #[arg(long, requires = "change")]
@@ -181,7 +181,7 @@ impl Args {
         }
         let report = if self.output.is_table() { format!("Discarded {what}\n") } else { self.render(&affected)? };
         if !self.yes && confirm::is_interactive() {
-            confirm::ask(&format!("Permanently delete {what}?"))?;
+            confirm::ask(&format!("Permanently delete {what}?"), logbus_actions::Risk::DeletesRecords)?;
         } else if !self.yes {
             note!("warning: permanently deleting {what}; --dry-run only shows it");
         }

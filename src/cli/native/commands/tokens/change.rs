@@ -3,13 +3,14 @@
 use std::time::Duration;
 
 use super::{parse_principal, table};
-use crate::actions::Actions;
+use crate::actions::{Actions, print_notes};
 use crate::connection::ConnectionArgs;
 use crate::display;
 use crate::error::{CliError, Exit};
 use crate::output::Output;
+use logbus_actions::tokens::{ChangeExpiry, CreateToken, ExpiryChange};
 use logbus_model::base64_decode;
-use logbus_ops::tokens::{self, Principal, Token};
+use logbus_ops::tokens::Principal;
 
 /// Create a delegation token
 #[derive(Debug, clap::Args)]
@@ -88,67 +89,46 @@ fn millis(time: Option<Duration>) -> i64 {
 
 impl CreateArgs {
     pub(super) fn run(self) -> Result<Exit, CliError> {
+        let action = CreateToken { owner: self.owner, renewers: self.renewers, max_life_ms: millis(self.max_life) };
         if self.dry_run {
-            // A session that is not allowed to create tokens cannot describe them either, so this checks for that.
-            self.connect.run(|cluster| async move { tokens::describe(&cluster, &[]).await })?;
-            let owner = self.owner.map_or("the authenticated user".to_owned(), |(kind, name)| format!("{kind}:{name}"));
-            let mut actions = Actions::new(&self.output, "create", "token", true)?;
-            actions.succeeded(&owner, &format!("would create a token for {owner}"))?;
-            return actions.finish("leave out --dry-run to create it");
+            let actions = Actions::new(&self.output, "create", "token", true)?;
+            return actions.finish_with(&self.connect.act(action, true)?.0, "leave out --dry-run to create it");
         }
         self.output.validate(&[(); 0], |_, style| table(&[], true, style))?;
-        let (owner, renewers, life) = (self.owner, self.renewers, millis(self.max_life));
-        let token = self
-            .connect
-            .run(|cluster| async move { tokens::create(&cluster, owner.as_ref(), &renewers, life).await })?;
-        let found = [token];
-        self.output.show(
-            "tokens",
-            &found,
-            || vec![found[0].token_id.clone()],
-            |_, style| table(&found, true, style),
-        )?;
-        Ok(Exit::Done)
+        let (report, token) = self.connect.act(action, false)?;
+        let found = Vec::from_iter(token);
+        let names = || found.iter().map(|token| token.token_id.clone()).collect();
+        self.output.show("tokens", &found, names, |_, style| table(&found, true, style))?;
+        Ok(print_notes(&report))
     }
 }
 
 impl RenewArgs {
     pub(super) fn run(self) -> Result<Exit, CliError> {
-        let mut actions = Actions::new(&self.output, "renew", "token", self.dry_run)?;
-        if self.dry_run {
-            let message = preview(&self.connect, &self.hmac, "renew")?;
-            actions.succeeded(&self.hmac.text, &message)?;
-            return actions.finish("leave out --dry-run to renew it");
-        }
-        let (Hmac { text, bytes }, period) = (self.hmac, millis(self.period));
-        let expires = self.connect.run(|cluster| async move { tokens::renew(&cluster, &bytes, period).await })?;
-        actions.succeeded_until(&text, expires, &format!("the token expires {}", display::time(expires)))?;
-        actions.finish("")
+        self.hmac.change(ExpiryChange::Renew, self.period, self.dry_run, &self.connect, &self.output)
     }
 }
 
 impl ExpireArgs {
     pub(super) fn run(self) -> Result<Exit, CliError> {
-        let mut actions = Actions::new(&self.output, "expire", "token", self.dry_run)?;
-        if self.dry_run {
-            let message = preview(&self.connect, &self.hmac, "expire")?;
-            actions.succeeded(&self.hmac.text, &message)?;
-            return actions.finish("leave out --dry-run to expire it");
-        }
-        let (Hmac { text, bytes }, period) = (self.hmac, millis(self.period));
-        let expires = self.connect.run(|cluster| async move { tokens::expire(&cluster, &bytes, period).await })?;
-        actions.succeeded_until(&text, expires, &format!("the token expires {}", display::time(expires)))?;
-        actions.finish("")
+        self.hmac.change(ExpiryChange::Expire, self.period, self.dry_run, &self.connect, &self.output)
     }
 }
 
-/// Returns the dry-run message for the token with this HMAC.
-fn preview(connect: &ConnectionArgs, hmac: &Hmac, action: &str) -> Result<String, CliError> {
-    let tokens = connect.run(|cluster| async move { tokens::describe(&cluster, &[]).await })?;
-    let token = tokens.into_iter().find(|token| base64_decode(&token.hmac).is_some_and(|known| known == hmac.bytes));
-    let Token { token_id, owner, .. } = token.ok_or_else(|| {
-        CliError::failed("no token has this HMAC, or you are not authorized to see it")
-            .with_hint("run `logbus tokens list` to see the available tokens")
-    })?;
-    Ok(format!("would {action} token {token_id} of {owner}"))
+impl Hmac {
+    fn change(
+        self,
+        change: ExpiryChange,
+        period: Option<Duration>,
+        dry_run: bool,
+        connect: &ConnectionArgs,
+        output: &Output,
+    ) -> Result<Exit, CliError> {
+        let mut actions = Actions::new(output, change.verb(), "token", dry_run)?;
+        let action = ChangeExpiry { hmac: self.bytes, change, period_ms: millis(period) };
+        let (report, expires_ms) = connect.act(action, dry_run)?;
+        actions.succeeded_until(&self.text, expires_ms, &report.lines.concat())?;
+        print_notes(&report);
+        actions.finish(&format!("leave out --dry-run to {} it", change.verb()))
+    }
 }

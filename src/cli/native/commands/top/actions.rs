@@ -11,7 +11,7 @@ use crate::table::{Side, Table};
 use logbus_actions::groups::{DeleteGroup, ResetOffsets};
 use logbus_actions::partitions::{CancelReassignments, ChangeThrottles, ElectLeaders, Goal, Partitions, Reassign};
 use logbus_actions::topics::DeleteTopics;
-use logbus_actions::{ActionError, AnyAction, Confirm, Context, Undo};
+use logbus_actions::{ActionError, AnyAction, Confirm, Context};
 use logbus_model::TimestampMs;
 use logbus_ops::elections::ElectionType;
 use logbus_ops::groups::reset::{self, Scope};
@@ -103,7 +103,7 @@ impl Operator for Dialogs {
         let confirm =
             self.take(&preview).ok_or_else(|| vec!["the preview has expired: preview the action again".to_owned()])?;
         let report = confirm(self.context.clone()).await.map_err(|error| lines(&error))?;
-        let notes = report.errors().flat_map(lines).chain(report.undo.as_ref().and_then(Undo::hint));
+        let notes = report.errors().flat_map(lines).chain(report.undo_hint());
         let notes = notes.map(|line| crate::follow_up::complete(&line));
         let warnings = report.warnings.iter().map(|text| format!("warning: {text}"));
         let text = report.lines.iter().cloned().chain(notes).chain(warnings).collect();

@@ -1,19 +1,21 @@
 //! `logbus topics alter`.
 
 use crate::actions::Actions;
+use crate::commands::configs;
 use crate::commands::configs::set::{self, Mode};
-use crate::commands::configs::{self, ConfigResourceArgs};
 use crate::commands::partitions::execute::ExecuteArgs;
 use crate::confirm::Confirmation;
 use crate::connection::ConnectionArgs;
 use crate::error::{CliError, Exit};
 use crate::output::Output;
+use logbus_actions::configs::AlterConfigs;
 use logbus_actions::partitions::Goal;
 use logbus_actions::topics::AddPartitions;
+use logbus_ops::configs::Resource;
 
 /// Change a topic's partition count, replication factor or configs
 #[derive(Debug, clap::Args)]
-#[command(group = clap::ArgGroup::new("what").required(true))]
+#[command(group = clap::ArgGroup::new("what").required(true).multiple(true))]
 pub struct Args {
     /// Topic to change
     topic: String,
@@ -22,6 +24,7 @@ pub struct Args {
     partitions: Option<i32>,
     /// New replication factor; only missing replicas are copied
     #[arg(short, long, value_name = "N", group = "what", value_parser = clap::value_parser!(u16).range(1..))]
+    #[arg(conflicts_with_all = ["partitions", "configs"])]
     replication_factor: Option<u16>,
     /// Set a topic config; may be repeated
     #[arg(short, long = "config", value_name = "NAME=VALUE", group = "what", value_parser = configs::parse_pair)]
@@ -41,16 +44,6 @@ pub struct Args {
 
 impl Args {
     pub(super) fn run(self) -> Result<Exit, CliError> {
-        if !self.configs.is_empty() {
-            let mode = Mode { dry_run: self.dry_run, yes: self.confirmation.yes };
-            return set::apply_pairs(
-                &self.connect,
-                &self.output,
-                &ConfigResourceArgs::topic(self.topic),
-                self.configs,
-                mode,
-            );
-        }
         if let Some(factor) = self.replication_factor {
             let goal = Goal::ReplicationFactor(self.topic, factor.into());
             return self.carrying.asking_unless(self.confirmation.yes).run(
@@ -60,9 +53,27 @@ impl Args {
                 self.dry_run.then_some("leave out --dry-run"),
             );
         }
-        let actions = Actions::new(&self.output, "alter", "topic", self.dry_run)?;
-        let action = AddPartitions { topic: self.topic, count: self.partitions.unwrap_or_default() };
-        let (report, ()) = self.connect.act_or_ask(action, self.dry_run, self.confirmation.yes)?;
-        actions.finish_with(&report, "leave out --dry-run to add the partitions")
+        let mut actions = Actions::new(&self.output, "alter", "topic", self.dry_run)?;
+        let (resource, yes) = (Resource::topic(&self.topic), self.confirmation.yes);
+        let changes = Vec::from_iter(self.configs.iter().cloned().map(set::parse_change));
+        // The partitions come first, because they always need a question, and `undo last` can revert only the configs.
+        if let Some(count) = self.partitions {
+            if !changes.is_empty() && !self.dry_run {
+                let configs =
+                    AlterConfigs { resource: resource.clone(), changes: changes.clone(), measures_impact: false };
+                self.connect.act(configs, true)?.0.errors().next().cloned().map_or(Ok(()), Err)?;
+            }
+            let action = AddPartitions { topic: self.topic.clone(), count };
+            let (report, _) = self.connect.act_or_ask(action, self.dry_run, yes)?;
+            actions.report(&report)?;
+            if report.errors().next().is_some() {
+                return actions.finish("leave out --dry-run to apply the change");
+            }
+        }
+        if !changes.is_empty() {
+            let mode = Mode { dry_run: self.dry_run, yes };
+            set::change(&self.connect, &self.output, &mut actions, resource, changes, mode)?;
+        }
+        actions.finish("leave out --dry-run to apply the change")
     }
 }

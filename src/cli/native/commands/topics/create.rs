@@ -5,11 +5,11 @@ use crate::connection::ConnectionArgs;
 use crate::error::{CliError, Exit};
 use crate::output::Output;
 use crate::table::Table;
-use logbus_actions::configs::without_unit;
 use logbus_actions::topics::CreateTopics;
 use logbus_model::ErrorCode;
 use logbus_ops::Outcome;
 use logbus_ops::topics::{CreatedTopic, NewTopic};
+use logbus_text::units::without_unit;
 
 /// Create topics
 #[derive(Debug, clap::Args)]
@@ -76,6 +76,8 @@ impl Args {
         for error in errors.filter(|error| !self.if_not_exists && error.code == Some(ErrorCode::TopicAlreadyExists)) {
             error.hint.get_or_insert_default().push_str("; add --if-not-exists to ignore this error");
         }
+        // Nothing was replaced, so nobody needs the hint.
+        report.journal_id = None;
         Ok(print_notes(&report))
     }
 }

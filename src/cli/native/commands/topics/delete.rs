@@ -13,10 +13,10 @@ pub struct Args {
     #[arg(required = true, value_name = "TOPIC")]
     names: Vec<String>,
     /// Apply the change; without this flag, only show it
-    #[arg(short, long, alias = "execute")]
-    yes: bool,
+    #[arg(short = 'y', long, alias = "yes")]
+    execute: bool,
     /// Only show the change (the default)
-    #[arg(long, conflicts_with = "yes")]
+    #[arg(long, conflicts_with = "execute")]
     dry_run: bool,
     /// Do not fail if a topic does not exist
     #[arg(long)]
@@ -29,8 +29,8 @@ pub struct Args {
 
 impl Args {
     pub(super) fn run(self) -> Result<Exit, CliError> {
-        let actions = Actions::new(&self.output, "delete", "topic", !self.yes)?;
+        let actions = Actions::new(&self.output, "delete", "topic", !self.execute)?;
         let action = DeleteTopics { names: self.names, if_exists: self.if_exists };
-        actions.finish_with(&self.connect.act(action, !self.yes)?.0, "add --yes to delete")
+        actions.finish_with(&self.connect.act(action, !self.execute)?.0, "add --execute to delete")
     }
 }

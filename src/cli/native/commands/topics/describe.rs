@@ -1,5 +1,7 @@
 //! `logbus topics describe`.
 
+use std::time::Duration;
+
 use serde::Serialize;
 
 use crate::connection::ConnectionArgs;
@@ -9,6 +11,8 @@ use crate::output::Listing;
 use crate::partial_result::PartialResult;
 use crate::style::Style;
 use crate::table::Table;
+use logbus_actions::topics::readers;
+use logbus_cli_common::terminal::cell;
 use logbus_client::{Cluster, Topics};
 use logbus_findings::{remote_metadata, uploads};
 use logbus_model::{CollectRows as _, TimestampMs, plural};
@@ -16,6 +20,9 @@ use logbus_ops::tiering::{PartitionTiers, Poller, TierSize, TieredTopic, Tiers, 
 use logbus_ops::topics::log_size::{LogSize, RemoteTier};
 use logbus_ops::topics::{self, DescribedTopic, PartitionProblem, Problem};
 use logbus_ops::{OpsError, Refusal};
+
+/// The groups are an extra, which must not keep the description waiting.
+const GROUPS_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Show a topic's partitions, configs and problems
 #[derive(Debug, clap::Args)]
@@ -51,6 +58,9 @@ struct TopicView {
     tiers: Option<TierSize>,
     #[serde(skip)]
     tiering: Tiers,
+    /// The groups that read it, if it is the only topic.
+    #[serde(skip)]
+    groups: Vec<String>,
 }
 
 #[derive(Serialize)]
@@ -85,7 +95,22 @@ impl Args {
         let wanted: Vec<PartitionProblem> = filters.iter().filter(|(on, _)| *on).map(|(_, problem)| *problem).collect();
         let names = (!self.names.is_empty()).then(|| self.names.clone());
         if wanted.is_empty() {
-            let operation = |cluster| async move { fetch_topics(&cluster, names.as_deref()).await };
+            let shows_groups = self.names.len() == 1 && self.output.is_table();
+            let operation = async |cluster| {
+                let readers = async {
+                    if shows_groups {
+                        readers::find_within(&cluster, &self.names, GROUPS_TIMEOUT).await.0
+                    } else {
+                        Vec::new()
+                    }
+                };
+                let (found, readers) = tokio::join!(fetch_topics(&cluster, names.as_deref()), readers);
+                let (mut topics, refused) = found?;
+                topics
+                    .iter_mut()
+                    .for_each(|topic| topic.groups = readers.iter().map(|(group, _)| group.clone()).collect());
+                Ok::<_, OpsError>((topics, refused))
+            };
             let (described, evidence) =
                 self.connect.run_with_evidence("fetching partitions, offsets and sizes", operation)?;
             Ok(self.show(described)?.or(PartialResult::from_evidence(&evidence).finish(true)))
@@ -198,7 +223,7 @@ async fn fetch_topics(
             }
         });
         let extents = extents.collect();
-        TopicView { extents, tiers: tiering.topic_size(&topic.name), tiering, topic }
+        TopicView { extents, tiers: tiering.topic_size(&topic.name), tiering, topic, groups: Vec::new() }
     });
     Ok((shown.collect(), refused))
 }
@@ -211,7 +236,7 @@ fn details(shown: &TopicView, wide: bool) -> String {
         topic.name,
         topic.id,
         plural(topic.partitions.len(), "partition"),
-        topic.replication_factor(),
+        replication_factor(topic),
         topic.known_min_isr().map_or_else(|| "unknown".to_owned(), |min_isr| min_isr.to_string()),
         retention(topic),
     );
@@ -219,6 +244,9 @@ fn details(shown: &TopicView, wide: bool) -> String {
         topic.overrides().map(|c| format!("{}={}", c.name, c.value.as_deref().unwrap_or("?"))).collect();
     if !overrides.is_empty() {
         text.push_str(&format!("overrides: {}\n", overrides.join(", ")));
+    }
+    if !shown.groups.is_empty() {
+        text.push_str(&format!("groups: {}\n", cell(&logbus_actions::list(shown.groups.clone()))));
     }
     text.push('\n');
     // Drop the TOPIC column, because the heading names the topic.
@@ -322,6 +350,13 @@ fn under_replicated(topic: &DescribedTopic) -> String {
         plural(topic.partitions.len(), "partition"),
         display::ids(&out),
     )
+}
+
+/// Returns the number of replicas, or its range if the partitions differ.
+fn replication_factor(topic: &DescribedTopic) -> String {
+    let counts = || topic.partitions.iter().map(|partition| partition.replicas.len());
+    let (min, max) = (counts().min().unwrap_or(0), counts().max().unwrap_or(0));
+    if min == max { min.to_string() } else { format!("{min}-{max}") }
 }
 
 fn retention(topic: &DescribedTopic) -> String {

@@ -21,17 +21,18 @@ pub struct Args {
     /// Delete records before this offset
     #[arg(long, value_name = "OFFSET", group = "to", value_parser = clap::value_parser!(i64).range(0..))]
     offset: Option<i64>,
-    /// Delete records before the first one at or after this time, such as `yesterday 14:00Z` or -1h
+    /// Delete records before the first one at or after this time, such as `yesterday 14:00` or -1h; UTC unless it has
+    /// a zone
     #[arg(long, value_name = "TIME", group = "to", allow_hyphen_values = true, value_parser = parse_time)]
     time: Option<TimestampMs>,
     /// Delete all current records
     #[arg(long, group = "to")]
     all: bool,
     /// Apply the change; without this flag, only show it
-    #[arg(short, long, alias = "execute")]
-    yes: bool,
+    #[arg(short = 'y', long, alias = "yes")]
+    execute: bool,
     /// Only show the change (the default)
-    #[arg(long, conflicts_with = "yes")]
+    #[arg(long, conflicts_with = "execute")]
     dry_run: bool,
     #[command(flatten)]
     connect: ConnectionArgs,
@@ -52,11 +53,13 @@ impl Args {
         };
         self.output.validate(&[(); 0], |_, style| table(&[], style))?;
         let partitions = (!self.partitions.is_empty()).then_some(self.partitions);
-        let (report, trims) = self.connect.act(TrimTopic { topic: self.topic, partitions, to }, !self.yes)?;
+        let (report, trims) = self.connect.act(TrimTopic { topic: self.topic, partitions, to }, !self.execute)?;
         let names = || trims.iter().map(|t| format!("{}-{}", t.topic, t.partition)).collect();
         self.output.show("trim", &trims, names, |_, style| table(&trims, style))?;
-        if self.output.is_table() && !self.yes {
-            print_out(&format!("{}. Nothing was changed: add --yes to delete.\n", report.lines.concat()))?;
+        if let Some((summary, remarks)) = report.lines.split_first().filter(|_| self.output.is_table()) {
+            remarks.iter().try_for_each(|line| print_out(&format!("{line}\n")))?;
+            let hint = if self.execute { "" } else { " Nothing was changed: add --execute to delete." };
+            print_out(&format!("{summary}.{hint}\n"))?;
         }
         Ok(print_notes(&report))
     }

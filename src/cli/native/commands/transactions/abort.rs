@@ -6,7 +6,7 @@ use crate::error::{CliError, Exit};
 use crate::output::Output;
 use logbus_actions::transactions::AbortTransaction;
 
-/// Abort an open transaction (dry run without --yes)
+/// Abort an open transaction (dry run without --execute)
 ///
 /// Identify a hanging transaction by its partition and start offset. Identify a transaction that its coordinator tracks
 /// by its transactional ID: it ends as if a new producer had started with that ID, and the current producer is fenced.
@@ -26,10 +26,10 @@ pub struct Args {
     #[arg(long, value_name = "ID")]
     transactional_id: Option<String>,
     /// Apply the change; without this flag, only show it
-    #[arg(short, long, alias = "execute")]
-    yes: bool,
+    #[arg(short = 'y', long, alias = "yes")]
+    execute: bool,
     /// Only show the change (the default)
-    #[arg(long, conflicts_with = "yes")]
+    #[arg(long, conflicts_with = "execute")]
     dry_run: bool,
     #[command(flatten)]
     connect: ConnectionArgs,
@@ -62,13 +62,13 @@ impl Args {
             Some(id) => AbortTransaction::Id(id),
             None => parse_target(&self.transaction.unwrap_or_default(), self.start_offset)?,
         };
-        let actions = Actions::new(&self.output, "abort", "transaction", !self.yes)?;
-        let (mut report, ()) = self.connect.act(action, !self.yes)?;
+        let actions = Actions::new(&self.output, "abort", "transaction", !self.execute)?;
+        let (mut report, ()) = self.connect.act(action, !self.execute)?;
         // For a person, the consequences are the main part of the result.
         if self.output.is_table() {
             report.lines.append(&mut report.warnings);
         }
-        actions.finish_with(&report, "add --yes to abort the transaction")
+        actions.finish_with(&report, "add --execute to abort the transaction")
     }
 }
 

@@ -5,16 +5,22 @@ use std::time::Duration;
 use crate::connection::ConnectionArgs;
 use crate::display;
 use crate::error::{CliError, Exit};
+use crate::nearest::one_of;
 use crate::output::Listing;
 use crate::table::Table;
 use logbus_model::SortRows as _;
 use logbus_ops::transactions::{self, ListFilter, TransactionList};
 
+#[rustfmt::skip]
+const STATES: [&str; 8] = [
+    "Empty", "Ongoing", "PrepareCommit", "PrepareAbort", "CompleteCommit", "CompleteAbort", "PrepareEpochFence", "Dead",
+];
+
 /// List transactional IDs and their states
 #[derive(Debug, clap::Args)]
 pub struct Args {
     /// Only show these states, such as Ongoing, PrepareCommit or CompleteAbort
-    #[arg(long = "state", value_name = "STATE", value_delimiter = ',')]
+    #[arg(long = "state", value_name = "STATE", value_delimiter = ',', value_parser = |text: &str| one_of(&STATES, text))]
     states: Vec<String>,
     /// Only show transactions that have been open longer than this
     #[arg(long, value_name = "TIME", value_parser = display::parse_duration)]

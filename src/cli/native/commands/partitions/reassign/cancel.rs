@@ -9,7 +9,7 @@ use logbus_actions::partitions::{CancelReassignments, Partitions, reassign};
 use logbus_client::At;
 use logbus_ops::reassign::name;
 
-/// Cancel reassignments (dry run without --yes)
+/// Cancel reassignments (dry run without --execute)
 ///
 /// The partitions keep their original replicas, and the throttle is removed.
 #[derive(Debug, clap::Args)]
@@ -20,10 +20,10 @@ pub struct Args {
     #[arg(long = "partition", value_name = "TOPIC:PARTITION", value_parser = parse_partition, conflicts_with = "plan")]
     partitions: Vec<At>,
     /// Apply the change; without this flag, only show it
-    #[arg(short, long, alias = "execute")]
-    yes: bool,
+    #[arg(short = 'y', long, alias = "yes")]
+    execute: bool,
     /// Only show the change (the default)
-    #[arg(long, conflicts_with = "yes")]
+    #[arg(long, conflicts_with = "execute")]
     dry_run: bool,
     #[command(flatten)]
     connect: ConnectionArgs,
@@ -41,13 +41,13 @@ impl Args {
         let named = (!self.partitions.is_empty()).then(|| Partitions::of(self.partitions));
         let partitions = named.or(plan.map(|plan| Partitions::of(plan.into_keys()))).unwrap_or_default();
         let (mut report, cancelled) =
-            self.connect.act(CancelReassignments { partitions, prior_throttles }, !self.yes)?;
+            self.connect.act(CancelReassignments { partitions, prior_throttles }, !self.execute)?;
         let throttles = report.lines.split_off(1);
         if report.has_changes {
-            let verb = if self.yes { "cancelled" } else { "would cancel" };
+            let verb = if self.execute { "cancelled" } else { "would cancel" };
             report.lines = cancelled.iter().map(|at| format!("{verb} the reassignment of {}", name(at))).collect();
         }
-        print_lines(&report, (!self.yes).then_some("add --yes to cancel"))?;
+        print_lines(&report, (!self.execute).then_some("add --execute to cancel"))?;
         throttles.iter().for_each(|line| note!("{line}"));
         Ok(print_notes(&report))
     }

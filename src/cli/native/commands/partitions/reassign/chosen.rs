@@ -22,7 +22,7 @@ pub struct Args {
     #[arg(long, value_name = "ID,…", value_delimiter = ',', group = "to")]
     replicas: Vec<i32>,
     /// Apply the change; without this flag, only show it
-    #[arg(short = 'y', long, visible_alias = "yes")]
+    #[arg(short = 'y', long, alias = "yes")]
     execute: bool,
     /// Only show the change (the default)
     #[arg(long, conflicts_with = "execute")]

@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use crate::error::CliError;
+use crate::{ActionError, Result};
 use logbus_client::Cluster;
 use logbus_ops::cluster::Side;
 use logbus_ops::quorum::{self, NewVoter, Quorum, Replica};
@@ -17,20 +17,20 @@ pub(super) fn is_static(quorum: &Quorum) -> bool {
 }
 
 /// Fails for a static quorum. `change` is what cannot be done, such as `add controller 4`.
-pub(super) fn check_dynamic(quorum: &Quorum, change: &str) -> Result<(), CliError> {
+pub(super) fn check_dynamic(quorum: &Quorum, change: &str) -> Result<()> {
     if !is_static(quorum) {
         return Ok(());
     }
-    Err(CliError::failed(format!("cannot {change}: the quorum is static (kraft.version 0)"))
+    Err(ActionError::failed(format!("cannot {change}: the quorum is static (kraft.version 0)"))
         .with_hint("make it dynamic with `logbus features upgrade kraft.version=1`"))
 }
 
 /// Checks that a new voter is an observer that is running and has caught up.
-pub(super) async fn check_addition(cluster: &Cluster, side: Side, new: &NewVoter) -> Result<(), CliError> {
+pub(super) async fn check_addition(cluster: &Cluster, side: Side, new: &NewVoter) -> Result<()> {
     let (before, id) = (quorum::describe(cluster, side).await?, new.id);
     check_dynamic(&before, &format!("add controller {id}"))?;
     if before.voters.iter().any(|voter| voter.id == id) {
-        return Err(CliError::failed(format!("controller {id} is already a voter"))
+        return Err(ActionError::failed(format!("controller {id} is already a voter"))
             .with_hint("`logbus quorum describe -o wide` shows node IDs and directory IDs"));
     }
     let is_ready = |observer: &Replica| {
@@ -43,14 +43,14 @@ pub(super) async fn check_addition(cluster: &Cluster, side: Side, new: &NewVoter
             return Ok(());
         }
         let directory = new.directory_id;
-        Err(CliError::failed(format!("controller {id} with directory ID {directory} is not a caught-up observer"))
+        Err(ActionError::failed(format!("controller {id} with directory ID {directory} is not a caught-up observer"))
             .with_hint("start it, and wait until `logbus quorum describe -o wide` lists it without lag"))
     })
     .await
 }
 
 /// Checks that a majority of the voters other than `id` contacts the leader after it reported `before`.
-pub(super) async fn check_majority(cluster: &Cluster, side: Side, before: &Quorum, id: i32) -> Result<(), CliError> {
+pub(super) async fn check_majority(cluster: &Cluster, side: Side, before: &Quorum, id: i32) -> Result<()> {
     poll(cluster, side, |now| {
         let remaining: Vec<&Replica> = now.voters.iter().filter(|voter| voter.id != id).collect();
         let silent = remaining.iter().filter(|voter| voter.id != now.leader_id && !has_fetched_since(before, voter));
@@ -58,7 +58,7 @@ pub(super) async fn check_majority(cluster: &Cluster, side: Side, before: &Quoru
         if silent.len() * 2 < remaining.len() {
             return Ok(());
         }
-        Err(CliError::failed(format!(
+        Err(ActionError::failed(format!(
             "cannot remove controller {id}: the remaining voters would have no majority (not responding: {})",
             silent.join(", ")
         ))
@@ -73,7 +73,7 @@ fn has_fetched_since(before: &Quorum, replica: &Replica) -> bool {
 }
 
 /// Describes the quorum until `check` passes, and returns its last error after [`CONTACT_TIMEOUT`].
-async fn poll(cluster: &Cluster, side: Side, check: impl Fn(&Quorum) -> Result<(), CliError>) -> Result<(), CliError> {
+async fn poll(cluster: &Cluster, side: Side, check: impl Fn(&Quorum) -> Result<()>) -> Result<()> {
     let deadline = Instant::now() + CONTACT_TIMEOUT;
     loop {
         let is_last = Instant::now() >= deadline;

@@ -1,0 +1,61 @@
+//! Compares the typed positions of `consume` with the logs.
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+
+use super::Until;
+use crate::note;
+use logbus_client::{At, Cluster, Isolation, OffsetAt, StartAt};
+use logbus_model::TimestampMs;
+use logbus_text::display;
+
+/// The numbers with 13 digits, which may be times in milliseconds.
+const EPOCH_MS: Range<i64> = 1_000_000_000_000..10_000_000_000_000;
+
+/// Returns where each partition starts, and where the read ends. A number that no log has reached may be a time.
+pub(super) async fn resolve(
+    cluster: &Cluster,
+    partitions: &[At],
+    mut from: StartAt,
+    mut until: Option<Until>,
+) -> (Vec<(At, StartAt)>, Option<Until>) {
+    let offsets = async |at: OffsetAt| -> BTreeMap<At, i64> {
+        let wanted = Vec::from_iter(partitions.iter().map(|partition| (partition.clone(), at)));
+        // The read itself reports a partition that does not respond.
+        let found = cluster.list_offsets(wanted, Isolation::ReadUncommitted).await.unwrap_or_default();
+        found.into_iter().filter_map(|(partition, found)| Some((partition, found.ok()?.offset))).collect()
+    };
+    let is_time = async |n: i64| EPOCH_MS.contains(&n) && offsets(OffsetAt::Latest).await.values().all(|end| *end < n);
+    if let StartAt::Offset(n) = from
+        && is_time(n).await
+    {
+        from = StartAt::Time(TimestampMs(n));
+    }
+    if let Some(Until::Offset(n)) = until
+        && is_time(n).await
+    {
+        until = Some(Until::Time(n));
+    }
+    let mut starts = BTreeMap::from_iter(partitions.iter().map(|partition| (partition.clone(), from)));
+    match from {
+        StartAt::Time(time) => note::time(time.0, false),
+        StartAt::Offset(wanted) => {
+            let (first, last) = tokio::join!(offsets(OffsetAt::Earliest), offsets(OffsetAt::Latest));
+            let later = Vec::from_iter(first.into_iter().filter(|(_, start)| *start > wanted));
+            starts.extend(later.iter().map(|(partition, _)| (partition.clone(), StartAt::Earliest)));
+            let shorter = last.into_iter().filter(|(_, end)| *end < wanted);
+            starts.extend(shorter.map(|(partition, end)| (partition, StartAt::Offset(end))));
+            warn_of_later_starts(wanted, &later);
+        }
+        _ => {}
+    }
+    (Vec::from_iter(starts), until)
+}
+
+fn warn_of_later_starts(wanted: i64, later: &[(At, i64)]) {
+    let place = |((topic, index), start): &(At, i64)| format!("{topic}-{index} at {}", display::grouped(*start));
+    if !later.is_empty() {
+        let (wanted, places) = (display::grouped(wanted), logbus_actions::list(later.iter().map(place)));
+        note::warn(&[format!("offset {wanted} was deleted, so the read starts later: {places}")]);
+    }
+}
