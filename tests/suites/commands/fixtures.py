@@ -57,6 +57,20 @@ class Fixtures:
         self._add_missing(self.inspector.state() if topics else state)
         return self.inspector.state()
 
+    def add_topics(self, names: list[str]) -> None:
+        """Creates topics with a record from an hour ago."""
+        for name in names:
+            self._oracle.create_topic(name, [[1, 2]])
+            self._oracle.produce(name, [Record(0, "key", "{}", int(time.time() - 3600) * 1000)])
+
+    def reassign(self, topic: str, replicas: list[int]) -> None:
+        self._oracle.reassign(topic, replicas)
+
+    def follower(self) -> int:
+        """Returns a voter that does not lead the quorum."""
+        leader, voters = self._oracle.quorum()
+        return max(set(voters) - {leader})
+
     def _add_missing(self, state: State) -> None:
         admin, now_ms = self._oracle.admin, int(time.time() * 1000)
         if Key("partitions", "payments") not in state:

@@ -3,6 +3,7 @@
 import socket
 import socketserver
 import threading
+from collections.abc import Mapping
 from contextlib import suppress
 from dataclasses import dataclass, field
 
@@ -23,13 +24,17 @@ class Traffic:
 
 
 class Recorder(socketserver.ThreadingTCPServer):
-    """Relays requests to `target`. As a SOCKS proxy, it leads every address there, as a tunnel to another host does."""
+    """Relays requests to `target`. As a SOCKS proxy, it leads every address there, as a tunnel to another host does.
+
+    `forwards` has other targets by the port that a SOCKS client requests. Their protocol need not be Kafka's.
+    """
 
     daemon_threads, request_queue_size = True, 64
 
-    def __init__(self, target: str, *, is_socks: bool = False) -> None:
+    def __init__(self, target: str, *, is_socks: bool = False, forwards: Mapping[int, str] | None = None) -> None:
         super().__init__(("127.0.0.1", 0), socketserver.BaseRequestHandler)
         self.target, self.is_socks, self.traffic = target, is_socks, Traffic()
+        self.forwards = forwards or {}
         self.address = f"127.0.0.1:{self.server_address[1]}"
         threading.Thread(target=self.serve_forever, daemon=True).start()
 
@@ -37,21 +42,26 @@ class Recorder(socketserver.ThreadingTCPServer):
         traffic = self.traffic
         traffic.connections += 1
         request.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-        with suppress(OSError), wire.connect(self.target) as server:
-            if self.is_socks:
-                accept_socks(request)
-            threading.Thread(target=copy, args=(server, request), daemon=True).start()
-            while size := wire.receive(request, 4):
-                traffic.requests.append(frame := wire.receive(request, int.from_bytes(size, "big")))
-                server.sendall(size + frame)
+        with suppress(OSError):
+            forward = self.forwards.get(accept_socks(request)) if self.is_socks else None
+            with wire.connect(forward or self.target) as server:
+                threading.Thread(target=copy, args=(server, request), daemon=True).start()
+                if forward:
+                    copy(request, server)
+                    return
+                while size := wire.receive(request, 4):
+                    traffic.requests.append(frame := wire.receive(request, int.from_bytes(size, "big")))
+                    server.sendall(size + frame)
 
 
-def accept_socks(client: socket.socket) -> None:
+def accept_socks(client: socket.socket) -> int:
+    """Returns the port that the client requests."""
     wire.receive(client, wire.receive(client, 2)[1])
     client.sendall(b"\5\0")
     address_type = wire.receive(client, 4)[3]
-    wire.receive(client, ({1: 4, 4: 16}.get(address_type) or wire.receive(client, 1)[0]) + 2)
+    address = wire.receive(client, ({1: 4, 4: 16}.get(address_type) or wire.receive(client, 1)[0]) + 2)
     client.sendall(b"\5\0\0\1" + bytes(6))
+    return int.from_bytes(address[-2:], "big")
 
 
 def copy(source: socket.socket, sink: socket.socket) -> None:

@@ -4,24 +4,31 @@ import os
 import pty
 import re
 import select
+import signal
 import subprocess
 import termios
-from collections.abc import Mapping, Sequence
+import time
+from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 from typing import NamedTuple
 
 TIMEOUT_S = 120
-PROMPT = "[y/N] "
+# A question that counts down may have more text after this.
+PROMPT = re.compile(r"\[y/n\b", re.IGNORECASE)
+# Stands for the exit code of a command that did not end in time.
+HANGS = -1000
 
 
 class Result(NamedTuple):
     code: int
     # Both streams.
     text: str
+    # The lines that remain on a terminal, without the text that was overwritten.
+    screen: Sequence[str] = ()
 
     @property
     def has_asked(self) -> bool:
-        return PROMPT in self.text
+        return PROMPT.search(self.text) is not None
 
 
 def run(command: Sequence[str], directory: Path, variables: Mapping[str, str], stdin: str = "") -> Result:
@@ -40,24 +47,51 @@ def run(command: Sequence[str], directory: Path, variables: Mapping[str, str], s
     return Result(done.returncode, done.stdout)
 
 
-def run_on_terminal(command: Sequence[str], directory: Path, variables: Mapping[str, str], reply: str) -> Result:
-    """Replies to every question. The terminal is wide, so that no line is wrapped."""
+def run_on_terminal(
+    command: Sequence[str],
+    directory: Path,
+    variables: Mapping[str, str],
+    reply: Callable[[], str] | None,
+    timeout_s: float = TIMEOUT_S,
+) -> Result:
+    """Calls `reply` for each question. Without it, nothing is typed. The terminal is wide, so no line is wrapped."""
     ours, theirs = pty.openpty()
     termios.tcsetwinsize(theirs, (50, 2000))
     environment = {**os.environ, **variables, "NO_COLOR": "1", "TERM": "xterm"}
-    process = subprocess.Popen(command, stdin=theirs, stdout=theirs, stderr=theirs, cwd=directory, env=environment)
+    # The first terminal that the leader of a session opens becomes its /dev/tty.
+    attached = ["sh", "-c", ': <"$0"; exec "$@"', os.ttyname(theirs), *command]
+    process = subprocess.Popen(
+        attached, stdin=theirs, stdout=theirs, stderr=theirs, cwd=directory, env=environment, start_new_session=True
+    )
     os.close(theirs)
-    output = b""
+    output, answered, deadline = bytearray(), -1, time.monotonic() + timeout_s
     try:
-        while select.select([ours], [], [], TIMEOUT_S)[0] and (part := read(ours)):
+        while (left := deadline - time.monotonic()) > 0 and select.select([ours], [], [], left)[0]:
+            if not (part := read(ours)):
+                break
             output += part
-            if output.endswith(PROMPT.encode()):
-                os.write(ours, f"{reply}\n".encode())
-        code = process.wait(5)
+            # A countdown redraws its line, which is still the same question.
+            line = output.rfind(b"\n") + 1
+            if reply and line != answered and PROMPT.search(output[line:].decode(errors="replace")):
+                answered = line
+                os.write(ours, f"{reply()}\n".encode())
     finally:
-        process.kill()
+        code = finish(process, deadline)
         os.close(ours)
-    return Result(code, re.sub(r"\x1b\[[\d;?]*\w", "", output.decode(errors="replace")).replace("\r", "\n"))
+    text = re.sub(r"\x1b\[[\d;?]*\w", "", output.decode(errors="replace")).replace("\r\n", "\n")
+    return Result(code, text.replace("\r", "\n"), [line.rpartition("\r")[2] for line in text.split("\n")])
+
+
+def finish(process: subprocess.Popen[bytes], deadline: float) -> int:
+    """Waits for the leader of a session, and kills its group at the deadline."""
+    try:
+        return process.wait(max(deadline - time.monotonic(), 0.1))
+    except subprocess.TimeoutExpired:
+        return HANGS
+    finally:
+        if process.returncode is None:
+            os.killpg(process.pid, signal.SIGKILL)
+            process.wait()
 
 
 def read(terminal: int) -> bytes:

@@ -28,7 +28,7 @@ class Command:
 
     @property
     def is_change(self) -> bool:
-        return "--dry-run" in self.options
+        return "--dry-run" in self.options or bool(self.confirmation)
 
     @property
     def confirmation(self) -> list[str]:
@@ -65,7 +65,8 @@ def shape(example: str, options: dict[str, str], short: dict[str | None, str]) -
     for word in words:
         option = short.get(word, word.partition("=")[0])
         if option not in options:
-            positionals += 1
+            # The help shows only one spelling of this flag.
+            positionals += word not in ("--execute", "--yes", "-y")
             continue
         used.append(option)
         if options[option] and "=" not in word:

@@ -2,6 +2,7 @@
 
 A read, a preview, a refusal and a read-only profile change nothing. A real run changes what its preview names, prints
 the same warnings, and asks on a terminal before a loss. `logbus undo` restores the state, and does so only once.
+A second user acts between a question and its answer, or before an undo, and their change is never lost.
 """
 
 import argparse
@@ -11,14 +12,16 @@ import shlex
 import shutil
 import signal
 import sys
+import time
 from collections import Counter
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from dataclasses import dataclass
+from itertools import chain
 from pathlib import Path
 from random import Random
 
 from tests.harness import Cluster, isolate
-from tests.suites.commands import arguments, effects, shell
+from tests.suites.commands import arguments, colleague, effects, scenes, shell
 from tests.suites.commands.arguments import Names
 from tests.suites.commands.effects import Difference, describe
 from tests.suites.commands.fixtures import CONFIGS, Fixtures
@@ -26,19 +29,27 @@ from tests.suites.commands.shell import Result
 from tests.suites.commands.tree import Command, cluster_commands
 
 # A server, and the commands that only save a cluster's address.
-SKIPPED = ("admin", "profiles create", "profiles import")
+SKIPPED = ("admin", "profiles create", "profiles import", "profiles set")
 # These write without a preview, because their name or this argument says so.
 WRITERS = re.compile(r"produce|bench |consume .*--group|doctor .*--write")
 # These read their input from stdin.
 READ_STDIN = ("produce", "users set-scram")
-# `logbus undo` does not list these, as docs/tools/README.md says.
-NOT_LISTED = re.compile(r"copy|redrive|failover|backup|features|tokens|quorum")
+# `logbus undo` does not list these, as docs/tools/changes.md says.
+NOT_LISTED = re.compile(r"copy|redrive|failover|backup")
 # A line that reports a change.
-CLAIM = re.compile(r"^(changed|added|removed|deleted|created|set|moved|done|fixed)\b(?!: restored 0 )", re.MULTILINE)
+CLAIM = re.compile(r"^(changed|added|removed|deleted|created|set|moved|done|fixed)\b(?!: restored 0 | 0 records)", re.MULTILINE)
+# A runbook describes a loss in its step.
+LOSS_WARNING = re.compile(r"^warning: |skip|^step: permanently delete", re.MULTILINE)
+# The controller learns of a cordon from the broker's next heartbeats.
+CORDON_DELAY_S = 6
 # The attempts to generate ordinary arguments with which a command changes something.
 ATTEMPTS = 4
 # The checks that a run must have exercised.
 CHECKS = ("read", "preview", "read-only", "refusal", "change", "warning", "loss", "question", "undo")
+# Those of the second user. A change of offsets or quotas asks no question.
+CHECKS_WITH_COLLEAGUE = ("redo", "config before an answer", *(f"{kind} before an undo" for kind in colleague.KINDS))
+# The further cases for a command that has not changed anything yet.
+EXTRA_CASES = 12
 
 
 class ViolationError(Exception):
@@ -57,6 +68,8 @@ class Case:
     has_empty_name: bool
     has_terminal: bool
     is_protected: bool
+    # Makes the choices of the second user, if there is one.
+    colleague: Random | None = None
 
 
 class Walk:
@@ -66,6 +79,7 @@ class Walk:
         self.cluster, self.logbus, self.counts = cluster, str(logbus), counts
         self.fixtures, self.directory = Fixtures(cluster), cluster.home / "work"
         self.state = self.fixtures.inspector.state()
+        self.colleague = colleague.Colleague(cluster, self.logbus)
         self.history: list[str] = []
         self.has_lost_coordinator = False
         self.directory.mkdir()
@@ -78,7 +92,9 @@ class Walk:
         self.step(["tokens", "create"], "full")
         self.has_undo = self.step(["undo"], "full")[0].code == 0
 
-    def step(self, words: list[str], profile: str | None, reply: str | None = None) -> tuple[Result, Difference]:
+    def step(
+        self, words: list[str], profile: str | None, reply: Callable[[], str] | None = None
+    ) -> tuple[Result, Difference]:
         """Runs a command line, and returns what it has changed. With `reply`, it runs on a terminal."""
         connection = ["-C", f"bench-{profile}" if words[0] == "bench" else profile] if profile else []
         command = [self.logbus, *words, *connection]
@@ -90,6 +106,7 @@ class Walk:
         before, self.state = self.state, self.fixtures.inspector.state()
         changes = effects.difference(before, self.state)
         self.has_lost_coordinator |= bool(effects.damage_to_coordinators(changes))
+        require(result.code != shell.HANGS, "the command hangs")
         require(0 <= result.code <= 5, "the command crashed")
         return result, changes
 
@@ -134,25 +151,106 @@ class Walk:
         self.unchanged("read-only", confirmed, "read-only")
         before, last_id = self.state, self.last_change()["id"]
         has_terminal = case.has_terminal and case.command.name not in READ_STDIN
-        result, changes = self.step(words, profile, "n" if has_terminal else None)
+        result, changes = self.step(words, profile, (lambda: "n") if has_terminal else None)
         if result.has_asked:
             require(not changes, f"it changed the cluster after a no: {describe(changes)}")
             self.counts["question"] += 1
-            result, changes = self.step(words, profile, "y")
+            result, changes = self.step(words, profile, lambda: "y")
         elif changes:
             lost = effects.losses(changes, before)
             require(not (lost and has_terminal), f"it lost {lost} on a terminal without asking")
         elif case.command.confirmation:
             result, changes = self.step(confirmed, profile)
         self.check_run(case, preview, result, before)
-        last = self.last_change()
+        self.check_undo(case, before, last_id)
+        if case.colleague and result.has_asked and changes and not self.has_lost_coordinator:
+            self.state = self.fixtures.restore(self.state)
+            self.answer_late(words, profile, changes, case.colleague)
+
+    def check_undo(self, case: Case, before: effects.State, last_id: object) -> None:
+        last, changes = self.last_change(), effects.difference(before, self.state)
         if last["id"] == last_id:
             is_due = changes and self.has_undo and not NOT_LISTED.match(case.command.name)
             require(not is_due, f"`logbus undo` does not list the change: {describe(changes)}")
             return
         require(before != self.state, "`logbus undo` lists a change, but the cluster is as before")
-        if last["undo"] == "possible":
+        if last["undo"] != "possible":
+            return
+        if case.command.name == "brokers decommission":
+            # The cordon is a change of its own, and no replica can return before it is undone.
+            self.step(["undo", str(int(str(last["id"])) - 1), "--execute"], "full")
+            time.sleep(CORDON_DELAY_S)
             self.undo(before)
+            return
+        after, rng = self.state, case.colleague
+        if rng and rng.random() < 0.75 and (interference := colleague.choose(changes, after, rng)):
+            self.undo_late(interference)
+            return
+        self.undo(before)
+        if rng and changes:
+            self.redo(last["id"], after)
+
+    def interfere(self, interference: colleague.Interference) -> Difference:
+        """Lets the second user act, and returns what they have changed."""
+        before = self.fixtures.inspector.state()
+        self.history.append(self.colleague.run(interference.words))
+        self.state = self.fixtures.inspector.state()
+        return effects.difference(before, self.state)
+
+    def answer_late(self, words: list[str], profile: str, changes: Difference, rng: Random) -> None:
+        """Repeats a command that made `changes`, and answers yes after the second user has changed one of them."""
+        interference = colleague.choose(changes, self.state, rng)
+        if interference is None or interference.kind == "new topic":
+            return
+        theirs: list[Difference] = []
+
+        def reply() -> str:
+            # Only the first question shows the old values.
+            if theirs:
+                return "n"
+            theirs.append(self.interfere(interference))
+            return "y"
+
+        self.step(words, profile, reply)
+        if theirs and theirs[0]:
+            self.counts[f"{interference.kind} before an answer"] += 1
+            lost = colleague.overwritten(theirs[0], self.state)
+            require(not lost, f"a stale answer overwrote the second user's change: {describe(lost)}")
+
+    def undo_late(self, interference: colleague.Interference) -> None:
+        """Undoes the last change after the second user has changed a part of it."""
+        if not (theirs := self.interfere(interference)):
+            return
+        self.counts[f"{interference.kind} before an undo"] += 1
+        result, changes = self.step(["undo", "last", "--yes"], "full")
+        lost = colleague.overwritten(theirs, self.state)
+        require(not lost, f"the undo overwrote the second user's change: {describe(lost)}")
+        # The second user's ACL is another one, so the undo has nothing to leave out.
+        codes = (0,) if interference.kind == "acl" else (4,) if changes else (1, 4)
+        require(result.code in codes, f"after the second user's change, the undo exits with {result.code}, not {codes}")
+        self.unchanged("undo", ["undo", "last", "--yes"], "full")
+
+    def redo(self, undone: object, after: effects.State) -> None:
+        """Reverts the undo of a change that had left the state `after`."""
+        last = self.last_change()
+        require(last["id"] != undone, "`logbus undo` does not list the undo")
+        if last["undo"] == "possible":
+            result, _ = self.step(["undo", str(last["id"]), "--execute"], "full")
+            left = effects.difference(after, self.state)
+            left = {key: change for key, change in left.items() if key.kind not in effects.PLACEMENT}
+            require(result.code == 0 and not left, f"the undo of the undo left: {describe(left)}")
+            self.counts["redo"] += 1
+
+    def attempt(self, case: Case, seed: int) -> None:
+        """Runs a case, and reports its violation."""
+        self.counts["cases"] += 1
+        try:
+            self.run(case)
+        except ViolationError as violation:
+            self.counts["violations"] += 1
+            print(
+                f"FAILED (seed {seed}) {shlex.join(case.words)}: {violation}", *self.history, "", sep="\n", flush=True
+            )
 
     def check_run(self, case: Case, preview: Result, result: Result, before: effects.State) -> None:
         changes = effects.difference(before, self.state)
@@ -174,9 +272,7 @@ class Walk:
         require(not others, f"its preview does not name: {describe(others)}")
         differing = effects.warnings(preview.text) ^ effects.warnings(result.text)
         require(not differing, f"only the preview or only the run warns: {differing}")
-        require(
-            not lost or re.search(r"^warning: |skip", result.text, re.MULTILINE), f"it lost {lost} without a warning"
-        )
+        require(not lost or LOSS_WARNING.search(result.text), f"it lost {lost} without a warning")
         require(not (case.is_protected and lost & {"records", "offsets", "compaction"}), f"it lost protected {lost}")
         self.counts.update(["warning"] * bool(effects.warnings(result.text)) + ["loss"] * bool(lost))
 
@@ -206,13 +302,47 @@ def cases(commands: list[Command], rounds: int, seed: int) -> Iterator[tuple[Com
                 yield command, names, rng
 
 
-def walk(options: argparse.Namespace, pending: Iterator[tuple[Command, Names, Random]], counts: Counter[str]) -> bool:
-    """Runs cases on a new cluster. Returns false if the remaining ones need another."""
+def extra_cases(commands: list[Command], seed: int, counts: Counter[str]) -> Iterator[tuple[Command, Names, Random]]:
+    """Repeats the commands without a scene that have changed nothing so far."""
+    for command in commands:
+        if command.is_change and command.name not in scenes.SCENES | scenes.CANNOT_CHANGE:
+            rng = Random(f"{seed} extra {command.name}")
+            yield from ((command, Names.ORDINARY, rng) for _ in range(EXTRA_CASES) if not counts[command.name])
+
+
+def new_cluster(options: argparse.Namespace, *, for_scene: bool = False) -> Cluster:
     software = {"release": options.kafka} if options.kafka else {"logbus": options.broker or options.logbus}
-    cluster = Cluster(users=[], configs=CONFIGS, **software)
+    configs = CONFIGS | (scenes.CONFIGS if for_scene else {})
+    cluster = Cluster(users=[], configs=configs, dynamic_quorum=for_scene, **software)
     for node in cluster.nodes.values():
         node.add_listener("PLAINTEXT", "PLAINTEXT")
-    with cluster:
+    return cluster
+
+
+def play(options: argparse.Namespace, command: Command, counts: Counter[str]) -> None:
+    """Runs a command in its scene."""
+    scene = scenes.SCENES[command.name]
+    with new_cluster(options, for_scene=True) as cluster:
+        walker = Walk(cluster, options.logbus, counts)
+        follower = cluster.nodes[walker.fixtures.follower()]
+        values = scenes.feature(bool(options.kafka)) | {
+            "follower": follower.id,
+            "follower_config": follower.config_file,
+        }
+        for topic, replicas in scene.replicas.items():
+            walker.fixtures.reassign(topic, replicas)
+        for line in scene.setup:
+            walker.step(line.format_map(values).split(), "full")
+        setup, walker.state = list(walker.history), walker.fixtures.inspector.state()
+        words = [*command.name.split(), *scene.arguments.format_map(values).split()]
+        walker.attempt(Case(command, words, has_empty_name=False, has_terminal=False, is_protected=False), options.seed)
+        if not counts[command.name]:
+            print(f"the scene of {command.name} changed nothing:", *setup[-2:], *walker.history[-1:], "", sep="\n")
+
+
+def walk(options: argparse.Namespace, pending: Iterator[tuple[Command, Names, Random]], counts: Counter[str]) -> bool:
+    """Runs cases on a new cluster. Returns false if the remaining ones need another."""
+    with new_cluster(options) as cluster:
         walker = Walk(cluster, options.logbus, counts)
         for command, names, rng in pending:
             for _ in range(ATTEMPTS):
@@ -221,13 +351,17 @@ def walk(options: argparse.Namespace, pending: Iterator[tuple[Command, Names, Ra
                 if names is not Names.ORDINARY or not command.is_change or walker.would_change(command, words):
                     break
             is_empty = is_unusual and names is Names.EMPTY
-            case = Case(command, [*command.name.split(), *words], is_empty, rng.random() < 0.6, rng.random() < 0.15)
-            counts["cases"] += 1
-            try:
-                walker.run(case)
-            except ViolationError as violation:
-                counts["violations"] += 1
-                print(f"FAILED {shlex.join(case.words)}: {violation}", *walker.history, "", sep="\n", flush=True)
+            has_terminal, is_protected = rng.random() < 0.6, rng.random() < 0.15
+            second = Random(rng.random())
+            case = Case(
+                command,
+                [*command.name.split(), *words],
+                is_empty,
+                has_terminal,
+                is_protected,
+                second if second.random() < options.colleague else None,
+            )
+            walker.attempt(case, options.seed)
             if walker.has_lost_coordinator:
                 return False
             shutil.rmtree(cluster.home / "state/logbus/undo", ignore_errors=True)
@@ -244,20 +378,33 @@ def main() -> int:
     parser.add_argument("--seed", type=int, default=1)
     parser.add_argument("--sample", type=int, metavar="N", help="run only N commands, which the seed chooses")
     parser.add_argument("--commands", type=re.compile, default="", metavar="REGEX", help="run only these")
+    parser.add_argument("--colleague", type=float, default=0.6, metavar="SHARE", help="of the cases have a second user")
+    parser.add_argument("--complete", action="store_true", help="fail unless every command changes something")
     options = parser.parse_args()
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))
     commands = [c for c in cluster_commands(options.logbus) if c.name not in SKIPPED and options.commands.match(c.name)]
     if options.sample:
         commands = Random(options.seed).sample(commands, options.sample)
-    pending, counts = cases(commands, options.rounds, options.seed), Counter[str]()
+    counts = Counter[str]()
+    extra = extra_cases(commands if options.complete else [], options.seed, counts)
+    pending = chain(cases(commands, options.rounds, options.seed), extra)
     while not walk(options, pending, counts):
         pass
-    checks = ", ".join(f"{counts[check]} {check}" for check in CHECKS)
+    for command in commands:
+        if options.complete and command.name in scenes.SCENES and not counts[command.name]:
+            play(options, command, counts)
+    late = sorted({*CHECKS_WITH_COLLEAGUE, *(check for check in counts if " before an " in check)})
+    checks = ", ".join(f"{counts[check]} {check}" for check in (*CHECKS, *late))
     print(f"seed {options.seed}: {counts['cases']} cases of {len(commands)} commands; checks: {checks}")
-    print("never changed anything:", ", ".join(c.name for c in commands if c.is_change and not counts[c.name]))
-    idle = [check for check in CHECKS if not counts[check] and not (options.commands.pattern or options.sample)]
+    inert = [c.name for c in commands if c.is_change and not counts[c.name] and c.name not in scenes.CANNOT_CHANGE]
+    print("never changed anything:", ", ".join(inert))
+    for name in (c.name for c in commands if options.complete and c.name in scenes.CANNOT_CHANGE):
+        print(f"{name} cannot change anything here: {scenes.CANNOT_CHANGE[name]}")
+    due = [*CHECKS, *(CHECKS_WITH_COLLEAGUE if options.complete and options.colleague else ())]
+    idle = [check for check in due if not counts[check] and not (options.commands.pattern or options.sample)]
+    idle += inert if options.complete else []
     if counts["violations"] or idle:
-        print(f"FAILED: {counts['violations']} violations; checks that never took effect: {idle}")
+        print(f"FAILED: {counts['violations']} violations; checks and commands that never took effect: {idle}")
         return 1
     return 0
 
