@@ -62,14 +62,23 @@ fn unused_resources_are_listed_with_a_reason_and_a_script() {
     }
     assert!(text.contains("\n# logbus topics delete 'never'"), "an empty topic may be new: {text}");
     assert_eq!(done(&broker, "topics list -o name"), "idle\nnever\nused\n", "a report deletes nothing");
+    let path = format!("{}:/usr/bin:/bin", logbus_bin().parent().unwrap().display());
+    let run_script = || {
+        let mut shell = std::process::Command::new("sh");
+        command_result(shell.arg(&script).env_clear().env("PATH", &path).output().unwrap())
+    };
+    let assert_stops = || {
+        let ran = run_script();
+        assert!(ran.code == 1 && ran.err.contains("topic idle is gone, or may be in use again"), "{}", ran.err);
+        assert_eq!(done(&broker, "topics list -o name"), "idle\nnever\nused\n");
+    };
+    done(&broker, "configs set --topic idle cleanup.policy=compact");
+    assert_stops();
+    done(&broker, "configs unset --topic idle cleanup.policy");
     // However slowly the script starts, this record is recent.
     let recent = batch_of(b"new", TimestampMs(TimestampMs::now().0 + 600_000));
     assert_eq!(TestClient::connect(&broker.bootstrap()).produce("idle", 0, recent).error_code, 0);
-    let path = format!("{}:/usr/bin:/bin", logbus_bin().parent().unwrap().display());
-    let mut shell = std::process::Command::new("sh");
-    let ran = command_result(shell.arg(&script).env_clear().env("PATH", path).output().unwrap());
-    assert!(ran.code == 1 && ran.err.contains("topic idle is gone, or no longer stale"), "{}", ran.err);
-    assert_eq!(done(&broker, "topics list -o name"), "idle\nnever\nused\n");
+    assert_stops();
 }
 
 #[test]

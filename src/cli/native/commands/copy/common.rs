@@ -14,7 +14,7 @@ use logbus_java_regex::{JavaRegex, SyntaxError};
 use logbus_mirror::StateLock;
 use logbus_model::TimestampMs;
 use logbus_registry::{RegistryClient, URL_CONFIG};
-use logbus_settings::{Inputs, Source};
+use logbus_settings::{Inputs, ProfileChoice, Source};
 use logbus_transfer::copy::{Filter, Job, Options, Partitioning, Resume, Route, Until};
 use logbus_transfer::transfer::{IdConflict, SchemaTransfer};
 
@@ -153,7 +153,16 @@ impl Common {
             }
             None => (source.clone(), properties.clone()),
             Some(list) => {
-                let (mut config, _) = self.connect.settings_for(Some(list))?;
+                let (mut config, applied) = self.connect.settings_for(Some(list))?;
+                if let Some((name, ProfileChoice::Current)) = self.connect.resolve()?.profile
+                    && applied.get("security.protocol").is_some_and(|protocol| protocol.starts_with("SASL"))
+                    && applied.get("bootstrap.servers") != Some(list)
+                {
+                    note::warn(&[format!(
+                        "{list} gets the credentials of the current profile {name}; --to-profile or \
+                         --to-command-config gives it its own"
+                    )]);
+                }
                 if config.route().is_tunneled() {
                     let route = config.route();
                     note::warn(&[format!(

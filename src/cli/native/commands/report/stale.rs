@@ -13,6 +13,8 @@ use crate::table::Table;
 use logbus_model::{TimestampMs, plural, shell_quoted};
 use logbus_ops::report::stale::{self, Kind, QualifiedReport, Report, Stale, StaleReason};
 
+const CAVEAT_PREFIX: &str = "; but ";
+
 /// Find topics and groups that appear to be unused
 #[derive(Debug, clap::Args)]
 #[command(
@@ -109,7 +111,7 @@ const fn kind(kind: Kind) -> &'static str {
 }
 
 fn reason(row: &Row, style: Style) -> String {
-    let caveat = row.caveat().map(|caveat| format!("; but {caveat}")).unwrap_or_default();
+    let caveat = row.caveat().map(|caveat| format!("{CAVEAT_PREFIX}{caveat}")).unwrap_or_default();
     format!("{}{caveat}", reason_text(&row.stale.why, style))
 }
 
@@ -142,7 +144,7 @@ fn table(found: &[Row], style: Style) -> Table {
 /// Returns a script with one delete command per resource, each below its reason. `cluster` contains the connection
 /// options. Commands for resources that may still be in use are commented out.
 fn script(found: &[Row], older_than_ms: i64, cluster: &str) -> String {
-    let has_topics = found.iter().any(|row| row.stale.kind == Kind::Topic);
+    let has_topics = found.iter().any(|row| row.stale.kind == Kind::Topic && row.caveat().is_none());
     let mut text = if has_topics { recheck(older_than_ms, cluster) } else { String::new() };
     for row @ Row { stale: item, .. } in found {
         let name = shell_quoted(&item.name);
@@ -152,7 +154,8 @@ fn script(found: &[Row], older_than_ms: i64, cluster: &str) -> String {
         } else {
             format!(" {name}{cluster} --execute")
         };
-        let check = if item.kind == Kind::Topic { format!("{comment}still_stale {name}\n") } else { String::new() };
+        let is_checked = item.kind == Kind::Topic && row.caveat().is_none();
+        let check = if is_checked { format!("still_stale {name}\n") } else { String::new() };
         text.push_str(&format!(
             "# {}\n{check}{comment}logbus {}s delete{arguments}\n",
             reason(row, Style::Human),
@@ -167,10 +170,11 @@ fn script(found: &[Row], older_than_ms: i64, cluster: &str) -> String {
 /// Defines `still_stale`, because a script runs long after its report. CSV has a quote before a leading hyphen.
 fn recheck(older_than_ms: i64, cluster: &str) -> String {
     format!(
-        r#"stale=$(logbus report stale --older-than {older_than_ms}ms -o csv --columns kind,name{cluster}) || [ $? = 4 ]
+        r#"stale=$(logbus report stale --older-than {older_than_ms}ms -o csv --columns kind,name,why{cluster}) || [ $? = 4 ]
+stale=$(printf '%s\n' "$stale" | grep -Fv '{CAVEAT_PREFIX}' | cut -d, -f1,2)
 still_stale() {{
     printf '%s\n' "$stale" | grep -Fqx -e "topic,$1" -e "topic,'$1" && return
-    echo "error: topic $1 is gone, or no longer stale; write this script again" >&2
+    echo "error: topic $1 is gone, or may be in use again; write this script again" >&2
     exit 1
 }}
 "#
