@@ -42,6 +42,11 @@ SCENES = {
     "features upgrade": Scene("{feature}={high}", [DOWNGRADE]),
     "groups undo-reset": Scene("billing", ["groups reset-offsets billing --topic orders --to-latest --execute"]),
     "partitions elect": Scene("orders:0", replicas={"orders": [2, 1]}),
+    "partitions move-dir": Scene(
+        "orders:0 --broker 1 --to {home}/data2",
+        ["partitions move-dir orders:0 --broker 1 --to {home}/data"],
+        replicas={"orders": [1, 2]},
+    ),
     "quorum add": Scene("--config {follower_config}", ["quorum remove {follower} --execute"]),
     "quorum remove": Scene("{follower}"),
     "quotas unset": Scene("--user carol producer_byte_rate"),

@@ -328,6 +328,7 @@ def play(options: argparse.Namespace, command: Command, counts: Counter[str]) ->
         values = scenes.feature(bool(options.kafka)) | {
             "follower": follower.id,
             "follower_config": follower.config_file,
+            "home": cluster.nodes[1].home,
         }
         for topic, replicas in scene.replicas.items():
             walker.fixtures.reassign(topic, replicas)
