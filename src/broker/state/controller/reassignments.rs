@@ -140,7 +140,10 @@ fn cancel(
         let text = "Invalid replica assignment: addingReplicas contains all replicas.";
         return Err(Refusal::new(ErrorCode::InvalidReplicaAssignment, text));
     };
-    if isr.is_empty() {
+    // With ELR, the ISR of an offline partition is empty. Without it, these replicas would have stayed in the ISR.
+    let electable =
+        [&partition.isr[..], partition.elr(), partition.last_known_elr()].into_iter().find(|ids| !ids.is_empty());
+    if electable.is_some_and(|ids| !ids.iter().any(|id| replicas.contains(id))) {
         if !edits.allows_unclean() {
             let text = format!(
                 "Unable to revert partition assignment for {}:{index} because it would require an unclean leader election.",

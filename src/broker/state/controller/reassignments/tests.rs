@@ -183,6 +183,18 @@ fn unclean_cancellation_requires_topic_config() {
 }
 
 #[test]
+fn the_reassignment_of_an_offline_partition_can_be_cancelled() {
+    let mut cluster = orders(2, &[1]);
+    assert_eq!(cluster.image.features().level(ELR_FEATURE), 1);
+    reassign(&mut cluster, &[2]);
+    fence(&mut cluster, 1);
+    assert_eq!((raw(&state(&cluster).isr), raw(state(&cluster).elr())), (vec![], vec![1]));
+    assert_eq!(cancel_reassignment(&mut cluster), (0, None));
+    let after = state(&cluster);
+    assert_eq!((raw(&after.replicas), raw(after.elr()), after.leader), (vec![1], vec![1], BrokerId(-1)));
+}
+
+#[test]
 fn completes_after_a_removing_replica_is_fenced() {
     let mut cluster = orders(3, &[1, 2]);
     reassign(&mut cluster, &[1, 3]);
