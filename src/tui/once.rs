@@ -73,6 +73,7 @@ pub(super) async fn poll_twice(
     if let Ok(Ok(Some(inventory))) = polled {
         model.picture.take_inventory(inventory, model.picture.now);
     }
+    model.picture.take_plans(source.plans());
     model.picture.take_notices(source.notices().await);
     for (cluster, connectors) in connect_polls {
         let result = connectors.await.unwrap_or_else(|error| Err(error.to_string()));

@@ -312,6 +312,9 @@ async fn run_live(
             is_urgent |= !matches!(more, Some(Event::Looked(_)));
             model = handle(model, more);
         }
+        if !model.ui.frozen {
+            model.picture.take_plans(source.plans());
+        }
         model.tape = tape.map(|tape| !tape.has_failed());
         searcher.sync(&mut model, source);
         for effect in std::mem::take(&mut model.effects) {

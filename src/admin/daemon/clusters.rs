@@ -7,6 +7,7 @@ mod evidence;
 pub(crate) mod health;
 pub(crate) mod lag_cache;
 pub(crate) mod monitor;
+mod own_plans;
 pub(crate) mod probe;
 pub(crate) mod recorder;
 mod renewal;
@@ -170,7 +171,7 @@ pub(crate) struct ManagedCluster {
     pub(crate) node_lag: LagCache,
     pub(crate) probe: Probe,
     pub(crate) undo_files: UndoFiles,
-    throttle_watcher: Arc<ReassignmentWatcher>,
+    reassignments: Arc<ReassignmentWatcher>,
     /// The built-in Schema Registry.
     pub(crate) registry: Option<Registry>,
     /// The client for the registry that the properties name.
@@ -186,6 +187,7 @@ impl ManagedCluster {
             registry: config.serves_registry.then(|| Registry::new(config.client.clone(), check_may_delete)),
             external_registry: RwLock::new(registry_client(&config.properties)),
             properties: RwLock::new(config.properties.clone()),
+            reassignments: Arc::new(ReassignmentWatcher::of_daemon(&config.name)),
             alerter: config.alerts.clone().map(Alerter::new),
             config,
             own,
@@ -194,7 +196,6 @@ impl ManagedCluster {
             node_lag: LagCache::default(),
             probe: Probe::default(),
             undo_files: UndoFiles::default(),
-            throttle_watcher: Arc::default(),
         })
     }
 
@@ -206,6 +207,7 @@ impl ManagedCluster {
             logbus_tasks::spawn(renewal::follow(Arc::downgrade(self), read));
         }
         self.probe.start(&self.config);
+        logbus_tasks::spawn(own_plans::resume(Arc::downgrade(self)));
         if let Some(alerter) = &self.alerter {
             alerter.start();
             logbus_tasks::spawn(alerts::feed(Arc::clone(&self.own.monitor), Arc::clone(alerter)));
@@ -231,6 +233,8 @@ impl ManagedCluster {
         self.own.monitor.stop();
         self.callers.stop();
         self.probe.stop();
+        let reassignments = Arc::clone(&self.reassignments);
+        let _ = logbus_tasks::spawn_blocking(move || reassignments.stop()).await;
         self.recorder.finish().await;
         if let Some(alerter) = &self.alerter {
             alerter.stop().await;

@@ -113,6 +113,11 @@ impl<'a> Actions<'a> {
         self.resource = previous;
     }
 
+    /// Records a failure for several resources without printing anything.
+    pub fn all_failed(&mut self, names: impl IntoIterator<Item = String>, reason: &str) {
+        names.into_iter().for_each(|name| self.record(&name, None, Some(reason.to_owned())));
+    }
+
     /// Marks the following actions as started rather than finished: they continue in the background.
     pub fn mark_in_progress(&mut self) {
         self.action = format!("begin to {}", self.action);

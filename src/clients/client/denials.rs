@@ -19,6 +19,8 @@ const RECHECK_INTERVAL: Duration = Duration::from_secs(300);
 pub enum Permission {
     /// Describe on the cluster.
     DescribeCluster,
+    /// DescribeConfigs on the cluster.
+    DescribeBrokerConfigs,
     /// Describe on a topic.
     DescribeTopic(String),
     /// DescribeConfigs on a topic.

@@ -125,6 +125,13 @@ impl Guard {
         Guard { profile: String::new(), read_only: false, refusal: None, protected: Vec::new(), ..self.clone() }
     }
 
+    /// Returns the guard for a topic that logbus keeps for itself. Only a read-only profile restricts that.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn for_own_topic(&self) -> Guard {
+        Guard { grants: None, protected: Vec::new(), ..self.clone() }
+    }
+
     pub(crate) fn without_grants(self) -> Guard {
         Guard { grants: None, ..self }
     }

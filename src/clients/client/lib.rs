@@ -59,9 +59,9 @@ pub use guard::Guard;
 #[doc(hidden)]
 pub use guard::before_unsupported_syntax;
 pub use logbus_grants::glob_matches;
-#[doc(hidden)]
-pub use metadata::is_internal_topic;
 pub use metadata::{Broker, Metadata, Partition, Topic, Topics};
+#[doc(hidden)]
+pub use metadata::{PLAN_TOPIC, is_internal_topic};
 pub use offsets::{At, FoundOffset, Isolation, OffsetAt};
 #[doc(hidden)]
 pub use origin::DEFAULT_CLUSTER_ID;

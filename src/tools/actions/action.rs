@@ -134,4 +134,9 @@ impl Context {
         let ((command_options, connect, registry, watcher, journal), audit) = (Default::default(), Arc::new(drop));
         Context { cluster, role: Role::Admin, command_options, connect, registry, watcher, journal, audit }
     }
+
+    /// Returns how others see the process that runs a reassignment in this context.
+    pub(crate) fn runner_name(&self) -> String {
+        self.watcher.as_ref().map_or_else(logbus_reassignment::user_name, |watcher| watcher.name())
+    }
 }

@@ -7,16 +7,15 @@ mod move_dir;
 mod placement;
 pub mod reassign;
 pub mod throttle;
-pub mod unfinished;
 mod watcher;
 
-pub use cancel::CancelReassignments;
+pub use cancel::{CancelReassignments, CancelledMoves};
 pub use elect::ElectLeaders;
 pub(crate) use goal::read_assignment;
 pub use goal::{Constraints, Goal};
 pub use move_dir::MoveToLogDirs;
 pub use placement::Placement;
-pub use reassign::{Reassign, Reassignment, Running};
+pub use reassign::{Reassign, Reassignment};
 pub use throttle::ChangeThrottles;
 pub use watcher::ReassignmentWatcher;
 

@@ -6,7 +6,8 @@ mod revert;
 mod step;
 mod topic_state;
 
-pub use journal::{ClusterIdentity, Entry, Journal};
+pub use journal::{Entry, Journal};
+pub use logbus_ops::cluster_identity::ClusterIdentity;
 pub use record::{record, record_undo_files};
 pub use revert::{LaterChanges, Reversal, plan};
 pub use step::Step;

@@ -97,6 +97,10 @@ kinds! {
     CoordinatorUnavailable = "coordinator-unavailable",
     /// Partitions are being reassigned.
     Reassigning = "reassigning",
+    /// A reassignment plan has moves left, and no process to start them.
+    PlanStopped = "plan-stopped",
+    /// Brokers have the throttle of a reassignment that has ended.
+    ThrottleLeft = "throttle-left",
     /// Too many partitions are not led by their preferred leader.
     LeaderImbalance = "leader-imbalance",
     /// All replicas of a partition are in one rack, although the cluster has several.

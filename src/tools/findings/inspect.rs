@@ -1,5 +1,6 @@
 //! Samples a cluster once and applies the rules. This is the only module that sends requests.
 
+mod reassignments;
 mod retention;
 mod storage_notices;
 
@@ -8,6 +9,7 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 
+pub use self::reassignments::reassignment_checks;
 pub use self::retention::expiring_backlogs;
 pub use self::storage_notices::{fetch_notices, notices_after_checks};
 
@@ -81,7 +83,9 @@ pub async fn inspect(cluster: &Cluster, connect: Option<&ConnectClusters>, optio
         Box::pin(evaluate_groups(cluster, &inspection, options)).await;
     let Inspection { facts, mut checks, .. } = inspection;
     checks.extend(of_groups);
-    let received = notices_after_checks(cluster, &facts).await;
+    let (received, of_plans) =
+        tokio::join!(notices_after_checks(cluster, &facts), reassignment_checks(cluster, &facts));
+    checks.extend(of_plans);
     checks.extend(notices::checks(&received));
     findings.extend(notices::evaluate(&received));
     checks.extend(Box::pin(check_tiers(cluster, facts.evidence.is_complete(), &mut findings)).await);

@@ -42,6 +42,7 @@ pub use group::{Condition, GroupVerdict};
 pub use id::{FindingId, Kind, Subject};
 pub use inspect::{
     GROUP_SAMPLE, Groups, HealthPoller, Options, expiring_backlogs, fetch_notices, inspect, notices_after_checks,
+    reassignment_checks,
 };
 pub use logbus_ops::health::CheckId;
 pub use report::{Report, Unknown};

@@ -8,11 +8,13 @@ use logbus_model::{SortRows as _, format};
 use logbus_ops::health::{self, Check, CheckId, Facts, Limits, Unit};
 
 /// The checks that are a finding as a whole.
-pub const KINDS: [(CheckId, Kind); 12] = [
+pub const KINDS: [(CheckId, Kind); 14] = [
     (CheckId::UncleanRecovery, Kind::RecoveryWaiting),
     (CheckId::Quorum, Kind::QuorumDegraded),
     (CheckId::Coordinators, Kind::CoordinatorUnavailable),
     (CheckId::Reassignments, Kind::Reassigning),
+    (CheckId::StoppedPlan, Kind::PlanStopped),
+    (CheckId::LeftoverThrottle, Kind::ThrottleLeft),
     (CheckId::LeaderImbalance, Kind::LeaderImbalance),
     (CheckId::SingleRack, Kind::SingleRack),
     (CheckId::FewerReplicas, Kind::FewerReplicas),

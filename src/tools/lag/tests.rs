@@ -381,3 +381,23 @@ fn a_consumer_that_keeps_replaying_the_same_records_is_stuck() {
     let commits = (0..=300).rev().map(|n| (5 * n, COMMITTED - 20 * (n % 6)));
     assert_eq!(at_once(Group::Member, &history(commits), 1_500).failure, Some(Failure::Stuck));
 }
+
+/// Cases that linkedin/Burrow wrongly reported as stopped, stalled or in error, by its issue numbers.
+#[test]
+fn avoids_burrows_known_false_alarms() {
+    let idle = |group| PartitionPoll { estimated_in_rate: Some(0.0), ..partition(group, &history([]), 0) };
+    let ending = |seen: PartitionPoll<'static>, beyond_commit: i64, lag: i64| PartitionPoll {
+        offsets: seen.offsets.map(|offsets| Offsets { end: COMMITTED + beyond_commit, lag, ..offsets }),
+        ..seen
+    };
+    for (issue, seen, arrived) in [
+        ("38, 128, 140: no lag, and no records for hours", idle(Group::Member), 0),
+        ("195: the same, with no active consumer", idle(Group::Empty), 0),
+        ("303: the first record after a long idle period", idle(Group::Member), 1),
+        ("96, 101: the log end offset equals a newer commit", partition(Group::Member, &regular(5, 0, 90), 0), 0),
+        ("570: only a transaction marker is left", ending(idle(Group::Member), 1, 0), 0),
+        ("570: the same, with no active consumer", ending(idle(Group::Empty), 1, 0), 0),
+    ] {
+        assert_eq!(sampled(seen, 10_000, arrived).condition, Ok, "{issue}");
+    }
+}

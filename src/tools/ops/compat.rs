@@ -2,6 +2,10 @@
 
 #![allow(missing_docs, deprecated)]
 
+pub mod drain;
+mod executor;
+pub(crate) mod lag_facts;
+
 pub(crate) mod root {
     #[deprecated(note = "use `manifest`")]
     pub mod declared {
@@ -189,6 +193,8 @@ pub(crate) mod reassign {
 }
 
 pub(crate) mod reassign_apply {
+    pub use super::executor::*;
+
     #[deprecated(note = "use `StartOptions`")]
     pub type Order<'a> = crate::reassign::apply::StartOptions<'a>;
 

@@ -13,7 +13,8 @@ use std::collections::HashMap;
 
 use serde::Serialize;
 
-pub(crate) use self::topic_values::topic_values;
+#[doc(hidden)]
+pub use self::topic_values::topic_values;
 use crate::cluster::{Side, administrator};
 use crate::evidence::NO_ZOOKEEPER;
 use crate::{Refusal, Result};

@@ -9,6 +9,8 @@ pub mod batching;
 pub mod brokers;
 pub mod causes;
 pub mod cluster;
+#[doc(hidden)]
+pub mod cluster_identity;
 mod compat;
 pub mod configs;
 mod coordinators;

@@ -3,8 +3,8 @@
 //! [`plan`], [`balance`] and [`leaders`] are pure functions from a [`Layout`] to a [`Plan`]. [`file`] reads and writes
 //! plans in the JSON format of Kafka's tool, so the two tools can exchange them. [`requests`] talks to the cluster.
 //! [`throttle`] sets and clears the same configs as Kafka's tool, and [`prior_throttles`] remembers their earlier
-//! values. [`progress`] counts bytes. [`apply`] runs a whole reassignment: write the undo file, throttle, start, wait,
-//! remove the throttle.
+//! values. [`progress`] counts bytes. [`apply`] cancels reassignments and removes their throttles. The commands plan
+//! with the crate `logbus-planner`, and run their plans with `logbus-reassignment`.
 
 pub mod apply;
 pub mod balance;

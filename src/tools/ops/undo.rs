@@ -23,6 +23,16 @@ pub fn state_dir() -> Option<PathBuf> {
     path_in("XDG_STATE_HOME").map(|state| state.join("logbus")).or_else(|| state_in_home(&path_in("HOME")?))
 }
 
+/// Returns the directory for the journal of changes, and for the files of running reassignments. Scripts list
+/// `LOGBUS_UNDO_DIR`, so that is used only without a state directory. Without either, there is none.
+#[doc(hidden)]
+pub fn changes_dir() -> Option<PathBuf> {
+    let is_writable =
+        |dir: &PathBuf| dir.ancestors().find_map(|dir| fs::metadata(dir).ok()).is_some_and(|m| m.is_dir());
+    let chosen = state_dir().map(|state| state.join("changes")).filter(is_writable).unwrap_or_else(dir);
+    (!chosen.as_os_str().is_empty()).then_some(chosen)
+}
+
 fn path_in(variable: &str) -> Option<PathBuf> {
     var_os(variable).filter(|value| !value.is_empty()).map(PathBuf::from)
 }

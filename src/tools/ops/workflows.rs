@@ -1,5 +1,6 @@
 //! Changes that take several steps. The actions call these, so every frontend makes the same checks in the same order.
 
-pub mod drain;
 pub mod offset_reset;
 pub mod topic_deletion;
+
+pub use crate::compat::drain;

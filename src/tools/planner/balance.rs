@@ -4,6 +4,7 @@
 
 use crate::Goal;
 use crate::draft::Draft;
+use crate::spread::{Spread, Topic, skew};
 
 /// The error that is assumed in every size and rate. Balancing aims this far inside its tolerance.
 pub(crate) const NOISE: f64 = 0.05;
@@ -11,6 +12,8 @@ pub(crate) const NOISE: f64 = 0.05;
 const SMALL_BYTES: f64 = 1e6;
 /// The same for bytes per second.
 const SMALL_RATE: f64 = 1e5;
+/// The tolerance of a disk that is emptier than this is that of a disk this full. Leveling it would gain nothing.
+const NEARLY_EMPTY: f64 = 0.2;
 /// The share of the cluster's bytes or traffic from which a topic is busy.
 const BUSY_SHARE: f64 = 0.01;
 
@@ -145,6 +148,9 @@ pub(crate) struct Balance {
     pub measures: Vec<Measure>,
     of_cluster: usize,
     items: Vec<Item>,
+    topics: Vec<Topic>,
+    /// The limit that keeps each topic spread, unless only counts matter.
+    pub spread: Option<Spread>,
 }
 
 impl Balance {
@@ -174,6 +180,11 @@ impl Balance {
                 let gauge = &mut measure.gauges[broker];
                 match measure.quantity {
                     Overflow => (gauge.low, gauge.high) = (0.0, gauge.load + draft.space.total(broker)),
+                    Disk => {
+                        let floor = NEARLY_EMPTY * weights.map_or(0.0, |sizes| sizes[broker]);
+                        let more = tolerance * (floor - gauge.scale).max(0.0);
+                        (gauge.low, gauge.high) = (gauge.low - more, gauge.high + more);
+                    }
                     TopicReplicas => {
                         let leaders = gauge.share / draft.placements[measure.partition].factor as f64;
                         (gauge.low, gauge.high) = ((leaders + 1e-9).floor(), f64::INFINITY);
@@ -183,6 +194,8 @@ impl Balance {
                 }
             }
         }
+        let parts = parts(draft, &draft.targets, by_disk.as_deref());
+        balance.spread = (!matches!(goal, Goal::Onto(_))).then(|| Spread::new(&balance.topics, parts, false));
         balance
     }
 
@@ -195,6 +208,7 @@ impl Balance {
         }
         let with_replicas = Vec::from_iter(draft.targets.iter().copied().filter(|b| !draft.hosted[*b].is_empty()));
         balance.measures.iter_mut().for_each(|measure| measure.share_out(&with_replicas, None, 0.0, tolerance));
+        balance.spread = Some(Spread::new(&balance.topics, parts(draft, &with_replicas, None), true));
         balance
     }
 
@@ -217,18 +231,21 @@ impl Balance {
         let mut items: Vec<Item> =
             sized.map(|(now, rate)| Item { bytes: now.bytes as f64, rate, count: 1.0, topic: None }).collect();
         let sums = |items: &[Item]| items.iter().fold((0.0, 0.0), |sum, item| (sum.0 + item.bytes, sum.1 + item.rate));
-        let ((all_bytes, all_rate), mut first) = (sums(&items), 0);
+        let (all_bytes, all_rate) = sums(&items);
+        let (mut topics, mut first) = (Vec::new(), 0);
         for topic in draft.snapshot.partitions.chunk_by(|a, b| a.topic == b.topic) {
             let items = &mut items[first..first + topic.len()];
             let (bytes, rate) = sums(items);
             let share = (bytes / all_bytes.max(1.0)).max(rate / all_rate.max(SMALL_RATE)) - BUSY_SHARE;
+            let skew = skew(items.iter().map(|item| item.bytes)).max(skew(items.iter().map(|item| item.rate)));
+            topics.push(Topic { partitions: first..first + topic.len(), share: share.max(0.0), skew });
             if let Some(quantity) = of_topics.filter(|_| share > 0.0 && topic.len() > 1) {
                 items.iter_mut().for_each(|item| item.topic = Some(measures.len()));
                 measures.push(measure(quantity, first, share));
             }
             first += topic.len();
         }
-        Balance { measures, of_cluster: quantities.len(), items }
+        Balance { measures, of_cluster: quantities.len(), items, topics, spread: None }
     }
 
     /// Returns the item of a partition, with the size of one of its replicas.
@@ -312,6 +329,13 @@ impl Measure {
             }
         }
     }
+}
+
+/// Returns each broker's part of a whole that `brokers` share, equally or by `weights`.
+fn parts(draft: &Draft<'_>, brokers: &[usize], weights: Option<&[f64]>) -> Vec<f64> {
+    let weight = |broker: usize| weights.map_or(1.0, |weights| weights[broker]);
+    let total: f64 = brokers.iter().map(|broker| weight(*broker)).sum();
+    (0..draft.hosted.len()).map(|broker| weight(broker) / total).collect()
 }
 
 /// Returns the disk size of each broker, if all that may get replicas have reported it.

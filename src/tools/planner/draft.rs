@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::disks::Space;
 use crate::racks::Racks;
+use crate::spread::Leaderships;
 use crate::{Goal, Limits, Move, Partition, Snapshot, Status};
 use logbus_model::CollectRows;
 use logbus_model::SortRows as _;
@@ -105,13 +106,17 @@ impl<'a> Draft<'a> {
         });
         let original: Vec<Slot> = slots.collect();
         original.iter().for_each(|slot| _ = self.hosted[slot.broker].insert(index));
-        let factor = if let Goal::ReplicationFactor(factor) = goal { (*factor).max(1) } else { original.len() };
+        let must_change = partition.leader.is_some() && goal.requires_move(snapshot, partition);
+        let factor = match goal {
+            Goal::ReplicationFactor(factor) if must_change => (*factor).max(1),
+            _ => original.len(),
+        };
         let broker = |slot: &Slot| &snapshot.brokers[slot.broker];
-        let must_change = factor != original.len() || original.iter().any(|slot| goal.empties(broker(slot)));
-        let is_evicted = |slot: &Slot| must_change && broker(slot).status == Status::Cordoned;
+        let is_evicted =
+            |slot: &Slot| must_change && (goal.empties(broker(slot)) || broker(slot).status == Status::Cordoned);
         // A smaller replica set must not keep a lagging replica in place of one that is in sync.
         let drops_lagging = factor < original.len() && original.iter().any(is_evicted);
-        let leaves = |slot: &&Slot| goal.empties(broker(slot)) || is_evicted(slot) || drops_lagging && !slot.is_in_sync;
+        let leaves = |slot: &&Slot| is_evicted(slot) || drops_lagging && !slot.is_in_sync;
         let leaving: Vec<usize> = original.iter().filter(leaves).map(|slot| slot.broker).collect();
         let mut staying = original.iter().filter(|slot| !leaves(slot));
         let is_healthy = partition.leader.is_some() && staying.all(|s| s.is_in_sync && broker(s).status == Status::Up);
@@ -210,36 +215,39 @@ impl<'a> Draft<'a> {
         }
     }
 
-    /// Puts the replicas in their old order, with new ones in the gaps. If the preferred leader is gone, the current
-    /// leader or else the least busy in-sync replica succeeds it.
-    pub fn choose_preferred_leaders(&mut self) {
-        let mut led = vec![(0.0, 0); self.hosted.len()];
-        let mut orphans = Vec::new();
-        for (index, (placement, partition)) in self.placements.iter_mut().zip(&self.snapshot.partitions).enumerate() {
+    /// Puts the replicas in their old order, with new ones in the gaps.
+    pub fn order_replicas(&mut self) {
+        for placement in &mut self.placements {
             let mut new = placement.slots.iter().filter(|slot| slot.is_new);
             let filled = placement.original.iter().filter_map(|old| placement.slot(old.broker).or_else(|| new.next()));
             let mut slots: Vec<Slot> = filled.copied().collect();
             slots.extend(new);
             placement.slots = slots;
-            let (first, output) = (placement.slots[0].broker, partition.output(placement.factor));
+        }
+    }
+
+    /// Chooses a successor for each preferred leader that is gone: the replica whose broker leads the least.
+    pub fn choose_preferred_leaders(&mut self) {
+        let (mut led, mut orphans) = (Leaderships::default(), Vec::new());
+        for (index, (placement, partition)) in self.placements.iter().zip(&self.snapshot.partitions).enumerate() {
+            let first = placement.slots[0].broker;
             if first == placement.original[0].broker {
-                led[first] = (led[first].0 + output, led[first].1 + 1);
+                led.add(partition, self.snapshot.brokers[first].id);
             } else {
-                orphans.push((output, index));
+                orphans.push((partition.output(placement.factor), index));
             }
         }
         orphans.sort_rows_by(|a, b| b.0.total_cmp(&a.0));
-        for (output, index) in orphans {
-            let (slots, leader) = (&mut self.placements[index].slots, self.snapshot.partitions[index].leader);
-            slots.rotate_left(1);
+        for (_, index) in orphans {
+            let (slots, partition) = (&mut self.placements[index].slots, &self.snapshot.partitions[index]);
+            let id = |slot: &Slot| self.snapshot.brokers[slot.broker].id;
             let rank = |at: &usize| {
-                let Slot { broker, is_in_sync, is_new, .. } = slots[*at];
-                let busy = if output > 0.0 { led[broker].0 as u64 } else { 0 };
-                (Some(self.snapshot.brokers[broker].id) != leader, !is_in_sync, is_new, busy, led[broker].1)
+                let slot = &slots[*at];
+                (!slot.is_in_sync, !self.is_target[slot.broker], led.rank(partition, id(slot)))
             };
             let successor = (0..slots.len()).min_by_key(rank).unwrap_or(0);
             slots[..=successor].rotate_right(1);
-            led[slots[0].broker] = (led[slots[0].broker].0 + output, led[slots[0].broker].1 + 1);
+            led.add(partition, id(&slots[0]));
         }
     }
 

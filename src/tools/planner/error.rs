@@ -29,6 +29,14 @@ pub enum PlanError {
         /// The number of eligible brokers.
         usable: usize,
     },
+    /// A partition would lose a rack that a broker could provide once it is back.
+    #[error("{partition} would be spread over fewer racks, because broker {broker} is not available")]
+    RackIsDown {
+        /// `topic-partition`.
+        partition: String,
+        /// The broker.
+        broker: i32,
+    },
     /// No eligible broker has the space for a replica.
     #[error(
         "not enough disk space for {partition} ({}): broker {broker} could take only {} more below the limit of \

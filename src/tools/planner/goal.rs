@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::{Broker, DEFAULT_DISK_LIMIT, PlanError, Snapshot, Status};
+use crate::{Broker, DEFAULT_DISK_LIMIT, Partition, PlanError, Snapshot, Status};
 
 /// What a plan must reach.
 #[derive(Clone, Debug, PartialEq)]
@@ -16,6 +16,8 @@ pub enum Goal {
         /// The broker that gets its replicas.
         new: i32,
     },
+    /// These brokers keep their replicas, but are the last choice as leaders.
+    Demote(BTreeSet<i32>),
     /// Only these brokers have replicas, the same number each.
     Onto(BTreeSet<i32>),
     /// Every partition has this many replicas.
@@ -65,7 +67,7 @@ impl Goal {
         let exists = |id: &i32| snapshot.broker(*id).map(drop).ok_or(PlanError::NoSuchBroker(*id));
         limits.excluded.iter().try_for_each(exists)?;
         match self {
-            Goal::Drain(brokers) => brokers.iter().try_for_each(exists),
+            Goal::Drain(brokers) | Goal::Demote(brokers) => brokers.iter().try_for_each(exists),
             Goal::Replace { new, .. } => limits.check_target(snapshot, *new),
             Goal::Onto(brokers) => brokers.iter().try_for_each(|id| limits.check_target(snapshot, *id)),
             Goal::ReplicationFactor(_) | Goal::Balance { .. } => Ok(()),
@@ -78,8 +80,15 @@ impl Goal {
             Goal::Drain(brokers) => brokers.contains(&broker.id),
             Goal::Replace { old, .. } => *old == broker.id,
             Goal::Onto(brokers) => !brokers.contains(&broker.id),
-            Goal::ReplicationFactor(_) | Goal::Balance { .. } => false,
+            Goal::Demote(_) | Goal::ReplicationFactor(_) | Goal::Balance { .. } => false,
         }
+    }
+
+    /// Returns whether the goal cannot be reached with a partition's current replicas.
+    pub(crate) fn requires_move(&self, snapshot: &Snapshot, partition: &Partition) -> bool {
+        let mut brokers = partition.replicas.iter().filter_map(|replica| snapshot.broker(replica.broker));
+        matches!(self, Goal::ReplicationFactor(factor) if *factor != partition.replicas.len())
+            || brokers.any(|broker| self.empties(broker))
     }
 
     /// Returns whether the plan may copy replicas that could stay, for a better spread.

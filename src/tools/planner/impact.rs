@@ -1,5 +1,6 @@
 //! What a plan does to each broker, what it had to assume, and why a goal stays out of reach.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use serde::Serialize;
@@ -25,6 +26,29 @@ pub struct Plan {
     pub warnings: Vec<String>,
     /// The goals that the plan does not reach, each with the reason.
     pub notes: Vec<String>,
+    /// The partitions that would have to change, but cannot now.
+    pub left_out: Vec<LeftOut>,
+}
+
+/// Partitions that a plan leaves as they are, although its goal needs them to change.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub struct LeftOut {
+    /// Their names, as `topic-partition`.
+    pub partitions: Vec<String>,
+    /// A clause such as `no other replica is in sync`.
+    pub reason: &'static str,
+}
+
+impl LeftOut {
+    pub(crate) fn of(partitions: Vec<String>, reason: &'static str) -> Option<LeftOut> {
+        (!partitions.is_empty()).then_some(LeftOut { partitions, reason })
+    }
+
+    /// Returns those of the partitions that have no leader.
+    pub(crate) fn offline<'a>(partitions: impl Iterator<Item = &'a Partition>) -> Vec<LeftOut> {
+        let names = partitions.filter(|partition| partition.leader.is_none()).map(Partition::name).collect();
+        Vec::from_iter(LeftOut::of(names, "there is no leader to copy from"))
+    }
 }
 
 /// The effect of a plan on one broker.
@@ -32,6 +56,8 @@ pub struct Plan {
 pub struct BrokerImpact {
     /// `node.id`.
     pub broker_id: i32,
+    /// `broker.rack`.
+    pub rack: Option<String>,
     /// Its state.
     pub status: Status,
     /// Its load now.
@@ -83,7 +109,17 @@ impl Plan {
             bytes.push(index.map_or(0, |index| sizes[index]).saturating_mul(m.adding().count() as u64));
         }
         let (brokers, warnings) = (impacts(snapshot, &sizes, &targets), unknowns(snapshot, &targets));
-        Plan { moves: moves.into_iter().zip(bytes).collect(), brokers, warnings, notes: Vec::new() }
+        Plan { moves: moves.into_iter().zip(bytes).collect(), brokers, warnings, ..Plan::default() }
+    }
+
+    /// Returns the moves without their sizes.
+    pub fn changes(&self) -> impl Iterator<Item = &Move> + Clone {
+        self.moves.iter().map(|(m, _)| m)
+    }
+
+    /// Returns the number of replicas to copy.
+    pub fn replicas(&self) -> usize {
+        self.changes().map(|m| m.adding().count()).sum()
     }
 
     /// Returns the total bytes to copy.
@@ -103,9 +139,10 @@ fn impacts(snapshot: &Snapshot, sizes: &[u64], targets: &[Option<&Move>]) -> Vec
     let rate = is_known(|partition| partition.bytes_in_per_second.is_some()).then_some(0.0);
     let bytes = is_known(|partition| partition.bytes().is_some()).then_some(0);
     let idle = Load { bytes, bytes_in_per_second: rate, bytes_out_per_second: rate, ..Load::default() };
-    let impact = |&Broker { id: broker_id, status, .. }: &Broker| BrokerImpact {
-        broker_id,
-        status,
+    let impact = |broker: &Broker| BrokerImpact {
+        broker_id: broker.id,
+        rack: broker.rack.clone(),
+        status: broker.status,
         before: idle,
         after: idle,
         sends_bytes: 0,
@@ -147,7 +184,7 @@ fn unknowns(snapshot: &Snapshot, targets: &[Option<&Move>]) -> Vec<String> {
     let copied = || snapshot.partitions.iter().zip(targets).filter_map(|(partition, m)| Some((partition, (*m)?)));
     let copied = || copied().filter(|(_, m)| m.adding().next().is_some());
     let without_size = names(copied().filter(|(p, _)| p.bytes().is_none()).map(|(p, _)| p.name()));
-    let receivers = std::collections::BTreeSet::from_iter(copied().flat_map(|(_, m)| m.adding()));
+    let receivers = BTreeSet::from_iter(copied().flat_map(|(_, m)| m.adding()));
     let is_unchecked = |broker: &&Broker| broker.disks.is_empty() && receivers.contains(&broker.id);
     let without_disks = names(snapshot.brokers.iter().filter(is_unchecked).map(|broker| broker.id.to_string()));
     let warnings = [
@@ -170,6 +207,15 @@ pub(crate) fn out_of_reach(draft: &Draft<'_>, goal: &Goal) -> Vec<String> {
     let partitions = || (0..draft.placements.len()).zip(&draft.snapshot.partitions);
     let named = |applies: &dyn Fn(usize) -> bool| names(partitions().filter(|p| applies(p.0)).map(|p| p.1.name()));
     let mut notes = Vec::new();
+    if let Goal::Drain(_) = goal {
+        // Nothing in the cluster shows whether an empty broker is new, or was drained a moment ago.
+        let used = BTreeSet::from_iter(draft.placements.iter().flat_map(|p| &p.original).map(|slot| slot.broker));
+        let filled = draft.targets.iter().filter(|broker| !used.contains(broker) && !draft.hosted[**broker].is_empty());
+        let filled = names(filled.map(|broker| draft.snapshot.brokers[*broker].id.to_string()));
+        notes.extend(
+            filled.map(|ids| format!("broker {ids} is empty and gets replicas; --exclude-broker keeps it empty")),
+        );
+    }
     if goal.moves_freely() {
         notes.extend(draft.waits_for_space().then(|| PLAN_AGAIN.to_owned()));
         let crowded = named(&|p| draft.placements[p].is_healthy && placement::is_crowded(draft, p));

@@ -4,7 +4,7 @@ use std::cmp::Reverse;
 
 use crate::balance::{Balance, Item, NOISE};
 use crate::draft::{Draft, Slot};
-use crate::{Goal, PlanError, Status};
+use crate::{Goal, Limits, PlanError, Status};
 use logbus_model::SortRows as _;
 
 /// The number of brokers that are compared for one replica, unless none of them fits.
@@ -54,6 +54,35 @@ fn check_enough_brokers(draft: &Draft<'_>, partition: usize) -> Result<(), PlanE
     }
     let partition = draft.snapshot.partitions[partition].name();
     Err(PlanError::TooFewBrokers { partition, wanted: placement.factor, usable })
+}
+
+/// Fails if a partition loses a rack only because a broker is away, which may be no more than a restart. A user says
+/// that a broker is gone by draining or excluding it.
+pub(crate) fn check_racks_of_absent_brokers(draft: &Draft<'_>, goal: &Goal, limits: &Limits) -> Result<(), PlanError> {
+    let is_away = |index: &usize| {
+        let broker = &draft.snapshot.brokers[*index];
+        matches!(broker.status, Status::Down | Status::Unknown)
+            && !goal.empties(broker)
+            && !limits.excluded.contains(&broker.id)
+    };
+    let away = Vec::from_iter((0..draft.snapshot.brokers.len()).filter(is_away));
+    if away.is_empty() || !matches!(goal, Goal::Drain(_)) {
+        return Ok(());
+    }
+    for (placement, partition) in draft.placements.iter().zip(&draft.snapshot.partitions) {
+        let before = draft.racks.crowding(&Vec::from_iter(placement.original.iter().map(|slot| slot.broker)));
+        // Before Kafka 4.0, the rack of a broker that is down is unknown, and so may be the lost one.
+        let helps = |broker: &&usize| draft.racks.count(placement.brokers(), **broker) == 0;
+        if draft.racks.crowding(&Vec::from_iter(placement.brokers())) > before
+            && let Some(broker) = away.iter().find(helps)
+        {
+            return Err(PlanError::RackIsDown {
+                partition: partition.name(),
+                broker: draft.snapshot.brokers[*broker].id,
+            });
+        }
+    }
+    Ok(())
 }
 
 /// Returns the replica to drop: one that is down or out of sync, or else one in the most crowded rack. The leader stays.

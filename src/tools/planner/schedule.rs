@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 
 use crate::disks::Space;
-use crate::{Broker, Partition, PlanError, Snapshot};
+use crate::{Broker, Partition, PlanError, Snapshot, Status};
 use logbus_model::CollectRows;
 use logbus_model::SortRows as _;
 
@@ -41,6 +41,16 @@ impl Move {
             to,
             log_dirs: BTreeMap::new(),
         }
+    }
+
+    /// Returns the topic and the partition.
+    pub fn at(&self) -> (String, i32) {
+        (self.topic.clone(), self.partition)
+    }
+
+    /// Returns `topic-partition`.
+    pub fn name(&self) -> String {
+        format!("{}-{}", self.topic, self.partition)
     }
 
     /// Returns the brokers that get a replica.
@@ -86,7 +96,7 @@ impl<'a> Simulation<'a> {
             places.iter().find(|(broker, disk)| self.space.on_disk(*broker, *disk) < bytes as f64)
         {
             return Err(PlanError::NoSpace {
-                partition: format!("{}-{}", m.topic, m.partition),
+                partition: m.name(),
                 bytes,
                 broker: self.snapshot.brokers[broker].id,
                 headroom: self.space.on_disk(broker, disk) as u64,
@@ -127,8 +137,7 @@ pub(crate) fn order(snapshot: &Snapshot, mut moves: Vec<Move>, limit_percent: f6
         let (partition, bytes) = simulation.partition(m)?;
         let in_sync = partition.replicas.iter().filter(|replica| replica.is_in_sync).count();
         let spare = in_sync.saturating_sub(partition.min_isr.unwrap_or(1));
-        // A partition without a leader cannot be copied, and must not keep the others waiting.
-        Some((partition.leader.is_none(), if in_sync < partition.replicas.len() { spare } else { usize::MAX }, !bytes))
+        Some((if in_sync < partition.replicas.len() { spare } else { usize::MAX }, !bytes))
     };
     let mut keyed: Vec<_> = moves.drain(..).map(|m| (urgency(&m), m)).collect();
     keyed.sort_rows_by_key(|(urgency, _)| *urgency);
@@ -173,7 +182,8 @@ pub fn next_batch(
     moves_per_broker: Option<u32>,
 ) -> Batch {
     let (mut simulation, mut batch) = (Simulation::new(snapshot, limit_percent), Batch::default());
-    let mut window = Window { used: BTreeMap::new(), size: moves_per_broker.map_or(u32::MAX, |n| n * SMALL_PER_MOVE) };
+    let mut window =
+        Window { used: BTreeMap::new(), size: moves_per_broker.map_or(u32::MAX, |n| n.saturating_mul(SMALL_PER_MOVE)) };
     for m in running {
         simulation.reserve_rest(m);
         window.take(&Window::needs(&simulation, m));
@@ -214,7 +224,12 @@ impl Window {
         // Without a leader, nothing is being copied.
         let Some((Partition { leader: Some(leader), .. }, bytes)) = simulation.partition(m) else { return Vec::new() };
         let weight = if bytes < SMALL_BYTES { 1 } else { SMALL_PER_MOVE };
-        m.adding().flat_map(|id| [(Side::Sending(*leader), weight), (Side::Receiving(id), weight)]).collect()
+        // Nor is anything copied to a broker that is down, so such a move does not hold up the others.
+        let is_up = |id: &i32| simulation.snapshot.broker(*id).is_some_and(|broker| broker.status != Status::Down);
+        m.adding()
+            .filter(is_up)
+            .flat_map(|id| [(Side::Sending(*leader), weight), (Side::Receiving(id), weight)])
+            .collect()
     }
 
     fn has_room(&self, needs: &[(Side, u32)]) -> bool {

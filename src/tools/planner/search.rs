@@ -226,7 +226,12 @@ impl<'s, 'a> Search<'s, 'a> {
             Some(second) if second.shift.to == from => self.gain(from, Some(second), Some(first)),
             Some(second) => self.gain(from, None, Some(first)) + self.gain(second.shift.to, Some(second), None),
         };
-        self.rank(ends + self.gain(to, Some(first), second), cost)
+        let rank = self.rank(ends + self.gain(to, Some(first), second), cost)?;
+        [Some(first), second].into_iter().flatten().all(|priced| self.keeps_spread(priced.shift)).then_some(rank)
+    }
+
+    fn keeps_spread(&self, Shift { partition, from, to }: Shift) -> bool {
+        self.balance.spread.as_ref().is_none_or(|spread| spread.allows(self.draft, partition, from, to))
     }
 
     fn rank_now(&self, Step(first, second): Step) -> Option<f64> {

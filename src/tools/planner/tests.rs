@@ -27,6 +27,7 @@ fn run(seed: u64, counts: &mut BTreeMap<&'static str, usize>) -> Result<(), Stri
             count(if matches!(error, PlanError::NoSpace { .. }) { "no space" } else { "too few brokers" });
             return checker::check_refusal(case, &error);
         }
+        Err(error @ PlanError::RackIsDown { .. }) => return checker::check_refusal(case, &error),
         Err(error) => return Err(error.to_string()),
     };
     let after = checker::replay(case, &first, &mut count)?;
@@ -63,7 +64,17 @@ fn every_prefix_of_a_plan_keeps_the_hard_limits_and_a_second_plan_is_empty() {
     let failures: Vec<String> = seeds().filter_map(failure).collect();
     println!("{counts:?}");
     assert!(failures.is_empty(), "{} failures:\n{}", failures.len(), failures.join("\n"));
-    let expected = ["no space", "too few brokers", "noisy second plan", "copy", "rack repair", "leader", "wait"];
+    let expected = [
+        "no space",
+        "too few brokers",
+        "noisy second plan",
+        "copy",
+        "rack repair",
+        "leader",
+        "wait",
+        "left out",
+        "quiet topic",
+    ];
     assert_eq!(Vec::from_iter(expected.iter().filter(|what| !counts.contains_key(*what))), [&""; 0]);
 }
 

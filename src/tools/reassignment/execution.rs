@@ -1,52 +1,42 @@
-//! Runs a plan: starts a few moves, and before each further batch checks the cluster again.
+//! Runs a plan: starts a few moves, and before each further batch checks the stored plan and the cluster again.
 
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use crate::job::topics_of;
+use crate::queue::{Queue, WAIT_TIMEOUT};
 use crate::throttles::Throttles;
-use crate::{Job, MoveState, ThrottleSwitch, at, blocked, survey};
-use logbus_client::{At, Cluster, Metadata, Topics};
+use crate::traffic::LiveTraffic;
+use crate::{Job, MoveState, OpenPlan, Pace, Record, Session, State, Throttle, read_prior_throttles, survey};
+use logbus_client::{At, Cluster, ErrorKind, PLAN_TOPIC, Topics};
 use logbus_model::CollectRows;
-use logbus_model::plural;
-use logbus_ops::log_dirs::FULL_PERCENT;
-use logbus_ops::reassign::requests::{self, Moving};
+use logbus_ops::elections::{self, ElectionType};
 use logbus_ops::reassign::throttle::{self, Limits};
-use logbus_ops::reassign::{apply, name};
+use logbus_ops::reassign::{apply, name, requests};
 use logbus_ops::{OpsError, Result};
-use logbus_planner::schedule::next_batch;
-use logbus_planner::{Disk, Move, Snapshot, Status};
+use logbus_planner::{Move, Snapshot};
 
 /// The shortest and the longest time between two polls. A poll takes at most a fifth of the time.
 const POLL_INTERVAL: (Duration, Duration) = (Duration::from_millis(100), Duration::from_secs(1));
-/// The time over which the live traffic of a partition is measured.
-const TRAFFIC_INTERVAL: Duration = Duration::from_secs(3);
 /// The time between two adjustments of the allowance. ISRs need some time to show that a rate is too high.
 const ADAPT_INTERVAL: Duration = Duration::from_secs(10);
-/// The time that a broker may take to learn of the controller's changes.
-const PROPAGATION_TIMEOUT: Duration = Duration::from_secs(5);
-/// The time to wait for the cluster, for a target broker, or for the delayed deletion of a removed replica's files.
-const WAIT_TIMEOUT: Duration = Duration::from_secs(180);
+/// Partitions per ElectLeaders request; a controller rejects more than 10,000.
+const ELECTIONS_PER_REQUEST: usize = 2_000;
 
-/// A plan that is being run. If it is dropped, the started moves go on with their throttle, and the others do not start.
+/// A plan that this process runs. If it is dropped, the started moves go on with their throttle, and any process can
+/// resume the others once the lease has expired.
 pub struct Execution {
-    job: Job,
-    pending: Vec<Move>,
-    running: Vec<Move>,
-    /// The time since which the cluster reports a started move neither as running nor as done.
-    unclear_since: BTreeMap<At, Instant>,
-    obsolete: Vec<String>,
+    session: Session,
+    job: Arc<Job>,
+    queue: Queue,
+    pace: Pace,
     throttles: Option<Throttles>,
-    switch: ThrottleSwitch,
     live: LiveTraffic,
-    /// The reason why no move is running although some are pending, and since when.
-    waiting: Option<(OpsError, Instant)>,
-    /// The first reason to start nothing more. The running moves finish, so that their throttle can be removed.
-    failure: Option<OpsError>,
-    /// The reason why a running move cannot copy.
-    stall: Option<String>,
-    has_started: bool,
     bytes_left: u64,
+    hindrance: Option<String>,
+    is_resumed: bool,
+    /// The reason why the plan is no longer this process's.
+    lost: Option<OpsError>,
 }
 
 /// The progress of an execution.
@@ -66,8 +56,17 @@ pub struct Update {
     pub waiting: Option<String>,
 }
 
+/// What happens to the plan if drained brokers have got new replicas meanwhile.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum AtEnd {
+    /// It ends.
+    Close,
+    /// It stays open for another round, so that a user can cancel that too.
+    PlanAgain,
+}
+
 /// The end of an execution.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct Outcome {
     /// The throttles that were removed.
     pub cleared: Limits,
@@ -75,321 +74,361 @@ pub struct Outcome {
     pub obsolete: Vec<String>,
     /// The reason why other moves were not made.
     pub failure: Option<OpsError>,
+    /// Whether drained brokers have replicas that could move, but were not in the plan.
+    pub has_new_replicas: bool,
 }
 
 impl Execution {
-    /// Prepares a job that an earlier execution has started.
-    pub fn resume(job: Job) -> Execution {
-        Execution { has_started: true, ..Execution::new(job) }
+    /// Prepares a plan that this process has just stored.
+    pub async fn new(cluster: &Cluster, session: Session, throttle: Option<Throttle>) -> Result<Execution> {
+        let record =
+            session.unlock(cluster, &|state| state.throttle = state.throttle.take().or(throttle.clone())).await?;
+        let state = session.as_runner(record)?;
+        Ok(Execution::of(session, &state))
     }
 
-    /// Prepares a job that was just planned.
-    pub fn new(job: Job) -> Execution {
+    /// Takes over a plan as it is. `runner` is how others see this process, and `rate` replaces the plan's.
+    pub async fn resume(cluster: &Cluster, plan: &OpenPlan, runner: &str, rate: Option<u64>) -> Result<Execution> {
+        Execution::take_over(cluster, plan, runner, rate, &|_| {}).await
+    }
+
+    /// Takes over a plan whose command is repeated. That also requests the moves again that were cancelled.
+    pub async fn repeat(
+        cluster: &Cluster,
+        plan: &OpenPlan,
+        runner: &str,
+        rate: Option<u64>,
+        pace: Pace,
+    ) -> Result<Execution> {
+        let states = plan.states(cluster, &requests::moving(cluster, None).await?).await?;
+        let not_started = (0..states.len()).filter(|position| states[*position] == MoveState::NotStarted).to_set();
+        let restart = |state: &mut State| {
+            state.pending.clone_from(&not_started);
+            state.cancelled.clear();
+            state.pace = pace;
+        };
+        Execution::take_over(cluster, plan, runner, rate, &restart).await
+    }
+
+    async fn take_over(
+        cluster: &Cluster,
+        plan: &OpenPlan,
+        runner: &str,
+        rate: Option<u64>,
+        edit: &(dyn Fn(&mut State) + Sync),
+    ) -> Result<Execution> {
+        let unthrottled = match rate.filter(|_| plan.record.state.throttle.is_none()) {
+            Some(_) => Some(read_prior_throttles(cluster, &plan.record.job).await?),
+            None => None,
+        };
+        let with_rate = |state: &mut State| {
+            edit(state);
+            if let Some(rate) = rate {
+                let prior = state.throttle.take().map(|throttle| throttle.prior).or(unthrottled.clone());
+                state.throttle = prior.map(|prior| Throttle::new(rate, prior));
+            }
+        };
+        let session = Session::join(plan, runner);
+        let state = session.take_over(cluster, &with_rate).await?;
+        let mut execution = Execution::of(session, &state);
+        (execution.is_resumed, execution.queue.has_started) = (true, true);
+        Ok(execution)
+    }
+
+    fn of(session: Session, state: &State) -> Execution {
+        let job = Arc::clone(session.job());
         Execution {
-            pending: job.moves.clone(),
-            running: Vec::new(),
-            unclear_since: BTreeMap::new(),
-            obsolete: Vec::new(),
-            throttles: job.throttle.clone().map(|(rate, prior)| Throttles::new(rate, prior)),
-            switch: ThrottleSwitch::default(),
-            live: LiveTraffic::default(),
-            waiting: None,
-            failure: None,
-            stall: None,
-            has_started: false,
+            queue: Queue::new(Arc::clone(&job), state),
+            pace: state.pace,
+            throttles: state.throttle.clone().map(Throttles::new),
+            live: LiveTraffic::starting_from(job.traffic()),
             bytes_left: 0,
+            hindrance: None,
+            is_resumed: false,
+            lost: None,
+            session,
             job,
         }
     }
 
-    /// Returns the switch for its throttles.
-    pub fn switch(&self) -> ThrottleSwitch {
-        self.switch.clone()
+    /// Returns the access to the stored plan.
+    pub const fn session(&self) -> &Session {
+        &self.session
     }
 
-    /// Returns the moves that have not started.
-    pub fn pending(&self) -> &[Move] {
-        &self.pending
+    /// Returns the partitions whose move has not started.
+    pub fn not_started(&self) -> BTreeSet<At> {
+        self.queue.moves(&self.queue.pending).iter().map(Move::at).collect()
     }
 
     /// Returns whether any move was started, or may have been.
     pub const fn has_started(&self) -> bool {
-        self.has_started
+        self.queue.has_started
     }
 
-    /// Starts the first batch. If that fails and nothing has started, it restores the throttles.
+    /// Starts the first batch. If that fails and nothing has started, the plan ends.
     pub async fn start(&mut self, cluster: &Cluster) -> Result<()> {
-        let result = Box::pin(self.step(cluster)).await.and_then(|()| self.failure.take().map_or(Ok(()), Err));
-        if result.is_err() && !self.has_started {
-            // The reason why nothing has started matters more. `status` removes a throttle that remains.
-            let _ = self.restore_throttles(cluster).await;
+        let session = self.session.clone();
+        let result = session.renewing(cluster, Box::pin(self.step(cluster))).await;
+        let result = result.and_then(|()| self.queue.failure().filter(|_| self.queue.has_failed()).map_or(Ok(()), Err));
+        if result.is_err() && self.lost.is_none() {
+            // The reason why nothing has started matters more. `status` reports a plan that remains.
+            let _ =
+                if self.has_started() { session.release(cluster).await } else { session.end(cluster).await.map(drop) };
         }
         result
     }
 
+    /// Stops running the plan, and leaves the started moves to the cluster.
+    pub async fn leave(&mut self, cluster: &Cluster) -> Result<()> {
+        if let Err(error) = self.unlock(cluster).await {
+            return if self.lost.is_some() { Ok(()) } else { Err(error) };
+        }
+        if self.pace == Pace::AllAtOnce && self.queue.pending.is_empty() && self.throttles.is_none() {
+            // The controller knows all that there is to know.
+            return self.session.end(cluster).await.map(drop);
+        }
+        self.session.release(cluster).await
+    }
+
     /// Runs the rest of the plan and restores the throttles. It fails only if the cluster stays unavailable.
-    pub async fn finish(&mut self, cluster: &Cluster, mut watch: impl FnMut(&Update)) -> Result<Outcome> {
+    pub async fn finish(
+        &mut self,
+        cluster: &Cluster,
+        at_end: AtEnd,
+        watch: &mut (dyn FnMut(&Update) + Send),
+    ) -> Result<Outcome> {
+        let session = self.session.clone();
+        let result = session.renewing(cluster, Box::pin(self.run(cluster, at_end, watch))).await;
+        if result.as_ref().is_err_and(|error| !error.is_retriable()) {
+            let _ = session.release(cluster).await;
+        }
+        match self.lost.take() {
+            Some(reason) => Ok(Outcome { failure: Some(reason), ..Outcome::default() }),
+            None => result,
+        }
+    }
+
+    async fn run(
+        &mut self,
+        cluster: &Cluster,
+        at_end: AtEnd,
+        watch: &mut (dyn FnMut(&Update) + Send),
+    ) -> Result<Outcome> {
         let (mut pause, mut succeeded, mut adapted) = (POLL_INTERVAL.0, Instant::now(), Instant::now());
         let (mut lowest, mut lagged) = ((u64::MAX, Instant::now()), None);
         loop {
-            let (started, unfinished) = (Instant::now(), self.pending.len() + self.running.len());
+            let (started, unfinished) = (Instant::now(), self.queue.len());
             let result = async {
                 if lagged.is_none() || adapted.elapsed() >= ADAPT_INTERVAL {
                     self.adapt(cluster, &mut lagged).await?;
                     adapted = Instant::now();
                 }
                 Box::pin(self.step(cluster)).await?;
-                if self.pending.is_empty() && self.running.is_empty() {
-                    self.restore_throttles(cluster).await.map(Some)
-                } else {
-                    Ok(None)
-                }
+                if self.queue.len() == 0 { self.end(cluster, at_end).await.map(Some) } else { Ok(None) }
             };
             match result.await {
-                Ok(Some(cleared)) => {
-                    return Ok(Outcome {
-                        cleared,
-                        obsolete: std::mem::take(&mut self.obsolete),
-                        failure: self.failure.take(),
-                    });
-                }
+                Ok(Some(outcome)) => return Ok(outcome),
                 Ok(None) => succeeded = Instant::now(),
                 // Brokers may restart during a reassignment.
                 Err(error) if error.is_retriable() && succeeded.elapsed() < WAIT_TIMEOUT => {}
-                Err(error) if error.is_retriable() || self.failure.is_some() => return Err(error),
-                Err(error) => self.fail(error),
+                Err(error) if error.is_retriable() || self.queue.has_failed() || self.lost.is_some() => {
+                    return Err(error);
+                }
+                Err(error) => self.queue.fail(error),
             }
-            let has_changed = self.pending.len() + self.running.len() < unfinished;
+            let has_changed = self.queue.len() < unfinished;
             if self.bytes_left < lowest.0 || has_changed {
                 lowest = (self.bytes_left, Instant::now());
             }
             watch(&Update {
-                running: self.running.len(),
-                pending: self.pending.len(),
+                running: self.queue.running.len(),
+                pending: self.queue.pending.len(),
                 bytes_left: self.bytes_left,
-                throttle: self.throttles.as_ref().map(|throttles| throttles.allowance),
+                throttle: self.throttles.as_ref().map(|throttles| throttles.throttle.allowance),
                 stalled_for: lowest.1.elapsed(),
-                waiting: self.waiting.as_ref().map(|(reason, _)| reason.to_string()).or_else(|| self.stall.clone()),
+                waiting: self.hindrance.clone(),
             });
             pause = if has_changed { POLL_INTERVAL.0 } else { POLL_INTERVAL.1.min(pause * 2) };
-            tokio::time::sleep(pause.max(started.elapsed().min(POLL_INTERVAL.1) * 4)).await;
-        }
-    }
-
-    async fn restore_throttles(&self, cluster: &Cluster) -> Result<Limits> {
-        match self.throttles.as_ref().filter(|_| !self.switch.is_off()) {
-            Some(throttles) => throttles.prior.restore(cluster).await,
-            None => Ok(Limits::default()),
+            tokio::time::sleep(pause.max(started.elapsed().min(POLL_INTERVAL.1) * 4).min(POLL_INTERVAL.1 * 2)).await;
         }
     }
 
     /// Lowers the allowance while other partitions fall out of sync. Those in `lagged` were behind from the start.
     async fn adapt(&mut self, cluster: &Cluster, lagged: &mut Option<BTreeSet<At>>) -> Result<()> {
-        let Some(throttles) = &mut self.throttles else { return Ok(()) };
-        let behind = apply::out_of_sync(cluster, &self.job.moves.iter().map(at).collect()).await?;
+        let Some(Throttles { throttle: before, .. }) = &self.throttles else { return Ok(()) };
+        let behind = apply::out_of_sync(cluster, &self.job.changes().map(Move::at).collect()).await?;
         let is_lagging = !behind.is_subset(lagged.get_or_insert_with(|| behind.clone()));
-        throttles.allowance = throttle::adapted(throttles.allowance, throttles.ceiling, is_lagging);
+        let allowance = throttle::adapted(before.allowance, before.rate, is_lagging);
+        let store = |state: &mut State| {
+            let unchanged = state.throttle.as_mut().filter(|throttle| throttle.rate == before.rate);
+            unchanged.into_iter().for_each(|throttle| throttle.allowance = allowance);
+        };
+        self.session.unlock(cluster, &store).await.map(drop)
+    }
+
+    /// Takes over what other processes have changed. Fails if the plan is no longer this process's.
+    fn adopt(&mut self, record: Option<Record>) -> Result<()> {
+        let state = self.session.as_runner(record).inspect_err(|reason| self.lost = Some(reason.clone()))?;
+        self.queue.adopt(&state);
+        match (&mut self.throttles, state.throttle) {
+            (Some(old), Some(new)) if old.throttle == new => {}
+            (Some(old), Some(new)) => {
+                old.throttle = new;
+                old.forget();
+            }
+            (old, new) => *old = new.map(Throttles::new),
+        }
         Ok(())
     }
 
-    fn fail(&mut self, error: OpsError) {
-        self.failure.get_or_insert(error);
-        self.pending.clear();
+    /// Stores which moves are still pending, and gives up the lock.
+    async fn unlock(&mut self, cluster: &Cluster) -> Result<()> {
+        let store = |state: &mut State| {
+            if self.session.is_runner(state) {
+                state.pending.retain(|position| self.queue.pending.contains(position));
+            }
+        };
+        let record = self.session.unlock(cluster, &store).await?;
+        self.adopt(record)
     }
 
-    /// Reads the cluster, and starts the moves that can start.
+    /// Reads the plan and the cluster, and starts the moves that can start.
     async fn step(&mut self, cluster: &Cluster) -> Result<()> {
+        self.unlock(cluster).await?;
         let moving = requests::moving(cluster, None).await?;
-        let metadata = cluster.metadata(Topics::Named(&topics_of(self.running.iter().chain(&self.pending)))).await?;
-        self.update_states(&metadata, &moving);
-        if self.running.is_empty() && self.pending.is_empty() {
+        let metadata = cluster.metadata(Topics::Named(&self.queue.topics())).await?;
+        self.queue.observe(&metadata, &moving);
+        if self.queue.len() == 0 {
             return Ok(());
         }
         let snapshot = survey::placement(cluster, &metadata, self.job.disk_size).await;
-        self.bytes_left = self.running.iter().chain(&self.pending).map(|m| bytes_left(&snapshot, m)).sum();
-        self.stall = self.running.iter().find_map(|m| stall(&snapshot, m));
         self.live.update(&snapshot);
-        self.cancel_onto_full_disks(cluster, &snapshot).await?;
-        let batch = self.choose(&snapshot);
-        if let Some(throttles) = self.throttles.as_mut().filter(|_| !self.switch.is_off()) {
-            // A move that may have been cancelled must not get its throttle back, which would replace a user's new one.
-            let copying = Vec::from_iter(self.running.iter().filter(|m| moving.contains_key(&at(m))).cloned());
-            if copying.is_empty() {
-                throttles.forget();
-            }
-            let is_checked = !batch.is_empty();
-            let result = throttles.set(cluster, &[&copying[..], &batch].concat(), &snapshot, &self.live.rates).await;
+        let full = self.queue.onto_full_disks(&snapshot);
+        let batch = if full.is_empty() { self.queue.choose(&snapshot, self.window()) } else { Vec::new() };
+        (self.bytes_left, self.hindrance) = (self.queue.bytes_left(&snapshot), self.queue.hindrance(&snapshot));
+        // A move that may have been cancelled must not get its throttle back, which would replace a user's new one.
+        let mut copying = self.queue.moves(&self.queue.running);
+        copying.retain(|m| moving.contains_key(&m.at()));
+        self.throttles.iter_mut().filter(|_| copying.is_empty()).for_each(Throttles::forget);
+        let is_throttled = |throttles: &Throttles| throttles.changes(&copying, &snapshot, &self.live.rates).is_empty();
+        if batch.is_empty() && full.is_empty() && self.throttles.as_ref().is_none_or(is_throttled) {
+            return Ok(());
+        }
+        let record = self.session.lock(cluster).await?;
+        let result = async {
+            self.adopt(record)?;
+            self.cancel_copies(cluster, &full).await?;
+            self.start_batch(cluster, batch, copying, &snapshot).await
+        };
+        let result = result.await;
+        let unlocked = self.unlock(cluster).await;
+        result.and(unlocked)
+    }
+
+    /// Returns the number of moves per broker, which shrinks with the allowance.
+    fn window(&self) -> Option<u32> {
+        let Pace::PerBroker(max) = self.pace else { return None };
+        let share = self.throttles.as_ref().map_or(1.0, |t| t.throttle.allowance as f64 / t.throttle.rate as f64);
+        Some(((f64::from(max) * share).ceil() as u32).clamp(1, max))
+    }
+
+    async fn start_batch(
+        &mut self,
+        cluster: &Cluster,
+        mut batch: Vec<usize>,
+        mut copying: Vec<Move>,
+        snapshot: &Snapshot,
+    ) -> Result<()> {
+        copying.extend(self.queue.moves(&batch));
+        if let Some(throttles) = &mut self.throttles {
+            let result = throttles.apply(cluster, throttles.changes(&copying, snapshot, &self.live.rates)).await;
             // The running moves go on with the rate that they have.
-            result.or_else(|error| if is_checked { Err(error) } else { Ok(()) })?;
+            result.or_else(|error| if batch.is_empty() { Ok(()) } else { Err(error) })?;
         }
-        if batch.is_empty() { Ok(()) } else { self.send(cluster, batch).await }
-    }
-
-    fn update_states(&mut self, metadata: &Metadata, moving: &BTreeMap<At, Moving>) {
-        let (mut diverged, started) = (Vec::new(), self.running.len());
-        let all = [std::mem::take(&mut self.running), std::mem::take(&mut self.pending)].concat();
-        let unclear_before = std::mem::take(&mut self.unclear_since);
-        for (position, m) in all.into_iter().enumerate() {
-            let since = unclear_before.get(&at(&m)).copied().unwrap_or_else(Instant::now);
-            match self.job.state(&m, metadata, moving) {
-                MoveState::Done => {}
-                MoveState::Running => self.running.push(m),
-                MoveState::NotStarted if position >= started => self.pending.push(m),
-                _ if since.elapsed() < PROPAGATION_TIMEOUT => {
-                    self.unclear_since.insert(at(&m), since);
-                    if position < started { self.running.push(m) } else { self.pending.push(m) }
-                }
-                MoveState::Obsolete => self.obsolete.push(name(&at(&m))),
-                MoveState::NotStarted | MoveState::Diverged => diverged.push(name(&at(&m))),
-            }
-        }
-        if !diverged.is_empty() {
-            self.fail(OpsError::Blocked {
-                message: format!(
-                    "{} of {} did not reach the planned assignment",
-                    diverged.len(),
-                    plural(self.job.moves.len(), "partition")
-                ),
-                details: diverged,
-                hint: "the reassignment was cancelled or replaced by another one; run the command again to continue"
-                    .into(),
-            });
-        }
-    }
-
-    /// Returns the next batch. While a move may have been cancelled, nothing starts.
-    fn choose(&mut self, snapshot: &Snapshot) -> Vec<Move> {
-        if !self.unclear_since.is_empty() || self.pending.is_empty() {
-            return Vec::new();
-        }
-        // The first batch follows the plan's own checks at once, and a user may mean to give up an in-sync replica.
-        let obstacle = |m: &Move| obstacle(snapshot, m).filter(|_| self.has_started || !self.running.is_empty());
-        let ready = Vec::from_iter(self.pending.iter().filter(|m| obstacle(m).is_none()).cloned());
-        let share = self.throttles.as_ref().map_or(1.0, |t| t.allowance as f64 / t.ceiling as f64);
-        let window = self.job.moves_per_broker.map(|most| (f64::from(most) * share).ceil() as u32);
-        let batch = next_batch(snapshot, &self.running, &ready, self.job.disk_limit, window);
-        if batch.moves.is_empty() && self.running.is_empty() {
-            let since = self.waiting.take().map_or_else(Instant::now, |(_, since)| since);
-            match batch.lack_of_space.map(blocked).or_else(|| self.pending.iter().find_map(obstacle)) {
-                Some(reason) if since.elapsed() >= WAIT_TIMEOUT => self.fail(reason),
-                reason => self.waiting = reason.map(|reason| (reason, since)),
-            }
-            return Vec::new();
-        }
-        self.waiting = None;
-        batch.moves.iter().map(|position| ready[*position].clone()).collect()
-    }
-
-    async fn send(&mut self, cluster: &Cluster, batch: Vec<Move>) -> Result<()> {
-        let log_dirs = batch.iter().flat_map(|m| m.log_dirs.iter().map(|(id, path)| ((at(m), *id), path.clone())));
-        let log_dirs: requests::LogDirs = log_dirs.to_map();
+        let log_dirs = self.queue.moves(&batch).into_iter().flat_map(|m| {
+            let at = m.at();
+            m.log_dirs.into_iter().map(move |(id, path)| ((at.clone(), id), path))
+        });
         // A broker refuses this for a replica that it does not have yet, but remembers the directory.
-        requests::alter_log_dirs(cluster, &log_dirs).await?;
-        let wanted: BTreeMap<_, _> = batch.iter().map(|m| (at(m), Some(m.to.clone()))).to_map();
+        requests::alter_log_dirs(cluster, &log_dirs.to_map()).await?;
+        // All that may have taken long enough for a cancellation, or for the lock to expire.
+        let record = self.session.lock(cluster).await?;
+        self.adopt(record)?;
+        batch.retain(|position| self.queue.pending.contains(position));
+        if batch.is_empty() {
+            return Ok(());
+        }
+        let wanted: BTreeMap<_, _> = self.queue.moves(&batch).into_iter().map(|m| (m.at(), Some(m.to))).to_map();
         let result = requests::alter(cluster, &wanted, true).await;
         // A request whose response was lost may have started moves, which the next poll then finds.
-        self.has_started |= result.as_ref().map_or_else(OpsError::is_retriable, |refused| refused.len() < wanted.len());
-        let refused = result?;
-        self.pending.retain(|m| !wanted.contains_key(&at(m)));
-        self.running.extend(batch.into_iter().filter(|m| !refused.contains_key(&at(m))));
+        self.queue.has_started |=
+            result.as_ref().map_or_else(OpsError::is_retriable, |refused| refused.len() < wanted.len());
+        let mut refused = result?;
+        // The next poll finds that the topic was deleted.
+        refused.retain(|_, refusal| refusal.kind() != ErrorKind::Absent);
+        for position in batch {
+            self.queue.pending.remove(&position);
+            self.queue.running.extend((!refused.contains_key(&self.job.change(position).at())).then_some(position));
+        }
         if !refused.is_empty() {
-            self.fail(OpsError::Blocked {
-                message: format!(
-                    "{} of {} cannot be reassigned",
-                    refused.len(),
-                    plural(self.job.moves.len(), "partition")
-                ),
-                details: refused.iter().map(|(at, refusal)| format!("{}: {}", name(at), refusal.text())).collect(),
-                hint: "`logbus partitions reassign status` shows the moves that have started".to_owned(),
-            });
+            let details = refused.iter().map(|(at, refusal)| format!("{}: {}", name(at), refusal.text())).collect();
+            let hint = "`logbus partitions reassign status` shows the moves that have started";
+            self.queue.fail(self.queue.error(details, "cannot be reassigned", hint));
         }
         Ok(())
     }
 
-    /// Cancels the copies to a disk that has filled up meanwhile. That is safe while an original replica leads.
-    async fn cancel_onto_full_disks(&mut self, cluster: &Cluster, snapshot: &Snapshot) -> Result<()> {
-        let limit = self.job.disk_limit.max(FULL_PERCENT.into());
-        let is_full = |disk: &Disk| disk.headroom(limit) < 0.0;
-        let full_target = |m: &Move| {
-            let partition = snapshot
-                .partition(&m.topic, m.partition)
-                .filter(|p| p.leader.is_some_and(|id| m.from.contains(&id)))?;
-            let mut copies =
-                partition.replicas.iter().filter(|replica| !replica.is_in_sync && !m.from.contains(&replica.broker));
-            let disk = |id: i32, disk: usize| snapshot.broker(id)?.disks.get(disk);
-            copies
-                .find(|copy| copy.bytes.is_some() && disk(copy.broker, copy.disk).is_some_and(is_full))
-                .map(|copy| (at(m), copy.broker))
-        };
-        let full: BTreeMap<At, i32> = self.running.iter().filter_map(full_target).to_map();
+    /// Cancels the copies to brokers whose disk is full.
+    async fn cancel_copies(&mut self, cluster: &Cluster, full: &BTreeMap<usize, i32>) -> Result<()> {
         let Some(broker) = full.values().next() else { return Ok(()) };
-        let refused = requests::alter(cluster, &full.keys().map(|at| (at.clone(), None)).to_map(), true).await?;
-        self.running.retain(|m| !full.contains_key(&at(m)) || refused.contains_key(&at(m)));
-        self.fail(OpsError::Blocked {
-            message: format!("a disk of broker {broker} has passed {limit}%, so the copies to it were cancelled"),
-            details: full.keys().map(name).collect(),
+        let wanted = self.queue.moves(full.keys()).iter().map(|m| (m.at(), None)).to_map();
+        let refused = requests::alter(cluster, &wanted, true).await?;
+        self.queue
+            .running
+            .retain(|position| !full.contains_key(position) || refused.contains_key(&self.job.change(*position).at()));
+        self.queue.fail(OpsError::Blocked {
+            message: format!(
+                "a disk of broker {broker} has passed {}%, so the copies to it were cancelled",
+                self.queue.full_percent()
+            ),
+            details: self.queue.names(full.keys()),
             hint: "free some space with `logbus runbook disk-full`, and run the command again".to_owned(),
         });
         Ok(())
     }
-}
 
-/// Returns the reason why a move should wait.
-fn obstacle(snapshot: &Snapshot, m: &Move) -> Option<OpsError> {
-    let is_unavailable = |id: &i32| snapshot.broker(*id).is_none_or(|broker| broker.status != Status::Up);
-    let replicas = &snapshot.partition(&m.topic, m.partition)?.replicas;
-    let in_sync =
-        |ids: &[i32]| replicas.iter().filter(|replica| replica.is_in_sync && ids.contains(&replica.broker)).count();
-    let reason = match m.adding().find(is_unavailable) {
-        Some(id) => format!("broker {id} is down or cordoned"),
-        None if in_sync(&m.to) + m.adding().count() < in_sync(&m.from).min(m.to.len()) => {
-            "a replica that stays is out of sync".to_owned()
+    async fn end(&mut self, cluster: &Cluster, at_end: AtEnd) -> Result<Outcome> {
+        let failure = self.queue.failure();
+        let has_new_replicas = failure.is_none() && self.has_new_replicas(cluster).await?;
+        // A partition whose preferred leader cannot be elected keeps its leader.
+        for partitions in self.job.elections.chunks(ELECTIONS_PER_REQUEST).filter(|_| failure.is_none()) {
+            elections::elect(cluster, ElectionType::Preferred, Some(partitions)).await?;
         }
-        None => return None,
-    };
-    let (message, hint) =
-        (format!("{} cannot move: {reason}", name(&at(m))), "run the command again for a new plan".to_owned());
-    Some(OpsError::Blocked { message, details: Vec::new(), hint })
-}
+        let cleared = if has_new_replicas && at_end == AtEnd::PlanAgain {
+            let cleared = self.session.restore_throttles(cluster).await?;
+            self.unlock(cluster).await.map(|()| cleared)?
+        } else {
+            self.session.end(cluster).await?
+        };
+        Ok(Outcome { cleared, obsolete: self.queue.names(&self.queue.obsolete), failure, has_new_replicas })
+    }
 
-fn stall(snapshot: &Snapshot, m: &Move) -> Option<String> {
-    let is_down = |id: &i32| snapshot.broker(*id).is_none_or(|broker| broker.status == Status::Down);
-    let reason = match m.adding().find(is_down) {
-        Some(id) => format!("waits for broker {id}, which is down"),
-        None => snapshot.partition(&m.topic, m.partition)?.leader.is_none().then(|| "has no leader".to_owned())?,
-    };
-    Some(format!("{} {reason}; `logbus partitions reassign cancel` gives up", name(&at(m))))
-}
-
-fn bytes_left(snapshot: &Snapshot, m: &Move) -> u64 {
-    let Some(partition) = snapshot.partition(&m.topic, m.partition) else { return 0 };
-    let copied =
-        |id: i32| partition.replicas.iter().find(|replica| replica.broker == id).and_then(|replica| replica.bytes);
-    m.adding().map(|id| partition.bytes().unwrap_or(0).saturating_sub(copied(id).unwrap_or(0))).sum()
-}
-
-/// The bytes per second that producers write, from the growth of the logs.
-#[derive(Default)]
-struct LiveTraffic {
-    sizes: HashMap<At, u64>,
-    measured: Option<Instant>,
-    rates: BTreeMap<At, f64>,
-}
-
-impl LiveTraffic {
-    fn update(&mut self, snapshot: &Snapshot) {
-        let elapsed = self.measured.map_or(TRAFFIC_INTERVAL, |measured| measured.elapsed());
-        if elapsed < TRAFFIC_INTERVAL {
-            return;
+    async fn has_new_replicas(&self, cluster: &Cluster) -> Result<bool> {
+        if self.job.drained.is_empty() {
+            return Ok(false);
         }
-        self.measured = Some(Instant::now());
-        for (partition, bytes) in snapshot.partitions.iter().filter_map(|p| Some((p, p.bytes()?))) {
-            let at = (partition.topic.clone(), partition.partition);
-            // A log that retention has shortened keeps its rate.
-            if let Some(growth) = self.sizes.insert(at.clone(), bytes).and_then(|before| bytes.checked_sub(before)) {
-                let rate = growth as f64 / elapsed.as_secs_f64();
-                self.rates.entry(at).and_modify(|old| *old = (*old + rate) / 2.0).or_insert(rate);
-            }
-        }
+        // A broker may still list the old replicas of these.
+        let moved = (0..self.job.moves.len()).filter(|position| !self.queue.obsolete.contains(position));
+        let moved = moved.map(|position| self.job.change(position).at()).to_set();
+        let mut topics =
+            cluster.metadata(Topics::All).await?.topics.into_values().filter(|topic| topic.name != PLAN_TOPIC);
+        Ok(topics.any(|topic| {
+            let drained = topic.partitions.iter().filter(|p| p.replicas.iter().any(|id| self.job.drained.contains(id)));
+            // A resumed plan does not know what was left out, so its command has to plan again.
+            drained
+                .filter(|p| p.leader >= 0 || self.is_resumed)
+                .any(|p| !moved.contains(&(topic.name.clone(), p.index)))
+        }))
     }
 }

@@ -1,29 +1,52 @@
-//! A reassignment as it is stored for resuming. The state of each move follows from the cluster.
+//! The part of a plan that never changes. This is a stored format.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::PathBuf;
 
 use serde::{Deserialize, Serialize};
 
 use logbus_client::{At, Metadata};
-use logbus_ops::reassign::prior_throttles::PriorThrottles;
 use logbus_ops::reassign::requests::Moving;
 use logbus_planner::Move;
 
-/// A plan, and how to run it.
+/// A plan's moves and limits.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Job {
+    /// A random ID.
+    pub id: String,
+    /// The number of earlier jobs with this ID. A drain goes on with another if new partitions have arrived meanwhile.
+    pub round: u32,
+    /// A description such as `drain broker 3`.
+    pub title: String,
+    /// The command that started it, without connection options.
+    pub command: String,
+    /// The user and the machine, or the admin daemon.
+    pub started_by: String,
+    /// The undo file on that machine.
+    pub undo_file: PathBuf,
     /// The moves, in the plan's order.
-    pub moves: Vec<Move>,
+    pub moves: Vec<PlannedMove>,
     /// The IDs of their topics.
     pub topic_ids: BTreeMap<String, String>,
-    /// The bytes per second that a broker may copy, and the throttles to restore afterwards.
-    pub throttle: Option<(u64, PriorThrottles)>,
-    /// The number of replicas that a broker sends or receives at a time. Without it, all moves start at once.
-    pub moves_per_broker: Option<u32>,
     /// The usage in percent up to which a disk may be filled.
     pub disk_limit: f64,
     /// See [`crate::Survey::disk_size`].
     pub disk_size: Option<u64>,
+    /// The brokers that must be empty at the end.
+    pub drained: Vec<i32>,
+    /// The partitions whose preferred leader is elected at the end.
+    pub elections: Vec<At>,
+}
+
+/// A move, with the figures from the time of planning.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PlannedMove {
+    /// The old and the new replicas.
+    pub change: Move,
+    /// The bytes to copy.
+    pub bytes: u64,
+    /// The bytes that producers write to the partition.
+    pub bytes_in_per_second: u64,
 }
 
 /// The state of a move.
@@ -42,9 +65,23 @@ pub enum MoveState {
 }
 
 impl Job {
+    /// Returns the moves.
+    pub fn changes(&self) -> impl Iterator<Item = &Move> {
+        self.moves.iter().map(|planned| &planned.change)
+    }
+
+    pub(crate) fn change(&self, position: usize) -> &Move {
+        &self.moves[position].change
+    }
+
+    /// Returns the bytes per second that producers wrote to each partition at the time of planning.
+    pub(crate) fn traffic(&self) -> BTreeMap<At, f64> {
+        self.moves.iter().map(|planned| (planned.change.at(), planned.bytes_in_per_second as f64)).collect()
+    }
+
     /// Returns the names of the topics.
     pub fn topics(&self) -> Vec<String> {
-        topics_of(&self.moves)
+        topics_of(self.changes())
     }
 
     /// Returns the state of a move.
@@ -56,7 +93,7 @@ impl Job {
         let Some(partition) = topic.and_then(|topic| topic.partitions.get(position(topic)?)) else {
             return MoveState::Obsolete;
         };
-        match moving.get(&crate::at(m)) {
+        match moving.get(&m.at()) {
             Some(now) if now.replicas.iter().filter(|id| !now.removing.contains(id)).eq(&m.to) => MoveState::Running,
             None if partition.replicas == m.to => MoveState::Done,
             None if partition.replicas == m.from => MoveState::NotStarted,
@@ -66,5 +103,5 @@ impl Job {
 }
 
 pub(crate) fn topics_of<'a>(moves: impl IntoIterator<Item = &'a Move>) -> Vec<String> {
-    std::collections::BTreeSet::from_iter(moves.into_iter().map(|m| &m.topic)).into_iter().cloned().collect()
+    BTreeSet::from_iter(moves.into_iter().map(|m| &m.topic)).into_iter().cloned().collect()
 }

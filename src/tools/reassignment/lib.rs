@@ -1,22 +1,40 @@
 //! The requests around `logbus_planner`: [`Survey`] reads its snapshot from any Kafka cluster, and [`Execution`] runs its
 //! moves a few at a time.
+//!
+//! A plan is stored in the cluster while it runs (`store`), so that any machine can see it ([`Plans`]), and can cancel it,
+//! change its throttle or resume it ([`OpenPlan`]). `docs/decisions/0021-plans-live-in-the-cluster.md` has the protocol.
 
+mod control;
 mod disks;
 mod execution;
 pub mod inherited_rates;
 mod job;
+mod lease;
+pub mod own_plans;
+mod plans;
+mod progress;
+mod queue;
+mod record_sizes;
+mod session;
+mod state;
+mod store;
 mod survey;
 mod throttles;
 mod traffic;
 
-pub use execution::{Execution, Outcome, Update};
-pub use job::{Job, MoveState};
+pub use control::{Cancelled, settle};
+pub use execution::{AtEnd, Execution, Outcome, Update};
+pub use job::{Job, MoveState, PlannedMove};
+pub use lease::{host_name, user_name};
+pub use plans::{OpenPlan, Plans, Unread};
+pub use progress::{PlanMeter, PlanProgress, PlanStatus};
+pub use session::Session;
+pub use state::{Pace, Record, State, Throttle};
 pub use survey::{Survey, Traffic};
-pub use throttles::{ThrottleSwitch, read_prior_throttles, validate_throttle};
+pub use throttles::{has_throttle_rates, read_prior_throttles, validate_throttle};
 
-use logbus_client::At;
 use logbus_ops::OpsError;
-use logbus_planner::{Move, PlanError};
+use logbus_planner::PlanError;
 
 /// Returns the error for a plan that does not exist, with what to do about it.
 pub fn blocked(error: PlanError) -> OpsError {
@@ -29,11 +47,10 @@ pub fn blocked(error: PlanError) -> OpsError {
             "start or uncordon another broker first, or lower the replication factor: `logbus topics alter TOPIC \
              --replication-factor N`"
         }
+        PlanError::RackIsDown { broker, .. } => {
+            &format!("wait until broker {broker} is back; if it is gone for good, add --exclude-broker {broker}")
+        }
         PlanError::NoSpace { .. } => "add a broker or grow a disk first; --disk-limit allows fuller disks",
     };
-    OpsError::Blocked { message: error.to_string(), details: Vec::new(), hint: hint.to_owned() }
-}
-
-fn at(m: &Move) -> At {
-    (m.topic.clone(), m.partition)
+    OpsError::blocked(error.to_string(), hint)
 }

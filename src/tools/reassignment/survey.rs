@@ -3,8 +3,9 @@
 use std::collections::HashMap;
 use std::time::Duration;
 
+use crate::store::topic;
 use crate::{disks, traffic};
-use logbus_client::{ClientError, Cluster, ErrorKind, Metadata, Topics};
+use logbus_client::{ClientError, Cluster, ErrorKind, Metadata, PLAN_TOPIC, Topics};
 use logbus_model::{CollectRows, ErrorCode};
 use logbus_ops::in_sync::{self, MinIsrRule};
 use logbus_ops::log_dirs::{self, Directories};
@@ -41,7 +42,14 @@ impl Survey {
         if self.topics.is_none() {
             cluster.visibility().await?.ignoring_groups().require("cannot plan for the whole cluster")?;
         }
-        let metadata = cluster.metadata(self.topics.as_deref().map_or(Topics::All, Topics::Named)).await?;
+        let mut metadata = cluster.metadata(self.topics.as_deref().map_or(Topics::All, Topics::Named)).await?;
+        // The topic is deleted with its plan. One that has none has outlived that, and moves like any other.
+        if self.topics.is_none()
+            && metadata.topics.contains_key(PLAN_TOPIC)
+            && topic::has_plan(cluster).await.unwrap_or(true)
+        {
+            metadata.topics.remove(PLAN_TOPIC);
+        }
         for topic in metadata.topics.values() {
             let is_missing = topic.error == ErrorCode::UnknownTopicOrPartition && self.topics.is_some();
             if is_missing || ErrorKind::of(topic.error) == ErrorKind::Denied {

@@ -2,44 +2,32 @@
 //! broker gets that traffic on top of its allowance for copying. A busy partition would otherwise never catch up.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 
-use crate::at;
+use futures_util::future::try_join_all;
+
+use crate::{Job, Throttle};
 use logbus_client::{At, Cluster, ErrorKind, Topics};
 use logbus_model::CollectRows;
 use logbus_ops::Result;
 use logbus_ops::configs::{self, Change, Resource};
 use logbus_ops::reassign::prior_throttles::PriorThrottles;
 use logbus_ops::reassign::throttle::{self, FOLLOWER_RATE, LEADER_RATE, LEADER_REPLICAS, Route};
-use logbus_planner::{Move, Snapshot};
-
-/// Signals to a running reassignment that a user has taken over the throttles.
-#[derive(Clone, Debug, Default)]
-pub struct ThrottleSwitch(Arc<AtomicBool>);
-
-impl ThrottleSwitch {
-    /// Makes the reassignment leave the throttles as they are from now on.
-    pub fn turn_off(&self) {
-        self.0.store(true, Ordering::Relaxed);
-    }
-
-    pub(crate) fn is_off(&self) -> bool {
-        self.0.load(Ordering::Relaxed)
-    }
-}
+use logbus_planner::{Move, Snapshot, Status};
 
 /// Returns the sources and destinations of the moves that copy.
 fn routes<'a>(moves: impl IntoIterator<Item = &'a Move>) -> BTreeMap<At, Route> {
     let route = |m: &Move| Route { sources: m.from.iter().copied().to_set(), destinations: m.adding().to_set() };
-    moves.into_iter().map(|m| (at(m), route(m))).filter(|(_, route)| !route.destinations.is_empty()).to_map()
+    moves.into_iter().map(|m| (m.at(), route(m))).filter(|(_, route)| !route.destinations.is_empty()).to_map()
 }
 
-/// Returns the throttles that the moves will replace.
-pub async fn read_prior_throttles(cluster: &Cluster, moves: &[Move]) -> Result<PriorThrottles> {
-    let (routes, live) = (routes(moves), cluster.metadata(Topics::None).await?.brokers);
+/// Returns the throttles that a job will replace.
+pub async fn read_prior_throttles(cluster: &Cluster, job: &Job) -> Result<PriorThrottles> {
+    let (routes, live) = (routes(job.changes()), cluster.metadata(Topics::None).await?.brokers);
     let brokers = throttle::brokers(&routes).into_iter().filter(|id| live.contains_key(id)).collect();
-    PriorThrottles::read(cluster, &brokers, routes.keys().map(|(topic, _)| topic).collect()).await
+    let existing = cluster.metadata(Topics::Named(&job.topics())).await?.topics;
+    let topics =
+        routes.keys().map(|(topic, _)| topic).filter(|name| existing.get(*name).is_some_and(|t| t.error.is_ok()));
+    PriorThrottles::read(cluster, &brokers, topics.collect()).await
 }
 
 /// Checks that the cluster would accept a throttle, without setting one.
@@ -47,67 +35,89 @@ pub async fn validate_throttle(cluster: &Cluster, prior: &PriorThrottles) -> Res
     let broker = prior.brokers.keys().next().map(|id| (Resource::broker(Some(*id)), LEADER_RATE, "1"));
     let topic = prior.topics.keys().next().map(|name| (Resource::topic(name), LEADER_REPLICAS, "*"));
     for (resource, name, value) in Vec::from_iter(broker.into_iter().chain(topic)) {
-        configs::alter(cluster, &resource, &[(name.to_owned(), Change::Set(value.to_owned()))], true).await?;
+        match configs::alter(cluster, &resource, &[(name.to_owned(), Change::Set(value.to_owned()))], true).await {
+            // The broker has gone down, or the topic was deleted.
+            Err(error) if matches!(error.kind(), ErrorKind::Unreachable | ErrorKind::Absent) => {}
+            result => result?,
+        }
     }
     Ok(())
 }
 
-/// The throttles that are set, so that only changes are sent.
+/// Returns whether any of the brokers has a throttle rate of its own. This is cheaper than reading all throttles.
+pub async fn has_throttle_rates(cluster: &Cluster, brokers: &[i32]) -> Result<bool> {
+    let read = |&id: &i32| async move { PriorThrottles::read(cluster, &[id].into(), Default::default()).await };
+    let found = try_join_all(Vec::from_iter(brokers.iter().map(read))).await?;
+    Ok(found.iter().flat_map(|prior| prior.brokers.values()).any(|rates| !rates.is_empty()))
+}
+
+/// A plan's throttle, and the configs that this process has set for it, so that only changes are sent.
 pub(crate) struct Throttles {
-    pub ceiling: u64,
-    pub allowance: u64,
-    pub prior: PriorThrottles,
+    pub throttle: Throttle,
+    set: Configs,
+}
+
+/// The configs of a throttle.
+#[derive(Default)]
+pub(crate) struct Configs {
+    /// The throttled leaders and followers of each topic. Both are empty for a topic whose moves have ended.
     lists: BTreeMap<String, (String, String)>,
     /// The leader and follower rate of each broker.
     rates: BTreeMap<i32, [u64; 2]>,
 }
 
+impl Configs {
+    pub fn is_empty(&self) -> bool {
+        self.lists.is_empty() && self.rates.is_empty()
+    }
+}
+
 impl Throttles {
-    pub fn new(ceiling: u64, prior: PriorThrottles) -> Throttles {
-        Throttles { ceiling, allowance: ceiling, prior, lists: BTreeMap::new(), rates: BTreeMap::new() }
+    pub fn new(throttle: Throttle) -> Throttles {
+        Throttles { throttle, set: Configs::default() }
     }
 
     /// Sends everything again next time. While nothing moves, another client may take the throttles for leftovers.
     pub fn forget(&mut self) {
-        self.rates.clear();
-        self.lists.values_mut().for_each(|lists| *lists = Default::default());
+        self.set.rates.clear();
+        self.set.lists.values_mut().for_each(|lists| *lists = Default::default());
     }
 
-    /// Throttles exactly these moves. `live` has the bytes per second that producers write to their partitions.
-    pub async fn set(
-        &mut self,
-        cluster: &Cluster,
-        moves: &[Move],
-        snapshot: &Snapshot,
-        live: &BTreeMap<At, f64>,
-    ) -> Result<()> {
-        let routes = routes(moves);
+    /// Returns the configs to change, so that exactly these moves are throttled. `live` has the bytes per second that
+    /// producers write to their partitions.
+    pub fn changes(&self, moves: &[Move], snapshot: &Snapshot, live: &BTreeMap<At, f64>) -> Configs {
+        let (Throttle { rate, allowance, prior }, routes) = (&self.throttle, routes(moves));
         let mut lists = throttle::replica_lists(&routes);
-        lists.retain(|topic, _| !self.prior.limits_all_of(topic));
-        for (topic, wanted) in &lists {
-            if self.lists.get(topic) != Some(wanted) {
-                match throttle::limit_topics(cluster, &std::iter::once((topic.clone(), wanted.clone())).to_map()).await
-                {
-                    Err(error) if error.kind() != ErrorKind::Absent => return Err(error),
-                    _ => drop(self.lists.insert(topic.clone(), wanted.clone())),
-                }
+        lists.retain(|topic, wanted| self.set.lists.get(topic) != Some(wanted));
+        let has_ended = |topic: &&String| !routes.is_empty() && routes.keys().all(|at| at.0 != **topic);
+        lists.extend(self.set.lists.keys().filter(has_ended).map(|topic| (topic.clone(), Default::default())));
+        lists.retain(|topic, _| !prior.limits_all_of(topic));
+        let (ours, mut rates) = (prior.slowed_by(*rate), rates(&routes, snapshot, live, *allowance));
+        rates.retain(|id, wanted| {
+            let is_near =
+                |set: &[u64; 2]| set.iter().zip(*wanted).all(|(set, wanted)| set.abs_diff(wanted) <= set / 20);
+            ours.contains(id) && !self.set.rates.get(id).is_some_and(is_near)
+        });
+        Configs { lists, rates }
+    }
+
+    pub async fn apply(&mut self, cluster: &Cluster, changes: Configs) -> Result<()> {
+        for (topic, lists) in changes.lists {
+            if lists == Default::default() {
+                throttle::clear_topics(cluster, &[topic.clone()].into()).await?;
+                self.set.lists.remove(&topic);
+                continue;
+            }
+            match throttle::limit_topics(cluster, &[(topic.clone(), lists.clone())].into()).await {
+                Err(error) if error.kind() != ErrorKind::Absent => return Err(error),
+                _ => drop(self.set.lists.insert(topic, lists)),
             }
         }
-        let ours = self.prior.slowed_by(self.ceiling);
-        for (id, wanted) in rates(&routes, snapshot, live, self.allowance) {
-            let is_near = |set: &[u64; 2]| set.iter().zip(wanted).all(|(set, wanted)| set.abs_diff(wanted) <= set / 20);
-            if ours.contains(&id) && !self.rates.get(&id).is_some_and(is_near) {
-                let change = |name: &str, rate: u64| (name.to_owned(), Change::Set(rate.to_string()));
-                let changes = [change(LEADER_RATE, wanted[0]), change(FOLLOWER_RATE, wanted[1])];
-                configs::alter(cluster, &Resource::broker(Some(id)), &changes, false).await?;
-                self.rates.insert(id, wanted);
-            }
-        }
-        // One list always stays, because it marks the rates as not yet restored.
-        if !lists.is_empty() {
-            let ended = self.lists.keys().filter(|topic| !lists.contains_key(*topic)).cloned().to_set();
-            throttle::clear_topics(cluster, &ended).await?;
-            self.lists = lists;
+        for (id, [leader, follower]) in changes.rates {
+            let change = |name: &str, rate: u64| (name.to_owned(), Change::Set(rate.to_string()));
+            let changes = [change(LEADER_RATE, leader), change(FOLLOWER_RATE, follower)];
+            configs::alter(cluster, &Resource::broker(Some(id)), &changes, false).await?;
+            self.set.rates.insert(id, [leader, follower]);
         }
         Ok(())
     }
@@ -120,7 +130,9 @@ fn rates(
     live: &BTreeMap<At, f64>,
     allowance: u64,
 ) -> BTreeMap<i32, [u64; 2]> {
-    let is_live = |id: &i32| snapshot.broker(*id).is_some_and(|broker| broker.status != logbus_planner::Status::Down);
+    // A broker that has just died is still registered, but reports no log directory.
+    let is_live =
+        |id: &i32| snapshot.broker(*id).is_some_and(|broker| matches!(broker.status, Status::Up | Status::Cordoned));
     let mut rates = throttle::brokers(routes).into_iter().filter(is_live).map(|id| (id, [allowance; 2])).to_map();
     for (at, Route { sources, destinations }) in routes {
         let traffic = live.get(at).map_or(0, |rate| *rate as u64);

@@ -22,6 +22,7 @@ use logbus_grants::{Grants, Resource};
 use logbus_model::Uuid;
 use logbus_ops::reassign::progress::Progress;
 use logbus_ops::tiering::Tiers;
+use logbus_reassignment::PlanStatus;
 
 /// Time span of sparklines.
 const SPAN_MS: i64 = 300_000;
@@ -52,6 +53,7 @@ pub struct History {
     pub(super) forecasts: Forecasts,
     pub(super) tiers: Option<Arc<Tiers>>,
     pub(super) notices: Option<Arc<Notices>>,
+    pub(super) plans: PlanStatus,
     pub(super) rewinds: Rewinds,
     pub(super) lag_policy: logbus_lag::Policy,
     pub(super) profile: Option<String>,

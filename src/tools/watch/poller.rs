@@ -15,6 +15,7 @@ use logbus_connect::ConnectClient;
 use logbus_findings::notices::Notices;
 use logbus_load::LoadSource;
 use logbus_model::SortRows as _;
+use logbus_reassignment::PlanStatus;
 use logbus_tasks::JoinSet;
 
 pub use crate::compat::poller::*;
@@ -63,6 +64,12 @@ pub trait Source: Send + Sync + 'static {
     #[doc(hidden)]
     fn notices(&self) -> impl Future<Output = Option<Arc<Notices>>> + Send {
         async { None }
+    }
+
+    /// Returns the reassignment plans as of the last poll of [`Part::Moves`].
+    #[doc(hidden)]
+    fn plans(&self) -> PlanStatus {
+        PlanStatus::default()
     }
 
     /// Returns the source of the clients and of the brokers' load, if there is one.

@@ -34,6 +34,7 @@ use logbus_ops::groups::{self, DescribedGroup, PartitionLag};
 use logbus_ops::in_sync::{self, AddingReplicas};
 use logbus_ops::reassign::progress;
 use logbus_ops::{Result, log_dirs, quorum};
+use logbus_reassignment::{PlanMeter, PlanStatus, Plans};
 use logbus_records::Decoder;
 use logbus_tasks::JoinSet;
 
@@ -124,6 +125,7 @@ pub struct ClusterSource {
     vanished_topics: Mutex<BTreeSet<String>>,
     disk_trends: Mutex<DiskTrends>,
     tiers: tokio::sync::Mutex<TierPoller>,
+    plans: Mutex<(PlanMeter, PlanStatus)>,
     connect: Vec<ConnectClient>,
     decoder: Arc<Decoder>,
 }
@@ -161,6 +163,7 @@ impl ClusterSource {
         ClusterSource {
             cluster: Cluster::new(config).for_polling(),
             metadata: Shared::default(),
+            plans: Mutex::default(),
             groups: Shared::default(),
             waiting: tokio::sync::Mutex::default(),
             unreachable_nodes: Mutex::default(),
@@ -238,6 +241,14 @@ impl ClusterSource {
         let silent = response.nodes.iter().filter(|n| n.standing == BrokerStatus::Silent).map(|n| n.id).collect();
         *self.unreachable_nodes.lock() = UnreachableNodes { silent, controller: response.leaderless.is_some() };
         Ok(response)
+    }
+
+    async fn moves(&self) -> Result<progress::Progress> {
+        let plans = Plans::read(&self.cluster, Duration::ZERO).await?;
+        let moving = progress::poll(&self.cluster, None).await?;
+        let (meter, status) = &mut *self.plans.lock();
+        *status = meter.observe(&plans, &moving, std::time::Instant::now());
+        Ok(moving)
     }
 
     async fn partitions(&self) -> Result<Vec<TopicSample>> {
@@ -499,6 +510,10 @@ impl Source for ClusterSource {
         self.inventory_boxed().await
     }
 
+    fn plans(&self) -> PlanStatus {
+        self.plans.lock().1.clone()
+    }
+
     async fn notices(&self) -> Option<Arc<Notices>> {
         self.notices_boxed().await
     }
@@ -566,7 +581,7 @@ impl ClusterSource {
                 Part::Waiting => Ok(PartData::Waiting(self.waiting().await)),
                 Part::Sizes => self.sizes().await.map(PartData::Sizes),
                 Part::Settings => Ok(PartData::Settings(self.min_isr().await)),
-                Part::Moves => progress::poll(&self.cluster, None).await.map(PartData::Moves),
+                Part::Moves => self.moves().await.map(PartData::Moves),
                 Part::Quorum => quorum::describe_soon(&self.cluster, Side::Brokers).await.map(PartData::Quorum),
                 Part::Transactions => open_transactions::fetch(&self.cluster).await.map(PartData::Transactions),
             };

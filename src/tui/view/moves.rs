@@ -10,7 +10,8 @@ use super::header::{controls, empty_text, section};
 use super::table::{Cell, Column, Table};
 use super::theme::Theme;
 use logbus_watch::format;
-use logbus_watch::on_demand::MoveRow;
+use logbus_watch::on_demand::{MoveRow, PlanStatus};
+use logbus_watch::rows::Health;
 
 const COLUMNS: &[Column] = &[
     Column::name("TOPIC", 0, 12),
@@ -45,14 +46,34 @@ pub(super) fn draw(model: &Model, theme: &Theme, area: Rect, buf: &mut Buffer) -
         ]
     };
     let title = format!("Moves ({}){}", rows.len(), sum(model));
-    let body = section(&title, &controls(model), theme, area, buf);
-    let empty = empty_text(model, "no reassignments in progress");
+    let body = draw_plans(model, theme, section(&title, &controls(model), theme, area, buf), buf);
+    let has_plan = *model.picture.plans() != PlanStatus::default();
+    let empty = empty_text(model, if has_plan { "no partition is moving now" } else { "no reassignments in progress" });
     Table { columns: COLUMNS, rows: &rows, cells: &cells, selected: selected(model, &rows), empty: &empty }
         .draw(theme, body, buf)
 }
 
-/// Returns the totals of all reassignments: `: 1.2 GiB of 4.0 GiB, 50 MB/s, 1m10s left`.
+/// Draws the progress of the whole plan, and returns the area below it.
+fn draw_plans(model: &Model, theme: &Theme, mut area: Rect, buf: &mut Buffer) -> Rect {
+    let PlanStatus { plans, missing } = model.picture.plans();
+    let mut lines = Vec::from_iter(missing.iter().map(|reason| (reason.clone(), Health::AtRisk)));
+    for plan in plans {
+        let health = if plan.is_stopped { Health::AtRisk } else { Health::Ok };
+        lines.extend([(plan.headline(), health), (plan.counts(), Health::Ok)]);
+        lines.extend(plan.is_stopped.then(|| ("next: logbus partitions reassign resume".to_owned(), Health::Ok)));
+    }
+    for (line, health) in lines.into_iter().take(area.height.saturating_sub(2).into()) {
+        buf.set_stringn(area.x + 1, area.y, line, area.width.saturating_sub(1).into(), theme.health(health));
+        area = Rect { y: area.y + 1, height: area.height - 1, ..area };
+    }
+    area
+}
+
+/// Returns the totals of the plan, or else of all reassignments: `: 1.2 GiB of 4.0 GiB, 50 MB/s, 1m10s left`.
 fn sum(model: &Model) -> String {
+    if let [plan] = &model.picture.plans().plans[..] {
+        return format!(": {}", plan.bytes());
+    }
     let moves = model.picture.snapshot.moves.as_ref().filter(|moves| !moves.partitions.is_empty());
     let Some(moves) = moves else { return String::new() };
     let (done, total) = (format::bytes(moves.done_bytes()), format::bytes(moves.total_bytes()));

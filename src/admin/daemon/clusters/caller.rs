@@ -133,7 +133,7 @@ impl ClusterContext {
         Context {
             role: self.grants.highest_role(),
             command_options: self.managed.config.command_options.clone(),
-            watcher: Some(Arc::clone(&self.managed.throttle_watcher)),
+            watcher: Some(Arc::clone(&self.managed.reassignments)),
             ..Context::new(self.cluster.clone())
         }
     }

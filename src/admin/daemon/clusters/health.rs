@@ -9,7 +9,9 @@ use tokio::time::{Instant, sleep, timeout};
 
 use logbus_client::Cluster;
 use logbus_findings::group_lag::{Reach, RecordLimits};
-use logbus_findings::{Finding, FindingId, Kind, group_lag, notices, notices_after_checks, sampled};
+use logbus_findings::{
+    Finding, FindingId, Kind, group_lag, notices, notices_after_checks, reassignment_checks, sampled,
+};
 use logbus_model::SortRows as _;
 use logbus_ops::health::{self, Check, Inspection, Limits, Sampling};
 use logbus_ops::transactions::HeldBack;
@@ -161,6 +163,7 @@ impl Shared {
         let mut inspection = health::inspect(&self.client, SAMPLING, &Limits::default()).await?;
         let received = notices_after_checks(&self.client, &inspection.facts).await;
         inspection.checks.extend(notices::checks(&received));
+        inspection.checks.extend(reassignment_checks(&self.client, &inspection.facts).await);
         Ok(inspection)
     }
 

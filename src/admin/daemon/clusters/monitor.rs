@@ -20,6 +20,7 @@ use logbus_client::Cluster;
 use logbus_connect::{ConnectClient, ConnectClusters};
 use logbus_lag::{Policy, SavedGroup};
 use logbus_tasks::JoinSet;
+use logbus_watch::on_demand::PlanStatus;
 use logbus_watch::parts::{Part, PollResult};
 use logbus_watch::poller::{Source as _, now_ms, poll};
 use logbus_watch::redaction::{Connect, Connectors, SavedGroups};
@@ -237,6 +238,11 @@ impl Monitor {
         let source = monitor.source();
         let polled = logbus_tasks::spawn(async move { monitor.update(Some(poll(&*source, part).await)) });
         let _ = timeout(if last.is_some() { REFRESH_TIMEOUT } else { FIRST_POLL_TIMEOUT }, polled).await;
+    }
+
+    /// Returns the reassignment plans as of the last refresh of the moves. They are not redacted.
+    pub(crate) fn plans(self: &Arc<Self>) -> PlanStatus {
+        self.origin.as_ref().unwrap_or(self).source().plans()
     }
 
     /// Returns the source of the pollers, and starts them if they are not running.

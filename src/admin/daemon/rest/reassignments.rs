@@ -16,11 +16,12 @@ use crate::clusters::Caller;
 #[cfg(test)]
 use crate::error::ErrorBody;
 use crate::error::{ApiResult, Problem};
+use logbus_actions::partitions::reassign::by_name;
 use logbus_actions::partitions::{CancelReassignments, Goal, Partitions, Reassign, Reassignment};
 use logbus_client::{At, Topics};
 use logbus_model::ErrorCode;
-use logbus_ops::reassign::Move;
 use logbus_ops::reassign::progress::{self, PartitionProgress};
+use logbus_planner::Move;
 
 /// A partition reassignment in progress.
 #[derive(Debug, Serialize)]
@@ -79,6 +80,8 @@ pub(crate) struct DrainData {
     /// A link to the progress of the reassignments.
     reassignment: Relationship,
     partitions: Vec<PlannedMove>,
+    /// The partitions that stay on the broker, because they have no leader. Repeat the drain when they have one.
+    left_out_partitions: Vec<String>,
 }
 
 /// The planned reassignment of one partition.
@@ -93,14 +96,14 @@ pub(crate) struct PlannedMove {
     total_bytes: u64,
 }
 
-impl From<&Move> for PlannedMove {
-    fn from(m: &Move) -> PlannedMove {
+impl From<&(Move, u64)> for PlannedMove {
+    fn from((m, bytes): &(Move, u64)) -> PlannedMove {
         PlannedMove {
             topic_name: m.topic.clone(),
             partition_id: m.partition,
             current_replicas: m.from.clone(),
             new_replicas: m.to.clone(),
-            total_bytes: m.bytes,
+            total_bytes: *bytes,
         }
     }
 }
@@ -193,7 +196,11 @@ pub(crate) async fn cancel_reassignment(
     resolve_cluster(&state, &base, &path.cluster_id, Topics::None).await?;
     let partitions = Partitions::of([(path.topic_name.clone(), path.partition_id)]);
     let (_, cancelled) = runner.run(CancelReassignments { partitions, prior_throttles: None }, false).await?;
-    if cancelled.is_empty() { Err(no_reassignment(&path)) } else { Ok(StatusCode::NO_CONTENT) }
+    if cancelled.started.is_empty() && cancelled.not_started.is_empty() {
+        Err(no_reassignment(&path))
+    } else {
+        Ok(StatusCode::NO_CONTENT)
+    }
 }
 
 /// Moves all replicas off a broker so that it can be decommissioned.
@@ -232,7 +239,8 @@ pub(crate) async fn drain_broker(
         total_bytes: plan.bytes(),
         undo_file: report.undo.and_then(|undo| Some(undo.file()?.display().to_string())),
         reassignment: cluster.link_to(ALL_REASSIGNMENTS),
-        partitions: plan.moves.iter().map(PlannedMove::from).collect(),
+        partitions: by_name(&plan).into_iter().map(PlannedMove::from).collect(),
+        left_out_partitions: plan.left_out.iter().flat_map(|left| left.partitions.clone()).collect(),
     };
     let status = if data.undo_file.is_some() { StatusCode::ACCEPTED } else { StatusCode::OK };
     Ok((status, Json(Resource::new("KafkaBrokerDrain", &place, data))))

@@ -3,6 +3,7 @@
 mod api_versions;
 mod can_restart;
 mod decommission;
+mod demote;
 mod describe;
 mod drain;
 mod leaders;
@@ -40,6 +41,10 @@ pub enum Verb {
     /// For each broker, waits until a restart is safe, runs your command, waits for a new process and for its replicas
     /// to be in sync, and restores its leaders. The active controller goes last. The first failure stops the run.
     Restart(restart::Args),
+    /// Move all leaders off brokers, without copying data
+    ///
+    /// The brokers keep their replicas, but become the last choice as leaders. `logbus undo` reverts that.
+    Demote(demote::Args),
     /// Move all replicas off brokers
     Drain(drain::DrainArgs),
     /// Cordon, drain and unregister brokers (exit code 5 if they are empty, but still running)
@@ -63,6 +68,7 @@ impl Verb {
             Verb::LogDirs(args) => args.run(),
             Verb::CanRestart(args) => args.run(),
             Verb::Restart(args) => args.run(),
+            Verb::Demote(args) => args.run(),
             Verb::Drain(args) => args.run(),
             Verb::Decommission(args) => args.run(),
             Verb::Rebalance(args) => args.run(),

@@ -5,6 +5,7 @@ pub(super) mod execute;
 pub mod impact;
 pub mod limits;
 mod move_dir;
+mod progress_bar;
 mod reassign;
 
 use clap::Subcommand;

@@ -29,6 +29,7 @@ use logbus_model::SuggestedCommand;
 use logbus_ops::quorum::Quorum;
 use logbus_ops::reassign::progress::PartitionProgress;
 use logbus_ops::transactions::Described;
+use logbus_reassignment::PlanProgress;
 use logbus_tui::{self as tui, Options, Screen, TopError};
 use logbus_watch::findings::MissingData;
 use logbus_watch::recording::{Player, Recording};
@@ -120,6 +121,9 @@ struct Tabs<'a> {
     #[serde(flatten)]
     picture: Document,
     moves: Option<&'a [PartitionProgress]>,
+    /// The reassignment plans, of which `moves` has the running part.
+    #[serde(skip_serializing_if = "<[_]>::is_empty")]
+    plans: &'a [PlanProgress],
     quorum: Option<&'a Quorum>,
     transactions: Option<&'a [Described]>,
     broker_load: Option<&'a BrokerLoads>,
@@ -135,6 +139,7 @@ impl Tabs<'_> {
         Tabs {
             picture: cluster.document(),
             moves: snapshot.moves.as_ref().map(|moves| moves.partitions.as_slice()),
+            plans: &cluster.plans().plans,
             quorum: snapshot.quorum.as_ref(),
             transactions: snapshot.transactions.as_deref(),
             broker_load: cluster.broker_loads().and_then(|polled| polled.as_ref().ok()),
@@ -205,11 +210,11 @@ impl Args {
             },
         };
         runtime.shutdown_background();
-        if let Some(undo) = drains.running() {
-            let status = SuggestedCommand::new("partitions reassign status").arg(undo.display());
-            note!("The drain is still running, but starts no further moves. Resume it with `logbus brokers drain`, or");
-            note!("remove its throttle once the started moves have finished:");
-            note!("  {}", with_connection_options(&status, &self.connect.typed_options()));
+        if drains.is_running() {
+            drains.stop();
+            let resume = SuggestedCommand::new("partitions reassign resume");
+            note!("The drain's started moves go on, but no further ones start. To resume it:");
+            note!("  {}", with_connection_options(&resume, &self.connect.typed_options()));
         }
         switch.restart(&kept)?;
         match result {

@@ -12,6 +12,7 @@ use logbus_actions::partitions::Goal;
 use logbus_actions::undo::{self, ClusterIdentity, Entry, Journal, LaterChanges, Reversal, Step};
 use logbus_actions::{AnyAction, Context, Report};
 use logbus_model::TimestampMs;
+use logbus_reassignment::AtEnd;
 
 /// List the recent changes to a cluster, and revert one
 #[derive(Debug, clap::Args)]
@@ -247,7 +248,7 @@ impl Args {
         outcome.warnings.extend(report.warnings.iter().cloned());
         outcome.recorded_as = report.journal_id;
         let mut actions = Actions::unchecked(&self.output, "move", "partition", false);
-        Ok(self.reassignment.follow(&self.connect, &report, started, &mut actions)?.exit)
+        Ok(self.reassignment.follow(&self.connect, &report, started, AtEnd::Close, &mut actions)?.exit)
     }
 
     fn show(&self, report: &Report, outcome: &mut Outcome) -> Result<Exit, CliError> {

@@ -12,8 +12,11 @@ use logbus_cli_common::terminal::{line_for_err, supports_progress_bar};
 use logbus_client::Cluster;
 use logbus_findings::HealthPoller;
 use logbus_lag::Policy;
+use logbus_model::plural;
 use logbus_ops::OpsError;
+use logbus_ops::reassign::progress::Progress;
 use logbus_ops::wait::{self, Condition};
+use logbus_reassignment::Plans;
 use logbus_runbooks::restart::{Failure, Status, Witness};
 
 /// Wait for a condition; exit code 5 on timeout
@@ -217,8 +220,23 @@ impl Args {
         }
         match condition {
             Condition::Healthy => health.poll(cluster, policy).await,
+            Condition::NoMoves => self.no_moves(cluster).await,
             _ => wait::holds(cluster, condition).await,
         }
+    }
+
+    /// Between two batches of a plan, nothing may be moving. So the plans are read first.
+    async fn no_moves(&self, cluster: &Cluster) -> Result<Result<(), String>, OpsError> {
+        let plans = Plans::read(cluster, Duration::ZERO).await?;
+        let mut all = plans.open.iter().map(|plan| plan.progress(&Progress::default()));
+        if let Some(plan) = all.find(|plan| plan.runner.is_some() || plan.is_stopped) {
+            return Ok(Err(format!("{}, with {} not started", plan.headline(), plural(plan.not_started, "move"))));
+        } else if let Some(reason) = plans.missing() {
+            return Ok(Err(reason.to_string()));
+        }
+        let result = wait::holds(cluster, &Condition::NoMoves).await?;
+        plans.hidden().filter(|_| result.is_ok()).into_iter().for_each(|warning| note!("warning: {warning}"));
+        Ok(result)
     }
 
     /// Polls until the condition is met or the timeout expires. An unreachable cluster may still be starting, so that

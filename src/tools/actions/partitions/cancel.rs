@@ -5,12 +5,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::Partitions;
 use super::throttle::cleared_lines;
 use crate::command::Optional as _;
-use crate::{Action, Context, Purpose, Report, Resources, Result, Role};
+use crate::{Action, ActionError, Context, Purpose, Report, Resources, Result, Role};
 use logbus_client::At;
 use logbus_model::{SuggestedCommand, plural};
 use logbus_ops::reassign::prior_throttles::PriorThrottles;
 use logbus_ops::reassign::requests::{self, Moving};
+use logbus_ops::reassign::throttle::Limits;
 use logbus_ops::reassign::{apply, name};
+use logbus_reassignment::Plans;
 use logbus_text::{display, table::Table};
 
 /// Cancels reassignments. The partitions keep their original replicas.
@@ -21,10 +23,60 @@ pub struct CancelReassignments {
     pub prior_throttles: Option<PriorThrottles>,
 }
 
+/// The selected partitions, and the reassignments among them.
+pub struct Selection {
+    partitions: Option<BTreeSet<At>>,
+    moving: BTreeMap<At, Moving>,
+    plans: Plans,
+}
+
+/// The partitions whose move was, or would be, cancelled.
+pub struct CancelledMoves {
+    /// Those that were moving.
+    pub started: Vec<At>,
+    /// Those that a plan had not started.
+    pub not_started: Vec<At>,
+    /// The throttles that were removed.
+    pub cleared: Limits,
+}
+
+impl Selection {
+    fn not_started(&self) -> Vec<At> {
+        let all = self.plans.open.iter().flat_map(|plan| plan.record.not_started());
+        all.filter(|at| !self.moving.contains_key(at) && self.partitions.as_ref().is_none_or(|only| only.contains(at)))
+            .collect()
+    }
+
+    fn report(&self, verb: &str, moves: &CancelledMoves) -> Report {
+        let is_whole = self.partitions.is_none();
+        let mut lines = Vec::from_iter(
+            self.plans
+                .open
+                .iter()
+                .filter(|_| is_whole)
+                .map(|plan| format!("{verb} the plan to {}", plan.record.job.title)),
+        );
+        match &moves.started[..] {
+            [] => {}
+            [one] => lines.push(format!("{verb} the reassignment of {}", name(one))),
+            all => lines.push(format!("{verb} {}", plural(all.len(), "reassignment"))),
+        }
+        if !moves.not_started.is_empty() {
+            lines.push(format!("{verb} {} that had not started", plural(moves.not_started.len(), "move")));
+        }
+        let report = match lines.is_empty() {
+            true if self.plans.missing().is_some() => Report::unchanged("No partition is moving now."),
+            true => Report::unchanged("No reassignment is in progress."),
+            false => Report { has_changes: true, lines, ..Report::default() },
+        };
+        let problem = self.plans.missing().map(|error| ActionError::from(error).about("more moves may start"));
+        Report { problems: Vec::from_iter(problem), warnings: Vec::from_iter(self.plans.hidden()), ..report }
+    }
+}
+
 impl Action for CancelReassignments {
-    /// The selected partitions, and the reassignments among them.
-    type Plan = (Option<BTreeSet<At>>, BTreeMap<At, Moving>);
-    type Output = Vec<At>;
+    type Plan = Selection;
+    type Output = CancelledMoves;
 
     fn title(&self) -> String {
         format!("cancel the reassignments of {}", self.partitions.text())
@@ -37,8 +89,12 @@ impl Action for CancelReassignments {
     fn commands(&self, plan: Option<&Self::Plan>) -> Vec<SuggestedCommand> {
         // Without partitions, the command would cancel the reassignments of every topic.
         let partitions = match plan {
-            Some((Some(selected), moving)) if moving.is_empty() => Partitions::of(selected.clone()),
-            Some((Some(_), moving)) => Partitions::of(moving.keys().cloned()),
+            Some(Selection { partitions: Some(selected), moving, plans })
+                if moving.is_empty() || !plans.open.is_empty() =>
+            {
+                Partitions::of(selected.clone())
+            }
+            Some(Selection { partitions: Some(_), moving, .. }) => Partitions::of(moving.keys().cloned()),
             _ => self.partitions.clone(),
         };
         vec![
@@ -48,59 +104,64 @@ impl Action for CancelReassignments {
         ]
     }
 
-    async fn plan(&self, context: &Context, _: Purpose) -> Result<Self::Plan> {
-        let selected = self.partitions.expand(&context.cluster).await?.map(BTreeSet::from_iter);
-        let moving = requests::moving(&context.cluster, selected.as_ref()).await?;
-        Ok((selected, moving))
+    async fn plan(&self, context: &Context, _: Purpose) -> Result<Selection> {
+        let partitions = self.partitions.expand(&context.cluster).await?.map(BTreeSet::from_iter);
+        let plans = Plans::read(&context.cluster, Plans::LONG_WAIT).await?;
+        Ok(Selection { moving: requests::moving(&context.cluster, partitions.as_ref()).await?, partitions, plans })
     }
 
-    fn resources(&self, (_, moving): &Self::Plan) -> Resources {
-        Resources::topics(moving.keys().map(|at| &at.0))
+    fn resources(&self, selection: &Selection) -> Resources {
+        Resources::topics(selection.moving.keys().map(|at| &at.0))
     }
 
-    async fn preview(&self, _: &Context, (_, moving): &Self::Plan) -> Result<(Report, Vec<At>)> {
+    fn needs_assessment(&self) -> bool {
+        false
+    }
+
+    async fn preview(&self, _: &Context, selection: &Selection) -> Result<(Report, CancelledMoves)> {
         let mut table = Table::new(&["TOPIC", ">P", "REPLICAS", "ADDING", "REMOVING"]);
-        for ((topic, partition), m) in moving {
+        for ((topic, partition), m) in &selection.moving {
             let [replicas, adding, removing] = [&m.replicas, &m.adding, &m.removing].map(|ids| display::ids(ids));
             table.row([topic.clone(), partition.to_string(), replicas, adding, removing]);
         }
-        let partitions: Vec<At> = moving.keys().cloned().collect();
-        let mut report = Report { table: Some(table), ..report("would cancel", &partitions) };
-        report.lines[0].extend(report.has_changes.then_some(" and keep the original replicas"));
-        Ok((report, partitions))
+        let started = selection.moving.keys().cloned().collect();
+        let moves = CancelledMoves { started, not_started: selection.not_started(), cleared: Limits::default() };
+        let mut report = Report { table: Some(table), ..selection.report("would cancel", &moves) };
+        report.lines.extend(report.has_changes.then(|| "the partitions keep their original replicas".to_owned()));
+        Ok((report, moves))
     }
 
-    fn difference(&self, (_, previewed): &Self::Plan, (_, current): &Self::Plan) -> Option<String> {
-        let replaced = previewed.iter().find(|(at, shown)| current.get(*at).is_some_and(|now| now != *shown));
+    fn difference(&self, previewed: &Selection, current: &Selection) -> Option<String> {
+        let was_shown = |id: &String| previewed.plans.open.iter().any(|plan| plan.record.job.id == *id);
+        if !current.plans.open.iter().all(|plan| was_shown(&plan.record.job.id)) {
+            return Some("another reassignment was started".to_owned());
+        }
+        let replaced =
+            previewed.moving.iter().find(|(at, shown)| current.moving.get(*at).is_some_and(|now| now != *shown));
         replaced.map(|(at, _)| format!("the reassignment of {} changed", name(at)))
     }
 
-    async fn run(&self, context: &Context, (selected, moving): &Self::Plan) -> Result<(Report, Vec<At>)> {
-        let prior = self.prior_throttles.clone().or_else(|| context.watcher.as_ref()?.prior_throttles());
-        let unfinished = super::unfinished::Unfinished::find(context).await?;
-        let prior = prior.or_else(|| Some(unfinished.as_ref()?.record.job.throttle.clone()?.1));
-        if selected.is_none() {
-            context.watcher.iter().for_each(|watcher| watcher.stop());
+    async fn run(&self, Context { cluster, .. }: &Context, selection: &Selection) -> Result<(Report, CancelledMoves)> {
+        let mut moves =
+            CancelledMoves { started: Vec::new(), not_started: selection.not_started(), cleared: Limits::default() };
+        for plan in &selection.plans.open {
+            let cancelled = plan.cancel(cluster, selection.partitions.as_ref()).await?;
+            moves.started.extend(cancelled.started);
+            moves.cleared = cancelled.cleared;
         }
-        let only = moving.keys().cloned().collect();
-        let (cancelled, cleared) = apply::cancel(&context.cluster, Some(&only), prior.as_ref()).await?;
-        if let Some(unfinished) = unfinished.filter(|unfinished| selected.is_none() && !unfinished.is_running) {
-            unfinished.discard(&context.cluster).await?;
+        // Other tools may have started these.
+        let others = selection.moving.keys().filter(|at| !moves.started.contains(at)).cloned().collect();
+        moves.started.extend(apply::cancel_moves(cluster, Some(&others)).await?);
+        moves.not_started.retain(|at| !moves.started.contains(at));
+        if selection.plans.open.is_empty() && selection.plans.missing().is_none() {
+            moves.cleared = apply::settle(cluster, self.prior_throttles.as_ref()).await?;
         }
-        let mut report = report("cancelled", &cancelled);
-        report.lines.extend(cleared_lines(&cleared));
-        Ok((report, cancelled))
+        let mut report = selection.report("cancelled", &moves);
+        report.lines.extend(cleared_lines(&moves.cleared));
+        Ok((report, moves))
     }
 
-    async fn verify(&self, context: &Context, _: &Self::Plan, cancelled: &Vec<At>) -> Result<bool> {
-        Ok(requests::moving(&context.cluster, Some(&cancelled.iter().cloned().collect())).await?.is_empty())
-    }
-}
-
-fn report(verb: &str, partitions: &[At]) -> Report {
-    match partitions {
-        [] => Report::unchanged("No reassignment is in progress."),
-        [one] => Report::new(format!("{verb} the reassignment of {}", name(one))),
-        all => Report::new(format!("{verb} {}", plural(all.len(), "reassignment"))),
+    async fn verify(&self, context: &Context, _: &Selection, moves: &CancelledMoves) -> Result<bool> {
+        Ok(requests::moving(&context.cluster, Some(&moves.started.iter().cloned().collect())).await?.is_empty())
     }
 }

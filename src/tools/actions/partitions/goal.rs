@@ -4,14 +4,14 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use super::placement::Placement;
-use super::reassign::read;
+use super::reassign::{named, read};
 use crate::command::Optional as _;
 use crate::groups::Selection;
 use crate::{ActionError, Resources, Result};
 use logbus_client::{At, Cluster, read_text};
 use logbus_model::{CollectRows as _, ErrorCode, SuggestedCommand};
 use logbus_ops::reassign::{apply, file, name};
-use logbus_planner::{self as planner, Limits, Move, PlanError, Snapshot};
+use logbus_planner::{self as planner, Limits, Move, Partition, PlanError, Snapshot};
 use logbus_reassignment::{Survey, Traffic, blocked};
 
 /// The assignment that a reassignment reaches.
@@ -19,6 +19,10 @@ use logbus_reassignment::{Survey, Traffic, blocked};
 pub enum Goal {
     /// These brokers have no replicas.
     Drain(Vec<i32>),
+    /// These brokers lead nothing, and are the last choice as leaders.
+    Demote(Vec<i32>),
+    /// That of the open plan, whose process has ended.
+    Resume,
     /// The one in a plan or undo file.
     File(PathBuf),
     /// The one from before the change with this number in the journal.
@@ -48,10 +52,61 @@ pub struct Constraints {
 }
 
 impl Goal {
+    pub(super) fn title(&self) -> String {
+        match self {
+            Goal::Drain(brokers) => format!("drain {}", named(brokers)),
+            Goal::Demote(brokers) => format!("demote {}", named(brokers)),
+            Goal::Resume => "resume the reassignment".to_owned(),
+            Goal::File(_) | Goal::Undo(..) => "move the replicas".to_owned(),
+            Goal::Partitions((topic, _), _) => format!("reassign partitions of topic {topic}"),
+            Goal::ReplicationFactor(topic, _) => format!("change the replication factor of topic {topic}"),
+            Goal::Rebalance { .. } => "balance the brokers".to_owned(),
+        }
+    }
+
+    /// Returns the word in the name of the undo file.
+    pub(super) fn label(&self) -> &str {
+        match self {
+            Goal::Drain(_) => "drain",
+            Goal::Demote(_) => "demote",
+            Goal::ReplicationFactor(topic, _) | Goal::Partitions((topic, _), _) => topic,
+            Goal::Resume | Goal::File(_) | Goal::Undo(..) | Goal::Rebalance { .. } => "rebalance",
+        }
+    }
+
+    /// Returns the brokers that must be empty at the end.
+    pub(super) fn drained(&self) -> &[i32] {
+        if let Goal::Drain(brokers) = self { brokers } else { &[] }
+    }
+
+    /// Returns the partitions whose preferred leader must be elected after the plan. Reordering replicas elects none.
+    pub(super) fn elections(&self, snapshot: &Snapshot, plan: &planner::Plan, limits: &Limits) -> Vec<At> {
+        let moved = plan.changes().map(|m| ((m.topic.as_str(), m.partition), m.to[0])).to_map();
+        let is_wanted = |partition: &&Partition| {
+            let new = moved.get(&(partition.topic.as_str(), partition.partition)).copied();
+            let (Some(leader), preferred) = (partition.leader, new.unwrap_or(partition.replicas[0].broker)) else {
+                return false;
+            };
+            let can_lead = partition.replicas.iter().all(|replica| replica.broker != preferred || replica.is_in_sync);
+            let is_meant = match self {
+                Goal::Demote(brokers) => brokers.contains(&leader) && !brokers.contains(&preferred),
+                Goal::Undo(..) => new.is_some(),
+                Goal::Rebalance { leaders, .. } => *leaders,
+                _ => false,
+            };
+            is_meant && can_lead && leader != preferred && !limits.excluded.contains(&preferred)
+        };
+        snapshot.partitions.iter().filter(is_wanted).map(|p| (p.topic.clone(), p.partition)).collect()
+    }
+
     /// Returns the command without options that only affect the pace. Running it again resumes it.
     pub(super) fn command(&self) -> SuggestedCommand {
         match self {
             Goal::Drain(brokers) => brokers.iter().fold(SuggestedCommand::new("brokers drain"), |all, id| all.arg(id)),
+            Goal::Demote(brokers) => {
+                brokers.iter().fold(SuggestedCommand::new("brokers demote"), |all, id| all.arg(id))
+            }
+            Goal::Resume => SuggestedCommand::new("partitions reassign resume"),
             Goal::File(file) => SuggestedCommand::new("partitions reassign apply").arg(file.display()),
             Goal::Undo(id, _) => crate::undo::command(*id),
             Goal::Partitions(partitions, to) => to.command(partitions),
@@ -81,6 +136,8 @@ impl Goal {
         let mut chosen = None;
         let goal = match self {
             Goal::Drain(brokers) => planner::Goal::Drain(brokers.iter().copied().to_set()),
+            Goal::Demote(brokers) => planner::Goal::Demote(brokers.iter().copied().to_set()),
+            Goal::Resume => return Ok(Default::default()),
             Goal::File(path) => return assign(cluster, &read_assignment(cluster, path).await?, constraints).await,
             Goal::Undo(_, wanted) => return assign(cluster, wanted, constraints).await,
             Goal::Partitions(selection @ (topic, _), placement) => {

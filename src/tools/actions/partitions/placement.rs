@@ -4,10 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::groups::Selection;
 use crate::{ActionError, Result, list, topics};
-use logbus_client::{At, Cluster};
+use logbus_client::Cluster;
 use logbus_model::{CollectRows as _, ErrorCode, SuggestedCommand, plural};
 use logbus_ops::cluster::{Node, listed_brokers};
-use logbus_ops::reassign::{Layout, Move, Plan, apply, name};
+use logbus_ops::reassign::{Layout, apply};
+use logbus_planner::{Move, Plan};
 use logbus_text::display;
 
 /// The brokers that chosen partitions are reassigned to.
@@ -62,11 +63,8 @@ impl Placement {
 /// Returns the warnings about the placement that a plan reaches.
 pub(super) async fn warnings(cluster: &Cluster, plan: &Plan) -> Result<Vec<String>> {
     let nodes = listed_brokers(cluster).await?.nodes;
-    let moved = Vec::from_iter(plan.moves.iter().map(Move::at));
-    let described = moved.iter().zip(super::describe(cluster, moved.clone()).await?);
-    let offline = described.filter(|(_, now)| now.as_ref().is_some_and(|p| p.leader < 0)).map(|(at, _)| at.clone());
-    let mut warnings = placement_warnings(plan, &nodes, &offline.to_set());
-    let shrinking = plan.moves.iter().filter(|m| m.to.len() < m.from.len());
+    let mut warnings = placement_warnings(plan, &nodes);
+    let shrinking = plan.changes().filter(|m| m.to.len() < m.from.len());
     for (topic, factor) in shrinking.map(|m| (&m.topic, m.to.len())).to_set() {
         let min_isr = topics::config(cluster, topic, "min.insync.replicas").await;
         warnings.extend(tolerance_warning(factor, min_isr.map_err(|error| error.message)));
@@ -74,23 +72,23 @@ pub(super) async fn warnings(cluster: &Cluster, plan: &Plan) -> Result<Vec<Strin
     Ok(crate::report::without_repeats(warnings))
 }
 
-fn placement_warnings(plan: &Plan, nodes: &[Node], offline: &BTreeSet<At>) -> Vec<String> {
+fn placement_warnings(plan: &Plan, nodes: &[Node]) -> Vec<String> {
     let brokers: BTreeMap<_, _> = nodes.iter().map(|node| (node.id, node.rack.clone())).to_map();
     let layout = Layout { brokers, ..Layout::default() };
     let racks = layout.spread(&Vec::from_iter(layout.brokers.keys().copied()));
     let is_down = |id: &i32| !nodes.iter().any(|node| node.id == *id && !node.fenced);
+    let is_copy = |m: &Move| m.to.len() != m.from.len() || m.adding().next().is_some();
     let warning = |text: &str, applies: &dyn Fn(&Move) -> bool| {
-        let names: Vec<String> = plan.moves.iter().filter(|m| applies(m)).map(|m| name(&m.at())).collect();
+        let names: Vec<String> = plan.changes().filter(|m| applies(m)).map(Move::name).collect();
         (!names.is_empty()).then(|| format!("{text}: {}", list(names)))
     };
     let warnings = [
         warning("replicas would share a rack, although another rack has none", &|m| {
-            layout.spread(&m.to) < racks.min(m.to.len())
+            is_copy(m) && layout.spread(&m.to) < racks.min(m.to.len())
         }),
         warning("a replica stays on a broker that is down, so the reassignment may wait for that broker", &|m| {
-            m.to.iter().any(is_down)
+            is_copy(m) && m.to.iter().any(is_down)
         }),
-        warning("the reassignment cannot finish until these partitions have a leader", &|m| offline.contains(&m.at())),
     ];
     warnings.into_iter().flatten().collect()
 }
@@ -121,9 +119,9 @@ mod tests {
             rack: rack.map(str::to_owned),
             fenced: id == down,
         };
-        let plan =
-            Plan { moves: vec![Move { topic: "t".into(), partition: 0, from: vec![1], to: to.into(), bytes: 0 }] };
-        placement_warnings(&plan, &(1..).zip(racks).map(node).collect::<Vec<_>>(), &BTreeSet::new()).join("\n")
+        let m = Move { topic: "t".into(), partition: 0, from: vec![1], to: to.into(), log_dirs: BTreeMap::new() };
+        let plan = Plan { moves: vec![(m, 0)], ..Plan::default() };
+        placement_warnings(&plan, &(1..).zip(racks).map(node).collect::<Vec<_>>()).join("\n")
     }
 
     #[test]

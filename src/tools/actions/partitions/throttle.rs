@@ -1,12 +1,17 @@
 //! Sets and removes replication throttles.
 
+use std::collections::BTreeMap;
+
+use super::reassign::lower_rate_warning;
 use crate::command::Optional as _;
 use crate::{Action, ActionError, Context, Item, Purpose, Report, Resources, Result, Role};
-use logbus_client::Cluster;
+use logbus_client::{Cluster, PLAN_TOPIC};
 use logbus_model::{SuggestedCommand, plural};
 use logbus_ops::reassign::requests;
-use logbus_ops::reassign::throttle::{self, Limits, Silent};
-use logbus_reassignment::inherited_rates;
+use logbus_ops::reassign::throttle::{
+    self, ALL_REPLICAS, FOLLOWER_RATE, FOLLOWER_REPLICAS, LEADER_RATE, LEADER_REPLICAS, Limits, Silent,
+};
+use logbus_reassignment::{OpenPlan, Plans, Throttle, inherited_rates};
 use logbus_text::display;
 
 /// Sets or removes replication throttles. The default removes all of them.
@@ -20,13 +25,25 @@ pub struct ChangeThrottles {
     pub topics: Vec<String>,
 }
 
+/// What a change of throttles applies to.
+pub enum Scope {
+    /// A plan that has moves left, with its new rate.
+    Plan(OpenPlan, u64),
+    /// The configs of brokers and topics.
+    Configs {
+        /// For a preview, the throttles that would change, and the brokers that did not respond.
+        changes: (Limits, Silent),
+        /// The plans that must not revert the change.
+        plans: Plans,
+    },
+}
+
 impl Action for ChangeThrottles {
-    /// For a preview, the throttles that would change, and the brokers that did not respond.
-    type Plan = (Limits, Silent);
+    type Plan = Scope;
     type Output = Limits;
 
     fn title(&self) -> String {
-        let scope = if self.brokers.is_empty() && self.topics.is_empty() { "all " } else { "" };
+        let scope = if self.is_for_all() { "all " } else { "" };
         format!("{} {scope}replication throttles", if self.rate.is_some() { "set" } else { "remove" })
     }
 
@@ -38,16 +55,31 @@ impl Action for ChangeThrottles {
         vec![self.command(&self.brokers)]
     }
 
-    async fn plan(&self, context: &Context, purpose: Purpose) -> Result<Self::Plan> {
-        if purpose.is_detailed() { self.send(&context.cluster, true).await } else { Ok(Self::Plan::default()) }
+    async fn plan(&self, Context { cluster, .. }: &Context, purpose: Purpose) -> Result<Scope> {
+        let plans = Plans::read(cluster, Plans::LONG_WAIT).await?;
+        if let Some(rate) = self.rate.filter(|_| self.is_for_all() && !plans.open.is_empty()) {
+            let moving = requests::moving(cluster, None).await?;
+            if let Some(plan) = plans.open.iter().find(|plan| !plan.record.unfinished(&moving).is_empty()) {
+                return Ok(Scope::Plan(plan.clone(), rate));
+            }
+        }
+        let changes = if purpose.is_detailed() { self.send(cluster, true).await? } else { Default::default() };
+        Ok(Scope::Configs { changes, plans })
     }
 
-    fn resources(&self, (scope, _): &Self::Plan) -> Resources {
-        Resources::topics(scope.whole_topics.union(&scope.moved_topics))
+    fn resources(&self, scope: &Scope) -> Resources {
+        let Scope::Configs { changes: (limits, _), .. } = scope else { return Resources::default() };
+        Resources::topics(limits.whole_topics.union(&limits.moved_topics).filter(|topic| *topic != PLAN_TOPIC))
     }
 
-    async fn preview(&self, context: &Context, plan: &Self::Plan) -> Result<(Report, Limits)> {
-        let mut report = self.report(plan, ["would throttle", "would remove"]);
+    async fn preview(&self, context: &Context, scope: &Scope) -> Result<(Report, Limits)> {
+        let (changes, plans) = match scope {
+            Scope::Plan(plan, rate) => {
+                return Ok(report_rate(plan, *rate, plan.record.state.throttle.as_ref(), "would set"));
+            }
+            Scope::Configs { changes, plans } => (changes, plans),
+        };
+        let mut report = self.report(changes, plans, ["would throttle", "would remove"]);
         self.remove_default_rate(&context.cluster, &mut report, true).await?;
         if self.rate.is_none()
             && report.has_changes
@@ -57,10 +89,21 @@ impl Action for ChangeThrottles {
                 .warnings
                 .push("a reassignment is in progress, and copying without a throttle can slow down clients".into());
         }
-        Ok((report, plan.0.clone()))
+        Ok((report, changes.0.clone()))
     }
 
-    fn difference(&self, (previewed, _): &Self::Plan, (current, _): &Self::Plan) -> Option<String> {
+    fn difference(&self, previewed: &Scope, current: &Scope) -> Option<String> {
+        let (previewed, current) = match (previewed, current) {
+            (Scope::Configs { changes: (previewed, _), .. }, Scope::Configs { changes: (current, _), .. }) => {
+                (previewed, current)
+            }
+            (Scope::Plan(previewed, _), Scope::Plan(current, _))
+                if previewed.record.job.id == current.record.job.id =>
+            {
+                return None;
+            }
+            _ => return Some("a reassignment was started or ended".to_owned()),
+        };
         // Rates are ignored, because a reassignment adapts its own.
         let was_shown = current.brokers.keys().all(|id| previewed.brokers.contains_key(id))
             && current.moved_topics.is_subset(&previewed.moved_topics)
@@ -68,16 +111,35 @@ impl Action for ChangeThrottles {
         (!was_shown).then(|| "more throttles were set".to_owned())
     }
 
-    async fn run(&self, context: &Context, _: &Self::Plan) -> Result<(Report, Limits)> {
-        let changed = self.send(&context.cluster, false).await?;
-        // If the change is refused, the watcher must still remove its throttle at the end.
-        context.watcher.iter().for_each(|watcher| watcher.leave_throttles());
-        let mut report = self.report(&changed, ["throttled", "removed"]);
-        self.remove_default_rate(&context.cluster, &mut report, false).await?;
+    async fn run(&self, Context { cluster, .. }: &Context, scope: &Scope) -> Result<(Report, Limits)> {
+        let plans = match scope {
+            Scope::Configs { plans, .. } => plans,
+            Scope::Plan(plan, rate) => {
+                return Ok(match plan.set_rate(cluster, *rate).await? {
+                    Some(throttle) => report_rate(plan, *rate, Some(&throttle), "set"),
+                    None => {
+                        (Report::unchanged("The reassignment has ended, and needs no throttle."), Limits::default())
+                    }
+                });
+            }
+        };
+        let change = self.send(cluster, false);
+        let changed = match plans.open.first() {
+            Some(plan) => {
+                plan.with_changed_throttles(cluster, change, |(changed, _), own| self.keep(changed, own)).await?
+            }
+            None => change.await?,
+        };
+        let mut report = self.report(&changed, plans, ["throttled", "removed"]);
+        self.remove_default_rate(cluster, &mut report, false).await?;
         Ok((report, changed.0))
     }
 
-    async fn verify(&self, context: &Context, _: &Self::Plan, changed: &Limits) -> Result<bool> {
+    async fn verify(&self, context: &Context, scope: &Scope, changed: &Limits) -> Result<bool> {
+        // A plan adds live traffic to its rate, and may set that at any moment.
+        if !matches!(scope, Scope::Configs { plans, .. } if plans.open.is_empty()) {
+            return Ok(true);
+        }
         let (now, _) = throttle::available_limits(&context.cluster).await?;
         let is_throttled = |topic| now.whole_topics.contains(topic) || now.moved_topics.contains(topic);
         Ok(changed.brokers.keys().all(|id| now.brokers.get(id).copied() == self.rate)
@@ -89,6 +151,25 @@ impl Action for ChangeThrottles {
 }
 
 impl ChangeThrottles {
+    const fn is_for_all(&self) -> bool {
+        self.brokers.is_empty() && self.topics.is_empty()
+    }
+
+    /// Makes a plan restore the changed throttles as they are now, or go on without a throttle.
+    fn keep(&self, changed: &Limits, own: &mut Option<Throttle>) {
+        own.take_if(|_| self.rate.is_none() && self.is_for_all());
+        let Some(Throttle { prior, .. }) = own else { return };
+        let configs = |names: [&str; 2], value: Option<String>| {
+            BTreeMap::from_iter(names.into_iter().filter_map(|name| Some((name.to_owned(), value.clone()?))))
+        };
+        let rates = configs([LEADER_RATE, FOLLOWER_RATE], self.rate.map(|rate| rate.to_string()));
+        let lists = configs([LEADER_REPLICAS, FOLLOWER_REPLICAS], self.rate.map(|_| ALL_REPLICAS.to_owned()));
+        prior.brokers.extend(changed.brokers.keys().map(|id| (*id, rates.clone())));
+        prior
+            .topics
+            .extend(changed.whole_topics.union(&changed.moved_topics).map(|topic| (topic.clone(), lists.clone())));
+    }
+
     fn command(&self, brokers: &[i32]) -> SuggestedCommand {
         let command = SuggestedCommand::new("brokers throttle").flag_if(self.rate.is_none(), "--clear");
         command.options("--rate", self.rate).options("--topic", &self.topics).options("--broker", brokers)
@@ -96,7 +177,7 @@ impl ChangeThrottles {
 
     /// Removing all throttles includes the rate that every broker inherits.
     async fn remove_default_rate(&self, cluster: &Cluster, report: &mut Report, dry_run: bool) -> Result<()> {
-        if self.rate.is_some() || !self.brokers.is_empty() || !self.topics.is_empty() {
+        if self.rate.is_some() || !self.is_for_all() {
             return Ok(());
         }
         let Some(rate) = inherited_rates::default_rate(cluster).await? else { return Ok(()) };
@@ -109,14 +190,14 @@ impl ChangeThrottles {
         Ok(())
     }
 
-    async fn send(&self, cluster: &Cluster, dry_run: bool) -> Result<(Limits, Silent)> {
-        Ok(match self.rate {
-            Some(rate) => throttle::set_throttle(cluster, &self.brokers, &self.topics, rate, dry_run).await?,
-            None => throttle::remove_throttle(cluster, &self.brokers, &self.topics, dry_run).await?,
-        })
+    async fn send(&self, cluster: &Cluster, dry_run: bool) -> logbus_ops::Result<(Limits, Silent)> {
+        match self.rate {
+            Some(rate) => throttle::set_throttle(cluster, &self.brokers, &self.topics, rate, dry_run).await,
+            None => throttle::remove_throttle(cluster, &self.brokers, &self.topics, dry_run).await,
+        }
     }
 
-    fn report(&self, (scope, unreachable): &(Limits, Silent), [set, removed]: [&str; 2]) -> Report {
+    fn report(&self, (scope, unreachable): &(Limits, Silent), plans: &Plans, [set, removed]: [&str; 2]) -> Report {
         let brokers = display::ids(&scope.brokers.keys().copied().collect::<Vec<_>>());
         let topics = plural(scope.whole_topics.len() + scope.moved_topics.len(), "topic");
         let mut report = match self.rate {
@@ -126,6 +207,14 @@ impl ChangeThrottles {
             None => Report::new(format!("{removed} throttles from {topics} and brokers {brokers}")),
         };
         report.items.extend(scope.brokers.keys().map(|id| Item { name: id.to_string(), error: None }));
+        let throttled = plans.open.iter().filter(|plan| plan.record.state.throttle.is_some() && !self.is_for_all());
+        report.warnings.extend(throttled.map(|plan| {
+            let title = &plan.record.job.title;
+            format!("the plan to {title} goes on throttling its own moves; without --broker and --topic, this changes that too")
+        }));
+        report
+            .warnings
+            .extend(plans.missing().map(|reason| format!("a plan may set its own throttle again: {reason}")));
         let state = if self.rate.is_some() { "was not throttled" } else { "may still be throttled" };
         for (id, error) in unreachable {
             let hint = format!("when the broker is back, run: {}", self.command(&[*id]));
@@ -133,6 +222,26 @@ impl ChangeThrottles {
         }
         report
     }
+}
+
+fn report_rate(plan: &OpenPlan, rate: u64, throttle: Option<&Throttle>, verb: &str) -> (Report, Limits) {
+    let title = &plan.record.job.title;
+    let mut report =
+        Report::new(format!("{verb} the throttle of the plan to {title} to {}/s per broker", rate_argument(rate)));
+    report.lines.push("it ends with the plan, and applies to no other replication".to_owned());
+    let (mut limits, mut lower) = (Limits::default(), BTreeMap::new());
+    if let Some(Throttle { prior, .. }) = throttle {
+        let ours = prior.slowed_by(rate);
+        let lowest =
+            |configs: &BTreeMap<String, String>| configs.values().filter_map(|rate| rate.parse::<u64>().ok()).min();
+        let kept = prior.brokers.iter().filter(|(id, _)| !ours.contains(id));
+        lower.extend(kept.filter_map(|(id, configs)| Some((*id, lowest(configs).filter(|own| *own < rate)?))));
+        limits.brokers.extend(ours.into_iter().map(|id| (id, rate)));
+        limits.moved_topics.extend(prior.topics.keys().cloned());
+    }
+    report.items.extend(limits.brokers.keys().map(|id| Item { name: id.to_string(), error: None }));
+    report.warnings.extend(lower_rate_warning(&lower));
+    (report, limits)
 }
 
 /// Parses a rate such as `50MB` or `50MB/s`. Brokers require at least 1 byte per second.
@@ -156,7 +265,7 @@ pub(super) fn rate_argument(bytes: u64) -> String {
 pub fn down_broker_lines(cleared: &Limits) -> Vec<String> {
     let line = |id: &i32| {
         format!(
-            "broker {id} is down and still has its throttle rate, which has no effect now. When it is back, run: \
+            "broker {id} is down and still has its throttle rate, which would slow down later reassignments. When it is back, run: \
              logbus brokers throttle --clear --broker {id}"
         )
     };

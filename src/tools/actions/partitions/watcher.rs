@@ -1,108 +1,134 @@
-//! The reassignments that `top` or the admin daemon started.
+//! Runs the reassignments that `top` or the admin daemon started.
 
-use std::path::PathBuf;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::thread::JoinHandle;
 use std::time::Duration;
 
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
 
-use super::Running;
-use super::reassign::read_prior_throttles;
+use super::throttle::down_broker_lines;
 use crate::{ActionError, Result};
-use logbus_client::Cluster;
-use logbus_ops::elections::{self, ElectionType};
-use logbus_ops::reassign::apply;
-use logbus_ops::reassign::prior_throttles::PriorThrottles;
-use logbus_reassignment::ThrottleSwitch;
+use logbus_client::{ClientConfig, Cluster, Topics};
+use logbus_reassignment::{AtEnd, Execution, Plans, host_name, own_plans, user_name};
 
-/// The time that a reassignment may take to notice that its moves have ended or were cancelled.
-const END_TIMEOUT: Duration = Duration::from_secs(15);
+/// The time that giving up the lease may delay the end of the process.
+const LEAVE_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Runs the latest reassignment in the background: its further batches, and the removal of its throttle.
+/// Runs a reassignment in the background: its further batches, and the removal of its throttle.
 #[derive(Default)]
 pub struct ReassignmentWatcher {
+    /// The name of the cluster, in an admin daemon.
+    cluster_name: Option<String>,
     current: Mutex<Option<Watched>>,
+    is_stopped: AtomicBool,
 }
 
 struct Watched {
-    undo_file: PathBuf,
-    switch: ThrottleSwitch,
+    thread: JoinHandle<()>,
     /// Dropping it stops the thread.
     stop: oneshot::Sender<()>,
 }
 
 impl ReassignmentWatcher {
-    /// Takes over a reassignment. With `elects`, the preferred leaders are elected at its end.
-    pub(super) fn watch(
-        &self,
-        cluster: &Cluster,
-        mut running: Running,
-        elects: bool,
-        undo_file: PathBuf,
-    ) -> std::io::Result<()> {
-        let ((stop, stopped), switch) = (oneshot::channel(), running.execution.switch());
-        let config = cluster.config().clone();
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-        std::thread::Builder::new().name("reassignment".to_owned()).spawn(move || {
-            let finish = async move {
-                let cluster = Cluster::new(config);
-                let failure = match running.finish(&cluster, |_| {}).await {
-                    Ok(outcome) if outcome.failure.is_none() && elects => {
-                        elections::elect(&cluster, ElectionType::Preferred, None).await.err().map(ActionError::from)
-                    }
-                    Ok(outcome) => outcome.failure.map(ActionError::from),
-                    Err(error) => Some(error),
-                };
-                if let Some(error) = failure {
-                    tracing::warn!("a reassignment has stopped: {}", error.message);
-                }
-            };
-            runtime.block_on(async {
-                tokio::select! {
-                    () = finish => {}
-                    _ = stopped => {}
-                }
-            });
-        })?;
-        *self.current.lock() = Some(Watched { undo_file, switch, stop });
-        Ok(())
+    /// Creates the watcher of an admin daemon, which resumes its own plans.
+    pub fn of_daemon(cluster_name: &str) -> ReassignmentWatcher {
+        ReassignmentWatcher { cluster_name: Some(cluster_name.to_owned()), ..ReassignmentWatcher::default() }
     }
 
-    /// Prepares for a new reassignment. If the last one ended a moment ago, its thread would remove the new throttle.
-    pub(super) async fn wait_until_idle(&self, cluster: &Cluster) -> Result<()> {
-        let started = tokio::time::Instant::now();
-        while self.running().is_some() {
-            apply::nothing_moves(cluster).await?;
-            if started.elapsed() > END_TIMEOUT {
-                let message = "the previous reassignment has moves that are waiting to start".to_owned();
-                return Err(ActionError::blocked(message, "cancel all reassignments, or wait until it has ended"));
-            }
-            tokio::time::sleep(Duration::from_millis(100)).await;
+    pub(crate) fn name(&self) -> String {
+        if self.cluster_name.is_some() { format!("the admin daemon on {}", host_name()) } else { user_name() }
+    }
+
+    /// Takes over an execution. Returns a sentence about what happens next.
+    pub(super) async fn watch(&self, cluster: &Cluster, execution: Execution) -> String {
+        let by_hand = "`logbus partitions reassign resume` continues";
+        let job = execution.session().job();
+        let is_kept =
+            self.key(cluster).await.is_ok_and(|key| key.is_some_and(|key| own_plans::keep(&key, job).is_ok()));
+        if let Err(error) = self.spawn(cluster.config().clone(), execution) {
+            return format!("the other moves cannot be started: {error}; {by_hand}");
         }
+        let then = match is_kept {
+            true => "the admin daemon resumes after a restart".to_owned(),
+            false => format!("if it stops earlier, {by_hand}"),
+        };
+        format!("logbus starts a few moves at a time, and removes the throttle at the end; {then}")
+    }
+
+    /// Returns the name under which a daemon keeps its plan. Several daemons may share a directory.
+    async fn key(&self, cluster: &Cluster) -> Result<Option<String>> {
+        let Some(name) = &self.cluster_name else { return Ok(None) };
+        Ok(Some(format!("{name}-{}", cluster.metadata(Topics::None).await?.cluster_id.unwrap_or_default())))
+    }
+
+    fn spawn(&self, config: ClientConfig, mut execution: Execution) -> std::io::Result<()> {
+        let (stop, stopped) = oneshot::channel();
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+        let run = async move {
+            let (cluster, mut ignore) = (Cluster::new(config), |_: &_| {});
+            let title = execution.session().job().title.clone();
+            let finished = tokio::select! {
+                result = execution.finish(&cluster, AtEnd::Close, &mut ignore) => Some(result),
+                _ = stopped => None,
+            };
+            if let Some(Ok(outcome)) = &finished {
+                down_broker_lines(&outcome.cleared).iter().for_each(|line| tracing::warn!("{line}"));
+            }
+            match finished
+                .map(|result| result.and_then(|outcome| outcome.failure.map_or(Ok(outcome.has_new_replicas), Err)))
+            {
+                Some(Ok(false)) => tracing::info!("the plan to {title} has finished"),
+                Some(Ok(true)) => {
+                    tracing::warn!("the plan to {title} has finished, but new replicas have arrived: repeat it")
+                }
+                Some(Err(error)) => tracing::warn!("the plan to {title} has stopped: {error}"),
+                None => drop(tokio::time::timeout(LEAVE_TIMEOUT, execution.leave(&cluster)).await),
+            }
+        };
+        let thread =
+            std::thread::Builder::new().name("reassignment".to_owned()).spawn(move || runtime.block_on(run))?;
+        *self.current.lock() = Some(Watched { thread, stop });
         Ok(())
     }
 
-    /// Keeps the running reassignment from setting throttles again that the user has changed.
-    pub(super) fn leave_throttles(&self) {
-        self.current.lock().iter().for_each(|watched| watched.switch.turn_off());
+    /// Resumes the daemon's own plan if no process runs it. Returns its title then.
+    pub async fn resume_own_plan(&self, cluster: &Cluster) -> Result<Option<String>> {
+        if self.is_running() || !own_plans::exist() {
+            return Ok(None);
+        }
+        let Some(key) = self.key(cluster).await? else { return Ok(None) };
+        let Some(own) = own_plans::read(&key) else { return Ok(None) };
+        let plans = Plans::read(cluster, Plans::BRIEF_WAIT).await?;
+        match plans.open.iter().find(|plan| *plan.record.job == own) {
+            Some(plan) if plan.record.state.live_runner().is_none() => {
+                let execution = Execution::resume(cluster, plan, &self.name(), None).await?;
+                self.spawn(cluster.config().clone(), execution).map_err(|error| ActionError::io(&error))?;
+                return Ok(Some(own.title));
+            }
+            None if plans.unread.is_none() => own_plans::forget(&key, &own),
+            _ => {}
+        }
+        Ok(None)
     }
 
-    /// Starts no further moves.
-    pub(super) fn stop(&self) {
-        self.current.lock().take();
+    /// Returns whether a reassignment is running.
+    pub fn is_running(&self) -> bool {
+        self.current.lock().as_ref().is_some_and(|watched| !watched.thread.is_finished())
     }
 
-    /// Returns the undo file of a reassignment that is still running.
-    pub fn running(&self) -> Option<PathBuf> {
-        self.current
-            .lock()
-            .as_ref()
-            .filter(|watched| !watched.stop.is_closed())
-            .map(|watched| watched.undo_file.clone())
+    /// Returns whether [`ReassignmentWatcher::stop`] was called.
+    pub fn is_stopped(&self) -> bool {
+        self.is_stopped.load(Ordering::Relaxed)
     }
 
-    /// Returns the throttles that were set before the running reassignment.
-    pub(super) fn prior_throttles(&self) -> Option<PriorThrottles> {
-        read_prior_throttles(&self.running()?).ok().flatten()
+    /// Starts no further moves, and blocks until the lease is given up.
+    pub fn stop(&self) {
+        self.is_stopped.store(true, Ordering::Relaxed);
+        let current = self.current.lock().take();
+        if let Some(Watched { thread, stop }) = current {
+            drop(stop);
+            let _ = thread.join();
+        }
     }
 }

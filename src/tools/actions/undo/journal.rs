@@ -1,6 +1,5 @@
 //! Stores the recent changes, one JSON file each.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, OpenOptions};
 use std::io::{self, Write as _};
 use std::os::unix::fs::OpenOptionsExt as _;
@@ -12,14 +11,13 @@ use serde::{Deserialize, Serialize};
 
 use super::Step;
 use crate::{ActionError, Result};
-use logbus_client::{Cluster, Topics, is_loopback};
 use logbus_model::{CollectRows as _, TimestampMs, Uuid};
+use logbus_ops::cluster_identity::ClusterIdentity;
 
 /// The number of changes that are kept, for all clusters together.
 const MAX_ENTRIES: u64 = 1_000;
 const FILE_PREFIX: &str = "logbus-change-";
 const VERSION: u32 = 1;
-const SAMPLED_TOPICS: usize = 20;
 
 /// A recorded change.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -67,59 +65,6 @@ impl Entry {
     }
 }
 
-/// What distinguishes a cluster. Its ID is not enough: a clone has the same, and so have the container images.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct ClusterIdentity {
-    id: Option<String>,
-    /// The bootstrap servers, and the advertised ones that are not local.
-    servers: BTreeSet<String>,
-    /// The advertised servers, if the bootstrap servers are not among them and may lead elsewhere tomorrow.
-    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
-    advertised: BTreeSet<String>,
-    /// The IDs of a few topics, if those servers are local or the ID is a default, and so prove nothing either.
-    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    sampled_topic_ids: BTreeMap<String, String>,
-    /// The IDs of the topics that the change is about.
-    pub(super) topic_ids: BTreeMap<String, String>,
-}
-
-impl ClusterIdentity {
-    /// Reads the identity of a cluster.
-    pub async fn of(cluster: &Cluster) -> Result<ClusterIdentity> {
-        let (metadata, config) = (cluster.metadata(Topics::None).await?, cluster.config());
-        let advertised = metadata.brokers.values().map(|broker| broker.address());
-        // A bootstrap server that is not advertised may be a forwarded port, behind which `localhost` is elsewhere.
-        let is_direct =
-            advertised.clone().any(|a| config.bootstrap.iter().any(|b| logbus_client::is_same_address(&a, b)));
-        let indirect = BTreeSet::from_iter(advertised.clone().filter(|_| !is_direct));
-        let mut sampled_topic_ids = BTreeMap::new();
-        let has_default_id = metadata.cluster_id.as_deref() == Some(logbus_client::DEFAULT_CLUSTER_ID);
-        if has_default_id || indirect.iter().any(|address| is_loopback(address)) {
-            let topics = cluster.metadata(Topics::All).await?.topics.into_values().filter(|topic| !topic.id.is_zero());
-            sampled_topic_ids.extend(topics.take(SAMPLED_TOPICS).map(|topic| (topic.name, topic.id.to_string())));
-        }
-        let all =
-            config.bootstrap.iter().cloned().chain(advertised.filter(|address| is_direct || !is_loopback(address)));
-        let route = config.route();
-        let name = |address: String| match route.target(&address) {
-            target if route.is_tunneled() && is_loopback(&target) => format!("{target} through {route}"),
-            target => target,
-        };
-        let (servers, id) = (all.map(name).collect(), metadata.cluster_id);
-        Ok(ClusterIdentity { id, servers, advertised: indirect, sampled_topic_ids, topic_ids: BTreeMap::new() })
-    }
-
-    pub(crate) fn is_same(&self, other: &ClusterIdentity) -> bool {
-        let are_both_indirect = !self.advertised.is_empty() && !other.advertised.is_empty();
-        let compared = self.sampled_topic_ids.iter();
-        let matches = Vec::from_iter(compared.filter_map(|(name, id)| Some(other.sampled_topic_ids.get(name)? == id)));
-        self.id == other.id
-            && !self.servers.is_disjoint(&other.servers)
-            && !(are_both_indirect && self.advertised.is_disjoint(&other.advertised))
-            && (matches.is_empty() || matches.contains(&true))
-    }
-}
-
 /// The directory with the recorded changes.
 #[derive(Clone, Debug)]
 pub struct Journal {
@@ -148,19 +93,9 @@ impl Journal {
         Journal { dir: self.dir.clone(), undoing: Some(Arc::new(undoing)) }
     }
 
-    /// Returns the user's journal. Scripts list `LOGBUS_UNDO_DIR`, so that is used only without a state directory.
-    /// Without either, there is none.
+    /// Returns the user's journal, if they have a directory for it.
     pub fn of_user() -> Option<Journal> {
-        let state = logbus_ops::undo::state_dir().map(|state| state.join("changes"));
-        let is_writable =
-            |dir: &PathBuf| dir.ancestors().find_map(|dir| fs::metadata(dir).ok()).is_some_and(|m| m.is_dir());
-        let dir = state.filter(is_writable).unwrap_or_else(logbus_ops::undo::dir);
-        (!dir.as_os_str().is_empty()).then(|| Journal::new(dir))
-    }
-
-    /// Returns the directory for the reassignments that can be resumed.
-    pub(crate) fn reassignments(&self) -> PathBuf {
-        self.dir.join("reassignments")
+        logbus_ops::undo::changes_dir().map(Journal::new)
     }
 
     fn path(&self, id: u64) -> PathBuf {
@@ -293,7 +228,9 @@ mod tests {
             assert_eq!(entry.steps.len(), steps);
         }
         let entry = journal.read(7).unwrap();
-        let clone = ClusterIdentity { servers: ["other:9092".to_owned()].into(), ..entry.cluster.clone() };
+        let mut clone = serde_json::to_value(&entry.cluster).unwrap();
+        clone["servers"] = serde_json::json!(["other:9092"]);
+        let clone: ClusterIdentity = serde_json::from_value(clone).unwrap();
         assert_eq!([&entry.cluster, &clone].map(|cluster| journal.of_cluster(cluster).unwrap().0.len()), [2, 0]);
     }
 
@@ -316,18 +253,5 @@ mod tests {
             }
         });
         assert_eq!(fs::read_dir(dir.path()).unwrap().count() as u64, MAX_ENTRIES);
-    }
-
-    #[test]
-    fn a_forwarded_port_does_not_make_two_clusters_the_same() {
-        let behind_port = |advertised: &str, topic_id: &str| ClusterIdentity {
-            id: Some("default".to_owned()),
-            servers: ["localhost:9000".to_owned()].into(),
-            advertised: [advertised.to_owned()].into(),
-            sampled_topic_ids: [("t".to_owned(), topic_id.to_owned())].into(),
-            topic_ids: BTreeMap::new(),
-        };
-        let others = [behind_port("a:1", "x"), behind_port("b:1", "x"), behind_port("a:1", "y")];
-        assert_eq!(others.map(|other| behind_port("a:1", "x").is_same(&other)), [true, false, false]);
     }
 }

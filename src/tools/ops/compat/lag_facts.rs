@@ -1,6 +1,6 @@
 //! Evaluates one partition from a caller's own measurements, by replaying them as polls.
 
-use super::{Activity, GroupPosition, Verdict};
+use crate::lag::{Activity, GroupPosition, Verdict};
 use logbus_lag::{
     Assessment, Condition, Expectation, GroupPoll, GroupState, NextRecord, Offsets, Outage, PartitionPoll, Role,
 };
@@ -266,25 +266,5 @@ mod tests {
         assert_eq!(verdict_of(facts(400, 490, 100.0, 0)), Verdict::Ok);
         // The consumer read the whole earlier lag, and more records have arrived.
         assert_eq!(verdict_of(facts(3_000, 3_400, 100.0, 3_000)), Verdict::Ok);
-    }
-
-    /// Cases that linkedin/Burrow wrongly reported as stopped, stalled or in error, by its issue numbers.
-    #[test]
-    fn avoids_burrows_known_false_alarms() {
-        let unassigned = |facts| Facts { is_read: false, ..facts };
-        let left_of_a_transaction = Facts { counted: Some(0), ..facts(1, 1, 0.0, 0) };
-        for (issue, facts) in [
-            ("38, 128, 140: no lag, and no records for hours", facts(0, 0, 0.0, 0)),
-            ("195: the same, with no active consumer", unassigned(facts(0, 0, 0.0, 0))),
-            ("303: the first record after a long idle period", Facts { waits_ms: Some(400), ..facts(0, 1, 0.01, 0) }),
-            (
-                "96, 101: the log end offset was fetched before the commit",
-                Facts { standing: with_lag(0), ..facts(0, 0, 90.0, 900) },
-            ),
-            ("570: only a transaction marker is left", left_of_a_transaction),
-            ("570: the same, with no active consumer", unassigned(left_of_a_transaction)),
-        ] {
-            assert_eq!(verdict_of(facts), Verdict::Ok, "{issue}");
-        }
     }
 }

@@ -10,7 +10,7 @@ use logbus_wire::messages::describe_configs::{DescribeConfigsRequest, DescribeCo
 const TOPICS_PER_REQUEST: usize = 1_000;
 
 /// Returns the config's value, or the error, for each of the topics that still exists.
-pub(crate) async fn topic_values(
+pub async fn topic_values(
     cluster: &Cluster,
     topics: &[&str],
     config: &str,

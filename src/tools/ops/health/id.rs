@@ -36,6 +36,8 @@ check_ids! {
     UnderReplicated = "under-replicated partitions",
     UnderMinIsr = "partitions under min ISR",
     Reassignments = "partitions being moved",
+    StoppedPlan = "moves that nothing will start",
+    LeftoverThrottle = "brokers with a leftover throttle",
     LeaderImbalance = "leader imbalance",
     SingleRack = "partitions in one rack",
     FewerReplicas = "partitions with fewer replicas",

@@ -1,7 +1,8 @@
 //! The cases that users have met.
 
 use crate::failures::{brokers_needed, domains, loss};
-use crate::{Broker, Disk, Goal, Limits, Partition, Plan, PlanError, Replica, Snapshot, Status, plan};
+use crate::schedule::next_batch;
+use crate::{Broker, Disk, Goal, Limits, Move, Partition, Plan, PlanError, Replica, Snapshot, Status, plan};
 
 const MB: u64 = 1_000_000;
 const BALANCE: Goal = Goal::Balance { replicas: true, leaders: true, tolerance: 0.1 };
@@ -78,6 +79,96 @@ fn a_drain_avoids_a_cordoned_broker_and_takes_its_replicas_along() {
     let mut snapshot = cluster(5, &[("a", MB, vec![vec![5, 4], vec![5, 1], vec![4, 2]])]);
     snapshot.brokers[3].status = Status::Cordoned;
     assert_eq!(replicas_after(&planned(&snapshot, Goal::Drain([5].into())).unwrap())[3..], [1, 0]);
+}
+
+fn stop(snapshot: &mut Snapshot, id: i32) {
+    snapshot.brokers[id as usize - 1].status = Status::Down;
+    for partition in &mut snapshot.partitions {
+        partition.replicas.iter_mut().for_each(|replica| replica.is_in_sync &= replica.broker != id);
+        partition.leader = partition.replicas.iter().find(|replica| replica.is_in_sync).map(|replica| replica.broker);
+    }
+}
+
+fn leaders_after(plan: &Plan) -> Vec<usize> {
+    plan.brokers.iter().map(|broker| broker.after.leaders).collect()
+}
+
+#[test]
+fn a_partition_without_a_leader_is_left_out_and_named() {
+    let mut snapshot = cluster(3, &[("a", MB, vec![vec![3], vec![3, 1]])]);
+    stop(&mut snapshot, 3);
+    let plan = planned(&snapshot, Goal::Drain([3].into())).unwrap();
+    assert_eq!((replicas_after(&plan), &plan.left_out[0].partitions[..]), (vec![1, 1, 1], &["a-0".to_owned()][..]));
+}
+
+#[test]
+fn a_drain_keeps_the_rack_of_a_stopped_broker_unless_that_is_excluded() {
+    for is_rack_known in [true, false] {
+        let mut snapshot = cluster(6, &[("a", MB, vec![vec![1, 2, 3], vec![4, 5, 6]])]);
+        snapshot.brokers.iter_mut().for_each(|broker| broker.rack = Some((broker.id % 3).to_string()));
+        stop(&mut snapshot, 6);
+        snapshot.brokers[5].rack.take_if(|_| !is_rack_known);
+        let goal = Goal::Drain([3].into());
+        assert_eq!(planned(&snapshot, goal.clone()), Err(PlanError::RackIsDown { partition: "a-0".into(), broker: 6 }));
+        assert!(plan(&snapshot, &goal, &Limits { excluded: [6].into(), ..Limits::default() }).is_ok());
+    }
+}
+
+#[test]
+fn a_replacement_takes_over_the_leaderships() {
+    let snapshot = cluster(7, &[("a", MB, striped(60, 6, 3))]);
+    assert_eq!(
+        leaders_after(&planned(&snapshot, Goal::Replace { old: 1, new: 7 }).unwrap()),
+        [0, 10, 10, 10, 10, 10, 10]
+    );
+    assert_eq!(leaders_after(&planned(&snapshot, Goal::Drain([1].into())).unwrap()), [0, 10, 10, 10, 10, 10, 10]);
+}
+
+#[test]
+fn growing_a_cluster_keeps_quiet_topics_spread() {
+    let names = Vec::from_iter((0..40).map(|n| format!("t{n:02}")));
+    let bytes = |n: usize| if n < 4 { 20 * MB } else { 1000 * n as u64 };
+    let topics = Vec::from_iter(names.iter().enumerate().map(|(n, name)| (&**name, bytes(n), striped(12, 6, 3))));
+    let snapshot = cluster(9, &topics);
+    let plan = planned(&snapshot, BALANCE).unwrap();
+    for topic in snapshot.partitions.chunks(12) {
+        let moved = |p: &Partition| plan.moves.iter().find(|(m, _)| m.topic == p.topic && m.partition == p.partition);
+        let after = Vec::from_iter(topic.iter().map(|p| moved(p).map_or(p.brokers(), |(m, _)| m.to.clone())));
+        let most =
+            |counted: usize| (1..=9).map(|id| after.iter().filter(|ids| ids[..counted].contains(&id)).count()).max();
+        assert!(most(3) <= Some(6) && most(1) <= Some(3), "{after:?}");
+    }
+    assert_eq!(replicas_after(&plan), [160; 9]);
+}
+
+#[test]
+fn no_data_is_copied_to_level_disks_that_are_nearly_empty() {
+    let with_bytes = |unit| cluster(2, &[("a", 5 * unit, vec![vec![1]; 10]), ("b", 3 * unit, vec![vec![2]; 10])]);
+    let goal = Goal::Balance { replicas: true, leaders: false, tolerance: 0.1 };
+    let mut spread = with_bytes(MB);
+    spread
+        .partitions
+        .iter_mut()
+        .for_each(|partition| partition.topic = format!("{}{}", partition.topic, partition.partition));
+    assert_eq!(planned(&spread, goal.clone()).unwrap().bytes(), 0);
+    assert!(planned(&with_bytes(10 * MB), goal).unwrap().bytes() > 0);
+}
+
+#[test]
+fn a_demotion_spreads_the_leaderships_and_copies_nothing() {
+    let snapshot = cluster(3, &[("a", MB, striped(12, 3, 3)), ("single", MB, vec![vec![1]])]);
+    let plan = planned(&snapshot, Goal::Demote([1].into())).unwrap();
+    assert_eq!((leaders_after(&plan), plan.bytes()), (vec![1, 6, 6], 0));
+    assert!(plan.moves.iter().all(|(m, _)| m.to[2] == 1));
+    assert_eq!(plan.left_out[0].partitions, ["single-0"]);
+}
+
+#[test]
+fn a_move_to_a_broker_that_is_down_does_not_hold_up_the_others() {
+    let mut snapshot = cluster(3, &[("a", 2 * MB, vec![vec![1]; 2])]);
+    stop(&mut snapshot, 2);
+    let [stuck, next] = [0, 1].map(|at| Move::new(&snapshot.partitions[at], vec![at as i32 + 2]));
+    assert_eq!(next_batch(&snapshot, &[stuck], &[next], 85.0, Some(1)).moves, [0]);
 }
 
 #[test]

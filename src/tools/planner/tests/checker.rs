@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use super::generator::{Case, Random};
 use crate::schedule::next_batch;
-use crate::{Goal, Move, Partition, Plan, PlanError, Replica, Snapshot, Status};
+use crate::{Broker, Goal, Move, Partition, Plan, PlanError, Replica, Snapshot, Status};
 
 type Count<'a> = &'a mut dyn FnMut(&'static str);
 
@@ -98,6 +98,7 @@ fn check_move(case: &Case, before: &Partition, m: &Move, count: Count<'_>) -> Re
     let is_cordoned = |id: &i32| snapshot.brokers[*id as usize].status == Status::Cordoned;
     fail(m.from == before.brokers() && m.from != m.to, "starts from other replicas, or changes nothing")?;
     fail(std::collections::BTreeSet::from_iter(&m.to).len() == factor && m.to.len() == factor, "has the wrong factor")?;
+    fail(before.leader.is_some(), "moves a partition that has no leader")?;
     fail(new.iter().all(|id| is_eligible(case, *id)), "adds a broker that is not eligible")?;
     fail(!m.to.iter().any(is_cordoned), "names a cordoned broker")?;
     let in_sync = |ids: &[i32]| before.replicas.iter().filter(|r| r.is_in_sync && ids.contains(&r.broker)).count();
@@ -108,7 +109,18 @@ fn check_move(case: &Case, before: &Partition, m: &Move, count: Count<'_>) -> Re
     let unavoidable = if is_forced && kept.len() <= factor { least_shared(case, &kept, factor) } else { 0 };
     let is_chosen = matches!(goal, Goal::Replace { new: chosen, .. } if new.contains(chosen));
     fail(is_chosen || shared(snapshot, &m.to) <= shared(snapshot, &m.from).max(unavoidable), "worsens the racks")?;
-    fail(new.is_empty() || !matches!(goal, Goal::Balance { replicas: false, .. }), "copies for leaders")?;
+    fail(
+        new.is_empty() || !matches!(goal, Goal::Balance { replicas: false, .. } | Goal::Demote(_)),
+        "copies for leaders",
+    )?;
+    let is_away = |id: i32| {
+        let is_down = matches!(snapshot.brokers[id as usize].status, Status::Down | Status::Unknown);
+        is_down && !must_leave(case, id) && !case.limits.excluded.contains(&id) && !m.to.contains(&id)
+    };
+    let has_own_rack = |id: i32| shared(snapshot, &[&m.to[..], &[id]].concat()) == shared(snapshot, &m.to);
+    let could_wait =
+        matches!(goal, Goal::Drain(_)) && snapshot.brokers.iter().any(|b| is_away(b.id) && has_own_rack(b.id));
+    fail(!could_wait || shared(snapshot, &m.to) <= shared(snapshot, &m.from), "gives up the rack of an absent broker")?;
     count(if new.is_empty() { "leader" } else { "copy" });
     if !is_forced && shared(snapshot, &m.to) < shared(snapshot, &m.from) {
         count("rack repair");
@@ -127,8 +139,18 @@ pub fn replay(case: &Case, plan: &Plan, count: Count<'_>) -> Result<Snapshot, St
     for partition in &cluster.partitions {
         let ids = partition.brokers();
         let is_reached = !ids.iter().any(|id| must_leave(case, *id))
-            && !matches!(case.goal, Goal::ReplicationFactor(factor) if factor != ids.len());
-        require(is_reached, || format!("{} ends on {ids:?}", partition.name()))?;
+            && !matches!(case.goal, Goal::ReplicationFactor(factor) if factor != ids.len())
+            && !matches!(&case.goal, Goal::Demote(demoted) if demoted.contains(&ids[0]));
+        let is_named = plan.left_out.iter().any(|left| left.partitions.contains(&partition.name()));
+        require(is_reached || is_named, || format!("{} ends on {ids:?}", partition.name()))?;
+        let may_stay = partition.leader.is_none() || matches!(case.goal, Goal::Demote(_));
+        require(may_stay || !is_named, || format!("{} is left out", partition.name()))?;
+        if is_named {
+            count("left out");
+        }
+    }
+    if let Goal::Balance { .. } = case.goal {
+        check_spread(case, &cluster, count)?;
     }
     for impact in &plan.brokers {
         let replicas = cluster.partitions.iter().filter(|p| p.brokers().contains(&impact.broker_id)).count();
@@ -136,6 +158,37 @@ pub fn replay(case: &Case, plan: &Plan, count: Count<'_>) -> Result<Snapshot, St
         require((replicas, leaders) == (impact.after.replicas, impact.after.leaders), || format!("wrong {impact:?}"))?;
     }
     Ok(cluster)
+}
+
+/// Checks that a rebalance piles no quiet topic onto a broker. Racks and unequal disks can force that.
+fn check_spread(case: &Case, after: &Snapshot, count: Count<'_>) -> Result<(), String> {
+    let brokers = Vec::from_iter(case.snapshot.brokers.iter().filter(|broker| is_eligible(case, broker.id)));
+    let size = |broker: &Broker| broker.disks.iter().map(|disk| disk.total_bytes).sum::<u64>();
+    let is_even = brokers.iter().all(|broker| size(broker).abs_diff(size(brokers[0])) < 10);
+    if !is_even || case.snapshot.partitions.iter().any(|p| shared(&case.snapshot, &p.brokers()) > 0) {
+        return Ok(());
+    }
+    let topics = |snapshot: &Snapshot| {
+        Vec::from_iter(snapshot.partitions.chunk_by(|a, b| a.topic == b.topic).map(<[_]>::to_vec))
+    };
+    for (before, after) in topics(&case.snapshot).into_iter().zip(topics(after)) {
+        if before.iter().any(|partition| partition.bytes() != Some(0)) {
+            continue;
+        }
+        count("quiet topic");
+        for (what, counted) in [("replicas", before[0].replicas.len()), ("leaders", 1)] {
+            let on =
+                |topic: &[Partition], id: i32| topic.iter().filter(|p| p.brokers()[..counted].contains(&id)).count();
+            let most = |topic: &[Partition]| brokers.iter().map(|broker| on(topic, broker.id)).max().unwrap_or(0);
+            // The successor of a preferred leader that has moved away is one of only a few replicas.
+            let allowed =
+                most(&before).max((before.len() * counted).div_ceil(brokers.len().max(1))) + usize::from(counted == 1);
+            require(most(&after) <= allowed, || {
+                format!("a broker has {} {what} of {}", most(&after), before[0].topic)
+            })?;
+        }
+    }
+    Ok(())
 }
 
 /// Runs the moves in the batches that an execution would start, and lets them finish in a random order.
@@ -171,6 +224,7 @@ pub fn check_refusal(case: &Case, error: &PlanError) -> Result<(), String> {
     let is_plausible = match error {
         _ if matches!(case.goal, Goal::Balance { .. }) => false,
         PlanError::TooFewBrokers { wanted, .. } => eligible().count() < *wanted,
+        PlanError::RackIsDown { broker, .. } => !is_eligible(case, *broker) && !must_leave(case, *broker),
         _ => eligible().any(|broker| !broker.disks.is_empty()),
     };
     require(is_plausible, || format!("refused without a reason: {error}"))

@@ -60,6 +60,10 @@ pub fn case(random: &mut Random, is_small: bool) -> Case {
         5 => Goal::Balance { replicas: false, leaders: true, tolerance },
         n => Goal::Balance { replicas: true, leaders: n > 6, tolerance },
     };
+    let goal = match goal {
+        Goal::Replace { old, .. } if !is_small && random.chance(0.3) => Goal::Demote([old].into()),
+        other => other,
+    };
     let may_exclude = matches!(goal, Goal::Drain(_) | Goal::Balance { .. }) && random.chance(0.15);
     Case {
         snapshot,

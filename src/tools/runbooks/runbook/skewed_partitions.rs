@@ -7,7 +7,7 @@ use tokio::sync::Notify;
 
 use super::{Conclusion, LineKind, Outcome, Result, Run, Runbook, inspect, leaders};
 use logbus_actions::partitions::reassign::summary;
-use logbus_actions::partitions::{BALANCE_TOLERANCE_PERCENT, Goal, Reassign, Running, throttle::down_broker_lines};
+use logbus_actions::partitions::{BALANCE_TOLERANCE_PERCENT, Goal, Reassign, throttle::down_broker_lines};
 use logbus_actions::{ActionError, Preview};
 use logbus_findings::Kind;
 use logbus_model::{SuggestedCommand, format, plural};
@@ -15,7 +15,7 @@ use logbus_ops::log_dirs::FULL_PERCENT;
 use logbus_ops::reassign::file;
 use logbus_ops::topics::skew::skew;
 use logbus_ops::undo;
-use logbus_reassignment::Update;
+use logbus_reassignment::{AtEnd, Execution, Update};
 
 // The defaults of `logbus topics skew`.
 const RATE_WINDOW: Duration = Duration::from_secs(600);
@@ -50,7 +50,7 @@ impl Runbook for SkewedPartitions {
         let beside_plan = self.plan_file.as_ref().map(|path| PathBuf::from(format!("{}.undo.json", path.display())));
         let undo_file = beside_plan.unwrap_or_else(|| undo::file("rebalance"));
         let preview = run.preview(self.action(undo_file.clone())).await?;
-        let (plan, mut notes) = (&preview.output.plan, preview.output.impact.notes.clone());
+        let (plan, mut notes) = (&preview.output.plan, preview.output.plan.notes.clone());
         let displaced = leaders::displaced(run).await?.len();
         if displaced > 0 {
             run.found(format!("{} not led by the preferred replica", plural(displaced, "partition")));
@@ -58,7 +58,7 @@ impl Runbook for SkewedPartitions {
         let is_balanced = plan.moves.is_empty() && displaced == 0;
         if !plan.moves.is_empty() {
             run.found(format!("the brokers are unbalanced: {}", summary(plan)));
-            let topics = std::collections::BTreeSet::from_iter(plan.moves.iter().map(|m| m.topic.clone()));
+            let topics = std::collections::BTreeSet::from_iter(plan.changes().map(|m| m.topic.clone()));
             run.note(format!("the plan covers the whole cluster, and changes {}", logbus_actions::list(topics)));
             self.reassign(run, preview, &undo_file).await?;
         }
@@ -69,7 +69,7 @@ impl Runbook for SkewedPartitions {
             if !after.plan.moves.is_empty() || !leaders::displaced(run).await?.is_empty() {
                 return Ok(Outcome::Unresolved.because("the brokers are still unbalanced"));
             }
-            notes = after.impact.notes;
+            notes = after.plan.notes;
         }
         notes.iter().for_each(|note| run.found(note.clone()));
         if hot > 0 {
@@ -118,15 +118,18 @@ impl SkewedPartitions {
         let status = run.command(&SuggestedCommand::new("partitions reassign status").arg(undo_file.display()));
         run.check_allowed(preview.report.denied.clone())?;
         if let Some(path) = self.plan_file.as_ref().filter(|_| run.execute) {
-            let text = file::format(&preview.output.plan.target(), &file::LogDirs::new()) + "\n";
+            let text = file::format(
+                &preview.output.plan.changes().map(|m| (m.at(), m.to.clone())).collect(),
+                &file::LogDirs::new(),
+            ) + "\n";
             std::fs::write(path, text).map_err(|error| ActionError::file("write", path, &error))?;
         }
         let step = format!("move the replicas, throttled to {}/s", format::size(self.throttle));
-        if let Some(running) = run.apply(step, preview).await?.and_then(|started| started.running) {
+        if let Some(execution) = run.apply(step, preview).await?.and_then(|started| started.execution) {
             let text =
                 format!("repeat the runbook to resume, or remove the throttle once the started moves end: {status}");
             run.unfinished = Some((LineKind::Next, text));
-            finish(run, running).await?;
+            finish(run, execution).await?;
             run.unfinished = None;
         }
         Ok(())
@@ -134,20 +137,22 @@ impl SkewedPartitions {
 }
 
 /// Waits for a reassignment. Copying can take hours, so the timeout limits only the time without progress.
-async fn finish(run: &mut Run<'_>, mut running: Running) -> Result<()> {
+async fn finish(run: &mut Run<'_>, mut execution: Execution) -> Result<()> {
     run.print(LineKind::Step, "wait until the replicas have moved".to_owned());
     let (cluster, timeout, stalled) = (run.cluster(), run.timeout, Notify::new());
-    let on_update = |update: &Update| {
+    let mut on_update = |update: &Update| {
         if update.stalled_for > timeout {
             stalled.notify_one();
         }
     };
     let outcome = tokio::select! {
-        outcome = running.finish(&cluster, on_update) => outcome?,
-        () = stalled.notified() => {
-            let limit = format::duration(timeout);
-            return Err(Outcome::Unresolved.because(format!("the reassignment has copied nothing for {limit}")));
-        }
+        outcome = execution.finish(&cluster, AtEnd::Close, &mut on_update) => Some(outcome?),
+        () = stalled.notified() => None,
+    };
+    let Some(outcome) = outcome else {
+        execution.leave(&cluster).await?;
+        let limit = format::duration(timeout);
+        return Err(Outcome::Unresolved.because(format!("the reassignment has copied nothing for {limit}")));
     };
     down_broker_lines(&outcome.cleared).into_iter().for_each(|line| run.next(line));
     outcome.failure.map_or(Ok(()), |error| Err(error.into()))

@@ -7,7 +7,7 @@ use crate::clusters::{Caller, ClusterContext};
 use logbus_watch::ClusterSnapshot;
 use logbus_watch::document::Level;
 use logbus_watch::findings::part_warnings;
-use logbus_watch::on_demand::{self, MoveRow, TransactionRow};
+use logbus_watch::on_demand::{self, MoveRow, PlanStatus, TransactionRow};
 use logbus_watch::parts::Part;
 use logbus_watch::rows::Row as _;
 
@@ -36,7 +36,12 @@ pub(super) async fn list_reassignments(Caller(state): Caller) -> Json<Value> {
             "left_ms": left_ms,
         })
     };
-    list(&state, Part::Moves, |snapshot| on_demand::moves(snapshot).into_iter().map(describe).collect()).await
+    let Json(mut found) =
+        list(&state, Part::Moves, |snapshot| on_demand::moves(snapshot).into_iter().map(describe).collect()).await;
+    // A plan names topics and users of the whole cluster.
+    let status = if state.grants.is_partial() { PlanStatus::default() } else { state.data.monitor.plans() };
+    (found["plans"], found["missing_plan"]) = (json!(status.plans), json!(status.missing));
+    Json(found)
 }
 
 pub(super) async fn list_transactions(Caller(state): Caller) -> Json<Value> {

@@ -1,12 +1,11 @@
 //! `logbus brokers drain` and `rebalance`.
 
 use super::leaders;
-use crate::commands::partitions::execute::{ExecuteArgs, Ran};
+use crate::commands::partitions::execute::ExecuteArgs;
 use crate::connection::ConnectionArgs;
 use crate::error::{CliError, Exit};
-use crate::output::{Output, print_out};
+use crate::output::Output;
 use logbus_actions::partitions::{BALANCE_TOLERANCE_PERCENT, Goal};
-use logbus_ops::reassign::gather;
 
 /// Move all replicas off brokers
 #[derive(Debug, clap::Args)]
@@ -75,21 +74,26 @@ impl RebalanceArgs {
         if !self.leaders {
             return self.common.run(goal);
         }
-        let layout = connect.run(async |cluster| gather(&cluster, None).await)?;
+        let excluded = carrying.action(goal.clone()).constraints.limits.excluded;
+        let ran = if *execute {
+            carrying.execute(connect, output, goal)?
+        } else {
+            carrying.preview(connect, output, goal)?
+        };
+        leaders::warn_of_imbalance(&ran.plan, &excluded);
         if !execute {
-            let plan = carrying.preview(connect, output, goal)?.plan;
-            if (leaders::preview(&layout, &plan, output)? || !plan.moves.is_empty()) && output.is_table() {
-                print_out("Nothing was changed: add --execute to balance the leaders.\n")?;
-            }
-            return Ok(Exit::Done);
+            return leaders::preview(
+                &ran,
+                if self.replicas { "balance the brokers" } else { "balance the leaders" },
+                output,
+            );
         }
-        let Ran { exit, plan } = carrying.execute(connect, output, goal)?;
         // Reordering replicas takes effect at once, but a new replica cannot lead until it is in sync.
-        if plan.replicas() > 0 && (exit != Exit::Done || !carrying.waits()) {
+        if ran.plan.replicas() > 0 && (ran.exit != Exit::Done || !carrying.waits()) {
             note!("next: logbus partitions elect --all   once the reassignment has finished");
-            return Ok(exit);
+            return Ok(ran.exit);
         }
-        Ok(exit.or(leaders::elect(connect, &layout, &plan, output)?))
+        leaders::elect(connect, &ran, output)
     }
 }
 

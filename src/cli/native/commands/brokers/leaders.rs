@@ -1,71 +1,61 @@
-//! The leader elections of `logbus brokers rebalance --leaders`.
-
-use std::collections::BTreeMap;
+//! The leader elections of `logbus brokers rebalance --leaders` and `demote`.
 
 use crate::actions::print_notes;
+use crate::commands::partitions::execute::Ran;
 use crate::connection::ConnectionArgs;
 use crate::error::{CliError, Exit};
 use crate::output::{Output, print_out};
-use crate::table::Table;
 use logbus_actions::partitions::{ElectLeaders, Partitions};
-use logbus_ops::elections::{ElectionOutcome, ElectionType};
-use logbus_ops::reassign::leaders::{elections_after, leader_counts};
-use logbus_ops::reassign::{Layout, Plan};
-use logbus_watch::format::plural;
+use logbus_model::plural;
+use logbus_ops::elections::ElectionType;
+use logbus_planner::{Plan, Status};
 
-/// Prints the number of elections. Returns whether any election is needed.
-pub(super) fn preview(layout: &Layout, plan: &Plan, output: &Output) -> Result<bool, CliError> {
-    let wanted = elections_after(layout, plan);
-    let summary = format!("{} would get a new leader", plural(wanted.len(), "partition", "partitions"));
-    report(layout, plan, &leader_counts(layout, &wanted), &summary, output, plan.moves.is_empty())?;
-    Ok(!wanted.is_empty())
-}
-
-/// Elects the preferred leaders after `plan` has run, and prints each broker's leader count.
-pub(super) fn elect(connect: &ConnectionArgs, layout: &Layout, plan: &Plan, output: &Output) -> Result<Exit, CliError> {
-    let mut wanted = elections_after(layout, plan);
-    let action = ElectLeaders(ElectionType::Preferred, Partitions::of(wanted.keys().cloned()));
-    let (result, elections) = connect.act(action, false)?;
-    let elections = elections.into_iter().map(|row| row.election);
-    for refused in elections.filter(|election| matches!(election.outcome, ElectionOutcome::Refused(_))) {
-        wanted.remove(&(refused.topic, refused.partition));
-    }
-    let summary = format!("{} got a new leader", plural(wanted.len(), "partition", "partitions"));
-    report(layout, plan, &leader_counts(layout, &wanted), &summary, output, true)?;
-    Ok(if print_notes(&result) == Exit::Done { Exit::Done } else { Exit::Partly })
-}
-
-fn report(
-    layout: &Layout,
-    plan: &Plan,
-    after: &BTreeMap<i32, usize>,
-    summary: &str,
+/// Completes the preview of a plan with its elections. `purpose` follows "add --execute to".
+pub(super) fn preview(
+    Ran { exit, plan, elections, .. }: &Ran,
+    purpose: &str,
     output: &Output,
-    has_table: bool,
-) -> Result<(), CliError> {
-    let target = plan.target();
-    let mut table = Table::new(&[">BROKER", ">REPLICAS", ">LEADERS BEFORE", ">LEADERS AFTER"]);
-    let mut counts = Vec::new();
-    for (id, before) in leader_counts(layout, &BTreeMap::new()) {
-        let hosted = layout.partitions.iter().filter(|(at, p)| target.get(*at).unwrap_or(&p.replicas).contains(&id));
-        let (replicas, leaders) = (hosted.count(), after.get(&id).copied().unwrap_or(0));
-        table.row([id.to_string(), replicas.to_string(), before.to_string(), leaders.to_string()]);
-        counts.push((leaders, replicas, id));
+) -> Result<Exit, CliError> {
+    print(&format!("{} would get a new leader", plural(elections.len(), "partition")), output)?;
+    if output.is_table() && !(elections.is_empty() && plan.moves.is_empty()) {
+        print_out(&format!("Nothing was changed: add --execute to {purpose}.\n"))?;
     }
+    Ok(*exit)
+}
+
+/// Elects the leaders after a plan has run. Its execution has tried that, but a plan without moves has none.
+pub(super) fn elect(
+    connect: &ConnectionArgs,
+    Ran { exit, elections, .. }: &Ran,
+    output: &Output,
+) -> Result<Exit, CliError> {
+    let (report, _) = connect.act(ElectLeaders(ElectionType::Preferred, Partitions::of(elections.clone())), false)?;
+    let refused = report.items.iter().filter(|item| item.error.is_some()).count();
+    print(&format!("{} got a new leader", plural(elections.len() - refused, "partition")), output)?;
+    Ok(exit.or(if print_notes(&report) == Exit::Done { Exit::Done } else { Exit::Partly }))
+}
+
+fn print(summary: &str, output: &Output) -> Result<(), CliError> {
     if output.is_table() && !output.is_arranged() {
-        let table = if has_table { format!("\n{}", table.render()) } else { String::new() };
-        print_out(&format!("{table}{summary}\n"))?;
-    } else {
-        note!("{summary}");
+        return print_out(&format!("{summary}\n"));
     }
+    note!("{summary}");
+    Ok(())
+}
+
+/// Warns if a broker has too few replicas to lead its share.
+pub(super) fn warn_of_imbalance(plan: &Plan, excluded: &std::collections::BTreeSet<i32>) {
+    let eligible =
+        plan.brokers.iter().filter(|broker| broker.status == Status::Up && !excluded.contains(&broker.broker_id));
+    let counts = Vec::from_iter(eligible.map(|broker| (broker.after.leaders, broker.after.replicas, broker.broker_id)));
+    let partitions: usize = counts.iter().map(|(leaders, ..)| leaders).sum();
     if let (Some((min, replicas, id)), Some((max, ..))) = (counts.iter().min(), counts.iter().max())
         && max - min > 1
-        && *replicas < layout.partitions.len() / counts.len()
+        && *replicas < partitions / counts.len()
     {
         note!(
             "warning: leaders are still unbalanced: broker {id} has too few in-sync replicas to lead more partitions"
         );
         note!("hint: `logbus brokers rebalance --leaders --replicas` also moves replicas");
     }
-    Ok(())
 }

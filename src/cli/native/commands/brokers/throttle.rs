@@ -8,13 +8,17 @@ use crate::output::{Output, print_out};
 use crate::style::Style;
 use crate::table::Table;
 use logbus_actions::partitions::ChangeThrottles;
+use logbus_ops::reassign::progress::{self, Progress};
 use logbus_ops::reassign::throttle::{self, Limits};
 use logbus_reassignment::inherited_rates::{self, InheritedRates};
+use logbus_reassignment::{PlanProgress, Plans};
 
 /// Set, show or remove replication throttles
 ///
 /// The throttle applies to all replicas of all existing topics, or of the given topics. That includes followers that
 /// are catching up, so a rate that is too low keeps them out of sync. Topics created later are not throttled.
+///
+/// While logbus runs a reassignment plan, --rate alone changes the rate of that plan instead.
 #[derive(Debug, clap::Args)]
 pub struct Args {
     /// Maximum bytes per second that each broker sends and receives, such as 50MB
@@ -44,6 +48,8 @@ struct Throttles {
     limits: Limits,
     #[serde(flatten)]
     inherited: InheritedRates,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    plans: Vec<PlanProgress>,
 }
 
 impl Args {
@@ -56,7 +62,7 @@ impl Args {
             let (report, scope) = self.connect.act(action, self.dry_run)?;
             actions.report(&report)?;
             actions.all_succeeded("topic", scope.whole_topics.union(&scope.moved_topics).cloned());
-            if !self.clear && !self.dry_run && report.errors().next().is_none() {
+            if !scope.whole_topics.is_empty() && !self.clear && !self.dry_run && report.errors().next().is_none() {
                 note!("next: logbus brokers throttle --clear   to remove the throttle");
             }
             return actions.finish(&format!("leave out --dry-run to {effect}"));
@@ -64,7 +70,10 @@ impl Args {
         let (shown, unreachable) = self.connect.run(|cluster| async move {
             let (limits, unreachable) = throttle::available_limits(&cluster).await?;
             let inherited = inherited_rates::read(&cluster, &unreachable).await?;
-            Ok::<_, logbus_ops::OpsError>((Throttles { limits, inherited }, unreachable))
+            let (open, moving) = (Plans::read(&cluster, Plans::BRIEF_WAIT).await?.open, Progress::default());
+            let moving = if open.is_empty() { moving } else { progress::poll(&cluster, None).await? };
+            let plans = open.iter().map(|plan| plan.progress(&moving)).filter(|plan| plan.throttle.is_some()).collect();
+            Ok::<_, logbus_ops::OpsError>((Throttles { limits, inherited, plans }, unreachable))
         })?;
         if shown == Throttles::default() && self.output.is_table() {
             print_out("No throttle is set.\n")?;
@@ -83,12 +92,13 @@ fn names(limits: &Limits) -> Vec<String> {
     limits.brokers.keys().map(i32::to_string).collect()
 }
 
-fn table(Throttles { limits, inherited }: &Throttles, style: Style) -> Table {
+fn table(Throttles { limits, inherited, plans }: &Throttles, style: Style) -> Table {
     let mut table = Table::new(&["LIMITED", ">RATE B/S", "REPLICAS"]);
     let default = inherited.default_rate.map(|rate| ("all brokers (default)".to_owned(), rate));
     let in_files = inherited.static_rates.iter().map(|(id, rate)| (format!("broker {id} (config file)"), *rate));
     let own = limits.brokers.iter().map(|(id, rate)| (format!("broker {id}"), *rate));
-    for (limited, rate) in default.into_iter().chain(in_files).chain(own) {
+    let of_plans = plans.iter().filter_map(|plan| Some((format!("plan to {}", plan.title), plan.current_throttle?)));
+    for (limited, rate) in of_plans.chain(default).chain(in_files).chain(own) {
         table.row([limited, style.grouped(i64::try_from(rate).unwrap_or(i64::MAX)), String::new()]);
     }
     for topic in &limits.whole_topics {

@@ -2,31 +2,25 @@
 //! progress bar.
 
 use std::path::PathBuf;
-use std::time::{Duration, Instant};
-
-use indicatif::{ProgressBar, ProgressStyle};
 
 use super::impact;
 use super::limits::LimitArgs;
+use super::progress_bar::Bar;
 use crate::actions::{Actions, print_notes};
 use crate::connection::ConnectionArgs;
-use crate::display;
 use crate::error::{CliError, Exit};
 use crate::output::{Output, print_out};
-use logbus_actions::partitions::reassign::summary;
+use logbus_actions::partitions::reassign::{by_name, summary};
 use logbus_actions::partitions::throttle::down_broker_lines;
-use logbus_actions::partitions::{Goal, Reassign, Reassignment, Running};
+use logbus_actions::partitions::{Goal, Reassign, Reassignment};
 use logbus_actions::{Report, Undo};
-use logbus_cli_common::terminal;
+use logbus_client::At;
 use logbus_model::{SuggestedCommand, plural};
-use logbus_ops::reassign::{Plan, name};
+use logbus_planner::Plan;
 use logbus_planner::schedule::DEFAULT_MOVES_PER_BROKER;
-use logbus_reassignment::{Outcome, Update};
+use logbus_reassignment::{AtEnd, Execution, Outcome, Pace, Session};
 
 pub use logbus_actions::partitions::throttle::parse_rate;
-
-/// The time without progress after which the command warns.
-const STALL_WARNING: Duration = Duration::from_secs(60);
 
 /// The number of plans after which a drain gives up.
 const MAX_DRAIN_ROUNDS: u32 = 4;
@@ -64,9 +58,19 @@ pub struct Ran {
     pub exit: Exit,
     /// The moves.
     pub plan: Plan,
+    /// The partitions that get their preferred leader.
+    pub elections: Vec<At>,
+    /// The plan of a drain that needs another round.
+    unfinished_drain: Option<Session>,
 }
 
 impl ExecuteArgs {
+    /// Returns the defaults, for a command that has only some of the flags.
+    pub fn new(throttle: Option<u64>, limits: LimitArgs) -> ExecuteArgs {
+        let moves_per_broker = DEFAULT_MOVES_PER_BROKER;
+        ExecuteArgs { throttle, undo: None, no_wait: false, wait: true, moves_per_broker, limits, asks: false }
+    }
+
     /// Returns whether [`ExecuteArgs::run`] waits for the reassignment to finish.
     pub fn waits(&self) -> bool {
         !self.no_wait
@@ -86,7 +90,7 @@ impl ExecuteArgs {
         apply_hint: Option<&str>,
     ) -> Result<Exit, CliError> {
         let Some(apply_hint) = apply_hint else { return Ok(self.execute(connect, output, goal)?.exit) };
-        let Ran { exit, plan } = self.preview(connect, output, goal)?;
+        let Ran { exit, plan, .. } = self.preview(connect, output, goal)?;
         if !plan.moves.is_empty() && output.is_table() {
             print_out(&format!("Nothing was changed: {apply_hint} to start the reassignment.\n"))?;
         }
@@ -102,29 +106,31 @@ impl ExecuteArgs {
             throttle: self.throttle,
             undo_file: self.undo.clone().or(beside_plan),
             constraints: self.limits.constraints(),
-            moves_per_broker: self.waits().then_some(self.moves_per_broker),
+            pace: if self.waits() { Pace::PerBroker(self.moves_per_broker) } else { Pace::AllAtOnce },
+            continues: None,
         }
     }
 
     /// Shows the plan for a goal.
     pub fn preview(&self, connect: &ConnectionArgs, output: &Output, goal: Goal) -> Result<Ran, CliError> {
-        let (report, Reassignment { plan, impact, throttle, is_resumed, .. }) = connect.act(self.action(goal), true)?;
-        if is_resumed {
+        let is_resume = matches!(goal, Goal::Resume);
+        let (report, planned) = connect.act(self.action(goal), true)?;
+        if planned.is_resumed {
             note!("note: these are the remaining moves of an interrupted reassignment");
         }
-        impact::show(&impact, throttle, output)?;
-        Ok(Ran { exit: print_notes(&report), plan })
+        match is_resume && !report.has_changes && output.is_table() {
+            true => crate::actions::print_lines(&report, None)?,
+            false => impact::show(&planned.plan, planned.rate(), output)?,
+        }
+        Ok(Ran::of(print_notes(&report), planned))
     }
 
     /// Runs a reassignment, and prints its result.
     pub fn execute(&self, connect: &ConnectionArgs, output: &Output, goal: Goal) -> Result<Ran, CliError> {
         let mut actions = Actions::new(output, "move", "partition", false)?;
-        let Ran { exit, plan } = self.move_replicas(connect, goal, &mut actions)?;
-        if plan.moves.is_empty() {
-            return Ok(Ran { exit: actions.finish_with(&Report::unchanged("No reassignment is needed."), "")?, plan });
-        }
+        let ran = self.move_replicas(connect, goal, &mut actions)?;
         actions.finish("")?;
-        Ok(Ran { exit, plan })
+        Ok(ran)
     }
 
     /// Runs a reassignment, and adds its moves to `actions`. A drain goes on until the brokers are empty, because new
@@ -135,25 +141,36 @@ impl ExecuteArgs {
         goal: Goal,
         actions: &mut Actions<'_>,
     ) -> Result<Ran, CliError> {
-        let Ran { mut exit, mut plan } = self.round(connect, self.action(goal.clone()), actions)?;
-        let Goal::Drain(brokers) = &goal else { return Ok(Ran { exit, plan }) };
-        for round in 1.. {
-            if exit != Exit::Done || !self.waits() || connect.run(async |cluster| are_empty(&cluster, brokers).await)? {
-                break;
-            } else if round == MAX_DRAIN_ROUNDS {
-                return Err(CliError::failed("the drained brokers keep getting new replicas")
-                    .with_hint("stop the client that creates partitions, or use `logbus brokers decommission`"));
-            }
-            let more = self.round(connect, Reassign { undo_file: None, ..self.action(goal.clone()) }, actions)?;
-            exit = more.exit;
-            plan.moves.extend(more.plan.moves);
+        let mut ran = self.round(connect, self.action(goal.clone()), 1, actions)?;
+        for round in 2.. {
+            let Some(session) = ran.unfinished_drain.take() else { break };
+            let action = Reassign { undo_file: None, continues: Some(session.clone()), ..self.action(goal.clone()) };
+            let more = self.round(connect, action, round, actions).inspect_err(|_| {
+                // The first error matters more. `status` reports a plan that remains.
+                let _ = connect.run(async |cluster| session.release(&cluster).await);
+            })?;
+            let moves = [ran.plan.moves, more.plan.moves.clone()].concat();
+            ran = Ran { plan: Plan { moves, ..more.plan }, ..more };
         }
-        Ok(Ran { exit, plan })
+        for left_out in &ran.plan.left_out {
+            actions.all_failed(left_out.partitions.iter().cloned(), left_out.reason);
+        }
+        Ok(ran)
     }
 
-    fn round(&self, connect: &ConnectionArgs, action: Reassign, actions: &mut Actions<'_>) -> Result<Ran, CliError> {
+    fn round(
+        &self,
+        connect: &ConnectionArgs,
+        action: Reassign,
+        round: u32,
+        actions: &mut Actions<'_>,
+    ) -> Result<Ran, CliError> {
+        let may_plan_again = matches!(action.goal, Goal::Drain(_)) && round < MAX_DRAIN_ROUNDS;
         let (report, started) = connect.act_or_ask(action, false, !self.asks)?;
-        self.follow(connect, &report, started, actions)
+        if !report.has_changes && round == 1 {
+            report.lines.iter().try_for_each(|line| actions.print(line))?;
+        }
+        self.follow(connect, &report, started, if may_plan_again { AtEnd::PlanAgain } else { AtEnd::Close }, actions)
     }
 
     /// Reports a reassignment that has started, and waits for its end.
@@ -162,119 +179,82 @@ impl ExecuteArgs {
         connect: &ConnectionArgs,
         report: &Report,
         mut started: Reassignment,
+        at_end: AtEnd,
         actions: &mut Actions<'_>,
     ) -> Result<Ran, CliError> {
-        started.impact.notes.iter().for_each(|line| note!("note: {line}"));
+        started.plan.notes.iter().for_each(|line| note!("note: {line}"));
         // The user needs the undo command most after a failure, so it is printed before the wait.
         let mut exit = print_notes(report);
-        let (Some(undo), Some(mut running)) = (report.undo.as_ref().and_then(Undo::file), started.running.take())
-        else {
-            return Ok(Ran { exit, plan: started.plan });
-        };
+        let Some(mut execution) = started.execution.take() else { return Ok(Ran::of(exit, started)) };
+        let job = execution.session().job().clone();
         if started.is_resumed {
-            note!("resuming an interrupted reassignment");
+            note!("resuming the plan to {}", job.title);
         }
         started.pace().into_iter().for_each(|line| note!("{line}"));
-        let (mut plan, outcome) =
-            (started.plan, if self.waits() { wait(connect, &started.impact, &mut running)? } else { None });
-        if let Some(Outcome { cleared, obsolete, failure }) = outcome {
-            down_broker_lines(&cleared).iter().for_each(|line| note!("{line}"));
-            obsolete
-                .iter()
-                .for_each(|partition| note!("note: {partition} was not moved, because its topic was deleted"));
-            failure.map_or(Ok(()), Err)?;
-            plan.moves.retain(|m| !obsolete.contains(&name(&m.at())));
-            actions.all_succeeded("partition", plan.moves.iter().map(|m| name(&m.at())));
-            actions.print(&format!("moved: {}", summary(&plan)))?;
-            return Ok(Ran { exit: Exit::Done, plan });
-        }
-        let not_started = running.not_started();
-        plan.moves.retain(|m| !not_started.contains(&m.at()));
-        actions.mark_in_progress();
-        actions.all_succeeded("partition", plan.moves.iter().map(|m| name(&m.at())));
-        actions.print(&format!("moving: {}", summary(&plan)))?;
-        if self.waits() {
+        let outcome = if self.waits() { wait(connect, &started.plan, at_end, &mut execution)? } else { None };
+        let plan = &mut started.plan;
+        let Some(Outcome { cleared, obsolete, failure, has_new_replicas }) = outcome else {
+            connect.run(async |cluster| execution.leave(&cluster).await)?;
+            let not_started = execution.not_started();
+            plan.moves.retain(|(m, _)| !not_started.contains(&m.at()));
+            actions.mark_in_progress();
+            report_moves(plan, "moving", actions)?;
+            if self.waits() || !not_started.is_empty() {
+                exit = Exit::Partly;
+                let moves = plural(not_started.len(), "move");
+                note!("interrupted with {moves} not started; to resume: logbus partitions reassign resume");
+            }
+            let status = SuggestedCommand::new("partitions reassign status");
+            match report.undo.as_ref().and_then(Undo::file).filter(|_| started.throttle.is_some()) {
+                Some(undo) => note!(
+                    "next: {}   shows the progress, and removes the throttle once the reassignment has finished",
+                    status.arg(undo.display())
+                ),
+                None => note!("next: {status}   shows the progress"),
+            }
+            return Ok(Ran::of(exit, started));
+        };
+        down_broker_lines(&cleared).iter().for_each(|line| note!("{line}"));
+        obsolete.iter().for_each(|partition| note!("note: {partition} was not moved, because its topic was deleted"));
+        failure.map_or(Ok(()), Err)?;
+        plan.moves.retain(|(m, _)| !obsolete.contains(&m.name()));
+        report_moves(plan, "moved", actions)?;
+        if has_new_replicas && at_end == AtEnd::Close {
+            let hint = format!("run `{}` again; `logbus brokers decommission` keeps new partitions away", job.command);
+            CliError::failed("the drained brokers still have replicas that were not in the plan")
+                .with_hint(hint)
+                .print();
             exit = Exit::Partly;
-            note!("interrupted with {} not started; the same command resumes", plural(not_started.len(), "move"));
         }
-        let status = SuggestedCommand::new("partitions reassign status");
-        match started.throttle {
-            Some(_) => note!(
-                "next: {}   shows the progress, and removes the throttle once the reassignment has finished",
-                status.arg(undo.display())
-            ),
-            None => note!("next: {status}   shows the progress"),
-        }
-        Ok(Ran { exit, plan })
+        let unfinished_drain = (has_new_replicas && at_end == AtEnd::PlanAgain).then(|| execution.session().clone());
+        Ok(Ran { unfinished_drain, ..Ran::of(exit, started) })
     }
 }
 
-/// Brokers learn of the end of a move one after another, so a replica counts only if it is still listed a moment later.
-async fn are_empty(cluster: &logbus_client::Cluster, brokers: &[i32]) -> Result<bool, logbus_client::ClientError> {
-    for _ in 0..5 {
-        let topics = cluster.metadata(logbus_client::Topics::All).await?.topics;
-        if !topics
-            .values()
-            .flat_map(|topic| &topic.partitions)
-            .any(|p| p.replicas.iter().any(|id| brokers.contains(id)))
-        {
-            return Ok(true);
-        }
-        tokio::time::sleep(Duration::from_millis(200)).await;
+impl Ran {
+    fn of(exit: Exit, Reassignment { plan, elections, .. }: Reassignment) -> Ran {
+        Ran { exit, plan, elections, unfinished_drain: None }
     }
-    Ok(false)
+}
+
+fn report_moves(plan: &Plan, verb: &str, actions: &mut Actions<'_>) -> Result<(), CliError> {
+    actions.all_succeeded("partition", by_name(plan).into_iter().map(|(m, _)| m.name()));
+    actions.print(&format!("{verb}: {}", summary(plan)))
 }
 
 /// Waits for the end of a reassignment. Returns `None` if the user interrupts the wait.
 fn wait(
     connect: &ConnectionArgs,
-    plan: &logbus_planner::Plan,
-    running: &mut Running,
+    plan: &Plan,
+    at_end: AtEnd,
+    execution: &mut Execution,
 ) -> Result<Option<Outcome>, CliError> {
     let mut bar = Bar::new(plan.bytes());
-    let outcome = connect.run(async |cluster| {
+    let mut show = |update: &_| bar.update(update);
+    connect.run(async |cluster| {
         tokio::select! {
-            outcome = running.finish(&cluster, |update| bar.update(update)) => outcome.map(Some),
+            outcome = execution.finish(&cluster, at_end, &mut show) => outcome.map(Some),
             _ = tokio::signal::ctrl_c() => Ok(None),
         }
-    });
-    bar.bar.finish_and_clear();
-    outcome
-}
-
-/// A progress bar that is drawn only on a terminal.
-struct Bar {
-    bar: ProgressBar,
-    /// The first update, from which the rate is measured.
-    first: Option<(Instant, u64)>,
-    has_warned: bool,
-}
-
-impl Bar {
-    fn new(total: u64) -> Bar {
-        let style = ProgressStyle::with_template("{bar:40} {bytes}/{total_bytes}\n{msg}");
-        let bar = if terminal::supports_progress_bar() { ProgressBar::new(total) } else { ProgressBar::hidden() };
-        Bar {
-            bar: bar.with_style(style.unwrap_or_else(|_| ProgressStyle::default_bar())),
-            first: None,
-            has_warned: false,
-        }
-    }
-
-    fn update(&mut self, update: &Update) {
-        self.bar.set_position(self.bar.length().unwrap_or(0).saturating_sub(update.bytes_left));
-        let (since, left_then) = *self.first.get_or_insert((Instant::now(), update.bytes_left));
-        let rate = left_then.saturating_sub(update.bytes_left) as f64 / since.elapsed().as_secs_f64().max(1.0);
-        let mut parts = vec![format!("{} moving, {} waiting", update.running, update.pending)];
-        parts.push(logbus_model::format::byte_rate(rate));
-        parts.extend(update.throttle.map(|rate| format!("throttle {}", logbus_model::format::byte_rate(rate as f64))));
-        let time = (rate >= 1.0).then(|| Duration::from_secs((update.bytes_left as f64 / rate).ceil().min(1e9) as u64));
-        parts.extend(time.map(|time| format!("{} left", display::duration(time))));
-        self.bar.set_message(parts.join(", "));
-        let is_stalled = update.stalled_for >= STALL_WARNING;
-        if !std::mem::replace(&mut self.has_warned, is_stalled) && is_stalled {
-            let reason = update.waiting.as_deref().unwrap_or("check `logbus isr` and `logbus brokers throttle`");
-            self.bar.suspend(|| note!("warning: the reassignment has made no progress for a minute: {reason}"));
-        }
-    }
+    })
 }

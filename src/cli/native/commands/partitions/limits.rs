@@ -14,7 +14,7 @@ pub struct LimitArgs {
     /// Disk space of each broker, such as 2TB, if brokers report none (before Kafka 3.3) or that of a larger volume
     #[arg(long, value_name = "SIZE", value_parser = parse_disk_size, help_heading = "Limits")]
     disk_size: Option<u64>,
-    /// Give this broker no replicas; may be repeated
+    /// Give this broker no replicas or leaders; may be repeated
     #[arg(long = "exclude-broker", value_name = "ID", help_heading = "Limits")]
     excluded: Vec<i32>,
 }
@@ -24,6 +24,11 @@ fn parse_disk_size(text: &str) -> Result<u64, String> {
 }
 
 impl LimitArgs {
+    /// Returns the defaults, with these brokers excluded.
+    pub const fn excluding(excluded: Vec<i32>) -> LimitArgs {
+        LimitArgs { disk_limit: DEFAULT_DISK_LIMIT as u8, disk_size: None, excluded }
+    }
+
     /// Returns the limits.
     pub fn constraints(&self) -> Constraints {
         let limits = Limits { disk_percent: self.disk_limit.into(), excluded: self.excluded.iter().copied().collect() };

@@ -4,6 +4,7 @@ mod apply;
 mod cancel;
 mod chosen;
 mod plan;
+mod resume;
 mod status;
 
 use clap::Subcommand;
@@ -21,6 +22,10 @@ pub enum Verb {
     Move(chosen::Args),
     /// Show reassignment progress, and remove the throttle when finished
     Status(status::Args),
+    /// Continue a reassignment whose process has ended
+    ///
+    /// Any machine can resume a plan. Its pace and its limits stay as they were.
+    Resume(resume::Args),
     /// Cancel reassignments (dry run without --execute)
     Cancel(cancel::Args),
 }
@@ -33,6 +38,7 @@ impl Verb {
             Verb::Apply(args) => args.run(),
             Verb::Move(args) => args.run(),
             Verb::Status(args) => args.run(),
+            Verb::Resume(args) => args.run(),
             Verb::Cancel(args) => args.run(),
         }
     }

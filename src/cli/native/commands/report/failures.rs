@@ -11,6 +11,7 @@ use crate::table::Table;
 use logbus_actions::partitions::reassign::DEFAULT_THROTTLE;
 use logbus_model::{format, plural};
 use logbus_ops::quorum::Quorum;
+use logbus_ops::reassign::requests;
 use logbus_ops::{OpsError, restart};
 use logbus_planner::failures::{self, BrokersNeeded, Domain, Loss};
 use logbus_planner::{Limits, Load, PlanError, Snapshot, Status};
@@ -68,7 +69,13 @@ impl Args {
     fn report(self) -> Result<Exit, CliError> {
         let constraints = self.limits.constraints();
         let (snapshot, quorum) = self.connect.run(async |cluster| {
-            let snapshot = Survey { disk_size: constraints.disk_size, ..Survey::default() }.read(&cluster).await?;
+            let mut snapshot = Survey { disk_size: constraints.disk_size, ..Survey::default() }.read(&cluster).await?;
+            // While a partition moves, it has more replicas than a recovery would have to restore.
+            let moving = requests::moving(&cluster, None).await.unwrap_or_default();
+            for partition in snapshot.partitions.iter_mut().filter(|_| !moving.is_empty()) {
+                let Some(moving) = moving.get(&(partition.topic.clone(), partition.partition)) else { continue };
+                partition.replicas.retain(|replica| replica.is_in_sync || !moving.adding.contains(&replica.broker));
+            }
             Ok::<_, OpsError>((snapshot, restart::confirmed_quorum(&cluster).await?))
         })?;
         let row = |domain| Row::of(domain, &snapshot, quorum.as_ref(), &constraints.limits);

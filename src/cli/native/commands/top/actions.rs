@@ -76,7 +76,7 @@ impl Operator for Dialogs {
     }
 
     fn select_next_profile(&self) -> Result<(), String> {
-        if self.context.watcher.as_ref().is_some_and(|drains| drains.running().is_some()) {
+        if self.context.watcher.as_ref().is_some_and(|drains| drains.is_running()) {
             return Err("a drain is running, and top has to remove its throttle".to_owned());
         }
         self.profiles.select_next()

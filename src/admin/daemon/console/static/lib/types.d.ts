@@ -383,6 +383,27 @@ export interface Polled<T> {
   missing: string[];
 }
 
+export interface PlanProgress {
+  title: string;
+  started_by: string;
+  runner: string | null;
+  is_stopped: boolean;
+  finished: number;
+  moving: number;
+  not_started: number;
+  done_bytes: number;
+  total_bytes: number;
+  throttle: number | null;
+  current_throttle: number | null;
+  bytes_per_second: number | null;
+  seconds_left: number | null;
+}
+
+export interface Reassignments extends Polled<Reassignment> {
+  plans: PlanProgress[];
+  missing_plan: string | null;
+}
+
 export interface Reassignment {
   topic: string;
   partition: number;

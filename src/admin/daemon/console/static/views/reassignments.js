@@ -4,14 +4,14 @@ import { h } from "../lib/dom.js";
 import { byteRate, bytes, duration, exact, percent } from "../lib/format.js";
 import { actionButton } from "../ui/dialog.js";
 import { reassign } from "../ui/forms.js";
-import { empty, meter, name, pageHeader, stats } from "../ui/parts.js";
+import { command, empty, meter, name, notice, pageHeader, stats } from "../ui/parts.js";
 import { whenPolled } from "../ui/polled.js";
 import { numbers, table } from "../ui/table.js";
 import { replicaChips } from "./partitions.js";
 
 /** @import { Resource } from "../lib/api.js" */
 /** @import { Context } from "../lib/context.js" */
-/** @import { Polled, Reassignment } from "../lib/types" */
+/** @import { PlanProgress, Reassignment, Reassignments } from "../lib/types" */
 
 /** @param {Reassignment[]} rows */
 function totals(rows) {
@@ -34,10 +34,46 @@ function totals(rows) {
   ]);
 }
 
+/**
+ * Shows a whole plan, of which the table has only the moves that are running.
+ * @param {PlanProgress} plan
+ */
+function planProgress(plan) {
+  const moves = plan.finished + plan.moving + plan.not_started;
+  const who = plan.runner ? `is run by ${plan.runner}` : `was started by ${plan.started_by}`;
+  const stopped = `The plan to ${plan.title}, which ${plan.started_by} started, has stopped. To resume it:`;
+  const throttle = plan.current_throttle === null ? "no throttle" : `at most ${byteRate(plan.current_throttle)} per broker`;
+  return [
+    plan.is_stopped
+      ? notice("warn", [stopped, command("logbus partitions reassign resume")])
+      : h("p", null, `The plan to ${plan.title} ${who}.`),
+    stats([
+      {
+        label: "Moves finished",
+        value: `${exact(plan.finished)} of ${exact(moves)}`,
+        note: `${exact(plan.moving)} moving, ${exact(plan.not_started)} not started`,
+      },
+      {
+        label: "Copied",
+        value: percent(plan.total_bytes ? plan.done_bytes / plan.total_bytes : null),
+        note: `${bytes(plan.done_bytes)} of ${bytes(plan.total_bytes)}`,
+      },
+      { label: "Rate", value: byteRate(plan.bytes_per_second), note: throttle },
+      {
+        label: "Time left",
+        value: duration(plan.seconds_left === null ? null : 1000 * plan.seconds_left),
+        note: "for the whole plan",
+      },
+    ]),
+  ];
+}
+
 /** @param {Context} context */
 export function reassignmentsView(context) {
-  /** @type {Resource<Polled<Reassignment>>} */
+  /** @type {Resource<Reassignments>} */
   const source = context.get("reassignments");
+  const { rows = [], plans = [], missing_plan: missingPlan = null } = source.data ?? {};
+  const hasPlan = plans.length > 0 || missingPlan !== null;
   const done = (/** @type {Reassignment} */ row) =>
     row.total_bytes ? Math.min(row.done_bytes / row.total_bytes, 1) : null;
   const cancel = (/** @type {Reassignment} */ { topic, partition }) =>
@@ -73,20 +109,20 @@ export function reassignmentsView(context) {
       sort: "Partition",
       text: (row) => `${row.topic}-${row.partition}`,
       empty: empty(
-        "No reassignment is in progress",
+        hasPlan ? "No partition is moving now" : "No reassignment is in progress",
         "Reassigning partitions or draining a broker starts one.",
         "reassignments",
       ),
     });
-  const rows = source.data?.rows ?? [];
   const actions = [
     actionButton(context, "Reassign partitions…", reassign()),
     actionButton(context, "Remove throttles…", { type: "clear_throttles" }),
-    rows.length > 0 && actionButton(context, "Cancel all…", { type: "cancel_reassignments" }, { kind: "danger" }),
+    (rows.length > 0 || hasPlan) && actionButton(context, "Cancel all…", { type: "cancel_reassignments" }, { kind: "danger" }),
   ];
   return [
     pageHeader({ title: "Reassignments", actions }),
-    h("div.slot", null, rows.length > 0 && totals(rows)),
+    h("div.slot", null, missingPlan && notice("warn", missingPlan)),
+    h("div.slot", null, plans.length > 0 ? plans.map(planProgress) : rows.length > 0 && totals(rows)),
     h("div.card", null, whenPolled(source, list)),
   ];
 }

@@ -5,13 +5,14 @@ use std::path::PathBuf;
 use crate::actions::{print_lines, print_notes};
 use crate::connection::ConnectionArgs;
 use crate::error::{CliError, Exit};
+use logbus_actions::partitions::throttle::cleared_lines;
 use logbus_actions::partitions::{CancelReassignments, Partitions, reassign};
 use logbus_client::At;
 use logbus_ops::reassign::name;
 
 /// Cancel reassignments (dry run without --execute)
 ///
-/// The partitions keep their original replicas, and the throttle is removed.
+/// The partitions keep their original replicas, and the throttle is removed. A plan stops on whichever machine it runs.
 #[derive(Debug, clap::Args)]
 pub struct Args {
     /// Only cancel the partitions in this plan or undo file; an undo file also restores earlier throttles
@@ -42,10 +43,12 @@ impl Args {
         let partitions = named.or(plan.map(|plan| Partitions::of(plan.into_keys()))).unwrap_or_default();
         let (mut report, cancelled) =
             self.connect.act(CancelReassignments { partitions, prior_throttles }, !self.execute)?;
-        let throttles = report.lines.split_off(1);
-        if report.has_changes {
+        let throttles = cleared_lines(&cancelled.cleared);
+        report.lines.truncate(report.lines.len() - throttles.len());
+        if cancelled.started.len() > 1 {
             let verb = if self.execute { "cancelled" } else { "would cancel" };
-            report.lines = cancelled.iter().map(|at| format!("{verb} the reassignment of {}", name(at))).collect();
+            let each = cancelled.started.iter().map(|at| format!("{verb} the reassignment of {}", name(at)));
+            report.lines.splice(0..0, each);
         }
         print_lines(&report, (!self.execute).then_some("add --execute to cancel"))?;
         throttles.iter().for_each(|line| note!("{line}"));

@@ -69,30 +69,35 @@ fn parse_broker_pair(text: &str) -> Result<(i32, i32), String> {
 
 impl Args {
     pub(super) fn run(self) -> Result<Exit, CliError> {
-        let impact = self.plan()?;
-        let plan = reassign::by_name(&impact);
+        let plan = self.plan()?;
         let shrinking = match self.snapshot {
             None => self.connect.run(async |cluster| reassign::shrink_warning(&cluster, &plan).await)?,
             Some(_) => None,
         };
-        shrinking.iter().chain(&impact.warnings).for_each(|warning| note!("warning: {warning}"));
-        let text = format!("{}\n", file::format(&plan.target(), &LogDirs::new()));
+        shrinking.iter().chain(&plan.warnings).for_each(|warning| note!("warning: {warning}"));
+        let text =
+            format!("{}\n", file::format(&plan.changes().map(|m| (m.at(), m.to.clone())).collect(), &LogDirs::new()));
         match self.out.as_deref() {
             Some(path) if path == Path::new("-") => {
-                impact.notes.iter().for_each(|line| note!("note: {line}"));
+                plan.notes.iter().for_each(|line| note!("note: {line}"));
                 print_out(&text)?;
             }
             Some(path) => {
-                impact::show(&impact, None, &self.output)?;
+                impact::show(&plan, None, &self.output)?;
                 std::fs::write(path, text).map_err(|e| CliError::file("write", path, &e))?;
                 if !plan.moves.is_empty() {
                     let apply = SuggestedCommand::new("partitions reassign apply").arg(path.display());
                     note!("next: {}", apply.flag("--throttle 50MB"));
                 }
             }
-            None => impact::show(&impact, None, &self.output)?,
+            None => impact::show(&plan, None, &self.output)?,
         }
-        Ok(if plan.moves.is_empty() { Exit::Done } else { Exit::ConditionFails })
+        reassign::left_out_errors(&plan).into_iter().for_each(|error| CliError::from(error).print());
+        Ok(match (plan.left_out.is_empty(), plan.moves.is_empty()) {
+            (false, _) => Exit::Partly,
+            (true, true) => Exit::Done,
+            (true, false) => Exit::ConditionFails,
+        })
     }
 
     fn plan(&self) -> Result<Plan, CliError> {

@@ -11,17 +11,14 @@ use crate::error::{CliError, Exit};
 use crate::output::{Listing, print_out};
 use crate::style::Style;
 use crate::table::Table;
-use logbus_actions::partitions::unfinished::Unfinished;
 use logbus_actions::partitions::{reassign, throttle::cleared_lines};
-use logbus_actions::{ActionError, Context};
 use logbus_client::Cluster;
-use logbus_model::plural;
 use logbus_ops::Result as OpsResult;
 use logbus_ops::reassign::apply;
 use logbus_ops::reassign::prior_throttles::PriorThrottles;
 use logbus_ops::reassign::progress::{self, PartitionProgress, Progress};
 use logbus_ops::reassign::throttle::Limits;
-use logbus_reassignment::MoveState;
+use logbus_reassignment::{PlanMeter, PlanProgress, Plans, settle};
 
 /// Show reassignment progress, and remove the throttle when finished
 #[derive(Debug, clap::Args)]
@@ -48,8 +45,19 @@ struct StatusOutput<'a> {
     total_bytes: u64,
     bytes_per_second: f64,
     seconds_left: Option<u64>,
-    /// The moves of a command on this machine that have not started.
+    /// The moves that have not started.
     not_started: usize,
+    plans: &'a [PlanProgress],
+}
+
+/// The result of one or two polls.
+struct Status {
+    moving: Progress,
+    /// The bytes per second by which the copies grow, and by which their remainder shrinks.
+    rates: (f64, f64),
+    plans: Plans,
+    progress: Vec<PlanProgress>,
+    cleared: Limits,
 }
 
 impl Args {
@@ -59,77 +67,81 @@ impl Args {
 
     fn report(self) -> Result<Exit, CliError> {
         let prior_throttles = self.undo.as_deref().map(reassign::read_prior_throttles).transpose()?.flatten();
-        let context = self.connect.context()?;
-        let (unfinished, not_started) = self.connect.run(async |cluster| {
-            let Some(found) = Unfinished::find(&Context { cluster: cluster.clone(), ..context }).await? else {
-                return Ok((None, 0));
-            };
-            let states = found.states(&cluster).await?.into_iter();
-            Ok::<_, ActionError>((Some(found), states.filter(|(_, state)| *state == MoveState::NotStarted).count()))
-        })?;
-        let prior_throttles = prior_throttles.or_else(|| Some(unfinished.as_ref()?.record.job.throttle.clone()?.1));
-        // A running command removes its own throttle. Between two of its batches, nothing may be moving.
-        let is_running = unfinished.as_ref().is_some_and(|found| found.is_running);
-        let (sample, keep) = (self.sample, self.keep_throttle || is_running);
-        if let Some(found) = unfinished.filter(|_| not_started > 0) {
-            let (moves, command) = (plural(not_started, "move"), found.record.command);
-            match is_running {
-                true => note!("note: `{command}` has {moves} still to start"),
-                false => {
-                    note!("warning: a reassignment was interrupted with {moves} not started; to resume: {command}")
-                }
+        let Status { moving, rates: (rate, shrinking), plans, progress, cleared } =
+            self.connect.run(async |cluster| self.measure(&cluster, prior_throttles.as_ref()).await)?;
+        let shown = StatusOutput {
+            partitions: &moving.partitions,
+            done_bytes: moving.done_bytes(),
+            total_bytes: moving.total_bytes(),
+            bytes_per_second: rate,
+            seconds_left: progress
+                .first()
+                .map_or(moving.time_left(shrinking).map(|left| left.as_secs()), |plan| plan.seconds_left),
+            not_started: progress.iter().map(|plan| plan.not_started).sum(),
+            plans: &progress,
+        };
+        let has_summary = self.output.is_table() && !self.output.is_arranged();
+        for plan in progress.iter().filter(|_| has_summary) {
+            print_out(&format!("{}\n{}\n{}\n\n", plan.headline(), plan.counts(), plan.bytes()))?;
+        }
+        if moving.partitions.is_empty() && self.output.is_table() {
+            let is_idle = progress.is_empty() && plans.missing().is_none();
+            print_out(if is_idle { "No reassignment is in progress.\n" } else { "No partition is moving now.\n" })?;
+        } else {
+            let names = || moving.partitions.iter().map(|p| format!("{}-{}", p.topic, p.partition)).collect();
+            self.output.show("reassignments", &shown, names, |_, style| table(&moving, style))?;
+            if self.output.is_table() && progress.is_empty() {
+                let StatusOutput { done_bytes, total_bytes, seconds_left, .. } = shown;
+                let totals = PlanProgress {
+                    done_bytes,
+                    total_bytes,
+                    bytes_per_second: Some(rate),
+                    seconds_left,
+                    ..Default::default()
+                };
+                print_out(&format!("{}\n", totals.bytes()))?;
             }
         }
-        let (progress, rate, cleared) = self
-            .connect
-            .run(|cluster| async move { measure_progress(&cluster, sample, keep, prior_throttles.as_ref()).await })?;
-        let left = progress.time_left(rate);
-        let shown = StatusOutput {
-            partitions: &progress.partitions,
-            done_bytes: progress.done_bytes(),
-            total_bytes: progress.total_bytes(),
-            bytes_per_second: rate,
-            seconds_left: left.map(|left| left.as_secs()),
-            not_started,
-        };
         cleared_lines(&cleared).iter().for_each(|line| note!("{line}"));
-        if progress.partitions.is_empty() && self.output.is_table() {
-            print_out(if not_started > 0 {
-                "No partition is moving now.\n"
-            } else {
-                "No reassignment is in progress.\n"
-            })?;
-            return Ok(Exit::Done);
+        if progress.iter().any(|plan| !plan.is_shared) {
+            note!("note: only this machine sees this plan");
         }
-        let names = || progress.partitions.iter().map(|p| format!("{}-{}", p.topic, p.partition)).collect();
-        self.output.show("reassignments", &shown, names, |_, style| table(&progress, style))?;
-        if self.output.is_table() {
-            let time =
-                left.map_or_else(|| "time left unknown".to_owned(), |left| format!("{} left", display::duration(left)));
-            let bytes = |n: u64| display::size(i64::try_from(n).unwrap_or(i64::MAX));
-            let (done, total) = (bytes(shown.done_bytes), bytes(shown.total_bytes));
-            print_out(&format!("{done} of {total}, {}/s, {time}\n", display::size(rate as i64)))?;
+        if progress.iter().any(|plan| plan.is_stopped) {
+            note!("warning: no process runs the plan; to resume: logbus partitions reassign resume");
         }
-        Ok(Exit::Done)
+        plans.hidden().into_iter().for_each(|warning| note!("warning: {warning}"));
+        let Some(error) = plans.missing() else { return Ok(Exit::Done) };
+        CliError::from(error).print();
+        Ok(Exit::Partly)
     }
-}
 
-async fn measure_progress(
-    cluster: &Cluster,
-    sample: Duration,
-    keep_throttle: bool,
-    prior_throttles: Option<&PriorThrottles>,
-) -> OpsResult<(Progress, f64, Limits)> {
-    let (start, first) = (Instant::now(), progress::poll(cluster, None).await?);
-    if first.partitions.is_empty() {
-        let cleared = if keep_throttle { Limits::default() } else { apply::settle(cluster, prior_throttles).await? };
-        return Ok((first, 0.0, cleared));
+    async fn measure(&self, cluster: &Cluster, prior_throttles: Option<&PriorThrottles>) -> OpsResult<Status> {
+        let mut meter = PlanMeter::default();
+        let poll = async || {
+            OpsResult::<_>::Ok((Plans::read(cluster, Plans::BRIEF_WAIT).await?, progress::poll(cluster, None).await?))
+        };
+        let ((mut plans, mut moving), start, mut rates) = (poll().await?, Instant::now(), (0.0, 0.0));
+        meter.observe(&plans, &moving, start);
+        if !self.sample.is_zero()
+            && (!moving.partitions.is_empty()
+                || plans.open.iter().any(|plan| plan.record.state.live_runner().is_some()))
+        {
+            tokio::time::sleep(self.sample).await;
+            let first = moving;
+            (plans, moving) = poll().await?;
+            let left = |moving: &Progress| moving.total_bytes().saturating_sub(moving.done_bytes());
+            let shrinking = left(&first).saturating_sub(left(&moving)) as f64 / start.elapsed().as_secs_f64();
+            rates = (moving.rate_since(&first, start.elapsed()), shrinking);
+        }
+        // Between two batches of a plan, nothing may be moving.
+        let cleared = match &plans.open[..] {
+            _ if self.keep_throttle || plans.missing().is_some() => Limits::default(),
+            [] => apply::settle(cluster, prior_throttles).await?,
+            _ => settle(cluster, &mut plans).await?,
+        };
+        let progress = meter.observe(&plans, &moving, Instant::now()).plans;
+        Ok(Status { moving, rates, plans, progress, cleared })
     }
-    tokio::time::sleep(sample).await;
-    let second = progress::poll(cluster, None).await?;
-    let rate = second.rate_since(&first, start.elapsed());
-    let cleared = if keep_throttle { Limits::default() } else { apply::settle(cluster, prior_throttles).await? };
-    Ok((second, rate, cleared))
 }
 
 fn table(progress: &Progress, style: Style) -> Table {

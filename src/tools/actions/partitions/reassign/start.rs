@@ -1,0 +1,103 @@
+//! Decides how a reassignment relates to the plan that is open.
+
+use std::time::Duration;
+
+use tokio::time::{Instant, sleep};
+
+use super::Reassign;
+use crate::partitions::Goal;
+use crate::{Context, Result};
+use logbus_client::Cluster;
+use logbus_ops::reassign::requests;
+use logbus_planner::Plan;
+use logbus_reassignment::{Job, MoveState, OpenPlan, Plans, Session, Unread};
+
+/// The time that a process may take to notice that its last move has ended, and to remove its throttle.
+const END_TIMEOUT: Duration = Duration::from_secs(25);
+
+/// How a reassignment starts.
+pub(super) enum Start {
+    /// With a new plan.
+    Fresh,
+    /// With the unfinished moves of this plan.
+    Resume(OpenPlan),
+    /// With a new plan, after these have been given up.
+    Replace(Vec<OpenPlan>),
+    /// As the next round of the drain that this process runs.
+    NextRound(Session),
+}
+
+impl Start {
+    /// Returns the ID of the plan that it resumes.
+    pub fn resumed_id(&self) -> Option<&str> {
+        if let Start::Resume(plan) = self { Some(&plan.record.job.id) } else { None }
+    }
+}
+
+/// Reads the open plans, once those that are about to end have ended. Fails if one is running.
+pub(super) async fn stopped_plans(cluster: &Cluster) -> Result<Plans> {
+    let deadline = Instant::now() + END_TIMEOUT;
+    loop {
+        let plans = Plans::read(cluster, Plans::LONG_WAIT).await?;
+        if let Some(unread @ Unread::Exists(_)) = &plans.unread {
+            return Err(unread.error().into());
+        }
+        let Some(running) = plans.open.iter().find(|plan| plan.record.state.live_runner().is_some()) else {
+            return Ok(plans);
+        };
+        if Instant::now() >= deadline || !running.record.unfinished(&requests::moving(cluster, None).await?).is_empty()
+        {
+            return Err(running.is_in_progress().into());
+        }
+        sleep(Duration::from_millis(100)).await;
+    }
+}
+
+impl Reassign {
+    /// Returns how to start, and the remaining moves if that is by resuming.
+    pub(super) async fn choose_start(
+        &self,
+        context: &Context,
+        stopped: Vec<OpenPlan>,
+    ) -> Result<(Start, Option<Plan>)> {
+        if stopped.is_empty() {
+            return Ok((Start::Fresh, None));
+        }
+        let (cluster, moving) = (&context.cluster, requests::moving(&context.cluster, None).await?);
+        for plan in &stopped {
+            let (job, unfinished) = (&plan.record.job, plan.record.unfinished(&moving));
+            let (states, is_same) = (plan.states(cluster, &moving).await?, self.is_same_as(job));
+            let is_moving = states.contains(&MoveState::Running);
+            let remains = |position: &usize| match states[*position] {
+                MoveState::Running => true,
+                MoveState::NotStarted => unfinished.contains(position) || !matches!(self.goal, Goal::Resume),
+                _ => false,
+            };
+            let moves = (0..states.len()).filter(remains).map(|position| &job.moves[position]);
+            let moves = Vec::from_iter(moves.map(|planned| (planned.change.clone(), planned.bytes)));
+            // If nothing moves, a new plan is better than an old one. A file stays the same, and keeps its undo file.
+            let is_fixed = matches!(self.goal, Goal::Resume | Goal::File(_) | Goal::Undo(..));
+            if is_same && !moves.is_empty() && (is_moving || is_fixed) {
+                return Ok((Start::Resume(plan.clone()), Some(Plan { moves, ..Plan::default() })));
+            }
+            // Only its own user may drop a plan in passing. Anyone can cancel it.
+            if is_moving || !is_same && !unfinished.is_empty() && job.started_by != context.runner_name() {
+                return Err(plan.is_in_progress().into());
+            }
+        }
+        Ok((Start::Replace(stopped), None))
+    }
+
+    /// Returns whether a job is what this action would do, within the same limits.
+    pub(super) fn is_same_as(&self, job: &Job) -> bool {
+        let limits = &self.constraints.limits;
+        let keeps_limits = !job.changes().flat_map(|m| m.adding()).any(|id| limits.excluded.contains(&id))
+            && (job.disk_limit, job.disk_size) == (limits.disk_percent, self.constraints.disk_size);
+        match (&self.goal, self.goal.assignment()) {
+            (Goal::Resume, _) => true,
+            (_, Some(wanted)) => keeps_limits && job.changes().all(|m| wanted.get(&m.at()) == Some(&m.to)),
+            (Goal::Drain(brokers), _) if !job.drained.is_empty() => keeps_limits && job.drained == *brokers,
+            _ => job.command == self.command(None).to_string(),
+        }
+    }
+}

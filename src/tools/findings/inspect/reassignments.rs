@@ -1,0 +1,83 @@
+//! Checks for a plan that no process runs, and for a throttle that has outlived its reassignment.
+
+use std::time::Duration;
+
+use logbus_client::{BoxFuture, Cluster, ErrorKind, PLAN_TOPIC, Permission};
+use logbus_model::{format, plural};
+use logbus_ops::Result;
+use logbus_ops::health::{Check, CheckId, Facts, Level, Unit};
+use logbus_ops::reassign::progress::Progress;
+use logbus_ops::reassign::{requests, throttle};
+use logbus_reassignment::{OpenPlan, Plans, has_throttle_rates};
+
+const TIMEOUT: Duration = Duration::from_secs(3);
+
+/// Returns the checks that do not pass. It must follow the other checks, which have listed the topics.
+pub fn reassignment_checks<'a>(cluster: &'a Cluster, facts: &'a Facts) -> BoxFuture<'a, Vec<Check>> {
+    Box::pin(async move {
+        // The requests would wait for the nodes that do not respond, and other checks report those.
+        if !facts.evidence.is_complete() {
+            return Vec::new();
+        }
+        match tokio::time::timeout(TIMEOUT, checks(cluster, facts)).await {
+            Ok(Ok(checks)) => checks,
+            Ok(Err(error)) => vec![Check::unknown(CheckId::StoppedPlan, &error.to_string())],
+            Err(_) => vec![Check::unknown(CheckId::StoppedPlan, "the cluster did not respond in time")],
+        }
+    })
+}
+
+async fn checks(cluster: &Cluster, facts: &Facts) -> Result<Vec<Check>> {
+    let has_topic = cluster.leader(PLAN_TOPIC, 0).is_some();
+    let plans =
+        if has_topic { Plans::read(cluster, Duration::ZERO).await? } else { Plans::read_local(cluster).await? };
+    if let Some(reason) = plans.missing() {
+        return Err(reason);
+    }
+    let mut checks = Vec::from_iter(plans.open.iter().find_map(stopped));
+    let is_idle = |plan: &OpenPlan| plan.record.state.live_runner().is_none();
+    if checks.is_empty() && facts.moving.as_ref().is_some_and(Vec::is_empty) && plans.open.iter().all(is_idle) {
+        checks.extend(leftover_throttle(cluster, facts, &plans).await?);
+    }
+    Ok(checks)
+}
+
+fn warning(id: CheckId, count: usize, detail: String, next: &str) -> Check {
+    let (value, next) = (Some(count as f64), Some(next.to_owned()));
+    Check { check: id.title(), level: Level::Warn, value, limit: 0.0, unit: Unit::Count, detail, next }
+}
+
+fn stopped(plan: &OpenPlan) -> Option<Check> {
+    let progress = Some(plan.progress(&Progress::default())).filter(|progress| progress.is_stopped)?;
+    Some(warning(CheckId::StoppedPlan, progress.not_started, progress.headline(), "logbus partitions reassign resume"))
+}
+
+/// A rate without a wholly throttled topic limits nothing but the next reassignment.
+async fn leftover_throttle(cluster: &Cluster, facts: &Facts, plans: &Plans) -> Result<Option<Check>> {
+    if cluster.was_denied(&Permission::DescribeBrokerConfigs) {
+        return Ok(None);
+    }
+    match has_throttle_rates(cluster, &facts.live).await {
+        Ok(true) => {}
+        Ok(false) => return Ok(None),
+        Err(error) if error.kind() == ErrorKind::Denied => {
+            cluster.record_denial(Permission::DescribeBrokerConfigs);
+            return Ok(None);
+        }
+        Err(error) => return Err(error),
+    }
+    let (limits, _) = throttle::available_limits(cluster).await?;
+    let is_deliberate = !limits.whole_topics.is_empty() && limits.moved_topics.is_empty();
+    // A reassignment may have started since the other checks.
+    let has_started = Plans::read(cluster, Duration::ZERO).await?.open.len() > plans.open.len()
+        || !requests::moving(cluster, None).await?.is_empty();
+    let Some(rate) = limits.brokers.values().min().filter(|_| !is_deliberate && !has_started) else { return Ok(None) };
+    let detail = format!(
+        "{} on {}, although nothing moves",
+        format::byte_rate(*rate as f64),
+        plural(limits.brokers.len(), "broker")
+    );
+    let is_from_plan = !plans.open.is_empty() || !limits.moved_topics.is_empty();
+    let next = if is_from_plan { "logbus partitions reassign status" } else { "logbus brokers throttle --clear" };
+    Ok(Some(warning(CheckId::LeftoverThrottle, limits.brokers.len(), detail, next)))
+}

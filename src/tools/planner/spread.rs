@@ -1,0 +1,88 @@
+//! Keeps each topic spread over the brokers. A quiet topic costs nothing to move, so a search would otherwise pile it
+//! onto the brokers that are short of replicas. It may be busy at night.
+
+use std::collections::HashMap;
+use std::ops::Range;
+
+use crate::Partition;
+use crate::draft::Draft;
+
+/// A topic that has all of the cluster's bytes or traffic may put this many more shares on one broker, with equal and
+/// with very unequal partitions. Only uneven counts may be able to balance the brokers.
+const EXTRA_SHARES: (f64, f64) = (1.0, 5.0);
+
+/// A topic, and how much it matters for the balance.
+pub(crate) struct Topic {
+    /// Its positions in the snapshot.
+    pub partitions: Range<usize>,
+    /// Its share of the cluster's bytes or traffic.
+    pub share: f64,
+    /// How unequal its partitions are, from 0 to 1.
+    pub skew: f64,
+}
+
+/// Returns the part by which the largest of the amounts exceeds their mean, up to 1.
+pub(crate) fn skew(amounts: impl ExactSizeIterator<Item = f64>) -> f64 {
+    let count = amounts.len() as f64;
+    let (sum, max) = amounts.fold((0.0, 0.0_f64), |(sum, max), amount| (sum + amount, max.max(amount)));
+    if sum > 0.0 { (max * count / sum - 1.0).min(1.0) } else { 0.0 }
+}
+
+/// The limit on the replicas, or on the leaders, that a broker has of one topic.
+pub(crate) struct Spread {
+    /// The partitions of each topic, in the snapshot's order, and the number of shares that a broker may have.
+    topics: Vec<(Range<usize>, f64)>,
+    /// Each broker's part of a topic. The parts add up to 1.
+    parts: Vec<f64>,
+    counts_leaders: bool,
+}
+
+impl Spread {
+    pub fn new(topics: &[Topic], parts: Vec<f64>, counts_leaders: bool) -> Spread {
+        let (equal, unequal) = EXTRA_SHARES;
+        let shares = |topic: &Topic| 1.0 + topic.share * (equal + (unequal - equal) * topic.skew);
+        Spread {
+            topics: topics.iter().map(|topic| (topic.partitions.clone(), shares(topic))).collect(),
+            parts,
+            counts_leaders,
+        }
+    }
+
+    /// Returns whether the receiver stays within its share of the topic, or at least has no more than the giver had.
+    pub fn allows(&self, draft: &Draft<'_>, partition: usize, from: usize, to: usize) -> bool {
+        let (topic, shares) = &self.topics[self.topics.partition_point(|(topic, _)| topic.end <= partition)];
+        let count = |broker: usize| {
+            let counts = |other: &&usize| !self.counts_leaders || draft.placements[**other].slots[0].broker == broker;
+            draft.hosted[broker].range(topic.clone()).filter(counts).count() as f64
+        };
+        let total = topic.len() * if self.counts_leaders { 1 } else { draft.placements[partition].factor };
+        let after = count(to) + 1.0;
+        after <= total as f64 * self.parts[to] * shares + 0.9
+            || after * self.parts[from] <= count(from) * self.parts[to]
+    }
+}
+
+/// What each broker leads.
+#[derive(Default)]
+pub(crate) struct Leaderships<'a> {
+    of_topics: HashMap<(&'a str, i32), usize>,
+    /// The output, and the number of partitions.
+    totals: HashMap<i32, (f64, usize)>,
+}
+
+impl<'a> Leaderships<'a> {
+    pub fn add(&mut self, partition: &'a Partition, broker: i32) {
+        *self.of_topics.entry((&partition.topic, broker)).or_default() += 1;
+        let (output, count) = self.totals.entry(broker).or_default();
+        *output += partition.output(partition.replicas.len());
+        *count += 1;
+    }
+
+    /// Returns a key that is lowest for the broker that should lead one more partition.
+    pub fn rank(&self, partition: &'a Partition, broker: i32) -> (usize, u64, usize) {
+        let (output, count) = self.totals.get(&broker).copied().unwrap_or_default();
+        let is_busy = partition.output(partition.replicas.len()) > 0.0;
+        let of_topic = self.of_topics.get(&(partition.topic.as_str(), broker)).copied().unwrap_or(0);
+        (of_topic, if is_busy { output as u64 } else { 0 }, count)
+    }
+}
