@@ -87,7 +87,7 @@ test-rust: ## Run the quick tier's Rust tests, after `make test-prepare` (ARGS=N
 	PATH="$$PATH:$(CURDIR)/.cache/nextest/bin" cargo nextest run --cargo-profile quick --test-threads $(TEST_THREADS) $(ARGS)
 
 test-tools: ## Run the quick parts of the suites, after `make test-prepare`
-	@$(MAKE) --no-print-directory --output-sync -j3 parity-stored commands-quick sql-quick versions-coverage
+	@$(MAKE) --no-print-directory --output-sync -j3 parity-stored commands-quick planner-quick sql-quick versions-coverage
 
 test-console: ## Drive every view and action of the web console in Chromium, after `make setup test-build`
 	LOGBUS_BIN=$(QUICK) $(NODE_TEST) --test-concurrency=2 tests/console/*.test.js
@@ -97,6 +97,9 @@ parity-stored: ## Compare the Kafka-named tools with the stored output of Kafka'
 
 commands-quick: ## Run a few hundred generated command lines, after `make setup test-build`
 	LOGBUS_BIN=$(QUICK) tests/suites/commands/run --quick
+
+planner-quick: ## Play two histories of reassignments, after `make setup test-build`
+	LOGBUS_BIN=$(QUICK) tests/suites/planner/run --quick
 
 sql-quick: ## Compare a few hundred generated queries with SQLite and DuckDB, after `make setup test-build`
 	LOGBUS_BIN=$(QUICK) tests/suites/sql/run --quick

@@ -184,6 +184,10 @@ pub const EXAMPLES: &[(&str, &str)] = &[
         "logbus brokers restart --all --with 'ssh $HOST sudo systemctl restart kafka'\nlogbus brokers restart 2 3 --with 'kubectl delete pod kafka-$ID'",
     ),
     (
+        "brokers demote",
+        "logbus brokers demote 3                          show the plan\nlogbus brokers demote 3 --execute",
+    ),
+    (
         "brokers drain",
         "logbus brokers drain 3                           show the reassignment plan\nlogbus brokers drain 3 --execute --throttle 20MB",
     ),
@@ -226,6 +230,10 @@ pub const EXAMPLES: &[(&str, &str)] = &[
     (
         "partitions reassign apply",
         "logbus partitions reassign apply plan.json --dry-run\nlogbus partitions reassign apply plan.json --throttle 20MB",
+    ),
+    (
+        "partitions reassign resume",
+        "logbus partitions reassign resume --dry-run\nlogbus partitions reassign resume --throttle 20MB",
     ),
     (
         "partitions reassign move",

@@ -1,7 +1,7 @@
 //! Keeps each topic spread over the brokers. A quiet topic costs nothing to move, so a search would otherwise pile it
 //! onto the brokers that are short of replicas. It may be busy at night.
 
-use std::collections::HashMap;
+use std::collections::BTreeMap;
 use std::ops::Range;
 
 use crate::Partition;
@@ -65,9 +65,9 @@ impl Spread {
 /// What each broker leads.
 #[derive(Default)]
 pub(crate) struct Leaderships<'a> {
-    of_topics: HashMap<(&'a str, i32), usize>,
+    of_topics: BTreeMap<(&'a str, i32), usize>,
     /// The output, and the number of partitions.
-    totals: HashMap<i32, (f64, usize)>,
+    totals: BTreeMap<i32, (f64, usize)>,
 }
 
 impl<'a> Leaderships<'a> {

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use crate::live_traffic::{self, LiveTraffic};
 use crate::throttles::Throttles;
 use crate::{OpenPlan, Plans, Record, Session, Throttle, read_prior_throttles, survey, user_name};
 use logbus_client::{At, Cluster, Topics};
@@ -85,9 +86,15 @@ impl OpenPlan {
             let moving = requests::moving(cluster, None).await?;
             let copying = Vec::from_iter(job.changes().filter(|m| moving.contains_key(&m.at())).cloned());
             let metadata = cluster.metadata(Topics::Named(&crate::job::topics_of(&copying))).await?;
-            let snapshot = survey::placement(cluster, &metadata, None).await;
+            let (mut snapshot, mut live) = (survey::placement(cluster, &metadata, None).await, LiveTraffic::default());
+            if state.runner.is_none_or(|runner| !runner.is_live()) {
+                live.update(&snapshot);
+                tokio::time::sleep(live_traffic::FIRST_INTERVAL).await;
+                snapshot = survey::placement(cluster, &metadata, None).await;
+                live.update(&snapshot);
+            }
             let mut throttles = Throttles::new(throttle.clone());
-            throttles.apply(cluster, throttles.changes(&copying, &snapshot, &job.traffic())).await?;
+            throttles.apply(cluster, throttles.changes(&copying, &snapshot, &live.rates)).await?;
             Ok(Some(throttle))
         };
         with_release(&session, cluster, work).await

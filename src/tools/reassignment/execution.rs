@@ -4,9 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use crate::live_traffic::{self, LiveTraffic};
 use crate::queue::{Queue, WAIT_TIMEOUT};
 use crate::throttles::Throttles;
-use crate::traffic::LiveTraffic;
 use crate::{Job, MoveState, OpenPlan, Pace, Record, Session, State, Throttle, read_prior_throttles, survey};
 use logbus_client::{At, Cluster, ErrorKind, PLAN_TOPIC, Topics};
 use logbus_model::CollectRows;
@@ -141,7 +141,7 @@ impl Execution {
             queue: Queue::new(Arc::clone(&job), state),
             pace: state.pace,
             throttles: state.throttle.clone().map(Throttles::new),
-            live: LiveTraffic::starting_from(job.traffic()),
+            live: LiveTraffic::default(),
             bytes_left: 0,
             hindrance: None,
             is_resumed: false,
@@ -181,6 +181,11 @@ impl Execution {
 
     /// Stops running the plan, and leaves the started moves to the cluster.
     pub async fn leave(&mut self, cluster: &Cluster) -> Result<()> {
+        if self.pace == Pace::AllAtOnce && self.throttles.is_some() {
+            // No process will adjust the throttle later, so it has to include the live traffic now.
+            tokio::time::sleep(live_traffic::FIRST_INTERVAL).await;
+            let _ = Box::pin(self.step(cluster)).await;
+        }
         if let Err(error) = self.unlock(cluster).await {
             return if self.lost.is_some() { Ok(()) } else { Err(error) };
         }

@@ -38,15 +38,13 @@ pub struct Job {
     pub elections: Vec<At>,
 }
 
-/// A move, with the figures from the time of planning.
+/// A move, with its size at the time of planning.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PlannedMove {
     /// The old and the new replicas.
     pub change: Move,
     /// The bytes to copy.
     pub bytes: u64,
-    /// The bytes that producers write to the partition.
-    pub bytes_in_per_second: u64,
 }
 
 /// The state of a move.
@@ -72,11 +70,6 @@ impl Job {
 
     pub(crate) fn change(&self, position: usize) -> &Move {
         &self.moves[position].change
-    }
-
-    /// Returns the bytes per second that producers wrote to each partition at the time of planning.
-    pub(crate) fn traffic(&self) -> BTreeMap<At, f64> {
-        self.moves.iter().map(|planned| (planned.change.at(), planned.bytes_in_per_second as f64)).collect()
     }
 
     /// Returns the names of the topics.

@@ -10,6 +10,7 @@ mod execution;
 pub mod inherited_rates;
 mod job;
 mod lease;
+mod live_traffic;
 pub mod own_plans;
 mod plans;
 mod progress;

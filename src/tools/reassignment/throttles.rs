@@ -157,7 +157,7 @@ mod tests {
             [Move { topic: "t".into(), partition: 0, from: vec![1, 2], to: vec![1, 3], log_dirs: BTreeMap::new() }];
         let partitions = vec![Partition { topic: "t".into(), leader: Some(1), ..Partition::default() }];
         let snapshot = Snapshot { brokers: (1..=3).map(|id| Broker { id, ..Broker::default() }).collect(), partitions };
-        let rates = rates(&routes(&moves), &snapshot, &[(at(&moves[0]), 30.0)].into(), 10);
+        let rates = rates(&routes(&moves), &snapshot, &[(moves[0].at(), 30.0)].into(), 10);
         assert_eq!(rates, [(1, [70, 10]), (2, [10, 10]), (3, [10, 40])].into());
     }
 }

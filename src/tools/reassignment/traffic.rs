@@ -1,6 +1,6 @@
 //! Estimates the traffic of partitions from the protocol alone: records per second, times the bytes per record.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::BTreeMap;
 use std::ops::Range;
 use std::time::Duration;
 
@@ -20,9 +20,6 @@ const WINDOW: Duration = Duration::from_secs(600);
 pub(crate) const TIMEOUT: Duration = Duration::from_secs(5);
 /// The records that a sample needs to contradict the timestamps, and the factor by which it must exceed them.
 const CONVINCING: (f64, f64) = (20.0, 3.0);
-
-/// The time over which the live traffic of a moving partition is measured.
-const LIVE_INTERVAL: Duration = Duration::from_secs(3);
 
 type Offsets = BTreeMap<At, Result<FoundOffset, ErrorCode>>;
 
@@ -168,35 +165,6 @@ fn mean_record_size(logs: &[&Log], retention: Retention) -> Option<f64> {
         (bytes, records) = (bytes + log.bytes?, records + (log.written.end - start).max(0));
     }
     (records > 0).then(|| bytes as f64 / records as f64)
-}
-
-/// The bytes per second that producers write, from the growth of the logs.
-pub(crate) struct LiveTraffic {
-    sizes: HashMap<At, u64>,
-    measured: Option<Instant>,
-    pub rates: BTreeMap<At, f64>,
-}
-
-impl LiveTraffic {
-    pub fn starting_from(estimates: BTreeMap<At, f64>) -> LiveTraffic {
-        LiveTraffic { sizes: HashMap::new(), measured: None, rates: estimates }
-    }
-
-    pub fn update(&mut self, snapshot: &Snapshot) {
-        let elapsed = self.measured.map_or(LIVE_INTERVAL, |measured| measured.elapsed());
-        if elapsed < LIVE_INTERVAL {
-            return;
-        }
-        self.measured = Some(Instant::now());
-        for (partition, bytes) in snapshot.partitions.iter().filter_map(|p| Some((p, p.bytes()?))) {
-            let at = (partition.topic.clone(), partition.partition);
-            // A log that retention has shortened keeps its rate.
-            if let Some(growth) = self.sizes.insert(at.clone(), bytes).and_then(|before| bytes.checked_sub(before)) {
-                let rate = growth as f64 / elapsed.as_secs_f64();
-                self.rates.entry(at).and_modify(|old| *old = (*old + rate) / 2.0).or_insert(rate);
-            }
-        }
-    }
 }
 
 #[cfg(test)]

@@ -1,4 +1,6 @@
-//! Balancing leaders, and draining a broker from `top`.
+//! Reassignments on three nodes: balancing, draining and demoting, and what a second terminal can do meanwhile.
+
+use std::process::Stdio;
 
 use serde_json::Value;
 
@@ -131,15 +133,110 @@ fn a_killed_drain_resumes_and_leaves_no_throttle() {
     killed.kill().and_then(|()| killed.wait()).unwrap();
     assert_eq!(moving(&cluster), 1);
     let status = run_with_stdin(&mut command("partitions reassign status --sample 0s"), "");
-    assert!(status.err.contains("not started; to resume: logbus brokers drain 3 --execute"), "{}", status.err);
+    assert!(status.err.contains("to resume: logbus partitions reassign resume"), "{}", status.err);
+    assert!(status.out.contains("0 of 4 moves finished, 1 moving, 3 not started; throttle 1"), "{}", status.out);
+    assert!(run_with_stdin(&mut command("health -o json"), "").out.contains("plan-stopped"));
 
     let other = run_with_stdin(&mut command("brokers drain 3 --execute --exclude-broker 2"), "");
-    assert!(other.code == 1 && other.err.contains("its command was interrupted"), "{}", other.err);
+    assert!(other.code == 1 && other.err.contains("no process runs now"), "{}", other.err);
 
     let resumed = run_with_stdin(&mut command("brokers drain 3 --execute --throttle 500MB"), "");
     assert!(resumed.code == 0 && resumed.err.contains("resuming"), "{}", resumed.err);
     assert!(wait_until(|| per_broker(&cluster, "replicas") == [2, 2, 0]));
     assert!(wait_until(|| cluster.tool("brokers throttle").out == "No throttle is set.\n"));
+}
+
+#[test]
+fn another_machine_sees_a_plan_changes_its_rate_and_cancels_it() {
+    let (cluster, state) = (with_orders(3, 4), tempfile::tempdir().unwrap());
+    let mut drain = logbus("brokers drain 3 --execute --throttle 1kB --moves-per-broker 1".split(' '));
+    drain.args(["-b", cluster.bootstrap()]).env("XDG_STATE_HOME", state.path()).env("USER", "ann");
+    let drain = drain.stderr(Stdio::piped()).spawn().unwrap();
+    let plan = || data(&cluster, "partitions reassign status --sample 0s")["plans"][0].clone();
+    assert!(wait_until(|| plan()["moving"] == 1));
+    assert!(plan()["runner"].as_str().unwrap().starts_with("ann@") && plan()["not_started"] == 3, "{}", plan());
+    assert!(cluster.try_tool("brokers drain 2 --execute").err.contains("drain broker 3, run by ann@"));
+    assert_eq!(cluster.try_tool("wait --until no-moves --timeout 1s").code, 5);
+
+    cluster.tool("brokers throttle --rate 2kB");
+    assert!(wait_until(|| data(&cluster, "brokers throttle")["brokers"]["3"] == 2000));
+    assert!(cluster.tool("partitions reassign cancel --yes").out.contains("cancelled 3 moves that had not started"));
+    let ended = drain.wait_with_output().unwrap();
+    assert!(ended.status.code() == Some(1) && String::from_utf8_lossy(&ended.stderr).contains("was cancelled"));
+    assert!(wait_until(|| per_broker(&cluster, "replicas") == [0, 0, 4]));
+    assert!(wait_until(|| cluster.tool("brokers throttle").out == "No throttle is set.\n"));
+}
+
+#[test]
+fn the_throttle_of_a_deleted_topic_is_reported_and_removed() {
+    let cluster = LocalCluster::start(2, &[]);
+    cluster.tool("topics create orders --assignment 2");
+    cluster.tool("bench produce orders -n 9000 -s 1000");
+    cluster.tool("brokers drain 2 --execute --throttle 1kB --no-wait");
+    cluster.tool("topics delete orders --yes");
+    assert!(wait_until(|| cluster.try_tool("health -o json").out.contains("throttle-left")));
+    cluster.tool("partitions reassign status");
+    assert!(wait_until(|| cluster.tool("brokers throttle").out == "No throttle is set.\n"));
+}
+
+#[test]
+fn a_user_without_access_to_the_plan_topic_moves_replicas_and_learns_what_is_not_shared() {
+    let authorizer = "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer";
+    let cluster = LocalCluster::start(2, &[authorizer, "allow.everyone.if.no.acl.found=true"]);
+    cluster.tool("topics create orders --assignment 2");
+    cluster.tool("bench produce orders -n 9000 -s 1000");
+    let change_acls = |words: &str, marker: &str| {
+        cluster.tool(&format!("acls {words} --topic __logbus_reassignment"));
+        // A broker that replicates a later topic has applied the change.
+        cluster.tool(&format!("topics create {marker} --assignment 1:2"));
+        cluster.tool(&format!("bench produce {marker} -n 1 --acks all"));
+    };
+    let start = "partitions reassign move orders:0 --replicas 1 --execute --throttle 1kB --no-wait";
+    cluster.tool(start);
+    change_acls("add --allow User:ANONYMOUS --operation describe", "first");
+    assert_eq!(cluster.try_tool("partitions reassign status --sample 0s").code, 4);
+    assert!(cluster.try_tool(start).err.contains("a reassignment plan is open, but cannot be read"));
+    assert_eq!(cluster.try_tool("partitions reassign cancel --yes").code, 4);
+    change_acls("remove --yes", "second");
+    cluster.tool("partitions reassign cancel --yes");
+
+    change_acls("add --allow User:ANONYMOUS --operation describe", "third");
+    assert!(cluster.tool(start).err.contains("other machines cannot see, cancel or resume this plan"));
+    assert_eq!(data(&cluster, "partitions reassign status --sample 0s")["plans"][0]["is_shared"], false);
+    cluster.tool("partitions reassign cancel --yes");
+    assert!(wait_until(|| cluster.tool("brokers throttle").out == "No throttle is set.\n"));
+}
+
+#[test]
+fn a_demotion_is_undone_and_its_plan_needs_no_topic_deletion() {
+    let cluster = LocalCluster::start(3, &["auto.leader.rebalance.enable=false", "delete.topic.enable=false"]);
+    let state = tempfile::tempdir().unwrap();
+    let run = |words: &str| {
+        let mut command = logbus(words.split(' ').chain(["-b", cluster.bootstrap()]));
+        let result = run_with_stdin(command.env("XDG_STATE_HOME", state.path()), "");
+        assert_eq!(result.code, 0, "{result:?}");
+    };
+    let leaders = || Vec::from_iter((0..4).map(|partition| cluster.leader("clicks", partition)));
+    cluster.tool("topics create clicks --assignment 3:1:2,3:2:1,1:3:2,2:1:3");
+    cluster.wait_until_in_sync();
+    run("brokers demote 3 --execute");
+    assert!(wait_until(|| leaders() == [1, 2, 1, 2]), "{:?}", leaders());
+    run("wait --until no-moves");
+    run("undo last --execute");
+    assert!(wait_until(|| leaders() == [3, 3, 1, 2]), "{:?}", leaders());
+}
+
+#[test]
+fn a_drain_of_a_stopped_broker_leaves_out_its_offline_partitions() {
+    let cluster = LocalCluster::start(3, &[]);
+    cluster.tool("topics create orders --assignment 3:1");
+    cluster.tool("topics create single --assignment 3 -c unclean.leader.election.enable=true");
+    cluster.wait_until_in_sync();
+    cluster.run_ok("stop 3");
+    assert!(wait_until(|| data(&cluster, "brokers drain 3")["left_out"][0]["partitions"][0] == "single-0"));
+    let drained = cluster.try_tool("brokers drain 3 --execute");
+    assert!(drained.code == 4 && drained.err.contains("no leader to copy from: single-0"), "{drained:?}");
+    assert!(drained.out.contains("moved: 1 partition") && moving(&cluster) == 0, "{drained:?}");
 }
 
 #[test]

@@ -12,6 +12,7 @@ CANNOT_CHANGE = {
     "runbook migrate": "it only runs the user's commands, which replace the software of a node",
     "runbook stalled-uploads": "it only runs the user's command, which repairs the access to a bucket",
     "runbook under-replicated-partitions": "it needs a stopped broker, and the state is read from all brokers",
+    "partitions reassign resume": "it needs an interrupted reassignment, and the state is read only when none runs",
     "partitions reassign cancel": "it needs a running reassignment, and the state is read only when none runs",
 }
 
@@ -33,6 +34,7 @@ STANDBY = "copy orders standby --create-topics --translate-offsets --state progr
 SCENES = {
     "backup restore": Scene("backup --topic orders --rename orders=restored --no-groups --no-acls"),
     "brokers decommission": Scene("3 --throttle 900MB"),
+    "brokers demote": Scene("3"),
     "brokers drain": Scene("3 --throttle 900MB"),
     "brokers rebalance": Scene("--leaders --replicas --throttle 900MB", CROWD),
     "configs unset": Scene("--topic table cleanup.policy"),

@@ -24,6 +24,7 @@ CONFIGS = {
     "broker.heartbeat.interval.ms": "300",
     "broker.session.timeout.ms": "3000",
     "log.segment.delete.delay.ms": "0",
+    "offsets.topic.replication.factor": "2",
     "auto.create.topics.enable": "false",
     # Kafka holds a throttled follower back for up to a whole window after a burst.
     "replication.quota.window.num": "2",
@@ -56,6 +57,7 @@ class History:
         self.names = {kind: f"{kind}-{seed}" for kind in TOPICS}
         self.topics = set(self.names.values())
         self.steps: list[str] = []
+        self.outputs = ""
         self.effects = Counter[str]()
         self.records = observer.Records(cluster)
         self.throttles_before: observer.Throttles = {}
@@ -73,6 +75,7 @@ class History:
     def run(self, words: str, operator: Operator | None = None) -> tuple[int, str]:
         operator = operator or self.operator()
         done = operator.run(words)
+        self.outputs += done.stdout + done.stderr
         self.steps.append(f"{operator.name}: {words} -> {done.returncode}: {(done.stdout + done.stderr)[:400]!r}")
         require(done.returncode >= 0 and "panicked" not in done.stderr, "a command crashed")
         return done.returncode, done.stdout + done.stderr
@@ -266,7 +269,7 @@ class History:
         weights: dict[Callable[[], None], float] = {self.start: 2, self.race: 1, self.start_in_console: 1}
         first = dict(weights) | {self.stop_or_start_broker: 0.7}
         weights |= {self.cancel: 2, self.wait: 2, self.throttle: 1.5, self.kill: 2.5, self.resume: 1.5}
-        weights |= {self.delete: 1.5, self.stop_or_start_broker: 1}
+        weights |= {self.delete: 1.5, self.stop_or_start_broker: 2}
         for number in range(self.random.randint(3, 7)):
             choices = weights if number else first
             self.random.choices(list(choices), list(choices.values()))[0]()
@@ -310,7 +313,7 @@ class History:
             # Only a broker itself changes its configs, so a command says which one was down and keeps its rate.
             return {key for key, _ in now.items() ^ self.throttles_before.items() if key[0] not in was_down}
 
-        outputs = "".join(self.steps) + "".join(run.output() for each in self.operators for run in each.runs)
+        outputs = self.outputs + self.console.outputs + "".join(run.output() for each in self.operators for run in each.runs)
         outputs += self.console.daemon.log_file.read_text()[self.log_start :]
         was_down = {str(broker) for broker in self.once_stopped if f"broker {broker} is down and still" in outputs}
         require(holds_within(lambda: not changed(), 3), f"P4: the throttles differ from before: {changed()}")

@@ -88,6 +88,7 @@ class Console:
 
     def __init__(self, daemon: AdminDaemon) -> None:
         self.daemon = daemon
+        self.outputs = ""
 
     def _post(self, step: str, body: object) -> tuple[int, Any]:
         return rest.request(self.daemon.address, f"/api/clusters/test/actions/{step}", body)
@@ -98,7 +99,8 @@ class Console:
         if status != 200 or not preview["token"]:
             return False
         status, result = self._post("run", {"token": preview["token"]})
-        return status == 200 and result is not None
+        self.outputs += str(result)
+        return status == 200
 
     def restart(self, how: signal.Signals) -> None:
         if how == signal.SIGKILL:

@@ -20,6 +20,8 @@ import highspy
 DISK_LIMIT, TOLERANCE, AIM = 0.85, 0.1, 0.05
 # Below these values, the planner's tolerance no longer shrinks with the mean.
 SMALL = {"disk": 1e6, "input": 1e5}
+# The tolerance of an emptier disk is that of one that is this full.
+NEARLY_EMPTY = 0.2
 Assignment = list[list[int]]
 
 
@@ -56,7 +58,8 @@ class Model:
         total = sum(amount * len(now) for amount, now in zip(self.amounts[quantity], self.now, strict=True))
         weights = {b: 1 if quantity == "input" else self.disks[b]["total_bytes"] for b in self.brokers}
         share = total * weights[broker] / sum(weights.values())
-        return share, max(share, SMALL.get(quantity, 1))
+        floor = NEARLY_EMPTY * self.disks[broker]["total_bytes"] if quantity == "disk" else 0
+        return share, max(share, floor, SMALL.get(quantity, 1))
 
     def deviation(self, assignment: Assignment, quantity: str, broker: int) -> float:
         load = sum(amount for amount, ids in zip(self.amounts[quantity], assignment, strict=True) if broker in ids)

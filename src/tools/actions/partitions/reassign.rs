@@ -12,7 +12,7 @@ pub use self::describe::{by_name, left_out_errors, named, shrink_warning, summar
 pub use self::files::{read, read_prior_throttles};
 
 use self::start::Start;
-use super::throttle::rate_argument;
+use super::throttle::{down_broker_lines, rate_argument};
 use super::{Constraints, Goal, Placement};
 use crate::command::Optional as _;
 use crate::undo::{Step, overwritten_by};
@@ -195,7 +195,7 @@ impl Action for Reassign {
             }
             start => {
                 for plan in if let Start::Replace(plans) = start { &plans[..] } else { &[] } {
-                    plan.give_up(cluster).await?;
+                    report.warnings.extend(down_broker_lines(&plan.give_up(cluster).await?));
                 }
                 if !report.has_changes {
                     return Ok((report, output));

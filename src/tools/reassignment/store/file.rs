@@ -128,7 +128,7 @@ fn parse_version_1(path: &Path, bytes: &[u8]) -> Option<(ClusterIdentity, Record
         command,
         started_by: user_name(),
         undo_file,
-        moves: old.moves.into_iter().map(|change| PlannedMove { change, bytes: 0, bytes_in_per_second: 0 }).collect(),
+        moves: old.moves.into_iter().map(|change| PlannedMove { change, bytes: 0 }).collect(),
         topic_ids: old.topic_ids,
         disk_limit: old.disk_limit,
         disk_size: old.disk_size,

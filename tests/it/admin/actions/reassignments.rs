@@ -128,8 +128,8 @@ fn reassigns_only_the_chosen_partitions_and_reports_a_broker_that_is_down() {
     assert!(wait_until(|| console.preview(&reassign(&[1], "replicas", &[2]))["token"].is_null()));
     console.assert_stale(&early, "broker 2 is not registered, or is fenced");
     let preview = console.preview(&reassign(&[2], "replicas", &[2, 0]));
-    assert_says(&preview, "warnings", "a broker that is down");
-    assert_says(&preview, "warnings", "until these partitions have a leader: t-2");
+    assert!(preview["token"].is_null());
+    assert_says(&preview, "warnings", "no leader to copy from: t-2");
 
     let producers = racks.daemon.get("/api/clusters/prod/topics/t/producers").json();
     assert_says(&producers, "missing", "the producers of t-2 are unknown");

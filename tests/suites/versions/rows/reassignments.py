@@ -109,6 +109,27 @@ def cancel_reassignment(c: Check) -> None:
     c.eventually(lambda: c.oracle.replicas(topic), [[1]])
 
 
+@row("partitions reassign resume", access=Access.EXCLUSIVE, situations=[Situation.SUPER_USER])
+def resume_reassignment(c: Check) -> None:
+    topic = c.new_topic(["x" * 10_000] * 600, replicas=[1])
+    c.run(f"partitions reassign move {topic}:0 --replicas 2 --execute --throttle 1kB --no-wait", warns=space_warning(c))
+    c.equal(pick(c.json("partitions reassign status --sample 0s")["plans"], "is_shared", "throttle"), [(True, 1000)])
+    c.run("partitions reassign resume --throttle 50MB")
+    c.eventually(lambda: c.oracle.replicas(topic), [[2]])
+    c.eventually(lambda: "__logbus_reassignment" in c.oracle.topics(), False, "the topic with the plan:")
+
+
+@row("brokers demote", access=Access.EXCLUSIVE, situations=[Situation.SUPER_USER])
+def demote(c: Check) -> None:
+    c.world.remove_scratch()
+    topic = c.new_topic(replicas=[3, 1])
+    before = c.oracle.replicas(topic)
+    c.run("brokers demote 3 --execute")
+    c.eventually(lambda: c.oracle.topics()[topic][0].leader, 1, "leader")
+    c.run("undo last --execute")
+    c.eventually(lambda: (c.oracle.replicas(topic), c.oracle.topics()[topic][0].leader), (before, 3))
+
+
 @row("brokers drain")
 def plan_drain(c: Check) -> None:
     """A broker of this cluster cannot be drained, because some topics have a replica on each."""

@@ -83,11 +83,7 @@ impl Reassign {
     }
 
     async fn job(&self, context: &Context, planned: &Planned, output: &Reassignment) -> Result<Job> {
-        let with_figures = |(change, bytes): &(Move, u64)| {
-            let traffic =
-                planned.snapshot.partition(&change.topic, change.partition).and_then(|p| p.bytes_in_per_second);
-            PlannedMove { change: change.clone(), bytes: *bytes, bytes_in_per_second: traffic.unwrap_or(0.0) as u64 }
-        };
+        let with_size = |(change, bytes): &(Move, u64)| PlannedMove { change: change.clone(), bytes: *bytes };
         let topics = Resources::topics(planned.plan.changes().map(|m| &m.topic)).topics;
         let undo_file = self.undo_file.clone().unwrap_or_else(|| undo::file(self.goal.label()));
         let plain = |text: String| text.replace(char::is_control, "?");
@@ -98,7 +94,7 @@ impl Reassign {
             command: plain(self.command(None).to_string()),
             started_by: context.runner_name(),
             undo_file: std::path::absolute(&undo_file).unwrap_or(undo_file),
-            moves: planned.plan.moves.iter().map(with_figures).collect(),
+            moves: planned.plan.moves.iter().map(with_size).collect(),
             topic_ids: apply::topic_ids(&context.cluster, topics.iter()).await?,
             disk_limit: self.constraints.limits.disk_percent,
             disk_size: self.constraints.disk_size,

@@ -115,8 +115,9 @@ proptest! {
             }
             if placed.leader != Some(broker) {
                 prop_assert_eq!(now[at].first(), placed.replicas.first(), "the leader stays first");
-            } else if placed.replicas.len() > 1 {
-                prop_assert!(placed.replicas.contains(&now[at][0]), "an in-sync replica takes over");
+            } else {
+                let is_new = !placed.replicas.contains(&now[at][0]);
+                prop_assert!(is_new || placed.isr.contains(&now[at][0]), "a new or an in-sync replica takes over");
             }
         }
         prop_assert_eq!(plan.bytes(), least);
