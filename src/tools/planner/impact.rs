@@ -212,9 +212,7 @@ pub(crate) fn out_of_reach(draft: &Draft<'_>, goal: &Goal) -> Vec<String> {
         let used = BTreeSet::from_iter(draft.placements.iter().flat_map(|p| &p.original).map(|slot| slot.broker));
         let filled = draft.targets.iter().filter(|broker| !used.contains(broker) && !draft.hosted[**broker].is_empty());
         let filled = names(filled.map(|broker| draft.snapshot.brokers[*broker].id.to_string()));
-        notes.extend(
-            filled.map(|ids| format!("broker {ids} is empty and gets replicas; --exclude-broker keeps it empty")),
-        );
+        notes.extend(filled.map(|ids| format!("empty brokers get replicas: {ids}; --exclude-broker keeps one empty")));
     }
     if goal.moves_freely() {
         notes.extend(draft.waits_for_space().then(|| PLAN_AGAIN.to_owned()));

@@ -313,7 +313,9 @@ class History:
             # Only a broker itself changes its configs, so a command says which one was down and keeps its rate.
             return {key for key, _ in now.items() ^ self.throttles_before.items() if key[0] not in was_down}
 
-        outputs = self.outputs + self.console.outputs + "".join(run.output() for each in self.operators for run in each.runs)
+        outputs = (
+            self.outputs + self.console.outputs + "".join(run.output() for each in self.operators for run in each.runs)
+        )
         outputs += self.console.daemon.log_file.read_text()[self.log_start :]
         was_down = {str(broker) for broker in self.once_stopped if f"broker {broker} is down and still" in outputs}
         require(holds_within(lambda: not changed(), 3), f"P4: the throttles differ from before: {changed()}")

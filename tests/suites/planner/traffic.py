@@ -53,7 +53,9 @@ def produce(bootstrap: str, topic: str, stop: threading.Event) -> None:
 
 def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--logbus", type=lambda path: str(Path(path).resolve()), required=True, help="the binary to test")
+    parser.add_argument(
+        "--logbus", type=lambda path: str(Path(path).resolve()), required=True, help="the binary to test"
+    )
     logbus, stop = parser.parse_args().logbus, threading.Event()
     cluster = LogbusCluster(logbus, nodes=len(TOPICS), controllers=1, configs=CONFIGS)
     (cluster.home / "bucket").mkdir()
@@ -83,7 +85,9 @@ def main() -> int:
         estimate, counted = sum(partition["bytes_in_per_second"] for partition in own), load["bytes_in_per_second"]
         errors.append(estimate / counted - 1)
         stored = sum(partition["replicas"][0]["bytes"] for partition in own)
-        print(f"{topic}: {estimate / 1000:.0f} kB/s estimated, {counted / 1000:.0f} counted ({errors[-1]:+.0%}),", end=" ")
+        print(
+            f"{topic}: {estimate / 1000:.0f} kB/s estimated, {counted / 1000:.0f} counted ({errors[-1]:+.0%}),", end=" "
+        )
         print(f"{stored / 1e6:.1f} MB on the broker's disk")
     return int(max(map(abs, errors)) > MAX_ERROR)
 

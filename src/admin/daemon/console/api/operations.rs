@@ -40,7 +40,10 @@ pub(super) async fn list_reassignments(Caller(state): Caller) -> Json<Value> {
         list(&state, Part::Moves, |snapshot| on_demand::moves(snapshot).into_iter().map(describe).collect()).await;
     // A plan names topics and users of the whole cluster.
     let status = if state.grants.is_partial() { PlanStatus::default() } else { state.data.monitor.plans() };
-    (found["plans"], found["missing_plan"]) = (json!(status.plans), json!(status.missing));
+    found["plans"] = json!(status.plans);
+    found["missing_plan"] = json!(status.missing);
+    found["resume_command"] =
+        json!(format!("logbus partitions reassign resume{}", state.managed.config.command_options));
     Json(found)
 }
 

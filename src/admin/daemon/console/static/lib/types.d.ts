@@ -402,6 +402,7 @@ export interface PlanProgress {
 export interface Reassignments extends Polled<Reassignment> {
   plans: PlanProgress[];
   missing_plan: string | null;
+  resume_command: string;
 }
 
 export interface Reassignment {

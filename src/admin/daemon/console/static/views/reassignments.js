@@ -40,39 +40,46 @@ function totals(rows) {
  */
 function planProgress(plan) {
   const moves = plan.finished + plan.moving + plan.not_started;
+  const throttle =
+    plan.current_throttle === null ? "no throttle" : `at most ${byteRate(plan.current_throttle)} per broker`;
+  return stats([
+    {
+      label: "Moves finished",
+      value: `${exact(plan.finished)} of ${exact(moves)}`,
+      note: `${exact(plan.moving)} moving, ${exact(plan.not_started)} not started`,
+    },
+    {
+      label: "Copied",
+      value: percent(plan.total_bytes ? plan.done_bytes / plan.total_bytes : null),
+      note: `${bytes(plan.done_bytes)} of ${bytes(plan.total_bytes)}`,
+    },
+    { label: "Rate", value: byteRate(plan.bytes_per_second), note: throttle },
+    {
+      label: "Time left",
+      value: duration(plan.seconds_left === null ? null : 1000 * plan.seconds_left),
+      note: "for the whole plan",
+    },
+  ]);
+}
+
+/**
+ * @param {PlanProgress} plan
+ * @param {string} resume The command that resumes it.
+ */
+function planOwner(plan, resume) {
+  if (plan.is_stopped) {
+    const text = `The plan to ${plan.title}, which ${plan.started_by} started, has stopped. To resume it:`;
+    return notice("warn", [text, command(resume)]);
+  }
   const who = plan.runner ? `is run by ${plan.runner}` : `was started by ${plan.started_by}`;
-  const stopped = `The plan to ${plan.title}, which ${plan.started_by} started, has stopped. To resume it:`;
-  const throttle = plan.current_throttle === null ? "no throttle" : `at most ${byteRate(plan.current_throttle)} per broker`;
-  return [
-    plan.is_stopped
-      ? notice("warn", [stopped, command("logbus partitions reassign resume")])
-      : h("p", null, `The plan to ${plan.title} ${who}.`),
-    stats([
-      {
-        label: "Moves finished",
-        value: `${exact(plan.finished)} of ${exact(moves)}`,
-        note: `${exact(plan.moving)} moving, ${exact(plan.not_started)} not started`,
-      },
-      {
-        label: "Copied",
-        value: percent(plan.total_bytes ? plan.done_bytes / plan.total_bytes : null),
-        note: `${bytes(plan.done_bytes)} of ${bytes(plan.total_bytes)}`,
-      },
-      { label: "Rate", value: byteRate(plan.bytes_per_second), note: throttle },
-      {
-        label: "Time left",
-        value: duration(plan.seconds_left === null ? null : 1000 * plan.seconds_left),
-        note: "for the whole plan",
-      },
-    ]),
-  ];
+  return h("p", null, `The plan to ${plan.title} ${who}.`);
 }
 
 /** @param {Context} context */
 export function reassignmentsView(context) {
   /** @type {Resource<Reassignments>} */
   const source = context.get("reassignments");
-  const { rows = [], plans = [], missing_plan: missingPlan = null } = source.data ?? {};
+  const { rows = [], plans = [], missing_plan: missingPlan = null, resume_command: resume = "" } = source.data ?? {};
   const hasPlan = plans.length > 0 || missingPlan !== null;
   const done = (/** @type {Reassignment} */ row) =>
     row.total_bytes ? Math.min(row.done_bytes / row.total_bytes, 1) : null;
@@ -117,11 +124,17 @@ export function reassignmentsView(context) {
   const actions = [
     actionButton(context, "Reassign partitions…", reassign()),
     actionButton(context, "Remove throttles…", { type: "clear_throttles" }),
-    (rows.length > 0 || hasPlan) && actionButton(context, "Cancel all…", { type: "cancel_reassignments" }, { kind: "danger" }),
+    (rows.length > 0 || hasPlan) &&
+      actionButton(context, "Cancel all…", { type: "cancel_reassignments" }, { kind: "danger" }),
   ];
   return [
     pageHeader({ title: "Reassignments", actions }),
     h("div.slot", null, missingPlan && notice("warn", missingPlan)),
+    h(
+      "div.slot",
+      null,
+      plans.map((plan) => planOwner(plan, resume)),
+    ),
     h("div.slot", null, plans.length > 0 ? plans.map(planProgress) : rows.length > 0 && totals(rows)),
     h("div.card", null, whenPolled(source, list)),
   ];
