@@ -189,7 +189,7 @@ impl Execution {
         if let Err(error) = self.unlock(cluster).await {
             return if self.lost.is_some() { Ok(()) } else { Err(error) };
         }
-        if self.pace == Pace::AllAtOnce && self.queue.pending.is_empty() && self.throttles.is_none() {
+        if self.pace == Pace::AllAtOnce && !self.queue.has_remainder() && self.throttles.is_none() {
             // The controller knows all that there is to know.
             return self.session.end(cluster).await.map(drop);
         }
@@ -230,7 +230,7 @@ impl Execution {
                     adapted = Instant::now();
                 }
                 Box::pin(self.step(cluster)).await?;
-                if self.queue.len() == 0 { self.end(cluster, at_end).await.map(Some) } else { Ok(None) }
+                if self.queue.is_over() { self.end(cluster, at_end).await.map(Some) } else { Ok(None) }
             };
             match result.await {
                 Ok(Some(outcome)) => return Ok(outcome),
@@ -292,6 +292,7 @@ impl Execution {
         let store = |state: &mut State| {
             if self.session.is_runner(state) {
                 state.pending.retain(|position| self.queue.pending.contains(position));
+                state.pending.extend(self.queue.failed.difference(&state.cancelled));
             }
         };
         let record = self.session.unlock(cluster, &store).await?;
@@ -304,7 +305,7 @@ impl Execution {
         let moving = requests::moving(cluster, None).await?;
         let metadata = cluster.metadata(Topics::Named(&self.queue.topics())).await?;
         self.queue.observe(&metadata, &moving);
-        if self.queue.len() == 0 {
+        if self.queue.is_over() {
             return Ok(());
         }
         let snapshot = survey::placement(cluster, &metadata, self.job.disk_size).await;
@@ -374,7 +375,8 @@ impl Execution {
         refused.retain(|_, refusal| refusal.kind() != ErrorKind::Absent);
         for position in batch {
             self.queue.pending.remove(&position);
-            self.queue.running.extend((!refused.contains_key(&self.job.change(position).at())).then_some(position));
+            let is_refused = refused.contains_key(&self.job.change(position).at());
+            if is_refused { &mut self.queue.failed } else { &mut self.queue.running }.insert(position);
         }
         if !refused.is_empty() {
             let details = refused.iter().map(|(at, refusal)| format!("{}: {}", name(at), refusal.text())).collect();
@@ -389,9 +391,10 @@ impl Execution {
         let Some(broker) = full.values().next() else { return Ok(()) };
         let wanted = self.queue.moves(full.keys()).iter().map(|m| (m.at(), None)).to_map();
         let refused = requests::alter(cluster, &wanted, true).await?;
-        self.queue
-            .running
-            .retain(|position| !full.contains_key(position) || refused.contains_key(&self.job.change(*position).at()));
+        for &position in full.keys().filter(|position| !refused.contains_key(&self.job.change(**position).at())) {
+            self.queue.running.remove(&position);
+            self.queue.failed.insert(position);
+        }
         self.queue.fail(OpsError::Blocked {
             message: format!(
                 "a disk of broker {broker} has passed {}%, so the copies to it were cancelled",
@@ -410,7 +413,12 @@ impl Execution {
         for partitions in self.job.elections.chunks(ELECTIONS_PER_REQUEST).filter(|_| failure.is_none()) {
             elections::elect(cluster, ElectionType::Preferred, Some(partitions)).await?;
         }
-        let cleared = if has_new_replicas && at_end == AtEnd::PlanAgain {
+        // A plan ends only when its moves are made or cancelled. After a failure, everyone sees it as stopped.
+        let cleared = if self.queue.has_remainder() {
+            let cleared = self.session.restore_throttles(cluster).await?;
+            self.unlock(cluster).await?;
+            self.session.release(cluster).await.map(|()| cleared)?
+        } else if has_new_replicas && at_end == AtEnd::PlanAgain {
             let cleared = self.session.restore_throttles(cluster).await?;
             self.unlock(cluster).await.map(|()| cleared)?
         } else {

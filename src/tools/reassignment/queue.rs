@@ -25,6 +25,8 @@ pub(crate) struct Queue {
     pub pending: BTreeSet<usize>,
     pub running: BTreeSet<usize>,
     cancelled: BTreeSet<usize>,
+    /// The moves that were tried in vain. The stored plan has them as pending, so that they never count as finished.
+    pub failed: BTreeSet<usize>,
     /// The moves whose topic was deleted.
     pub obsolete: BTreeSet<usize>,
     /// The time since which the cluster reports a move in a state that this queue does not expect.
@@ -47,6 +49,7 @@ impl Queue {
             has_started: !running.is_empty(),
             running,
             cancelled: state.cancelled.clone(),
+            failed: BTreeSet::new(),
             obsolete: BTreeSet::new(),
             unclear_since: BTreeMap::new(),
             waiting: None,
@@ -82,7 +85,16 @@ impl Queue {
 
     pub fn fail(&mut self, error: OpsError) {
         self.failure.get_or_insert(error);
-        self.pending.clear();
+    }
+
+    /// Returns whether no move is running, and none will start.
+    pub fn is_over(&self) -> bool {
+        self.running.is_empty() && (self.pending.is_empty() || self.has_failed())
+    }
+
+    /// Returns whether moves remain that were neither made nor cancelled.
+    pub fn has_remainder(&self) -> bool {
+        !self.pending.is_empty() || !self.failed.is_subset(&self.cancelled)
     }
 
     pub const fn has_failed(&self) -> bool {
@@ -124,12 +136,13 @@ impl Queue {
         if !diverged.is_empty() {
             let hint = "the reassignment was cancelled or replaced by another one; run the command again to continue";
             self.fail(self.error(self.names(&diverged), "did not reach the planned assignment", hint));
+            self.failed.extend(diverged);
         }
     }
 
     /// Returns the next batch. While a move may have been cancelled, nothing starts.
     pub fn choose(&mut self, snapshot: &Snapshot, moves_per_broker: Option<u32>) -> Vec<usize> {
-        if !self.unclear_since.is_empty() || self.pending.is_empty() {
+        if !self.unclear_since.is_empty() || self.pending.is_empty() || self.has_failed() {
             return Vec::new();
         }
         let obstacle = |position: &usize| obstacle(snapshot, self.job.change(*position), !self.has_started);
@@ -202,9 +215,8 @@ fn obstacle(snapshot: &Snapshot, m: &Move, is_first_batch: bool) -> Option<OpsEr
         }
         None => return None,
     };
-    let (message, hint) =
-        (format!("{} cannot move: {reason}", m.name()), "run the command again for a new plan".to_owned());
-    Some(OpsError::Blocked { message, details: Vec::new(), hint })
+    let hint = "`logbus partitions reassign resume` goes on when that is resolved, and `… cancel` gives the plan up";
+    Some(OpsError::blocked(format!("{} cannot move: {reason}", m.name()), hint))
 }
 
 fn stall(snapshot: &Snapshot, m: &Move) -> Option<String> {

@@ -147,6 +147,29 @@ fn a_killed_drain_resumes_and_leaves_no_throttle() {
 }
 
 #[test]
+fn a_plan_that_fails_stays_stopped_until_its_moves_are_made_or_cancelled() {
+    let (cluster, state) = (with_orders(3, 4), tempfile::tempdir().unwrap());
+    let mut drain = logbus("brokers drain 3 --execute --throttle 1kB --moves-per-broker 1".split(' '));
+    let mut drain = drain.args(["-b", cluster.bootstrap()]).env("XDG_STATE_HOME", state.path()).spawn().unwrap();
+    let status = || data(&cluster, "partitions reassign status --sample 0s");
+    assert!(wait_until(|| status()["plans"][0]["moving"] == 1));
+    let (file, partition) = (state.path().join("moves.json"), &status()["partitions"][0]["partition"]);
+    let moves =
+        serde_json::json!({"version": 1, "partitions": [{"topic": "orders", "partition": partition, "replicas": [1]}]});
+    std::fs::write(&file, moves.to_string()).unwrap();
+    let words =
+        ["kafka-reassign-partitions", "--cancel", "--preserve-throttles", "--bootstrap-server", cluster.bootstrap()];
+    assert_eq!(run_with_stdin(logbus(words).arg("--reassignment-json-file").arg(&file), "").code, 0);
+    assert_eq!(drain.wait().unwrap().code(), Some(1));
+    let plan = &status()["plans"][0];
+    assert!(plan["is_stopped"] == true && plan["not_started"] == 4 && plan["finished"] == 0, "{plan}");
+    assert_eq!(cluster.try_tool("wait --until no-moves --timeout 1s").code, 5);
+    cluster.tool("partitions reassign resume --throttle 500MB");
+    assert!(wait_until(|| per_broker(&cluster, "replicas")[2] == 0));
+    cluster.tool("wait --until no-moves");
+}
+
+#[test]
 fn another_machine_sees_a_plan_changes_its_rate_and_cancels_it() {
     let (cluster, state) = (with_orders(3, 4), tempfile::tempdir().unwrap());
     let mut drain = logbus("brokers drain 3 --execute --throttle 1kB --moves-per-broker 1".split(' '));

@@ -44,9 +44,9 @@ impl ReassignmentWatcher {
     pub(super) async fn watch(&self, cluster: &Cluster, execution: Execution) -> String {
         let by_hand = "`logbus partitions reassign resume` continues";
         let job = execution.session().job();
-        let is_kept =
-            self.key(cluster).await.is_ok_and(|key| key.is_some_and(|key| own_plans::keep(&key, job).is_ok()));
-        if let Err(error) = self.spawn(cluster.config().clone(), execution) {
+        let key = self.key(cluster).await.ok().flatten();
+        let is_kept = key.as_ref().is_some_and(|key| own_plans::keep(key, job).is_ok());
+        if let Err(error) = self.spawn(cluster.config().clone(), key, execution) {
             return format!("the other moves cannot be started: {error}; {by_hand}");
         }
         let then = match is_kept {
@@ -62,7 +62,7 @@ impl ReassignmentWatcher {
         Ok(Some(format!("{name}-{}", cluster.metadata(Topics::None).await?.cluster_id.unwrap_or_default())))
     }
 
-    fn spawn(&self, config: ClientConfig, mut execution: Execution) -> std::io::Result<()> {
+    fn spawn(&self, config: ClientConfig, key: Option<String>, mut execution: Execution) -> std::io::Result<()> {
         let (stop, stopped) = oneshot::channel();
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
         let run = async move {
@@ -74,6 +74,8 @@ impl ReassignmentWatcher {
             };
             if let Some(Ok(outcome)) = &finished {
                 down_broker_lines(&outcome.cleared).iter().for_each(|line| tracing::warn!("{line}"));
+                // A plan that has failed stays stopped until a user has seen why.
+                key.iter().for_each(|key| own_plans::forget(key, execution.session().job()));
             }
             match finished
                 .map(|result| result.and_then(|outcome| outcome.failure.map_or(Ok(outcome.has_new_replicas), Err)))
@@ -103,7 +105,7 @@ impl ReassignmentWatcher {
         match plans.open.iter().find(|plan| *plan.record.job == own) {
             Some(plan) if plan.record.state.live_runner().is_none() => {
                 let execution = Execution::resume(cluster, plan, &self.name(), None).await?;
-                self.spawn(cluster.config().clone(), execution).map_err(|error| ActionError::io(&error))?;
+                self.spawn(cluster.config().clone(), Some(key), execution).map_err(|error| ActionError::io(&error))?;
                 return Ok(Some(own.title));
             }
             None if plans.unread.is_none() => own_plans::forget(&key, &own),
