@@ -15,7 +15,7 @@ const SMALL_RATE: f64 = 1e5;
 /// The tolerance of a disk that is emptier than this is that of a disk this full. Leveling it would gain nothing.
 const NEARLY_EMPTY: f64 = 0.2;
 /// The share of the cluster's bytes or traffic from which a topic is busy.
-const BUSY_SHARE: f64 = 0.01;
+pub(crate) const BUSY_SHARE: f64 = 0.01;
 
 /// What a measure counts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -231,7 +231,10 @@ impl<'s, 'a> Search<'s, 'a> {
     }
 
     fn keeps_spread(&self, Shift { partition, from, to }: Shift) -> bool {
-        self.balance.spread.as_ref().is_none_or(|spread| spread.allows(self.draft, partition, from, to))
+        self.balance
+            .spread
+            .as_ref()
+            .is_none_or(|spread| spread.allows(self.draft, partition, from, to, self.is_certain))
     }
 
     fn rank_now(&self, Step(first, second): Step) -> Option<f64> {

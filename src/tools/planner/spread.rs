@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 
 use crate::Partition;
+use crate::balance::{BUSY_SHARE, NOISE};
 use crate::draft::Draft;
 
 /// A topic that has all of the cluster's bytes or traffic may put this many more shares on one broker, with equal and
@@ -30,8 +31,9 @@ pub(crate) fn skew(amounts: impl ExactSizeIterator<Item = f64>) -> f64 {
 
 /// The limit on the replicas, or on the leaders, that a broker has of one topic.
 pub(crate) struct Spread {
-    /// The partitions of each topic, in the snapshot's order, and the number of shares that a broker may have.
-    topics: Vec<(Range<usize>, f64)>,
+    /// The partitions of each topic, in the snapshot's order, and the number of shares that a broker may have. The
+    /// second number holds even if the figures are slightly off.
+    topics: Vec<(Range<usize>, f64, f64)>,
     /// Each broker's part of a topic. The parts add up to 1.
     parts: Vec<f64>,
     counts_leaders: bool,
@@ -40,17 +42,26 @@ pub(crate) struct Spread {
 impl Spread {
     pub fn new(topics: &[Topic], parts: Vec<f64>, counts_leaders: bool) -> Spread {
         let (equal, unequal) = EXTRA_SHARES;
-        let shares = |topic: &Topic| 1.0 + topic.share * (equal + (unequal - equal) * topic.skew);
+        let shares = |topic: &Topic, error: f64| {
+            // Both figures are ratios of two amounts that may be off in opposite directions.
+            let lowered = |ratio: f64| ratio * (1.0 - 2.0 * error);
+            let share = (lowered(topic.share + BUSY_SHARE) - BUSY_SHARE).max(0.0);
+            1.0 + share * (equal + (unequal - equal) * (lowered(1.0 + topic.skew) - 1.0).max(0.0))
+        };
         Spread {
-            topics: topics.iter().map(|topic| (topic.partitions.clone(), shares(topic))).collect(),
+            topics: topics
+                .iter()
+                .map(|topic| (topic.partitions.clone(), shares(topic, 0.0), shares(topic, NOISE)))
+                .collect(),
             parts,
             counts_leaders,
         }
     }
 
     /// Returns whether the receiver stays within its share of the topic, or at least has no more than the giver had.
-    pub fn allows(&self, draft: &Draft<'_>, partition: usize, from: usize, to: usize) -> bool {
-        let (topic, shares) = &self.topics[self.topics.partition_point(|(topic, _)| topic.end <= partition)];
+    pub fn allows(&self, draft: &Draft<'_>, partition: usize, from: usize, to: usize, is_certain: bool) -> bool {
+        let (topic, likely, certain) = &self.topics[self.topics.partition_point(|(topic, ..)| topic.end <= partition)];
+        let shares = if is_certain { certain } else { likely };
         let count = |broker: usize| {
             let counts = |other: &&usize| !self.counts_leaders || draft.placements[**other].slots[0].broker == broker;
             draft.hosted[broker].range(topic.clone()).filter(counts).count() as f64
