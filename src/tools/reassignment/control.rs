@@ -37,6 +37,7 @@ impl OpenPlan {
         let withdraw = |record: &mut Record| {
             if is_whole {
                 record.state.pending.clear();
+                record.state.cancelled = (0..record.job.moves.len()).collect();
                 record.state.runner = None;
             } else if record.job.round == self.record.job.round {
                 record.state.pending.retain(|position| !selected.contains(position));

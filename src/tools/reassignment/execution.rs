@@ -87,9 +87,16 @@ impl Execution {
         Ok(Execution::of(session, &state))
     }
 
-    /// Takes over a plan as it is. `runner` is how others see this process, and `rate` replaces the plan's.
+    /// Takes over a plan with all moves that remain. `runner` is how others see this process, and `rate` replaces the plan's.
     pub async fn resume(cluster: &Cluster, plan: &OpenPlan, runner: &str, rate: Option<u64>) -> Result<Execution> {
-        Execution::take_over(cluster, plan, runner, rate, &|_| {}).await
+        let remaining =
+            |state: &mut State| state.pending.extend(plan.record.state.pending.difference(&state.cancelled));
+        Execution::take_over(cluster, plan, runner, rate, &remaining).await
+    }
+
+    /// Takes over a plan without a user's request, so it starts no move again that another tool has cancelled.
+    pub async fn resume_unattended(cluster: &Cluster, plan: &OpenPlan, runner: &str) -> Result<Execution> {
+        Execution::take_over(cluster, plan, runner, None, &|_| {}).await
     }
 
     /// Takes over a plan whose command is repeated. That also requests the moves again that were cancelled.

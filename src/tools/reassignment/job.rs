@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use serde::{Deserialize, Serialize};
 
 use logbus_client::{At, Metadata};
+use logbus_model::CollectRows as _;
 use logbus_ops::reassign::requests::Moving;
 use logbus_planner::Move;
 
@@ -89,7 +90,8 @@ impl Job {
         match moving.get(&m.at()) {
             Some(now) if now.replicas.iter().filter(|id| !now.removing.contains(id)).eq(&m.to) => MoveState::Running,
             None if partition.replicas == m.to => MoveState::Done,
-            None if partition.replicas == m.from => MoveState::NotStarted,
+            // A cancellation can change their order.
+            None if partition.replicas.iter().to_set() == m.from.iter().to_set() => MoveState::NotStarted,
             _ => MoveState::Diverged,
         }
     }

@@ -110,7 +110,7 @@ impl Plans {
             self.open.extend(store.read(cluster, None).await?.record.map(|record| OpenPlan { store, record }));
         }
         for plan in &mut self.open {
-            plan.drop_ended_moves(cluster).await?;
+            plan.find_remaining_moves(cluster).await?;
         }
         Ok(self)
     }
@@ -139,14 +139,20 @@ impl OpenPlan {
         Ok(job.changes().map(|m| job.state(m, &metadata, moving)).collect())
     }
 
-    /// A process may have died before it stored which moves it had started, and topics may have been deleted since.
-    async fn drop_ended_moves(&mut self, cluster: &Cluster) -> Result<()> {
-        if !self.record.state.pending.is_empty() && self.record.state.live_runner().is_none() {
-            let states = self.states(cluster, &BTreeMap::new()).await?;
-            self.record
-                .state
-                .pending
-                .retain(|position| !matches!(states[*position], MoveState::Done | MoveState::Obsolete));
+    /// Without a runner, the cluster shows which moves remain. The process may have died before it stored which ones it
+    /// had started, another tool may have cancelled one, and topics may have been deleted.
+    async fn find_remaining_moves(&mut self, cluster: &Cluster) -> Result<()> {
+        if self.record.state.live_runner().is_some() {
+            return Ok(());
+        }
+        let states = self.states(cluster, &BTreeMap::new()).await?;
+        let state = &mut self.record.state;
+        for (position, now) in states.into_iter().enumerate() {
+            match now {
+                MoveState::Done | MoveState::Obsolete => _ = state.pending.remove(&position),
+                MoveState::NotStarted if !state.cancelled.contains(&position) => _ = state.pending.insert(position),
+                _ => {}
+            }
         }
         Ok(())
     }

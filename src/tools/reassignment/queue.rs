@@ -134,7 +134,7 @@ impl Queue {
             }
         }
         if !diverged.is_empty() {
-            let hint = "the reassignment was cancelled or replaced by another one; run the command again to continue";
+            let hint = "another tool has cancelled or replaced these moves; `logbus partitions reassign resume` goes on, and `… cancel` gives the plan up";
             self.fail(self.error(self.names(&diverged), "did not reach the planned assignment", hint));
             self.failed.extend(diverged);
         }

@@ -164,9 +164,28 @@ fn a_plan_that_fails_stays_stopped_until_its_moves_are_made_or_cancelled() {
     let plan = &status()["plans"][0];
     assert!(plan["is_stopped"] == true && plan["not_started"] == 4 && plan["finished"] == 0, "{plan}");
     assert_eq!(cluster.try_tool("wait --until no-moves --timeout 1s").code, 5);
+    assert!(cluster.try_tool("topics alter orders -r 2 --execute").err.contains("no process runs now"));
     cluster.tool("partitions reassign resume --throttle 500MB");
     assert!(wait_until(|| per_broker(&cluster, "replicas")[2] == 0));
     cluster.tool("wait --until no-moves");
+}
+
+#[test]
+fn a_move_that_another_tool_cancels_remains_although_no_process_runs_the_plan() {
+    let (cluster, directory) = (with_orders(3, 1), tempfile::tempdir().unwrap());
+    cluster.tool("bench produce orders -n 9000 -s 1000");
+    cluster.tool("partitions reassign move orders:0 --replicas 1 --execute --throttle 1kB --no-wait");
+    let file = directory.path().join("moves.json");
+    std::fs::write(&file, r#"{"version":1,"partitions":[{"topic":"orders","partition":0,"replicas":[1]}]}"#).unwrap();
+    let words =
+        ["kafka-reassign-partitions", "--cancel", "--preserve-throttles", "--bootstrap-server", cluster.bootstrap()];
+    assert_eq!(run_with_stdin(logbus(words).arg("--reassignment-json-file").arg(&file), "").code, 0);
+    let is_stopped =
+        || data(&cluster, "partitions reassign status --sample 0s --keep-throttle")["plans"][0]["is_stopped"] == true;
+    assert!(wait_until(is_stopped));
+    assert_eq!(cluster.try_tool("wait --until no-moves --timeout 1s").code, 5);
+    cluster.tool("partitions reassign resume --throttle 500MB");
+    assert!(wait_until(|| per_broker(&cluster, "replicas")[2] == 0));
 }
 
 #[test]

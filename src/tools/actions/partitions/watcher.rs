@@ -104,7 +104,7 @@ impl ReassignmentWatcher {
         let plans = Plans::read(cluster, Plans::BRIEF_WAIT).await?;
         match plans.open.iter().find(|plan| *plan.record.job == own) {
             Some(plan) if plan.record.state.live_runner().is_none() => {
-                let execution = Execution::resume(cluster, plan, &self.name(), None).await?;
+                let execution = Execution::resume_unattended(cluster, plan, &self.name()).await?;
                 self.spawn(cluster.config().clone(), Some(key), execution).map_err(|error| ActionError::io(&error))?;
                 return Ok(Some(own.title));
             }

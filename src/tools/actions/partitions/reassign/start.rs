@@ -8,6 +8,7 @@ use super::Reassign;
 use crate::partitions::Goal;
 use crate::{Context, Result};
 use logbus_client::Cluster;
+use logbus_ops::OpsError;
 use logbus_ops::reassign::requests;
 use logbus_planner::Plan;
 use logbus_reassignment::{Job, MoveState, OpenPlan, Plans, Session, Unread};
@@ -80,8 +81,17 @@ impl Reassign {
             if is_same && !moves.is_empty() && (is_moving || is_fixed) {
                 return Ok((Start::Resume(plan.clone()), Some(Plan { moves, ..Plan::default() })));
             }
-            // Only its own user may drop a plan in passing. Anyone can cancel it.
-            if is_moving || !is_same && !unfinished.is_empty() && job.started_by != context.runner_name() {
+            if matches!(self.goal, Goal::Resume) && !unfinished.is_empty() {
+                let message = format!(
+                    "cannot resume the plan to {}: its remaining partitions have other replicas by now",
+                    job.title
+                );
+                let hint =
+                    format!("give it up with `logbus partitions reassign cancel`, and run `{}` again", job.command);
+                return Err(OpsError::blocked(message, hint).into());
+            }
+            // Only its own command replaces a plan that others can see.
+            if is_moving || !is_same && !unfinished.is_empty() && plan.is_shared() {
                 return Err(plan.is_in_progress().into());
             }
         }
