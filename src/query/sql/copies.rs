@@ -79,13 +79,12 @@ fn tables_to_copy(plan: &[PlanNode]) -> BTreeSet<usize> {
     tables
 }
 
-/// Returns whether a plan reads a copy's view for each outer row without an index on a text column that it joins on.
-/// SQLite does that if the other side is a number.
+/// Returns whether a plan reads a copy's view for each outer row without an index on a column that it joins on.
+/// SQLite does that if the types of the two sides differ, or if it prefers an index on a filter.
 fn misses_index(table: &TopicTable, plan: &[PlanNode]) -> bool {
     let scans = table.scans.lock();
     let joined = scans.iter().flat_map(|scan| &scan.join_columns).filter_map(|index| table.columns.get(*index));
-    let lookups: BTreeSet<String> =
-        joined.filter(|column| !column.kind.is_numeric()).map(|column| format!("{}=?", column.name)).to_set();
+    let lookups: BTreeSet<String> = joined.map(|column| format!("{}=?", column.name)).to_set();
     // The loop over a materialized view has only its alias, so any loop may be the one.
     let is_materialized = plan.iter().any(|node| node.detail.strip_prefix("MATERIALIZE ") == Some(&table.name));
     let rows = format!("rows of {} ", table.name);
