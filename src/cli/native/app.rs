@@ -62,6 +62,10 @@ enum Command {
     Redrive(copy::RedriveArgs),
     /// Fence a standby after a disaster, and show what is missing
     Failover(copy::FailoverArgs),
+    /// Append what a standby had not copied before a failover
+    Recover(copy::RecoverArgs),
+    /// Delete the topics that have failed over, to copy them back
+    Failback(copy::FailbackArgs),
     /// Query topics and cluster state with SQL
     Sql(Box<sql::Args>),
     /// Back up and restore topics, group offsets, ACLs and schemas
@@ -190,6 +194,8 @@ impl Command {
             Command::Copy(args) => args.run(),
             Command::Redrive(args) => args.run(),
             Command::Failover(args) => args.run(),
+            Command::Recover(args) => args.run(),
+            Command::Failback(args) => args.run(),
             Command::Sql(args) => args.run(),
             Command::Backup(verb) => verb.run(),
             Command::Groups(verb) => verb.run(),

@@ -8,8 +8,8 @@ const GROUPS: &[(&str, &[&str])] = &[
     (
         "Topics and records",
         &[
-            "topics", "produce", "consume", "sql", "offsets", "schemas", "copy", "redrive", "failover", "backup",
-            "connect",
+            "topics", "produce", "consume", "sql", "offsets", "schemas", "copy", "redrive", "failover", "recover",
+            "failback", "backup", "connect",
         ],
     ),
     ("Consumer groups and transactions", &["groups", "lag", "transactions", "producers"]),

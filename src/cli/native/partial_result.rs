@@ -2,11 +2,15 @@
 //! exit code.
 
 use super::error::{CliError, Exit};
+use logbus_cli_common::terminal::line_for_err;
 use logbus_client::ClientError;
 use logbus_ops::OpsError;
 use logbus_ops::evidence::Evidence;
 use logbus_ops::groups::PartitionLag;
+use logbus_shortfall::{Shortfall, facts};
 
+/// Maximum number of hints under one error.
+const MAX_HINTS: usize = 5;
 /// Maximum number of partitions to name in one error. The rest are counted.
 const MAX_NAMED_PARTITIONS: usize = 3;
 
@@ -18,6 +22,22 @@ pub struct PartialResult(Vec<CliError>);
 pub(crate) fn hidden(gap: &str, alternative: &str) -> CliError {
     let hint = format!("{alternative}, or pass an administrator's credentials with --command-config");
     CliError::failed(gap).with_exit(Exit::Partly).with_hint(hint)
+}
+
+/// Prints what a result lacks under a headline, and returns the exit code for it.
+pub(crate) fn report(headline: &str, shortfalls: &[Shortfall]) -> Exit {
+    if shortfalls.is_empty() {
+        return Exit::Done;
+    }
+    let mut hints: Vec<&str> = Vec::new();
+    for shortfall in shortfalls {
+        if !hints.contains(&shortfall.hint.as_str()) {
+            hints.push(&shortfall.hint);
+        }
+    }
+    CliError::failed(headline).with_details(facts(shortfalls)).print();
+    hints.iter().take(MAX_HINTS).for_each(|hint| note!("hint: {}", line_for_err(hint)));
+    Exit::Partly
 }
 
 impl PartialResult {

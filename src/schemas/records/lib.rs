@@ -36,7 +36,7 @@ pub use query::{FieldCondition, Query, Search};
 pub use replay::{Original, checksum};
 #[doc(hidden)]
 pub use schemas::Ownership;
-pub use source::Source;
+pub use source::{ORIGIN_HEADERS, Source};
 pub use value::TypedValue;
 
 /// The key or the value of a record.

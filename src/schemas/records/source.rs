@@ -5,9 +5,15 @@ use logbus_wire::batch::{Headers, Record};
 use crate::Part;
 use crate::framing::{apicurio, header_name};
 
-/// The prefixes of the headers that Spring, Kafka Connect and Kafka Streams add to dead letters.
-const DEAD_LETTER_HEADERS: [&[u8]; 6] =
-    [b"kafka_dlt-", b"kafka_original-", b"__connect.errors.", b"__streams.errors.", b"x-original-", b"original-topic"];
+/// The headers in which Spring, Kafka Connect, Kafka Streams and others name the original topic of a dead letter.
+pub const ORIGIN_HEADERS: [&str; 6] = [
+    "kafka_dlt-original-topic",
+    "kafka_original-topic",
+    "__connect.errors.topic",
+    "__streams.errors.topic",
+    "x-original-topic",
+    "original-topic",
+];
 
 /// A key or value to decode.
 #[derive(Clone, Copy, Debug)]
@@ -69,7 +75,7 @@ impl<'a> Source<'a> {
                 _ => {}
             }
         } else if self.could_be_long() {
-            self.is_dead_letter |= DEAD_LETTER_HEADERS.iter().any(|prefix| name.starts_with(prefix));
+            self.is_dead_letter |= ORIGIN_HEADERS.iter().any(|header| name == header.as_bytes());
         }
     }
 

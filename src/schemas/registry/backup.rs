@@ -188,21 +188,53 @@ impl<'a> Import<'a> {
     pub async fn plan(registry: &RegistryClient, backup: &'a Backup) -> Result<Import<'a>> {
         let mut import = Import::default();
         for (name, subject) in &backup.subjects {
-            import.plan_subject(registry, name, subject).await?;
+            import.plan_subject(registry, name, subject, true).await?;
         }
         // The global level of a registry that is in use applies to subjects of others.
         let is_dedicated = registry.subjects(false).await?.iter().all(|name| backup.subjects.contains_key(name));
-        if let Some(level) = backup.compatibility.as_deref().filter(|_| is_dedicated)
-            && registry.setting(Setting::Compatibility, None).await?.as_deref() != Some(level)
-        {
-            import.settings.push((None, Setting::Compatibility, level));
-        }
-        import.missing = in_dependency_order(import.missing)?;
-        Ok(import)
+        import.finish_plan(registry, backup.compatibility.as_deref().filter(|_| is_dedicated)).await
     }
 
-    async fn plan_subject(&mut self, registry: &RegistryClient, name: &'a str, subject: &'a Subject) -> Result<()> {
+    /// Like [`Import::plan`] for the selected subjects, but it only adds versions. A subject that the target has keeps
+    /// its settings and its versions, and a target that has any subject keeps its global level.
+    #[doc(hidden)]
+    pub async fn plan_additions(
+        registry: &RegistryClient,
+        backup: &'a Backup,
+        is_selected: &(dyn Fn(&str) -> bool + Sync),
+    ) -> Result<Import<'a>> {
+        let mut import = Import::default();
+        for (name, subject) in &backup.subjects {
+            if is_selected(name) {
+                import.plan_subject(registry, name, subject, false).await?;
+            }
+        }
+        let is_empty = registry.subjects(true).await?.is_empty();
+        import.finish_plan(registry, backup.compatibility.as_deref().filter(|_| is_empty)).await
+    }
+
+    async fn finish_plan(mut self, registry: &RegistryClient, global_level: Option<&'a str>) -> Result<Import<'a>> {
+        if let Some(level) = global_level
+            && registry.setting(Setting::Compatibility, None).await?.as_deref() != Some(level)
+        {
+            self.settings.push((None, Setting::Compatibility, level));
+        }
+        self.missing = in_dependency_order(self.missing)?;
+        Ok(self)
+    }
+
+    async fn plan_subject(
+        &mut self,
+        registry: &RegistryClient,
+        name: &'a str,
+        subject: &'a Subject,
+        may_overwrite: bool,
+    ) -> Result<()> {
         let (existing, live) = (registry.versions(name, true).await?, registry.version_numbers(name, false).await?);
+        let mode = registry.setting(Setting::Mode, Some(name)).await?;
+        // An interrupted import leaves its subjects in this mode.
+        let is_importing = mode.as_deref() == Some("IMPORT");
+        let may_change = may_overwrite || existing.is_empty() || is_importing;
         let missing_before = self.missing.len();
         for wanted in &subject.versions {
             let Version { id, version, deleted, .. } = *wanted;
@@ -221,17 +253,16 @@ impl<'a> Import<'a> {
                 }
                 None => self.missing.push((name, wanted)),
             }
-            if deleted && (live.contains(&version) || existing.iter().all(|other| other.version != version)) {
+            if deleted
+                && (may_change && live.contains(&version) || existing.iter().all(|other| other.version != version))
+            {
                 self.to_delete.push((name, version));
             }
         }
-        let mode = registry.setting(Setting::Mode, Some(name)).await?;
-        // An interrupted import leaves its subjects in this mode.
-        let is_importing = mode.as_deref() == Some("IMPORT");
         if self.missing.len() > missing_before || is_importing {
-            self.modes.insert(name, subject.mode.clone().or(mode.filter(|_| !is_importing)));
+            self.modes.insert(name, subject.mode.clone().filter(|_| may_change).or(mode.filter(|_| !is_importing)));
         }
-        if let Some(level) = subject.compatibility.as_deref()
+        if let Some(level) = subject.compatibility.as_deref().filter(|_| may_change)
             && registry.setting(Setting::Compatibility, Some(name)).await?.as_deref() != Some(level)
         {
             self.settings.push((Some(name), Setting::Compatibility, level));

@@ -6,12 +6,13 @@ use std::time::Duration;
 use serde::Serialize;
 
 use crate::notes::{self, Note, Notes};
-use crate::{Plan, Result, blocked};
+use crate::{Result, blocked, fence};
 use logbus_client::{Cluster, LocalBoxFuture, Topics};
-use logbus_model::{CollectRows, TimestampMs, format};
+use logbus_model::{CollectRows, TimestampMs};
 use logbus_ops::groups::translated::STANDBY_GROUP;
 use logbus_ops::topic_patterns::TopicSelection;
-use logbus_transfer::copy;
+use logbus_shortfall::{Part, Shortfall, facts};
+use logbus_transfer::transfer::hidden;
 
 /// The time for which a standby relies on its last check of the fence.
 pub(crate) const LEASE: Duration = Duration::from_secs(1);
@@ -26,7 +27,9 @@ pub struct Failover {
     /// The selected topics.
     pub topics: Vec<FailoverTopic>,
     /// The reasons why more is missing than the records after each topic's time.
-    pub problems: BTreeSet<String>,
+    pub problems: Vec<String>,
+    /// The same, with their remedies.
+    pub shortfalls: Vec<Shortfall>,
     /// What could not be checked, or is left to the operator.
     pub warnings: Vec<String>,
     /// The number of topics that this run has fenced.
@@ -58,35 +61,45 @@ pub struct FailoverTopic {
 pub fn run<'f>(cluster: &'f Cluster, patterns: &'f [String], executes: bool) -> LocalBoxFuture<'f, Result<Failover>> {
     Box::pin(async move {
         let mut notes = notes::read(cluster).await?;
-        let (selected, mut fenced) = (select(cluster, patterns, &notes).await?, BTreeSet::new());
-        let now = TimestampMs::now().0;
-        for attempt in (0..=MAX_ATTEMPTS).filter(|_| executes) {
-            let note = |topic: &String| notes.get(topic).cloned().unwrap_or_default();
-            let open = Vec::from_iter(selected.iter().filter(|topic| note(topic).failed_over_ms.is_none()));
-            if open.is_empty() && attempt > 0 {
-                break;
-            } else if attempt == MAX_ATTEMPTS {
-                let message = format!("a standby keeps removing the fence of topic {}", open[0]);
-                return Err(blocked(message, "stop it: releases without `logbus failover` ignore the fence"));
+        let (selected, mut fenced, mut shortfalls) = (select(cluster, patterns, &notes).await?, 0, Vec::new());
+        if executes {
+            let now = TimestampMs::now().0;
+            notes = selected.iter().map(|topic| (topic.clone(), notes.remove(topic).unwrap_or_default())).to_map();
+            for note in notes.values_mut().filter(|note| note.failed_over_ms.is_none()) {
+                (note.failed_over_ms, fenced) = (Some(now), fenced + 1);
             }
-            // Committing all of them again postpones their expiry.
-            let fence = |topic: &String| {
-                let note = note(topic);
-                (topic.clone(), Note { failed_over_ms: note.failed_over_ms.or(Some(now)), ..note })
-            };
-            notes::write(cluster, &selected.iter().map(fence).to_map()).await?;
-            if !open.is_empty() {
-                tokio::time::sleep(SETTLE_TIME).await;
+            if let Err(error) = fence::write(cluster, &notes).await {
+                let fact = format!("the fence will expire with the offsets of group {STANDBY_GROUP}: {error}");
+                shortfalls.push(Shortfall::new(
+                    Part::Topics,
+                    fact,
+                    "disable the standby, or run the command again when the cause is gone",
+                ));
             }
-            fenced.extend(open);
-            notes = notes::read(cluster).await?;
+            commit_fences(cluster, &notes, fenced > 0).await?;
         }
-        let mut failover = Failover { fenced: fenced.len(), ..describe(&selected, &notes) };
-        failover.problems.extend(
-            cluster.visibility().await?.ignoring_cluster().ignoring_groups().gap().filter(|_| patterns.is_empty()),
-        );
+        let mut failover = Failover { fenced, ..describe(&selected, &notes) };
+        let hidden = hidden::topics(cluster, &["*".to_owned()]).await?.filter(|_| patterns.is_empty());
+        failover.shortfalls.extend(shortfalls.into_iter().chain(hidden));
+        failover.problems = facts(&failover.shortfalls);
         Ok(failover)
     })
+}
+
+/// Commits the fences as notes too, for a standby that cannot see their topic. With `waits`, it returns once a running
+/// standby has had the time to stop.
+async fn commit_fences(cluster: &Cluster, fences: &Notes, waits: bool) -> Result<()> {
+    for _ in 0..MAX_ATTEMPTS {
+        notes::write(cluster, fences).await?;
+        if waits {
+            tokio::time::sleep(SETTLE_TIME).await;
+        }
+        let committed = notes::committed(cluster).await?;
+        if fences.keys().all(|topic| committed.get(topic).is_some_and(|note| note.failed_over_ms.is_some())) {
+            return Ok(());
+        }
+    }
+    Err(blocked("a standby keeps removing the fence", "stop it: releases without `logbus failover` ignore the fence"))
 }
 
 async fn select(cluster: &Cluster, patterns: &[String], notes: &Notes) -> Result<Vec<String>> {
@@ -104,14 +117,12 @@ async fn select(cluster: &Cluster, patterns: &[String], notes: &Notes) -> Result
 }
 
 fn describe(selected: &[String], notes: &Notes) -> Failover {
-    let (mut failover, mut without_groups) = (Failover::default(), 0);
+    let (mut failover, mut without_groups, mut noted) = (Failover::default(), 0, BTreeSet::new());
     for topic in selected {
-        let Note { origins, complete_until_ms, lag_records, groups_synced_ms, problems, failed_over_ms } =
+        let Note { origins, complete_until_ms, lag_records, groups_synced_ms, problems, failed_over_ms, .. } =
             notes.get(topic).cloned().unwrap_or_default();
-        failover.problems.extend(problems);
-        failover
-            .problems
-            .extend(complete_until_ms.is_none().then(|| format!("it is unknown how much of {topic} was copied")));
+        noted.extend(problems);
+        noted.extend(complete_until_ms.is_none().then(|| format!("it is unknown how much of {topic} was copied")));
         without_groups += usize::from(groups_synced_ms.is_none());
         let (topic, source_cluster) = (topic.clone(), origins.into_iter().next().and_then(|origin| origin.cluster));
         failover.topics.push(FailoverTopic {
@@ -123,6 +134,8 @@ fn describe(selected: &[String], notes: &Notes) -> Failover {
             failed_over_ms,
         });
     }
+    let hint = "check each of these before you start the clients that it affects";
+    failover.shortfalls = noted.into_iter().map(|fact| Shortfall::new(Part::Records, fact, hint)).collect();
     if without_groups > 0 {
         let topics = logbus_model::plural(without_groups, "topic");
         failover
@@ -130,33 +143,4 @@ fn describe(selected: &[String], notes: &Notes) -> Failover {
             .push(format!("no sync of group offsets is noted for {topics}; check that each group has one"));
     }
     failover
-}
-
-/// Returns the destinations among `pairs` that were fenced against this copy, each with the time of its failover.
-pub(crate) async fn fenced(plan: &Plan, pairs: &[(String, String)], notes: &Notes) -> Result<Vec<(String, i64)>> {
-    let mut fenced = Vec::new();
-    let job = &plan.template;
-    for (from, to) in pairs {
-        let Some(Note { failed_over_ms: Some(time), origins, .. }) = notes.get(to) else { continue };
-        // A copy within the new cluster is one of its applications.
-        let is_origin = origins.first().is_some_and(|origin| origin.topic == *from && from != to);
-        if is_origin || !copy::is_same_cluster(&job.source, &job.destination).await? {
-            fenced.push((to.clone(), *time));
-        }
-    }
-    Ok(fenced)
-}
-
-/// Fails if one of the destinations was fenced against this copy.
-pub(crate) async fn check_not_fenced(plan: &Plan, pairs: &[(String, String)]) -> Result<()> {
-    let notes = notes::read_if_allowed(&plan.template.destination).await?;
-    let Some((topic, time)) = fenced(plan, pairs, &notes).await?.into_iter().next() else { return Ok(()) };
-    let age = format::millis((TimestampMs::now().0 - time).max(0) / 1_000 * 1_000);
-    Err(blocked(
-        format!("the copy is fenced: topic {topic} failed over to the destination {age} ago"),
-        format!(
-            "without --follow and --translate-offsets, the command appends the missing records; if the failover was a \
-             mistake, delete group {STANDBY_GROUP} in the destination"
-        ),
-    ))
 }

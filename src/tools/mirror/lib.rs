@@ -1,11 +1,13 @@
 //! Everything in `logbus copy` that spans topics. `logbus_transfer::copy` copies each of them.
 //!
 //! A [`Plan`] has a preflight, after which it runs `once` or as a `standby`. `verify` compares the result with the
-//! source. A standby leaves `notes` in the destination, from which `origins` finds loops, and in which a `failover`
-//! fences it. `view` says what ACLs hide, and `lock` keeps two copies from sharing their state.
+//! source. A standby leaves `notes` in the destination, from which `origins` finds loops. A `failover` turns them into a
+//! `fence`, and `failback` finds the topics that they came from. `lock` keeps two copies from sharing their state.
 //! `mirror_maker` translates a plan into connectors for Kafka Connect.
 
+pub mod failback;
 pub mod failover;
+mod fence;
 mod lock;
 mod mirror_maker;
 mod notes;
@@ -14,7 +16,6 @@ mod origins;
 mod plan;
 mod standby;
 mod verify;
-mod view;
 
 pub use lock::StateLock;
 pub use mirror_maker::{ConnectorConfig, Connectors, Endpoint, MirrorMaker};

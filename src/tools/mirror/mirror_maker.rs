@@ -45,6 +45,8 @@ pub struct MirrorMaker {
     pub from: String,
     /// The name or pattern of their destinations.
     pub to: String,
+    /// The names or patterns of source topics to leave out.
+    pub exclude: Vec<String>,
     /// The source cluster.
     pub source: Endpoint,
     /// The destination cluster.
@@ -209,6 +211,8 @@ impl MirrorMaker {
         // This replaces MirrorMaker's default, which includes `_schemas` and leaves out `*.replica`.
         let mut excluded = vec!["__.*".to_owned()];
         excluded.extend((self.from != "_schemas").then(|| "_schemas".to_owned()));
+        let own: BTreeSet<String> = self.exclude.iter().map(|glob| glob_to_regex(glob)).to_set();
+        excluded.extend(Vec::from_iter(own.into_iter().filter(|regex| !excluded.contains(regex))));
         match self.policy()? {
             Policy::Identity => set(
                 &mut config,

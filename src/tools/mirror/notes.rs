@@ -10,7 +10,7 @@ use logbus_model::{CollectRows as _, ErrorCode, OFFSETS_TOPIC};
 use logbus_ops::groups::translated::{STANDBY_GROUP, SourceOffsets};
 use logbus_transfer::transfer::TopicIdentity;
 
-use crate::Result;
+use crate::{Result, fence};
 
 const MAX_TOPICS_PER_COMMIT: usize = 200;
 const MAX_PROBLEMS: usize = 20;
@@ -38,6 +38,9 @@ pub(crate) struct Note {
     /// The time of a failover, after which no standby may write to the topic.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub failed_over_ms: Option<i64>,
+    /// The sum of the source's offsets up to which a last copy or a recovery has copied every record.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub source_offsets: Option<i64>,
 }
 
 /// Notes by topic.
@@ -73,11 +76,21 @@ pub(crate) async fn listed(cluster: &Cluster) -> Result<Notes> {
         Err(error) if error.is_retriable() => return Err(error.into()),
         read => read.unwrap_or_default(),
     };
-    Ok(parse(read.groups.into_values().flatten()))
+    with_fences(cluster, parse(read.groups.into_values().flatten())).await
+}
+
+async fn with_fences(cluster: &Cluster, mut notes: Notes) -> Result<Notes> {
+    notes.extend(fence::read(cluster).await?);
+    Ok(notes)
 }
 
 /// Returns the notes of a cluster, or fails if their coordinator does.
-pub(crate) async fn read(cluster: &Cluster) -> Result<Notes, ClientError> {
+pub(crate) async fn read(cluster: &Cluster) -> Result<Notes> {
+    with_fences(cluster, committed(cluster).await?).await
+}
+
+/// Returns the notes that are committed now. A running standby of an earlier release knows only these.
+pub(crate) async fn committed(cluster: &Cluster) -> Result<Notes, ClientError> {
     // A search for a coordinator would create the offsets topic.
     let metadata = cluster.metadata(Topics::Named(&[OFFSETS_TOPIC.to_owned()])).await?;
     if metadata.topics.values().all(|topic| topic.error == ErrorCode::UnknownTopicOrPartition) {
@@ -91,9 +104,9 @@ pub(crate) async fn read(cluster: &Cluster) -> Result<Notes, ClientError> {
 
 /// Like [`read`], but a principal that may not describe the group sees none. It is warned when it writes its own.
 pub(crate) async fn read_if_allowed(cluster: &Cluster) -> Result<Notes> {
-    match read(cluster).await {
-        Err(error) if error.kind() == ErrorKind::Denied => Ok(Notes::new()),
-        notes => Ok(notes?),
+    match committed(cluster).await {
+        Err(error) if error.kind() == ErrorKind::Denied => with_fences(cluster, Notes::new()).await,
+        notes => with_fences(cluster, notes?).await,
     }
 }
 

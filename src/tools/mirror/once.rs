@@ -1,17 +1,19 @@
 //! Copies topics up to their current ends, one after another. With groups, this is the last copy before a cutover.
+//! After a failover, it is the recovery of the records that the standby had not copied.
 
-mod left_behind;
+pub(crate) mod left_behind;
 
 use std::sync::atomic::AtomicBool;
 
-use logbus_client::LocalBoxFuture;
-use logbus_model::TimestampMs;
-use logbus_transfer::copy::{self, CopyProgress, Outcome, Translation};
+use logbus_client::{LocalBoxFuture, glob_matches};
+use logbus_model::{CollectRows as _, TimestampMs, format, plural};
+use logbus_shortfall::{Part, Shortfall, facts};
+use logbus_transfer::copy::{self, CopyProgress, Job, Options, Outcome, TopicPair, Translation, Until};
 use logbus_transfer::transfer::TransferError;
 use logbus_transfer::transfer::preflight::has_policy;
 
 use crate::standby::SyncedOffsets;
-use crate::{Plan, Preflight, Result, blocked, failover, notes};
+use crate::{Plan, Preflight, Result, fence, notes};
 
 /// The result of a copy of many topics.
 #[derive(Default)]
@@ -22,10 +24,22 @@ pub struct Finished {
     pub failures: Vec<(String, TransferError)>,
     /// The translated offsets, if the copy got that far.
     pub translation: Option<Translation>,
-    /// The reasons why a cutover would lose records, although every topic was copied.
-    pub left_behind: Vec<String>,
+    /// What the destination lacks, apart from what the outcomes of the topics say.
+    pub left_behind: Vec<Shortfall>,
     /// Whether a standby was refused while it ran, so that repeating its command does not help.
     pub is_refused: bool,
+}
+
+impl Finished {
+    /// Returns everything that the destination lacks, apart from the topics that have failed.
+    pub fn shortfalls(&self) -> Vec<Shortfall> {
+        let hint =
+            "choose those offsets in the destination with `logbus groups reset-offsets`; --to-earliest skips no record";
+        let untranslated = self.translation.iter().flat_map(|translation| &translation.failures);
+        let untranslated = untranslated.map(|fact| Shortfall::new(Part::Groups, fact, hint));
+        let of_topics = self.outcomes.iter().filter(|_| !self.is_refused).flat_map(Outcome::shortfalls);
+        of_topics.chain(self.left_behind.clone()).chain(untranslated).collect()
+    }
 }
 
 /// Runs a plan until the end offsets are reached or `stop` is set. A topic that fails does not keep the others from
@@ -33,39 +47,29 @@ pub struct Finished {
 ///
 /// # Errors
 /// Fails if a cluster stops responding after the records were copied.
-pub async fn copy_once(
-    plan: &Plan,
-    preflight: &Preflight,
-    stop: &AtomicBool,
-    on_progress: &mut dyn FnMut(CopyProgress),
-) -> Result<Finished> {
-    copy_once_boxed(plan, preflight, stop, on_progress).await
-}
-
-fn copy_once_boxed<'f>(
+pub fn copy_once<'f>(
     plan: &'f Plan,
     preflight: &'f Preflight,
     stop: &'f AtomicBool,
     on_progress: &'f mut dyn FnMut(CopyProgress),
 ) -> LocalBoxFuture<'f, Result<Finished>> {
     Box::pin(async move {
-        let (mut finished, is_dry_run) = (Finished::default(), plan.template.dry_run);
-        let started_ms = TimestampMs::now().0;
+        let (is_dry_run, started_ms) = (plan.template.dry_run, TimestampMs::now().0);
+        let mut finished = Finished { left_behind: preflight.shortfalls(), ..Finished::default() };
         let is_unprepared =
             |to: &String| preflight.created.contains(to) || preflight.grown.iter().any(|(name, _)| name == to);
         for pair in preflight.pairs.iter().filter(|pair| !(is_dry_run && is_unprepared(&pair.to))) {
-            let mut options = plan.options.clone();
+            let (job, mut options) = (plan.job(&pair.from, &pair.to), plan.options.clone());
             options.has_failed_over = preflight.failed_over.contains(&pair.to);
-            if options.has_failed_over && !options.accepts_gaps && has_policy(&pair.destination_configs, "compact") {
-                let message = format!(
-                    "{} is compacted and has failed over, so old records would replace its newer values",
-                    pair.to
-                );
-                let hint = "copy it to another name; --accept-gaps appends the records all the same";
-                finished.failures.push((pair.from.clone(), blocked(message, hint)));
-                continue;
-            }
-            match copy::run_with(&plan.job(&pair.from, &pair.to), &options, stop, &mut *on_progress).await {
+            let result = match stale_values(plan, pair, &options, stop).await {
+                Ok(Some(shortfall)) => {
+                    finished.left_behind.push(shortfall);
+                    continue;
+                }
+                Ok(None) => copy::run_with(&job, &options, stop, &mut *on_progress).await,
+                Err(error) => Err(error),
+            };
+            match result {
                 Ok(outcome) if outcome.report.interrupted => {
                     finished.outcomes.push(outcome);
                     return Ok(finished);
@@ -76,9 +80,16 @@ fn copy_once_boxed<'f>(
                     let is_outage = error.is_retriable() && plan.cluster_ids().await.is_err();
                     finished.failures.push((pair.from.clone(), error));
                     if is_outage {
-                        break;
+                        return Ok(finished);
                     }
                 }
+            }
+        }
+        if !preflight.failed_over.is_empty() {
+            let lost = lost_since_copied(plan, preflight, &finished.outcomes).await?;
+            finished.left_behind.extend(lost);
+            if !is_dry_run {
+                note_recovery(plan, preflight, &finished).await?;
             }
         }
         let is_whole =
@@ -86,42 +97,102 @@ fn copy_once_boxed<'f>(
         if let Some(groups) = plan.groups.as_ref().filter(|_| is_whole && !is_dry_run) {
             let copies: Vec<_> = finished.outcomes.iter().map(|outcome| outcome.copied.clone()).collect();
             let names = Vec::from_iter(preflight.pairs.iter().map(|pair| (pair.from.clone(), pair.to.clone())));
-            failover::check_not_fenced(plan, &names).await?;
+            fence::check(&plan.template.destination, &names, preflight.is_same_cluster).await?;
             SyncedOffsets::forget(plan)?;
-            let mut translation = copy::translate_copied(&copies, groups).await?;
-            finished.left_behind = left_behind::find(plan, &preflight.pairs, &copies, &translation).await?;
-            finished.left_behind.extend_from_slice(&preflight.losses);
-            let failure = update_notes(plan, preflight, &finished, &translation, started_ms).await.err();
-            translation
-                .warnings
-                .extend(failure.map(|error| format!("`logbus failover` will not know of this run: {error}")));
+            let translation = copy::translate_copied(&copies, groups).await?;
+            let reasons = left_behind::find(plan, &preflight.pairs, &copies, &translation).await?;
+            finished.left_behind.extend(reasons);
             finished.translation = Some(translation);
+            if let (Err(error), Some(translation)) =
+                (update_notes(plan, preflight, &finished, started_ms).await, &mut finished.translation)
+            {
+                translation.warnings.push(format!("`logbus failover` will not know of this run: {error}"));
+            }
         }
         Ok(finished)
     })
 }
 
-/// Replaces what an earlier standby has noted about these topics with the result of this run.
-async fn update_notes(
+/// Returns a shortfall if the copy would append old records to a compacted topic that is in use, without being told to.
+async fn stale_values(
     plan: &Plan,
-    preflight: &Preflight,
-    finished: &Finished,
-    translation: &Translation,
-    started_ms: i64,
-) -> Result<()> {
-    let gaps = finished.outcomes.iter().flat_map(|outcome| &outcome.remarks.gaps);
-    let failures = gaps.chain(&preflight.hidden).chain(preflight.failed_subjects.values());
-    let failures = failures.chain(&finished.left_behind).chain(&translation.failures).cloned();
-    let skipped = translation
-        .groups
-        .iter()
-        .filter_map(|each| Some(format!("group {} is not synced: {}", each.group, each.reason.as_ref()?)));
-    let problems = notes::shortened(plan.selection().into_iter().chain(failures).chain(skipped));
+    pair: &TopicPair,
+    options: &Options,
+    stop: &AtomicBool,
+) -> Result<Option<Shortfall>> {
+    let may_be_compacted = pair.destination_configs.is_empty() || has_policy(&pair.destination_configs, "compact");
+    if !options.has_failed_over || !may_be_compacted || plan.overwritten.iter().any(|glob| glob_matches(glob, &pair.to))
+    {
+        return Ok(None);
+    }
+    let (job, mut options) =
+        (Job { dry_run: true, until: Until::End, ..plan.job(&pair.from, &pair.to) }, options.clone());
+    (options.schemas, options.on_warning) = (None, None);
+    let missing = copy::run_with(&job, &options, stop, &mut |_| {}).await?.report.counts.copied;
+    let kind = if pair.destination_configs.is_empty() { "may be" } else { "is" };
+    let records = plural(format::grouped(missing), "record");
+    let fact = format!("{} {kind} compacted, so the {records} that it lacks could replace newer values", pair.to);
+    let hint = "copy such a topic to another name and compare the keys; `logbus recover --overwrite TOPIC` appends its records all the same";
+    Ok((missing > 0).then(|| Shortfall::new(Part::Records, fact, hint).in_topic(&pair.to)))
+}
+
+/// Returns the shortfalls for copied records that only the source still has, or soon will. No recovery can put them back.
+async fn lost_since_copied(plan: &Plan, preflight: &Preflight, outcomes: &[Outcome]) -> Result<Vec<Shortfall>> {
+    let copies = Vec::from_iter(outcomes.iter().map(|outcome| outcome.copied.clone()));
+    let (destination, mut found) = (left_behind::destination_extents(plan, &copies).await?, Vec::new());
+    for copied in &copies {
+        let Some(pair) = preflight.pairs.iter().find(|pair| pair.from == copied.job.from) else { continue };
+        let hint = "the source still has those records: copy such a topic to another name before a fail back";
+        let facts = left_behind::losses(pair, copied, &destination).await?;
+        found.extend(facts.into_iter().map(|fact| Shortfall::new(Part::Records, fact, hint).in_topic(&pair.to)));
+    }
+    Ok(found)
+}
+
+/// Returns the sum of the source offsets up to which the destination has all records of a topic.
+fn source_offsets(plan: &Plan, pairs: &[TopicPair], finished: &Finished, to: &str) -> Option<i64> {
+    let from = &pairs.iter().find(|pair| pair.to == to)?.from;
+    let outcome = finished.outcomes.iter().find(|outcome| outcome.report.from == *from)?;
+    let lacks_records = |each: &Shortfall| each.part == Part::Records && each.affects(&|topic| topic == to);
+    (plan.selection().is_none() && !finished.left_behind.iter().any(lacks_records))
+        .then(|| outcome.report.next.values().sum())
+}
+
+/// Notes how far each topic was recovered, so that a fail back knows what it may delete.
+async fn note_recovery(plan: &Plan, preflight: &Preflight, finished: &Finished) -> Result<()> {
+    let destination = &plan.template.destination;
+    let mut notes = notes::read_if_allowed(destination).await?;
+    let names = Vec::from_iter(preflight.pairs.iter().map(|pair| (pair.from.clone(), pair.to.clone())));
+    // A topic that the standby never saw has no note yet.
+    let origins = crate::origins::Origins::read(plan, &names).await?.into_notes(|_| notes::Note::default());
+    let recovered = origins.into_iter().filter_map(|(to, new)| {
+        let source_offsets = source_offsets(plan, &preflight.pairs, finished, &to);
+        let earlier = match notes.remove(&to) {
+            Some(note) => Some(note).filter(|note| note.failed_over_ms.is_some())?,
+            None => notes::Note::default(),
+        };
+        let failed_over_ms = earlier.failed_over_ms.or(Some(TimestampMs::now().0));
+        Some((to, notes::Note { origins: new.origins, source_offsets, failed_over_ms, ..earlier }))
+    });
+    let recovered = recovered.to_map();
+    if let (Err(error), Some(warn)) = (fence::write(destination, &recovered).await, plan.options.on_warning) {
+        warn(&format!("`logbus failback` will not know of this run: {error}"));
+    }
+    Ok(())
+}
+
+/// Replaces what an earlier standby has noted about these topics with the result of this run.
+async fn update_notes(plan: &Plan, preflight: &Preflight, finished: &Finished, started_ms: i64) -> Result<()> {
+    let groups = finished.translation.iter().flat_map(|translation| &translation.groups);
+    let skipped =
+        groups.filter_map(|each| Some(format!("group {} is not synced: {}", each.group, each.reason.as_ref()?)));
+    let problems = notes::shortened(plan.selection().into_iter().chain(facts(&finished.shortfalls())).chain(skipped));
     let mut notes = notes::read_if_allowed(&plan.template.destination).await?;
     notes.retain(|topic, _| preflight.pairs.iter().any(|pair| pair.to == *topic));
-    for note in notes.values_mut() {
+    for (topic, note) in &mut notes {
         (note.complete_until_ms, note.groups_synced_ms) = (Some(started_ms), Some(started_ms));
         (note.lag_records, note.problems) = (finished.left_behind.is_empty().then_some(0), problems.clone());
+        note.source_offsets = source_offsets(plan, &preflight.pairs, finished, topic);
     }
     if notes.is_empty() { Ok(()) } else { notes::write(&plan.template.destination, &notes).await }
 }

@@ -2,16 +2,18 @@
 
 use std::collections::BTreeMap;
 
-use logbus_client::{LocalBoxFuture, Topics};
+use logbus_client::{LocalBoxFuture, Topics, glob_matches};
 use logbus_model::CollectRows;
 use logbus_model::plural;
 use logbus_ops::OpsError;
+use logbus_ops::configs::{self, Change, Resource};
 use logbus_ops::topic_patterns::is_pattern;
+use logbus_shortfall::{Part, Shortfall, facts};
 use logbus_transfer::copy::{self, Job, Options, Resume, Route, TopicPair, Until};
-use logbus_transfer::transfer::TopicIdentity;
+use logbus_transfer::transfer::{TopicIdentity, hidden};
 
 use crate::origins::Origins;
-use crate::{Result, blocked, failover, notes, view, with_hint};
+use crate::{Result, blocked, fence, notes, with_hint};
 
 /// Maximum number of topics that a warning names.
 const MAX_LISTED: usize = 5;
@@ -23,6 +25,8 @@ pub struct Plan {
     pub from: String,
     /// The name or pattern of their destinations.
     pub to: String,
+    /// The names or patterns of source topics to leave out.
+    pub exclude: Vec<String>,
     /// The job of each topic, apart from its names. With a pattern, its state file is a directory.
     pub template: Job,
     /// The options of each job.
@@ -31,6 +35,8 @@ pub struct Plan {
     pub create_topics: bool,
     /// The patterns of the groups whose offsets are translated.
     pub groups: Option<Vec<String>>,
+    /// The names or patterns of compacted destinations to which a recovery may append.
+    pub overwritten: Vec<String>,
 }
 
 /// The result of [`Plan::preflight`].
@@ -42,16 +48,27 @@ pub struct Preflight {
     pub created: Vec<String>,
     /// The topics that got more partitions, with their new count.
     pub grown: Vec<(String, usize)>,
+    /// The configs that were set, each as `topic T now has NAME=VALUE`.
+    pub reconfigured: Vec<String>,
     /// Things that the operator should know.
     pub warnings: Vec<String>,
-    /// The warnings among them that say that the destination will delete records of the source.
-    pub losses: Vec<String>,
     /// What ACLs may hide in the source.
-    pub hidden: Option<String>,
+    pub hidden: Vec<Shortfall>,
     /// The subjects that could not be transferred, each with a message.
     pub failed_subjects: BTreeMap<String, String>,
     /// The destination topics that are in use after a failover.
     pub failed_over: Vec<String>,
+    /// Whether the source and the destination are one cluster.
+    pub is_same_cluster: bool,
+}
+
+impl Preflight {
+    /// Returns what the copy will lack, whatever happens to its records.
+    pub(crate) fn shortfalls(&self) -> Vec<Shortfall> {
+        let hint = "resolve the cause for each subject, and run the command again";
+        let subjects = self.failed_subjects.values().map(|fact| Shortfall::new(Part::Schemas, fact, hint));
+        self.hidden.iter().cloned().chain(subjects).collect()
+    }
 }
 
 impl Plan {
@@ -66,11 +83,29 @@ impl Plan {
     /// Fails if there is none.
     pub async fn topics(&self) -> Result<Vec<(String, String)>> {
         let Job { source, destination, .. } = &self.template;
-        if self.has_pattern() {
-            return Ok(copy::match_topics(source, destination, &self.from, &self.to).await?);
-        }
-        source.topic(&self.from, true).await?;
-        Ok(vec![(self.from.clone(), self.to.clone())])
+        let names = if self.has_pattern() {
+            copy::match_topics(source, destination, &self.from, &self.to).await?
+        } else {
+            source.topic(&self.from, true).await?;
+            vec![(self.from.clone(), self.to.clone())]
+        };
+        Some(self.without_excluded(names)).filter(|names| !names.is_empty()).ok_or_else(|| {
+            blocked(format!("--exclude leaves out every topic that matches {}", self.from), "exclude fewer topics")
+        })
+    }
+
+    pub(crate) fn without_excluded(&self, mut names: Vec<(String, String)>) -> Vec<(String, String)> {
+        names.retain(|(from, _)| !self.exclude.iter().any(|pattern| glob_matches(pattern, from)));
+        names
+    }
+
+    /// Returns what ACLs may hide of the topics and groups that the plan selects.
+    pub(crate) async fn hidden(&self) -> Result<Vec<Shortfall>> {
+        let source = &self.template.source;
+        let topics = hidden::topics(source, std::slice::from_ref(&self.from)).await?;
+        let groups = hidden::groups(source, self.groups.as_deref().unwrap_or_default()).await?;
+        let in_source = |each: Shortfall| Shortfall { fact: format!("in the source, {}", each.fact), ..each };
+        Ok(topics.into_iter().chain(groups).map(in_source).collect())
     }
 
     /// Returns a sentence if the copy leaves out some of a topic's records on purpose.
@@ -116,16 +151,20 @@ impl Plan {
                 copy::check_progress(&self.job(from, to), [&source, &destination]).await?;
             }
             let pairs = copy::describe_pairs(job, &names).await?;
-            let failed_over = self.check_failover(&names).await?;
-            if job.until == Until::Never || !copy::is_same_cluster(&job.source, &job.destination).await? {
+            let is_same_cluster = copy::is_same_cluster(&job.source, &job.destination).await?;
+            let failed_over = self.check_failover(&pairs, is_same_cluster).await?;
+            if job.until == Until::Never || !is_same_cluster {
                 Origins::read(self, &names).await?.refuse_loops()?;
             }
-            let hidden = view::gap(self).await?;
-            let mut preflight = self.prepare(pairs, true).await?;
-            if job.until == Until::Never {
-                preflight.warnings.extend(hidden.iter().chain(preflight.failed_subjects.values()).cloned());
+            if let Some(schemas) = self.options.schemas.as_ref().filter(|_| !failed_over.is_empty()) {
+                schemas.only_add();
             }
-            Ok(Preflight { hidden, failed_over, ..preflight })
+            let hidden = self.hidden().await?;
+            let mut preflight = Preflight { hidden, failed_over, is_same_cluster, ..self.prepare(pairs, true).await? };
+            if job.until == Until::Never {
+                preflight.warnings.extend(facts(&preflight.shortfalls()));
+            }
+            Ok(preflight)
         })
     }
 
@@ -140,12 +179,25 @@ impl Plan {
     }
 
     /// Returns the destinations that have failed over. A copy may only append their missing records.
-    async fn check_failover(&self, names: &[(String, String)]) -> Result<Vec<String>> {
+    async fn check_failover(&self, pairs: &[TopicPair], is_same_cluster: bool) -> Result<Vec<String>> {
+        let (destination, names) =
+            (&self.template.destination, Vec::from_iter(pairs.iter().map(|p| (p.from.clone(), p.to.clone()))));
         if self.template.until == Until::Never || self.groups.is_some() {
-            return failover::check_not_fenced(self, names).await.map(|()| Vec::new());
+            return fence::check(destination, &names, is_same_cluster).await.map(|()| Vec::new());
         }
-        let fenced = failover::fenced(self, names, &notes::listed(&self.template.destination).await?).await?;
-        Ok(fenced.into_iter().map(|(topic, _)| topic).collect())
+        let notes = notes::listed(destination).await?;
+        let fenced = fence::fenced(&names, &notes, is_same_cluster);
+        if !self.options.has_failed_over {
+            return Ok(fenced.into_iter().map(|(topic, _)| topic).collect());
+        }
+        let is_open = |pair: &&TopicPair| notes.get(&pair.to).is_some_and(|note| note.failed_over_ms.is_none());
+        if let Some(pair) = pairs.iter().find(is_open).or(pairs.first().filter(|_| fenced.is_empty())) {
+            let hint =
+                "run `logbus failover --execute` against the destination first, or leave the topic out with --exclude";
+            return Err(blocked(format!("topic {} has not failed over to the destination", pair.to), hint));
+        }
+        // Applications may have created a topic that the standby never saw.
+        Ok(pairs.iter().filter(|pair| pair.destination_partitions.is_some()).map(|pair| pair.to.clone()).collect())
     }
 
     /// Transfers the subjects of these topics, or all. Returns a message for each that has failed.
@@ -200,14 +252,66 @@ impl Plan {
             failed_subjects,
             ..Preflight::default()
         };
-        for pair in &pairs {
+        for pair in &mut pairs {
+            if self.create_topics && job.until == Until::Never {
+                self.follow_configs(pair, &mut preflight).await?;
+            }
             for risk in pair.risks(job).await? {
                 preflight.warnings.push(risk.with_command(&pair.to));
-                preflight.losses.extend(risk.loses_records.then_some(risk.fact));
             }
         }
         preflight.warnings.extend(uncompared(&pairs));
+        preflight.warnings.extend(self.less_durable(&pairs).await?);
         Ok(Preflight { pairs, ..preflight })
+    }
+
+    /// Gives the destination of a standby the configs of its source. It compares the two, so no change can be missed.
+    async fn follow_configs(&self, pair: &mut TopicPair, preflight: &mut Preflight) -> Result<()> {
+        let wanted = pair.configs.as_ref().map(|source| source.for_standby(&pair.destination_configs));
+        let Some(wanted) = wanted.filter(|wanted| !wanted.is_empty() && !self.template.dry_run) else { return Ok(()) };
+        let changes = Vec::from_iter(wanted.iter().map(|(name, value)| (name.clone(), Change::Set(value.clone()))));
+        match configs::alter(&self.template.destination, &Resource::topic(&pair.to), &changes, false).await {
+            Ok(()) => {
+                let describe = |(name, value)| format!("topic {} now has {name}={value}", pair.to);
+                preflight.reconfigured.extend(wanted.iter().map(describe));
+                pair.destination_configs.extend(wanted);
+            }
+            Err(error) if error.is_retriable() => return Err(error.into()),
+            // The records are worth copying all the same, and the risks say what that means for them.
+            Err(error) => {
+                preflight.warnings.push(format!("{} cannot follow the configs of its source: {error}", pair.to))
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns the warning about destinations that have fewer replicas than their sources, or need fewer for a write.
+    async fn less_durable(&self, pairs: &[TopicPair]) -> Result<Option<String>> {
+        let (from, to): (Vec<String>, Vec<String>) = pairs.iter().map(|p| (p.from.clone(), p.to.clone())).unzip();
+        let source = self.template.source.metadata(Topics::Named(&from)).await?;
+        let destination = self.template.destination.metadata(Topics::Named(&to)).await?;
+        // A partition that is being reassigned has extra replicas.
+        let replicas = |topic: &logbus_client::Topic| topic.partitions.iter().map(|each| each.replicas.len()).min();
+        let difference = |pair: &TopicPair| {
+            let (before, now) =
+                (replicas(source.topics.get(&pair.from)?)?, replicas(destination.topics.get(&pair.to)?)?);
+            if now < before {
+                return Some(format!("{} has a replication factor of {now} instead of {before}", pair.to));
+            }
+            let (before, now) = (
+                pair.min_isr?.min(before),
+                pair.destination_configs.get("min.insync.replicas")?.parse::<usize>().ok()?,
+            );
+            (now < before).then(|| format!("{} has min.insync.replicas={now} instead of {before}", pair.to))
+        };
+        let differences = Vec::from_iter(pairs.iter().filter_map(difference));
+        Ok(differences.split_first().map(|(first, others)| match others.len() {
+            0 => format!("the destination is less durable than the source: {first}"),
+            count => format!(
+                "the destination is less durable than the source: {first}, and {} differ too",
+                plural(count, "other topic")
+            ),
+        }))
     }
 }
 

@@ -1,11 +1,12 @@
 //! Keeps topics and group offsets up to date in another cluster, so that a failover needs nothing from the source.
 //!
 //! Each topic has a task that copies in short `rounds`, of which only a few run at once. That bounds the memory, and an
-//! idle topic costs nothing. Four loops drive them: one `polls` the end offsets, two follow the `topics` and the
-//! `subjects`, and one translates the `offsets`. All of them publish their `status`, and check the fence of a failover
-//! before they write.
+//! idle topic costs nothing. Loops drive them: one `polls` the end offsets, two follow the `topics` and the `subjects`,
+//! one translates the `offsets`, and one looks for `losses`. All of them publish their `status`, and check the fence of a
+//! failover before they write.
 
 mod lag;
+mod losses;
 mod offsets;
 mod polls;
 mod rounds;
@@ -16,6 +17,7 @@ mod topics;
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, HashMap};
+use std::convert::Infallible;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -27,10 +29,11 @@ use tokio::task::LocalSet;
 
 pub use self::status::{GroupCounts, Health, Notice, Status, TopicStatus};
 pub(crate) use self::synced::SyncedOffsets;
-use crate::{Finished, Plan, Preflight, Result, failover};
+use crate::{Finished, Plan, Preflight, Result, failover, fence};
 use logbus_client::LocalBoxFuture;
 use logbus_model::SortRows;
 use logbus_ops::OpsError;
+use logbus_shortfall::facts;
 use logbus_tasks::JoinSet;
 use logbus_transfer::copy::{Copied, Outcome, TopicPair};
 use logbus_transfer::transfer::TransferError;
@@ -39,6 +42,8 @@ use logbus_transfer::transfer::TransferError;
 const MAX_ROUNDS: usize = 6;
 /// Time without an acknowledgement after which a topic reports that it waits.
 const PATIENCE: Duration = Duration::from_secs(3);
+/// The least time between two runs of an expensive sync, as a multiple of the last one's.
+const PAUSE_FACTOR: u32 = 10;
 const STOP_CHECK_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The state that the loops share with the task of a topic.
@@ -62,6 +67,7 @@ struct Topic {
 
 struct Standby {
     plan: Plan,
+    is_same_cluster: bool,
     /// Time between two syncs of topics, configs and offsets.
     interval: Duration,
     /// The topics by their name in the source.
@@ -93,13 +99,22 @@ impl Standby {
             let pairs =
                 Vec::from_iter(self.topics.borrow().iter().map(|(from, topic)| (from.clone(), topic.to.clone())));
             let started = Instant::now();
-            match failover::check_not_fenced(&self.plan, &pairs).await {
+            match fence::check(&self.plan.template.destination, &pairs, self.is_same_cluster).await {
                 Ok(()) => *lease = Some(started),
                 Err(fenced @ TransferError::Ops(OpsError::Blocked { .. })) => *self.refusal.borrow_mut() = Some(fenced),
                 Err(error) => return Err(error),
             }
         }
         Ok(!self.is_refused())
+    }
+
+    /// Notices a fence also while the other loops wait for the source.
+    async fn watch_fence(&self) -> Infallible {
+        loop {
+            tokio::time::sleep(failover::LEASE).await;
+            // The loops that write report an outage of the destination.
+            let _ = self.may_write().await;
+        }
     }
 
     fn is_refused(&self) -> bool {
@@ -160,10 +175,11 @@ fn follow_boxed(
         plan.options.checkpoint_interval += Duration::from_millis(10) * preflight.pairs.len().min(1_000) as u32;
         (plan.options.patience, plan.options.on_warning) = (Some(PATIENCE), None);
         let (topics, tasks, refusal, lease, stopping) = Default::default();
-        status.lock().hidden.clone_from(&preflight.hidden);
+        status.lock().hidden = facts(&preflight.hidden);
         status.lock().failed_subjects.clone_from(&preflight.failed_subjects);
         let standby = Rc::new(Standby {
             plan,
+            is_same_cluster: preflight.is_same_cluster,
             interval,
             topics,
             tasks,
@@ -178,6 +194,8 @@ fn follow_boxed(
             preflight.pairs.iter().for_each(|pair| standby.start(pair));
             tokio::select! {
                 () = standby.ended() => {}
+                never = standby.watch_fence() => match never {},
+                never = losses::run(&standby) => match never {},
                 never = polls::run(&standby) => match never {},
                 never = topics::run(&standby, preflight) => match never {},
                 never = subjects::run(&standby) => match never {},

@@ -11,7 +11,7 @@ use serde::Serialize;
 
 use self::comparison::{Comparison, Remaining};
 use self::entries::{Entries, Side};
-use crate::{Plan, Result, view};
+use crate::{Plan, Result};
 use logbus_client::{At, Cluster, Isolation, LocalBoxFuture};
 use logbus_model::{CollectRows as _, format, plural};
 use logbus_ops::OpsError;
@@ -80,7 +80,7 @@ fn verify_boxed<'f>(plan: &'f Plan, on_topic: &'f mut dyn FnMut(&str)) -> LocalB
             offsets: Default::default(),
             result: Default::default(),
         };
-        verifier.result.unverified.extend(view::gap(plan).await?);
+        verifier.result.unverified.extend(logbus_shortfall::facts(&plan.hidden().await?));
         if let Some(patterns) = &plan.groups {
             for (offsets, cluster) in verifier.offsets.iter_mut().zip([&job.source, &job.destination]) {
                 *offsets = SourceOffsets::read(cluster, &|group| job.selects_group(patterns, group)).await?;

@@ -13,8 +13,11 @@ pub const SCHEMAS_TOPIC: &str = "_schemas";
 /// The topic in which a cluster records its remote segments.
 #[doc(hidden)]
 pub const REMOTE_LOG_METADATA_TOPIC: &str = "__remote_log_metadata";
+/// The topic in which `logbus failover` keeps its fences.
+#[doc(hidden)]
+pub const FENCE_TOPIC: &str = "__logbus_failover";
 /// Topics that hold the state of one cluster, and that clients can write to.
-const SERVICE_TOPICS: [&str; 2] = [SCHEMAS_TOPIC, REMOTE_LOG_METADATA_TOPIC];
+const SERVICE_TOPICS: [&str; 3] = [SCHEMAS_TOPIC, REMOTE_LOG_METADATA_TOPIC, FENCE_TOPIC];
 
 /// Returns whether `text` is a pattern and not a plain name.
 pub fn is_pattern(text: &str) -> bool {

@@ -25,7 +25,7 @@ mod writer;
 
 use std::io;
 
-pub use create::{CreateOptions, CreateReport, Destination, TopicReport, create, create_at};
+pub use create::{CreateOptions, CreateReport, Destination, Target, TopicReport, create, create_at};
 pub use manifest::{Manifest, Partition, Run, Topic};
 pub use place::{Location, store_outage};
 pub use progress::TopicStatus;

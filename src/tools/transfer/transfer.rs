@@ -1,11 +1,13 @@
 //! The rules for moving records, which `copy`, `redrive`, `backup` and `restore` share.
 //!
 //! - `preflight` compares the configs of a topic and its destination, and `schemas` takes schemas along.
+//! - `hidden` says whether ACLs may hide some of the selected topics or groups.
 //! - `position` says where a transfer is in a log, in a way that notices when the log has changed under it.
 //! - `reader` fetches from such positions, and `writer` appends the batches in order.
 //! - `offset_map` knows the new offset of each record, and `fingerprint` recognizes a record without it.
 
 mod fingerprint;
+pub mod hidden;
 mod offset_map;
 mod position;
 pub mod preflight;
@@ -19,7 +21,7 @@ pub use self::position::{Position, TopicIdentity};
 pub use self::position::{describe_truncations, find_truncations};
 pub use self::reader::SourceReader;
 pub use self::schemas::{IdConflict, SchemaTransfer};
-pub(crate) use self::schemas::{looks_framed, without_schema_ids};
+pub(crate) use self::schemas::{is_subject_of, looks_framed, schema_ids, without_schema_ids};
 pub(crate) use self::writer::{Ack, ProducerState, QueueId, Writer, WriterOptions};
 
 use logbus_client::ClientError;

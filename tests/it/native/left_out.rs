@@ -86,7 +86,7 @@ fn check_commands_report_an_open_transaction(bootstrap: &str) {
             ("consume t --read-committed --from 9 --until end", 4, "v9\n"),
             ("copy t u", 4, "copied 10 records"),
             ("redrive t u", 4, "copied 10 records"),
-            (&backup, 0, ""),
+            (&backup, 4, ""),
         ] {
             scope.spawn(move || {
                 let ran = exits(code, bootstrap, line);

@@ -11,12 +11,15 @@ use crate::support::mock_connect::MockConnect;
 const RUNNER_REFUSAL: &str = "the profile is read-only, and this action modifies the cluster";
 
 /// The commands with `--dry-run` that this test cannot lead to the runner's refusal.
-const EXEMPT: [&str; 8] = [
+const EXEMPT: [&str; 10] = [
     // These write records for as long as they run, so there is no state to compare. The client refuses them.
     "backup restore",
     "copy",
     "failover",
+    "recover",
     "redrive",
+    // This needs a second cluster to reach the runner.
+    "failback",
     // These change local files, or run the user's command.
     "dump-log",
     "brokers restart",

@@ -47,6 +47,9 @@ const HANDLING: &[(&str, Handling)] = &[
     ("logbus copy orders mirror --follow", Handling::LongRunning),
     // The node in the config file is not running.
     ("logbus doctor --node", Handling::ExitCodes(&[3])),
+    // No standby of the examples has failed over. transfer/failover.rs runs these.
+    ("logbus failback", Handling::ExitCodes(&[1])),
+    ("logbus recover", Handling::ExitCodes(&[0, 1, 4])),
     ("logbus failover", Handling::ExitCodes(&[0, 4])),
     ("logbus health", Handling::ExitCodes(&[0, 5])),
     ("logbus metrics watch", Handling::LongRunning),

@@ -69,7 +69,7 @@ def unannounced(changes: Difference, preview: str) -> Difference:
             return "__transaction_state" in deleted
         return key.kind in PLACEMENT or (key.kind == "offset" and (is_erased or key.detail[0] in deleted))
 
-    named = (key for key in changes if key.name in preview or key.name.startswith(("logbus-redrive-", "logbus-standby")) or follows(key))
+    named = (key for key in changes if key.name in preview or key.name.startswith(("logbus-redrive-", "logbus-standby", "__logbus_failover")) or follows(key))
     return {key: changes[key] for key in changes.keys() - set(named)}
 
 

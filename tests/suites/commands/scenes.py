@@ -12,6 +12,8 @@ CANNOT_CHANGE = {
     "runbook migrate": "it only runs the user's commands, which replace the software of a node",
     "runbook stalled-uploads": "it only runs the user's command, which repairs the access to a bucket",
     "runbook under-replicated-partitions": "it needs a stopped broker, and the state is read from all brokers",
+    "failback": "it needs a second cluster, to which a standby has failed over",
+    "recover": "it needs a second cluster, to which a standby has failed over",
     "partitions reassign resume": "it needs an interrupted reassignment, and the state is read only when none runs",
     "partitions reassign cancel": "it needs a running reassignment, and the state is read only when none runs",
 }

@@ -1,11 +1,14 @@
-//! `logbus copy`, `logbus redrive`, which shares most of its options, and `logbus failover`.
+//! `logbus copy`, `redrive` and `recover`, which share most of their options, and `logbus failover` and `failback`.
 
 mod bar;
 mod common;
+mod failback;
 mod failover;
 mod key;
 mod metrics;
 mod mirror_maker;
+mod other_cluster;
+mod recover;
 mod redrive;
 mod report;
 mod standby;
@@ -15,8 +18,10 @@ use std::time::Duration;
 
 use self::bar::Bar;
 pub(crate) use self::common::parse_time;
-use self::common::{Common, is_same_cluster};
+use self::common::{Common, TRANSFER, is_same_cluster};
+pub use self::failback::FailbackArgs;
 pub use self::failover::FailoverArgs;
+pub use self::recover::RecoverArgs;
 pub use self::redrive::RedriveArgs;
 use crate::connection::block_on;
 use crate::error::{CliError, Exit};
@@ -50,13 +55,16 @@ pub struct CopyArgs {
     /// Destination topic, or a pattern whose * stands for the text that the * in FROM matches
     #[arg(value_name = "TO")]
     to: String,
+    /// Leave out these source topics, as names or patterns
+    #[arg(long, value_name = "PATTERN,…", value_delimiter = ',')]
+    exclude: Vec<String>,
     /// Partition records by key instead of keeping their source partition
-    #[arg(long)]
+    #[arg(long, help_heading = TRANSFER)]
     by_key: bool,
     /// Keep copying new records, partitions and topics, and wait out outages
     #[arg(long)]
     follow: bool,
-    /// Create missing destination topics and partitions like their sources; with --follow, also copy config changes
+    /// Create missing destination topics and partitions like their sources; with --follow, also keep their configs
     #[arg(long)]
     create_topics: bool,
     /// Commit offsets in the destination with which these groups resume at the same records [default: all groups]
@@ -64,19 +72,19 @@ pub struct CopyArgs {
     #[arg(default_missing_value = "*", conflicts_with = "by_key")]
     translate_offsets: Option<Vec<String>>,
     /// With --follow, the time between syncs of topics, configs and offsets [default: 10s]
-    #[arg(long, value_name = "TIME", requires = "follow", value_parser = parse_interval)]
+    #[arg(long, value_name = "TIME", requires = "follow", value_parser = parse_interval, help_heading = TRANSFER)]
     sync_interval: Option<Duration>,
     /// With --follow, serve Prometheus metrics at this address
-    #[arg(long, value_name = "HOST:PORT", requires = "follow")]
+    #[arg(long, value_name = "HOST:PORT", requires = "follow", help_heading = TRANSFER)]
     metrics_listener: Option<String>,
     /// Continue, and report it, if either side has lost records since the last run
-    #[arg(long)]
+    #[arg(long, help_heading = TRANSFER)]
     accept_gaps: bool,
     /// Copy nothing, but compare records, group positions and schemas (exit code 5 if they differ)
     #[arg(long, conflicts_with_all = ["follow", "dry_run", "limit"])]
     verify: bool,
     /// With --verify, leave out the groups
-    #[arg(long, requires = "verify", conflicts_with = "translate_offsets")]
+    #[arg(long, requires = "verify", conflicts_with = "translate_offsets", help_heading = TRANSFER)]
     no_groups: bool,
     #[command(flatten)]
     common: Common,
@@ -115,6 +123,9 @@ impl CopyArgs {
             let listener = metrics::bind(self.metrics_listener.as_deref()).await?;
             let preflight = plan.preflight().await?;
             note::warn(&preflight.warnings);
+            if !preflight.failed_over.is_empty() {
+                note!("note: the destination has failed over, so this does what `logbus recover --execute` does");
+            }
             let finished = if self.follow {
                 standby::run(&plan, &preflight, self.sync_interval(), listener).await
             } else {
@@ -145,6 +156,7 @@ impl CopyArgs {
             ..job
         };
         let (from, to, groups) = (self.from.clone(), self.to.clone(), self.translate_offsets.clone());
-        Ok(Plan { from, to, template, options, create_topics: self.create_topics, groups })
+        let (exclude, create_topics) = (self.exclude.clone(), self.create_topics);
+        Ok(Plan { from, to, exclude, template, options, create_topics, groups, overwritten: Vec::new() })
     }
 }

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, HashMap};
 use logbus_client::{At, Isolation, Topics};
 use logbus_model::{CollectRows as _, format, plural};
 use logbus_ops::groups::translated::SourceOffsets;
+use logbus_shortfall::{Part, Shortfall};
 use logbus_transfer::bounded::{Extents, Leaders};
 use logbus_transfer::copy::{Copied, TopicPair, Translation};
 use logbus_transfer::transfer::Translated;
@@ -16,23 +17,37 @@ pub(super) async fn find(
     pairs: &[TopicPair],
     copies: &[Copied],
     translation: &Translation,
-) -> Result<Vec<String>> {
+) -> Result<Vec<Shortfall>> {
+    let destination = destination_extents(plan, copies).await?;
+    let hint = "stop the source's producers, and run the command again";
+    let mut found =
+        Vec::from_iter(uncopied(plan, copies).await?.into_iter().map(|fact| Shortfall::new(Part::Records, fact, hint)));
+    for copied in copies {
+        if let Some(pair) = pairs.iter().find(|pair| pair.from == copied.job.from) {
+            let hint = "delete such a topic in the destination, and run the command again with --create-topics";
+            let facts = losses(pair, copied, &destination).await?;
+            found.extend(facts.into_iter().map(|fact| Shortfall::new(Part::Records, fact, hint).in_topic(&pair.to)));
+        }
+    }
+    let hint = "delete such a group in the destination, and run the command again";
+    found.extend(
+        groups_ahead(plan, translation, &destination)
+            .await?
+            .into_iter()
+            .map(|fact| Shortfall::new(Part::Groups, fact, hint)),
+    );
+    Ok(found)
+}
+
+/// Returns the offsets of the partitions that were copied to.
+pub(crate) async fn destination_extents(plan: &Plan, copies: &[Copied]) -> Result<Extents> {
     let mut partitions = Vec::new();
     for copied in copies {
         let to = copied.destination()?;
         partitions.extend(copied.next.keys().map(|index| (to.to_owned(), *index)));
     }
     let leaders = Leaders::All(&plan.template.destination);
-    let destination =
-        Extents::take(leaders, &partitions, Isolation::ReadUncommitted, Default::default()).await?.require_all()?;
-    let mut reasons = uncopied(plan, copies).await?;
-    for copied in copies {
-        if let Some(pair) = pairs.iter().find(|pair| pair.from == copied.job.from) {
-            reasons.extend(deleted(pair, copied, &destination).await?);
-        }
-    }
-    reasons.extend(groups_ahead(plan, translation, &destination).await?);
-    Ok(reasons)
+    Ok(Extents::take(leaders, &partitions, Isolation::ReadUncommitted, Default::default()).await?.require_all()?)
 }
 
 /// Looks at the source again, and describes the offsets, partitions and topics that the copy has not reached.
@@ -57,6 +72,12 @@ async fn uncopied(plan: &Plan, copies: &[Copied]) -> Result<Vec<String>> {
         format!("{topic} has {} that the copy lacks", plural(format::grouped(count), "offset"))
     };
     Ok(offsets.into_iter().map(describe).collect())
+}
+
+/// Describes the records that the source keeps, and that its copy has deleted or soon will.
+pub(crate) async fn losses(pair: &TopicPair, copied: &Copied, destination: &Extents) -> Result<Vec<String>> {
+    let expected = pair.risks(&copied.job).await?.into_iter().filter(|risk| risk.loses_records).map(|risk| risk.fact);
+    Ok(deleted(pair, copied, destination).await?.into_iter().chain(expected).collect())
 }
 
 /// Describes the partitions of a copy that have deleted records which the source still keeps.

@@ -140,10 +140,19 @@ impl Syncer<'_> {
         let partitions: BTreeSet<&At> = wanted.values().flat_map(BTreeMap::keys).to_set();
         let earliest: Vec<_> = partitions.into_iter().map(|at| (at.clone(), OffsetAt::Earliest)).collect();
         let starts = job.destination.list_offsets(earliest, Isolation::ReadUncommitted).await?;
-        for (at, wanted) in wanted.values_mut().flatten() {
-            // An offset that is out of range makes most consumers skip to the end.
-            wanted.start = starts.get(at).and_then(|start| start.ok()).map_or(0, |start| start.offset);
-            wanted.offsets.destination = wanted.offsets.destination.max(wanted.start);
+        let has_losses = !standby.status.lock().losses.is_empty();
+        for (group, offsets) in &mut wanted {
+            for (at, wanted) in offsets {
+                wanted.start = starts.get(at).and_then(|start| start.ok()).map_or(0, |start| start.offset);
+                if has_losses && wanted.offsets.destination < wanted.start {
+                    skipped.insert(
+                        group.clone(),
+                        format!("the destination has deleted its next records in {}-{}", at.0, at.1),
+                    );
+                }
+                // An offset that is out of range makes most consumers skip to the end.
+                wanted.offsets.destination = wanted.offsets.destination.max(wanted.start);
+            }
         }
         let changes =
             |(group, offsets): (&String, _)| (group.clone(), self.changes(group, offsets, &destination, synced));

@@ -72,7 +72,9 @@ pub struct Status {
     /// The same for subjects.
     pub failed_subjects: BTreeMap<String, String>,
     /// What ACLs may hide in the source.
-    pub hidden: Option<String>,
+    pub hidden: Vec<String>,
+    /// The records that the source keeps, and that the destination has deleted or soon will.
+    pub losses: Vec<String>,
     /// The events that have not been shown yet.
     pub notices: Vec<Notice>,
 }
@@ -100,7 +102,7 @@ impl Status {
 
     /// Returns what a failover would lack, apart from the latest records.
     pub(super) fn problems(&self) -> Vec<String> {
-        let mut problems = Vec::from_iter(self.hidden.clone());
+        let mut problems = [self.hidden.clone(), self.losses.clone()].concat();
         for (name, topic) in self.live_topics() {
             if let Health::Failed(cause) | Health::Waiting(cause) = &topic.health {
                 problems.push(format!("{name} is not being copied: {cause}"));
@@ -139,7 +141,8 @@ impl Status {
             line.push_str(&format!("; {of}{} synced {} ago", plural(synced + skipped, "group"), age(at)));
         }
         line.extend((!self.failed_subjects.is_empty()).then_some("; some subjects are not copied"));
-        line.extend(self.hidden.as_ref().map(|_| "; the view is partial"));
+        line.extend((!self.hidden.is_empty()).then_some("; the view is partial"));
+        line.extend((!self.losses.is_empty()).then_some("; the destination deletes records"));
         line
     }
 }

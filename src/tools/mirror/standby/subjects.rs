@@ -4,12 +4,9 @@ use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::time::{Duration, Instant};
 
-use super::{Notice, Standby};
+use super::{Notice, PAUSE_FACTOR, Standby};
 use crate::{Result, with_hint};
 use logbus_model::CollectRows;
-
-/// The least time between two syncs, as a multiple of the last one's. Each sends several requests for every subject.
-const PAUSE_FACTOR: u32 = 10;
 
 pub(super) async fn run(standby: &Standby) -> Infallible {
     if standby.plan.options.schemas.is_none() {

@@ -9,13 +9,12 @@ use super::polls::{SILENCE, after_silence};
 use super::{Health, Notice, Standby, TopicStatus};
 use crate::notes::{self, Note};
 use crate::origins::Origins;
-use crate::{Preflight, Result, view, with_hint};
+use crate::{Preflight, Result, with_hint};
 use logbus_client::{Metadata, Topics};
 use logbus_model::{CollectRows as _, Uuid, format, plural};
-use logbus_ops::configs::{self, Change, Resource};
+use logbus_shortfall::facts;
 use logbus_transfer::copy::{self, TopicPair};
 use logbus_transfer::transfer::TransferError;
-use logbus_transfer::transfer::preflight::{self, Configs, SourceConfigs};
 
 /// Time between the first syncs, so that the notes soon have the state of the copy.
 const START_INTERVAL: Duration = Duration::from_secs(1);
@@ -75,13 +74,12 @@ impl Follower<'_> {
         if !standby.may_write().await? {
             return Ok(());
         }
-        let hidden = view::gap(plan).await?;
+        let hidden = facts(&plan.hidden().await?);
         hidden.iter().for_each(|warning| self.warn(warning.clone()));
         standby.status.lock().hidden = hidden;
-        let is_same_cluster = plan.from != plan.to && copy::is_same_cluster(&job.source, &job.destination).await?;
         let names = match plan.has_pattern() {
             true if source.topics.keys().any(|name| logbus_client::glob_matches(&plan.from, name)) => {
-                copy::pairs_in(&source, &plan.from, &plan.to, is_same_cluster)?
+                plan.without_excluded(copy::pairs_in(&source, &plan.from, &plan.to, standby.is_same_cluster)?)
             }
             true => Vec::new(),
             false => vec![(plan.from.clone(), plan.to.clone())],
@@ -167,7 +165,7 @@ impl Follower<'_> {
     }
 
     /// Prepares a topic if it is new or has changed, and returns whether it did.
-    async fn follow(&mut self, mut pair: TopicPair) -> Result<bool> {
+    async fn follow(&mut self, pair: TopicPair) -> Result<bool> {
         let (standby, old) = (self.standby, self.pairs.get(&pair.from).cloned());
         let is_same = |old: &TopicPair| {
             (old.partitions, &old.configs, old.destination_partitions, &old.destination_configs)
@@ -176,18 +174,13 @@ impl Follower<'_> {
         if old.as_ref().is_some_and(is_same) {
             return Ok(false);
         }
-        if let (Some(before), Some(now)) = (old.as_ref().and_then(|old| old.configs.as_ref()), pair.configs.clone())
-            && standby.plan.create_topics
-            && pair.destination_partitions.is_some()
-            && *before != now
-        {
-            self.copy_config_changes(&mut pair, before, &now).await?;
-        }
-        let Preflight { pairs, created, grown, warnings, .. } = standby.plan.prepare(vec![pair], false).await?;
+        let Preflight { pairs, created, grown, reconfigured, warnings, .. } =
+            standby.plan.prepare(vec![pair], false).await?;
         created.iter().for_each(|name| standby.notify(Notice::Info(format!("created topic {name}"))));
         for (name, count) in grown {
             standby.notify(Notice::Info(format!("topic {name} now has {}", plural(count, "partition"))));
         }
+        reconfigured.into_iter().for_each(|change| standby.notify(Notice::Info(change)));
         warnings.into_iter().for_each(|warning| self.warn(warning));
         for pair in pairs {
             if old.is_none() {
@@ -198,33 +191,4 @@ impl Follower<'_> {
         }
         Ok(true)
     }
-
-    /// Applies only what has changed in the source, so that the destination keeps the values that an operator chose.
-    async fn copy_config_changes(
-        &self,
-        pair: &mut TopicPair,
-        before: &SourceConfigs,
-        now: &SourceConfigs,
-    ) -> Result<()> {
-        let job = &self.standby.plan.template;
-        let defaults = preflight::defaults(&job.destination, &pair.to, None).await?;
-        let [before, now] = [before, now].map(|configs| TopicPair::wanted_configs(configs, &defaults).0);
-        let changes = changes(&before, &now);
-        if changes.is_empty() {
-            return Ok(());
-        }
-        configs::alter(&job.destination, &Resource::topic(&pair.to), &changes, job.dry_run).await?;
-        for (name, _) in &changes {
-            let value = now.get(name).or(defaults.get(name)).cloned().unwrap_or_default();
-            self.standby.notify(Notice::Info(format!("topic {} now has {name}={value}", pair.to)));
-            pair.destination_configs.insert(name.clone(), value);
-        }
-        Ok(())
-    }
-}
-
-fn changes(before: &Configs, now: &Configs) -> Vec<(String, Change)> {
-    let unset = before.keys().filter(|name| !now.contains_key(*name)).map(|name| (name.clone(), Change::Unset));
-    let set = now.iter().filter(|(name, value)| before.get(*name) != Some(value));
-    unset.chain(set.map(|(name, value)| (name.clone(), Change::Set(value.clone())))).collect()
 }

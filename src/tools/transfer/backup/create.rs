@@ -25,6 +25,7 @@ use logbus_model::{CollectRows as _, TimestampMs};
 use logbus_ops::topic_patterns::{SCHEMAS_TOPIC, TopicSelection};
 use logbus_ops::{OpsError, Result};
 use logbus_registry::RegistryClient;
+use logbus_shortfall::{Shortfall, facts};
 
 /// The place to write a backup to.
 #[derive(Debug)]
@@ -56,7 +57,7 @@ pub struct CreateOptions {
 #[derive(Clone, Debug, Default, Serialize)]
 #[non_exhaustive]
 pub struct CreateReport {
-    /// Whether the run reached the end of every partition that it selected.
+    /// Whether the run reached the end of every partition that it selected, and left nothing out.
     pub complete: bool,
     /// Whether the run added to an existing backup.
     pub incremental: bool,
@@ -70,6 +71,9 @@ pub struct CreateReport {
     pub warnings: Vec<String>,
     /// Things that should be in the backup, but are not.
     pub omissions: Vec<String>,
+    /// The same, with the part that each affects and its remedy.
+    #[doc(hidden)]
+    pub shortfalls: Vec<Shortfall>,
     /// Elapsed time, in milliseconds.
     pub took_ms: u64,
 }
@@ -105,51 +109,34 @@ pub async fn create(
     stop: &AtomicBool,
     on_progress: OnProgress<'_>,
 ) -> Result<CreateReport, BackupError> {
-    create_boxed(cluster, destination, options, stop, on_progress).await
+    let target = match destination {
+        Destination::Directory(path) => Target::Place(Location::directory(&path)),
+        Destination::Stream(file) => Target::Stream(file),
+    };
+    create_at(cluster, target, options, &["*".to_owned()], stop, on_progress).await
 }
 
-fn create_boxed<'f>(
-    cluster: &'f Cluster,
-    destination: Destination,
-    options: &'f CreateOptions,
-    stop: &'f AtomicBool,
-    on_progress: OnProgress<'f>,
-) -> LocalBoxFuture<'f, Result<CreateReport, BackupError>> {
-    Box::pin(async move {
-        let target = match destination {
-            Destination::Directory(path) => Target::Place(Location::directory(&path)),
-            Destination::Stream(file) => Target::Stream(file),
-        };
-        run(cluster, target, options, stop, on_progress).await
-    })
-}
-
-/// Like [`create`], for a directory or a bucket. The thread blocks while the lock of a killed writer expires.
+/// Like [`create`], also for a bucket, and for the groups that match `groups`. The thread blocks while the lock of a
+/// killed writer expires.
 ///
 /// # Errors
 /// See [`create`].
-pub async fn create_at(
-    cluster: &Cluster,
-    location: Location,
-    options: &CreateOptions,
-    stop: &AtomicBool,
-    on_progress: OnProgress<'_>,
-) -> Result<CreateReport, BackupError> {
-    create_at_boxed(cluster, location, options, stop, on_progress).await
-}
-
-fn create_at_boxed<'f>(
+pub fn create_at<'f>(
     cluster: &'f Cluster,
-    location: Location,
+    target: Target,
     options: &'f CreateOptions,
+    groups: &'f [String],
     stop: &'f AtomicBool,
     on_progress: OnProgress<'f>,
 ) -> LocalBoxFuture<'f, Result<CreateReport, BackupError>> {
-    Box::pin(async move { run(cluster, Target::Place(location), options, stop, on_progress).await })
+    Box::pin(run(cluster, target, options, if options.groups { groups } else { &[] }, stop, on_progress))
 }
 
-enum Target {
+/// The place that [`create_at`] writes to.
+pub enum Target {
+    /// A directory or a bucket.
     Place(Location),
+    /// A stream.
     Stream(File),
 }
 
@@ -157,6 +144,7 @@ async fn run(
     cluster: &Cluster,
     target: Target,
     options: &CreateOptions,
+    groups: &[String],
     stop: &AtomicBool,
     on_progress: OnProgress<'_>,
 ) -> Result<CreateReport, BackupError> {
@@ -167,11 +155,12 @@ async fn run(
     let (output, mut manifest) = open(target, metadata.cluster_id, stop)?;
     let run = Run { started_ms: TimestampMs::now().0, all_topics: options.topics.is_everything(), ..Run::default() };
     manifest.store_progress();
-    let mut snapshot = Snapshot::take(cluster, options, &names, run.started_ms, &mut manifest).await?;
+    let mut snapshot = Snapshot::take(cluster, options, (&names, groups), run.started_ms, &mut manifest).await?;
     if options.schemas && options.registry.is_none() && metadata.topics.contains_key(SCHEMAS_TOPIC) {
         snapshot.warnings.push("schemas are not included: pass --schema-registry URL, or --no-schemas".to_owned());
     }
     manifest.runs.push(run);
+    manifest.shortfalls.extend_from_slice(&snapshot.shortfalls);
     let remaining = remaining_offsets(&names, &snapshot);
     remaining.iter().filter(|(_, offsets)| **offsets == 0).for_each(|(name, _)| finish_topic(&mut manifest, name));
 
@@ -192,7 +181,10 @@ async fn run(
         checkpoint_due: None,
     };
     let reached_end = transfer.run(cluster, Pace::new(options.bytes_per_second), stop, on_progress).await;
-    let Transfer { writer, mut manifest, snapshot, topics, .. } = transfer;
+    let Transfer { writer, mut manifest, mut snapshot, topics, .. } = transfer;
+    let deleted = Vec::from_iter(Omission::deleted(&snapshot.deleted).iter().map(Omission::shortfall));
+    manifest.shortfalls.extend_from_slice(&deleted);
+    snapshot.shortfalls.extend(deleted);
     if let Some(run) = manifest.runs.last_mut().filter(|_| matches!(reached_end, Ok(true))) {
         run.finished_ms = snapshot.unreachable.is_empty().then(|| TimestampMs::now().0);
     }
@@ -344,14 +336,13 @@ fn report(
     added: BTreeMap<String, TopicReport>,
     took: Duration,
 ) -> CreateReport {
-    let Snapshot { mut warnings, mut omissions, deleted, late, .. } = snapshot;
+    let Snapshot { mut warnings, shortfalls, late, .. } = snapshot;
     let is_marked =
         |name: &str| manifest.topics.get(name).and_then(|t| t.progress).is_some_and(|p| p.may_lack_tombstones);
     let names = added.keys().map(String::as_str);
     warnings
         .extend(tombstone_warning(&names.filter(|name| late.contains(*name) || is_marked(name)).collect::<Vec<_>>()));
     warnings.extend(manifest.unfinished(&|name| !added.contains_key(name)));
-    omissions.extend(Omission::deleted(&deleted).iter().map(Omission::to_string));
     let mut topics = Vec::new();
     for (name, added) in added {
         let Some(stored) = manifest.topics.get(&name) else { continue };
@@ -364,13 +355,14 @@ fn report(
         });
     }
     CreateReport {
-        complete: manifest.has_last_run_finished(),
+        complete: manifest.has_last_run_finished() && shortfalls.is_empty(),
         incremental: manifest.runs.len() > 1,
         topics,
         acls: manifest.acl_count(),
         subjects: manifest.schemas.as_ref().map(|schemas| schemas.subjects.len()),
         warnings,
-        omissions,
+        omissions: facts(&shortfalls),
+        shortfalls,
         took_ms: u64::try_from(took.as_millis()).unwrap_or(u64::MAX),
     }
 }

@@ -15,11 +15,16 @@ use logbus_client::At;
 use logbus_ops::acls::{Acl, Entry, Operation, Pattern, PatternType, Permission, ResourceType};
 use logbus_ops::groups::translated::PositionKind;
 use logbus_ops::{OpsError, Result};
+use logbus_shortfall::Shortfall;
 
 /// The format of data files, and of a manifest whose data files are numbered.
 pub(super) const FORMAT: u16 = 1;
 /// The format of a manifest that names a data file.
 const NAMED_FILES_FORMAT: u16 = 2;
+/// The format of a manifest that has other names for topics than its data files.
+const RENAMED_TOPICS_FORMAT: u16 = 3;
+/// Length to which a topic name is cut before a suffix is added.
+const MAX_NAME_PREFIX: usize = 230;
 
 /// The description of a backup.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -34,6 +39,10 @@ pub struct Manifest {
     /// The contents of the Schema Registry.
     pub schemas: Option<logbus_registry::backup::Backup>,
     pub(super) files: Vec<FileEntry>,
+    /// What the last run that selected each topic could not save.
+    #[doc(hidden)]
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub shortfalls: Vec<Shortfall>,
     /// The session that saved the manifest. It makes the text differ from that of every other writer.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) writer: Option<String>,
@@ -77,6 +86,9 @@ pub struct Topic {
     /// Missing if an older release has saved the manifest. See [`Manifest::progress`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) progress: Option<Progress>,
+    /// The name that the topic had in the cluster, if another log has replaced it there.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) replaced: Option<String>,
 }
 
 /// The part of a partition that is in the backup.
@@ -140,6 +152,9 @@ pub(super) struct FileEntry {
     /// The largest timestamp of the oldest batch, if it is known.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) oldest_ms: Option<i64>,
+    /// The name in the manifest of each topic that was replaced after the file was written, by its name in the file.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(super) renamed: BTreeMap<String, String>,
 }
 
 impl FileEntry {
@@ -150,7 +165,7 @@ impl FileEntry {
 
 impl From<DataFile> for FileEntry {
     fn from(DataFile { bytes, checksum }: DataFile) -> FileEntry {
-        FileEntry { name: None, bytes, checksum, oldest_ms: None }
+        FileEntry { name: None, bytes, checksum, oldest_ms: None, renamed: BTreeMap::new() }
     }
 }
 
@@ -179,12 +194,14 @@ struct Version {
 }
 
 impl Manifest {
-    /// Returns whether the last run has finished, and no topic is unfinished.
+    /// Returns whether the last run has finished, no topic is unfinished, and nothing was left out.
     pub fn is_complete(&self) -> bool {
-        self.has_last_run_finished() && self.unfinished(&|_| true).is_empty()
+        self.has_last_run_finished() && self.unfinished(&|_| true).is_empty() && self.shortfalls.is_empty()
     }
 
-    pub(super) fn has_last_run_finished(&self) -> bool {
+    /// Returns whether the last run has reached the end of every partition that it selected.
+    #[doc(hidden)]
+    pub fn has_last_run_finished(&self) -> bool {
         self.runs.last().is_some_and(|run| run.finished_ms.is_some())
     }
 
@@ -197,6 +214,23 @@ impl Manifest {
         self.topics.get_mut(topic)?.partitions.get_mut(usize::try_from(*index).ok()?)
     }
 
+    /// Moves a topic to a name that neither the backup nor the cluster has, so that a new log can take its place.
+    /// Returns that name.
+    pub(super) fn replace(&mut self, name: &str, in_cluster: &[String]) -> String {
+        let candidates = (1..u64::MAX).map(|number| format!("{name:.MAX_NAME_PREFIX$}-replaced-{number}"));
+        let mut free = candidates.filter(|new| !self.topics.contains_key(new) && !in_cluster.contains(new));
+        let new = free.next().unwrap_or_default();
+        if let Some(mut topic) = self.topics.remove(name) {
+            topic.replaced.get_or_insert_with(|| name.to_owned());
+            self.topics.insert(new.clone(), topic);
+        }
+        for file in &mut self.files {
+            file.renamed.values_mut().filter(|earlier| *earlier == name).for_each(|earlier| earlier.clone_from(&new));
+            file.renamed.entry(name.to_owned()).or_insert_with(|| new.clone());
+        }
+        new
+    }
+
     /// Returns the data files in order, with their names.
     pub(super) fn named_files(&self) -> impl Iterator<Item = (String, &FileEntry)> {
         let files = self.files.iter().enumerate();
@@ -206,7 +240,13 @@ impl Manifest {
     pub(super) fn encode(&self) -> serde_json::Result<String> {
         let backup = serde_json::to_string_pretty(self)?;
         let crc = crc32c(&[backup.as_bytes()]);
-        let format = if self.files.iter().any(|file| file.name.is_some()) { NAMED_FILES_FORMAT } else { FORMAT };
+        let format = if self.files.iter().any(|file| !file.renamed.is_empty()) {
+            RENAMED_TOPICS_FORMAT
+        } else if self.files.iter().any(|file| file.name.is_some()) {
+            NAMED_FILES_FORMAT
+        } else {
+            FORMAT
+        };
         Ok(format!("{{\"format\": {format}, \"crc32c\": {crc}, \"backup\": {backup}}}\n"))
     }
 
@@ -215,7 +255,7 @@ impl Manifest {
         let invalid = |e: serde_json::Error| damaged(name, format!("the manifest is invalid: {e}"));
         let json = json.strip_prefix("\u{feff}".as_bytes()).unwrap_or(json);
         let Version { format } = serde_json::from_slice(json).map_err(invalid)?;
-        if ![FORMAT, NAMED_FILES_FORMAT].map(u64::from).contains(&format) {
+        if ![FORMAT, NAMED_FILES_FORMAT, RENAMED_TOPICS_FORMAT].map(u64::from).contains(&format) {
             return Err(unsupported_format(name, format));
         }
         let envelope: Envelope<'_> = serde_json::from_slice(json).map_err(invalid)?;

@@ -149,7 +149,7 @@ impl Manifest {
         unfinished.into_iter().chain(unknown).collect()
     }
 
-    /// Describes the selected topics that are stale, or that may lack tombstones.
+    /// Describes the selected topics that are stale, that may lack tombstones, or that have replaced another.
     #[doc(hidden)]
     pub fn warnings(&self, is_selected: &dyn Fn(&str) -> bool) -> Vec<String> {
         let (mut stale, mut compacted) = (BTreeMap::<(i64, bool), Vec<&str>>::new(), Vec::new());
@@ -170,7 +170,13 @@ impl Manifest {
                 false => format!("the backup of {topics} is stale: it is {age} older than the last run"),
             }
         };
-        stale.into_iter().rev().map(describe).chain(tombstone_warning(&compacted)).collect()
+        let replaced = self.topics.iter().filter(|(name, _)| !is_selected(name)).filter_map(|(name, topic)| {
+            let current = topic.replaced.as_ref().filter(|current| is_selected(current))?;
+            Some(format!(
+                "topic {current} was recreated or truncated, and the backup has its earlier records in {name}"
+            ))
+        });
+        stale.into_iter().rev().map(describe).chain(tombstone_warning(&compacted)).chain(replaced).collect()
     }
 }
 

@@ -138,7 +138,7 @@ impl Backup {
                 let mut file: &File = file;
                 file.seek(SeekFrom::Start(*start)).map_err(|e| io_error("read", &self.name, &e))?;
                 let frames = FrameReader::new(self.name.clone(), Box::new(file.take(entry.bytes)));
-                Ok(DataReader { frames, expected: entry.content(), has_gaps: false, origin: None })
+                Ok(DataReader { frames, expected: entry.clone(), has_gaps: false, origin: None })
             }
             Storage::Consumed => Err(OpsError::Invalid(format!("{} cannot be read twice", self.name))),
         }
@@ -156,7 +156,7 @@ impl Backup {
 /// Iterates over the records of one data file.
 pub(super) struct DataReader<'a> {
     frames: FrameReader<'a>,
-    expected: DataFile,
+    expected: FileEntry,
     has_gaps: bool,
     /// The place and the name of the file, unless it is a stream.
     origin: Option<(&'a dyn Place, String)>,
@@ -171,7 +171,7 @@ impl<'a> DataReader<'a> {
         let input = place.open(name, bytes).map_err(|e| io_error("read", place.name_of(name), &e));
         let input = input.map_err(|error| place::unless_pruned(place, name, error))?;
         let frames = FrameReader::new(place.name_of(name), input);
-        Ok(DataReader { frames, expected: entry.content(), has_gaps: false, origin: Some((place, name.to_owned())) })
+        Ok(DataReader { frames, expected: entry.clone(), has_gaps: false, origin: Some((place, name.to_owned())) })
     }
 
     /// Returns the next records. The file is known to be intact only once this has returned `None`.
@@ -187,10 +187,15 @@ impl<'a> DataReader<'a> {
             return Err(self.frames.damaged("the file header is invalid"));
         }
         match self.frames.next()? {
-            Some(Frame::Records(records)) => Ok(Some(records)),
+            Some(Frame::Records(mut records)) => {
+                if let Some(name) = self.expected.renamed.get(&records.at.0) {
+                    records.at.0.clone_from(name);
+                }
+                Ok(Some(records))
+            }
             // The file's checksum covers all frames, so it cannot match after some were skipped.
             None if self.has_gaps && self.position() == self.size() => Ok(None),
-            _ => check_against_manifest(&self.frames, &[self.expected]).map(|()| None),
+            _ => check_against_manifest(&self.frames, &[self.expected.content()]).map(|()| None),
         }
     }
 
@@ -202,7 +207,7 @@ impl<'a> DataReader<'a> {
 
     /// Returns whether the whole file has valid frames, but not those that the manifest describes.
     pub(super) fn is_another_file(&self) -> bool {
-        self.frames.seen.bytes == self.size() && self.frames.seen != self.expected
+        self.frames.seen.bytes == self.size() && self.frames.seen != self.expected.content()
     }
 
     /// Returns the number of bytes that have been read.

@@ -10,6 +10,7 @@
 mod access;
 mod configs;
 mod load;
+mod schemas;
 mod survey;
 mod target;
 
@@ -18,21 +19,24 @@ use std::sync::atomic::AtomicBool;
 
 use serde::Serialize;
 
+use self::schemas::UsedSchemas;
 use self::target::TargetTopic;
 use super::damage::{Damage, RecordReader};
 use super::manifest::Manifest;
 use super::pace::Pace;
-use super::{Backup, BackupError, MAX_LISTED, OnProgress};
+use super::{Backup, BackupError, OnProgress};
 use crate::copy::offset_metadata;
 use crate::fetch::batch_error;
+use crate::transfer::schema_ids;
 use logbus_client::{Cluster, LocalBoxFuture};
-use logbus_model::{CollectRows as _, plural};
+use logbus_model::CollectRows as _;
 use logbus_ops::acls::Acl;
 use logbus_ops::groups::translated::{GroupTranslation, PositionKind, TranslatedOffset};
-use logbus_ops::topic_patterns::{REMOTE_LOG_METADATA_TOPIC, Rename, TopicSelection, rename_all};
+use logbus_ops::topic_patterns::{REMOTE_LOG_METADATA_TOPIC, Rename, TopicSelection, is_pattern, rename_all};
 use logbus_ops::{OpsError, Result};
 use logbus_registry::RegistryClient;
 use logbus_registry::backup::Import;
+use logbus_shortfall::{Part, Shortfall};
 
 /// Options for a restore.
 #[derive(Default)]
@@ -83,6 +87,12 @@ pub struct RestoreReport {
     #[doc(hidden)]
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub missing_results: Vec<String>,
+    /// Each change to the Schema Registry.
+    #[doc(hidden)]
+    pub registry_changes: Vec<String>,
+    /// What the restored topics lack.
+    #[doc(hidden)]
+    pub shortfalls: Vec<Shortfall>,
 }
 
 /// The plan or the result of a restore for one topic.
@@ -149,10 +159,20 @@ impl<'a> Restore<'a> {
             let mut report = RestoreReport::default();
             report.warnings.extend(guard_remote_log_metadata(&mut selected, options));
             report.warnings.extend(check_progress(manifest, &selected, options)?);
+            report.shortfalls = stored_shortfalls(manifest, &selected, options);
             let pairs = rename_all(selected, &options.renames)?;
             let mut topics = target::inspect(cluster, manifest, &pairs, options).await?;
-            let schemas = plan_schemas(manifest, options).await?;
-            let damage = survey_records(backup, &mut topics, on_progress)?;
+            let stored = manifest.schemas.as_ref().filter(|schemas| options.schemas && !schemas.subjects.is_empty());
+            let mut used = stored.filter(|_| !is_whole_cluster(manifest, options)).map(|_| UsedSchemas::default());
+            let damage = survey_records(backup, &mut topics, used.as_mut(), on_progress)?;
+            let mut schemas = None;
+            if let Some(stored) = stored {
+                let subjects = match used {
+                    Some(used) => used.subjects(manifest, stored, &Vec::from_iter(topics.keys())),
+                    None => stored.subjects.keys().map(String::as_str).to_set(),
+                };
+                schemas = schemas::plan(options.registry.as_ref(), stored, &subjects).await?;
+            }
             report.warnings.extend(damage.warning());
 
             for (from, topic) in &mut topics {
@@ -162,6 +182,10 @@ impl<'a> Restore<'a> {
             }
             if options.groups {
                 report.missing_results = missing_results(manifest, &report.topics);
+                let hint = "before you start that named query or redrive, move its group back with `logbus groups reset-offsets`";
+                report
+                    .shortfalls
+                    .extend(report.missing_results.iter().map(|fact| Shortfall::new(Part::Records, fact, hint)));
                 for (group, (kind, offsets)) in translate_offsets(manifest, &topics) {
                     report.groups.push(GroupTranslation::plan(cluster, group, kind, offsets).await);
                 }
@@ -169,8 +193,10 @@ impl<'a> Restore<'a> {
             if options.acls {
                 report.acls = access::plan(cluster, manifest, &pairs, options).await?;
             }
-            report.schema_versions =
-                schemas.as_ref().map_or(0, |(_, import)| import.versions_by_subject().values().sum());
+            if let Some((_, import)) = &schemas {
+                report.schema_versions = import.versions_by_subject().values().sum();
+                report.registry_changes = schemas::describe(import);
+            }
             Ok(Restore { cluster, backup, options, topics, schemas, damage, report })
         })
     }
@@ -228,6 +254,11 @@ impl<'a> Restore<'a> {
     }
 }
 
+/// Returns whether a restore is that of a whole cluster, which gets all ACLs and all subjects.
+fn is_whole_cluster(manifest: &Manifest, options: &RestoreOptions) -> bool {
+    options.topics.is_everything() && manifest.runs.iter().any(|run| run.all_topics)
+}
+
 /// Describes the named queries and redrives that have got further in their input than a restored output has.
 fn missing_results(manifest: &Manifest, topics: &[RestoredTopic]) -> Vec<String> {
     let time = |topic: &RestoredTopic| manifest.progress(&topic.from, &manifest.topics[&topic.from]).behind_since_ms();
@@ -283,30 +314,31 @@ fn guard_remote_log_metadata(selected: &mut Vec<String>, options: &RestoreOption
     Some(format!("{topic} is left out, because {DANGER}; restore it with --rename to inspect it"))
 }
 
-async fn plan_schemas<'a>(
-    manifest: &'a Manifest,
-    options: &'a RestoreOptions,
-) -> Result<Option<(&'a RegistryClient, Import<'a>)>, BackupError> {
-    let Some(schemas) = manifest.schemas.as_ref().filter(|schemas| options.schemas && !schemas.subjects.is_empty())
-    else {
-        return Ok(None);
+/// Returns what the backup lacks of the things that the restore selects.
+fn stored_shortfalls(manifest: &Manifest, selected: &[String], options: &RestoreOptions) -> Vec<Shortfall> {
+    let is_wanted = |shortfall: &&Shortfall| match shortfall.part {
+        Part::Topics => options.topics.include.is_empty() || options.topics.include.iter().any(|name| is_pattern(name)),
+        Part::Records => !options.allow_incomplete,
+        Part::Configs => true,
+        Part::Groups => options.groups,
+        Part::Acls => options.acls,
+        Part::Schemas => options.schemas,
     };
-    let registry = options.registry.as_ref().ok_or_else(|| {
-        let subjects = plural(schemas.subjects.len(), "subject");
-        OpsError::blocked(
-            format!("the backup has {subjects}, but no Schema Registry is configured"),
-            "pass --schema-registry URL, or add --no-schemas to leave them out",
-        )
-    })?;
-    let import = Import::plan(registry, schemas).await?;
-    if import.conflicts.is_empty() {
-        return Ok(Some((registry, import)));
-    }
-    Err(BackupError::Ops(OpsError::Blocked {
-        message: format!("the Schema Registry has {} with the backup", plural(import.conflicts.len(), "conflict")),
-        details: import.conflicts.into_iter().take(MAX_LISTED).collect(),
-        hint: "restore to an empty registry, because records would be decoded with the wrong schemas".to_owned(),
-    }))
+    let is_selected = |name: &str| selected.iter().any(|each| each == name);
+    // The stored hints are about the next run of the backup.
+    let hint = "the rest of the backup can be restored; check what this affects before you start the clients";
+    let stored = manifest
+        .shortfalls
+        .iter()
+        .filter(is_wanted)
+        .filter(|each| each.part == Part::Topics || each.affects(&is_selected));
+    stored
+        .map(|each| Shortfall {
+            fact: format!("when the backup ran, {}", each.fact),
+            hint: hint.to_owned(),
+            ..each.clone()
+        })
+        .collect()
 }
 
 /// Reads the whole backup, which verifies it, and passes each batch to the survey of its partition. Returns the
@@ -314,6 +346,7 @@ async fn plan_schemas<'a>(
 fn survey_records(
     backup: &Backup,
     topics: &mut BTreeMap<String, TargetTopic>,
+    mut used_schemas: Option<&mut UsedSchemas>,
     on_progress: OnProgress<'_>,
 ) -> Result<Damage> {
     let (mut reader, mut scratch) = (RecordReader::skipping_damage(backup), Vec::new());
@@ -322,8 +355,13 @@ fn survey_records(
         let partition = topics.get_mut(name).and_then(|topic| topic.partitions.get_mut(usize::try_from(*index).ok()?));
         let Some(partition) = partition else { continue };
         for batch in &records.batches {
-            let surveyed = partition.survey.add(batch, &mut scratch);
-            surveyed.map_err(|source| batch_error(&records.at, batch.header.base_offset.0, source))?;
+            let invalid = |source| batch_error(&records.at, batch.header.base_offset.0, source);
+            partition.survey.add(batch, &mut scratch).map_err(invalid)?;
+            if let Some(used) = &mut used_schemas {
+                for record in batch.records(&mut scratch).map_err(invalid)? {
+                    schema_ids(&record.map_err(invalid)?).into_iter().flatten().for_each(|id| used.add(id));
+                }
+            }
         }
     }
     let damage = reader.finish();

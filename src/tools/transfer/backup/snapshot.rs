@@ -10,16 +10,18 @@ use super::BackupError;
 use super::create::CreateOptions;
 use super::manifest::{Manifest, Partition, StoredOffset};
 use super::progress::Progress;
-use crate::bounded::{Extent, Extents, Leaders, Omission, TRANSACTION_WAIT};
+use crate::bounded::{Extent, Extents, Leaders, Omission, TRANSACTION_WAIT, hides_committed_records};
 use crate::transfer::preflight::{self, SourceConfigs};
-use crate::transfer::{Position, describe_truncations, find_truncations};
-use logbus_client::{At, Cluster, Isolation};
+use crate::transfer::{Position, describe_truncations, find_truncations, hidden};
+use logbus_client::{At, Cluster, Isolation, glob_matches};
 use logbus_model::{CollectRows as _, ErrorCode};
 use logbus_ops::acls::{self, Filter};
 use logbus_ops::cluster::Side;
 use logbus_ops::groups::translated::{PositionKind, SourceOffsets};
 use logbus_ops::topics::{self, DescribedTopic};
 use logbus_ops::{OpsError, Result};
+use logbus_registry::RegistryClient;
+use logbus_shortfall::{Part, Partial, Shortfall};
 
 const PARTITIONS_PER_REQUEST: i32 = 2_000;
 
@@ -32,7 +34,7 @@ pub(super) struct Snapshot {
     pub(super) positions: BTreeMap<At, Position>,
     /// Partitions that the backup has not read from before.
     pub(super) new_partitions: BTreeSet<At>,
-    /// The topics with a partition whose end offset is unknown, so that the run cannot finish them.
+    /// The topics with committed records that the run cannot reach, so that it cannot finish them.
     pub(super) unreachable: BTreeSet<String>,
     /// For each compacted topic, the time after which the cleaner may have removed a tombstone that is not saved yet.
     pub(super) tombstone_deadlines: BTreeMap<String, i64>,
@@ -41,63 +43,71 @@ pub(super) struct Snapshot {
     /// The number of offsets in each partition that were deleted between their backup's end and this run.
     pub(super) deleted: BTreeMap<At, u64>,
     pub(super) warnings: Vec<String>,
-    /// Messages about things that should be in the backup, but are not.
-    pub(super) omissions: Vec<String>,
+    /// What the run cannot save. Earlier runs' versions of it stay in the backup.
+    pub(super) shortfalls: Vec<Shortfall>,
 }
 
 impl Snapshot {
-    /// Updates `manifest` with the current state of the topics in `names`, for the run that began at `started_ms`.
+    /// Updates `manifest` with the current state of the topics in `names`, and of the groups that match `groups`, for
+    /// the run that began at `started_ms`.
     pub(super) async fn take(
         cluster: &Cluster,
         options: &CreateOptions,
-        names: &[String],
+        (names, groups): (&[String], &[String]),
         started_ms: i64,
         manifest: &mut Manifest,
     ) -> Result<Snapshot, BackupError> {
         let mut snapshot = Snapshot::default();
-        let mut partitions = Vec::new();
-        for (name, described) in topics::describe(cluster, Some(names), PARTITIONS_PER_REQUEST).await? {
-            let topic = described.map_err(|refusal| refusal.about(format!("cannot describe topic {name}")))?;
-            partitions.extend(topic.partitions.iter().map(|partition| (name.clone(), partition.partition)));
-            snapshot.add_topic(&topic, started_ms, manifest)?;
+        let everything = ["*".to_owned()];
+        let patterns = if options.topics.include.is_empty() { &everything[..] } else { &options.topics.include };
+        snapshot.shortfalls.extend(hidden::topics(cluster, patterns).await?.map(|hidden| hidden.in_topics(patterns)));
+        let mut described = Vec::new();
+        for (name, topic) in topics::describe(cluster, Some(names), PARTITIONS_PER_REQUEST).await? {
+            described.push(topic.map_err(|refusal| refusal.about(format!("cannot describe topic {name}")))?);
         }
-        if options.groups {
-            let mut offsets = SourceOffsets::read(cluster, &|_| true).await?;
-            let rewound = crate::copy::rewind_truncated(cluster, &mut offsets, &|at| names.contains(&at.0)).await?;
-            snapshot.warnings.extend(rewound.into_iter().map(|(group, reason)| format!("group {group}: {reason}")));
-            snapshot.add_groups(offsets, names, manifest);
+        let offsets = snapshot.read_groups(cluster, names, groups).await?;
+        let extents = read_extents(cluster, &described).await?.report_to(&mut snapshot.shortfalls);
+        let lacking = snapshot.shortfalls.iter().filter(|shortfall| shortfall.part == Part::Records);
+        snapshot.unreachable = lacking.flat_map(|shortfall| shortfall.topics.clone()).to_set();
+        for (name, cause) in find_replaced(cluster, &described, &extents, manifest).await? {
+            let earlier = manifest.replace(&name, names);
+            snapshot.warnings.push(format!(
+                "{cause} after the last run, so its backup starts over; {earlier} keeps the earlier one"
+            ));
         }
-        snapshot.add_ranges(cluster, &partitions, manifest).await?;
-        let visibility = cluster.visibility().await?;
-        if !visibility.all_topics && options.topics.is_everything() {
-            snapshot.warnings.push("the backup has only the topics that this principal may describe".to_owned());
-        }
-        // A team that backs up its own topics is not expected to read the cluster's ACLs.
-        if options.acls && (visibility.cluster || visibility.all_topics || manifest.acls.is_some()) {
+        described.iter().for_each(|topic| snapshot.add_topic(topic, started_ms, manifest));
+        snapshot.add_groups(offsets, names, groups, manifest);
+        snapshot.add_ranges(&extents, manifest);
+        if options.acls {
             snapshot.add_acls(cluster, manifest).await?;
         }
         if let Some(registry) = &options.registry {
-            let mut schemas = logbus_registry::backup::export(registry, registry.subjects(true).await?).await?;
-            if let Some(Err(id)) = manifest.schemas.as_ref().map(|earlier| schemas.keep_earlier(earlier)) {
-                let message = format!("the Schema Registry now has another schema with ID {id} than the backup");
-                let hint = "check the registry's URL; if it was replaced, keep this backup and start a new one in \
-                            another directory";
-                return Err(OpsError::blocked(message, hint).into());
-            }
-            manifest.schemas = Some(schemas);
+            snapshot.add_schemas(registry, manifest).await?;
         }
+        if options.schemas && options.registry.is_none() && manifest.schemas.is_some() {
+            let (fact, hint) = (
+                "no Schema Registry is configured, so new schemas are missing",
+                "pass --schema-registry URL, or --no-schemas",
+            );
+            snapshot.shortfalls.push(Shortfall::new(Part::Schemas, fact, hint));
+        }
+        for shortfall in snapshot.shortfalls.iter_mut().filter(|shortfall| shortfall.topics.is_empty()) {
+            shortfall.topics = names.to_vec();
+        }
+        // A run answers for all topics that its patterns match, also for those that are excluded or deleted by now.
+        manifest.shortfalls.retain_mut(|earlier| {
+            earlier.topics.retain(|topic| !matches_any(patterns, topic));
+            !earlier.topics.is_empty()
+        });
         Ok(snapshot)
     }
 
-    fn add_topic(&mut self, topic: &DescribedTopic, started_ms: i64, manifest: &mut Manifest) -> Result<()> {
-        let (name, id) = (&topic.name, (!topic.id.is_zero()).then(|| topic.id.to_string()));
+    fn add_topic(&mut self, topic: &DescribedTopic, started_ms: i64, manifest: &mut Manifest) {
+        let (name, id) = (&topic.name, id_of(topic));
         let stored = manifest.topics.entry(name.clone()).or_default();
         let progress = Progress::begin(stored.progress, started_ms);
         self.add_tombstone_deadline(topic, &progress, started_ms);
         stored.progress = Some(progress);
-        if (stored.id.is_some() && stored.id != id) || stored.partitions.len() > topic.partitions.len() {
-            return Err(diverged(name, format!("topic {name} was deleted and recreated after the last backup")));
-        }
         self.new_partitions.extend((stored.partitions.len()..topic.partitions.len()).map(|p| (name.clone(), p as i32)));
         stored.id = id;
         stored.partitions.resize_with(topic.partitions.len(), Partition::default);
@@ -105,11 +115,12 @@ impl Snapshot {
         let replicas = topic.partitions.iter().map(|partition| partition.replicas.len()).min();
         stored.replication_factor = replicas.and_then(|count| i16::try_from(count).ok()).unwrap_or(1);
         if topic.configs.is_empty() {
-            self.omissions.push(format!("cannot read the configs of topic {name}; this needs DescribeConfigs"));
+            let fact = format!("cannot read the configs of topic {name}");
+            self.shortfalls
+                .push(Shortfall::new(Part::Configs, fact, "grant DescribeConfigs on the topics").in_topic(name));
         } else {
             SourceConfigs { overrides: stored.configs, inherited: stored.inherited_configs } = SourceConfigs::of(topic);
         }
-        Ok(())
     }
 
     fn add_tombstone_deadline(&mut self, topic: &DescribedTopic, progress: &Progress, started_ms: i64) {
@@ -124,14 +135,41 @@ impl Snapshot {
         self.tombstone_deadlines.insert(topic.name.clone(), since_ms.saturating_add(kept_ms));
     }
 
-    fn add_groups(&mut self, offsets: SourceOffsets, names: &[String], manifest: &mut Manifest) {
-        let names: BTreeSet<&String> = names.iter().to_set();
-        // If some groups could not be read, their offsets from an earlier run are better than none.
-        if offsets.failures.is_empty() {
-            let selected = manifest.topics.iter_mut().filter(|(name, _)| names.contains(name));
-            selected.for_each(|(_, topic)| (topic.groups, topic.share_groups) = Default::default());
+    async fn read_groups(
+        &mut self,
+        cluster: &Cluster,
+        names: &[String],
+        patterns: &[String],
+    ) -> Result<Partial<SourceOffsets>> {
+        if patterns.is_empty() || names.is_empty() {
+            return Ok(Partial::new(SourceOffsets::default(), Vec::new()));
         }
-        self.omissions.extend_from_slice(&offsets.failures);
+        let mut offsets = SourceOffsets::read(cluster, &|group| matches_any(patterns, group)).await?;
+        let rewound = crate::copy::rewind_truncated(cluster, &mut offsets, &|at| names.contains(&at.0)).await?;
+        self.warnings.extend(rewound.into_iter().map(|(group, reason)| format!("group {group}: {reason}")));
+        let hint =
+            "the backup keeps the offsets of earlier runs; --group selects groups, and --no-groups leaves all out";
+        let hidden = hidden::groups(cluster, patterns).await?.map(|shortfall| shortfall.fact);
+        let facts = hidden.into_iter().chain(offsets.failures.clone());
+        Ok(Partial::new(offsets, facts.map(|fact| Shortfall::new(Part::Groups, fact, hint).in_topics(names)).collect()))
+    }
+
+    fn add_groups(
+        &mut self,
+        offsets: Partial<SourceOffsets>,
+        names: &[String],
+        patterns: &[String],
+        manifest: &mut Manifest,
+    ) {
+        let names: BTreeSet<&String> = names.iter().to_set();
+        // Only a complete read shows that a group is gone.
+        if offsets.is_complete() {
+            for (_, topic) in manifest.topics.iter_mut().filter(|(name, _)| names.contains(name)) {
+                topic.groups.retain(|group, _| !matches_any(patterns, group));
+                topic.share_groups.retain(|group, _| !matches_any(patterns, group));
+            }
+        }
+        let offsets = offsets.report_to(&mut self.shortfalls);
         for (group, committed) in &offsets.groups {
             for ((name, partition), committed) in committed {
                 let Some(topic) = manifest.topics.get_mut(name).filter(|_| names.contains(name)) else { continue };
@@ -145,31 +183,16 @@ impl Snapshot {
         }
     }
 
-    async fn add_ranges(&mut self, cluster: &Cluster, partitions: &[At], manifest: &mut Manifest) -> Result<()> {
-        let extents =
-            Extents::take(Leaders::All(cluster), partitions, Isolation::ReadCommitted, TRANSACTION_WAIT).await?;
-        let unknown =
-            Omission::unreachable(extents.iter().filter_map(|(at, found)| Some((at.clone(), found.err()?.into()))));
-        self.unreachable = extents.iter().filter(|(_, found)| found.is_err()).map(|(at, _)| at.0.clone()).to_set();
-        self.omissions.extend(unknown.iter().map(Omission::to_string));
+    fn add_ranges(&mut self, extents: &Extents, manifest: &mut Manifest) {
         for (at, Extent { start, end, .. }) in extents.known() {
             let Some(stored) = manifest.partition_mut(at) else { continue };
             if self.new_partitions.contains(at) {
                 stored.next_offset = start;
             } else {
-                self.positions
-                    .insert(at.clone(), stored.position.unwrap_or(Position::without_epoch(stored.next_offset)));
+                self.positions.insert(at.clone(), position_of(stored));
             }
             self.ranges.push((at.clone(), stored.next_offset..end.max(stored.next_offset)));
         }
-        let truncations = find_truncations(cluster, &self.positions).await?;
-        if let Some((topic, _)) = truncations.keys().next() {
-            return Err(diverged(topic, format!("{} after the last backup", describe_truncations(&truncations))));
-        }
-        for held in Omission::held_back(extents.held_back()) {
-            self.warnings.push(format!("{}, which a later run will back up; {}", held.fact(), held.hint()));
-        }
-        Ok(())
     }
 
     async fn add_acls(&mut self, cluster: &Cluster, manifest: &mut Manifest) -> Result<()> {
@@ -177,15 +200,82 @@ impl Snapshot {
             Ok(found) => manifest.acls = Some(found.into_iter().map(Into::into).collect()),
             Err(OpsError::Client(e)) if e.code() == Some(ErrorCode::SecurityDisabled) => {}
             Err(OpsError::Client(e)) if !e.is_unreachable() => {
-                self.omissions.push(format!("{e} (--no-acls leaves them out)"));
+                self.shortfalls.push(Shortfall::new(Part::Acls, e.to_string(), "--no-acls leaves the ACLs out"));
             }
             Err(e) => return Err(e),
         }
         Ok(())
     }
+
+    async fn add_schemas(&mut self, registry: &RegistryClient, manifest: &mut Manifest) -> Result<(), BackupError> {
+        let export = async { logbus_registry::backup::export(registry, registry.subjects(true).await?).await };
+        let mut schemas = match export.await {
+            Err(error) if error.is_unavailable() => {
+                let hint = "run the command again when the Schema Registry is back";
+                self.shortfalls.push(Shortfall::new(Part::Schemas, format!("cannot read the schemas: {error}"), hint));
+                return Ok(());
+            }
+            schemas => schemas?,
+        };
+        if let Some(Err(id)) = manifest.schemas.as_ref().map(|earlier| schemas.keep_earlier(earlier)) {
+            let message = format!("the Schema Registry now has another schema with ID {id} than the backup");
+            let hint = "check the registry's URL; if it was replaced, keep this backup and start a new one in another \
+                        directory";
+            return Err(OpsError::blocked(message, hint).into());
+        }
+        manifest.schemas = Some(schemas);
+        Ok(())
+    }
 }
 
-fn diverged(topic: &str, message: String) -> OpsError {
-    let hint = format!("keep this backup and start a new one in another directory, or add --exclude {topic}");
-    OpsError::blocked(message, hint)
+fn matches_any(patterns: &[String], name: &str) -> bool {
+    patterns.iter().any(|pattern| glob_matches(pattern, name))
+}
+
+fn id_of(topic: &DescribedTopic) -> Option<String> {
+    (!topic.id.is_zero()).then(|| topic.id.to_string())
+}
+
+fn position_of(stored: &Partition) -> Position {
+    stored.position.unwrap_or(Position::without_epoch(stored.next_offset))
+}
+
+/// Returns the offsets that the run can read. An open transaction that hides only its own records leaves nothing out.
+async fn read_extents(cluster: &Cluster, topics: &[DescribedTopic]) -> Result<Partial<Extents>> {
+    let partitions = topics.iter().flat_map(|topic| topic.partitions.iter().map(|p| (topic.name.clone(), p.partition)));
+    let partitions: Vec<At> = partitions.collect();
+    let extents = Extents::take(Leaders::All(cluster), &partitions, Isolation::ReadCommitted, TRANSACTION_WAIT).await?;
+    let mut held_back = Vec::new();
+    for (at, offsets) in extents.held_back() {
+        if hides_committed_records(cluster, at, &offsets).await {
+            held_back.push((at, offsets));
+        }
+    }
+    let unknown = extents.iter().filter_map(|(at, found)| Some((at.clone(), found.err()?.into())));
+    let omissions = [Omission::unreachable(unknown), Omission::held_back(held_back.into_iter())].concat();
+    Ok(Partial::new(extents, omissions.iter().map(Omission::shortfall).collect()))
+}
+
+/// Returns the topics whose logs do not continue what the backup has, each with the cause.
+async fn find_replaced(
+    cluster: &Cluster,
+    topics: &[DescribedTopic],
+    extents: &Extents,
+    manifest: &Manifest,
+) -> Result<BTreeMap<String, String>> {
+    let (mut replaced, mut positions) = (BTreeMap::new(), BTreeMap::new());
+    for topic in topics {
+        let name = &topic.name;
+        let Some(stored) = manifest.topics.get(name) else { continue };
+        if (stored.id.is_some() && stored.id != id_of(topic)) || stored.partitions.len() > topic.partitions.len() {
+            replaced.insert(name.clone(), format!("topic {name} was deleted and recreated"));
+            continue;
+        }
+        let all = (0..).zip(&stored.partitions).map(|(index, stored)| ((name.clone(), index), position_of(stored)));
+        positions.extend(all.filter(|(at, _)| extents.of(at).is_ok()));
+    }
+    for (at, end) in find_truncations(cluster, &positions).await? {
+        replaced.entry(at.0.clone()).or_insert_with(|| describe_truncations(&BTreeMap::from([(at, end)])));
+    }
+    Ok(replaced)
 }

@@ -130,6 +130,6 @@ fn a_directory_that_is_in_use_or_has_other_files_is_not_written_to() {
 fn a_manifest_may_have_a_byte_order_mark_and_crlf_but_not_a_newer_format() {
     let json = Manifest::default().encode().unwrap();
     assert!(Manifest::decode("m", format!("\u{feff}{}", json.replace('\n', "\r\n")).as_bytes()).is_ok());
-    let error = Manifest::decode("m", br#"{"format": 3}"#).unwrap_err();
-    assert!(error.to_string().starts_with("m has backup format 3"), "{error}");
+    let error = Manifest::decode("m", br#"{"format": 4}"#).unwrap_err();
+    assert!(error.to_string().starts_with("m has backup format 4"), "{error}");
 }

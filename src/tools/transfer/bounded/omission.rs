@@ -7,6 +7,7 @@ use std::ops::Range;
 use logbus_client::{At, READ_HINT, is_unreadable_log};
 use logbus_model::format::grouped;
 use logbus_model::{ErrorCode, SuggestedCommand, plural};
+use logbus_shortfall::{Part, Shortfall};
 
 /// Maximum number of partitions that a message lists.
 const MAX_LISTED: usize = 10;
@@ -144,6 +145,15 @@ impl Omission {
                 count.map_or("some".to_owned(), grouped)
             ),
         }
+    }
+
+    /// Returns it as a shortfall of a result that should have every record.
+    pub fn shortfall(&self) -> Shortfall {
+        let (Omission::HeldBack(topic, _)
+        | Omission::Deleted(topic, _)
+        | Omission::Unreachable(topic, ..)
+        | Omission::Uncompared(topic, _)) = self;
+        Shortfall::new(Part::Records, self.fact(), self.hint()).in_topic(topic)
     }
 
     /// Returns the command that shows more.

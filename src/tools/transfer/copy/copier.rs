@@ -109,6 +109,8 @@ pub struct Copier {
     bounds: BTreeMap<i32, i64>,
     recovery: Option<Recovery>,
     counts: Counts,
+    /// The number of records that a redrive has sent to each topic.
+    redriven: BTreeMap<String, u64>,
     /// Whether a checkpoint of an earlier run was found, once the copier has been opened.
     is_resumed: Option<bool>,
     remarks: Remarks,
@@ -140,6 +142,7 @@ impl Copier {
             bounds: BTreeMap::new(),
             recovery: None,
             counts: Counts::default(),
+            redriven: BTreeMap::new(),
             is_resumed: None,
             remarks: Remarks::default(),
             framing_sample: FramingSample::default(),
@@ -161,6 +164,11 @@ impl Copier {
     /// Returns the counts since the copier was created.
     pub const fn counts(&self) -> Counts {
         self.counts
+    }
+
+    /// Returns the number of records that a redrive has sent to each topic.
+    pub const fn redriven(&self) -> &BTreeMap<String, u64> {
+        &self.redriven
     }
 
     /// Returns whether the copy continues an earlier run.

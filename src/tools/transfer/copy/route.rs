@@ -33,9 +33,9 @@ impl Route {
     }
 }
 
+/// Returns the last value of a header. A record that has failed twice has one from each failure.
 fn header<'a>(record: &Record<'a>, name: &str) -> Option<&'a [u8]> {
-    let mut headers = record.headers;
-    headers.find(|header| header.key == name.as_bytes())?.value
+    record.headers.filter(|header| header.key == name.as_bytes()).last()?.value
 }
 
 /// Returns the first of these headers that names a topic, and that topic.

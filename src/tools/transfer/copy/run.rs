@@ -6,12 +6,14 @@ use std::time::{Duration, Instant};
 
 use super::copier::{Copier, Flow, Remarks};
 use super::job::{CopyProgress, Job, Options, Report, Until};
+use super::state::Resume;
 use super::translate::Copied;
 use crate::bounded::{Extents, Leaders, Omission, TRANSACTION_WAIT};
 use crate::transfer::TransferError;
 use logbus_client::{At, Isolation, LocalBoxFuture};
 use logbus_model::CollectRows as _;
 use logbus_ops::{OpsError, Result};
+use logbus_shortfall::{Part, Shortfall};
 use logbus_wire::compression::Codec;
 
 /// Time between two looks at the end offsets of a source that has no new records.
@@ -31,6 +33,8 @@ pub struct Outcome {
     pub remarks: Remarks,
     /// The new offsets.
     pub copied: Copied,
+    /// The number of records that a redrive has sent to each topic.
+    pub redriven: BTreeMap<String, u64>,
 }
 
 /// Copies until the last stable offsets are reached or `stop` is set. All sent records are acknowledged and checkpointed before
@@ -120,7 +124,21 @@ impl Outcome {
             next: copier.resume_offsets(),
             took_ms: u64::try_from(started.elapsed().as_millis()).unwrap_or(u64::MAX),
         };
-        Outcome { report, held_back: Vec::new(), remarks: copier.take_remarks(), copied: copier.copied() }
+        let (remarks, redriven) = (copier.take_remarks(), copier.redriven().clone());
+        Outcome { report, held_back: Vec::new(), remarks, copied: copier.copied(), redriven }
+    }
+
+    /// Returns what the copy lacks.
+    #[doc(hidden)]
+    pub fn shortfalls(&self) -> Vec<Shortfall> {
+        let hint = "later runs continue from here; --verify compares the two";
+        let gap = |fact: &String| Shortfall::new(Part::Records, fact, hint).in_topic(&self.report.from);
+        let next = match self.copied.job.resume {
+            Resume::No if !self.copied.job.dry_run => "without --state or --group, another run starts over",
+            _ => "run the command again when it has ended",
+        };
+        let held = |held: &Omission| Shortfall { hint: format!("{}; {next}", held.hint()), ..held.shortfall() };
+        self.remarks.gaps.iter().map(gap).chain(self.held_back.iter().map(held)).collect()
     }
 }
 

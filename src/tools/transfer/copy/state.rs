@@ -18,6 +18,8 @@ use logbus_ops::{OpsError, Result};
 
 /// Value of the `kind` field that identifies a state file.
 const KIND: &str = "logbus-copy";
+/// The destination of a redrive within one cluster. It has no ID, so that it still holds after a move to another one.
+pub(super) const SAME_CLUSTER: &str = "same";
 /// Maximum size of the offset metadata, slightly below Kafka's default `offset.metadata.max.bytes`.
 const MAX_METADATA_BYTES: usize = 4_000;
 /// Part of the offset metadata that completed ranges may use. The rest is reserved for the destination's end offsets.
@@ -79,6 +81,8 @@ pub(super) struct Checkpoint {
     pub(super) foreign: BTreeMap<i32, ForeignRecords>,
     /// Whether a standby may have missed tombstones, which the last copy before a cutover must still report.
     pub(super) may_keep_deleted_keys: bool,
+    /// The cluster to which a redrive sends: [`SAME_CLUSTER`], or the ID of another. Release 3ffcc1b1 did not save it.
+    pub(super) redrives_to: Option<String>,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -114,6 +118,8 @@ struct StateFile {
     foreign: BTreeMap<i32, ForeignRecords>,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     may_keep_deleted_keys: bool,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    redrives_to: Option<String>,
 }
 
 /// The metadata that a group commits with the offset of a partition.
@@ -144,6 +150,8 @@ pub(super) struct OffsetMetadata {
     pub(super) foreign: Option<ForeignRecords>,
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub(super) may_keep_deleted_keys: bool,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) redrives_to: Option<String>,
     /// Whether a copy or a restore has brought it from another topic.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub(super) translated: bool,
@@ -161,6 +169,14 @@ impl OffsetMetadata {
 }
 
 impl Resume {
+    fn name(&self) -> String {
+        match self {
+            Resume::No => "the progress".to_owned(),
+            Resume::File(path) => path.display().to_string(),
+            Resume::Group(group) => format!("group {group}"),
+        }
+    }
+
     /// Returns whether the checkpoint has space for one more range of completed offsets.
     pub(super) fn has_space(&self, done: &CompletedOffsets) -> bool {
         let mut beyond = done.run_lengths();
@@ -206,6 +222,7 @@ impl Checkpoint {
                 caught_up_ms: self.caught_up_ms,
                 foreign: self.foreign.get(&partition).copied(),
                 may_keep_deleted_keys: self.may_keep_deleted_keys,
+                redrives_to: self.redrives_to.clone(),
                 translated: false,
             };
             while let Some(next) = ends.next_if(|next| note.has_space_for(next)) {
@@ -241,14 +258,22 @@ impl Checkpoint {
             Some((saved, now)) if saved.topic != now.topic => format!("to topic {}", saved.topic),
             _ => return Ok(()),
         };
-        let store = match resume {
-            Resume::No => "the progress".to_owned(),
-            Resume::File(path) => path.display().to_string(),
-            Resume::Group(group) => format!("group {group}"),
+        Err(OpsError::blocked(
+            format!("cannot resume: {} belongs to a copy of {} {other}", resume.name(), source.topic),
+            "use another --state or --group for this copy",
+        ))
+    }
+
+    /// Notes the cluster to which a redrive sends. Fails if earlier runs have sent its records to another one.
+    pub(super) fn redrive_to(&mut self, resume: &Resume, cluster: String) -> Result<()> {
+        let earlier = match self.redrives_to.replace(cluster.clone()).filter(|earlier| *earlier != cluster) {
+            None => return Ok(()),
+            Some(earlier) if earlier == SAME_CLUSTER => "within the source cluster".to_owned(),
+            Some(earlier) => format!("to cluster {earlier}"),
         };
         Err(OpsError::blocked(
-            format!("cannot resume: {store} belongs to a copy of {} {other}", source.topic),
-            "use another --state or --group for this copy",
+            format!("cannot resume: {} belongs to a redrive {earlier}", resume.name()),
+            "give this destination its own --group or --state, with which it starts at the first record",
         ))
     }
 
@@ -318,6 +343,7 @@ pub(super) async fn load(resume: &Resume, cluster: &Cluster, from: &str) -> Resu
                     state.may_keep_deleted_keys |= note.may_keep_deleted_keys;
                     state.id = if note.id.is_empty() { state.id } else { note.id };
                     state.since = note.since.or(state.since);
+                    state.redrives_to = note.redrives_to.or(state.redrives_to);
                     (state.filter, state.caught_up_ms) =
                         (note.filter.or(state.filter), note.caught_up_ms.max(state.caught_up_ms));
                     state.destination = match (state.destination, note.destination) {
@@ -370,6 +396,7 @@ fn load_file(path: &Path, from: &str) -> Result<Option<Checkpoint>> {
         caught_up_ms: file.caught_up_ms,
         foreign: file.foreign,
         may_keep_deleted_keys: file.may_keep_deleted_keys,
+        redrives_to: file.redrives_to,
     }))
 }
 
@@ -402,6 +429,7 @@ pub(super) async fn save(resume: &Resume, cluster: &Cluster, from: &str, state: 
                 caught_up_ms: state.caught_up_ms,
                 foreign: state.foreign.clone(),
                 may_keep_deleted_keys: state.may_keep_deleted_keys,
+                redrives_to: state.redrives_to.clone(),
             };
             let text = serde_json::to_string(&file).unwrap_or_default();
             replace_file(path, text.as_bytes(), FileClass::Durable)
@@ -453,6 +481,7 @@ mod tests {
             caught_up_ms: Some(2),
             foreign: BTreeMap::from([(0, ForeignRecords::before(3))]),
             may_keep_deleted_keys: true,
+            redrives_to: Some(SAME_CLUSTER.into()),
         };
         let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
         runtime.block_on(async {

@@ -33,6 +33,8 @@ pub struct TopicPair {
     pub partitions: usize,
     /// The configs of the source, if they could be read.
     pub configs: Option<SourceConfigs>,
+    /// The `min.insync.replicas` of the source, if it could be read.
+    pub min_isr: Option<usize>,
     /// The partition count of the destination, if it exists.
     pub destination_partitions: Option<usize>,
     /// Its effective configs, which are empty if they could not be read.
@@ -123,6 +125,7 @@ fn describe_pairs_boxed<'f>(job: &'f Job, pairs: &'f [(String, String)]) -> BoxF
                 to: to.clone(),
                 partitions: source.partitions.len(),
                 configs: (!source.configs.is_empty()).then(|| SourceConfigs::of(source)),
+                min_isr: source.config("min.insync.replicas").and_then(|value| value.parse().ok()),
                 destination_partitions: destination.map(|topic| topic.partitions.len()),
                 destination_configs: destination.map(preflight::effective).unwrap_or_default(),
             })

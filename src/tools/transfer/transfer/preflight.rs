@@ -68,6 +68,20 @@ impl SourceConfigs {
         configs.extend(needed.map(|(name, value)| (name.clone(), value.clone())));
         (configs, unknown)
     }
+
+    /// Returns the configs to set on a standby that has these effective ones. A limit is only ever raised, and the
+    /// configs that depend on the destination's brokers and its bucket stay.
+    pub fn for_standby(&self, destination: &Configs) -> Configs {
+        let source = self.effective();
+        let is_wanted = |(name, value): &(&String, &String)| {
+            if RECORD_CONFIGS.contains(&name.as_str()) {
+                return keeps_less(name, &source, destination);
+            }
+            let is_local = ["min.insync.", "remote.", "local."].iter().any(|prefix| name.starts_with(prefix));
+            !is_local && destination.get(*name).is_some_and(|current| current != *value)
+        };
+        source.iter().filter(is_wanted).map(|(name, value)| (name.clone(), value.clone())).to_map()
+    }
 }
 
 /// Returns all effective configs of a described topic.
@@ -143,7 +157,7 @@ impl Risk {
     pub fn with_command(&self, topic: &str) -> String {
         let (name, value) = &self.remedy;
         let command = SuggestedCommand::new("configs set").option("--topic", topic).arg(format!("{name}={value}"));
-        format!("{}; `{command}` avoids that", self.fact)
+        format!("{}; `{command}` in that cluster avoids that", self.fact)
     }
 }
 
@@ -284,6 +298,24 @@ mod tests {
             let expected = (configs(&format!("{expected} segment.ms=5")), vec!["removed".to_owned()]);
             assert_eq!(source.for_destination(&with_defaults("segment.ms=1")), expected, "{inherited}");
             assert_eq!(source.for_destination(&Configs::new()), (source.overrides.clone(), Vec::new()));
+        }
+    }
+
+    #[test]
+    fn a_standby_follows_its_source_but_lowers_no_limit() {
+        for (overrides, destination, expected) in [
+            ("retention.ms=900", "", "retention.ms=900"),
+            ("", "retention.ms=5", "retention.ms=100"),
+            ("retention.ms=5 max.message.bytes=5", "", ""),
+            ("cleanup.policy=compact segment.ms=5", "segment.ms=1", "cleanup.policy=compact segment.ms=5"),
+            (
+                "min.insync.replicas=2 remote.storage.enable=false",
+                "min.insync.replicas=1 remote.storage.enable=true",
+                "",
+            ),
+        ] {
+            let source = SourceConfigs { overrides: configs(overrides), inherited: with_defaults("") };
+            assert_eq!(source.for_standby(&with_defaults(destination)), configs(expected), "{overrides}");
         }
     }
 

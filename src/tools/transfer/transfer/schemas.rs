@@ -9,10 +9,12 @@ mod subjects;
 use std::collections::hash_map::Entry;
 use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use bytes::Bytes;
 use tokio::sync::Mutex;
 
+pub(crate) use self::subjects::is_subject_of;
 use super::TransferError;
 use crate::fetch::{Batch, batch_error};
 use logbus_client::At;
@@ -48,6 +50,7 @@ pub struct SchemaTransfer {
     on_conflict: IdConflict,
     /// Whether to leave the destination unchanged, and only note what it lacks.
     is_dry_run: bool,
+    only_adds: AtomicBool,
     state: Mutex<State>,
 }
 
@@ -110,6 +113,11 @@ fn frame<'a>(record: &Record<'a>, part: Part) -> Option<(&'a [u8], Frame<'a>, bo
     Some((data, Frame::find(data, header)?, is_in_header))
 }
 
+/// Returns what may be the schema IDs of a record's key and value.
+pub(crate) fn schema_ids(record: &Record<'_>) -> [Option<SchemaId>; 2] {
+    PARTS.map(|part| frame(record, part).map(|(_, frame, _)| frame.id))
+}
+
 /// Returns whether a record probably has a schema ID.
 pub(crate) fn looks_framed(record: &Record<'_>) -> bool {
     // Read as a frame, a long that holds a time has a large ID.
@@ -135,7 +143,23 @@ impl SchemaTransfer {
         on_conflict: IdConflict,
         is_dry_run: bool,
     ) -> SchemaTransfer {
-        SchemaTransfer { source, destination, on_conflict, is_dry_run, state: Mutex::default() }
+        SchemaTransfer {
+            source,
+            destination,
+            on_conflict,
+            is_dry_run,
+            only_adds: AtomicBool::new(false),
+            state: Mutex::default(),
+        }
+    }
+
+    /// Makes it add versions only, and change no setting. The destination is in use, so its settings are the newer ones.
+    pub fn only_add(&self) {
+        self.only_adds.store(true, Ordering::Relaxed);
+    }
+
+    fn only_adds(&self) -> bool {
+        self.only_adds.load(Ordering::Relaxed)
     }
 
     /// Returns whether records may get other IDs.

@@ -226,6 +226,8 @@ pub(crate) const TABLE: &[Row] = &[
     row("copy", "clicks other", true, &[("clicks nothing", "nothing: "), ("nothing clicks", "nothing: ")]),
     row("redrive", "clicks", true, &[("nothing", "nothing: ")]),
     row("failover", "clicks", true, &[("nothing", "no topic in the cluster matches nothing")]),
+    row("recover", "clicks other --state /dev/null/state", true, &[]),
+    row("failback", "", true, &[]),
     row("groups lag", "", true, &[("nobody", "cannot describe group nobody: ")]),
     row("groups list", "", true, &[]),
     row("groups describe", "readers", true, &[("nobody", "cannot describe group nobody: ")]),

@@ -6,11 +6,12 @@ use super::{Site, Transaction, sites, sites_of, values};
 use crate::support::harness::{Broker, free_port, wait_until};
 use crate::support::http::request;
 
-const STANDBY: &str = "copy * * @TO --state s --create-topics --translate-offsets --follow --sync-interval 200ms";
+pub(super) const STANDBY: &str =
+    "copy * * @TO --state s --create-topics --translate-offsets --follow --sync-interval 200ms";
 const LAST_COPY: &str = "copy * * @TO --state s --create-topics --translate-offsets";
 
 /// Runs a standby until it has synced ten records and a group that has read them.
-fn with_stopped_standby() -> (Site, Site) {
+pub(super) fn with_stopped_standby() -> (Site, Site) {
     let (source, destination) = sites([&[], &[]]);
     source.done("topics create t");
     source.fill("t", 0..10);
@@ -21,7 +22,7 @@ fn with_stopped_standby() -> (Site, Site) {
     (source, destination)
 }
 
-fn register(site: &Site, subject: &str, kind: &str) {
+pub(super) fn register(site: &Site, subject: &str, kind: &str) {
     let body = format!(r#"{{"schema":"\"{kind}\""}}"#);
     assert!(request(&site.broker, "POST", &format!("/subjects/{subject}/versions"), &body).json()["id"].is_number());
 }
@@ -32,7 +33,7 @@ fn a_failover_stops_a_standby_and_allows_only_the_missing_records() {
     source.expect(1, "failover --execute", "no standby has written to this cluster");
     source.done("topics create keyed -c cleanup.policy=compact");
     let mut standby = source.spawn(STANDBY);
-    standby.wait(|| destination.run("failover keyed", "").code == 0);
+    standby.wait(|| destination.run("failover keyed t", "").code == 0);
     destination.expect(0, "failover", "Nothing was changed");
     destination.expect(0, "failover --execute", "Fenced the standby of 2 topics");
     source.fill("t", 10..12);
@@ -41,7 +42,7 @@ fn a_failover_stops_a_standby_and_allows_only_the_missing_records() {
     [STANDBY, LAST_COPY].iter().for_each(|line| drop(source.expect(1, line, "the copy is fenced")));
     destination.fill("t", 50..52);
     source.expect(1, "copy t* t* @TO --state lost", "there is no saved progress");
-    source.expect(1, "copy * * @TO --state s", "keyed is compacted and has failed over");
+    source.expect(0, "copy * * @TO --state s", "does what `logbus recover --execute` does");
     assert_eq!(destination.values("t", 0), [values(0..10), values(50..52), values(10..12)].concat());
 }
 

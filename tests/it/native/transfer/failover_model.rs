@@ -24,7 +24,10 @@ const SUBJECTS: [(&str, &str); 2] = [("home", "home-value"), ("abroad", ":.eu:ab
 /// `events` and `dead` are read. A named query fills `results`, and a redrive fills `retried`.
 const TOPICS: [&str; 6] = ["events", "results", "dead", "retried", "home", "abroad"];
 const GROUPS: [&str; 2] = ["batch", "member"];
-const KINDS: [&str; 14] = [
+const KINDS: [&str; 17] = [
+    "expired",
+    "config",
+    "second destination",
     "batch",
     "member",
     "abort",
@@ -186,6 +189,28 @@ impl Model {
         self.note("redrive");
     }
 
+    /// Tries to send dead letters to the other cluster too, which must not use them up.
+    fn redrive_elsewhere(&mut self) {
+        self.redrive("");
+        self.produce();
+        let ran = self.active.run("redrive dead @TO", "");
+        self.check(ran.code == 1 && ran.err.contains("belongs to a redrive"), &ran.err);
+        self.note("second destination");
+    }
+
+    /// Raises a retention while no standby runs.
+    fn change_config(&mut self) {
+        self.standby = None;
+        let retention_ms = (1_000_000_000 + u64::from(self.numbers().start)).to_string();
+        self.active.done(&format!("configs set --topic events retention.ms={retention_ms}"));
+        self.catch_up();
+        self.check(
+            wait_until(|| self.passive.config("events", "retention.ms") == retention_ms),
+            "the retention differs",
+        );
+        self.note("config");
+    }
+
     /// Runs the named query until it has committed the end of its input.
     fn query(&mut self) {
         let Some((last, _)) = log(&self.active, "events").pop() else { return };
@@ -331,6 +356,11 @@ impl Model {
         self.produce();
         (0..self.below(4)).for_each(|_| self.work());
 
+        if is_fenced && self.below(2) == 0 {
+            // This has the effect of offsets.retention.minutes.
+            self.active.done("groups delete logbus-standby --execute");
+            self.note("expired");
+        }
         let (before, ends) = (values(&self.active, "events"), values(&self.passive, "events").len());
         let mut returned = survivor.unwrap_or_else(|| self.start_standby(&self.passive));
         self.note("returned");
@@ -344,9 +374,11 @@ impl Model {
         self.story.push(returned.err());
         drop(returned);
         if self.below(2) == 0 {
-            let mut ran = self.passive.run(&self.copy(""), "");
+            let recover = format!("recover @TO @SCHEMAS --state s{} --execute", self.generation);
+            let line = if is_fenced { recover } else { self.copy("") };
+            let mut ran = self.passive.run(&line, "");
             if ran.err.contains("retried-0 already has the next record") {
-                ran = self.passive.run(&self.copy(" --accept-gaps"), "");
+                ran = self.passive.run(&format!("{line} --accept-gaps"), "");
             }
             let has_all = |topic: &&str| {
                 BTreeSet::from_iter(values(&self.active, topic))
@@ -377,6 +409,8 @@ impl Model {
             3 => self.check_with_hidden_resource(),
             4 => self.cut_over(),
             5 | 6 => self.fail_over(),
+            7 => self.change_config(),
+            8 => self.redrive_elsewhere(),
             _ => self.work(),
         }
     }

@@ -69,7 +69,10 @@ impl Model {
         match self.tool {
             Tool::Copy(store) => vec![format!("copy t t @TO --create-topics --translate-offsets {store}")],
             Tool::Backup => {
-                vec![format!("backup create b{}", self.backup), format!("backup restore b{} --execute", self.backup)]
+                vec![
+                    format!("backup create b{}", self.backup),
+                    format!("backup restore b{} --topic t --execute", self.backup),
+                ]
             }
         }
     }
@@ -91,7 +94,7 @@ impl Model {
                 self.produce(0, Codec::None, 0);
                 if self.below(3) == 0 {
                     let ran = self.source.run(&self.lines()[0], "");
-                    let is_named = ran.err.contains("holds back") && (ran.code == 4 || self.tool == Tool::Backup);
+                    let is_named = ran.err.contains("holds back") && ran.code == 4;
                     assert!(
                         is_named || self.faults.iter().any(|fault| ran.err.contains(fault)),
                         "{}{:#?}",
@@ -137,6 +140,7 @@ impl Model {
                 self.logs[0].truncate(length);
                 (0..self.below(3)).for_each(|_| self.produce(0, Codec::None, 0));
                 self.faults.extend(["was truncated", "an election removed"]);
+                self.restore_anew();
             }
             10 if self.below(2) == 0 => {
                 self.source.recreate("t", self.logs.len());
@@ -144,6 +148,7 @@ impl Model {
                 self.deleted.fill(0);
                 (0..self.below(3)).for_each(|_| self.produce_any());
                 self.faults.extend(["deleted and recreated", "no saved progress"]);
+                self.restore_anew();
             }
             10 if self.destination.run("topics delete t --yes", "").code == 0 => {
                 self.destination.client().create("t", self.logs.len() as i32, &[]);
@@ -179,6 +184,14 @@ impl Model {
         let err = wait_for_output(&running.err);
         if PASSING_GAPS.iter().any(|gap| err.contains(gap)) {
             self.start_over();
+        }
+    }
+
+    /// A backup follows a new log in the same directory, so only the earlier restore has to go.
+    fn restore_anew(&mut self) {
+        if self.tool == Tool::Backup {
+            self.destination.run("topics delete t --yes", "");
+            self.excused.fill(usize::MAX);
         }
     }
 

@@ -33,7 +33,7 @@ fn a_copy_starts_over_after_a_rehearsal_and_refuses_any_other_destination() {
 }
 
 #[test]
-fn a_log_that_was_truncated_and_has_grown_again_stops_a_copy_and_a_backup() {
+fn a_log_that_was_truncated_and_has_grown_again_is_noticed_by_a_copy_and_a_backup() {
     let (mut source, destination) = sites([&[], &[]]);
     source.done("topics create t");
     source.fill("t", 0..10);
@@ -47,7 +47,9 @@ fn a_log_that_was_truncated_and_has_grown_again_stops_a_copy_and_a_backup() {
 
     source.lose_later_records("t", &snapshot);
     source.fill("t", 100..115);
-    lines.iter().for_each(|line| drop(source.expect(1, line, "t-0 was truncated to offset 10")));
+    for (line, code) in lines.iter().zip([1, 1, 0]) {
+        source.expect(code, line, "t-0 was truncated to offset 10");
+    }
     source.expect(4, &format!("{} --accept-gaps", lines[0]), "t-0 was truncated to offset 10");
     assert_eq!(destination.values("t", 0), [values(0..20), values(100..115)].concat());
     source.done(lines[0]);

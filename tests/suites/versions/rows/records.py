@@ -88,6 +88,14 @@ def failover(c: Check) -> None:
     c.matches(c.run(f"failover {topic}", exit=4, cluster_acl=True).text, "Nothing was changed")
 
 
+@row("recover", "failback", access=Access.WRITE)
+def recover_and_fail_back(c: Check) -> None:
+    """Both refuse topics that have not failed over."""
+    topic, other = c.new_topic(), c.new_topic()
+    c.matches(c.run(f"recover {topic} {other} --state progress", exit=1).text, "has not failed over")
+    c.run("failback", exit=1)
+
+
 @row("redrive", access=Access.WRITE)
 def redrive(c: Check) -> None:
     origin, dead_letters = c.new_topic(), c.new_topic()
@@ -105,7 +113,8 @@ def back_up_and_restore(c: Check) -> None:
         c.new_name(),
     )
     c.oracle.commit(group, topic, [2])
-    report = c.json(f"backup create nightly --topic {topic} --no-schemas", warns=True)
+    own = f"--group {group} --no-acls" if c.limited else ""
+    report = c.json(f"backup create nightly --topic {topic} --no-schemas {own}", warns=True)
     warnings = [warning for warning in report["warnings"] if "share groups" not in warning]
     c.equal([warning for warning in warnings if not (c.limited and "ACL" in warning)], [], "warnings")
     c.equal(report["acls"] is None, c.limited, "unknown ACLs:")

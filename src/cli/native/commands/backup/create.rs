@@ -16,9 +16,9 @@ use crate::output::{Output, print_out};
 use crate::progress::PercentBar;
 use crate::style::Style;
 use crate::table::Table;
-use crate::{display, note};
+use crate::{display, note, partial_result};
 use logbus_model::plural;
-use logbus_transfer::backup::{self, CreateOptions, CreateReport, Destination, Location};
+use logbus_transfer::backup::{self, CreateOptions, CreateReport, Target};
 
 /// Back up topics with their configs, group offsets, ACLs and schemas
 #[derive(Debug, clap::Args)]
@@ -42,6 +42,10 @@ pub struct Args {
     path: PathBuf,
     #[command(flatten)]
     contents: Contents,
+    /// Only the offsets of these groups, as names or patterns
+    #[arg(short, long = "group", value_name = "PATTERN,…", value_delimiter = ',', default_value = "*")]
+    #[arg(conflicts_with = "no_groups")]
+    groups: Vec<String>,
     /// Maximum bytes per second, such as 50MB
     #[arg(long, value_name = "RATE", value_parser = crate::commands::partitions::execute::parse_rate)]
     byte_rate: Option<u64>,
@@ -53,11 +57,6 @@ pub struct Args {
     connect: ConnectionArgs,
     #[command(flatten)]
     output: Output,
-}
-
-enum Target {
-    Place(Location),
-    Stream(File),
 }
 
 impl Args {
@@ -75,12 +74,7 @@ impl Args {
         let backup = async {
             let (stop, bar) = (stop_on_interrupt(), PercentBar::new("backing up"));
             let on_progress = &mut |done, total| bar.show(done, total);
-            match target {
-                Target::Place(location) => backup::create_at(&cluster, location, &options, &stop, on_progress).await,
-                Target::Stream(out) => {
-                    backup::create(&cluster, Destination::Stream(out), &options, &stop, on_progress).await
-                }
-            }
+            backup::create_at(&cluster, target, &options, &self.groups, &stop, on_progress).await
         };
         self.show(&with_io_thread(|runtime| runtime.block_on(backup))??)
     }
@@ -111,16 +105,14 @@ impl Args {
             print_out(&text)?;
         }
         note::warn(&report.warnings);
-        if report.complete && report.omissions.is_empty() {
-            return Ok(Exit::Done);
+        if report.complete || !report.shortfalls.is_empty() {
+            return Ok(partial_result::report("the backup is incomplete", &report.shortfalls));
         }
-        let message = if report.complete { "the backup has gaps" } else { "the backup is incomplete" };
-        let hint = match (report.complete, self.is_stream()) {
-            (true, _) => "everything else was backed up, and can be restored",
-            (false, true) => "run the command again; a stream cannot be resumed",
-            (false, false) => "run the same command again to resume",
+        let hint = match self.is_stream() {
+            true => "run the command again; a stream cannot be resumed",
+            false => "run the same command again to resume",
         };
-        Err(CliError::failed(message).with_details(report.omissions.clone()).with_hint(hint).with_exit(Exit::Partly))
+        Err(CliError::failed("the backup is incomplete").with_hint(hint).with_exit(Exit::Partly))
     }
 }
 

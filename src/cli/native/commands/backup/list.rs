@@ -9,6 +9,7 @@ use crate::style::Style;
 use crate::table::Table;
 use crate::{display, note};
 use logbus_model::plural;
+use logbus_shortfall::{Shortfall, facts};
 use logbus_transfer::backup::{Backup, Manifest, Run, TopicStatus};
 
 /// Show the contents of a backup
@@ -36,6 +37,7 @@ pub(super) struct Summary<'a> {
     subjects: Option<usize>,
     topics: Vec<TopicSummary<'a>>,
     runs: &'a [Run],
+    shortfalls: &'a [Shortfall],
 }
 
 #[derive(Serialize)]
@@ -67,6 +69,7 @@ impl Args {
         }
         note::warn(&backup.manifest().unfinished(&|_| true));
         note::warn(&backup.manifest().warnings(&|_| true));
+        note::warn(&facts(summary.shortfalls));
         Ok(Exit::Done)
     }
 }
@@ -91,6 +94,7 @@ impl Summary<'_> {
             subjects: manifest.schemas.as_ref().map(|schemas| schemas.subjects.len()),
             topics: topics.collect(),
             runs: &manifest.runs,
+            shortfalls: &manifest.shortfalls,
         }
     }
 

@@ -12,12 +12,15 @@ use crate::output::{Output, print_out};
 use crate::progress::PercentBar;
 use crate::style::Style;
 use crate::table::Table;
-use crate::{display, note};
+use crate::{display, note, partial_result};
+use logbus_cli_common::terminal::cell;
 use logbus_client::{Cluster, Topics};
 use logbus_model::plural;
 use logbus_ops::groups::translated::TranslationState;
 use logbus_ops::topic_patterns::Rename;
 use logbus_transfer::backup::{Backup, Restore, RestoreOptions, RestoreReport};
+
+const MAX_REGISTRY_LINES: usize = 10;
 
 /// Restore a backup; shows the plan unless --execute is given
 #[derive(Debug, clap::Args)]
@@ -127,16 +130,12 @@ impl Args {
         }
         if self.output.is_table() && !self.output.is_arranged() {
             let groups = translated::render(&report.groups, self.output.is_wide());
-            print_out(&format!("{groups}{}{}", acl_lines(report, self.output.is_wide()), summary(report)))?;
+            let (acls, registry) =
+                (acl_lines(report, self.output.is_wide()), registry_lines(report, self.output.is_wide()));
+            print_out(&format!("{groups}{acls}{registry}{}", summary(report)))?;
         }
-        let mut exit = translated::report_problems(cluster, &report.groups)?;
-        if !report.missing_results.is_empty() {
-            CliError::failed("a named query or a redrive would skip records")
-                .with_details(report.missing_results.clone())
-                .with_hint("before you start it, move its group back with `logbus groups reset-offsets`")
-                .print();
-            exit = Exit::Partly;
-        }
+        let exit = translated::report_problems(cluster, &report.groups)?
+            .or(partial_result::report("the restore is incomplete", &report.shortfalls));
         // The plan is useful before the consumers are stopped, so active members fail only an explicit --dry-run.
         Ok(if self.execute || self.dry_run { exit } else { Exit::Done })
     }
@@ -173,6 +172,14 @@ fn acl_lines(report: &RestoreReport, wide: bool) -> String {
         ]);
     }
     format!("\n{}", table.render())
+}
+
+fn registry_lines(report: &RestoreReport, wide: bool) -> String {
+    let changes = &report.registry_changes;
+    let shown = if wide { changes.len() } else { changes.len().min(MAX_REGISTRY_LINES) };
+    let more = (shown < changes.len()).then(|| format!("and {} more; -o wide shows all", changes.len() - shown));
+    let lines: String = changes[..shown].iter().chain(&more).map(|line| format!("{}\n", cell(line))).collect();
+    if lines.is_empty() { lines } else { format!("\n{lines}") }
 }
 
 fn summary(report: &RestoreReport) -> String {

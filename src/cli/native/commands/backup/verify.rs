@@ -5,7 +5,7 @@ use super::{Source, failure};
 use crate::error::{CliError, Exit};
 use crate::output::Output;
 use crate::progress::PercentBar;
-use crate::{display, note};
+use crate::{display, note, partial_result};
 use logbus_model::plural;
 use logbus_transfer::backup::{Backup, store_outage};
 
@@ -17,8 +17,8 @@ Examples:
   gunzip < clicks.backup.gz | logbus backup verify -
 
 The exit code is 1 if the backup is damaged, 3 if its store is unreachable,
-4 if it was pruned meanwhile, and 5 if its last run or the backup of a topic
-did not finish.")]
+4 if a run left something out or it was pruned meanwhile, and 5 if its last run
+or the backup of a topic did not finish.")]
 pub struct Args {
     #[command(flatten)]
     source: Source,
@@ -48,10 +48,9 @@ impl Args {
             note!("warning: the cluster deleted {offsets} of topic {name} before they were backed up");
         }
         note::warn(&backup.manifest().warnings(&|_| true));
-        if backup.manifest().is_complete() {
-            return Ok(Exit::Done);
-        }
+        let exit = partial_result::report("the backup is incomplete", &backup.manifest().shortfalls);
         let error = match backup.manifest().unfinished(&|_| true).split_first() {
+            None if backup.manifest().has_last_run_finished() => return Ok(exit),
             Some((message, details)) => CliError::failed(message).with_details(details.to_vec()).with_hint(
                 "run `logbus backup create` again for these topics; if one was deleted or recreated, start a new \
                  backup",

@@ -23,10 +23,7 @@ pub struct Args {
 
 impl Args {
     pub(super) fn run(self) -> Result<Exit, CliError> {
-        self.connect.clone().verify_after(|| self.report())
-    }
-
-    fn report(self) -> Result<Exit, CliError> {
+        // The verdict has its own evidence, and a second look could contradict what was printed.
         let (verdict, blockers) =
             self.connect.run(|cluster| async move { restart::check(&cluster, self.broker).await })?;
         let names = || vec![yes_or_no(&verdict).to_owned()];

@@ -5,18 +5,21 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use super::key;
-use crate::connection::{self, ConnectionArgs, block_on};
+use super::other_cluster::OtherCluster;
+use crate::connection::{ConnectionArgs, block_on};
 use crate::error::CliError;
 use crate::output::Output;
 use crate::{display, note};
-use logbus_client::{ClientConfig, ClientError, Cluster, ProducerConfig, Properties, StartAt, Topics};
+use logbus_client::{ClientConfig, Cluster, ProducerConfig, Properties, StartAt};
 use logbus_java_regex::{JavaRegex, SyntaxError};
 use logbus_mirror::StateLock;
 use logbus_model::TimestampMs;
 use logbus_registry::{RegistryClient, URL_CONFIG};
-use logbus_settings::{Inputs, ProfileChoice, Source};
 use logbus_transfer::copy::{Filter, Job, Options, Partitioning, Resume, Route, Until};
 use logbus_transfer::transfer::{IdConflict, SchemaTransfer};
+
+/// The heading of the options that few copies need.
+pub(super) const TRANSFER: &str = "Transfer";
 
 #[derive(Debug, clap::Args)]
 pub(super) struct Common {
@@ -27,46 +30,46 @@ pub(super) struct Common {
     #[arg(long, value_name = "NAME")]
     to_profile: Option<String>,
     /// Client properties file for the destination cluster
-    #[arg(long, value_name = "FILE")]
+    #[arg(long, value_name = "FILE", help_heading = TRANSFER)]
     to_command_config: Option<PathBuf>,
     /// Read only these partitions
-    #[arg(short, long, value_name = "PARTITION,…", value_delimiter = ',')]
+    #[arg(short, long, value_name = "PARTITION,…", value_delimiter = ',', help_heading = "Filters")]
     partitions: Vec<i32>,
     /// Only records with this key
-    #[arg(long, value_name = "TEXT")]
+    #[arg(long, value_name = "TEXT", help_heading = "Filters")]
     key: Option<String>,
     /// Format in which --key is serialized, such as long or uuid [default: from the profile, or text]
-    #[arg(long, value_name = "FORMAT", requires = "key", conflicts_with = "key_regex")]
+    #[arg(long, value_name = "FORMAT", requires = "key", conflicts_with = "key_regex", help_heading = "Filters")]
     key_format: Option<logbus_records::Format>,
     /// Only records whose key matches
-    #[arg(long, value_name = "REGEX", value_parser = parse_regex)]
+    #[arg(long, value_name = "REGEX", value_parser = parse_regex, help_heading = "Filters")]
     key_regex: Option<(String, JavaRegex)>,
     /// Only records with this header, and with this value if given; may be repeated
-    #[arg(long = "header", value_name = "NAME[=VALUE]")]
+    #[arg(long = "header", value_name = "NAME[=VALUE]", help_heading = "Filters")]
     headers: Vec<String>,
     /// Only records at or after this time, such as 2026-11-22T00:00:00Z, `yesterday 14:00Z` or -1h
-    #[arg(long, value_name = "TIME", allow_hyphen_values = true, value_parser = Since::parse)]
+    #[arg(long, value_name = "TIME", allow_hyphen_values = true, value_parser = Since::parse, help_heading = "Filters")]
     since: Option<Since>,
     /// Only records before this time
-    #[arg(long, value_name = "TIME", allow_hyphen_values = true, value_parser = parse_time)]
+    #[arg(long, value_name = "TIME", allow_hyphen_values = true, value_parser = parse_time, help_heading = "Filters")]
     before: Option<i64>,
     /// Stop after this many records
-    #[arg(short = 'n', long, value_name = "N")]
+    #[arg(short = 'n', long, value_name = "N", help_heading = "Filters")]
     limit: Option<u64>,
     /// Maximum records per second
-    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..), help_heading = TRANSFER)]
     rate: Option<u64>,
     /// Maximum bytes per second, such as 10MB
-    #[arg(long, value_name = "RATE", value_parser = crate::commands::partitions::execute::parse_rate)]
+    #[arg(long, value_name = "RATE", value_parser = crate::commands::partitions::execute::parse_rate, help_heading = TRANSFER)]
     byte_rate: Option<u64>,
     /// Save progress in this file and resume from it
     #[arg(long, value_name = "FILE", conflicts_with = "group")]
     state: Option<PathBuf>,
     /// Commit progress as this consumer group and resume from it
-    #[arg(short, long, value_name = "GROUP")]
+    #[arg(short, long, value_name = "GROUP", help_heading = TRANSFER)]
     group: Option<String>,
     /// Compression codec: none, gzip, snappy, lz4 or zstd [default: that of the source]
-    #[arg(short = 'z', long, value_name = "CODEC")]
+    #[arg(short = 'z', long, value_name = "CODEC", help_heading = TRANSFER)]
     compression: Option<String>,
     /// Schema Registry of the source [env: LOGBUS_SCHEMA_REGISTRY] [default: from the profile]
     #[arg(long, value_name = "URL", help_heading = "Schemas")]
@@ -138,64 +141,13 @@ impl Common {
 
     /// Returns the destination cluster and its properties.
     fn destination(&self, source: &ClientConfig, properties: &Properties) -> Result<(Cluster, Properties), CliError> {
-        let is_named = self.to_profile.is_some() || self.to_command_config.is_some();
-        let (mut config, own) = match &self.to_bootstrap_server {
-            _ if is_named => {
-                let (mut config, own) = self.named_destination()?;
-                // A file must not lift the guards that the source's profile has on the same cluster.
-                let is_guarded = source.guard != source.guard.without_profile();
-                if self.to_profile.is_none() && is_guarded && may_be_same_cluster(source, &config)? {
-                    let mut guards = own.clone();
-                    logbus_settings::add_guards(&mut guards, properties);
-                    config.guard = logbus_client::Guard::from_properties(&guards.resolved()?)?;
-                }
-                (config, own)
-            }
-            None => (source.clone(), properties.clone()),
-            Some(list) => {
-                let (mut config, applied) = self.connect.settings_for(Some(list))?;
-                if let Some((name, ProfileChoice::Current)) = self.connect.resolve()?.profile
-                    && applied.get("security.protocol").is_some_and(|protocol| protocol.starts_with("SASL"))
-                    && applied.get("bootstrap.servers") != Some(list)
-                {
-                    note::warn(&[format!(
-                        "{list} gets the credentials of the current profile {name}; --to-profile or \
-                         --to-command-config gives it its own"
-                    )]);
-                }
-                if config.route().is_tunneled() {
-                    let route = config.route();
-                    note::warn(&[format!(
-                        "{list} is reached through {route} too; --to-profile can give it its own route"
-                    )]);
-                }
-                // A profile's restrictions apply to its own cluster, through any of its brokers, but not to other
-                // clusters.
-                if config.guard != config.guard.without_profile() && !may_be_same_cluster(source, &config)? {
-                    config.guard = config.guard.without_profile();
-                }
-                (config, Properties::default())
-            }
+        let other = OtherCluster {
+            prefix: "to",
+            servers: self.to_bootstrap_server.as_ref(),
+            profile: self.to_profile.as_ref(),
+            command_config: self.to_command_config.as_deref(),
         };
-        config.set_timeout(self.connect.timeout());
-        config.route().prepare(config.connect_timeout);
-        Ok((Cluster::new(config), own))
-    }
-
-    fn named_destination(&self) -> Result<(ClientConfig, Properties), CliError> {
-        let settings = connection::resolve(Inputs {
-            layers: Vec::from_iter(crate::client_file::layer(self.to_command_config.as_deref())?),
-            typed_profile: self.to_profile.clone(),
-            ignores_current_profile: true,
-            other_servers: self.to_bootstrap_server.clone(),
-            ..Inputs::default()
-        })?;
-        if settings.servers_source == Source::Default {
-            return Err(CliError::usage(
-                "the destination has no bootstrap.servers: set it in --to-command-config, or add --to-bootstrap-server",
-            ));
-        }
-        connection::client_config(&settings)
+        other.connect(&self.connect, source, properties)
     }
 
     /// Returns the options that `copy` and `redrive` share. With `is_read_only`, no schema is imported.
@@ -318,16 +270,4 @@ pub(super) fn is_same_cluster(one: &Cluster, other: &Cluster) -> Result<bool, Cl
     // A connection belongs to the runtime that opened it.
     let [one, other] = [one, other].map(|cluster| Cluster::new(cluster.config().clone()));
     Ok(block_on(logbus_transfer::copy::is_same_cluster(&one, &other))??)
-}
-
-/// Returns whether two configs have an address or the cluster ID in common, which is enough to keep a guard.
-fn may_be_same_cluster(one: &ClientConfig, other: &ClientConfig) -> Result<bool, CliError> {
-    if one.route() == other.route() && other.bootstrap.iter().any(|address| one.bootstrap.contains(address)) {
-        return Ok(true);
-    }
-    let id = async |config: &ClientConfig| {
-        Cluster::new(config.clone()).metadata(Topics::None).await.map(|metadata| metadata.cluster_id)
-    };
-    let (one, other) = block_on(async { Ok::<_, ClientError>((id(one).await?, id(other).await?)) })??;
-    Ok(one.is_some() && one == other)
 }

@@ -2,10 +2,10 @@
 
 use crate::connection::ConnectionArgs;
 use crate::error::{CliError, Exit};
-use crate::note;
 use crate::output::Output;
 use crate::style::Style;
 use crate::table::Table;
+use crate::{note, partial_result};
 use logbus_mirror::failover::{self, Failover};
 use logbus_model::plural;
 
@@ -18,8 +18,8 @@ Examples:
   logbus failover 'orders*' --execute
 
 Run it against the standby's destination. It does not need the source. A fenced
-standby stops, and refuses to start. The exit code is 4 if a topic, a group or
-a subject was not being copied.")]
+standby stops, and never starts again. The exit code is 4 if it lacks more than
+the latest records.")]
 pub struct FailoverArgs {
     /// Topics or patterns in this cluster [default: all that a standby has written]
     #[arg(value_name = "TOPIC", value_parser = clap::builder::NonEmptyStringValueParser::new())]
@@ -45,14 +45,7 @@ impl FailoverArgs {
         let page = |wide| format!("{}\n{}", table(&result, wide, Style::Human).render(), self.summary(&result));
         self.output.show_pages("failover", &result, names, page, |wide, style| table(&result, wide, style))?;
         note::warn(&result.warnings);
-        if result.problems.is_empty() {
-            return Ok(Exit::Done);
-        }
-        CliError::failed("the standby may lack more than the latest records")
-            .with_details(result.problems.into_iter().collect())
-            .with_hint("check each of these before you start the clients that it affects")
-            .print();
-        Ok(Exit::Partly)
+        Ok(partial_result::report("the standby may lack more than the latest records", &result.shortfalls))
     }
 
     fn summary(&self, result: &Failover) -> String {

@@ -91,6 +91,7 @@ pub(super) fn run(args: &CopyArgs, selection: Selection) -> Result<Exit, CliErro
     let mirror = MirrorMaker {
         from: plan.from.clone(),
         to: plan.to.clone(),
+        exclude: plan.exclude.clone(),
         source: endpoint(source_id, &plan.template.source, &source)?,
         destination: endpoint(destination_id, &plan.template.destination, &destination)?,
         syncs_configs: plan.create_topics,

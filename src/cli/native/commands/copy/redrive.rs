@@ -6,12 +6,10 @@ use super::report;
 use crate::connection::block_on;
 use crate::error::{CliError, Exit};
 use crate::interrupt::stop_on_interrupt;
+use crate::partial_result;
 use logbus_model::{SuggestedCommand, plural};
+use logbus_records::ORIGIN_HEADERS;
 use logbus_transfer::copy::{self, Job, Partitioning, Report, Resume, Route};
-
-/// Headers in which common frameworks store the original topic of a dead-letter record.
-const ORIGIN_HEADERS: [&str; 4] =
-    ["kafka_dlt-original-topic", "__connect.errors.topic", "x-original-topic", "original-topic"];
 
 /// Send dead-letter records back to their original topics
 #[derive(Debug, clap::Args)]
@@ -31,7 +29,7 @@ pub struct RedriveArgs {
     /// Destination topic for all records [default: the topic in each record's origin header]
     #[arg(value_name = "TO")]
     to: Option<String>,
-    /// Header that holds the original topic; may be repeated [default: the Spring and Kafka Connect headers]
+    /// Header that holds the original topic; may be repeated [default: those of Spring, Kafka Connect and Kafka Streams]
     #[arg(long = "origin-header", value_name = "NAME", conflicts_with = "to")]
     origins: Vec<String>,
     /// Keep each record's partition from the dead-letter topic [default: the partition in its header, or by key]
@@ -62,7 +60,8 @@ impl RedriveArgs {
         let outcome = outcome?;
         report::show_one(&self.common.output, &job, &outcome)?;
         let exit = if outcome.report.interrupted { Exit::Done } else { report_rest(&job, &outcome.report) };
-        Ok(exit.or(report::problems(&job, std::slice::from_ref(&outcome), false)))
+        let exit = exit.or(report::remarks(&job, std::slice::from_ref(&outcome)));
+        Ok(exit.or(partial_result::report("the redrive is incomplete", &outcome.shortfalls())))
     }
 }
 

@@ -1,5 +1,6 @@
 //! Prints the result of a copy, and what it has left out.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use serde::Serialize;
@@ -7,12 +8,13 @@ use serde::Serialize;
 use crate::commands::groups::translated;
 use crate::display;
 use crate::error::{CliError, Exit};
-use crate::note;
 use crate::output::Output;
 use crate::style::Style;
 use crate::table::Table;
+use crate::{note, partial_result};
 use logbus_mirror::{Finished, Plan, Preflight};
-use logbus_model::plural;
+use logbus_model::{format, plural};
+use logbus_shortfall::{Shortfall, facts};
 use logbus_transfer::bounded::Omission;
 use logbus_transfer::copy::{Job, Outcome, Report, Resume, Translation, Until};
 
@@ -22,12 +24,18 @@ struct Shown<'a> {
     #[serde(flatten)]
     report: &'a Report,
     missing: Vec<String>,
+    shortfalls: Vec<Shortfall>,
+    /// The number of records that a redrive has sent to each topic.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    destinations: &'a BTreeMap<String, u64>,
 }
 
 impl Shown<'_> {
     fn new(outcome: &Outcome) -> Shown<'_> {
-        let omissions = outcome.held_back.iter().chain(&outcome.remarks.deleted).map(Omission::fact);
-        Shown { report: &outcome.report, missing: omissions.chain(outcome.remarks.gaps.clone()).collect() }
+        let shortfalls = outcome.shortfalls();
+        let missing =
+            facts(&shortfalls).into_iter().chain(outcome.remarks.deleted.iter().map(Omission::fact)).collect();
+        Shown { report: &outcome.report, missing, shortfalls, destinations: &outcome.redriven }
     }
 }
 
@@ -40,6 +48,7 @@ struct Copies<'a> {
     /// The topics that could not be copied.
     failed: Vec<&'a String>,
     left_behind: Vec<String>,
+    shortfalls: Vec<Shortfall>,
 }
 
 /// Checks the output options, before anything is copied.
@@ -49,7 +58,9 @@ pub(super) fn validate(output: &Output) -> Result<(), CliError> {
 
 pub(super) fn show_one(output: &Output, job: &Job, outcome: &Outcome) -> Result<(), CliError> {
     let report = &outcome.report;
-    let (names, page) = (|| vec![report.from.clone()], |_| summary(report, job.dry_run));
+    let destination = |(topic, count): (&String, &u64)| format!("  {} to {topic}\n", format::grouped(*count));
+    let page = |_| summary(report, job.dry_run) + &outcome.redriven.iter().map(destination).collect::<String>();
+    let names = || vec![report.from.clone()];
     output.show_pages("copy", &Shown::new(outcome), names, page, |_, style| table(&[report], style))
 }
 
@@ -60,7 +71,8 @@ fn show_many(output: &Output, plan: &Plan, preflight: &Preflight, finished: &Fin
         created: &preflight.created,
         translation: finished.translation.as_ref().unwrap_or(&untranslated),
         failed: finished.failures.iter().map(|(topic, _)| topic).collect(),
-        left_behind: [not_copied(plan, preflight), finished.left_behind.clone()].concat(),
+        left_behind: facts(&finished.left_behind),
+        shortfalls: finished.shortfalls(),
     };
     let reports: Vec<&Report> = finished.outcomes.iter().map(|outcome| &outcome.report).collect();
     let page = |wide| {
@@ -79,7 +91,12 @@ pub(super) fn changes(preflight: &Preflight, is_dry_run: bool) -> impl Iterator<
     let (created, grew) =
         if is_dry_run { ("would create and fill", "would grow and fill") } else { ("created", "grew") };
     let grown = preflight.grown.iter().map(move |(name, count)| format!("{grew} topic {name} to {count} partitions"));
-    preflight.created.iter().map(move |name| format!("{created} topic {name}")).chain(grown)
+    preflight
+        .created
+        .iter()
+        .map(move |name| format!("{created} topic {name}"))
+        .chain(grown)
+        .chain(preflight.reconfigured.clone())
 }
 
 /// Prints the result of `logbus copy`, and returns its exit code.
@@ -98,26 +115,17 @@ pub(super) fn finish(
     }
     let was_to_translate = plan.groups.is_some() && plan.template.until == Until::End;
     let outcomes = if finished.is_refused { &[] } else { &finished.outcomes[..] };
-    let mut exit = problems(&plan.template, outcomes, was_to_translate);
-    if !not_copied(plan, preflight).is_empty() {
-        let hint = "resolve each cause, and run the command again; or name the topics and groups to copy";
-        CliError::failed("the copy may be incomplete")
-            .with_details(not_copied(plan, preflight))
-            .with_hint(hint)
-            .print();
-        exit = exit.or(Exit::Partly);
-    }
+    let headline = match &finished.translation {
+        Some(_) => "a cutover now would leave records behind",
+        None if was_to_translate && !plan.template.dry_run => {
+            "the copy is incomplete, so no group offsets were committed"
+        }
+        None => "the copy is incomplete",
+    };
+    let mut exit = remarks(&plan.template, outcomes).or(partial_result::report(headline, &finished.shortfalls()));
     if let Some(translation) = &finished.translation {
-        exit = exit.or(translation_problems(&plan.template, translation)?);
-    }
-    if !finished.left_behind.is_empty() {
-        let hint = "stop the source's producers, and run the command again; if the destination has lost records or a \
-                    group is ahead there, delete that topic or group there first";
-        CliError::failed("a cutover now would leave records behind")
-            .with_details(finished.left_behind)
-            .with_hint(hint)
-            .print();
-        exit = exit.or(Exit::Partly);
+        note::warn(&translation.warnings);
+        exit = exit.or(translated::report_problems(&plan.template.destination, &translation.groups)?);
     }
     let is_partial = plan.has_pattern() && !finished.failures.is_empty();
     let mut errors = finished.failures.drain(..).map(|(topic, error)| CliError::from(error).about(&topic));
@@ -130,60 +138,19 @@ pub(super) fn finish(
     Ok(first.exit())
 }
 
-/// Returns what the preflight could not see or transfer. A standby reports that while it runs.
-fn not_copied(plan: &Plan, preflight: &Preflight) -> Vec<String> {
-    let all = preflight.hidden.iter().chain(preflight.failed_subjects.values());
-    all.filter(|_| plan.template.until == Until::End).cloned().collect()
-}
-
-fn translation_problems(job: &Job, translation: &Translation) -> Result<Exit, CliError> {
-    note::warn(&translation.warnings);
-    let exit = translated::report_problems(&job.destination, &translation.groups)?;
-    if translation.failures.is_empty() {
-        return Ok(exit);
-    }
-    CliError::failed("the records were copied, but some offsets were not translated")
-        .with_details(translation.failures.clone())
-        .with_hint(
-            "choose those offsets in the destination with `logbus groups reset-offsets`; --to-earliest skips no record",
-        )
-        .print();
-    Ok(Exit::Partly)
-}
-
-/// Prints what the copies left out, and returns the exit code for it.
-pub(super) fn problems(job: &Job, outcomes: &[Outcome], was_to_translate: bool) -> Exit {
-    let mut exit = Exit::Done;
+/// Prints the expected losses of the copies, and how to resume them. Returns the exit code for that.
+pub(super) fn remarks(job: &Job, outcomes: &[Outcome]) -> Exit {
     for outcome in outcomes {
         note::warn(&outcome.remarks.deleted.iter().map(Omission::to_string).collect::<Vec<_>>());
     }
-    if outcomes.iter().any(|outcome| outcome.report.interrupted) {
-        match &job.resume {
-            Resume::No => note!("this copy cannot be resumed: use --state FILE or --group GROUP to save progress"),
-            Resume::File(path) => note!("run the same command again to resume from {}", path.display()),
-            Resume::Group(group) => note!("run the same command again to resume from the offsets of group {group}"),
-        }
-        exit = Exit::Partly;
+    if !outcomes.iter().any(|outcome| outcome.report.interrupted) {
+        return Exit::Done;
     }
-    let gaps: Vec<String> = outcomes.iter().flat_map(|outcome| outcome.remarks.gaps.clone()).collect();
-    if !gaps.is_empty() {
-        let hint =
-            "later runs continue from here; --verify compares the two, and deleting the copy makes it start over";
-        CliError::failed("the copy differs from its source").with_details(gaps).with_hint(hint).print();
-        exit = Exit::Partly;
+    match &job.resume {
+        Resume::No => note!("this copy cannot be resumed: use --state FILE or --group GROUP to save progress"),
+        Resume::File(path) => note!("run the same command again to resume from {}", path.display()),
+        Resume::Group(group) => note!("run the same command again to resume from the offsets of group {group}"),
     }
-    let held_back: Vec<&Omission> = outcomes.iter().flat_map(|outcome| &outcome.held_back).collect();
-    let Some(first) = held_back.first() else { return exit };
-    let name = if job.keeps_rest { "redrive" } else { "copy" };
-    let consequence = if was_to_translate { ", so no group offsets were committed" } else { "" };
-    let next = match job.resume {
-        Resume::No if !job.dry_run => "without --state or --group, another run starts over",
-        _ => "run the command again when it has ended",
-    };
-    CliError::failed(format!("the {name} is incomplete{consequence}"))
-        .with_details(held_back.iter().map(|held| held.fact()).collect())
-        .with_hint(format!("{}; {next}", first.hint()))
-        .print();
     Exit::Partly
 }
 

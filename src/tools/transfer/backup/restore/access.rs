@@ -33,7 +33,7 @@ pub(super) async fn plan(
         let groups = manifest.topics[from].groups().filter(|_| options.groups);
         resources.extend(groups.map(|group| (ResourceType::Group, group, group)));
     }
-    let is_whole_cluster = options.topics.is_everything() && manifest.runs.iter().any(|run| run.all_topics);
+    let is_whole_cluster = super::is_whole_cluster(manifest, options);
     let wanted = missing(&stored, &resources, is_whole_cluster, &BTreeSet::new());
     if wanted.is_empty() {
         return Ok(wanted);

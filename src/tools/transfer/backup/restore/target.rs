@@ -296,6 +296,12 @@ impl TargetTopic {
                 "the timestamps of {name} are out of order: --before also leaves out at least {records}"
             ));
         }
+        let is_cut = self.partitions.iter().map(|partition| partition.survey.records).sum::<i64>() < stored.records();
+        if is_cut && preflight::has_policy(&stored.source_configs().effective(), "compact") {
+            warnings.push(format!(
+                "{name} is compacted, so --before lacks any key whose earlier value was removed before the backup ran"
+            ));
+        }
         if stored.pruned_records() > 0 {
             let records = plural(format::grouped(stored.pruned_records()), "older record");
             warnings.push(format!("the backup of {name} lacks {records} that `backup prune` removed"));

@@ -10,7 +10,7 @@ use crate::bounded::{Extents, Leaders};
 use crate::copy::progress::{CompletedOffsets, OffsetTracker};
 use crate::copy::state::{self, Checkpoint, Since};
 use crate::copy::tail::Tail;
-use crate::copy::{Partitioning, Resume, Route};
+use crate::copy::{Partitioning, Resume, Route, Until, is_same_cluster};
 use crate::fetch;
 use crate::transfer::{OffsetMap, Position, TopicIdentity, describe_truncations, find_truncations};
 use logbus_client::{At, Cluster, ErrorKind, Isolation, OffsetAt, StartAt, Topic, Topics};
@@ -45,6 +45,13 @@ impl Copier {
         };
         let is_resumed = saved.is_some();
         let mut state = saved.unwrap_or_default();
+        if job.keeps_rest {
+            let cluster = match is_same_cluster(&job.source, &job.destination).await? {
+                true => state::SAME_CLUSTER.to_owned(),
+                false => job.destination.metadata(Topics::None).await?.cluster_id.unwrap_or_default(),
+            };
+            state.redrive_to(&job.resume, cluster)?;
+        }
         self.check_filter(&mut state)?;
         self.check_logs(&mut state).await?;
         (state.id, state.source_cluster) = (source.id.unwrap_or_default(), source.cluster);
@@ -76,7 +83,8 @@ impl Copier {
         else {
             return Ok(());
         };
-        if self.options.has_failed_over {
+        let is_standby = self.job.until == Until::Never;
+        if self.options.has_failed_over || is_standby {
             return self
                 .accept_gap(format!("there is no saved progress, so all of {} would be added again", self.job.from));
         }
@@ -272,7 +280,7 @@ impl Copier {
         let limit = |at: &At| self.state.in_flight_limits.get(&at.1).copied();
         let ends: BTreeMap<i32, i64> =
             extents.known().filter_map(|(at, extent)| Some((at.1, limit(at)?.min(extent.end)))).to_map();
-        let is_recovery = !ends.is_empty() && !self.job.dry_run;
+        let is_recovery = !ends.is_empty() && (!self.job.dry_run || self.options.has_failed_over);
         self.recovery = is_recovery.then(|| Recovery { ends, tail: Tail::default(), had_election: false });
         let starts = self.state.ends.clone();
         self.add_partitions(extents).await?;

@@ -185,6 +185,9 @@ impl Copier {
             self.writer.append_record(queue, record, codec)?;
         }
         self.note_sent(index, offset..offset + 1, bytes);
+        if self.job.keeps_rest {
+            *self.redriven.entry(topic.to_owned()).or_default() += 1;
+        }
         if self.writer.is_full() {
             self.make_room().await?;
         }

@@ -17,7 +17,7 @@ type Result<T, E = TransferError> = std::result::Result<T, E>;
 type Failures = BTreeMap<String, TransferError>;
 
 /// Returns whether a subject follows `TopicNameStrategy` or `TopicRecordNameStrategy` for a topic.
-fn is_subject_of(subject: &str, topic: &str) -> bool {
+pub(crate) fn is_subject_of(subject: &str, topic: &str) -> bool {
     let rest = without_context(subject).strip_prefix(topic).and_then(|rest| rest.strip_prefix('-'));
     rest.is_some_and(|rest| matches!(rest, "key" | "value") || (rest.contains('.') && !rest.contains('-')))
 }
@@ -111,7 +111,10 @@ impl SchemaTransfer {
         if self.rewrites_ids() {
             register::register(self, state, exported, needed).await?;
         } else {
-            let import = Import::plan(&self.destination, exported).await?;
+            let import = match self.only_adds() {
+                true => Import::plan_additions(&self.destination, exported, &|_| true).await?,
+                false => Import::plan(&self.destination, exported).await?,
+            };
             if !import.conflicts.is_empty() {
                 return Err(conflict(import));
             }
@@ -146,7 +149,7 @@ impl SchemaTransfer {
             let is_context = name.as_deref().is_some_and(|name| without_context(name).is_empty());
             let has_changed = state.levels.get(&name).map_or(is_context && level.is_some(), |before| *before != level);
             match (name.as_deref(), &level) {
-                _ if !has_changed || self.is_dry_run => {}
+                _ if !has_changed || self.is_dry_run || self.only_adds() => {}
                 (name, Some(level)) => self.destination.set(Setting::Compatibility, name, level, false).await?,
                 (Some(name), None) => self.destination.unset(Setting::Compatibility, name).await?,
                 (None, None) => {}

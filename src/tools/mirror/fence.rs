@@ -1,0 +1,141 @@
+//! The fence of a failover, which keeps every standby from writing to a topic again.
+//!
+//! It is the topic's note, with the time of the failover. A group's offsets expire, so the note is also kept in a
+//! compacted topic, for as long as the fenced topic exists. This is a stored format.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+
+use crate::notes::{self, Note, Notes};
+use crate::{Result, blocked};
+use logbus_client::{Cluster, Isolation, Producer, ProducerConfig, ProducerRecord, Topics};
+use logbus_model::{CollectRows as _, ErrorCode, TimestampMs, format};
+use logbus_ops::groups::translated::STANDBY_GROUP;
+use logbus_ops::topic_patterns::FENCE_TOPIC;
+use logbus_ops::topics::{self, NewTopic};
+use logbus_transfer::bounded::{Extents, Leaders};
+use logbus_transfer::fetch::{Fetcher, batch_error};
+use logbus_transfer::transfer::TopicIdentity;
+
+/// The value of a record in [`FENCE_TOPIC`]. Its key is the name of the fenced topic.
+#[derive(Debug, Serialize, Deserialize)]
+struct Fence {
+    topic: TopicIdentity,
+    note: Note,
+}
+
+/// Returns the notes of the fenced topics that still exist. A principal that may not describe the fences sees none.
+pub(crate) async fn read(cluster: &Cluster) -> logbus_ops::Result<Notes> {
+    let metadata = cluster.metadata(Topics::Named(&[FENCE_TOPIC.to_owned()])).await?;
+    let is_absent = |code| matches!(code, ErrorCode::UnknownTopicOrPartition | ErrorCode::TopicAuthorizationFailed);
+    if metadata.topics.values().all(|topic| is_absent(topic.error)) {
+        return Ok(Notes::new());
+    }
+    let at = (FENCE_TOPIC.to_owned(), 0);
+    let extents =
+        Extents::take(Leaders::All(cluster), std::slice::from_ref(&at), Isolation::ReadUncommitted, Default::default());
+    let ranges = extents.await?.require_all()?.known().map(|(at, extent)| (at.clone(), extent.readable())).collect();
+    let (mut fetcher, mut fences) = (Fetcher::new(cluster, ranges), BTreeMap::new());
+    while let Some(chunks) = fetcher.next().await? {
+        for batch in chunks.iter().flat_map(|chunk| &chunk.batches) {
+            let (invalid, mut scratch) = (|error| batch_error(&at, batch.header.base_offset.0, error), Vec::new());
+            for record in batch.records(&mut scratch).map_err(invalid)? {
+                let value = record.map_err(invalid)?.value.unwrap_or_default();
+                fences.extend(
+                    serde_json::from_slice::<Fence>(value).ok().map(|fence| (fence.topic.topic.clone(), fence)),
+                );
+            }
+        }
+    }
+    let existing = identities(cluster, &Vec::from_iter(fences.keys().cloned())).await?;
+    fences.retain(|name, fence| existing.get(name).is_some_and(|topic| topic.matches(&fence.topic)));
+    Ok(fences.into_iter().map(|(name, fence)| (name, fence.note)).to_map())
+}
+
+/// Stores the notes of fenced topics for good.
+pub(crate) async fn write(cluster: &Cluster, notes: &Notes) -> logbus_ops::Result<()> {
+    let names = Vec::from_iter(notes.keys().cloned().chain([FENCE_TOPIC.to_owned()]));
+    let metadata = cluster.metadata(Topics::Named(&names)).await?;
+    if !metadata.topics.get(FENCE_TOPIC).is_some_and(|topic| topic.error.is_ok()) {
+        // The fences are as durable as their topics, as far as the brokers that are up allow.
+        let partitions = metadata.topics.values().flat_map(|topic| &topic.partitions);
+        let replicas = partitions.map(|partition| partition.replicas.len()).max().unwrap_or(1);
+        let topic = NewTopic {
+            name: FENCE_TOPIC.to_owned(),
+            partitions: Some(1),
+            replication_factor: i16::try_from(replicas.min(metadata.brokers.len())).ok(),
+            configs: [("cleanup.policy".to_owned(), "compact".to_owned())].into_iter().collect(),
+            ..NewTopic::default()
+        };
+        for outcome in topics::create(cluster, &[topic], false).await? {
+            if let Some(refusal) = outcome.result.err().filter(|refusal| refusal.code != ErrorCode::TopicAlreadyExists)
+            {
+                return Err(refusal.about(format!("cannot create topic {FENCE_TOPIC}")));
+            }
+        }
+    }
+    let config = ProducerConfig { delivery_timeout: cluster.config().api_timeout, ..ProducerConfig::default() };
+    let mut producer = Producer::new(cluster.clone(), config);
+    for (name, topic) in identities(cluster, &Vec::from_iter(notes.keys().cloned())).await? {
+        let Some(note) = notes.get(&name).cloned() else { continue };
+        let json = serde_json::to_vec(&Fence { topic, note }).unwrap_or_default();
+        let (key, value) = (Some(name.as_bytes()), Some(json.as_slice()));
+        producer
+            .send(&ProducerRecord { topic: FENCE_TOPIC, partition: Some(0), key, value, ..Default::default() })
+            .await?;
+    }
+    Ok(producer.flush().await?)
+}
+
+/// Returns the identities of those topics that exist.
+pub(crate) async fn identities(
+    cluster: &Cluster,
+    names: &[String],
+) -> logbus_ops::Result<BTreeMap<String, TopicIdentity>> {
+    if names.is_empty() {
+        return Ok(BTreeMap::new());
+    }
+    let metadata = cluster.metadata(Topics::Named(names)).await?;
+    let existing = metadata.topics.values().filter(|topic| topic.error.is_ok());
+    Ok(existing.map(|topic| (topic.name.clone(), TopicIdentity::of(&metadata, topic))).to_map())
+}
+
+/// Returns the destinations among `pairs` that are fenced against a copy, each with the time of its failover.
+pub(crate) fn fenced(pairs: &[(String, String)], notes: &Notes, is_same_cluster: bool) -> Vec<(String, i64)> {
+    let fence = |(from, to): &(String, String)| {
+        let Note { failed_over_ms, origins, .. } = notes.get(to)?;
+        // A copy within the new cluster is one of its applications.
+        let is_origin = origins.first().is_some_and(|origin| origin.topic == *from && from != to);
+        failed_over_ms.filter(|_| is_origin || !is_same_cluster).map(|time| (to.clone(), time))
+    };
+    pairs.iter().filter_map(fence).collect()
+}
+
+/// Fails if one of the destinations is fenced against a copy. It needs nothing from the source, which may be lost.
+pub(crate) async fn check(destination: &Cluster, pairs: &[(String, String)], is_same_cluster: bool) -> Result<()> {
+    let notes = notes::read_if_allowed(destination).await?;
+    let Some((topic, time)) = fenced(pairs, &notes, is_same_cluster).into_iter().next() else { return Ok(()) };
+    let age = format::millis((TimestampMs::now().0 - time).max(0) / 1_000 * 1_000);
+    Err(blocked(
+        format!("the copy is fenced: topic {topic} failed over to the destination {age} ago"),
+        format!(
+            "`logbus recover` appends the missing records; if the failover was a mistake, delete topic {FENCE_TOPIC} and \
+             group {STANDBY_GROUP} in the destination"
+        ),
+    ))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_stored_fence_opens() {
+        let stored = r#"{"topic":{"cluster":"dr","topic":"t","id":"j"},"note":{"origins":[{"cluster":"prod","topic":"t","id":"i"}],"complete_until_ms":7,"failed_over_ms":9,"source_offsets":12}}"#;
+        let fence: Fence = serde_json::from_str(stored).unwrap();
+        assert_eq!(serde_json::to_string(&fence).unwrap(), stored);
+        let (pairs, notes) = ([("t".to_owned(), "t".to_owned())], Notes::from([("t".to_owned(), fence.note)]));
+        assert_eq!(fenced(&pairs, &notes, false), [("t".to_owned(), 9)]);
+    }
+}

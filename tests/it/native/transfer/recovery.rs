@@ -1,0 +1,125 @@
+//! The fence, `recover` and `failback`, and what a standby notices about its destination.
+
+use super::failover::{STANDBY, register, with_stopped_standby};
+use super::{Site, sites, values};
+use crate::support::http::request;
+
+const RECOVER: &str = "recover @TO --state s";
+
+fn failback(old: &Site, more: &str) -> String {
+    format!("failback --from-bootstrap-server {}{more}", old.other.0)
+}
+
+#[test]
+fn a_fence_stops_a_standby_without_its_source_and_outlives_the_notes() {
+    let (mut source, destination) = with_stopped_standby();
+    let mut standby = source.spawn(STANDBY);
+    standby.wait_for("caught up");
+    source.broker.kill();
+    assert!(destination.run("failover --execute", "").out.contains("Fenced"));
+    assert!(standby.exit_code() != 0 && standby.err().contains("the copy is fenced"), "{}", standby.err());
+    // This has the effect of offsets.retention.minutes.
+    destination.done("groups delete logbus-standby --execute");
+    source.broker.restart();
+    source.expect(1, STANDBY, "the copy is fenced");
+    assert!(destination.run("failover", "").out.contains("already fenced"));
+    destination.done("topics delete t --execute");
+    source.spawn(STANDBY).wait(|| destination.values("t", 0) == values(0..10));
+}
+
+#[test]
+fn a_recovery_and_a_fail_back_decide_about_each_compacted_topic() {
+    let (source, destination) = with_stopped_standby();
+    source.done("topics create prices stock -c cleanup.policy=compact");
+    register(&source, "t-value", "int");
+    request(&source.broker, "PUT", "/config/t-value", r#"{"compatibility":"NONE"}"#);
+    let standby = source.spawn(&format!("{STANDBY} @SCHEMAS"));
+    standby.wait(|| destination.run("failover prices stock", "").code == 0);
+    drop(standby);
+    source.expect(1, RECOVER, "has not failed over");
+    destination.done("failover --execute");
+    request(&destination.broker, "PUT", "/config/t-value", r#"{"compatibility":"FULL"}"#);
+    source.fill("t", 10..12);
+    for topic in ["prices", "stock"] {
+        source.produce(&format!("{topic} -k :"), "ann:12\n");
+        destination.produce(&format!("{topic} -k :"), "ann:99\n");
+    }
+    source.expect(1, &failback(&source, " --execute"), "t may have records");
+    source.expect(4, RECOVER, "t: would copy 2 records");
+    assert_eq!(destination.values("t", 0), values(0..10));
+    let line = format!("{RECOVER} @SCHEMAS --accept-gaps --overwrite stock --execute");
+    source.expect(4, &line, "prices is compacted, so the 1 record that it lacks");
+    assert_eq!(destination.values("t", 0), values(0..12));
+    assert_eq!(["prices", "stock"].map(|topic| destination.values(topic, 0).join(" ")), ["99", "99 12"]);
+    assert_eq!(request(&destination.broker, "GET", "/config/t-value", "").json()["compatibilityLevel"], "FULL");
+
+    let refused = source.expect(1, &failback(&source, " --execute"), "prices may have records");
+    assert!(!refused.err.contains("stock"), "{}", refused.err);
+    source.expect(0, &failback(&source, " --discard prices"), "Nothing was changed");
+    source.done(&failback(&source, " --discard prices --execute"));
+    destination.done("copy * * @TO --state back --create-topics --translate-offsets");
+    assert_eq!((source.values("t", 0), source.offset("app", "t")), (values(0..12), Some(10)));
+}
+
+#[test]
+fn a_standby_follows_a_config_that_changed_while_it_was_stopped_and_reports_deleted_records() {
+    let (source, destination) = with_stopped_standby();
+    source.done("configs set --topic t retention.ms=999000000");
+    let standby = source.spawn(STANDBY);
+    standby.wait(|| destination.config("t", "retention.ms") == "999000000");
+    source.commit_directly("slow", "t", 2);
+    standby.wait(|| destination.offset("slow", "t") == Some(2));
+    destination.done("topics trim t --offset 5 --execute");
+    standby.wait(|| {
+        let ran = destination.run("failover", "");
+        ran.code == 4 && ran.err.contains("t-0 has deleted the copied records") && ran.err.contains("group slow")
+    });
+}
+
+#[test]
+fn a_fail_back_keeps_a_topic_whose_copy_has_deleted_records() {
+    let (source, destination) = with_stopped_standby();
+    destination.done("failover --execute");
+    source.done(&format!("{RECOVER} --execute"));
+    source.done(&failback(&source, ""));
+    destination.done("topics trim t --offset 5 --execute");
+    source.expect(4, &format!("{RECOVER} --execute"), "t-0 has deleted the copied records");
+    source.expect(1, &failback(&source, " --execute"), "t may have records");
+}
+
+#[test]
+fn a_standby_that_has_lost_its_state_refuses_to_start() {
+    let (source, destination) = with_stopped_standby();
+    let lost = STANDBY.replace("--state s", "--state lost");
+    for line in [lost.replace(" --translate-offsets", ""), lost] {
+        source.expect(1, &line, "there is no saved progress");
+    }
+    assert_eq!(destination.values("t", 0), values(0..10));
+}
+
+#[test]
+fn an_excluded_topic_is_neither_copied_nor_missed() {
+    let (source, destination) = sites([&[], &[]]);
+    source.done("topics create t _canary");
+    source.fill("_canary", 0..3);
+    source.done("copy * * @TO --exclude _* --create-topics --translate-offsets");
+    source.done("copy * * @TO --exclude _* --verify");
+    assert_eq!(destination.done("topics list -o name"), "t\n");
+}
+
+#[test]
+fn a_redrive_follows_the_last_origin_header_and_keeps_to_one_cluster() {
+    let (source, destination) = sites([&[], &[]]);
+    [&source, &destination].iter().for_each(|site| drop(site.done("topics create dead a b")));
+    source.produce("dead -H kafka_dlt-original-topic=a -H kafka_dlt-original-topic=b", "twice\n");
+    source.produce("dead -H __streams.errors.topic=a", "streams\n");
+    source.produce("dead -H kafka_original-topic=a", "retried\n");
+    source.expect(0, "redrive dead --dry-run", "  2 to a\n  1 to b\n");
+    source.done("redrive dead @TO");
+    source.expect(1, "redrive dead", "belongs to a redrive to cluster");
+    source.done("redrive dead --group own");
+    source.expect(1, "redrive dead @TO --group own", "belongs to a redrive within the source cluster");
+    for site in [&source, &destination] {
+        assert_eq!(["a", "b"].map(|topic| site.values(topic, 0).join(" ")), ["streams retried", "twice"]);
+    }
+}

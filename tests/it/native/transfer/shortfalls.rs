@@ -1,0 +1,104 @@
+//! A backup says what it lacks and never gets worse, and a restore changes only what it selects.
+
+use super::failover::register;
+use super::{Transaction, sites, values};
+use crate::support::harness::free_port;
+use crate::support::http::request;
+
+const AUTHORIZER: [&str; 2] = [
+    "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+    "allow.everyone.if.no.acl.found=true",
+];
+
+#[test]
+fn a_run_that_cannot_see_groups_or_schemas_keeps_them_and_is_not_green() {
+    let (source, destination) = sites([&AUTHORIZER, &[]]);
+    source.done("topics create t");
+    source.fill("t", 0..5);
+    register(&source, "t-value", "int");
+    ["own", "other"].iter().for_each(|group| source.commit_directly(group, "t", 2));
+    source.done("backup create b --schema-registry @R");
+    source.done("acls add --deny User:ANONYMOUS --operation all --group other");
+    source.commit_directly("own", "t", 4);
+    let line = format!("backup create b --timeout 1s --schema-registry http://127.0.0.1:{}", free_port());
+    assert!(source.expect(4, &line, "may not describe all groups").err.contains("cannot read the schemas"));
+    assert_eq!(source.json("backup list b")["complete"], false);
+    source.done("topics create later");
+    source.done("backup create b --topic later --no-groups --no-schemas");
+    assert!(source.expect(4, "backup verify b", "may not describe all groups").err.contains("cannot read the schemas"));
+    source.expect(4, "backup create b --topic later --no-groups", "no Schema Registry is configured");
+    destination.expect(
+        4,
+        "backup restore b --no-acls --schema-registry @R --execute",
+        "subject t-value gets 1 version",
+    );
+    assert_eq!(["own", "other"].map(|group| destination.offset(group, "t")), [Some(4), Some(2)]);
+    source.done("backup create b --group own --schema-registry @R");
+    source.done("backup verify b");
+    assert_eq!(source.json("backup list b")["topics"][1]["groups"], serde_json::json!(["other", "own"]));
+}
+
+#[test]
+fn a_backup_is_unfinished_while_a_transaction_hides_committed_records() {
+    let (source, _) = sites([&[], &[]]);
+    source.done("topics create t");
+    source.fill("t", 0..10);
+    let transaction = Transaction::open(&source, "t", &values(10..11));
+    source.done("backup create b");
+    let as_of = || source.json("backup list b")["topics"][0]["complete_as_of_ms"].as_i64().unwrap();
+    let before = as_of();
+    source.fill("t", 11..20);
+    source.expect(4, "backup create b", "an open transaction holds back");
+    assert_eq!(as_of(), before);
+    source.expect(5, "backup verify b", "an open transaction holds back");
+    transaction.end(true);
+    source.done("backup create b");
+    source.done("backup verify b");
+}
+
+#[test]
+fn a_recreated_topic_starts_over_in_the_same_backup_which_keeps_the_earlier_ones() {
+    let (source, destination) = sites([&[], &[]]);
+    source.done("topics create t other");
+    source.fill("t", 0..5);
+    source.commit_directly("app", "t", 3);
+    source.done("backup create b");
+    for round in 1..=2 {
+        source.recreate("t", 1);
+        ["t", "other"].iter().for_each(|topic| source.fill(topic, round * 10..round * 10 + 2));
+        source.expect(0, "backup create b", &format!("t-replaced-{round} keeps the earlier one"));
+    }
+    source.done("backup verify b");
+    destination.expect(0, "backup restore b --topic t", "earlier records in t-replaced-2");
+    destination.done("backup restore b --execute");
+    let restored = ["t-replaced-1", "t-replaced-2", "t", "other"].map(|topic| destination.values(topic, 0));
+    assert_eq!(restored, [values(0..5), values(10..12), values(20..22), [values(10..12), values(20..22)].concat()]);
+    assert_eq!(["t-replaced-1", "t"].map(|topic| destination.offset("app", topic)), [Some(3), None]);
+}
+
+#[test]
+fn a_restore_of_some_topics_adds_only_their_schemas_and_changes_no_level() {
+    let (source, destination) = sites([&[], &[]]);
+    source.done("topics create pay dead");
+    [("hr-value", "int"), ("tmp-value", "long")].iter().for_each(|(name, kind)| register(&source, name, kind));
+    source.produce("dead --input-format json", r#"{"value_hex":"000000000102"}"#);
+    let set_levels = |level: &str| {
+        for path in ["/config", "/config/hr-value"] {
+            request(&source.broker, "PUT", path, &format!(r#"{{"compatibility":"{level}"}}"#));
+        }
+    };
+    set_levels("NONE");
+    source.done("backup create b --schema-registry @R");
+    set_levels("FULL");
+    for permanent in [false, true] {
+        request(&source.broker, "DELETE", &format!("/subjects/tmp-value?permanent={permanent}"), "");
+    }
+    source.done("topics delete pay dead --execute");
+    for site in [&source, &destination] {
+        site.done("backup restore b --topic pay,dead --schema-registry @R --execute");
+        assert_eq!(request(&site.broker, "GET", "/subjects", "").json(), serde_json::json!(["hr-value"]));
+    }
+    for path in ["/config", "/config/hr-value"] {
+        assert_eq!(request(&source.broker, "GET", path, "").json()["compatibilityLevel"], "FULL");
+    }
+}
