@@ -10,7 +10,7 @@
 
 use std::process::Command;
 
-use super::{BROKER_CONFIG, sites_of, values};
+use super::{BROKER_CONFIG, sites, sites_of, values};
 use crate::support::harness::{Broker, repository};
 
 fn resume(archive: &str) {
@@ -51,4 +51,19 @@ fn format_4_resumes() {
 #[test]
 fn format_5_resumes() {
     resume("format-5.tar.gz");
+}
+
+/// The backup has two runs. `t` was recreated between them, and the second could not reach the Schema Registry.
+#[test]
+fn format_17_keeps_a_replaced_topic_a_shortfall_and_the_cluster_of_a_redrive() {
+    let (site, _other) = sites([&[], &[]]);
+    let archive = repository().join("tests/data/fixtures/transfers/backup-format-17.tar.gz");
+    let mut tar = Command::new("tar");
+    assert!(tar.arg("-C").arg(site.path("")).arg("-xzf").arg(archive).status().unwrap().success());
+    site.expect(4, "backup restore work/backup --execute", "cannot read the schemas");
+    assert_eq!(["t-replaced-1", "t"].map(|topic| site.values(topic, 0)), [values(0..2), values(2..3)]);
+
+    let state = r#"{"kind":"logbus-copy","from":"t","id":"","next":{"0":0},"ends":[],"redrives_to":"staging"}"#;
+    std::fs::write(site.path("s"), state).unwrap();
+    site.expect(1, "redrive t --state s", "belongs to a redrive to cluster staging");
 }
