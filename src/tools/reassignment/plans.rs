@@ -140,18 +140,23 @@ impl OpenPlan {
     }
 
     /// Without a runner, the cluster shows which moves remain. The process may have died before it stored which ones it
-    /// had started, another tool may have cancelled one, and topics may have been deleted.
+    /// had started, another tool may have cancelled or replaced one, and topics may have been deleted.
     async fn find_remaining_moves(&mut self, cluster: &Cluster) -> Result<()> {
         if self.record.state.live_runner().is_some() {
             return Ok(());
         }
-        let states = self.states(cluster, &BTreeMap::new()).await?;
-        let state = &mut self.record.state;
-        for (position, now) in states.into_iter().enumerate() {
-            match now {
+        let Record { job, state } = &mut self.record;
+        let metadata = cluster.metadata(Topics::Named(&job.topics())).await?;
+        for (position, m) in job.changes().enumerate() {
+            let partitions = metadata.topics.get(&m.topic).map_or(&[][..], |topic| &topic.partitions);
+            let partition = partitions.binary_search_by_key(&m.partition, |p| p.index).map(|found| &partitions[found]);
+            // A partition has all of its new replicas from the start of its move.
+            let has_started = partition.is_ok_and(|p| m.to.iter().all(|id| p.replicas.contains(id)));
+            match job.state(m, &metadata, &BTreeMap::new()) {
                 MoveState::Done | MoveState::Obsolete => _ = state.pending.remove(&position),
-                MoveState::NotStarted if !state.cancelled.contains(&position) => _ = state.pending.insert(position),
-                _ => {}
+                MoveState::Diverged if has_started => {}
+                _ if state.cancelled.contains(&position) => {}
+                _ => _ = state.pending.insert(position),
             }
         }
         Ok(())

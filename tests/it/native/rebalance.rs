@@ -165,7 +165,7 @@ fn a_plan_that_fails_stays_stopped_until_its_moves_are_made_or_cancelled() {
     assert!(plan["is_stopped"] == true && plan["not_started"] == 4 && plan["finished"] == 0, "{plan}");
     assert_eq!(cluster.try_tool("wait --until no-moves --timeout 1s").code, 5);
     assert!(cluster.try_tool("topics alter orders -r 2 --execute").err.contains("no process runs now"));
-    cluster.tool("partitions reassign resume --throttle 500MB");
+    assert!(cluster.tool("brokers drain 3 --execute --throttle 500MB").err.contains("resuming"));
     assert!(wait_until(|| per_broker(&cluster, "replicas")[2] == 0));
     cluster.tool("wait --until no-moves");
 }

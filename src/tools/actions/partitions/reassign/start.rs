@@ -7,7 +7,8 @@ use tokio::time::{Instant, sleep};
 use super::Reassign;
 use crate::partitions::Goal;
 use crate::{Context, Result};
-use logbus_client::Cluster;
+use logbus_client::{Cluster, Topics};
+use logbus_model::CollectRows as _;
 use logbus_ops::OpsError;
 use logbus_ops::reassign::requests;
 use logbus_planner::Plan;
@@ -21,7 +22,7 @@ pub(super) enum Start {
     /// With a new plan.
     Fresh,
     /// With the unfinished moves of this plan.
-    Resume(OpenPlan),
+    Resume(Box<OpenPlan>),
     /// With a new plan, after these have been given up.
     Replace(Vec<OpenPlan>),
     /// As the next round of the drain that this process runs.
@@ -67,7 +68,10 @@ impl Reassign {
         let (cluster, moving) = (&context.cluster, requests::moving(&context.cluster, None).await?);
         for plan in &stopped {
             let (job, unfinished) = (&plan.record.job, plan.record.unfinished(&moving));
-            let (states, is_same) = (plan.states(cluster, &moving).await?, self.is_same_as(job));
+            let (states, is_same) = (
+                plan.states(cluster, &moving).await?,
+                self.is_same_as(job) && self.asks_for_no_more(cluster, job).await?,
+            );
             let is_moving = states.contains(&MoveState::Running);
             let remains = |position: &usize| match states[*position] {
                 MoveState::Running => true,
@@ -76,12 +80,13 @@ impl Reassign {
             };
             let moves = (0..states.len()).filter(remains).map(|position| &job.moves[position]);
             let moves = Vec::from_iter(moves.map(|planned| (planned.change.clone(), planned.bytes)));
-            // If nothing moves, a new plan is better than an old one. A file stays the same, and keeps its undo file.
+            // A plan that only this machine knows may be from 0.5.0, and old. If nothing moves, a new one is better.
             let is_fixed = matches!(self.goal, Goal::Resume | Goal::File(_) | Goal::Undo(..));
-            if is_same && !moves.is_empty() && (is_moving || is_fixed) {
-                return Ok((Start::Resume(plan.clone()), Some(Plan { moves, ..Plan::default() })));
+            let is_open = is_moving || !unfinished.is_empty() && plan.is_shared();
+            if is_same && !moves.is_empty() && (is_open || is_fixed) {
+                return Ok((Start::Resume(Box::new(plan.clone())), Some(Plan { moves, ..Plan::default() })));
             }
-            if matches!(self.goal, Goal::Resume) && !unfinished.is_empty() {
+            if is_open && is_same && !is_moving {
                 let message = format!(
                     "cannot resume the plan to {}: its remaining partitions have other replicas by now",
                     job.title
@@ -90,12 +95,27 @@ impl Reassign {
                     format!("give it up with `logbus partitions reassign cancel`, and run `{}` again", job.command);
                 return Err(OpsError::blocked(message, hint).into());
             }
-            // Only its own command replaces a plan that others can see.
-            if is_moving || !is_same && !unfinished.is_empty() && plan.is_shared() {
+            if is_open {
                 return Err(plan.is_in_progress().into());
             }
         }
         Ok((Start::Replace(stopped), None))
+    }
+
+    /// Returns whether the partitions that a file names, and the job does not, already have their replicas.
+    async fn asks_for_no_more(&self, cluster: &Cluster, job: &Job) -> Result<bool> {
+        let mut others = self.goal.assignment().unwrap_or_default();
+        job.changes().for_each(|m| drop(others.remove(&m.at())));
+        if others.is_empty() {
+            return Ok(true);
+        }
+        let topics = others.keys().map(|(topic, _)| topic.clone()).to_set();
+        let metadata = cluster.metadata(Topics::Named(&Vec::from_iter(topics))).await?;
+        Ok(others.iter().all(|((topic, index), replicas)| {
+            let mut partitions = metadata.topics.get(topic).into_iter().flat_map(|topic| &topic.partitions);
+            // A plan leaves out a partition without a leader.
+            partitions.find(|p| p.index == *index).is_none_or(|p| p.replicas == *replicas || p.leader < 0)
+        }))
     }
 
     /// Returns whether a job is what this action would do, within the same limits.
