@@ -58,6 +58,8 @@ pub struct Preflight {
     pub failed_subjects: BTreeMap<String, String>,
     /// The destination topics that are in use after a failover.
     pub failed_over: Vec<String>,
+    /// The source topics that an earlier standby has copied to the same destinations.
+    pub had_standby: Vec<String>,
     /// Whether the source and the destination are one cluster.
     pub is_same_cluster: bool,
 }
@@ -163,6 +165,10 @@ impl Plan {
             let mut preflight = Preflight { hidden, failed_over, is_same_cluster, ..self.prepare(pairs, true).await? };
             if job.until == Until::Never {
                 preflight.warnings.extend(facts(&preflight.shortfalls()));
+                let notes = notes::listed(&job.destination).await?;
+                let origin = |to: &String| notes.get(to)?.origins.first().filter(|origin| origin.cluster == source);
+                let noted = names.iter().filter(|(from, to)| origin(to).is_some_and(|origin| origin.topic == *from));
+                preflight.had_standby = noted.map(|(from, _)| from.clone()).collect();
             }
             Ok(preflight)
         })

@@ -68,6 +68,8 @@ struct Topic {
 struct Standby {
     plan: Plan,
     is_same_cluster: bool,
+    /// See [`Preflight::had_standby`].
+    had_standby: Vec<String>,
     /// Time between two syncs of topics, configs and offsets.
     interval: Duration,
     /// The topics by their name in the source.
@@ -180,6 +182,7 @@ fn follow_boxed(
         let standby = Rc::new(Standby {
             plan,
             is_same_cluster: preflight.is_same_cluster,
+            had_standby: preflight.had_standby.clone(),
             interval,
             topics,
             tasks,

@@ -128,7 +128,7 @@ fn top_shows_a_live_incident_and_runs_every_action() {
     cluster.tool("wait --until in-sync");
     cluster.tool("brokers throttle --rate 1");
     select_row(&top, "5", " 3");
-    run_action(&top, "d", "throttled to 50MB/s", &["y"], "draining broker 3");
+    run_action(&top, "d", "throttled to 1B/s", &["y"], "draining broker 3");
     top.type_text("6");
     top.wait_for_text("orders ");
     top.type_text("g");

@@ -31,7 +31,9 @@ struct Task<'a> {
 
 pub(super) async fn run(standby: &Standby, job: Job) -> Result<Outcome> {
     let (name, started) = (job.from.clone(), Instant::now());
-    let copier = Copier::new(job, standby.plan.options.clone());
+    let mut options = standby.plan.options.clone();
+    options.had_standby = standby.had_standby.contains(&name);
+    let copier = Copier::new(job, options);
     let mut task = Task { standby, name, copier, is_open: false, permit: None, gaps: Vec::new() };
     // The last error that was no outage, until a round has succeeded.
     let mut failure: Option<TransferError> = None;

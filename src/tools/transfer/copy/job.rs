@@ -95,6 +95,8 @@ pub struct Options {
     pub origin_headers: Vec<String>,
     /// Whether the destination is in use after a failover, so that it is expected to have records that the source lacks.
     pub has_failed_over: bool,
+    /// Whether an earlier standby has copied the same source to the destination.
+    pub had_standby: bool,
 }
 
 impl Default for Options {
@@ -112,6 +114,7 @@ impl Default for Options {
             patience: None,
             origin_headers: Vec::new(),
             has_failed_over: false,
+            had_standby: false,
         }
     }
 }

@@ -34,7 +34,7 @@ fn a_recovery_and_a_fail_back_decide_about_each_compacted_topic() {
     register(&source, "t-value", "int");
     request(&source.broker, "PUT", "/config/t-value", r#"{"compatibility":"NONE"}"#);
     let standby = source.spawn(&format!("{STANDBY} @SCHEMAS"));
-    standby.wait(|| destination.run("failover prices stock", "").code == 0);
+    standby.wait(|| destination.run("failover prices stock t", "").code == 0);
     drop(standby);
     source.expect(1, RECOVER, "has not failed over");
     destination.done("failover --execute");

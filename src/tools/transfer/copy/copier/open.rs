@@ -83,7 +83,7 @@ impl Copier {
         else {
             return Ok(());
         };
-        let is_standby = self.job.until == Until::Never;
+        let is_standby = self.job.until == Until::Never && (self.options.must_be_exact || self.options.had_standby);
         if self.options.has_failed_over || is_standby {
             return self
                 .accept_gap(format!("there is no saved progress, so all of {} would be added again", self.job.from));
