@@ -130,6 +130,12 @@ def demote(c: Check) -> None:
     c.eventually(lambda: (c.oracle.replicas(topic), c.oracle.topics()[topic][0].leader), (before, 3))
 
 
+@row("brokers demote", "partitions reassign resume")
+def preview_without_work(c: Check) -> None:
+    c.matches(c.run("brokers demote 99", cluster_acl=True, exit=1).err, "broker 99")
+    c.matches(c.run("partitions reassign resume --dry-run", cluster_acl=True).text, "No reassignment")
+
+
 @row("brokers drain")
 def plan_drain(c: Check) -> None:
     """A broker of this cluster cannot be drained, because some topics have a replica on each."""
