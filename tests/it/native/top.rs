@@ -132,7 +132,7 @@ fn top_shows_a_live_incident_and_runs_every_action() {
     top.type_text("6");
     top.wait_for_text("orders ");
     top.type_text("g");
-    run_action(&top, "x", "keep the original replicas", &["y"], "cancelled ");
+    run_action(&top, "x", "keep their original replicas", &["y"], "cancelled ");
     top.wait_for_text("no reassignments in progress");
     run_action(&top, "t", "would remove throttles from", &["y"], "removed throttles from");
 

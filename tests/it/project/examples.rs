@@ -67,6 +67,8 @@ const HANDLING: &[(&str, Handling)] = &[
     ("logbus top --record", Handling::LongRunning),
     ("logbus topics skew orders --max", Handling::ExitCodes(&[0, 5])),
     ("logbus transactions abort", Handling::Skip("it needs a hanging transaction")),
+    // Which change has this number depends on the other examples. native/undo.rs reverts changes by their number.
+    ("logbus undo 7", Handling::ExitCodes(&[0, 1])),
     ("logbus transactions describe", Handling::Skip("it needs a transactional producer")),
 ];
 
