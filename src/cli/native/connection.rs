@@ -8,8 +8,7 @@ use std::time::Duration;
 use clap::Args;
 use parking_lot::Mutex;
 
-use super::error::{CliError, Exit};
-use super::partial_result::PartialResult;
+use super::error::CliError;
 use super::route::RouteOptions;
 use super::{client_file, confirm, display, nearest, note, progress};
 use logbus_actions::undo::Journal;
@@ -290,19 +289,10 @@ impl ConnectionArgs {
         Ok(Context { command_options: self.typed_options(), ..Context::new(Cluster::new(config)) })
     }
 
-    /// Runs a read-only command, then checks that an active controller and every expected broker respond. If one does
-    /// not, the output may be incomplete: the missing nodes are reported and the exit code is not 0.
-    ///
-    /// Skips the check if the command gathered evidence itself, or never contacted a broker.
-    pub fn verify_after(self, command: impl FnOnce() -> Result<Exit, CliError>) -> Result<Exit, CliError> {
-        let exit = command()?;
-        self.verify().map(|verified| exit.or(verified))
-    }
-
-    fn verify(&self) -> Result<Exit, CliError> {
-        let Some(config) = self.unverified.lock().take() else { return Ok(Exit::Done) };
-        let evidence = block_on(Evidence::gather(&Cluster::new(config)))??;
-        Ok(PartialResult::from_evidence(&evidence).finish(true))
+    /// Finds out which nodes respond, unless the command has done so itself or has never contacted a broker.
+    pub(crate) fn remaining_evidence(&self) -> Result<Evidence, CliError> {
+        let Some(config) = self.unverified.lock().take() else { return Ok(Evidence::default()) };
+        Ok(block_on(Evidence::gather(&Cluster::new(config)))??)
     }
 
     /// Like [`ConnectionArgs::run_with_spinner`], for output that describes the cluster's state. Also returns the evidence of

@@ -10,6 +10,7 @@ use logbus_client::ClientError;
 use logbus_model::ErrorCode;
 use logbus_ops::OpsError;
 use logbus_ops::workflows::offset_reset::OffsetsError;
+use logbus_shortfall::{Part, Shortfall};
 
 pub use logbus_cli_common::Exit;
 
@@ -55,6 +56,18 @@ impl CliError {
     pub fn with_hint(mut self, hint: impl Into<String>) -> CliError {
         self.hint = Some(hint.into());
         self
+    }
+
+    /// Sets the hint, unless the error has its own.
+    #[must_use]
+    pub(crate) fn or_hint(self, hint: impl Into<String>) -> CliError {
+        if self.has_hint() { self } else { self.with_hint(hint) }
+    }
+
+    /// Converts the error of a request to what the result lacks because of it.
+    pub(crate) fn into_shortfall(self, part: Part) -> Shortfall {
+        let fact = Vec::from_iter(std::iter::once(self.message).chain(self.details)).join("; ");
+        Shortfall::new(part, fact, self.hint.unwrap_or_default())
     }
 
     /// Returns whether the error has a hint.

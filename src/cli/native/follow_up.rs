@@ -66,6 +66,14 @@ pub(crate) fn complete(text: &str) -> String {
     text.split_inclusive('\n').map(|line| current.complete(line)).collect()
 }
 
+/// Completes the commands in messages that are about the destination of a copy.
+pub(crate) fn for_destination(messages: &[String]) -> Vec<String> {
+    let current = CURRENT.lock().clone();
+    let Some(current) = current else { return messages.to_vec() };
+    let options = current.destination_options();
+    messages.iter().map(|message| current.complete_with(message, &options)).collect()
+}
+
 /// Adds the connection options to one command.
 pub(crate) fn with_options(command: SuggestedCommand) -> SuggestedCommand {
     let current = CURRENT.lock().clone();
@@ -101,6 +109,10 @@ impl CommandLine {
             // The other hints of a copy may be about either cluster.
             _ => return line.to_owned(),
         };
+        self.complete_with(line, &options)
+    }
+
+    fn complete_with(&self, line: &str, options: &Options) -> String {
         let (mut completed, mut rest) = (String::new(), line);
         while let Some(start) = rest.find("logbus ") {
             completed.push_str(&rest[..start]);
@@ -110,7 +122,7 @@ impl CommandLine {
                 && words.get(1).is_some_and(|name| self.root.find_subcommand(name).is_some());
             let end = if is_command { end } else { "logbus".len() };
             let empty = SuggestedCommand::new("");
-            let added = if is_command { self.add_missing(empty, &words, &options) } else { empty };
+            let added = if is_command { self.add_missing(empty, &words, options) } else { empty };
             // After `--`, the options would be parsed as names.
             let before_separator = words.iter().take_while(|word| **word != "--").map(|word| word.len() + 1);
             let at = (before_separator.sum::<usize>() - 1).min(end);

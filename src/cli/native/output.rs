@@ -16,6 +16,7 @@ use super::{display, watch, yaml};
 use logbus_cli_common::terminal;
 use logbus_model::SortRows as _;
 pub use logbus_record_io::format::{Format, escape_controls};
+use logbus_shortfall::Shortfall;
 
 /// The output options.
 #[derive(Clone, Debug, Default, Args)]
@@ -99,6 +100,16 @@ struct Document<'a, T: ?Sized> {
     schema: u32,
     kind: &'static str,
     data: &'a T,
+    #[serde(skip_serializing_if = "<[_]>::is_empty")]
+    shortfalls: &'a [Shortfall],
+}
+
+/// A result in the selected format.
+pub(crate) enum Rendered {
+    /// Rows, names or a page.
+    Text(String),
+    /// The kind and the data of a document, which also says what they lack.
+    Document(&'static str, Value),
 }
 
 impl Output {
@@ -158,33 +169,54 @@ impl Output {
         names: impl FnOnce() -> Vec<String>,
         table: impl Fn(bool, Style) -> Table,
     ) -> Result<String, CliError> {
+        self.complete(self.prepare(kind, data, names, table)?, &[])
+    }
+
+    /// Like [`Output::render`], but leaves a document open for its shortfalls.
+    pub(crate) fn prepare<T: Serialize + ?Sized>(
+        &self,
+        kind: &'static str,
+        data: &T,
+        names: impl FnOnce() -> Vec<String>,
+        table: impl Fn(bool, Style) -> Table,
+    ) -> Result<Rendered, CliError> {
         let mut names = Some(names);
         self.render_dyn(kind, &|| to_value(data), &mut || names.take().map_or_else(Vec::new, |names| names()), &table)
     }
 
-    /// The non-generic part of `render`, compiled once rather than for each of about a hundred document types.
+    /// Adds the shortfalls to a document, and returns the text to print.
+    pub(crate) fn complete(&self, rendered: Rendered, shortfalls: &[Shortfall]) -> Result<String, CliError> {
+        match rendered {
+            Rendered::Text(text) => Ok(text),
+            Rendered::Document(kind, data) => {
+                self.document_text(&Document { schema: SCHEMA, kind, data: &data, shortfalls })
+            }
+        }
+    }
+
+    /// The non-generic part of `prepare`, compiled once rather than for each of about a hundred document types.
     fn render_dyn(
         &self,
         kind: &'static str,
         data: &dyn Fn() -> Result<Value, CliError>,
         names: &mut dyn FnMut() -> Vec<String>,
         table: &dyn Fn(bool, Style) -> Table,
-    ) -> Result<String, CliError> {
+    ) -> Result<Rendered, CliError> {
         match self.format {
             Format::Table | Format::Wide => {
                 let wide = self.is_wide() || !self.columns.is_empty();
-                Ok(self.arrange(table(wide, Style::Human), table)?.render_with(!self.no_headers))
+                Ok(Rendered::Text(self.arrange(table(wide, Style::Human), table)?.render_with(!self.no_headers)))
             }
             Format::Csv => {
                 let exact = table(true, Style::Exact);
-                Ok(self.arrange(exact, table)?.csv(!self.no_headers))
+                Ok(Rendered::Text(self.arrange(exact, table)?.csv(!self.no_headers)))
             }
             Format::Name => {
                 let mut names = names();
                 if let Some(order) = self.item_order(table, names.len())? {
                     names = order.into_iter().map(|i| names[i].clone()).collect();
                 }
-                Ok(names.iter().map(|name| format!("{}\n", terminal::cell(name))).collect())
+                Ok(Rendered::Text(names.iter().map(|name| format!("{}\n", terminal::cell(name))).collect()))
             }
             Format::Json | Format::Yaml => {
                 let mut data = data()?;
@@ -194,7 +226,7 @@ impl Output {
                 {
                     *all = order.into_iter().map(|i| all[i].clone()).collect();
                 }
-                self.document_text(kind, &data)
+                Ok(Rendered::Document(kind, data))
             }
         }
     }
@@ -243,15 +275,15 @@ impl Output {
 
     /// Prints a document that has no rows.
     pub fn document<T: Serialize + ?Sized>(&self, kind: &'static str, data: &T) -> Result<(), CliError> {
-        print_out(&self.document_text(kind, data)?)
+        print_out(&self.document_text(&Document { schema: SCHEMA, kind, data, shortfalls: &[] })?)
     }
 
-    fn document_text<T: Serialize + ?Sized>(&self, kind: &'static str, data: &T) -> Result<String, CliError> {
+    fn document_text<T: Serialize + ?Sized>(&self, document: &Document<'_, T>) -> Result<String, CliError> {
         if self.format != Format::Yaml {
-            return json_text(kind, data);
+            return json_text(document);
         }
         let start = if watch::is_on() { "---\n" } else { "" };
-        Ok(format!("{start}{}", yaml::write(&to_value(&Document { schema: SCHEMA, kind, data })?)))
+        Ok(format!("{start}{}", yaml::write(&to_value(document)?)))
     }
 
     /// Applies `--sort` and `--columns` to a table.
@@ -333,12 +365,11 @@ fn serialization_error(error: serde_json::Error) -> CliError {
 
 /// Prints one JSON document.
 pub fn print_json<T: Serialize + ?Sized>(kind: &'static str, data: &T) -> Result<(), CliError> {
-    print_out(&json_text(kind, data)?)
+    print_out(&json_text(&Document { schema: SCHEMA, kind, data, shortfalls: &[] })?)
 }
 
-fn json_text<T: Serialize + ?Sized>(kind: &'static str, data: &T) -> Result<String, CliError> {
-    let document = Document { schema: SCHEMA, kind, data };
-    let text = serde_json::to_string_pretty(&document)
+fn json_text<T: Serialize + ?Sized>(document: &Document<'_, T>) -> Result<String, CliError> {
+    let text = serde_json::to_string_pretty(document)
         .map_err(|e| CliError::failed(format!("cannot serialize the output as JSON: {e}")))?;
     Ok(format!("{}\n", escape_controls(&text)))
 }
@@ -409,7 +440,8 @@ mod tests {
 
     #[test]
     fn json_escapes_control_characters_and_round_trips() {
-        let text = json_text("names", &["a\x1b[1m", "b\u{9b}1m\x7f"]).unwrap();
+        let data = &["a\x1b[1m", "b\u{9b}1m\x7f"];
+        let text = json_text(&Document { schema: SCHEMA, kind: "names", data, shortfalls: &[] }).unwrap();
         assert!(!text.contains(|c: char| c.is_control() && c != '\n'), "{text}");
         let read: Value = serde_json::from_str(&text).unwrap();
         assert_eq!(read["data"], serde_json::json!(["a\x1b[1m", "b\u{9b}1m\x7f"]));

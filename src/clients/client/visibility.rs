@@ -146,7 +146,12 @@ impl Cluster {
         Ok(Visibility { cluster, all_topics, all_groups })
     }
 
-    async fn may_describe_cluster(&self) -> Result<bool> {
+    /// Returns whether the principal has Describe on the cluster, without making a broker log a denial.
+    ///
+    /// # Errors
+    /// [`ClientError`] if the cluster is unreachable.
+    #[doc(hidden)]
+    pub async fn may_describe_cluster(&self) -> Result<bool> {
         let request = DescribeClusterRequest { include_cluster_authorized_operations: true, ..Default::default() };
         let operations = match self.request(Target::Any, &request).await {
             Ok(response) => response.cluster_authorized_operations,
@@ -187,7 +192,12 @@ impl Cluster {
         Ok(topics.find(|topic| ErrorKind::of(topic.error) == ErrorKind::Denied).map(|topic| topic.name))
     }
 
-    async fn hides_a_group(&self, names: &[String]) -> Result<bool> {
+    /// Returns whether ACLs hide one of these groups.
+    ///
+    /// # Errors
+    /// [`ClientError`] if the cluster is unreachable.
+    #[doc(hidden)]
+    pub async fn hides_a_group(&self, names: &[String]) -> Result<bool> {
         if names.is_empty() {
             return Ok(false);
         }

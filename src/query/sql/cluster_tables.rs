@@ -1,6 +1,6 @@
 //! The tables with cluster state, such as `groups()`.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 
 use rusqlite::types::Value;
 
@@ -12,10 +12,11 @@ use logbus_client::{ErrorKind, Isolation, Metadata, OffsetAt, Topics};
 use logbus_model::{ErrorCode, plural};
 use logbus_ops::configs::{self, Resource};
 use logbus_ops::groups::{self, DescribedGroup, PartitionLag};
+use logbus_shortfall::Part;
 
 type Rows = Vec<Vec<Value>>;
 /// The kinds of things that ACLs leave out of a table, such as `topics`.
-type Hidden = BTreeSet<String>;
+type Hidden = BTreeMap<String, Part>;
 
 /// Builds a row from values of different types.
 macro_rules! row {
@@ -82,8 +83,10 @@ impl ClusterTable {
         let mut hidden = Hidden::new();
         if self != ClusterTable::Brokers {
             let visibility = execution.wait(execution.engine.cluster.visibility())??;
-            hidden.extend((!visibility.all_topics).then(|| "topics".to_owned()));
-            hidden.extend((self == ClusterTable::Groups && !visibility.all_groups).then(|| "groups".to_owned()));
+            hidden.extend((!visibility.all_topics).then(|| ("topics".to_owned(), Part::Topics)));
+            hidden.extend(
+                (self == ClusterTable::Groups && !visibility.all_groups).then(|| ("groups".to_owned(), Part::Groups)),
+            );
         }
         Ok(hidden)
     }
@@ -132,28 +135,32 @@ fn groups(execution: &Execution, hidden: &mut Hidden) -> Result<Rows> {
     let cluster = &execution.engine.cluster;
     let (listed, failures) = execution.wait(groups::list(cluster, &[], &[]))??;
     for (broker, refusal) in failures {
-        execution.report_missing(&format!("the groups of broker {broker}"), refusal.text())?;
+        execution.report_missing(Part::Groups, &format!("the groups of broker {broker}"), refusal.text())?;
     }
     let mut described = Vec::new();
     for (name, result) in execution.wait(groups::describe_listed(cluster, &listed))?? {
         match result {
             Ok(group) => described.push(group),
-            Err(error) if error.kind() == ErrorKind::Denied => drop(hidden.insert("groups".to_owned())),
-            Err(error) => execution.report_missing(&format!("group {name}"), &error.to_string())?,
+            Err(error) if error.kind() == ErrorKind::Denied => drop(hidden.insert("groups".to_owned(), Part::Groups)),
+            Err(error) => execution.report_missing(Part::Groups, &format!("group {name}"), &error.to_string())?,
         }
     }
     let mut rows = Vec::new();
     for (group, partitions) in described.iter().zip(execution.wait(groups::offsets_of(cluster, &described))??) {
         let partitions = partitions.or_else(|error| {
             execution
-                .report_missing(&format!("the offsets of group {}", group.group), &error.to_string())
+                .report_missing(Part::Groups, &format!("the offsets of group {}", group.group), &error.to_string())
                 .map(|()| Vec::new())
         })?;
         for partition in &partitions {
             let is_deleted =
                 matches!(partition.error, Some(ErrorCode::UnknownTopicOrPartition | ErrorCode::UnknownTopicId));
             if let Some(reason) = partition.reason().filter(|_| !is_deleted) {
-                execution.report_missing(&format!("{}-{}", partition.topic, partition.partition), &reason)?;
+                execution.report_missing(
+                    Part::Partitions,
+                    &format!("{}-{}", partition.topic, partition.partition),
+                    &reason,
+                )?;
             }
             rows.push(group_row(group, Some(partition)));
         }
@@ -187,7 +194,7 @@ fn configs(execution: &Execution, metadata: &Metadata, hidden: &mut Hidden) -> R
         let described =
             match (execution.wait(configs::describe(&execution.engine.cluster, &resources, false))?, &resources[..]) {
                 (Err(error), [broker]) if error.is_retriable() => {
-                    execution.report_missing(&format!("the configs of {broker}"), &error.to_string())?;
+                    execution.report_missing(Part::Configs, &format!("the configs of {broker}"), &error.to_string())?;
                     continue;
                 }
                 (described, _) => described?,
@@ -199,11 +206,13 @@ fn configs(execution: &Execution, metadata: &Metadata, hidden: &mut Hidden) -> R
                     row![kind.to_owned(), configs.resource.name.clone(), entry.name, entry.value, source]
                 })),
                 Err(refusal) if refusal.kind() == ErrorKind::Denied => {
-                    hidden.insert(format!("{kind} configs"));
+                    hidden.insert(format!("{kind} configs"), Part::Configs);
                 }
-                Err(refusal) => {
-                    execution.report_missing(&format!("the configs of {}", configs.resource), refusal.text())?
-                }
+                Err(refusal) => execution.report_missing(
+                    Part::Configs,
+                    &format!("the configs of {}", configs.resource),
+                    refusal.text(),
+                )?,
             }
         }
     }

@@ -148,6 +148,11 @@ impl Conversion {
             }
             (Uniform, _) => site.check_uniform().map(|()| canonical_time(value)),
             (Cast | CastToReal, Value::Text(text)) if is_not_finite(text) => Ok(text.parse().ok().map(Value::Real)),
+            (Cast | CastToReal, Value::Text(text)) if number::parse(text).is_none() => {
+                let hint = "write to_number({}), which is NULL for other text";
+                site.warn("which is not a number, so the cast reads only its leading digits", hint);
+                Ok(None)
+            }
             (CastToReal, _) => Ok(None),
             (Milliseconds | Difference, Value::Real(ms)) => Ok(Some(Value::Integer(*ms as i64))),
             (UndeclaredTime, _) => {
@@ -296,7 +301,7 @@ impl Site<'_, '_> {
         }
         let Some(number) = number::parse(text) else {
             return match (self.conversion, text) {
-                (Group | TimeOrText | JoinedWithNumber | Cast, _) => Ok(None),
+                (Group | TimeOrText | JoinedWithNumber, _) => Ok(None),
                 (Boolean | Condition, _) if text.eq_ignore_ascii_case("true") => Ok(Some(Value::Integer(1))),
                 (Boolean | Condition, _) if text.eq_ignore_ascii_case("false") => Ok(Some(Value::Integer(0))),
                 (Number | NumberOrText | Condition | Arithmetic | IntegerArithmetic, _) if is_not_finite(text) => {

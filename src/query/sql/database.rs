@@ -130,7 +130,7 @@ impl Database {
     fn add_cluster_table(&self, name: &str, table: ClusterTable) -> Result<()> {
         let (name, columns, (rows, hidden)) = (quote_name(name), table.columns(), table.read(&self.execution)?);
         if !self.is_dry_run {
-            hidden.iter().for_each(|what| self.execution.report_hidden(what));
+            hidden.iter().for_each(|(what, part)| self.execution.report_hidden(*part, what));
         }
         let definitions: Vec<String> = columns.iter().map(|(name, kind)| kind.define(name)).collect();
         self.trusted(|connection| {

@@ -19,6 +19,7 @@ use logbus_client::{At, Cluster};
 use logbus_model::{format, plural};
 use logbus_records::Decoder;
 use logbus_registry::RegistryClient;
+use logbus_shortfall::{Part, Shortfall};
 use logbus_transfer::bounded::{Omission, TRANSACTION_WAIT};
 
 /// Interval at which a wait for the cluster checks for cancellation.
@@ -38,7 +39,7 @@ pub struct Engine {
     pub registry: Option<RegistryClient>,
     /// The runtime for requests. Other threads must drive it.
     pub runtime: Handle,
-    /// Whether a query skips unavailable partitions instead of failing. [`Summary::missing`] lists them.
+    /// Whether a query skips unavailable partitions instead of failing. [`Summary::shortfalls`] lists them.
     pub allow_partial: bool,
     /// The limits for statements from other users.
     pub limits: Option<Limits>,
@@ -115,7 +116,7 @@ pub struct Summary {
     /// Number of records that a continuous query dropped, because of a closed window or an unusable event time.
     pub late_records: u64,
     /// The parts of the cluster that the result lacks, each with the reason.
-    pub missing: Vec<String>,
+    pub shortfalls: Vec<Shortfall>,
     /// Things that the user should know.
     pub warnings: Vec<String>,
     /// Elapsed time, in milliseconds.
@@ -141,7 +142,8 @@ pub(crate) struct Tally {
     /// The position and event time of the first of them.
     pub first_future: Option<String>,
     pub notes: Vec<String>,
-    missing: BTreeMap<String, String>,
+    /// What the result lacks, by its subject.
+    missing: BTreeMap<String, Shortfall>,
 }
 
 impl Tally {
@@ -149,9 +151,14 @@ impl Tally {
     pub fn add_held_back(&mut self, at: At, offsets: Range<i64>, is_partial: bool) {
         if is_partial {
             let reason = "they are committed, but follow an open transaction";
-            self.missing.insert(newest_records(&at.0), reason.to_owned());
+            self.add_missing(Part::Records, newest_records(&at.0), reason);
         }
         self.held_back.insert(at, offsets);
+    }
+
+    fn add_missing(&mut self, part: Part, subject: String, reason: &str) {
+        let shortfall = Shortfall::new(part, format!("{subject}: {reason}"), "");
+        self.missing.insert(subject, shortfall);
     }
 
     /// Returns whether an open transaction is known to hide committed records of a topic.
@@ -304,16 +311,16 @@ impl Execution {
     }
 
     /// Marks the result as partial because of ACLs. That is no failure, since a retry would give the same rows.
-    pub fn report_hidden(&self, what: &str) {
-        self.tally.lock().missing.insert(format!("some {what}"), "this principal may not describe them all".to_owned());
+    pub fn report_hidden(&self, part: Part, what: &str) {
+        self.tally.lock().add_missing(part, format!("some {what}"), "this principal may not describe them all");
     }
 
     /// Marks the result as partial, or fails if that is not allowed.
-    pub fn report_missing(&self, subject: &str, reason: &str) -> Result<()> {
+    pub fn report_missing(&self, part: Part, subject: &str, reason: &str) -> Result<()> {
         if !self.engine.allow_partial {
             return Err(SqlError::Unavailable(format!("cannot read {subject}: {reason}")));
         }
-        self.tally.lock().missing.insert(subject.to_owned(), reason.to_owned());
+        self.tally.lock().add_missing(part, subject.to_owned(), reason);
         Ok(())
     }
 
@@ -348,7 +355,7 @@ impl Execution {
             scanned_bytes: self.control.bytes.load(Relaxed),
             undecodable_records: tally.undecodable,
             late_records: tally.late + tally.future,
-            missing: tally.missing.iter().map(|(subject, reason)| format!("{subject}: {reason}")).collect(),
+            shortfalls: tally.missing.values().cloned().collect(),
             warnings: tally.warnings(),
             took_ms: u64::try_from(self.started.elapsed().as_millis()).unwrap_or(u64::MAX),
         }

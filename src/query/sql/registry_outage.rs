@@ -6,6 +6,7 @@ use std::time::Duration;
 use crate::execution::Execution;
 use crate::{Result, SqlError};
 use logbus_registry::RegistryError;
+use logbus_shortfall::Part;
 
 /// Time between attempts.
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
@@ -30,7 +31,7 @@ pub fn wait_for_retry(execution: &Execution, attempt: u64) -> Result<bool> {
 /// Marks the result as partial, or fails if that is not allowed.
 pub fn report(execution: &Execution, error: RegistryError) -> Result<()> {
     if execution.engine.allow_partial {
-        return execution.report_missing("the fields of records with schemas", &error.to_string());
+        return execution.report_missing(Part::Schemas, "the fields of records with schemas", &error.to_string());
     }
     Err(failure(execution, error))
 }

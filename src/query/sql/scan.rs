@@ -11,6 +11,7 @@ use crate::snapshot::Snapshot;
 use crate::{Result, SqlError};
 use logbus_client::At;
 use logbus_model::format;
+use logbus_shortfall::Part;
 use logbus_transfer::bounded::{Reader, hides_committed_records};
 use logbus_transfer::fetch::{Batch, Chunk, batch_error};
 use logbus_wire::batch::{BatchError, BatchHeader, HEADER_LEN, RecordsIter, decompressed};
@@ -56,7 +57,7 @@ impl<'a> Scan<'a> {
             Ok(None) => {}
             Err(error) if error.is_retriable() && self.is_for_rows => {
                 for (topic, partition) in self.reader.unread().keys() {
-                    execution.report_missing(&format!("{topic}-{partition}"), &error.to_string())?;
+                    execution.report_missing(Part::Records, &format!("{topic}-{partition}"), &error.to_string())?;
                 }
             }
             Err(error) => return Err(error.into()),

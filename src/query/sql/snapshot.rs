@@ -9,6 +9,7 @@ use crate::table_ref::ClusterTable;
 use crate::{Result, SqlError};
 use logbus_client::{At, ClientError, Isolation, OffsetAt, Topic, Topics, is_unreadable_log, lookup_error};
 use logbus_model::{CollectRows as _, ErrorCode, TimestampMs, Uuid};
+use logbus_shortfall::Part;
 use logbus_transfer::bounded::{Extents, Leaders, Outage};
 
 /// The offset of each partition, or the reason why it is unknown.
@@ -86,7 +87,7 @@ impl Snapshot {
         if !code.is_retriable() && code != ErrorCode::BrokerNotAvailable {
             return Err(ClientError::refused(format!("cannot read {name}"), code, None).into());
         }
-        execution.report_missing(&name, unavailable_reason(code))
+        execution.report_missing(Part::Records, &name, unavailable_reason(code))
     }
 }
 

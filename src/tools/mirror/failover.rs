@@ -29,6 +29,7 @@ pub struct Failover {
     /// The reasons why more is missing than the records after each topic's time.
     pub problems: Vec<String>,
     /// The same, with their remedies.
+    #[serde(skip)]
     pub shortfalls: Vec<Shortfall>,
     /// What could not be checked, or is left to the operator.
     pub warnings: Vec<String>,
@@ -79,7 +80,7 @@ pub fn run<'f>(cluster: &'f Cluster, patterns: &'f [String], executes: bool) -> 
             commit_fences(cluster, &notes, fenced > 0).await?;
         }
         let mut failover = Failover { fenced, ..describe(&selected, &notes) };
-        let hidden = hidden::topics(cluster, &["*".to_owned()]).await?.filter(|_| patterns.is_empty());
+        let hidden = hidden::topics(cluster, &["*".to_owned()], &[]).await?.filter(|_| patterns.is_empty());
         failover.shortfalls.extend(shortfalls.into_iter().chain(hidden));
         failover.problems = facts(&failover.shortfalls);
         Ok(failover)

@@ -14,6 +14,7 @@ mod notes;
 mod once;
 mod origins;
 mod plan;
+mod purged;
 mod standby;
 mod verify;
 

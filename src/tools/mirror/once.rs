@@ -13,7 +13,7 @@ use logbus_transfer::transfer::TransferError;
 use logbus_transfer::transfer::preflight::has_policy;
 
 use crate::standby::SyncedOffsets;
-use crate::{Plan, Preflight, Result, fence, notes};
+use crate::{Plan, Preflight, Result, fence, notes, purged};
 
 /// The result of a copy of many topics.
 #[derive(Default)]
@@ -61,6 +61,7 @@ pub fn copy_once<'f>(
         for pair in preflight.pairs.iter().filter(|pair| !(is_dry_run && is_unprepared(&pair.to))) {
             let (job, mut options) = (plan.job(&pair.from, &pair.to), plan.options.clone());
             options.has_failed_over = preflight.failed_over.contains(&pair.to);
+            options.is_purged = purged::is_purged(pair);
             let result = match stale_values(plan, pair, &options, stop).await {
                 Ok(Some(shortfall)) => {
                     finished.left_behind.push(shortfall);
@@ -99,7 +100,10 @@ pub fn copy_once<'f>(
             let names = Vec::from_iter(preflight.pairs.iter().map(|pair| (pair.from.clone(), pair.to.clone())));
             fence::check(&plan.template.destination, &names, preflight.is_same_cluster).await?;
             SyncedOffsets::forget(plan)?;
-            let translation = copy::translate_copied(&copies, groups).await?;
+            let mut translation = copy::translate_copied(&copies, groups).await?;
+            for (pair, copied) in preflight.pairs.iter().zip(&copies) {
+                translation.warnings.extend(purged::follow(plan, pair, copied).await);
+            }
             let reasons = left_behind::find(plan, &preflight.pairs, &copies, &translation).await?;
             finished.left_behind.extend(reasons);
             finished.translation = Some(translation);
@@ -113,7 +117,7 @@ pub fn copy_once<'f>(
     })
 }
 
-/// Returns a shortfall if the copy would append old records to a compacted topic that is in use, without being told to.
+/// Returns a shortfall if the copy would append old records to a compacted topic that is in use, and `--overwrite` does not name it.
 async fn stale_values(
     plan: &Plan,
     pair: &TopicPair,

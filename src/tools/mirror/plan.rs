@@ -104,7 +104,7 @@ impl Plan {
     /// Returns what ACLs may hide of the topics and groups that the plan selects.
     pub(crate) async fn hidden(&self) -> Result<Vec<Shortfall>> {
         let source = &self.template.source;
-        let topics = hidden::topics(source, std::slice::from_ref(&self.from)).await?;
+        let topics = hidden::topics(source, std::slice::from_ref(&self.from), &self.exclude).await?;
         let groups = hidden::groups(source, self.groups.as_deref().unwrap_or_default()).await?;
         let in_source = |each: Shortfall| Shortfall { fact: format!("in the source, {}", each.fact), ..each };
         Ok(topics.into_iter().chain(groups).map(in_source).collect())

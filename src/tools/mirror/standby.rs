@@ -91,7 +91,10 @@ impl Standby {
         self.topics.borrow_mut().insert(pair.from.clone(), Topic { to: pair.to.clone(), ..Topic::default() });
         self.status.lock().topics.insert(pair.from.clone(), TopicStatus::default());
         let (standby, job) = (Rc::clone(self), self.plan.job(&pair.from, &pair.to));
-        self.tasks.borrow_mut().spawn_local(async move { (job.from.clone(), rounds::run(&standby, job).await) });
+        let is_purged = crate::purged::is_purged(pair);
+        self.tasks
+            .borrow_mut()
+            .spawn_local(async move { (job.from.clone(), rounds::run(&standby, job, is_purged).await) });
     }
 
     /// Returns whether it may write to the destination. Once it may not, it ends.

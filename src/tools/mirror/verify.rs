@@ -16,6 +16,7 @@ use logbus_client::{At, Cluster, Isolation, LocalBoxFuture};
 use logbus_model::{CollectRows as _, format, plural};
 use logbus_ops::OpsError;
 use logbus_ops::groups::translated::SourceOffsets;
+use logbus_shortfall::{Part, Shortfall, facts};
 use logbus_transfer::bounded::{Extent, Extents, Leaders, Omission, TRANSACTION_WAIT};
 use logbus_transfer::copy::{self, Filter, Partitioning, TopicPair};
 use logbus_transfer::transfer::preflight::{self, SourceConfigs};
@@ -31,7 +32,16 @@ pub struct Verification {
     /// The differences.
     pub differences: Vec<String>,
     /// The things that could not be compared.
-    pub unverified: Vec<String>,
+    #[serde(serialize_with = "serialize_facts")]
+    pub unverified: Vec<Shortfall>,
+}
+
+fn serialize_facts<S: serde::Serializer>(all: &[Shortfall], serializer: S) -> std::result::Result<S::Ok, S::Error> {
+    facts(all).serialize(serializer)
+}
+
+fn unverified(part: Part, fact: impl Into<String>) -> Shortfall {
+    Shortfall::new(part, fact, "run the command again when the causes are gone")
 }
 
 /// The records of a topic and of its copy.
@@ -80,17 +90,21 @@ fn verify_boxed<'f>(plan: &'f Plan, on_topic: &'f mut dyn FnMut(&str)) -> LocalB
             offsets: Default::default(),
             result: Default::default(),
         };
-        verifier.result.unverified.extend(logbus_shortfall::facts(&plan.hidden().await?));
+        verifier.result.unverified.extend(plan.hidden().await?);
         if let Some(patterns) = &plan.groups {
             for (offsets, cluster) in verifier.offsets.iter_mut().zip([&job.source, &job.destination]) {
                 *offsets = SourceOffsets::read(cluster, &|group| job.selects_group(patterns, group)).await?;
-                verifier.result.unverified.extend_from_slice(&offsets.failures);
+                verifier.result.unverified.extend(offsets.failures.iter().map(|fact| unverified(Part::Groups, fact)));
             }
         }
         if let Some(schemas) = verifier.schemas {
             let topics: Vec<String> = names.iter().map(|(from, _)| from.clone()).collect();
-            let transferred = schemas.transfer_subjects(Some(&topics[..]).filter(|_| plan.from != "*")).await;
-            verifier.tolerate_conflict(transferred)?;
+            let topics = Some(&topics[..]).filter(|_| plan.from != "*");
+            verifier.tolerate_conflict(schemas.transfer_subjects(topics).await)?;
+            for (subject, version) in schemas.extra_latest_versions(topics).await? {
+                let difference = format!("the latest version of {subject} is {version} only in the destination");
+                verifier.result.differences.push(difference);
+            }
         }
         for pair in copy::describe_pairs(job, &names).await? {
             on_topic(&pair.from);
@@ -109,7 +123,8 @@ fn verify_boxed<'f>(plan: &'f Plan, on_topic: &'f mut dyn FnMut(&str)) -> LocalB
         }
         for glob in plan.groups.iter().flatten().filter(|glob| *glob != "*") {
             if !result.groups.iter().any(|group| logbus_client::glob_matches(glob, group)) {
-                result.unverified.push(format!("no group that matches {glob} has offsets that could be compared"));
+                let fact = format!("no group that matches {glob} has offsets that could be compared");
+                result.unverified.push(unverified(Part::Groups, fact));
             }
         }
         Ok(result)
@@ -153,7 +168,9 @@ impl Verifier<'_> {
             let unknown =
                 Omission::unreachable(extents.iter().filter_map(|(at, found)| Some((at.clone(), found.err()?.into()))));
             let omissions = unknown.into_iter().chain(Omission::held_back(extents.held_back()));
-            self.result.unverified.extend(omissions.map(|omission| format!("in the {place}, {omission}")));
+            self.result
+                .unverified
+                .extend(omissions.map(|omission| unverified(Part::Records, format!("in the {place}, {omission}"))));
         }
         let configs =
             pair.configs.as_ref().map(SourceConfigs::effective).unwrap_or_else(|| pair.destination_configs.clone());
@@ -251,7 +268,8 @@ impl Verifier<'_> {
         let name = format!("{}-{}", partitions[0].0, partitions[0].1);
         match compared.difference() {
             _ if entries.iter().any(|side| side.was_cut) => {
-                self.result.unverified.push(format!("retention deleted records of {name} while they were compared"));
+                let fact = format!("retention deleted records of {name} while they were compared");
+                self.result.unverified.push(unverified(Part::Records, fact));
             }
             Some(difference) => self.result.differences.push(format!("{name}: {difference}")),
             None if sides[0].with_time
@@ -259,9 +277,10 @@ impl Verifier<'_> {
                 && compared.are_older_records_newer() =>
             {
                 let records = plural(format::grouped(compared.older), "record");
-                self.result.unverified.push(format!(
+                let fact = format!(
                     "the copy of {name} starts with {records} that the source lacks, and that are newer than its first"
-                ));
+                );
+                self.result.unverified.push(unverified(Part::Records, fact));
             }
             None => self.compare_groups(partitions, &name, extents[0].start, &compared),
         }

@@ -16,6 +16,7 @@ use crate::Result;
 use logbus_client::{Broker, ClientError, Cluster, ErrorKind, Metadata, Target, Topics};
 use logbus_client::{is_unreachable_from_here, unreachable_from_here};
 use logbus_model::{ErrorCode, SortRows as _};
+use logbus_shortfall::{Part, Shortfall};
 use logbus_tasks::JoinSet;
 use logbus_wire::messages::describe_quorum::DescribeQuorumResponse;
 use logbus_wire::messages::metadata::MetadataRequest;
@@ -165,6 +166,16 @@ impl Evidence {
         let response = cluster.describe_quorum(Target::Any).await;
         Ok(active_controller(response, &metadata)
             .map_err(|message| message.unwrap_or_else(|| NO_CONTROLLER.to_owned())))
+    }
+
+    /// Returns what a result may lack, because these nodes did not respond.
+    #[doc(hidden)]
+    pub fn shortfalls(&self) -> Vec<Shortfall> {
+        let hint = |node: &Missing| match node.is_unreachable_from_here() {
+            true => logbus_client::ROUTE_HINT.to_owned(),
+            false => format!("`{}` shows more", node.next()),
+        };
+        self.missing.iter().map(|node| Shortfall::new(Part::Nodes, node.to_string(), hint(node))).collect()
     }
 
     /// Returns whether all nodes responded.

@@ -23,6 +23,8 @@ pub use diff::{Action, Change, Kind, diff};
 pub use document::{DeclaredSubject, Manifest};
 pub use names::Unknown;
 pub use spec::{Declared, DeclaredConfigs, DeclaredQuota, DeclaredTopic, DeclaredUser, Quota, Scalar};
+#[doc(hidden)]
+pub use state::read_visible;
 pub use state::{Kinds, Read, read};
 pub use validate::{Rejection, Validation, preview, validate};
 pub use yaml::{MAX_BYTES, describe_yaml_error};

@@ -10,11 +10,15 @@ use serde::{Deserialize, Serialize};
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Part {
+    /// What a broker or the controller knows.
+    Nodes,
     /// The list of topics.
     Topics,
     /// The records of a topic.
     Records,
-    /// The configs of a topic.
+    /// The offsets or the producers of a partition.
+    Partitions,
+    /// The configs of a topic, or of another resource.
     Configs,
     /// Groups, or their offsets.
     Groups,
@@ -22,6 +26,14 @@ pub enum Part {
     Acls,
     /// The subjects of a Schema Registry.
     Schemas,
+    /// Transactions.
+    Transactions,
+    /// SCRAM users.
+    Users,
+    /// The plan of a reassignment.
+    Reassignments,
+    /// The connectors of a Connect cluster.
+    Connectors,
 }
 
 /// Something that should be in a result, but is not. Backups store it, so this is a stored format.
@@ -35,7 +47,7 @@ pub struct Shortfall {
     pub topics: Vec<String>,
     /// What is missing, and why.
     pub fact: String,
-    /// What to do about it.
+    /// What to do about it. It is empty if the fact is all there is to say.
     pub hint: String,
 }
 

@@ -132,7 +132,7 @@ fn dead_letters_return_to_their_origin_topic_once() {
     assert_eq!((&dry["copied"], &dry["unrouted"]), (&15.into(), &3.into()));
     let first = run(&broker, "redrive dead -o json");
     assert_eq!(first.code, 4, "three records have no origin header: {}", first.err);
-    assert!(first.err.contains("error: found 3 records without an origin header\nhint: "));
+    assert!(first.err.contains("  found 3 records without an origin header\nhint: "));
     assert_eq!((content(&broker, "orders").len(), content(&broker, "bills").len()), (10, 5));
     let second = run(&broker, "redrive dead -o json");
     assert_eq!((second.code, &counts(&second)["copied"], &counts(&second)["unrouted"]), (4, &0.into(), &3.into()));

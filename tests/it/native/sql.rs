@@ -212,7 +212,7 @@ fn an_offline_partition_fails_the_query_or_marks_it_as_partial() {
     assert!(failed.err.contains("cannot read t-1"), "{}", failed.err);
     let partial = site.run(&["sql", "SELECT key FROM t", "--allow-partial", "-o", "name"], "");
     assert_eq!((partial.code, partial.out.as_str()), (4, "a\n"));
-    assert!(partial.err.contains("partial; it lacks t-1"), "{}", partial.err);
+    assert!(partial.err.contains("it lacks:\n  t-1"), "{}", partial.err);
     assert_eq!(site.rows("SELECT key FROM t WHERE partition = 0"), json!([["a"]]));
 }
 
@@ -252,7 +252,7 @@ fn cluster_tables_are_partial_if_acls_hide_a_topic_or_a_group() {
     site.done("acls add --topic hr --allow User:other --operation read", "");
     assert!(wait_until(|| codes() == [0, 4, 4, 4, 4]), "{:?}", codes());
     let ran = site.run(&["sql", "SELECT topic FROM topics() WHERE NOT internal", "-o", "name"], "");
-    assert!(ran.out == "shop\n" && ran.err.contains("partial; it lacks some topics"), "{}{}", ran.out, ran.err);
+    assert!(ran.out == "shop\n" && ran.err.contains("it lacks:\n  some topics"), "{}{}", ran.out, ran.err);
     assert_eq!(site.sql("DESCRIBE topics()").code, 0);
 }
 

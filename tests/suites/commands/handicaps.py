@@ -26,6 +26,8 @@ from tests.suites.commands.tree import cluster_commands
 from tests.suites.versions.oracle import Oracle, Record, results
 
 USER = "limited"
+# It may read all topics and one group, but may not describe the cluster.
+TENANT = "tenant"
 TOPICS = {"planted-orders": [[1, 2], [2, 1]], "planted-secret": [[1, 2]], "planted-lonely": [[4]]}
 GROUPS = {"planted-billing": "planted-orders", "planted-audit": "planted-secret"}
 RETENTION_MS = "7654321000"
@@ -35,7 +37,7 @@ ALL_RECORDS = " UNION ALL ".join(f'SELECT key FROM "{topic}"' for topic in TOPIC
 # The arguments of the commands that need some. `{new}` is a new name, and `{registry}` a URL.
 ARGUMENTS = {
     "acls explain": f"--principal User:{USER} --operation read --topic planted-orders",
-    "backup create": "{new} --schema-registry {registry}",
+    "backup create": "{new} --no-acls --schema-registry {registry}",
     "brokers can-restart": "4",
     "brokers describe": "1",
     "configs describe": "--topic planted-orders",
@@ -51,6 +53,8 @@ ARGUMENTS = {
     "topics skew": "planted-orders --window 1h",
     "wait": "--until in-sync",
 }
+# These connect to the registry alone.
+REGISTRY_ARGUMENTS = {"schemas list": "-o json", "schemas get": "planted-orders-value", "schemas export": ""}
 NO_RESULT = {
     **dict.fromkeys(("admin", "top"), "it runs until it is stopped"),
     **dict.fromkeys(("produce", "bench", "profiles"), "it writes, or measures what it writes"),
@@ -74,7 +78,7 @@ class Bench:
 
     def __init__(self, cluster: Cluster, logbus: Path, registry: str) -> None:
         self.cluster, self.logbus, self.oracle, self._names = cluster, logbus, Oracle(cluster), count()
-        self.registry = registry
+        self.registry, self.user = registry, USER
         isolate(cluster.home)
         for topic, replicas in TOPICS.items():
             self.oracle.create_topic(topic, replicas, {"retention.ms": RETENTION_MS})
@@ -83,6 +87,8 @@ class Bench:
             self.oracle.commit(group, topic, [1])
         for kind, name in (("TOPIC", "*"), ("GROUP", "*"), ("TRANSACTIONAL_ID", "*"), ("BROKER", "kafka-cluster")):
             self.oracle.allow(USER, kind, name)
+        self.oracle.allow(TENANT, "TOPIC", "*")
+        self.oracle.allow(TENANT, "GROUP", "planted-billing")
         schema = cluster.home / "schema.avsc"
         schema.write_text('{"type": "record", "name": "Order", "doc": "planted-schema", "fields": []}')
         self.require(f"schemas register planted-orders-value -f {schema} --schema-registry {self.registry}", None)
@@ -110,7 +116,10 @@ class Bench:
         new = f"copy{next(self._names)}"
         arguments = ARGUMENTS.get(name, "").format(new=new, registry=registry)
         output = "" if name in ("consume", "export", "wait") else "-o json"
-        done = self.command(f"{name} {arguments} {output} --timeout 5s", user)
+        if name in REGISTRY_ARGUMENTS:
+            done = self.command(f"{name} {REGISTRY_ARGUMENTS[name]} --schema-registry {registry}", None)
+        else:
+            done = self.command(f"{name} {arguments} {output} --timeout 5s", user)
 
         def result() -> Run:
             text = self.read_back(name, new) if name in ("backup create", "copy") else done.stdout
@@ -149,6 +158,12 @@ class Bench:
         self.oracle.delete_topics([marker])
 
     @contextmanager
+    def as_tenant(self) -> Iterator[None]:
+        self.user = TENANT
+        yield
+        self.user = USER
+
+    @contextmanager
     def offline_partition(self) -> Iterator[None]:
         self.cluster.nodes[4].stop()
         yield
@@ -180,6 +195,7 @@ class Bench:
         return {
             "hidden topic": lambda: self.denied("TOPIC", "planted-secret", "ALL"),
             "hidden group": lambda: self.denied("GROUP", "planted-audit", "ALL"),
+            "hidden cluster": self.as_tenant,
             "hidden configs": lambda: self.denied("TOPIC", "*", "DESCRIBE_CONFIGS"),
             "open transaction": self.open_transaction,
             "registry down": self.registry_down,
@@ -225,18 +241,19 @@ def main() -> int:
     options = parser.parse_args()
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))
     names = [each.name for each in cluster_commands(options.logbus) if not each.is_change or each.name == "copy"]
-    names = [name for name in names if options.commands.match(name) and not name.startswith(tuple(NO_RESULT))]
+    names += REGISTRY_ARGUMENTS
+    names = [name for name in names if options.commands.match(name) and not {name, name.split()[0]} & set(NO_RESULT)]
     violations, partial = [], Counter[str]()
     configs = {"super.users": "User:admin;User:ANONYMOUS", "broker.session.timeout.ms": "600000"}
     configs |= {"transaction.max.timeout.ms": "86400000", "delegation.token.secret.key": "test"}
     with (
-        Cluster(nodes=4, controllers=1, logbus=options.logbus, users=[USER], configs=configs) as cluster,
+        Cluster(nodes=4, controllers=1, logbus=options.logbus, users=[USER, TENANT], configs=configs) as cluster,
         Cluster(nodes=1, logbus=options.logbus, admin=True) as registry,
     ):
         bench = Bench(cluster, options.logbus, f"http://{registry.nodes[1].admin_address}")
         for handicap, applied in bench.handicaps().items():
             with applied():
-                pending = bench.start_all(names, USER)
+                pending = bench.start_all(names, bench.user)
             handicapped = [result() for result in pending]
             healthy = [result() for result in bench.start_all(names, "admin")]
             for name, one, other in zip(names, handicapped, healthy, strict=True):

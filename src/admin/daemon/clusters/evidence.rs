@@ -6,24 +6,25 @@ use tokio::sync::Mutex;
 
 use logbus_client::Cluster;
 use logbus_ops::evidence::Evidence;
+use logbus_shortfall::{Part, Shortfall};
 
 /// How long a result is cached for repeated requests.
 const CACHE_TTL: Duration = Duration::from_secs(1);
 
 /// The most recent result.
 #[derive(Default)]
-pub(crate) struct EvidenceCache(Mutex<Option<(Instant, Vec<String>)>>);
+pub(crate) struct EvidenceCache(Mutex<Option<(Instant, Vec<Shortfall>)>>);
 
 impl EvidenceCache {
-    /// Returns a description of each node that did not respond.
-    pub(crate) async fn missing(&self, cluster: &Cluster) -> Vec<String> {
+    /// Returns what a response may lack, because nodes did not respond.
+    pub(crate) async fn missing(&self, cluster: &Cluster) -> Vec<Shortfall> {
         let mut last = self.0.lock().await;
         if let Some((_, missing)) = last.as_ref().filter(|(fetched_at, _)| fetched_at.elapsed() < CACHE_TTL) {
             return missing.clone();
         }
-        let missing: Vec<String> = match Evidence::gather(&cluster.for_polling()).await {
-            Ok(evidence) => evidence.missing.iter().map(ToString::to_string).collect(),
-            Err(error) => vec![error.to_string()],
+        let missing = match Evidence::gather(&cluster.for_polling()).await {
+            Ok(evidence) => evidence.shortfalls(),
+            Err(error) => vec![Shortfall::new(Part::Nodes, error.to_string(), "")],
         };
         last.insert((Instant::now(), missing)).1.clone()
     }

@@ -8,13 +8,16 @@ use axum::response::Response;
 
 use crate::ApiResult;
 use crate::clusters::Caller;
+use logbus_shortfall::{Part, Shortfall, facts};
 
 /// Adds the `Warning` headers to responses to GET requests.
 pub(crate) async fn add_warnings(caller: ApiResult<Caller>, request: Request, next: Next) -> Response {
     let (Ok(Caller(state)), &Method::GET) = (caller, request.method()) else { return next.run(request).await };
     let (mut missing, mut response) = tokio::join!(state.data.evidence.missing(&state.cluster), next.run(request));
-    missing.extend(state.grants.is_partial().then(|| "the response has only what your grants cover".to_owned()));
-    response.headers_mut().extend(warnings(missing));
+    if state.grants.is_partial() {
+        missing.push(Shortfall::new(Part::Topics, "the response has only what your grants cover", ""));
+    }
+    response.headers_mut().extend(warnings(facts(&missing)));
     response
 }
 

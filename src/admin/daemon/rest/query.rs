@@ -106,7 +106,9 @@ impl From<&ResultColumn> for QueryColumn {
 
 impl From<Summary> for QuerySummary {
     fn from(summary: Summary) -> QuerySummary {
-        let Summary { scanned_records, scanned_bytes, undecodable_records, missing, warnings, took_ms, .. } = summary;
+        let Summary { scanned_records, scanned_bytes, undecodable_records, shortfalls, warnings, took_ms, .. } =
+            summary;
+        let missing = logbus_shortfall::facts(&shortfalls);
         QuerySummary { scanned_records, scanned_bytes, undecodable_records, missing, warnings, took_ms }
     }
 }

@@ -17,6 +17,8 @@ use crate::decoding::{Decoding, print_warnings};
 use crate::display;
 use crate::error::{CliError, Exit};
 use crate::interrupt::interrupted;
+use crate::output::Output;
+use crate::reporter::Reporter;
 use logbus_client::{At, Cluster, Consumer, ConsumerConfig, Isolation, StartAt};
 use logbus_model::{TimestampMs, plural};
 use logbus_record_io::consume::format::Formatter;
@@ -145,15 +147,17 @@ impl Args {
                 plural(display::grouped(ends.after_time as i64), "offset")
             );
         }
-        let exit = ends.report(self.max_messages.is_some_and(|max| totals.records >= max));
+        let mut reporter = Reporter::new(&Output::default());
+        ends.report(&mut reporter, self.max_messages.is_some_and(|max| totals.records >= max));
         let unusable = query.unusable_fields();
         for problem in &unusable {
             note!("warning: {problem}");
         }
         if totals.unsearchable > 0 {
-            ends::warn(&Omission::Uncompared(self.topics.join(", "), Some(totals.unsearchable)));
-            return Ok(Exit::Partly);
+            reporter.add(Omission::Uncompared(self.topics.join(", "), Some(totals.unsearchable)).shortfall());
+            return reporter.finish();
         }
+        let exit = reporter.finish()?;
         if !unusable.is_empty() {
             if query.fields.is_empty() {
                 note!("hint: read a record with -f json and without --key to see its key");

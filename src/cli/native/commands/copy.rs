@@ -52,7 +52,7 @@ pub struct CopyArgs {
     /// Source topic, or a pattern such as 'prod.*'
     #[arg(value_name = "FROM")]
     from: String,
-    /// Destination topic, or a pattern whose * stands for the text that the * in FROM matches
+    /// Destination topic, or a pattern whose * is replaced by the text that the * in FROM matches
     #[arg(value_name = "TO")]
     to: String,
     /// Leave out these source topics, as names or patterns
@@ -122,7 +122,7 @@ impl CopyArgs {
         let (preflight, finished) = block_on(async {
             let listener = metrics::bind(self.metrics_listener.as_deref()).await?;
             let preflight = plan.preflight().await?;
-            note::warn(&preflight.warnings);
+            note::warn(&crate::follow_up::for_destination(&preflight.warnings));
             if !preflight.failed_over.is_empty() {
                 note!("note: the destination has failed over, so this does what `logbus recover --execute` does");
             }

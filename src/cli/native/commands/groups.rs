@@ -7,6 +7,7 @@ mod list;
 mod reset_offsets;
 mod restore;
 pub(super) mod translated;
+pub(crate) mod unreadable;
 
 use clap::Subcommand;
 

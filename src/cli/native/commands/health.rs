@@ -11,12 +11,13 @@ use crate::connection::ConnectionArgs;
 use crate::display;
 use crate::error::{CliError, Exit};
 use crate::output::Listing;
-use crate::partial_result;
+use crate::reporter::Reporter;
 use crate::style::Style;
 use crate::table::Table;
 use logbus_findings::group_lag::Reach;
 use logbus_findings::{CheckId, Evidence, Finding, Groups, Options};
 use logbus_ops::health::{self, Check, Level, Limits, Sampling, Unit};
+use logbus_shortfall::{Part, Shortfall};
 
 /// Check cluster health; exit code 5 if a check fails
 #[derive(Debug, clap::Args)]
@@ -104,10 +105,10 @@ impl Args {
 
     /// Runs the command.
     pub fn run(self) -> Result<Exit, CliError> {
-        self.connect.clone().verify_after(|| self.report())
+        Reporter::new(&self.output).read(self.connect.clone(), |reporter| self.report(reporter))
     }
 
-    fn report(self) -> Result<Exit, CliError> {
+    fn report(self, reporter: &mut Reporter) -> Result<(), CliError> {
         let (limits, sampling) = (self.limits(), Sampling { sample: self.sample, network: self.network });
         let activity = format!("sampling the cluster for {}", display::duration(self.sample));
         // Connect gets the same share of the timeout as a slow broker.
@@ -123,7 +124,7 @@ impl Args {
             checks.iter().map(|check| Row { check, findings: report.of_check(check).collect() }).collect();
         let is_failure = |check: &&Check| check.level == Level::Fail || self.strict && check.level == Level::Warn;
         let names = || checks.iter().filter(is_failure).map(|check| check.check.to_owned()).collect();
-        self.output.show_pages(
+        reporter.show_pages(
             "health",
             &rows,
             names,
@@ -131,20 +132,18 @@ impl Args {
             |_, style| table(checks, style),
         )?;
         let failed: Vec<&Check> = checks.iter().filter(is_failure).collect();
-        report.connect_errors.iter().for_each(|error| CliError::from(error.clone()).print());
+        report.connect_errors.iter().for_each(|error| reporter.add_error(Part::Connectors, error.clone()));
         if failed.is_empty() {
             if let Some(gap) = health::hidden(checks) {
-                return Err(partial_result::hidden(gap, "check your own topics with `logbus isr` and `logbus lag`"));
-            }
-            if let Some(unknown) = report.unknown_about(CheckId::LostRecords) {
-                let error = CliError::failed(format!("it is unknown whether records were lost: {}", unknown.reason));
-                return Err(error.with_exit(Exit::Partly).with_hint("`logbus doctor` checks each broker"));
-            }
-            if let Some(group) = report.undecided_groups().next().filter(|_| self.strict) {
+                reporter.add_hidden(Part::Topics, gap, "check your own topics with `logbus isr` and `logbus lag`");
+            } else if let Some(unknown) = report.unknown_about(CheckId::LostRecords) {
+                let fact = format!("it is unknown whether records were lost: {}", unknown.reason);
+                reporter.add(Shortfall::new(Part::Records, fact, "`logbus doctor` checks each broker"));
+            } else if let Some(group) = report.undecided_groups().next().filter(|_| self.strict) {
                 let hint = "`logbus wait --until healthy` waits for its verdict";
-                return Err(CliError::failed(group.sentence()).with_exit(Exit::Partly).with_hint(hint));
+                reporter.add(Shortfall::new(Part::Groups, group.sentence(), hint));
             }
-            return Ok(if report.connect_errors.is_empty() { Exit::Done } else { Exit::Partly });
+            return Ok(());
         }
         let names: Vec<&str> = failed.iter().map(|check| check.check).collect();
         let next = failed.iter().find_map(|check| check.next.as_deref());

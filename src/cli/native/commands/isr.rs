@@ -6,11 +6,11 @@ use crate::connection::ConnectionArgs;
 use crate::display;
 use crate::error::{CliError, Exit};
 use crate::output::Listing;
-use crate::partial_result::PartialResult;
+use crate::reporter::Reporter;
 use crate::style::Style;
 use crate::table::Table;
 use logbus_cli_common::terminal::cell;
-use logbus_client::Cluster;
+use logbus_client::{Cluster, Visibility};
 use logbus_model::{SortRows as _, TimestampMs, plural};
 use logbus_ops::OpsError;
 use logbus_ops::isr::{self, OutOfSync, OutOfSyncReason};
@@ -37,14 +37,14 @@ pub struct Args {
 impl Args {
     /// Runs the command.
     pub fn run(self) -> Result<Exit, CliError> {
-        self.connect.clone().verify_after(|| self.report())
+        Reporter::new(&self.output).read(self.connect.clone(), |reporter| self.report(reporter))
     }
 
-    fn report(self) -> Result<Exit, CliError> {
+    fn report(self, reporter: &mut Reporter) -> Result<(), CliError> {
         let names = (!self.topics.is_empty()).then_some(self.topics);
         let operation = |cluster: Cluster| async move {
             let found = isr::out_of_sync(&cluster, names.as_deref()).await?;
-            let is_partial_view = found.is_empty() && names.is_none() && !cluster.visibility().await?.all_topics;
+            let view = if names.is_none() { cluster.visibility().await? } else { Visibility::COMPLETE };
             let lagging = found.iter().filter(|f| f.why == OutOfSyncReason::Lagging && !waits_for_leader(f));
             let lagging = Vec::from_iter(lagging.map(|f| (f.topic.as_str(), f.leader, f.replica)));
             let throttle = match lagging.is_empty() {
@@ -57,22 +57,23 @@ impl Args {
                     }
                 }
             };
-            Ok::<_, OpsError>((found, is_partial_view, throttle))
+            Ok::<_, OpsError>((found, view, throttle))
         };
-        let ((found, is_partial_view, throttle), evidence) =
-            self.connect.run_with_evidence("querying all brokers", operation)?;
-        let missing = PartialResult::from_evidence(&evidence);
+        let ((found, view, throttle), evidence) = self.connect.run_with_evidence("querying all brokers", operation)?;
+        reporter.add_evidence(&evidence);
         if found.is_empty() && self.output.is_table() {
-            if missing.is_empty() {
-                let visible = if is_partial_view { " of the topics that this principal may describe" } else { "" };
+            if reporter.is_complete() {
+                let visible = if view.all_topics { "" } else { " of the topics that this principal may describe" };
                 note!("all replicas{visible} are in sync");
             }
-            return Ok(missing.finish(false));
+            reporter.set_has_result(false);
+            return Ok(());
         }
+        reporter.note_view(view.ignoring_cluster().ignoring_groups());
         let names = || found.iter().map(|f| format!("{}:{}", f.topic, f.partition)).collect();
         let is_grouped = !self.output.is_wide() && found.len() > MAX_ROWS;
         let page = |_| if is_grouped { by_cause(&found) } else { table(&found, Style::Human).render_with(true) };
-        self.output.show_pages("isr", &found, names, page, |_, style| table(&found, style))?;
+        reporter.show_pages("isr", &found, names, page, |_, style| table(&found, style))?;
         if self.output.is_table() {
             let out: BTreeSet<i32> = found.iter().map(|f| f.replica).collect();
             let next: Vec<String> = out.iter().map(|id| format!("logbus brokers describe {id}")).collect();
@@ -88,7 +89,7 @@ impl Args {
             }
             note!("next: {}", next.join("   "));
         }
-        Ok(missing.finish(true))
+        Ok(())
     }
 }
 

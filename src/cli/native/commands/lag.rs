@@ -4,15 +4,16 @@ use std::time::Duration;
 
 use serde::Serialize;
 
+use crate::commands::groups::unreadable;
 use crate::connection::ConnectionArgs;
 use crate::display;
 use crate::error::{CliError, Exit};
 use crate::output::Listing;
-use crate::partial_result::PartialResult;
+use crate::reporter::{Reporter, hidden_part};
 use crate::style::Style;
 use crate::table::Table;
 use logbus_cli_common::terminal::cell;
-use logbus_client::{ClientError, Cluster, ErrorKind, Topics, Visibility};
+use logbus_client::{ClientError, Cluster, ErrorKind, Topics};
 use logbus_findings::forecasts::ExpiringBacklog;
 use logbus_findings::group::{delete_offsets, over_limit};
 use logbus_findings::{Finding, GROUP_SAMPLE, GroupVerdict};
@@ -23,6 +24,7 @@ use logbus_ops::groups::Deliveries;
 use logbus_ops::lag::{
     self, AssessedLag, Measurement, PartitionVerdict, Query, Sample, TopicDeliveries, TopicLag, Verdict,
 };
+use logbus_shortfall::Part;
 
 /// Show consumer lag and the estimated time to catch up
 #[derive(Debug, clap::Args)]
@@ -115,10 +117,10 @@ impl<'a> LagRow<'a> {
 impl Args {
     /// Runs the command.
     pub fn run(self) -> Result<Exit, CliError> {
-        self.connect.clone().verify_after(|| self.report())
+        Reporter::new(&self.output).read(self.connect.clone(), |reporter| self.report(reporter))
     }
 
-    fn report(self) -> Result<Exit, CliError> {
+    fn report(self, reporter: &mut Reporter) -> Result<(), CliError> {
         let groups = (!self.groups.is_empty()).then(|| self.groups.clone());
         let (sample, policy) =
             (self.sample.map_or(Sample::UntilDecided(GROUP_SAMPLE), Sample::Fixed), &self.connect.lag_policy()?);
@@ -133,31 +135,38 @@ impl Args {
             }
             let lags = lag::measure(&cluster, Query { topic, policy, ..Query::of(groups.as_deref(), sample) }).await?;
             let deliveries = lags.deliveries(&cluster).await;
-            let has_denied = lags.failures.iter().any(|(_, error)| error.kind() == ErrorKind::Denied);
-            // "Within the limit" and "no group has offsets" are statements about all groups.
-            let is_verdict = groups.is_none() && (has_limit || lags.rows.is_empty() || has_denied || topic.is_some());
-            let visibility = if is_verdict { cluster.visibility().await? } else { Visibility::COMPLETE };
-            let gap = visibility.ignoring_cluster().gap();
-            if has_limit && gap.is_none() && !visibility.cluster {
-                note!("note: without Describe on the cluster, a group that a deny rule hides would go unnoticed");
-            }
+            let mut view = cluster.visibility().await?;
+            view.all_groups |= groups.is_some();
+            view.all_topics |= topic.is_some();
             let mut expiring = logbus_findings::expiring_backlogs(&cluster, &lags).await;
             expiring.retain(|backlog| !policy.ignores(&backlog.group));
-            Ok::<_, OpsError>((lags, deliveries, expiring, gap))
+            Ok::<_, OpsError>((lags, deliveries, expiring, view))
         };
-        let ((Measurement { mut rows, failures: mut silent, .. }, deliveries, expiring, gap), evidence) =
+        let ((Measurement { mut rows, failures: mut silent, .. }, deliveries, expiring, view), evidence) =
             self.connect.run_with_evidence(&activity, operation)?;
-        let mut missing = PartialResult::from_evidence(&evidence);
-        if gap.is_some() {
+        reporter.add_evidence(&evidence);
+        if !view.all_groups {
             // With Describe on the cluster, the list has other people's groups too.
             silent.retain(|(_, error)| error.kind() != ErrorKind::Denied);
         }
-        if let Some(gap) = gap.as_ref().filter(|_| has_limit) {
-            missing.add_hidden(gap, "name the groups to check");
+        // "Within the limit" is a verdict about all groups, unless they are named.
+        let is_verdict = has_limit && self.groups.is_empty();
+        let gap = view.ignoring_cluster().gap();
+        match &gap {
+            Some(gap) if is_verdict => reporter.add_hidden(hidden_part(view), gap, "name the groups to check"),
+            None if is_verdict && !view.cluster => {
+                note!("note: without Describe on the cluster, a group that a deny rule hides would go unnoticed");
+            }
+            _ => reporter.note_view(view.ignoring_cluster()),
         }
-        silent.into_iter().for_each(|(subject, error)| missing.add(&subject, error));
+        for (subject, error) in silent {
+            reporter.add_error(Part::Groups, unreadable::group(&subject, error));
+        }
         for group in rows.chunk_by(|a, b| a.group == b.group) {
-            missing.add_partitions(&group[0].group, group.iter().flat_map(|row| &row.partitions).map(|p| &p.standing));
+            let partitions = group.iter().flat_map(|row| &row.partitions).map(|p| &p.standing);
+            if let Some(error) = unreadable::partitions(&group[0].group, partitions) {
+                reporter.add_error(Part::Partitions, error);
+            }
         }
         rows.sort_rows_by_key(|row| {
             let is_running = !policy.ignores(&row.group) && !row.condition.is_inactive();
@@ -167,17 +176,17 @@ impl Args {
             let names = || rows.iter().map(|r| r.group.clone()).collect();
             let shown: Vec<LagRow<'_>> =
                 rows.iter().map(|row| LagRow::new(row, &deliveries, &expiring, policy)).collect();
-            self.output.show("lag", &shown, names, |_, style| table(&shown, style))?;
+            reporter.show("lag", &shown, names, |_, style| table(&shown, style))?;
         }
         if self.output.is_table() {
             print_forecasts(&expiring);
         }
-        if missing.is_empty() && self.output.is_table() {
+        if reporter.is_complete() && self.output.is_table() {
             self.print_hints(&rows, gap.is_some());
         }
-        let exit = missing.finish(!rows.is_empty());
+        reporter.set_has_result(!rows.is_empty());
         if !has_limit {
-            return Ok(exit);
+            return Ok(());
         }
         let hint = "`logbus groups describe GROUP` shows the lag of each partition";
         let fails = |what: String| Err(CliError::failed(what).with_exit(Exit::ConditionFails).with_hint(hint));
@@ -193,14 +202,17 @@ impl Args {
                 row.group, row.topic
             ));
         }
-        if let Some(topic) = topic.filter(|_| rows.is_empty() && exit == Exit::Done) {
+        if !reporter.is_complete() {
+            return Ok(());
+        }
+        if let Some(topic) = topic.filter(|_| rows.is_empty()) {
             return fails(format!("no group has offsets for topic {topic}"));
         }
         // A group without offsets has no rows, so the checks above cannot catch it.
         if let Some(name) = self.groups.iter().find(|name| rows.iter().all(|row| row.group != **name)) {
-            return if exit == Exit::Done { fails(format!("group {name} has no committed offsets")) } else { Ok(exit) };
+            return fails(format!("group {name} has no committed offsets"));
         }
-        Ok(exit)
+        Ok(())
     }
 
     fn print_hints(&self, rows: &[AssessedLag], is_partial_view: bool) {
@@ -209,7 +221,6 @@ impl Args {
             _ if !self.groups.is_empty() => {}
             (None, true) => note!("no group{visible} has committed offsets"),
             (Some(topic), true) => note!("no group{visible} subscribes to {0} or has offsets for it", cell(topic)),
-            (Some(_), false) if is_partial_view => note!("note: this principal may not describe all groups"),
             _ => {}
         }
         let about = self.topic.as_ref().map(|topic| format!(" for {}", cell(topic))).unwrap_or_default();

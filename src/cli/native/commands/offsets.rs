@@ -6,10 +6,12 @@ use crate::connection::ConnectionArgs;
 use crate::display;
 use crate::error::{CliError, Exit};
 use crate::output::Listing;
+use crate::reporter::Reporter;
 use crate::table::Table;
 use logbus_client::{Isolation, OffsetAt, is_leader_missing, lookup_error};
 use logbus_model::{ErrorCode, TimestampMs};
 use logbus_ops::offsets;
+use logbus_shortfall::Part;
 
 /// The `offsets` subcommands.
 #[derive(Debug, Subcommand)]
@@ -61,7 +63,7 @@ pub(crate) const LEADERLESS_HINT: &str =
 
 fn lookup_failure(partitions: &str, code: ErrorCode) -> CliError {
     let error = CliError::from(lookup_error(partitions, code));
-    if is_leader_missing(code) && !error.has_hint() { error.with_hint(LEADERLESS_HINT) } else { error }
+    if is_leader_missing(code) { error.or_hint(LEADERLESS_HINT) } else { error }
 }
 
 impl Verb {
@@ -74,10 +76,10 @@ impl Verb {
 
 impl GetArgs {
     fn run(self) -> Result<Exit, CliError> {
-        self.connect.clone().verify_after(|| self.report())
+        Reporter::new(&self.output).read(self.connect.clone(), |reporter| self.report(reporter))
     }
 
-    fn report(self) -> Result<Exit, CliError> {
+    fn report(self, reporter: &mut Reporter) -> Result<(), CliError> {
         let (topics, partitions, at) = (self.topics, self.partitions, self.at.0);
         let isolation = if self.read_committed { Isolation::ReadCommitted } else { Isolation::ReadUncommitted };
         let rows = self.connect.run(|cluster| async move {
@@ -85,7 +87,7 @@ impl GetArgs {
             offsets::get(&cluster, &topics, partitions.as_deref(), at, isolation).await
         })?;
         let names = || rows.iter().map(|r| format!("{}-{}", r.topic, r.partition)).collect();
-        self.output.show("offsets", &rows, names, |_, style| {
+        reporter.show("offsets", &rows, names, |_, style| {
             let mut table = Table::new(&["TOPIC", ">P", ">OFFSET", "TIME"]);
             for r in &rows {
                 let time = match r.error {
@@ -104,12 +106,10 @@ impl GetArgs {
         let failed = rows.iter().filter(|r| r.error.is_some()).count();
         if let Some((row, code)) = rows.iter().find_map(|row| Some((row, row.error?))) {
             let more = if failed > 1 { format!(" and {} more", failed - 1) } else { String::new() };
-            lookup_failure(&format!("{}-{}{more}", row.topic, row.partition), code).print();
+            let error = lookup_failure(&format!("{}-{}{more}", row.topic, row.partition), code);
+            reporter.add_error(Part::Partitions, error.with_exit(Exit::Failed));
         }
-        Ok(match failed {
-            0 => Exit::Done,
-            n if n == rows.len() => Exit::Failed,
-            _ => Exit::Partly,
-        })
+        reporter.set_has_result(failed == 0 || failed < rows.len());
+        Ok(())
     }
 }

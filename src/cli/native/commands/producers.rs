@@ -6,10 +6,12 @@ use crate::connection::ConnectionArgs;
 use crate::display;
 use crate::error::{CliError, Exit};
 use crate::output::Listing;
+use crate::reporter::Reporter;
 use crate::style::Style;
 use crate::table::Table;
 use logbus_client::At;
 use logbus_ops::transactions::{self, Producer};
+use logbus_shortfall::Part;
 
 /// Subcommands of `logbus producers`.
 #[derive(Debug, Subcommand)]
@@ -54,10 +56,10 @@ impl Verb {
 
 impl Args {
     fn run(self) -> Result<Exit, CliError> {
-        self.connect.clone().verify_after(|| self.report())
+        Reporter::new(&self.output).read(self.connect.clone(), |reporter| self.report(reporter))
     }
 
-    fn report(self) -> Result<Exit, CliError> {
+    fn report(self, reporter: &mut Reporter) -> Result<(), CliError> {
         let (topic, wanted, broker) = (self.topic, self.partitions, self.broker);
         let found = self.connect.run(|cluster| async move {
             let all = transactions::partitions_to_search(&cluster, std::slice::from_ref(&topic), broker).await?;
@@ -67,26 +69,18 @@ impl Args {
             };
             transactions::describe_producers(&cluster, &requested, broker).await
         })?;
-        let partitions = found.len();
-        let (mut rows, mut refused) = (Vec::new(), 0);
+        reporter.set_has_result(found.is_empty() || found.iter().any(|(_, producers)| producers.is_ok()));
+        let mut rows = Vec::new();
         for ((topic, partition), producers) in found {
             match producers {
                 Ok(all) => {
                     rows.extend(all.into_iter().map(|producer| Row { topic: topic.clone(), partition, producer }));
                 }
-                Err(refusal) => {
-                    refused += 1;
-                    CliError::from(refusal.about(format!("{topic}-{partition}"))).print();
-                }
+                Err(refusal) => reporter.add_error(Part::Partitions, refusal.about(format!("{topic}-{partition}"))),
             }
         }
         let names = || rows.iter().map(|row| row.producer.producer_id.to_string()).collect();
-        self.output.show("producers", &rows, names, |_, style| table(&rows, style))?;
-        Ok(match refused {
-            0 => Exit::Done,
-            n if n == partitions => Exit::Failed,
-            _ => Exit::Partly,
-        })
+        reporter.show("producers", &rows, names, |_, style| table(&rows, style))
     }
 }
 

@@ -16,6 +16,8 @@ use crate::connection::{ConnectionArgs, with_io_thread};
 use crate::decoding::{Decoding, print_warnings};
 use crate::error::{CliError, Exit};
 use crate::interrupt::interrupted;
+use crate::output::Output;
+use crate::reporter::Reporter;
 use crate::{display, note};
 use logbus_client::{ProducerConfig, text_file};
 use logbus_model::{format, plural};
@@ -170,7 +172,7 @@ impl<'a> Session<'a> {
         let mut summary = result?;
         summary.warnings.retain(|warning| !warned.contains(warning));
         printed?;
-        Ok(self.report(&summary))
+        self.report(&summary)
     }
 
     fn follow_options(&self) -> Result<FollowOptions, CliError> {
@@ -180,10 +182,8 @@ impl<'a> Session<'a> {
     }
 
     /// Prints the warnings and figures of a statement, and returns its exit code.
-    fn report(&self, summary: &Summary) -> Exit {
+    fn report(&self, summary: &Summary) -> Result<Exit, CliError> {
         note::warn(&summary.warnings);
-        let lacking = summary.missing.iter().map(|missing| format!("the result is partial; it lacks {missing}"));
-        note::warn(&lacking.collect::<Vec<_>>());
         let scanned = format!(
             "scanned {} ({}) in {:.1}s",
             plural(format::grouped(summary.scanned_records), "record"),
@@ -195,7 +195,9 @@ impl<'a> Session<'a> {
         } else if self.args.format.is_table() && summary.scanned_records > 0 {
             note!("{scanned}");
         }
-        if summary.missing.is_empty() { Exit::Done } else { Exit::Partly }
+        let mut reporter = Reporter::new(&Output::default());
+        reporter.add_all("the result is partial; it lacks:", &summary.shortfalls);
+        reporter.finish()
     }
 }
 

@@ -1,6 +1,6 @@
 //! Types expressions, and converts the operands of their operators.
 
-use sqlite3_parser::ast::{Expr, Literal, Operator, Type, UnaryOperator};
+use sqlite3_parser::ast::{Expr, Literal, Operator, Type, TypeSize, UnaryOperator};
 
 use super::comparison::{Test, to_time};
 use super::operand::{Form, Operand, Typing};
@@ -235,7 +235,14 @@ impl<'a> Typer<'a> {
         } else if has(&["BOOL"]) {
             Operand::new(cast(&self.convert(&inner, Conversion::Boolean)?), Typing::certain(Kind::Boolean))
         } else if has(&["DECIMAL", "NUMERIC"]) {
-            Operand::new(self.convert(&inner, Conversion::Number)?, Typing::uncertain(Kind::Number))
+            // Without decimal places, it keeps the digits of a long ID.
+            let sql = match target.and_then(|target| target.size.as_ref()) {
+                Some(TypeSize::TypeSize(_, scale)) if scale.to_string() != "0" => {
+                    format!("round({}, {scale})", self.convert(&inner, Conversion::Arithmetic)?)
+                }
+                _ => self.convert(&inner, Conversion::Number)?,
+            };
+            Operand::new(sql, Typing::uncertain(Kind::Number))
         } else {
             let sql = if inner.typing.is_number() { inner.sql } else { self.convert(&inner, Conversion::CastToReal)? };
             Operand::new(cast(&sql), number)

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::Partitions;
-use super::throttle::cleared_lines;
+use super::throttle::{cleared_line, down_broker_lines};
 use crate::command::Optional as _;
 use crate::{Action, ActionError, Context, Purpose, Report, Resources, Result, Role};
 use logbus_client::At;
@@ -157,7 +157,8 @@ impl Action for CancelReassignments {
             moves.cleared = apply::settle(cluster, self.prior_throttles.as_ref()).await?;
         }
         let mut report = selection.report("cancelled", &moves);
-        report.lines.extend(cleared_lines(&moves.cleared));
+        report.lines.extend(cleared_line(&moves.cleared));
+        report.warnings.extend(down_broker_lines(&moves.cleared));
         Ok((report, moves))
     }
 

@@ -272,15 +272,11 @@ pub fn down_broker_lines(cleared: &Limits) -> Vec<String> {
     cleared.down.iter().map(line).collect()
 }
 
-/// Describes the removed throttles, and the brokers that still have one, one per line.
-pub fn cleared_lines(cleared: &Limits) -> Vec<String> {
-    let mut lines = down_broker_lines(cleared);
-    if !cleared.moved_topics.is_empty() {
-        let topics = cleared.moved_topics.iter().map(String::as_str).collect::<Vec<_>>().join(",");
-        let brokers: Vec<i32> = cleared.brokers.keys().copied().collect();
-        lines.push(format!("removed the throttle from topics {topics} and brokers {}", display::ids(&brokers)));
-    }
-    lines
+/// Describes the removed throttles, if there are any.
+pub fn cleared_line(cleared: &Limits) -> Option<String> {
+    let topics = cleared.moved_topics.iter().map(String::as_str).collect::<Vec<_>>().join(",");
+    let brokers = display::ids(&Vec::from_iter(cleared.brokers.keys().copied()));
+    (!topics.is_empty()).then(|| format!("removed the throttle from topics {topics} and brokers {brokers}"))
 }
 
 #[cfg(test)]

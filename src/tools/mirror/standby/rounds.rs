@@ -29,10 +29,11 @@ struct Task<'a> {
     gaps: Vec<String>,
 }
 
-pub(super) async fn run(standby: &Standby, job: Job) -> Result<Outcome> {
+pub(super) async fn run(standby: &Standby, job: Job, is_purged: bool) -> Result<Outcome> {
     let (name, started) = (job.from.clone(), Instant::now());
     let mut options = standby.plan.options.clone();
     options.had_standby = standby.had_standby.contains(&name);
+    options.is_purged = is_purged;
     let copier = Copier::new(job, options);
     let mut task = Task { standby, name, copier, is_open: false, permit: None, gaps: Vec::new() };
     // The last error that was no outage, until a round has succeeded.

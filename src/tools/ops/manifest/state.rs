@@ -12,6 +12,7 @@ use crate::reassign::requests::moving;
 use crate::{Result, groups, topics};
 use logbus_client::{Capability, Cluster, ErrorKind, Topics};
 use logbus_model::{CollectRows, ErrorCode};
+use logbus_shortfall::{Part, Partial, Shortfall, facts};
 
 /// Maximum number of partitions per request.
 const PARTITIONS_PER_REQUEST: i32 = 2_000;
@@ -80,17 +81,31 @@ pub struct Read {
 /// # Errors
 /// [`OpsError`] if the cluster is unreachable or does not serve a requested part.
 pub async fn read(cluster: &Cluster, kinds: Kinds) -> Result<Read> {
+    let mut hidden = Vec::new();
+    let mut read = read_visible(cluster, kinds).await?.report_to(&mut hidden);
+    read.silent.extend(facts(&hidden));
+    Ok(read)
+}
+
+/// Like [`read`], but returns what ACLs hide apart from what the cluster does not support.
+///
+/// # Errors
+/// As for [`read`].
+#[doc(hidden)]
+pub async fn read_visible(cluster: &Cluster, kinds: Kinds) -> Result<Partial<Read>> {
     let metadata = cluster.metadata(Topics::None).await?;
     let mut read = Read::default();
+    let mut skipped = Skipped { is_allowed: kinds.lenient, ..Skipped::default() };
     read.now.cluster = metadata.cluster_id;
     if kinds.topics {
         read.now.topics = Some(read_topics(cluster, kinds.internal, &mut read).await?);
     }
-    if kinds.topics && !kinds.internal && !cluster.visibility().await?.all_topics {
-        read.silent.push("skipped the topics that this principal may not describe".to_owned());
-    }
     let (named_topics, named): (Vec<Resource>, Vec<Resource>) =
         kinds.named.into_iter().partition(|resource| resource.kind == ResourceType::Topic);
+    if kinds.topics && named_topics.is_empty() && !cluster.visibility().await?.all_topics {
+        let fact = "the view is partial: this principal may not describe all topics";
+        skipped.denied.push(Shortfall::new(Part::Topics, fact, "name the topics with --topic"));
+    }
     if let Some(listed) = &read.now.topics {
         let unlisted = named_topics.into_iter().map(|topic| topic.name).filter(|name| !listed.contains_key(name));
         cluster.check_not_hidden(&unlisted.collect::<Vec<_>>()).await?;
@@ -99,28 +114,43 @@ pub async fn read(cluster: &Cluster, kinds: Kinds) -> Result<Read> {
         let brokers = metadata.brokers.keys().map(|&id| Resource::broker(Some(id)));
         let resources = [Resource::broker(None)].into_iter().chain(brokers).collect();
         let found = read_all_configs(cluster, resources, named, &mut read).await;
-        read.now.configs = skip_if_unserved("configs", found, kinds.lenient, &mut read.silent)?;
+        read.now.configs = skipped.unless_served(Part::Configs, "configs", found)?;
     }
     if kinds.quotas {
-        read.now.quotas = skip_if_unserved("quotas", quotas::read(cluster).await, kinds.lenient, &mut read.silent)?;
+        read.now.quotas = skipped.unless_served(Part::Configs, "quotas", quotas::read(cluster).await)?;
     }
     if kinds.users {
-        read.now.users = skip_if_unserved("users", users::read(cluster).await, kinds.lenient, &mut read.silent)?;
+        read.now.users = skipped.unless_served(Part::Users, "users", users::read(cluster).await)?;
     }
     if kinds.acls {
         let found = list(cluster, Side::Brokers, &Filter::default()).await;
-        read.now.acls = skip_if_unserved("ACLs", found.map(acls::group_into_rules), kinds.lenient, &mut read.silent)?;
+        read.now.acls = skipped.unless_served(Part::Acls, "ACLs", found.map(acls::group_into_rules))?;
     }
-    Ok(read)
+    read.silent = skipped.unsupported;
+    Ok(Partial::new(read, skipped.denied))
 }
 
-fn skip_if_unserved<T>(what: &str, result: Result<T>, lenient: bool, skipped: &mut Vec<String>) -> Result<Option<T>> {
-    match result {
-        Err(e) if lenient && matches!(e.kind(), ErrorKind::Unsupported | ErrorKind::Denied) => {
-            skipped.push(format!("skipped {what}: {e}"));
-            Ok(None)
+/// The sections that a read has left out.
+#[derive(Default)]
+struct Skipped {
+    is_allowed: bool,
+    unsupported: Vec<String>,
+    denied: Vec<Shortfall>,
+}
+
+impl Skipped {
+    fn unless_served<T>(&mut self, part: Part, section: &str, result: Result<T>) -> Result<Option<T>> {
+        match result {
+            Err(error) if self.is_allowed && error.kind() == ErrorKind::Unsupported => {
+                self.unsupported.push(format!("skipped {section}: {error}"));
+            }
+            Err(error) if self.is_allowed && error.kind() == ErrorKind::Denied => {
+                let hint = "select the sections that this principal may read with --only";
+                self.denied.push(Shortfall::new(part, format!("skipped {section}: {error}"), hint));
+            }
+            result => return result.map(Some),
         }
-        result => result.map(Some),
+        Ok(None)
     }
 }
 

@@ -22,7 +22,7 @@ use crate::fetch::Chunk;
 use crate::transfer::SourceReader;
 use logbus_client::{At, Cluster, LocalBoxFuture, Topics};
 use logbus_model::{CollectRows as _, TimestampMs};
-use logbus_ops::topic_patterns::{SCHEMAS_TOPIC, TopicSelection};
+use logbus_ops::topic_patterns::TopicSelection;
 use logbus_ops::{OpsError, Result};
 use logbus_registry::RegistryClient;
 use logbus_shortfall::{Shortfall, facts};
@@ -73,6 +73,7 @@ pub struct CreateReport {
     pub omissions: Vec<String>,
     /// The same, with the part that each affects and its remedy.
     #[doc(hidden)]
+    #[serde(skip)]
     pub shortfalls: Vec<Shortfall>,
     /// Elapsed time, in milliseconds.
     pub took_ms: u64,
@@ -155,10 +156,7 @@ async fn run(
     let (output, mut manifest) = open(target, metadata.cluster_id, stop)?;
     let run = Run { started_ms: TimestampMs::now().0, all_topics: options.topics.is_everything(), ..Run::default() };
     manifest.store_progress();
-    let mut snapshot = Snapshot::take(cluster, options, (&names, groups), run.started_ms, &mut manifest).await?;
-    if options.schemas && options.registry.is_none() && metadata.topics.contains_key(SCHEMAS_TOPIC) {
-        snapshot.warnings.push("schemas are not included: pass --schema-registry URL, or --no-schemas".to_owned());
-    }
+    let snapshot = Snapshot::take(cluster, options, (&names, groups), run.started_ms, &mut manifest).await?;
     manifest.runs.push(run);
     manifest.shortfalls.extend_from_slice(&snapshot.shortfalls);
     let remaining = remaining_offsets(&names, &snapshot);

@@ -92,6 +92,7 @@ pub struct RestoreReport {
     pub registry_changes: Vec<String>,
     /// What the restored topics lack.
     #[doc(hidden)]
+    #[serde(skip)]
     pub shortfalls: Vec<Shortfall>,
 }
 
@@ -319,10 +320,10 @@ fn stored_shortfalls(manifest: &Manifest, selected: &[String], options: &Restore
     let is_wanted = |shortfall: &&Shortfall| match shortfall.part {
         Part::Topics => options.topics.include.is_empty() || options.topics.include.iter().any(|name| is_pattern(name)),
         Part::Records => !options.allow_incomplete,
-        Part::Configs => true,
         Part::Groups => options.groups,
         Part::Acls => options.acls,
         Part::Schemas => options.schemas,
+        _ => true,
     };
     let is_selected = |name: &str| selected.iter().any(|each| each == name);
     // The stored hints are about the next run of the backup.

@@ -13,11 +13,12 @@ use super::progress::Progress;
 use crate::bounded::{Extent, Extents, Leaders, Omission, TRANSACTION_WAIT, hides_committed_records};
 use crate::transfer::preflight::{self, SourceConfigs};
 use crate::transfer::{Position, describe_truncations, find_truncations, hidden};
-use logbus_client::{At, Cluster, Isolation, glob_matches};
+use logbus_client::{At, Cluster, Isolation, Topics, glob_matches};
 use logbus_model::{CollectRows as _, ErrorCode};
 use logbus_ops::acls::{self, Filter};
 use logbus_ops::cluster::Side;
 use logbus_ops::groups::translated::{PositionKind, SourceOffsets};
+use logbus_ops::topic_patterns::SCHEMAS_TOPIC;
 use logbus_ops::topics::{self, DescribedTopic};
 use logbus_ops::{OpsError, Result};
 use logbus_registry::RegistryClient;
@@ -60,7 +61,8 @@ impl Snapshot {
         let mut snapshot = Snapshot::default();
         let everything = ["*".to_owned()];
         let patterns = if options.topics.include.is_empty() { &everything[..] } else { &options.topics.include };
-        snapshot.shortfalls.extend(hidden::topics(cluster, patterns).await?.map(|hidden| hidden.in_topics(patterns)));
+        let hidden = hidden::topics(cluster, patterns, &options.topics.exclude).await?;
+        snapshot.shortfalls.extend(hidden.map(|hidden| hidden.in_topics(patterns)));
         let mut described = Vec::new();
         for (name, topic) in topics::describe(cluster, Some(names), PARTITIONS_PER_REQUEST).await? {
             described.push(topic.map_err(|refusal| refusal.about(format!("cannot describe topic {name}")))?);
@@ -84,11 +86,12 @@ impl Snapshot {
         if let Some(registry) = &options.registry {
             snapshot.add_schemas(registry, manifest).await?;
         }
-        if options.schemas && options.registry.is_none() && manifest.schemas.is_some() {
-            let (fact, hint) = (
-                "no Schema Registry is configured, so new schemas are missing",
-                "pass --schema-registry URL, or --no-schemas",
-            );
+        if options.schemas
+            && options.registry.is_none()
+            && (manifest.schemas.is_some() || has_registry(cluster).await?)
+        {
+            let fact = "schemas are not included, because no Schema Registry is configured";
+            let hint = "pass --schema-registry URL, or --no-schemas";
             snapshot.shortfalls.push(Shortfall::new(Part::Schemas, fact, hint));
         }
         for shortfall in snapshot.shortfalls.iter_mut().filter(|shortfall| shortfall.topics.is_empty()) {
@@ -238,6 +241,11 @@ fn id_of(topic: &DescribedTopic) -> Option<String> {
 
 fn position_of(stored: &Partition) -> Position {
     stored.position.unwrap_or(Position::without_epoch(stored.next_offset))
+}
+
+/// Returns whether a Schema Registry keeps its subjects in this cluster.
+async fn has_registry(cluster: &Cluster) -> Result<bool> {
+    Ok(cluster.metadata(Topics::All).await?.topics.contains_key(SCHEMAS_TOPIC))
 }
 
 /// Returns the offsets that the run can read. An open transaction that hides only its own records leaves nothing out.

@@ -372,6 +372,9 @@ impl Copier {
 
     /// Accounts for the unread offsets below a new log start offset, or fails if they would be a hole in the copy.
     fn note_deleted(&mut self, index: i32, log_start: i64) -> Result<()> {
+        if self.options.is_purged {
+            return Ok(());
+        }
         let partition = self.partition(index);
         let is_expected = partition.new_until.is_some_and(|end| log_start <= end);
         let count = partition.tracker.done().pending_below(log_start);

@@ -97,6 +97,8 @@ pub struct Options {
     pub has_failed_over: bool,
     /// Whether an earlier standby has copied the same source to the destination.
     pub had_standby: bool,
+    /// Whether the source's reader deletes the records that it has processed, so that their absence is no gap.
+    pub is_purged: bool,
 }
 
 impl Default for Options {
@@ -115,6 +117,7 @@ impl Default for Options {
             origin_headers: Vec::new(),
             has_failed_over: false,
             had_standby: false,
+            is_purged: false,
         }
     }
 }

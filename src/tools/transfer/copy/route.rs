@@ -46,6 +46,11 @@ fn origin<'n, 'a>(names: &'n [String], record: &Record<'a>) -> Option<(&'n str, 
     })
 }
 
+/// Returns whether a dead letter came from another topic than this one.
+pub(super) fn has_other_origin(names: &[String], record: &Record<'_>, topic: &str) -> bool {
+    origin(names, record).is_some_and(|(_, origin)| origin != topic)
+}
+
 /// Returns the partition of `topic` that a dead letter came from. Clients hash keys in different ways, so only its
 /// header shows it. Spring writes the number as four bytes, and Kafka Connect as text.
 pub(super) fn original_partition(names: &[String], record: &Record<'_>, topic: &str) -> Option<i32> {

@@ -131,7 +131,10 @@ impl Outcome {
     /// Returns what the copy lacks.
     #[doc(hidden)]
     pub fn shortfalls(&self) -> Vec<Shortfall> {
-        let hint = "later runs continue from here; --verify compares the two";
+        let hint = match self.copied.job.keeps_rest {
+            true => "later runs continue from here; with a new --group, a redrive starts at the first record",
+            false => "later runs continue from here; --verify compares the two",
+        };
         let gap = |fact: &String| Shortfall::new(Part::Records, fact, hint).in_topic(&self.report.from);
         let next = match self.copied.job.resume {
             Resume::No if !self.copied.job.dry_run => "without --state or --group, another run starts over",

@@ -83,6 +83,15 @@ pub(super) struct Checkpoint {
     pub(super) may_keep_deleted_keys: bool,
     /// The cluster to which a redrive sends: [`SAME_CLUSTER`], or the ID of another. Release 3ffcc1b1 did not save it.
     pub(super) redrives_to: Option<String>,
+    pub(super) diversion: Option<Diversion>,
+}
+
+/// The last redrive that has sent dead letters to another topic than their origin.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Diversion {
+    pub(super) topic: String,
+    /// A checksum of its filter, if it had one.
+    pub(super) filter: Option<u32>,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -120,6 +129,8 @@ struct StateFile {
     may_keep_deleted_keys: bool,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     redrives_to: Option<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    diversion: Option<Diversion>,
 }
 
 /// The metadata that a group commits with the offset of a partition.
@@ -152,6 +163,8 @@ pub(super) struct OffsetMetadata {
     pub(super) may_keep_deleted_keys: bool,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) redrives_to: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) diversion: Option<Diversion>,
     /// Whether a copy or a restore has brought it from another topic.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub(super) translated: bool,
@@ -223,6 +236,7 @@ impl Checkpoint {
                 foreign: self.foreign.get(&partition).copied(),
                 may_keep_deleted_keys: self.may_keep_deleted_keys,
                 redrives_to: self.redrives_to.clone(),
+                diversion: self.diversion.clone(),
                 translated: false,
             };
             while let Some(next) = ends.next_if(|next| note.has_space_for(next)) {
@@ -344,6 +358,7 @@ pub(super) async fn load(resume: &Resume, cluster: &Cluster, from: &str) -> Resu
                     state.id = if note.id.is_empty() { state.id } else { note.id };
                     state.since = note.since.or(state.since);
                     state.redrives_to = note.redrives_to.or(state.redrives_to);
+                    state.diversion = note.diversion.or(state.diversion);
                     (state.filter, state.caught_up_ms) =
                         (note.filter.or(state.filter), note.caught_up_ms.max(state.caught_up_ms));
                     state.destination = match (state.destination, note.destination) {
@@ -397,6 +412,7 @@ fn load_file(path: &Path, from: &str) -> Result<Option<Checkpoint>> {
         foreign: file.foreign,
         may_keep_deleted_keys: file.may_keep_deleted_keys,
         redrives_to: file.redrives_to,
+        diversion: file.diversion,
     }))
 }
 
@@ -430,6 +446,7 @@ pub(super) async fn save(resume: &Resume, cluster: &Cluster, from: &str, state: 
                 foreign: state.foreign.clone(),
                 may_keep_deleted_keys: state.may_keep_deleted_keys,
                 redrives_to: state.redrives_to.clone(),
+                diversion: state.diversion.clone(),
             };
             let text = serde_json::to_string(&file).unwrap_or_default();
             replace_file(path, text.as_bytes(), FileClass::Durable)
@@ -482,6 +499,7 @@ mod tests {
             foreign: BTreeMap::from([(0, ForeignRecords::before(3))]),
             may_keep_deleted_keys: true,
             redrives_to: Some(SAME_CLUSTER.into()),
+            diversion: Some(Diversion { topic: "scratch".into(), filter: Some(3) }),
         };
         let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
         runtime.block_on(async {
@@ -492,6 +510,13 @@ mod tests {
             std::fs::write(&path, "{").unwrap();
             assert!(load(&resume, &cluster, "from").await.is_err());
         });
+    }
+
+    #[test]
+    fn reads_the_diversion_that_format_18_stores() {
+        let stored = r#"{"id":"i","redrives_to":"same","diversion":{"topic":"scratch","filter":null}}"#;
+        let metadata: OffsetMetadata = serde_json::from_str(stored).unwrap();
+        assert_eq!(metadata.diversion, Some(Diversion { topic: "scratch".into(), filter: None }));
     }
 
     #[test]

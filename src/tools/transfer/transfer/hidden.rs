@@ -1,26 +1,35 @@
 //! Finds out whether ACLs may hide topics or groups that a transfer selects.
+//!
+//! A broker reports a denial for a name whether or not the resource exists. So this describes one name for each part of
+//! the selection that ACLs can treat differently.
 
-use logbus_client::{ClientError, Cluster, ErrorKind};
+use logbus_client::{ClientError, Cluster, ErrorKind, glob_matches};
+use logbus_model::TopicName;
+use logbus_model::acl::{PatternType, ResourceType};
 use logbus_ops::Result;
+use logbus_ops::acls::{self, Filter, Pattern};
+use logbus_ops::cluster::Side;
 use logbus_ops::topic_patterns::is_pattern;
 use logbus_shortfall::{Part, Shortfall};
 
-/// Returns a shortfall if the principal may not see every topic that matches these patterns.
+/// The end of a name that has no ACL of its own.
+const PROBE_SUFFIX: &str = "-logbus-access-probe";
+
+/// Returns a shortfall if the principal may not see every topic that matches `include` and not `exclude`.
 ///
 /// # Errors
 /// Fails if the cluster does not respond.
-pub async fn topics(cluster: &Cluster, patterns: &[String]) -> Result<Option<Shortfall>> {
+pub async fn topics(cluster: &Cluster, include: &[String], exclude: &[String]) -> Result<Option<Shortfall>> {
     // A request that names a hidden topic fails by itself.
-    let patterns = Vec::from_iter(patterns.iter().filter(|text| is_pattern(text)).cloned());
-    if patterns.is_empty() {
+    let include = Vec::from_iter(include.iter().filter(|text| is_pattern(text)).cloned());
+    if include.is_empty() {
         return Ok(None);
     }
-    let view = cluster.visibility().await?;
-    let sees_all = match probes(&patterns, view.cluster) {
-        Some(names) if !view.all_topics => is_allowed(cluster.check_not_hidden(&names).await)?,
-        _ => view.all_topics,
-    };
-    Ok((!sees_all).then(|| partial_view(Part::Topics, "topics")))
+    let mut names = probes(&include, exclude, &acl_patterns(cluster, ResourceType::Topic).await?);
+    names.retain(|name| TopicName::new(name).is_ok());
+    let hint = "use a principal that may, or select only the topics that this one may read, or --exclude the others";
+    let fact = "the view is partial: this principal may not describe all topics";
+    Ok(is_denied(cluster.check_not_hidden(&names).await)?.then(|| Shortfall::new(Part::Topics, fact, hint)))
 }
 
 /// Like [`topics`], for groups.
@@ -31,41 +40,72 @@ pub async fn groups(cluster: &Cluster, patterns: &[String]) -> Result<Option<Sho
     if patterns.is_empty() {
         return Ok(None);
     }
-    let view = cluster.visibility().await?;
-    if view.all_groups {
-        return Ok(None);
-    }
-    let Some(names) = probes(patterns, view.cluster) else { return Ok(Some(partial_view(Part::Groups, "groups"))) };
-    for name in names {
-        if !is_allowed(cluster.check_group_not_hidden(&name).await)? {
-            return Ok(Some(partial_view(Part::Groups, "groups")));
-        }
-    }
-    Ok(None)
+    let names = probes(patterns, &[], &acl_patterns(cluster, ResourceType::Group).await?);
+    let hint = "use a principal that may, or select only the groups that this one may read";
+    let fact = "the view is partial: this principal may not describe all groups";
+    Ok(cluster.hides_a_group(&names).await?.then(|| Shortfall::new(Part::Groups, fact, hint)))
 }
 
-fn partial_view(part: Part, resources: &str) -> Shortfall {
-    let fact = format!("the view is partial: this principal may not describe all {resources}");
-    Shortfall::new(
-        part,
-        fact,
-        format!("use a principal that may, or select only the {resources} that this one may read"),
-    )
+/// Returns the resources that have ACLs, or none if the principal cannot list them.
+async fn acl_patterns(cluster: &Cluster, kind: ResourceType) -> Result<Vec<Pattern>> {
+    if !cluster.may_describe_cluster().await? {
+        return Ok(Vec::new());
+    }
+    match acls::list(cluster, Side::Brokers, &Filter { kind, ..Filter::default() }).await {
+        Ok(found) => Ok(found.into_iter().map(|acl| acl.pattern).collect()),
+        Err(error) if matches!(error.kind(), ErrorKind::Unsupported | ErrorKind::Denied) => Ok(Vec::new()),
+        Err(error) => Err(error),
+    }
 }
 
-/// Returns names that the principal can describe only if it sees everything that the patterns match. An ACL on a
-/// prefix covers all of `prefix*`. A principal that may read the ACLs may have found a deny rule within that prefix.
-fn probes(patterns: &[String], may_read_acls: bool) -> Option<Vec<String>> {
-    let probe = |pattern: &String| match pattern.strip_suffix('*') {
-        Some(prefix) if !may_read_acls && !is_pattern(prefix) => Some(format!("{prefix}-logbus-access-probe")),
-        _ => (!is_pattern(pattern)).then(|| pattern.clone()),
+/// Returns the names that the principal can describe only if it sees the whole selection.
+fn probes(include: &[String], exclude: &[String], acls: &[Pattern]) -> Vec<String> {
+    let matches = |patterns: &[String], name: &str| patterns.iter().any(|pattern| glob_matches(pattern, name));
+    let prefixes = Vec::from_iter(include.iter().filter_map(|text| Some(&text[..text.find(['*', '?'])?])));
+    let is_excluded = |prefix: &str| {
+        exclude.iter().filter_map(|text| text.strip_suffix('*')).any(|all| !is_pattern(all) && prefix.starts_with(all))
     };
-    patterns.iter().map(probe).collect()
+    let mut names = Vec::from_iter(include.iter().filter(|text| !is_pattern(text)).cloned());
+    names.extend(prefixes.iter().map(|prefix| format!("{prefix}{PROBE_SUFFIX}")));
+    for Pattern { name, pattern, .. } in acls {
+        let is_selected = match pattern {
+            PatternType::Prefixed => prefixes.iter().any(|prefix| name.starts_with(prefix)) && !is_excluded(name),
+            _ => name != "*" && matches(include, name) && !matches(exclude, name),
+        };
+        // A prefix is a name that its own ACL matches.
+        names.extend(is_selected.then(|| name.clone()));
+    }
+    names.sort();
+    names.dedup();
+    names
 }
 
-fn is_allowed(result: Result<(), ClientError>) -> Result<bool> {
+fn is_denied(result: Result<(), ClientError>) -> Result<bool> {
     match result {
-        Err(error) if error.kind() == ErrorKind::Denied => Ok(false),
-        result => Ok(result.map(|()| true)?),
+        Err(error) if error.kind() == ErrorKind::Denied => Ok(true),
+        result => Ok(result.map(|()| false)?),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_acls_within_the_selection_are_probed() {
+        let acl = |name: &str, pattern| Pattern { kind: ResourceType::Topic, name: name.to_owned(), pattern };
+        let literal = ["*", "shop.secret", "hr"].map(|name| acl(name, PatternType::Literal));
+        let acls = [&literal[..], &[acl("shop.pci.", PatternType::Prefixed)]].concat();
+        let words = |text: &str| Vec::from_iter(text.split_whitespace().map(str::to_owned));
+        for (include, exclude, expected) in [
+            ("*", "", "@ hr shop.pci. shop.secret"),
+            ("*", "hr shop.*", "@"),
+            ("shop.*", "shop.secret shop.pci.eu*", "shop.@ shop.pci."),
+            ("*.DLT", "", "@ shop.pci."),
+            ("billing", "", "billing"),
+        ] {
+            let found = probes(&words(include), &words(exclude), &acls);
+            assert_eq!(found, words(&expected.replace('@', PROBE_SUFFIX)), "{include} without {exclude}");
+        }
     }
 }

@@ -429,3 +429,16 @@ fn the_deepest_expressions_that_sqlite_accepts_give_a_result_or_an_error() {
     let doubling = (0..40).fold("n".to_owned(), |inner, _| format!("nullif({inner}, 0)"));
     sandbox.expect_messages(1, &[(&format!("SELECT {doubling} FROM t"), "nested too deeply")]);
 }
+
+#[test]
+fn a_cast_rounds_to_its_scale_and_warns_of_text_that_is_not_a_number() {
+    let sandbox = Sandbox::new();
+    sandbox.expect_rows(&[
+        ("SELECT CAST(2.567 AS DECIMAL(10,2)), CAST('2.567' AS DECIMAL)", "2.57,2.567"),
+        ("SELECT CAST('12345678901234567890' AS DECIMAL(20,0))", "12345678901234567890"),
+    ]);
+    sandbox.expect_messages(
+        0,
+        &[("SELECT CAST('1,299.00' AS REAL)", "leading digits"), ("SELECT CAST('12 kg' AS INTEGER)", "leading digits")],
+    );
+}

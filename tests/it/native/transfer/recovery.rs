@@ -123,3 +123,58 @@ fn a_redrive_follows_the_last_origin_header_and_keeps_to_one_cluster() {
         assert_eq!(["a", "b"].map(|topic| site.values(topic, 0).join(" ")), ["streams retried", "twice"]);
     }
 }
+
+#[test]
+fn a_redrive_says_once_that_an_earlier_one_has_sent_its_records_to_another_topic() {
+    let (source, _) = sites([&[], &[]]);
+    source.done("topics create dead pay scratch");
+    source.produce("dead -H kafka_dlt-original-topic=pay", "first\n");
+    source.done("redrive dead scratch");
+    source.expect(4, "redrive dead", "an earlier run has sent to scratch");
+    source.done("redrive dead");
+    source.produce("dead -H kafka_dlt-original-topic=pay -H error=poison", "poison\n");
+    source.produce("dead -H kafka_dlt-original-topic=pay", "second\n");
+    source.done("redrive dead scratch --header error=poison");
+    source.done("redrive dead");
+    assert_eq!(["pay", "scratch"].map(|topic| source.values(topic, 0).join(" ")), ["second", "first poison"]);
+}
+
+#[test]
+fn only_the_purges_of_kafka_streams_are_followed() {
+    let (source, destination) = sites([&[], &[]]);
+    let (purged, copy) = ("app-count-repartition", "copy * * @TO --state s --create-topics --translate-offsets");
+    source.done(&format!("topics create {purged} t -c retention.ms=-1"));
+    [purged, "t"].iter().for_each(|topic| source.fill(topic, 0..5));
+    source.done(copy);
+    source.fill(purged, 5..10);
+    source.commit_directly("app", purged, 8);
+    source.done(&format!("topics trim {purged} --offset 7 --execute"));
+    source.done("topics trim t --offset 3 --execute");
+    source.done(copy);
+    assert_eq!([purged, "t"].map(|topic| destination.values(topic, 0)), [values(7..10), values(0..5)]);
+    source.done("copy * * @TO --verify");
+    let standby = source.spawn(&format!("{copy} --follow --sync-interval 1s"));
+    source.done(&format!("topics trim {purged} --offset 8 --execute"));
+    standby.wait(|| destination.values(purged, 0) == values(8..10));
+}
+
+#[test]
+fn a_version_that_only_the_destination_still_has_is_a_difference() {
+    let (source, _destination) = sites([&[], &[]]);
+    source.done("topics create t");
+    ["int", "long"].iter().for_each(|kind| register(&source, "t-value", kind));
+    source.done("copy t t @TO @SCHEMAS --create-topics");
+    source.done("copy t t @TO @SCHEMAS --verify");
+    source.done("schemas delete t-value --version 2 --execute --schema-registry @R");
+    source.done("schemas delete t-value --version 2 --permanent --execute --schema-registry @R");
+    source.expect(5, "copy t t @TO @SCHEMAS --verify", "the latest version of t-value is 2 only in the destination");
+}
+
+#[test]
+fn a_suggested_config_change_selects_the_destination() {
+    let (source, destination) = sites([&[], &[]]);
+    source.done("topics create t");
+    destination.done("topics create t -c max.message.bytes=1000");
+    let err = source.expect(0, "copy t t @TO", "logbus configs set --topic t").err;
+    assert!(err.contains(&format!(" -b {}`", source.other.0)), "{err}");
+}

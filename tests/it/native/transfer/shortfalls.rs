@@ -102,3 +102,38 @@ fn a_restore_of_some_topics_adds_only_their_schemas_and_changes_no_level() {
         assert_eq!(request(&source.broker, "GET", path, "").json()["compatibilityLevel"], "FULL");
     }
 }
+
+#[test]
+fn a_hidden_topic_is_named_in_every_document_and_can_be_excluded() {
+    let (source, destination) = sites([&AUTHORIZER, &[]]);
+    source.done("topics create t secret");
+    source.commit_directly("app", "t", 0);
+    source.done("acls add --deny User:ANONYMOUS --operation all --topic secret");
+    for (code, line) in [
+        (0, "topics list"),
+        (0, "lag"),
+        (0, "groups describe app"),
+        (4, "report capacity"),
+        (4, "backup create b"),
+        (4, "copy * * @TO --create-topics --state s"),
+        (4, "copy * * @TO --verify --no-groups"),
+    ] {
+        let ran = source.expect(code, &format!("{line} -o json"), "may not describe all topics");
+        let document: serde_json::Value = serde_json::from_str(&ran.out).unwrap();
+        assert_eq!(document["shortfalls"][0]["part"], "topics", "{line}");
+    }
+    source.expect(4, "export", "may not describe all topics");
+    source.done("backup create b --exclude secret");
+    source.done("copy * * @TO --create-topics --state s --exclude sec*");
+    assert!(!destination.done("topics list -o json").contains("shortfalls"));
+}
+
+#[test]
+fn a_backup_of_a_cluster_with_a_registry_needs_its_url_or_no_schemas() {
+    let (source, _) = sites([&[], &[]]);
+    source.done("topics create t");
+    register(&source, "t-value", "int");
+    source.expect(4, "backup create b", "no Schema Registry is configured");
+    source.done("backup create b --no-schemas");
+    source.done("backup verify b");
+}

@@ -8,6 +8,7 @@ use super::{Resources, line, parse_principal, table};
 use crate::connection::ConnectionArgs;
 use crate::error::{CliError, Exit};
 use crate::output::Listing;
+use crate::reporter::Reporter;
 use logbus_broker::runtime::access::{
     AccessPolicy, AccessRules, OPEN_WITHOUT_ENTRIES, SUPER_USERS, Verdict, address_text,
 };
@@ -79,10 +80,10 @@ struct Explanation {
 
 impl Args {
     pub(super) fn run(self) -> Result<Exit, CliError> {
-        self.connect.clone().verify_after(|| self.report())
+        Reporter::new(&self.output).read(self.connect.clone(), |reporter| self.report(reporter))
     }
 
-    fn report(self) -> Result<Exit, CliError> {
+    fn report(self, reporter: &mut Reporter) -> Result<(), CliError> {
         let resource = self.resource()?;
         if self.operation == Operation::All {
             return Err(CliError::usage("cannot explain all operations at once")
@@ -97,7 +98,7 @@ impl Args {
         let explanation = self.explain(&resource, &known)?;
         let entries: Vec<Acl> = explanation.entry.iter().cloned().collect();
         let names = || vec![decision_label(&explanation).to_owned()];
-        self.output.show_pages(
+        reporter.show_pages(
             "acl-explanation",
             &explanation,
             names,
@@ -105,7 +106,7 @@ impl Args {
             |_, _| table(&entries),
         )?;
         if explanation.allowed {
-            return Ok(Exit::Done);
+            return Ok(());
         }
         let error = format!("{} is not authorized to {} {resource}", self.principal, self.operation.typed());
         Err(CliError::failed(error).with_exit(Exit::ConditionFails).with_hint(self.hint(&explanation)))

@@ -4,6 +4,7 @@ use super::{Resources, names, parse_principal, table};
 use crate::connection::{ConnectionArgs, Controllers, block_on};
 use crate::error::{CliError, Exit};
 use crate::output::Listing;
+use crate::reporter::Reporter;
 use logbus_model::SortRows as _;
 use logbus_ops::acls::{self, Acl, Filter, PatternType};
 
@@ -28,10 +29,10 @@ pub struct Args {
 
 impl Args {
     pub(super) fn run(self) -> Result<Exit, CliError> {
-        self.connect.clone().verify_after(|| self.report())
+        Reporter::new(&self.output).read(self.connect.clone(), |reporter| self.report(reporter))
     }
 
-    fn report(self) -> Result<Exit, CliError> {
+    fn report(self, reporter: &mut Reporter) -> Result<(), CliError> {
         let (cluster, side) = self.connect.cluster_or_controllers(&self.controllers)?;
         let pattern = if self.applying { PatternType::Match } else { PatternType::Any };
         let mut filters: Vec<Filter> = self.resources.patterns(pattern).iter().map(Filter::about).collect();
@@ -45,7 +46,6 @@ impl Args {
         found.retain(|acl| self.principals.is_empty() || self.principals.contains(&acl.entry.principal));
         found.sort_rows();
         found.dedup();
-        self.output.show("acls", &found, || names(&found), |_, _| table(&found))?;
-        Ok(Exit::Done)
+        reporter.show("acls", &found, || names(&found), |_, _| table(&found))
     }
 }

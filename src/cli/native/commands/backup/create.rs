@@ -12,11 +12,12 @@ use crate::connection::{ConnectionArgs, with_io_thread};
 use crate::decoding::RegistryUrl;
 use crate::error::{CliError, Exit};
 use crate::interrupt::stop_on_interrupt;
-use crate::output::{Output, print_out};
+use crate::output::Output;
 use crate::progress::PercentBar;
+use crate::reporter::Reporter;
 use crate::style::Style;
 use crate::table::Table;
-use crate::{display, note, partial_result};
+use crate::{display, note};
 use logbus_model::plural;
 use logbus_transfer::backup::{self, CreateOptions, CreateReport, Target};
 
@@ -95,18 +96,17 @@ impl Args {
 
     fn show(&self, report: &CreateReport) -> Result<Exit, CliError> {
         let names = || report.topics.iter().map(|topic| topic.topic.clone()).collect();
-        let mut text = self.output.render("backup-create", report, names, |_, style| table(report, style))?;
+        let reporter = Reporter::new(&self.output);
+        let mut reporter = if self.is_stream() { reporter.on_stderr() } else { reporter };
+        reporter.show("backup-create", report, names, |_, style| table(report, style))?;
         if self.output.is_table() {
-            text.push_str(&summary(report));
-        }
-        if self.is_stream() {
-            note!("{}", text.trim_end());
-        } else {
-            print_out(&text)?;
+            reporter.print(&summary(report))?;
         }
         note::warn(&report.warnings);
-        if report.complete || !report.shortfalls.is_empty() {
-            return Ok(partial_result::report("the backup is incomplete", &report.shortfalls));
+        reporter.add_all("the backup is incomplete", &report.shortfalls);
+        let exit = reporter.finish()?;
+        if report.complete || exit != Exit::Done {
+            return Ok(exit);
         }
         let hint = match self.is_stream() {
             true => "run the command again; a stream cannot be resumed",

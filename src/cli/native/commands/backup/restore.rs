@@ -10,9 +10,10 @@ use crate::error::{CliError, Exit};
 use crate::interrupt::stop_on_interrupt;
 use crate::output::{Output, print_out};
 use crate::progress::PercentBar;
+use crate::reporter::Reporter;
 use crate::style::Style;
 use crate::table::Table;
-use crate::{display, note, partial_result};
+use crate::{display, note};
 use logbus_cli_common::terminal::cell;
 use logbus_client::{Cluster, Topics};
 use logbus_model::plural;
@@ -94,7 +95,7 @@ impl Args {
             let bar = PercentBar::new("verifying");
             let restore = Restore::plan(&cluster, &backup, &options, &mut |done, total| bar.show(done, total)).await?;
             drop(bar);
-            note::warn(&restore.report().warnings);
+            note::warn(&crate::follow_up::for_destination(&restore.report().warnings));
             if !self.execute {
                 return Ok(restore.report().clone());
             }
@@ -122,8 +123,11 @@ impl Args {
 
     fn show(&self, cluster: &Cluster, report: &RestoreReport) -> Result<Exit, CliError> {
         let names = || report.topics.iter().map(|topic| topic.topic.clone()).collect();
-        self.output.show("backup-restore", report, names, |_, style| table(report, style))?;
+        let mut reporter = Reporter::new(&self.output);
+        reporter.show("backup-restore", report, names, |_, style| table(report, style))?;
+        reporter.add_all("the restore is incomplete", &report.shortfalls);
         if report.interrupted {
+            reporter.finish()?;
             return Err(CliError::failed("the restore was interrupted")
                 .with_hint("run the same command again to resume")
                 .with_exit(Exit::Partly));
@@ -134,8 +138,8 @@ impl Args {
                 (acl_lines(report, self.output.is_wide()), registry_lines(report, self.output.is_wide()));
             print_out(&format!("{groups}{acls}{registry}{}", summary(report)))?;
         }
-        let exit = translated::report_problems(cluster, &report.groups)?
-            .or(partial_result::report("the restore is incomplete", &report.shortfalls));
+        let exit = reporter.finish()?;
+        let exit = translated::report_problems(cluster, &report.groups)?.or(exit);
         // The plan is useful before the consumers are stopped, so active members fail only an explicit --dry-run.
         Ok(if self.execute || self.dry_run { exit } else { Exit::Done })
     }

@@ -5,7 +5,8 @@ use super::{Source, failure};
 use crate::error::{CliError, Exit};
 use crate::output::Output;
 use crate::progress::PercentBar;
-use crate::{display, note, partial_result};
+use crate::reporter::Reporter;
+use crate::{display, note};
 use logbus_model::plural;
 use logbus_transfer::backup::{Backup, store_outage};
 
@@ -36,7 +37,8 @@ impl Args {
         })?;
         drop(bar);
         let summary = Summary::of(backup.manifest());
-        self.output.show_pages(
+        let mut reporter = Reporter::new(&self.output);
+        reporter.show_pages(
             "backup",
             &summary,
             || summary.names(),
@@ -48,7 +50,8 @@ impl Args {
             note!("warning: the cluster deleted {offsets} of topic {name} before they were backed up");
         }
         note::warn(&backup.manifest().warnings(&|_| true));
-        let exit = partial_result::report("the backup is incomplete", &backup.manifest().shortfalls);
+        reporter.add_all("the backup is incomplete", &backup.manifest().shortfalls);
+        let exit = reporter.finish()?;
         let error = match backup.manifest().unfinished(&|_| true).split_first() {
             None if backup.manifest().has_last_run_finished() => return Ok(exit),
             Some((message, details)) => CliError::failed(message).with_details(details.to_vec()).with_hint(

@@ -5,8 +5,10 @@ use serde::Serialize;
 use crate::connection::{ConnectionArgs, Controllers, block_on};
 use crate::error::{CliError, Exit};
 use crate::output::Listing;
+use crate::reporter::Reporter;
 use crate::table::Table;
 use logbus_ops::brokers;
+use logbus_shortfall::Part;
 use logbus_wire::api::ApiKey;
 
 /// Show the API versions that brokers support
@@ -35,21 +37,19 @@ struct Row {
 
 impl Args {
     pub(super) fn run(self) -> Result<Exit, CliError> {
-        self.connect.clone().verify_after(|| self.report())
+        Reporter::new(&self.output).read(self.connect.clone(), |reporter| self.report(reporter))
     }
 
-    fn report(self) -> Result<Exit, CliError> {
+    fn report(self, reporter: &mut Reporter) -> Result<(), CliError> {
         let (cluster, side) = self.connect.cluster_or_controllers(&self.controllers)?;
         let all = block_on(brokers::api_versions(&cluster, side, self.broker))??;
         if all.is_empty() {
             return Err(CliError::failed("no such broker").with_hint("`logbus brokers list` lists the brokers"));
         }
-        let mut unreachable = 0;
         for broker in &all {
             if let Err(e) = &broker.versions {
-                unreachable += 1;
-                let error = CliError::failed(format!("broker {}: {e}", broker.id));
-                e.hint().into_iter().fold(error, CliError::with_hint).print();
+                let error = CliError::failed(format!("broker {}: {e}", broker.id)).with_exit(Exit::Unreachable);
+                reporter.add_error(Part::Nodes, e.hint().into_iter().fold(error, CliError::with_hint));
             }
         }
         let rows: Vec<Row> = all
@@ -69,7 +69,7 @@ impl Args {
             })
             .collect();
         let names = || rows.iter().filter_map(|r| r.name).map(str::to_owned).collect();
-        self.output.show("api-versions", &rows, names, |_, _| {
+        reporter.show("api-versions", &rows, names, |_, _| {
             let mut table = Table::new(&[">BROKER", ">KEY", "REQUEST", ">FROM", ">TO", ">USED"]);
             for r in &rows {
                 table.row([
@@ -83,10 +83,7 @@ impl Args {
             }
             table
         })?;
-        Ok(match unreachable {
-            0 => Exit::Done,
-            n if n == all.len() => Exit::Unreachable,
-            _ => Exit::Partly,
-        })
+        reporter.set_has_result(all.iter().any(|broker| broker.versions.is_ok()));
+        Ok(())
     }
 }

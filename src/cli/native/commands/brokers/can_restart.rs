@@ -4,10 +4,11 @@ use crate::connection::ConnectionArgs;
 use crate::display;
 use crate::error::{CliError, Exit};
 use crate::output::Listing;
-use crate::partial_result;
+use crate::reporter::Reporter;
 use crate::table::Table;
 use logbus_model::{SuggestedCommand, plural};
 use logbus_ops::restart::{self, Blocker, Reason, Verdict};
+use logbus_shortfall::Part;
 
 /// Check whether a broker can be restarted safely (exit code 5 if not)
 #[derive(Debug, clap::Args)]
@@ -27,20 +28,22 @@ impl Args {
         let (verdict, blockers) =
             self.connect.run(|cluster| async move { restart::check(&cluster, self.broker).await })?;
         let names = || vec![yes_or_no(&verdict).to_owned()];
-        self.output.show_pages(
+        let mut reporter = Reporter::new(&self.output);
+        reporter.show_pages(
             "can-restart",
             &verdict,
             names,
             |wide| text(&verdict, &blockers, wide),
             |_, _| table(&verdict),
         )?;
-        if verdict.can_restart {
-            return Ok(Exit::Done);
-        }
-        if verdict.reasons.is_empty() {
-            let gap = format!("cannot tell whether broker {} can be restarted safely", verdict.broker);
+        if !verdict.can_restart && verdict.reasons.is_empty() {
+            let fact = format!("cannot tell whether broker {} can be restarted safely", verdict.broker);
             let needed = "grant Describe on the cluster, and Describe and DescribeConfigs on all topics";
-            return Err(partial_result::hidden(&gap, needed));
+            reporter.add_hidden(Part::Topics, &fact, needed);
+        }
+        let exit = reporter.finish()?;
+        if verdict.can_restart || verdict.reasons.is_empty() {
+            return Ok(exit);
         }
         let error = CliError::failed(format!("broker {} cannot be restarted safely", verdict.broker));
         let hint = verdict.reasons.first().map(hint).unwrap_or_default();

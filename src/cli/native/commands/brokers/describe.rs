@@ -8,6 +8,7 @@ use crate::connection::ConnectionArgs;
 use crate::display;
 use crate::error::{CliError, Exit};
 use crate::output::Listing;
+use crate::reporter::Reporter;
 use crate::style::Style;
 use crate::table::Table;
 use logbus_client::{Cluster, ErrorKind};
@@ -40,10 +41,10 @@ struct BrokerDescription {
 
 impl Args {
     pub(super) fn run(self) -> Result<Exit, CliError> {
-        self.connect.clone().verify_after(|| self.report())
+        Reporter::new(&self.output).read(self.connect.clone(), |reporter| self.report(reporter))
     }
 
-    fn report(self) -> Result<Exit, CliError> {
+    fn report(self, reporter: &mut Reporter) -> Result<(), CliError> {
         let (id, timeout) = (self.broker, self.connect.timeout());
         let (described, loads, visibility) = self.connect.run(|cluster| async move {
             let mut described = describe(&cluster, id).await?;
@@ -55,17 +56,17 @@ impl Args {
             described.load = loads.of(id).cloned();
             Ok::<_, CliError>((described, loads, cluster.visibility().await?))
         })?;
-        let shown = Viewed::new(&described, visibility);
+        let shown = Viewed::new(&described, visibility, reporter);
         let names = || vec![id.to_string()];
-        self.output.show_pages(
+        reporter.show_pages(
             "broker",
             &shown,
             names,
             |_| text(&described),
             |_, style| log_dirs_table(&described, style),
         )?;
-        shown.print_note();
-        Ok(load::finish(&[], &loads.missing, &Evidence::default()))
+        load::report_missing(reporter, &[], &loads.missing, &Evidence::default());
+        Ok(())
     }
 }
 

@@ -6,6 +6,7 @@ use crate::connection::ConnectionArgs;
 use crate::display;
 use crate::error::{CliError, Exit};
 use crate::output::{Format, Listing};
+use crate::reporter::Reporter;
 use crate::style::Style;
 use crate::table::Table;
 use logbus_client::Cluster;
@@ -34,10 +35,10 @@ struct Listed<'a> {
 
 impl Args {
     pub(super) fn run(self) -> Result<Exit, CliError> {
-        self.connect.clone().verify_after(|| self.report())
+        Reporter::new(&self.output).read(self.connect.clone(), |reporter| self.report(reporter))
     }
 
-    fn report(self) -> Result<Exit, CliError> {
+    fn report(self, reporter: &mut Reporter) -> Result<(), CliError> {
         // Only the wide table has the load, because an estimate takes a second.
         let has_load = self.output.is_wide() || self.output.is_arranged() || self.output.format == Format::Csv;
         let timeout = self.connect.timeout();
@@ -56,11 +57,11 @@ impl Args {
         cluster.controller = evidence.controller.unwrap_or(-1);
         let names = || cluster.brokers.iter().map(|b| b.id.to_string()).collect();
         let listed = Listed { cluster: &cluster, cordoned };
-        let shown = Viewed::new(&listed, visibility);
+        let shown = Viewed::new(&listed, visibility, reporter);
         let is_verified = evidence.has_controller() && !shown.partial_view;
-        self.output.show("brokers", &shown, names, |wide, style| table(&listed, &loads, is_verified, wide, style))?;
-        shown.print_note();
-        Ok(load::finish(&loads.notes, &loads.missing, &evidence))
+        reporter.show("brokers", &shown, names, |wide, style| table(&listed, &loads, is_verified, wide, style))?;
+        load::report_missing(reporter, &loads.notes, &loads.missing, &evidence);
+        Ok(())
     }
 }
 

@@ -6,12 +6,13 @@ use crate::connection::ConnectionArgs;
 use crate::display;
 use crate::error::{CliError, Exit};
 use crate::output::Listing;
-use crate::partial_result::PartialResult;
+use crate::reporter::Reporter;
 use crate::style::Style;
 use crate::table::Table;
 use logbus_client::{Cluster, ErrorKind};
 use logbus_load::{BrokerLoad, BrokerLoads, LoadSource, Missing};
 use logbus_ops::evidence::Evidence;
+use logbus_shortfall::{Part, Shortfall};
 
 /// Time between the two samples of an estimate, for a command without `--sample`.
 const SHORT_SAMPLE: Duration = Duration::from_secs(1);
@@ -60,30 +61,34 @@ impl Sample {
 
 impl Args {
     pub(super) fn run(self) -> Result<Exit, CliError> {
-        self.connect.clone().verify_after(|| self.report())
+        Reporter::new(&self.output).read(self.connect.clone(), |reporter| self.report(reporter))
     }
 
-    fn report(self) -> Result<Exit, CliError> {
+    fn report(self, reporter: &mut Reporter) -> Result<(), CliError> {
         let (loads, evidence) = self.connect.run_with_evidence("querying all brokers", |cluster| {
             let (source, only) = (self.sample.source(&cluster, &self.connect), self.broker);
             async move { source.brokers(only).await }
         })?;
         let names = || loads.brokers.iter().map(|load| load.broker_id.to_string()).collect();
-        self.output.show("broker-load", &loads, names, |wide, style| table(&loads, wide, style))?;
-        Ok(finish(&loads.notes, &loads.missing, &evidence))
+        reporter.show("broker-load", &loads, names, |wide, style| table(&loads, wide, style))?;
+        report_missing(reporter, &loads.notes, &loads.missing, &evidence);
+        Ok(())
     }
 }
 
-/// Prints the notes and the missing parts of a result, and returns the exit code. An unreachable broker is named once.
-pub(crate) fn finish(notes: &[String], missing: &[Missing], evidence: &Evidence) -> Exit {
+/// Reports the notes and the missing parts of a load. An unreachable broker is named once.
+pub(crate) fn report_missing(reporter: &mut Reporter, notes: &[String], missing: &[Missing], evidence: &Evidence) {
     for text in notes {
         note!("note: {text}");
     }
-    let mut partial = PartialResult::from_evidence(evidence);
+    reporter.add_evidence(evidence);
     for part in missing.iter().filter(|part| evidence.silent().all(|id| part.broker_id != Some(id))) {
-        partial.add_line(&part.message);
+        reporter.add(Shortfall::new(
+            Part::Nodes,
+            &part.message,
+            "`logbus health` shows what is wrong with the cluster",
+        ));
     }
-    partial.finish(true)
 }
 
 /// Fetches the load for a command that is mainly about something else. A failure becomes a missing part. A denial

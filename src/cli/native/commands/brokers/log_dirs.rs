@@ -1,16 +1,20 @@
 //! `logbus brokers log-dirs`.
 
+use std::collections::BTreeSet;
+
 use serde::Serialize;
 
 use crate::connection::ConnectionArgs;
 use crate::display;
 use crate::error::{CliError, Exit};
 use crate::output::Listing;
+use crate::reporter::Reporter;
 use crate::style::Style;
 use crate::table::Table;
 use logbus_client::Topics;
 use logbus_model::ErrorCode;
 use logbus_ops::log_dirs::{self, LogDirDescription};
+use logbus_shortfall::{Part, Shortfall};
 
 /// Show log directories with their disk usage and state
 #[derive(Debug, clap::Args)]
@@ -35,23 +39,30 @@ struct Row {
 
 impl Args {
     pub(crate) fn run(self) -> Result<Exit, CliError> {
-        self.connect.clone().verify_after(|| self.report())
+        Reporter::new(&self.output).read(self.connect.clone(), |reporter| self.report(reporter))
     }
 
-    fn report(self) -> Result<Exit, CliError> {
+    fn report(self, reporter: &mut Reporter) -> Result<(), CliError> {
         let wanted = self.brokers;
-        let (found, cordons) = self.connect.run(|cluster| async move {
-            let known = cluster.metadata(Topics::None).await?.brokers;
+        let ((found, cordons), down) = self.connect.run(|cluster| async move {
+            let metadata = cluster.metadata(if wanted.is_empty() { Topics::All } else { Topics::None }).await?;
+            let known = &metadata.brokers;
+            let replicas = metadata.topics.values().flat_map(|topic| &topic.partitions).flat_map(|p| &p.replicas);
+            let down = BTreeSet::from_iter(replicas.copied().filter(|id| !known.contains_key(id)));
             let all: Vec<i32> = known.keys().copied().collect();
             let queried = if wanted.is_empty() { all } else { wanted };
             if let Some(unknown) = queried.iter().find(|id| !known.contains_key(id)) {
                 return Err(CliError::failed(format!("broker {unknown} is fenced or not registered"))
                     .with_hint("`logbus brokers list` lists the brokers"));
             }
-            Ok(tokio::join!(log_dirs::describe(&cluster, &queried), log_dirs::cordons(&cluster, &queried)))
+            Ok((tokio::join!(log_dirs::describe(&cluster, &queried), log_dirs::cordons(&cluster, &queried)), down))
         })?;
-        let (mut rows, mut failed) = (Vec::new(), 0);
-        let queried = found.len();
+        for id in down {
+            let fact = format!("broker {id} has replicas, but is down, so its log directories are unknown");
+            reporter.note(Shortfall::new(Part::Nodes, fact, ""));
+        }
+        let mut rows = Vec::new();
+        reporter.set_has_result(found.is_empty() || found.iter().any(|(_, directories)| directories.is_ok()));
         for (broker, directories) in found {
             match directories {
                 Ok(directories) => rows.extend(directories.into_iter().map(|dir| {
@@ -59,21 +70,13 @@ impl Args {
                     Row { broker, dir, is_cordoned }
                 })),
                 Err(e) => {
-                    failed += 1;
-                    let error = CliError::from(e);
-                    let has_hint = error.has_hint();
-                    let hint = "`logbus brokers list` lists the brokers";
-                    if has_hint { error.print() } else { error.with_hint(hint).print() }
+                    let error = CliError::from(e).or_hint("`logbus brokers list` lists the brokers");
+                    reporter.add_error(Part::Nodes, error.with_exit(Exit::Failed));
                 }
             }
         }
         let names = || rows.iter().map(|row| format!("{}:{}", row.broker, row.dir.path)).collect();
-        self.output.show("log-dirs", &rows, names, |_, style| table(&rows, style))?;
-        Ok(match failed {
-            0 => Exit::Done,
-            n if n == queried => Exit::Failed,
-            _ => Exit::Partly,
-        })
+        reporter.show("log-dirs", &rows, names, |_, style| table(&rows, style))
     }
 }
 

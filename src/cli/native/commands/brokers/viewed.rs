@@ -2,6 +2,7 @@
 
 use serde::Serialize;
 
+use crate::reporter::Reporter;
 use logbus_client::Visibility;
 
 /// A result, and whether ACLs hide a part of it.
@@ -11,19 +12,11 @@ pub(super) struct Viewed<'a, T> {
     result: &'a T,
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub(super) partial_view: bool,
-    #[serde(skip)]
-    gap: Option<String>,
 }
 
 impl<'a, T> Viewed<'a, T> {
-    pub(super) fn new(result: &'a T, visibility: Visibility) -> Viewed<'a, T> {
-        let gap = visibility.ignoring_groups().gap();
-        Viewed { result, partial_view: gap.is_some(), gap }
-    }
-
-    pub(super) fn print_note(&self) {
-        if let Some(gap) = &self.gap {
-            note!("note: {gap}");
-        }
+    pub(super) fn new(result: &'a T, visibility: Visibility, reporter: &mut Reporter) -> Viewed<'a, T> {
+        reporter.note_view(visibility.ignoring_groups());
+        Viewed { result, partial_view: visibility.ignoring_groups() != Visibility::COMPLETE }
     }
 }

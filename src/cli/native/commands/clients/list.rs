@@ -3,10 +3,11 @@
 use std::num::NonZeroUsize;
 
 use super::table::table;
-use crate::commands::brokers::load::{Sample, finish};
+use crate::commands::brokers::load::{Sample, report_missing};
 use crate::connection::ConnectionArgs;
 use crate::error::{CliError, Exit};
 use crate::output::Listing;
+use crate::reporter::Reporter;
 use logbus_load::{Client, Filter};
 use logbus_model::format::byte_rate;
 
@@ -47,20 +48,22 @@ pub struct Args {
 
 impl Args {
     pub(super) fn run(self) -> Result<Exit, CliError> {
-        self.connect.clone().verify_after(|| self.report())
+        Reporter::new(&self.output).read(self.connect.clone(), |reporter| self.report(reporter))
     }
 
-    fn report(self) -> Result<Exit, CliError> {
+    fn report(self, reporter: &mut Reporter) -> Result<(), CliError> {
         let Args { topic, client_id, user, address, broker, replication, limit, sample, connect, output } = self;
         let filter = Filter { client_id, user, address, topic, broker, replication };
-        let (mut found, evidence) = connect.run_with_evidence("querying all brokers", |cluster| {
+        let ((mut found, view), evidence) = connect.run_with_evidence("querying all brokers", |cluster| {
             let (source, filter) = (sample.source(&cluster, &connect), &filter);
             async move {
                 // Otherwise a misspelled or hidden topic would appear to have no clients.
                 if let Some(topic) = &filter.topic {
                     cluster.topic(topic, true).await?;
                 }
-                source.clients(filter).await
+                let mut view = cluster.visibility().await?;
+                view.all_topics |= filter.topic.is_some();
+                Ok::<_, CliError>((source.clients(filter).await?, view))
             }
         })?;
         let default_limit = (output.is_table() && !output.is_arranged()).then_some(DEFAULT_LIMIT);
@@ -70,11 +73,13 @@ impl Args {
             found.notes.push(format!("showing {limit} of {count} clients; use --limit for more"));
         }
         let names = || found.clients.iter().map(Client::name).collect();
-        output.show("clients", &found, names, |wide, style| table(&found, wide, style))?;
+        reporter.show("clients", &found, names, |wide, style| table(&found, wide, style))?;
         if output.is_table() && !replication && found.replication_bytes_per_second > 0.0 {
             let rate = byte_rate(found.replication_bytes_per_second);
             note!("note: replication ({rate}) is listed separately, with --replication");
         }
-        Ok(finish(&found.notes, &found.missing, &evidence))
+        reporter.note_view(view.ignoring_cluster());
+        report_missing(reporter, &found.notes, &found.missing, &evidence);
+        Ok(())
     }
 }

@@ -6,7 +6,7 @@ use crate::connection::ConnectionArgs;
 use crate::display;
 use crate::error::{CliError, Exit};
 use crate::output::{Listing, Output, print_out};
-use crate::partial_result::PartialResult;
+use crate::reporter::Reporter;
 use crate::table::Table;
 use logbus_ops::cluster::{Nodes, Side, listed_brokers, nodes};
 
@@ -35,18 +35,19 @@ struct Id {
 
 impl DescribeArgs {
     pub(super) fn run(self) -> Result<Exit, CliError> {
-        self.connect.clone().verify_after(|| self.report())
+        Reporter::new(&self.output).read(self.connect.clone(), |reporter| self.report(reporter))
     }
 
-    fn report(self) -> Result<Exit, CliError> {
+    fn report(self, reporter: &mut Reporter) -> Result<(), CliError> {
         let operation = |cluster| async move { nodes(&cluster, Side::Brokers, true).await };
         let (mut found, evidence) = self.connect.run_with_evidence("querying all brokers", operation)?;
         // In KRaft mode, DescribeCluster names a random broker.
         found.controller = evidence.controller.unwrap_or(-1);
         let names = || vec![found.cluster_id.clone()];
         let page = |_| format!("cluster {}\n\n{}", found.cluster_id, table(&found).render());
-        self.output.show_pages("cluster", &found, names, page, |_, _| table(&found))?;
-        Ok(PartialResult::from_evidence(&evidence).finish(true))
+        reporter.show_pages("cluster", &found, names, page, |_, _| table(&found))?;
+        reporter.add_evidence(&evidence);
+        Ok(())
     }
 }
 

@@ -4,6 +4,7 @@ use super::ConfigResourceArgs;
 use crate::connection::ConnectionArgs;
 use crate::error::{CliError, Exit};
 use crate::output::Listing;
+use crate::reporter::Reporter;
 use crate::style::Style;
 use crate::table::Table;
 use logbus_client::ClientError;
@@ -31,10 +32,10 @@ pub struct Args {
 
 impl Args {
     pub(super) fn run(self) -> Result<Exit, CliError> {
-        self.connect.clone().verify_after(|| self.report())
+        Reporter::new(&self.output).read(self.connect.clone(), |reporter| self.report(reporter))
     }
 
-    fn report(self) -> Result<Exit, CliError> {
+    fn report(self, reporter: &mut Reporter) -> Result<(), CliError> {
         let resource = self.name.as_deref().map_or_else(|| self.subject.resource(), Resource::topic);
         let mut entries = self.connect.run(|cluster| async move {
             let described = configs::describe(&cluster, std::slice::from_ref(&resource), true).await?;
@@ -51,10 +52,9 @@ impl Args {
         let names = || entries.iter().map(|e| e.name.clone()).collect();
         if entries.is_empty() && self.output.is_table() {
             note!("no configs are set; --all shows the defaults");
-            return Ok(Exit::Done);
+            return Ok(());
         }
-        self.output.show("configs", &entries, names, |wide, style| table(&entries, wide, style))?;
-        Ok(Exit::Done)
+        reporter.show("configs", &entries, names, |wide, style| table(&entries, wide, style))
     }
 }
 

@@ -4,11 +4,13 @@ use super::options::{Workers, wait_for};
 use super::short_class;
 use crate::error::{CliError, Exit};
 use crate::output::Listing;
+use crate::reporter::Reporter;
 use crate::table::Table;
 use logbus_actions::connectors::overall_state;
 use logbus_cli_common::terminal::cell;
 use logbus_connect::{ConnectorRef, State};
 use logbus_findings::connectors::health;
+use logbus_shortfall::Part;
 
 /// List connectors with their state, and the cause of each failure
 #[derive(Debug, clap::Args)]
@@ -36,8 +38,10 @@ impl Args {
             }
         }
         let fatal = if errors.len() == clusters.clients().len() { errors.pop() } else { None };
-        errors.iter().for_each(CliError::print);
+        let mut reporter = Reporter::new(&self.output);
+        errors.into_iter().for_each(|error| reporter.add_error(Part::Connectors, error));
         if let Some(error) = fatal {
+            reporter.finish()?;
             return Err(error);
         }
         let mut connectors = Vec::from_iter(all.iter().map(|(connector, cluster)| connector.in_cluster(*cluster)));
@@ -46,8 +50,8 @@ impl Args {
         let is_several = clusters.clients().len() > 1;
         let names = || connectors.iter().map(|each| if is_several { each.id() } else { each.name.clone() }).collect();
         let page = |wide| self.page(&connectors, wide);
-        self.output.show_pages("connectors", &connectors, names, page, |wide, _| table(&connectors, wide))?;
-        Ok(if errors.is_empty() { Exit::Done } else { Exit::Partly })
+        reporter.show_pages("connectors", &connectors, names, page, |wide, _| table(&connectors, wide))?;
+        reporter.finish()
     }
 
     fn page(&self, connectors: &[ConnectorRef<'_>], wide: bool) -> String {

@@ -6,6 +6,7 @@ use std::ops::Range;
 use super::Until;
 use crate::error::{CliError, Exit};
 use crate::note;
+use crate::reporter::Reporter;
 use logbus_client::{At, ClientError, Cluster, Isolation, OffsetAt, lookup_error};
 use logbus_model::{ErrorCode, TimestampMs};
 use logbus_transfer::bounded::{Extents, Leaders, Omission, Outage, TRANSACTION_WAIT, hides_committed_records};
@@ -55,14 +56,13 @@ impl Ends {
         Ok(ends)
     }
 
-    /// Prints what was left out. `is_satisfied` means that the user got as many records as they asked for.
-    pub fn report(&self, is_satisfied: bool) -> Exit {
-        let mut omissions = Omission::deleted(&self.deleted);
-        if !is_satisfied {
-            omissions.extend(Omission::held_back(self.held_back.iter().map(|(at, held)| (at, held.clone()))));
+    /// Reports what was left out. `is_satisfied` means that the user got as many records as they asked for.
+    pub fn report(&self, reporter: &mut Reporter, is_satisfied: bool) {
+        Omission::deleted(&self.deleted).iter().for_each(warn);
+        let held_back = self.held_back.iter().filter(|_| !is_satisfied).map(|(at, held)| (at, held.clone()));
+        for omission in Omission::held_back(held_back) {
+            if self.hides_committed_records { reporter.add(omission.shortfall()) } else { warn(&omission) }
         }
-        omissions.iter().for_each(warn);
-        if self.hides_committed_records && !is_satisfied { Exit::Partly } else { Exit::Done }
     }
 }
 

@@ -2,10 +2,11 @@
 
 use crate::connection::ConnectionArgs;
 use crate::error::{CliError, Exit};
+use crate::note;
 use crate::output::Output;
+use crate::reporter::Reporter;
 use crate::style::Style;
 use crate::table::Table;
-use crate::{note, partial_result};
 use logbus_mirror::failover::{self, Failover};
 use logbus_model::plural;
 
@@ -43,9 +44,11 @@ impl FailoverArgs {
         let result = self.connect.run(async |cluster| failover::run(&cluster, &self.topics, self.execute).await)?;
         let names = || result.topics.iter().map(|topic| topic.topic.clone()).collect();
         let page = |wide| format!("{}\n{}", table(&result, wide, Style::Human).render(), self.summary(&result));
-        self.output.show_pages("failover", &result, names, page, |wide, style| table(&result, wide, style))?;
+        let mut reporter = Reporter::new(&self.output);
+        reporter.show_pages("failover", &result, names, page, |wide, style| table(&result, wide, style))?;
         note::warn(&result.warnings);
-        Ok(partial_result::report("the standby may lack more than the latest records", &result.shortfalls))
+        reporter.add_all("the standby may lack more than the latest records", &result.shortfalls);
+        reporter.finish()
     }
 
     fn summary(&self, result: &Failover) -> String {

@@ -53,7 +53,7 @@ impl RecoverArgs {
         let _lock = self.common.lock(plan.has_pattern())?;
         let (preflight, finished) = block_on(async {
             let preflight = plan.preflight().await?;
-            note::warn(&preflight.warnings);
+            note::warn(&crate::follow_up::for_destination(&preflight.warnings));
             let bar = Bar::new();
             let finished =
                 copy_once(&plan, &preflight, &stop_on_interrupt(), &mut |progress| bar.show(&progress)).await;

@@ -6,9 +6,10 @@ use super::report;
 use crate::connection::block_on;
 use crate::error::{CliError, Exit};
 use crate::interrupt::stop_on_interrupt;
-use crate::partial_result;
+use crate::reporter::Reporter;
 use logbus_model::{SuggestedCommand, plural};
 use logbus_records::ORIGIN_HEADERS;
+use logbus_shortfall::{Part, Shortfall};
 use logbus_transfer::copy::{self, Job, Partitioning, Report, Resume, Route};
 
 /// Send dead-letter records back to their original topics
@@ -58,38 +59,32 @@ impl RedriveArgs {
         })?;
         bar.finish();
         let outcome = outcome?;
-        report::show_one(&self.common.output, &job, &outcome)?;
-        let exit = if outcome.report.interrupted { Exit::Done } else { report_rest(&job, &outcome.report) };
-        let exit = exit.or(report::remarks(&job, std::slice::from_ref(&outcome)));
-        Ok(exit.or(partial_result::report("the redrive is incomplete", &outcome.shortfalls())))
+        let mut reporter = Reporter::new(&self.common.output);
+        report::show_one(&mut reporter, &job, &outcome)?;
+        reporter.add_all("the redrive is incomplete", &outcome.shortfalls());
+        if !outcome.report.interrupted {
+            report_rest(&mut reporter, &job, &outcome.report);
+        }
+        Ok(reporter.finish()?.or(report::remarks(&job, std::slice::from_ref(&outcome))))
     }
 }
 
 /// Reports the records that remain for a later run.
-fn report_rest(job: &Job, report: &Report) -> Exit {
+fn report_rest(reporter: &mut Reporter, job: &Job, report: &Report) {
     if let (true, Resume::Group(group)) = (report.out_of_room, &job.resume) {
-        CliError::failed(format!(
-            "group {group} cannot track more progress past the skipped records: its offset metadata is full"
-        ))
-        .with_hint(
-            "run without the filter to send the skipped records first; --state FILE has no such limit, but \
-                     starts from the beginning",
-        )
-        .print();
-        return Exit::Partly;
+        let fact =
+            format!("group {group} cannot track more progress past the skipped records: its offset metadata is full");
+        let hint = "run without the filter to send the skipped records first; --state FILE has no such limit, but \
+                    starts from the beginning";
+        return reporter.add(Shortfall::new(Part::Records, fact, hint));
     }
     if report.counts.filtered > 0 {
         note!("{} skipped and left in {} for a later run", plural(report.counts.filtered, "record"), job.from);
     }
     if report.counts.unrouted > 0 {
-        let n = report.counts.unrouted;
-        CliError::failed(format!("found {} without an origin header", plural(n, "record")))
-            .with_hint(format!(
-                "`{}` sends them without duplicates; or name another header with --origin-header",
-                SuggestedCommand::new("redrive").arg(&job.from).arg("TOPIC")
-            ))
-            .print();
-        return Exit::Partly;
+        let fact = format!("found {} without an origin header", plural(report.counts.unrouted, "record"));
+        let command = SuggestedCommand::new("redrive").arg(&job.from).arg("TOPIC");
+        let hint = format!("`{command}` sends them without duplicates; or name another header with --origin-header");
+        reporter.add(Shortfall::new(Part::Records, fact, hint));
     }
-    Exit::Done
 }

@@ -8,13 +8,14 @@ use serde::Serialize;
 use crate::commands::groups::translated;
 use crate::display;
 use crate::error::{CliError, Exit};
+use crate::note;
 use crate::output::Output;
+use crate::reporter::Reporter;
 use crate::style::Style;
 use crate::table::Table;
-use crate::{note, partial_result};
 use logbus_mirror::{Finished, Plan, Preflight};
 use logbus_model::{format, plural};
-use logbus_shortfall::{Shortfall, facts};
+use logbus_shortfall::facts;
 use logbus_transfer::bounded::Omission;
 use logbus_transfer::copy::{Job, Outcome, Report, Resume, Translation, Until};
 
@@ -24,7 +25,6 @@ struct Shown<'a> {
     #[serde(flatten)]
     report: &'a Report,
     missing: Vec<String>,
-    shortfalls: Vec<Shortfall>,
     /// The number of records that a redrive has sent to each topic.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     destinations: &'a BTreeMap<String, u64>,
@@ -32,10 +32,9 @@ struct Shown<'a> {
 
 impl Shown<'_> {
     fn new(outcome: &Outcome) -> Shown<'_> {
-        let shortfalls = outcome.shortfalls();
-        let missing =
-            facts(&shortfalls).into_iter().chain(outcome.remarks.deleted.iter().map(Omission::fact)).collect();
-        Shown { report: &outcome.report, missing, shortfalls, destinations: &outcome.redriven }
+        let mut missing = facts(&outcome.shortfalls());
+        missing.extend(outcome.remarks.deleted.iter().map(Omission::fact));
+        Shown { report: &outcome.report, missing, destinations: &outcome.redriven }
     }
 }
 
@@ -48,7 +47,6 @@ struct Copies<'a> {
     /// The topics that could not be copied.
     failed: Vec<&'a String>,
     left_behind: Vec<String>,
-    shortfalls: Vec<Shortfall>,
 }
 
 /// Checks the output options, before anything is copied.
@@ -56,15 +54,15 @@ pub(super) fn validate(output: &Output) -> Result<(), CliError> {
     output.validate(&(), |_, style| table(&[], style))
 }
 
-pub(super) fn show_one(output: &Output, job: &Job, outcome: &Outcome) -> Result<(), CliError> {
+pub(super) fn show_one(reporter: &mut Reporter, job: &Job, outcome: &Outcome) -> Result<(), CliError> {
     let report = &outcome.report;
     let destination = |(topic, count): (&String, &u64)| format!("  {} to {topic}\n", format::grouped(*count));
     let page = |_| summary(report, job.dry_run) + &outcome.redriven.iter().map(destination).collect::<String>();
     let names = || vec![report.from.clone()];
-    output.show_pages("copy", &Shown::new(outcome), names, page, |_, style| table(&[report], style))
+    reporter.show_pages("copy", &Shown::new(outcome), names, page, |_, style| table(&[report], style))
 }
 
-fn show_many(output: &Output, plan: &Plan, preflight: &Preflight, finished: &Finished) -> Result<(), CliError> {
+fn show_many(reporter: &mut Reporter, plan: &Plan, preflight: &Preflight, finished: &Finished) -> Result<(), CliError> {
     let (is_dry_run, untranslated) = (plan.template.dry_run, Translation::default());
     let copies = Copies {
         topics: finished.outcomes.iter().map(Shown::new).collect(),
@@ -72,7 +70,6 @@ fn show_many(output: &Output, plan: &Plan, preflight: &Preflight, finished: &Fin
         translation: finished.translation.as_ref().unwrap_or(&untranslated),
         failed: finished.failures.iter().map(|(topic, _)| topic).collect(),
         left_behind: facts(&finished.left_behind),
-        shortfalls: finished.shortfalls(),
     };
     let reports: Vec<&Report> = finished.outcomes.iter().map(|outcome| &outcome.report).collect();
     let page = |wide| {
@@ -83,7 +80,7 @@ fn show_many(output: &Output, plan: &Plan, preflight: &Preflight, finished: &Fin
         changes.chain(copied).chain([translated::render(&copies.translation.groups, wide)]).collect()
     };
     let names = || reports.iter().map(|report| report.from.clone()).collect();
-    output.show_pages("copies", &copies, names, page, |_, style| table(&reports, style))
+    reporter.show_pages("copies", &copies, names, page, |_, style| table(&reports, style))
 }
 
 /// Describes what the preflight did to the destination's topics.
@@ -106,12 +103,13 @@ pub(super) fn finish(
     preflight: &Preflight,
     mut finished: Finished,
 ) -> Result<Exit, CliError> {
+    let mut reporter = Reporter::new(output);
     if plan.has_pattern() || plan.create_topics || plan.groups.is_some() {
         if plan.has_pattern() || finished.failures.is_empty() || !preflight.created.is_empty() {
-            show_many(output, plan, preflight, &finished)?;
+            show_many(&mut reporter, plan, preflight, &finished)?;
         }
     } else if let Some(outcome) = finished.outcomes.first() {
-        show_one(output, &plan.template, outcome)?;
+        show_one(&mut reporter, &plan.template, outcome)?;
     }
     let was_to_translate = plan.groups.is_some() && plan.template.until == Until::End;
     let outcomes = if finished.is_refused { &[] } else { &finished.outcomes[..] };
@@ -122,7 +120,8 @@ pub(super) fn finish(
         }
         None => "the copy is incomplete",
     };
-    let mut exit = remarks(&plan.template, outcomes).or(partial_result::report(headline, &finished.shortfalls()));
+    reporter.add_all(headline, &finished.shortfalls());
+    let mut exit = reporter.finish()?.or(remarks(&plan.template, outcomes));
     if let Some(translation) = &finished.translation {
         note::warn(&translation.warnings);
         exit = exit.or(translated::report_problems(&plan.template.destination, &translation.groups)?);

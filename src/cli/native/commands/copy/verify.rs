@@ -5,6 +5,7 @@ use indicatif::ProgressBar;
 use crate::connection::block_on;
 use crate::error::{CliError, Exit};
 use crate::output::Output;
+use crate::reporter::Reporter;
 use crate::style::Style;
 use crate::table::Table;
 use logbus_cli_common::terminal::supports_progress_bar;
@@ -26,13 +27,12 @@ pub(super) fn run(plan: &Plan, output: &Output) -> Result<Exit, CliError> {
         let rows = table(&result, Style::Human);
         format!("{}{}", if rows.is_empty() { String::new() } else { rows.render() }, verdict(plan, &result))
     };
-    output.show_pages("copy-verification", &result, names, page, |_, style| table(&result, style))?;
-    if !result.unverified.is_empty() {
-        let error = CliError::failed("not everything could be compared").with_details(listed(&result.unverified));
-        error.with_hint("run the command again when the causes are gone").print();
-    }
+    let mut reporter = Reporter::new(output);
+    reporter.show_pages("copy-verification", &result, names, page, |_, style| table(&result, style))?;
+    reporter.add_all("not everything could be compared", &result.unverified);
+    let exit = reporter.finish()?;
     if result.differences.is_empty() {
-        return Ok(if result.unverified.is_empty() { Exit::Done } else { Exit::Partly });
+        return Ok(exit);
     }
     CliError::failed(format!("the copy has {}", plural(result.differences.len(), "difference")))
         .with_details(listed(&result.differences))

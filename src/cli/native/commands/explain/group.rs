@@ -5,17 +5,19 @@ use std::time::Duration;
 
 use serde::Serialize;
 
+use crate::commands::groups::unreadable;
 use crate::connection::ConnectionArgs;
 use crate::decoding::Decoding;
 use crate::display;
 use crate::error::{CliError, Exit};
 use crate::output::Listing;
-use crate::partial_result::PartialResult;
+use crate::reporter::Reporter;
 use crate::table::Table;
 use crate::wrap::wrapped;
 use logbus_actions::with_connection_options;
 use logbus_cli_common::terminal::cell;
 use logbus_findings::explanation::{self, Explanation, LATER_RECORD, Observed, rebalance_table};
+use logbus_shortfall::Part;
 use logbus_transfer::browse::View;
 
 /// Show why a group rebalances or does not advance
@@ -46,10 +48,10 @@ struct Document<'a> {
 
 impl Args {
     pub(super) fn run(self) -> Result<Exit, CliError> {
-        self.connect.clone().verify_after(|| self.report())
+        Reporter::new(&self.output).read(self.connect.clone(), |reporter| self.report(reporter))
     }
 
-    fn report(&self) -> Result<Exit, CliError> {
+    fn report(&self, reporter: &mut Reporter) -> Result<(), CliError> {
         let decoder = self.decoding.decoder(&self.connect)?;
         let has_schemas = decoder.has_schemas();
         let view = View::new(Arc::new(decoder), "", 0).map_err(CliError::failed)?;
@@ -59,14 +61,18 @@ impl Args {
         };
         let (Observed { explanation, lags, failures }, evidence) =
             self.connect.run_with_evidence("watching the group", observe)?;
-        let mut missing = PartialResult::from_evidence(&evidence);
-        missing.add_partitions(&self.group, lags.iter().flat_map(|row| &row.partitions).map(|p| &p.standing));
-        failures.into_iter().for_each(|(subject, error)| missing.add(&subject, error));
+        reporter.add_evidence(&evidence);
+        let partitions = lags.iter().flat_map(|row| &row.partitions).map(|p| &p.standing);
+        if let Some(error) = unreadable::partitions(&self.group, partitions) {
+            reporter.add_error(Part::Partitions, error);
+        }
+        for (subject, error) in failures {
+            reporter.add_error(Part::Groups, unreadable::group(&subject, error));
+        }
         let next = explanation.next.as_ref().map(|next| with_connection_options(next, &self.connect.typed_options()));
         let document = Document { explanation: &explanation, next };
         let (names, page) = (|| vec![self.group.clone()], |wide| page(&document, wide));
-        self.output.show_pages("group_explanation", &document, names, page, |_, _| table(&explanation))?;
-        Ok(missing.finish(true))
+        reporter.show_pages("group_explanation", &document, names, page, |_, _| table(&explanation))
     }
 }
 

@@ -6,11 +6,13 @@ use crate::connection::ConnectionArgs;
 use crate::display;
 use crate::error::{CliError, Exit};
 use crate::output::Listing;
+use crate::reporter::Reporter;
 use crate::style::Style;
 use crate::table::Table;
 use logbus_client::At;
 use logbus_model::{SuggestedCommand, TimestampMs};
 use logbus_ops::transactions::{self, Described, HeldBack, HeldBackReport};
+use logbus_shortfall::Part;
 
 /// Show the open transactions that block read_committed consumers
 ///
@@ -38,10 +40,10 @@ struct Row<'a> {
 
 impl Args {
     pub(super) fn run(self) -> Result<Exit, CliError> {
-        self.connect.clone().verify_after(|| self.report())
+        Reporter::new(&self.output).read(self.connect.clone(), |reporter| self.report(reporter))
     }
 
-    fn report(self) -> Result<Exit, CliError> {
+    fn report(self, reporter: &mut Reporter) -> Result<(), CliError> {
         let targets: Vec<(String, Option<i32>)> = self.targets.iter().map(|target| parse_target(target)).collect();
         let (checked, HeldBackReport { held_back, untold: unreported }) = self.connect.run(|cluster| async move {
             let topics: Vec<String> = targets.iter().map(|(topic, _)| topic.clone()).collect();
@@ -65,7 +67,7 @@ impl Args {
             }
         } else {
             let names = || held_back.iter().map(|h| format!("{}:{}", h.topic, h.partition)).collect();
-            self.output.show("held_back", &rows, names, |_, style| table(&rows, now, style))?;
+            reporter.show("held_back", &rows, names, |_, style| table(&rows, now, style))?;
         }
         if self.output.is_table() {
             advice(&rows, now).iter().for_each(|line| note!("{line}"));
@@ -73,18 +75,14 @@ impl Args {
         for ((topic, partition), refusal) in &unreported {
             let error = CliError::from(refusal.clone().about(format!("{topic}-{partition}")));
             let producers = SuggestedCommand::new("producers list").arg(topic);
-            if error.has_hint() { error } else { error.with_hint(format!("`{producers}` shows its producers")) }
-                .print();
+            reporter.add_error(Part::Partitions, error.or_hint(format!("`{producers}` shows its producers")));
         }
         if checked == 0 {
             let error = CliError::failed(format!("partition {} does not exist", self.targets.join(", ")));
             return Err(error.with_hint("`logbus topics describe TOPIC` lists the partitions"));
         }
-        Ok(match unreported.len() {
-            0 => Exit::Done,
-            n if n == checked && rows.is_empty() => Exit::Failed,
-            _ => Exit::Partly,
-        })
+        reporter.set_has_result(unreported.len() < checked || !rows.is_empty());
+        Ok(())
     }
 }
 

@@ -6,6 +6,7 @@ use crate::connection::ConnectionArgs;
 use crate::display;
 use crate::error::{CliError, Exit};
 use crate::output::Listing;
+use crate::reporter::Reporter;
 use crate::style::Style;
 use crate::table::Table;
 use logbus_model::SuggestedCommand;
@@ -41,10 +42,10 @@ struct Explanation<'a> {
 
 impl Args {
     pub(super) fn run(self) -> Result<Exit, CliError> {
-        self.connect.clone().verify_after(|| self.report())
+        Reporter::new(&self.output).read(self.connect.clone(), |reporter| self.report(reporter))
     }
 
-    fn report(self) -> Result<Exit, CliError> {
+    fn report(self, reporter: &mut Reporter) -> Result<(), CliError> {
         // Accept `User:alice`, the form that ACLs use.
         let user = self.user.strip_prefix("User:").unwrap_or(&self.user).to_owned();
         let client = self.client.clone();
@@ -55,7 +56,7 @@ impl Args {
         let explanation = Explanation { client_id: &client, user: &user, quotas: &found };
         let limited: Vec<&Decided> = found.iter().filter(|decided| !decided.limits.is_empty()).collect();
         let names = || limited.iter().map(|decided| decided.quota.name().to_owned()).collect();
-        self.output.show("throttle", &explanation, names, |_, style| table(&found, style))?;
+        reporter.show("throttle", &explanation, names, |_, style| table(&found, style))?;
         if self.output.is_table() {
             if limited.is_empty() {
                 note!("no quota applies to client {client} of user {user}");
@@ -68,7 +69,7 @@ impl Args {
                  and replication throttles (`logbus brokers throttle`)"
             );
         }
-        Ok(Exit::Done)
+        Ok(())
     }
 }
 

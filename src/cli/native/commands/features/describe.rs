@@ -3,6 +3,7 @@
 use crate::connection::{ConnectionArgs, Controllers, block_on};
 use crate::error::{CliError, Exit};
 use crate::output::Listing;
+use crate::reporter::Reporter;
 use crate::table::Table;
 use logbus_ops::features::{self, Features, level_text};
 
@@ -19,15 +20,14 @@ pub struct Args {
 
 impl Args {
     pub(super) fn run(self) -> Result<Exit, CliError> {
-        self.connect.clone().verify_after(|| self.report())
+        Reporter::new(&self.output).read(self.connect.clone(), |reporter| self.report(reporter))
     }
 
-    fn report(self) -> Result<Exit, CliError> {
+    fn report(self, reporter: &mut Reporter) -> Result<(), CliError> {
         let (cluster, side) = self.connect.cluster_or_controllers(&self.controllers)?;
         let features = block_on(features::describe(&cluster, side))??;
         let names = || features.features.iter().map(|f| f.name.clone()).collect();
-        self.output.show("features", &features, names, |_, _| table(&features))?;
-        Ok(Exit::Done)
+        reporter.show("features", &features, names, |_, _| table(&features))
     }
 }
 

@@ -3,11 +3,12 @@
 use serde::Serialize;
 
 use super::application::Application;
+use crate::commands::groups::unreadable;
 use crate::connection::ConnectionArgs;
 use crate::display;
 use crate::error::{CliError, Exit};
 use crate::output::Listing;
-use crate::partial_result::PartialResult;
+use crate::reporter::Reporter;
 use crate::style::Style;
 use crate::table::Table;
 use logbus_cli_common::terminal::cell;
@@ -15,6 +16,7 @@ use logbus_model::plural;
 use logbus_ops::OpsError;
 use logbus_ops::groups::{self, DescribedGroup, PartitionLag};
 use logbus_ops::lag::Verdict;
+use logbus_shortfall::Part;
 
 /// Show a group's offsets, lag and members
 #[derive(Debug, clap::Args)]
@@ -49,13 +51,13 @@ struct GroupView {
 
 impl Args {
     pub(super) fn run(self) -> Result<Exit, CliError> {
-        self.connect.clone().verify_after(|| self.report())
+        Reporter::new(&self.output).read(self.connect.clone(), |reporter| self.report(reporter))
     }
 
-    fn report(self) -> Result<Exit, CliError> {
+    fn report(self, reporter: &mut Reporter) -> Result<(), CliError> {
         let wanted = self.groups.clone();
-        let (shown, missing) = self.connect.run(|cluster| async move {
-            let (mut shown, mut missing): (Vec<GroupView>, PartialResult) = (Vec::new(), PartialResult::default());
+        let shown = self.connect.run(async |cluster| {
+            let mut shown: Vec<GroupView> = Vec::new();
             for (name, described) in groups::describe_any(&cluster, &wanted).await? {
                 let subject = format!("group {name}");
                 match described {
@@ -64,27 +66,33 @@ impl Args {
                             Ok(offsets) => (offsets, None),
                             Err(e) => {
                                 let why = e.to_string();
-                                missing.add(&subject, e);
+                                reporter.add_error(Part::Groups, unreadable::group(&subject, e));
                                 (Vec::new(), Some(why))
                             }
                         };
-                        missing.add_partitions(&name, &all);
+                        if let Some(error) = unreadable::partitions(&name, &all) {
+                            reporter.add_error(Part::Partitions, error);
+                        }
                         let (offsets, others): (Vec<_>, Vec<_>) = all.into_iter().partition(PartitionLag::is_of_group);
                         let uncommitted = others.into_iter().filter(|row| row.lag.is_some_and(|lag| lag > 0)).collect();
                         let application = Application::of(&group, &offsets);
                         shown.push(GroupView { group, application, offsets, uncommitted, offsets_error });
                     }
-                    Err(e) => missing.add(&subject, e.into()),
+                    Err(e) => reporter.add_error(Part::Groups, unreadable::group(&subject, e.into())),
                 }
             }
-            Ok::<_, OpsError>((shown, missing))
+            if !shown.is_empty() {
+                reporter.note_view(cluster.visibility().await?.ignoring_cluster().ignoring_groups());
+            }
+            Ok::<_, OpsError>(shown)
         })?;
         let names = || shown.iter().map(|s| s.group.group.clone()).collect();
         let pages = |wide| shown.iter().map(|s| details(s, self.members, wide)).collect::<Vec<_>>().join("\n");
         let rows =
             |wide, style| if self.members { member_table(&shown, wide) } else { offset_table(&shown, wide, style) };
-        self.output.show_pages("described-groups", &shown, names, pages, rows)?;
-        Ok(missing.finish(!shown.is_empty()))
+        reporter.show_pages("described-groups", &shown, names, pages, rows)?;
+        reporter.set_has_result(!shown.is_empty());
+        Ok(())
     }
 }
 

@@ -8,9 +8,11 @@ use crate::display;
 use crate::error::{CliError, Exit};
 use crate::nearest::one_of;
 use crate::output::Listing;
+use crate::reporter::Reporter;
 use crate::table::Table;
 use logbus_client::Cluster;
 use logbus_ops::groups::{self, ListedGroup, PartitionLag};
+use logbus_shortfall::Part;
 
 #[rustfmt::skip]
 const STATES: [&str; 9] = [
@@ -37,17 +39,22 @@ pub struct Args {
 
 impl Args {
     pub(super) fn run(self) -> Result<Exit, CliError> {
-        self.connect.clone().verify_after(|| self.report())
+        Reporter::new(&self.output).read(self.connect.clone(), |reporter| self.report(reporter))
     }
 
-    fn report(self) -> Result<Exit, CliError> {
+    fn report(self, reporter: &mut Reporter) -> Result<(), CliError> {
         let (listed, failed, lags) = self.connect.run(async |cluster| {
             let (listed, failed) = groups::list(&cluster, &self.state, &self.kind).await?;
             let lags = if self.output.is_table() { Some(lags(&cluster, &listed).await) } else { None };
+            let mut view = cluster.visibility().await?;
+            // With Describe on the cluster, the list has every group.
+            view.all_groups |= view.cluster;
+            view.all_topics |= lags.is_none();
+            reporter.note_view(view.ignoring_cluster());
             Ok::<_, CliError>((listed, failed, lags))
         })?;
         let names = || listed.iter().map(|g| g.group.clone()).collect();
-        self.output.show("groups", &listed, names, |_, _| {
+        reporter.show("groups", &listed, names, |_, _| {
             let columns = ["GROUP", "STATE", "TYPE", "PROTOCOL", ">COORDINATOR"].into_iter();
             let mut table = Table::new(&Vec::from_iter(columns.chain(lags.as_ref().map(|_| ">LAG"))));
             for g in &listed {
@@ -59,9 +66,10 @@ impl Args {
             table
         })?;
         for (broker, refusal) in &failed {
-            CliError::failed(format!("cannot list the groups on broker {broker}: {}", refusal.text())).print();
+            let error = CliError::failed(format!("cannot list the groups on broker {broker}: {}", refusal.text()));
+            reporter.add_error(Part::Groups, error);
         }
-        Ok(if failed.is_empty() { Exit::Done } else { Exit::Partly })
+        Ok(())
     }
 }
 

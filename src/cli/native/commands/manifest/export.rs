@@ -6,12 +6,13 @@ use clap::ValueEnum;
 
 use crate::connection::ConnectionArgs;
 use crate::error::{CliError, Exit};
-use crate::output::print_out;
-use crate::partial_result::PartialResult;
+use crate::output::{Output, print_out};
+use crate::reporter::Reporter;
 use crate::yaml;
 use logbus_model::SuggestedCommand;
 use logbus_ops::configs::Resource;
 use logbus_ops::manifest::{self, Kinds};
+use logbus_shortfall::{Part, Shortfall};
 
 /// Export the cluster's state as a manifest for `plan` and `apply`
 #[derive(Debug, clap::Args)]
@@ -64,14 +65,18 @@ impl Args {
             lenient: self.only.is_empty(),
             named: self.topics.iter().map(|name| Resource::topic(name)).collect(),
         };
-        let mut read = self.connect.run(|cluster| async move { manifest::read(&cluster, kinds).await })?;
+        let mut shortfalls = Vec::new();
+        let mut read =
+            self.connect.run(async |cluster| manifest::read_visible(&cluster, kinds).await)?.report_to(&mut shortfalls);
         if !self.topics.is_empty() {
             read.unread.retain(|(_, name), _| self.topics.contains(name));
         }
-        let mut partial = PartialResult::default();
-        read.unread.iter().for_each(|((_, name), reason)| partial.add_line(&format!("skipped {name}: {reason}")));
+        for ((_, name), reason) in &read.unread {
+            let hint = "`logbus health` shows what is wrong with the cluster";
+            shortfalls.push(Shortfall::new(Part::Configs, format!("skipped {name}: {reason}"), hint));
+        }
         if let (Some(topics), false) = (&mut read.now.topics, self.topics.is_empty()) {
-            let is_missing = |name: &&String| !topics.contains_key(*name) && partial.is_empty();
+            let is_missing = |name: &&String| !topics.contains_key(*name) && shortfalls.is_empty();
             if let Some(missing) = self.topics.iter().find(is_missing) {
                 return Err(CliError::failed(format!("topic {missing} does not exist"))
                     .with_hint("`logbus topics list` lists the topics"));
@@ -96,6 +101,8 @@ impl Args {
             std::fs::write(&self.out, text).map_err(|e| CliError::file("write", &self.out, &e))?;
             note!("next: {}", SuggestedCommand::new("plan").option("-f", self.out.display()));
         }
-        Ok(partial.finish(true))
+        let mut reporter = Reporter::new(&Output::default());
+        reporter.add_all("the manifest is incomplete", &shortfalls);
+        reporter.finish()
     }
 }

@@ -5,8 +5,10 @@ use serde::Serialize;
 use crate::connection::ConnectionArgs;
 use crate::error::{CliError, Exit};
 use crate::output::Listing;
+use crate::reporter::Reporter;
 use crate::table::Table;
 use logbus_ops::configs::{self, Resource, ResourceType};
+use logbus_shortfall::Part;
 
 /// List client metrics subscriptions
 #[derive(Debug, clap::Args)]
@@ -28,10 +30,10 @@ struct Row {
 
 impl Args {
     pub(super) fn run(self) -> Result<Exit, CliError> {
-        self.connect.clone().verify_after(|| self.report())
+        Reporter::new(&self.output).read(self.connect.clone(), |reporter| self.report(reporter))
     }
 
-    fn report(self) -> Result<Exit, CliError> {
+    fn report(self, reporter: &mut Reporter) -> Result<(), CliError> {
         let described = self.connect.run(|cluster| async move {
             let names = configs::list(&cluster, ResourceType::ClientMetrics).await?;
             let resources: Vec<Resource> = names.iter().map(|name| Resource::client_metrics(name)).collect();
@@ -40,7 +42,7 @@ impl Args {
             }
             configs::describe(&cluster, &resources, false).await
         })?;
-        let (mut rows, mut refused) = (Vec::new(), 0);
+        let mut rows = Vec::new();
         for one in described {
             let name = one.resource.name;
             match one.result {
@@ -52,14 +54,11 @@ impl Args {
                     let (metrics, interval_ms, matches) = (value("metrics"), value("interval.ms"), value("match"));
                     rows.push(Row { name, metrics, interval_ms, matches });
                 }
-                Err(refusal) => {
-                    refused += 1;
-                    CliError::from(refusal.about(name)).print();
-                }
+                Err(refusal) => reporter.add_error(Part::Configs, refusal.about(name)),
             }
         }
         let names = || rows.iter().map(|row| row.name.clone()).collect();
-        self.output.show("subscriptions", &rows, names, |_, _| {
+        reporter.show("subscriptions", &rows, names, |_, _| {
             let mut table = Table::new(&["NAME", "METRICS", ">INTERVAL MS", "CLIENTS"]);
             for row in &rows {
                 let text = |value: &Option<String>| value.clone().unwrap_or_default();
@@ -67,10 +66,7 @@ impl Args {
             }
             table
         })?;
-        Ok(match (rows.len(), refused) {
-            (_, 0) => Exit::Done,
-            (0, _) => Exit::Failed,
-            _ => Exit::Partly,
-        })
+        reporter.set_has_result(!rows.is_empty() || reporter.is_complete());
+        Ok(())
     }
 }

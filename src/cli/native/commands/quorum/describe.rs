@@ -4,6 +4,7 @@ use crate::connection::{ConnectionArgs, Controllers, block_on};
 use crate::display;
 use crate::error::{CliError, Exit};
 use crate::output::{Listing, print_out};
+use crate::reporter::Reporter;
 use crate::style::Style;
 use crate::table::Table;
 use logbus_model::plural;
@@ -23,10 +24,10 @@ pub struct Args {
 
 impl Args {
     pub(super) fn run(self) -> Result<Exit, CliError> {
-        self.connect.clone().verify_after(|| self.report())
+        Reporter::new(&self.output).read(self.connect.clone(), |reporter| self.report(reporter))
     }
 
-    fn report(self) -> Result<Exit, CliError> {
+    fn report(self, reporter: &mut Reporter) -> Result<(), CliError> {
         let (cluster, side) = self.connect.cluster_or_controllers(&self.controllers)?;
         let (quorum, nodes) = block_on(async {
             let quorum = quorum::describe_soon(&cluster, side).await?;
@@ -36,7 +37,7 @@ impl Args {
             migration::leaderless_status(&cluster, side, &quorum, None).await.map(|nodes| (quorum, Some(nodes)))
         })??;
         if let Some(nodes) = nodes {
-            return self.leaderless(&quorum, &nodes);
+            return self.leaderless(reporter, &quorum, &nodes);
         }
         if self.output.is_table() {
             print_out(&format!(
@@ -48,19 +49,13 @@ impl Args {
                 plural(quorum.voters.len(), "voter")
             ))?;
         }
-        self.print(&quorum)?;
-        Ok(Exit::Done)
-    }
-
-    fn print(&self, quorum: &Quorum) -> Result<(), CliError> {
-        let names = || quorum.voters.iter().map(|voter| voter.id.to_string()).collect();
-        self.output.show("quorum", quorum, names, |wide, style| table(quorum, wide, style))
+        show(reporter, &quorum)
     }
 
     /// Prints what is known about a quorum without a leader, then fails.
-    fn leaderless(&self, quorum: &Quorum, nodes: &Status) -> Result<Exit, CliError> {
+    fn leaderless(&self, reporter: &mut Reporter, quorum: &Quorum, nodes: &Status) -> Result<(), CliError> {
         if !self.output.is_table() || !quorum.voters.is_empty() {
-            self.print(quorum)?;
+            show(reporter, quorum)?;
         }
         let hint = nodes.election_hint().unwrap_or_else(|| {
             "start the controllers; `logbus quorum describe --bootstrap-controller HOST:PORT` queries one directly"
@@ -70,6 +65,11 @@ impl Args {
             .with_exit(Exit::Unreachable)
             .with_hint(hint))
     }
+}
+
+fn show(reporter: &mut Reporter, quorum: &Quorum) -> Result<(), CliError> {
+    let names = || quorum.voters.iter().map(|voter| voter.id.to_string()).collect();
+    reporter.show("quorum", quorum, names, |wide, style| table(quorum, wide, style))
 }
 
 fn table(quorum: &Quorum, wide: bool, style: Style) -> Table {

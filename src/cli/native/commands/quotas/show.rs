@@ -4,6 +4,7 @@ use super::{Entity, entity_text};
 use crate::connection::ConnectionArgs;
 use crate::error::{CliError, Exit};
 use crate::output::Listing;
+use crate::reporter::Reporter;
 use crate::table::Table;
 use logbus_model::SortRows as _;
 use logbus_ops::quotas::{self, EntityType, Filter, Part, Quotas};
@@ -30,22 +31,22 @@ pub struct DescribeArgs {
 
 impl ListArgs {
     pub(super) fn run(self) -> Result<Exit, CliError> {
-        self.connect.clone().verify_after(|| self.report())
+        Reporter::new(&self.output).read(self.connect.clone(), |reporter| self.report(reporter))
     }
 
-    fn report(self) -> Result<Exit, CliError> {
+    fn report(self, reporter: &mut Reporter) -> Result<(), CliError> {
         let mut all = self.connect.run(|cluster| async move { quotas::describe(&cluster, &[], false).await })?;
         all.sort_rows_by(|a, b| a.entity.cmp(&b.entity));
-        print(self.output, all)
+        show(reporter, &self.output, all)
     }
 }
 
 impl DescribeArgs {
     pub(super) fn run(self) -> Result<Exit, CliError> {
-        self.connect.clone().verify_after(|| self.report())
+        Reporter::new(&self.output).read(self.connect.clone(), |reporter| self.report(reporter))
     }
 
-    fn report(self) -> Result<Exit, CliError> {
+    fn report(self, reporter: &mut Reporter) -> Result<(), CliError> {
         let filters: Vec<(EntityType, Filter)> = self.entity.filters();
         let found = self.connect.run(|cluster| async move { quotas::describe(&cluster, &filters, true).await })?;
         if found.is_empty() {
@@ -53,19 +54,18 @@ impl DescribeArgs {
             return Err(CliError::failed(format!("no quota is set for {entity}"))
                 .with_hint("`logbus quotas list` lists all quotas"));
         }
-        print(self.output, found)
+        show(reporter, &self.output, found)
     }
 }
 
-fn print(output: Listing, mut all: Vec<Quotas>) -> Result<Exit, CliError> {
+fn show(reporter: &mut Reporter, output: &Listing, mut all: Vec<Quotas>) -> Result<(), CliError> {
     if all.is_empty() && output.is_table() {
         note!("no quotas are set; `logbus quotas set --user NAME producer_byte_rate=BYTES` sets one");
-        return Ok(Exit::Done);
+        return Ok(());
     }
     all.iter_mut().for_each(|quotas| quotas.values.sort_rows_by(|a, b| a.name.cmp(&b.name)));
     let names = || all.iter().map(|quotas| entity_text(&quotas.entity)).collect();
-    output.show("quotas", &all, names, |_, _| table(&all))?;
-    Ok(Exit::Done)
+    reporter.show("quotas", &all, names, |_, _| table(&all))
 }
 
 fn table(all: &[Quotas]) -> Table {

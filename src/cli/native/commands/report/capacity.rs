@@ -9,10 +9,11 @@ use crate::connection::ConnectionArgs;
 use crate::display;
 use crate::error::{CliError, Exit};
 use crate::output::Listing;
-use crate::partial_result::PartialResult;
+use crate::reporter::Reporter;
 use crate::style::Style;
 use crate::table::Table;
 use logbus_ops::report::capacity::{self, Load, Measured, Needs, Storage};
+use logbus_shortfall::{Part, Shortfall};
 
 /// Estimate the disk space and network bandwidth that topics need
 #[derive(Debug, clap::Args)]
@@ -80,10 +81,10 @@ struct CapacityReport {
 
 impl Args {
     pub(super) fn run(self) -> Result<Exit, CliError> {
-        self.connect.clone().verify_after(|| self.report())
+        Reporter::new(&self.output).read(self.connect.clone(), |reporter| self.report(reporter))
     }
 
-    fn report(self) -> Result<Exit, CliError> {
+    fn report(self, reporter: &mut Reporter) -> Result<(), CliError> {
         if !(self.growth.is_finite() && self.growth > 0.0) {
             return Err(CliError::usage(format!("invalid --growth {}: expected a factor greater than 0", self.growth)));
         }
@@ -95,20 +96,27 @@ impl Args {
             _ => {
                 let names = (!self.topics.is_empty()).then(|| self.topics.clone());
                 let window = self.window;
-                self.connect.run(|cluster| async move {
+                self.connect.run(async |cluster| {
+                    if names.is_none()
+                        && let Some(gap) = cluster.visibility().await?.ignoring_cluster().ignoring_groups().gap()
+                    {
+                        reporter.add_hidden(Part::Topics, &gap, "name the topics");
+                    }
                     capacity::measure_with_storage(&cluster, names.as_deref(), window).await
                 })?
             }
         };
-        let mut partial = PartialResult::default();
         for what in &measured.untold {
-            partial.add_line(what);
+            reporter.add(Shortfall::new(
+                Part::Partitions,
+                what,
+                "`logbus health` shows what is wrong with the cluster",
+            ));
         }
         let report = estimate(measured, &storage, self.growth);
         let names = || report.topics.iter().map(|row| row.load.topic.clone()).collect();
         let page = |_| format!("{}{}", table(&report, Style::Human).render(), total_line(&report));
-        self.output.show_pages("capacity", &report, names, page, |_, style| table(&report, style))?;
-        Ok(partial.finish(true))
+        reporter.show_pages("capacity", &report, names, page, |_, style| table(&report, style))
     }
 
     fn hypothetical_load(&self, rate: f64, size: u64) -> Load {

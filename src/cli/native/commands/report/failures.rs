@@ -7,6 +7,7 @@ use crate::connection::ConnectionArgs;
 use crate::display;
 use crate::error::{CliError, Exit};
 use crate::output::{Listing, print_out};
+use crate::reporter::Reporter;
 use crate::table::Table;
 use logbus_actions::partitions::reassign::DEFAULT_THROTTLE;
 use logbus_model::{format, plural};
@@ -16,6 +17,7 @@ use logbus_ops::{OpsError, restart};
 use logbus_planner::failures::{self, BrokersNeeded, Domain, Loss};
 use logbus_planner::{Limits, Load, PlanError, Snapshot, Status};
 use logbus_reassignment::Survey;
+use logbus_shortfall::{Part, Shortfall};
 
 /// Show what the loss of each broker or rack would do (exit code 5 if it causes an outage)
 #[derive(Debug, clap::Args)]
@@ -63,10 +65,10 @@ enum Recovery {
 
 impl Args {
     pub(super) fn run(self) -> Result<Exit, CliError> {
-        self.connect.clone().verify_after(|| self.report())
+        Reporter::new(&self.output).read(self.connect.clone(), |reporter| self.report(reporter))
     }
 
-    fn report(self) -> Result<Exit, CliError> {
+    fn report(self, reporter: &mut Reporter) -> Result<(), CliError> {
         let constraints = self.limits.constraints();
         let (snapshot, quorum) = self.connect.run(async |cluster| {
             let mut snapshot = Survey { disk_size: constraints.disk_size, ..Survey::default() }.read(&cluster).await?;
@@ -83,7 +85,7 @@ impl Args {
         let (unknown, needed) = (unknown(&snapshot, &losses), failures::brokers_needed(&snapshot, &constraints.limits));
         let report = Report { losses, brokers_needed: needed, unknown };
         let names = || report.losses.iter().filter(|row| row.is_outage()).map(Row::name).collect();
-        self.output.show("failures", &report, names, |wide, _| table(&report.losses, wide))?;
+        reporter.show("failures", &report, names, |wide, _| table(&report.losses, wide))?;
         if self.output.is_table() && !self.output.is_arranged() {
             let for_disks = needed.for_disks.map_or("unknown".to_owned(), |count| count.to_string());
             print_out(&format!(
@@ -93,10 +95,10 @@ impl Args {
                 needed.for_replicas,
             ))?;
         }
-        report.unknown.iter().for_each(|reason| note!("warning: {reason}"));
+        report.unknown.iter().for_each(|reason| reporter.add(Shortfall::new(Part::Nodes, reason, "")));
         let outages = Vec::from_iter(report.losses.iter().filter(|row| row.is_outage()).map(Row::name));
         if outages.is_empty() {
-            return Ok(if report.unknown.is_empty() { Exit::Done } else { Exit::Partly });
+            return Ok(());
         }
         Err(CliError::failed(format!("each of these losses causes an outage: {}", logbus_actions::list(outages)))
             .with_exit(Exit::ConditionFails)

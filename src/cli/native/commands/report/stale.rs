@@ -3,15 +3,17 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
+use crate::commands::groups::unreadable;
 use crate::connection::ConnectionArgs;
 use crate::display;
 use crate::error::{CliError, Exit};
 use crate::output::{Listing, print_out};
-use crate::partial_result::PartialResult;
+use crate::reporter::Reporter;
 use crate::style::Style;
 use crate::table::Table;
 use logbus_model::{TimestampMs, plural, shell_quoted};
 use logbus_ops::report::stale::{self, Kind, QualifiedReport, Report, Stale, StaleReason};
+use logbus_shortfall::{Part, Shortfall};
 
 const CAVEAT_PREFIX: &str = "; but ";
 
@@ -48,22 +50,28 @@ pub struct Args {
 
 impl Args {
     pub(super) fn run(self) -> Result<Exit, CliError> {
-        self.connect.clone().verify_after(|| self.report())
+        Reporter::new(&self.output).read(self.connect.clone(), |reporter| self.report(reporter))
     }
 
-    fn report(self) -> Result<Exit, CliError> {
+    fn report(self, reporter: &mut Reporter) -> Result<(), CliError> {
         let older = i64::try_from(self.older_than.as_millis()).unwrap_or(i64::MAX);
         let now = TimestampMs::now().0;
         let QualifiedReport { report: Report { stale: found, untold: failures }, doubts, offline_topics } =
             self.connect.run(|cluster| async move { stale::stale_with_doubts(&cluster, older, now).await })?;
         let row = |stale: Stale| Row { doubt: doubts.get(&(stale.kind, stale.name.clone())).copied(), stale };
         let found = Vec::from_iter(found.into_iter().map(row));
-        let mut partial = PartialResult::default();
-        failures.into_iter().for_each(|(subject, error)| partial.add(&subject, error));
-        let knows_subscriptions = partial.is_empty();
+        let knows_subscriptions = failures.is_empty();
+        for (subject, error) in failures {
+            reporter.add_error(Part::Groups, unreadable::group(&subject, error));
+        }
         if let Some(first) = offline_topics.first() {
             let count = plural(offline_topics.len(), "topic");
-            partial.add_line(&format!("cannot check {count} with an offline partition, such as {first}"));
+            let fact = format!("cannot check {count} with an offline partition, such as {first}");
+            reporter.add(Shortfall::new(
+                Part::Partitions,
+                fact,
+                "`logbus health` shows what is wrong with the cluster",
+            ));
         }
         if let Some(path) = &self.script {
             std::fs::write(path, script(&found, older, &self.connect.script_options()?))
@@ -75,14 +83,14 @@ impl Args {
         }
         if !found.is_empty() || !self.output.is_table() {
             let names = || found.iter().map(|row| row.stale.name.clone()).collect();
-            self.output.show("stale", &found, names, |_, style| table(&found, style))?;
-        } else if partial.is_empty() {
+            reporter.show("stale", &found, names, |_, style| table(&found, style))?;
+        } else if reporter.is_complete() {
             print_out("No stale topics or groups found.\n")?;
         }
         if !knows_subscriptions {
             note!("no topics are reported as stale, because the subscriptions of some groups are unknown");
         }
-        Ok(partial.finish(true))
+        Ok(())
     }
 }
 

@@ -4,6 +4,7 @@ use super::{parse_principal, table};
 use crate::connection::ConnectionArgs;
 use crate::error::{CliError, Exit};
 use crate::output::Listing;
+use crate::reporter::Reporter;
 use logbus_ops::tokens::{self, Principal};
 
 /// List the delegation tokens that you are authorized to see
@@ -20,14 +21,13 @@ pub struct Args {
 
 impl Args {
     pub(super) fn run(self) -> Result<Exit, CliError> {
-        self.connect.clone().verify_after(|| self.report())
+        Reporter::new(&self.output).read(self.connect.clone(), |reporter| self.report(reporter))
     }
 
-    fn report(self) -> Result<Exit, CliError> {
+    fn report(self, reporter: &mut Reporter) -> Result<(), CliError> {
         let owners = self.owners;
         let found = self.connect.run(|cluster| async move { tokens::describe(&cluster, &owners).await })?;
         let names = || found.iter().map(|t| t.token_id.clone()).collect();
-        self.output.show("tokens", &found, names, |wide, style| table(&found, wide, style))?;
-        Ok(Exit::Done)
+        reporter.show("tokens", &found, names, |wide, style| table(&found, wide, style))
     }
 }

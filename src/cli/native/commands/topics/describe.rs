@@ -8,11 +8,12 @@ use crate::connection::ConnectionArgs;
 use crate::display;
 use crate::error::{CliError, Exit};
 use crate::output::Listing;
-use crate::partial_result::PartialResult;
+use crate::reporter::Reporter;
 use crate::style::Style;
 use crate::table::Table;
 use logbus_actions::topics::readers;
 use logbus_cli_common::terminal::cell;
+use logbus_client::Visibility;
 use logbus_client::{Cluster, Topics};
 use logbus_findings::{remote_metadata, uploads};
 use logbus_model::{CollectRows as _, TimestampMs, plural};
@@ -20,6 +21,7 @@ use logbus_ops::tiering::{PartitionTiers, Poller, TierSize, TieredTopic, Tiers, 
 use logbus_ops::topics::log_size::{LogSize, RemoteTier};
 use logbus_ops::topics::{self, DescribedTopic, PartitionProblem, Problem};
 use logbus_ops::{OpsError, Refusal};
+use logbus_shortfall::{Part, Shortfall};
 
 /// The groups are an extra, which must not keep the description waiting.
 const GROUPS_TIMEOUT: Duration = Duration::from_secs(1);
@@ -82,10 +84,10 @@ struct Extent {
 
 impl Args {
     pub(super) fn run(self) -> Result<Exit, CliError> {
-        self.connect.clone().verify_after(|| self.report())
+        Reporter::new(&self.output).read(self.connect.clone(), |reporter| self.report(reporter))
     }
 
-    fn report(self) -> Result<Exit, CliError> {
+    fn report(self, reporter: &mut Reporter) -> Result<(), CliError> {
         let filters = [
             (self.under_replicated, PartitionProblem::UnderReplicated),
             (self.unavailable, PartitionProblem::Unavailable),
@@ -97,6 +99,7 @@ impl Args {
         if wanted.is_empty() {
             let shows_groups = self.names.len() == 1 && self.output.is_table();
             let operation = async |cluster| {
+                reporter.note_view(view(&cluster, &self.names).await?);
                 let readers = async {
                     if shows_groups {
                         readers::find_within(&cluster, &self.names, GROUPS_TIMEOUT).await.0
@@ -113,36 +116,55 @@ impl Args {
             };
             let (described, evidence) =
                 self.connect.run_with_evidence("fetching partitions, offsets and sizes", operation)?;
-            Ok(self.show(described)?.or(PartialResult::from_evidence(&evidence).finish(true)))
+            self.show(reporter, described)?;
+            reporter.add_evidence(&evidence);
+            Ok(())
         } else {
-            let (found, evidence) =
-                self.connect.run_with_evidence("fetching partition states", |cluster| async move {
-                    let (topics, refused) = split(topics::describe(&cluster, names.as_deref(), 2000).await?);
-                    Ok::<_, OpsError>((topics::problems(&cluster, &topics, &wanted).await?, refused))
-                })?;
-            let missing = PartialResult::from_evidence(&evidence);
-            if found.0.is_empty() && !missing.is_empty() && self.output.is_table() {
-                return Ok(missing.finish(false));
+            let (found, evidence) = self.connect.run_with_evidence("fetching partition states", async |cluster| {
+                reporter.note_view(view(&cluster, &self.names).await?);
+                let (topics, refused) = split(topics::describe(&cluster, names.as_deref(), 2000).await?);
+                Ok::<_, OpsError>((topics::problems(&cluster, &topics, &wanted).await?, refused))
+            })?;
+            reporter.add_evidence(&evidence);
+            if found.0.is_empty() && !reporter.is_complete() && self.output.is_table() {
+                reporter.set_has_result(false);
+                return Ok(());
             }
-            Ok(self.show_problems(found.0, &found.1)?.or(missing.finish(true)))
+            report_refusals(reporter, &found.1);
+            self.show_problems(reporter, found.0)
         }
     }
 
-    fn show(&self, (shown, refused): (Vec<TopicView>, Vec<(String, Refusal)>)) -> Result<Exit, CliError> {
+    fn show(
+        &self,
+        reporter: &mut Reporter,
+        (shown, refused): (Vec<TopicView>, Vec<(String, Refusal)>),
+    ) -> Result<(), CliError> {
         let names = || shown.iter().map(|s| s.topic.name.clone()).collect();
         let pages = |wide| shown.iter().map(|s| details(s, wide)).collect::<Vec<_>>().join("\n");
-        self.output
-            .show_pages("described-topics", &shown, names, pages, |wide, style| partitions(&shown, wide, style))?;
-        Ok(report(shown.len(), &refused))
+        reporter.show_pages("described-topics", &shown, names, pages, |wide, style| partitions(&shown, wide, style))?;
+        // Every topic has configs, so none means that they could not be read.
+        let without_configs =
+            Vec::from_iter(shown.iter().filter(|s| s.topic.configs.is_empty()).map(|s| s.topic.name.clone()));
+        if !without_configs.is_empty() {
+            let fact = format!(
+                "cannot read the configs of {}; that needs DescribeConfigs",
+                plural(without_configs.len(), "topic")
+            );
+            reporter.note(Shortfall::new(Part::Configs, fact, "").in_topics(&without_configs));
+        }
+        report_refusals(reporter, &refused);
+        reporter.set_has_result(!shown.is_empty() || refused.is_empty());
+        Ok(())
     }
 
-    fn show_problems(&self, found: Vec<Problem>, refused: &[(String, Refusal)]) -> Result<Exit, CliError> {
+    fn show_problems(&self, reporter: &mut Reporter, found: Vec<Problem>) -> Result<(), CliError> {
         let names = || found.iter().map(|p| format!("{}-{}", p.topic, p.partition.partition)).collect();
         if found.is_empty() && self.output.is_table() {
             note!("no partitions match");
-            return Ok(report(1, refused));
+            return Ok(());
         }
-        self.output.show("partition-problems", &found, names, |_, _| {
+        reporter.show("partition-problems", &found, names, |_, _| {
             let mut table = Table::new(&["TOPIC", ">P", ">LEADER", "REPLICAS", "ISR", "OUT", ">MIN ISR", "OFFLINE"]);
             for p in &found {
                 let out: Vec<i32> =
@@ -159,21 +181,20 @@ impl Args {
                 ]);
             }
             table
-        })?;
-        Ok(report(1, refused))
+        })
     }
 }
 
-fn report(shown: usize, refused: &[(String, Refusal)]) -> Exit {
+/// Returns the view of the topics. A hidden topic that is named fails by itself.
+async fn view(cluster: &Cluster, names: &[String]) -> Result<Visibility, OpsError> {
+    let view = if names.is_empty() { cluster.visibility().await? } else { Visibility::COMPLETE };
+    Ok(view.ignoring_cluster().ignoring_groups())
+}
+
+fn report_refusals(reporter: &mut Reporter, refused: &[(String, Refusal)]) {
     for (name, refusal) in refused {
-        CliError::failed(format!("{name}: {}", refusal.text()))
-            .with_hint("`logbus topics list` shows the existing topics")
-            .print();
-    }
-    match (shown, refused.len()) {
-        (_, 0) => Exit::Done,
-        (0, _) => Exit::Failed,
-        _ => Exit::Partly,
+        let error = CliError::failed(format!("{name}: {}", refusal.text()));
+        reporter.add_error(Part::Topics, error.with_hint("`logbus topics list` shows the existing topics"));
     }
 }
 

@@ -4,9 +4,10 @@ use crate::connection::ConnectionArgs;
 use crate::display;
 use crate::error::{CliError, Exit};
 use crate::output::Listing;
-use crate::partial_result::PartialResult;
+use crate::reporter::Reporter;
 use crate::style::Style;
 use crate::table::Table;
+use logbus_client::Cluster;
 use logbus_model::TimestampMs;
 use logbus_ops::topics::{self, ListedTopic, SizedTopic};
 
@@ -24,24 +25,28 @@ pub struct Args {
 
 impl Args {
     pub(super) fn run(self) -> Result<Exit, CliError> {
-        self.connect.clone().verify_after(|| self.report())
+        Reporter::new(&self.output).read(self.connect.clone(), |reporter| self.report(reporter))
     }
 
-    fn report(self) -> Result<Exit, CliError> {
+    fn report(self, reporter: &mut Reporter) -> Result<(), CliError> {
         let detail = self.output.needs_rows();
-        let operation = |cluster| async move { topics::list_with_tiers(&cluster, self.internal, detail).await };
-        let (listed, evidence) = self.connect.run_with_evidence("querying all brokers", operation)?;
-        let missing = PartialResult::from_evidence(&evidence);
+        let operation = async |cluster: Cluster| {
+            let (listed, view) =
+                tokio::join!(topics::list_with_tiers(&cluster, self.internal, detail), cluster.visibility());
+            Ok::<_, CliError>((listed?, view?))
+        };
+        let ((listed, view), evidence) = self.connect.run_with_evidence("querying all brokers", operation)?;
+        reporter.add_evidence(&evidence);
+        reporter.note_view(view.ignoring_cluster().ignoring_groups());
         let names = || listed.iter().map(|t| t.topic.name.clone()).collect();
-        self.output
-            .show("topics", &listed, names, |wide, style| table(&listed, evidence.is_complete(), wide, style))?;
-        if listed.is_empty() && missing.is_empty() && self.output.is_table() {
+        reporter.show("topics", &listed, names, |wide, style| table(&listed, evidence.is_complete(), wide, style))?;
+        if listed.is_empty() && reporter.is_complete() && view.all_topics && self.output.is_table() {
             note!("no topics; next: logbus topics create NAME");
         }
         if listed.iter().any(|topic| topic.size().is_estimate() && topic.size().bytes().is_some()) {
             note!("~ marks an estimate: __remote_log_metadata cannot be read, or lacks some remote segments");
         }
-        Ok(missing.finish(true))
+        Ok(())
     }
 }
 

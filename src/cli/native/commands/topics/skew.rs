@@ -7,11 +7,13 @@ use crate::connection::ConnectionArgs;
 use crate::display;
 use crate::error::{CliError, Exit};
 use crate::output::Listing;
+use crate::reporter::Reporter;
 use crate::style::Style;
 use crate::table::Table;
 use logbus_client::{is_leader_missing, lookup_error};
 use logbus_model::{ErrorCode, plural};
 use logbus_ops::topics::skew::{Skew, skew_with_errors};
+use logbus_shortfall::{Part, Shortfall};
 
 /// Show hot partitions and hot keys
 #[derive(Debug, clap::Args)]
@@ -43,40 +45,40 @@ pub struct Args {
 
 impl Args {
     pub(super) fn run(self) -> Result<Exit, CliError> {
-        self.connect.clone().verify_after(|| self.report())
+        Reporter::new(&self.output).read(self.connect.clone(), |reporter| self.report(reporter))
     }
 
-    fn report(self) -> Result<Exit, CliError> {
+    fn report(self, reporter: &mut Reporter) -> Result<(), CliError> {
         let (topic, window) = (self.topic.clone(), self.window);
         let (sample, keys) = (self.sample, self.keys);
         let (skew, errors) = self
             .connect
             .run(|cluster| async move { skew_with_errors(&cluster, &topic, window, sample, keys).await })?;
         let names = || skew.partitions.iter().map(|p| format!("{}-{}", skew.topic, p.partition)).collect();
-        self.output.show_pages("skew", &skew, names, |_| details(&skew), |_, style| partitions(&skew, style))?;
+        reporter.show_pages("skew", &skew, names, |_| details(&skew), |_, style| partitions(&skew, style))?;
+        report_errors(reporter, &skew.topic, &errors);
         if let Some(max) = self.max.filter(|max| skew.worst() > *max) {
             let error =
                 CliError::failed(format!("a partition of {} has {:.1} times the mean", skew.topic, skew.worst()));
             let hint = format!("--max is {max}; use a different or salted key to spread records more evenly");
             return Err(error.with_exit(Exit::ConditionFails).with_hint(hint));
         }
-        print_errors(&skew.topic, &errors);
-        Ok(if errors.is_empty() { Exit::Done } else { Exit::Partly })
+        Ok(())
     }
 }
 
 /// Reports the partitions that have no leader, and those whose leader returned an error.
-fn print_errors(topic: &str, errors: &[(i32, ErrorCode)]) {
+fn report_errors(reporter: &mut Reporter, topic: &str, errors: &[(i32, ErrorCode)]) {
     let (leaderless, failed): (Vec<(i32, ErrorCode)>, Vec<_>) =
         errors.iter().copied().partition(|(_, code)| is_leader_missing(*code));
     if !leaderless.is_empty() {
         let ids: Vec<i32> = leaderless.iter().map(|(partition, _)| *partition).collect();
         let message = format!("topic {topic}: offsets are unavailable for these partitions: {}", display::ids(&ids));
-        CliError::failed(message).with_hint(LEADERLESS_HINT).print();
+        reporter.add(Shortfall::new(Part::Partitions, message, LEADERLESS_HINT));
     }
     if let Some((partition, code)) = failed.first() {
         let more = if failed.len() > 1 { format!(" and {} more", failed.len() - 1) } else { String::new() };
-        CliError::from(lookup_error(&format!("{topic}-{partition}{more}"), *code)).print();
+        reporter.add_error(Part::Partitions, lookup_error(&format!("{topic}-{partition}{more}"), *code));
     }
 }
 

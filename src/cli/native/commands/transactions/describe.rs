@@ -4,10 +4,12 @@ use crate::connection::{ConnectionArgs, block_on};
 use crate::display;
 use crate::error::{CliError, Exit};
 use crate::output::Listing;
+use crate::reporter::Reporter;
 use crate::style::Style;
 use crate::table::Table;
 use logbus_model::TimestampMs;
 use logbus_ops::transactions::{self, Described};
+use logbus_shortfall::Part;
 
 /// Show the state and partitions of transactions
 #[derive(Debug, clap::Args)]
@@ -23,10 +25,10 @@ pub struct Args {
 
 impl Args {
     pub(super) fn run(self) -> Result<Exit, CliError> {
-        self.connect.clone().verify_after(|| self.report())
+        Reporter::new(&self.output).read(self.connect.clone(), |reporter| self.report(reporter))
     }
 
-    fn report(self) -> Result<Exit, CliError> {
+    fn report(self, reporter: &mut Reporter) -> Result<(), CliError> {
         let cluster = self.connect.cluster()?;
         let mut found = Vec::new();
         for id in &self.ids {
@@ -34,25 +36,17 @@ impl Args {
                 Ok(described) => found.push(described),
                 Err(error) if error.is_unreachable() => return Err(error.into()),
                 Err(error) => {
-                    let error = CliError::from(error);
-                    let error = if error.has_hint() {
-                        error
-                    } else {
-                        error.with_hint("`logbus transactions list` lists the transactional IDs")
-                    };
-                    error.print();
+                    let hint = "`logbus transactions list` lists the transactional IDs";
+                    reporter.add_error(Part::Transactions, CliError::from(error).or_hint(hint));
                 }
             }
         }
         let names = || found.iter().map(|t| t.transactional_id.clone()).collect();
         if !found.is_empty() || !self.output.is_table() {
-            self.output.show("transactions", &found, names, |_, style| table(&found, style))?;
+            reporter.show("transactions", &found, names, |_, style| table(&found, style))?;
         }
-        Ok(match found.len() {
-            n if n == self.ids.len() => Exit::Done,
-            0 => Exit::Failed,
-            _ => Exit::Partly,
-        })
+        reporter.set_has_result(!found.is_empty());
+        Ok(())
     }
 }
 

@@ -6,10 +6,12 @@ use crate::connection::ConnectionArgs;
 use crate::display;
 use crate::error::{CliError, Exit};
 use crate::output::{Listing, print_out};
+use crate::reporter::Reporter;
 use crate::style::Style;
 use crate::table::Table;
 use logbus_model::{SuggestedCommand, TimestampMs, plural};
 use logbus_ops::transactions::{self, Hanging, HeldBack, HeldBackReport, Search};
+use logbus_shortfall::Part;
 
 /// Find hanging transactions, which no coordinator will complete
 #[derive(Debug, clap::Args)]
@@ -31,10 +33,10 @@ pub struct Args {
 
 impl Args {
     pub(super) fn run(self) -> Result<Exit, CliError> {
-        self.connect.clone().verify_after(|| self.report())
+        Reporter::new(&self.output).read(self.connect.clone(), |reporter| self.report(reporter))
     }
 
-    fn report(self) -> Result<Exit, CliError> {
+    fn report(self, reporter: &mut Reporter) -> Result<(), CliError> {
         let (topics, broker) = (self.topics, self.broker);
         let max_age_ms = i64::try_from(self.older_than.as_millis()).unwrap_or(i64::MAX);
         let now = TimestampMs::now().0;
@@ -47,15 +49,15 @@ impl Args {
             Ok::<_, logbus_ops::OpsError>((partitions.len(), found, held))
         })?;
         let Search { found, untold: unreported } = found;
-        let failed = unreported.first().map(|((topic, partition), refusal)| {
+        if let Some(((topic, partition), refusal)) = unreported.first() {
             let (searched, failed) = (plural(searched - unreported.len(), "partition"), unreported.len());
             let context = format!("searched {searched}, but could not search {failed}, including {topic}-{partition}");
-            CliError::from(refusal.clone().about(context)).with_exit(Exit::Partly)
-        });
+            reporter.add_error(Part::Partitions, refusal.clone().about(context));
+        }
         let younger = held.map_or_else(String::new, |held| describe_younger(held, &found, now));
         if self.output.is_table() && found.is_empty() {
-            if let Some(failed) = failed {
-                return Err(failed);
+            if !reporter.is_complete() {
+                return Ok(());
             }
             let limit = if max_age_ms > 0 {
                 format!(" older than {}", display::duration(self.older_than))
@@ -66,17 +68,17 @@ impl Args {
                 "No hanging transactions{limit} found in {}.\n{younger}",
                 plural(searched, "partition")
             ))?;
-            return Ok(Exit::Done);
+            return Ok(());
         }
         let names = || found.iter().map(|h| format!("{}:{}", h.topic, h.partition)).collect();
-        self.output.show("hanging_transactions", &found, names, |_, style| table(&found, now, style))?;
+        reporter.show("hanging_transactions", &found, names, |_, style| table(&found, now, style))?;
         if let Some(h) = found.first().filter(|_| self.output.is_table()) {
             let start = h.producer.transaction_start.unwrap_or_default();
             let abort = SuggestedCommand::new("transactions abort").arg(format!("{}:{}", h.topic, h.partition));
             let abort = crate::follow_up::with_options(abort.option("--start-offset", start));
             print_out(&format!("next: {abort}\n{younger}"))?;
         }
-        failed.map_or(Ok(Exit::Done), Err)
+        Ok(())
     }
 }
 

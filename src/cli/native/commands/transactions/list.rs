@@ -7,9 +7,11 @@ use crate::display;
 use crate::error::{CliError, Exit};
 use crate::nearest::one_of;
 use crate::output::Listing;
+use crate::reporter::Reporter;
 use crate::table::Table;
 use logbus_model::SortRows as _;
 use logbus_ops::transactions::{self, ListFilter, TransactionList};
+use logbus_shortfall::Part;
 
 #[rustfmt::skip]
 const STATES: [&str; 8] = [
@@ -36,10 +38,10 @@ pub struct Args {
 
 impl Args {
     pub(super) fn run(self) -> Result<Exit, CliError> {
-        self.connect.clone().verify_after(|| self.report())
+        Reporter::new(&self.output).read(self.connect.clone(), |reporter| self.report(reporter))
     }
 
-    fn report(self) -> Result<Exit, CliError> {
+    fn report(self, reporter: &mut Reporter) -> Result<(), CliError> {
         let filter = ListFilter {
             states: self.states,
             longer_than_ms: self.longer_than.map(|time| i64::try_from(time.as_millis()).unwrap_or(i64::MAX)),
@@ -50,7 +52,7 @@ impl Args {
             self.connect.run(|cluster| async move { transactions::list(&cluster, &filter).await })?;
         listed.sort_rows_by(|a, b| a.transactional_id.cmp(&b.transactional_id));
         let names = || listed.iter().map(|t| t.transactional_id.clone()).collect();
-        self.output.show("transactions", &listed, names, |_, _| {
+        reporter.show("transactions", &listed, names, |_, _| {
             let mut table = Table::new(&["TRANSACTIONAL ID", "STATE", ">PRODUCER", ">COORDINATOR"]);
             for t in &listed {
                 table.row([
@@ -63,8 +65,9 @@ impl Args {
             table
         })?;
         for (broker, error) in &silent {
-            CliError::failed(format!("cannot list the transactions of broker {broker}: {error}")).print();
+            let error = CliError::failed(format!("cannot list the transactions of broker {broker}: {error}"));
+            reporter.add_error(Part::Transactions, error);
         }
-        Ok(if silent.is_empty() { Exit::Done } else { Exit::Partly })
+        Ok(())
     }
 }

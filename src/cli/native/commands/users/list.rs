@@ -3,9 +3,11 @@
 use crate::connection::ConnectionArgs;
 use crate::error::{CliError, Exit};
 use crate::output::Listing;
+use crate::reporter::Reporter;
 use crate::table::Table;
 use logbus_model::SortRows as _;
 use logbus_ops::scram;
+use logbus_shortfall::Part;
 
 /// List users and their SCRAM credentials
 #[derive(Debug, clap::Args)]
@@ -27,45 +29,39 @@ struct Row {
 
 impl Args {
     pub(super) fn run(self) -> Result<Exit, CliError> {
-        self.connect.clone().verify_after(|| self.report())
+        Reporter::new(&self.output).read(self.connect.clone(), |reporter| self.report(reporter))
     }
 
-    fn report(self) -> Result<Exit, CliError> {
+    fn report(self, reporter: &mut Reporter) -> Result<(), CliError> {
         let requested = self.users.clone();
         let users = self.connect.run(|cluster| async move { scram::describe(&cluster, &self.users).await })?;
         let mut missing: Vec<&String> =
             requested.iter().filter(|name| users.iter().all(|u| u.name != **name)).collect();
         missing.dedup();
-        let mut failed = missing.len();
         for name in missing {
-            CliError::failed(format!("user {name} has no SCRAM credentials"))
-                .with_hint("run `logbus users list` to see all users")
-                .print();
+            let error = CliError::failed(format!("user {name} has no SCRAM credentials"));
+            reporter.add_error(Part::Users, error.with_hint("run `logbus users list` to see all users"));
         }
         let mut rows = Vec::new();
         for user in users {
             match user.credentials {
                 Ok(credentials) => rows.push(Row { user: user.name, credentials }),
                 Err(refusal) => {
-                    failed += 1;
-                    CliError::failed(format!("{}: {}", user.name, refusal.text())).print();
+                    reporter.add_error(Part::Users, CliError::failed(format!("{}: {}", user.name, refusal.text())));
                 }
             }
         }
         rows.sort_rows_by(|a, b| a.user.cmp(&b.user));
-        if rows.is_empty() && failed == 0 && self.output.is_table() {
+        if rows.is_empty() && reporter.is_complete() && self.output.is_table() {
             note!("no users found; add one with `logbus users set-scram NAME`");
-            return Ok(Exit::Done);
+            return Ok(());
         }
         if !rows.is_empty() || !self.output.is_table() {
             let names = || rows.iter().map(|row| row.user.clone()).collect();
-            self.output.show("users", &rows, names, |_, _| table(&rows))?;
+            reporter.show("users", &rows, names, |_, _| table(&rows))?;
         }
-        Ok(match (failed, rows.len()) {
-            (0, _) => Exit::Done,
-            (_, 0) => Exit::Failed,
-            _ => Exit::Partly,
-        })
+        reporter.set_has_result(!rows.is_empty() || reporter.is_complete());
+        Ok(())
     }
 }
 

@@ -8,7 +8,7 @@ use super::destinations::{new_writer, too_few_partitions};
 use super::{CHANGE_HINT, Copier, Partition, Recovery, Result};
 use crate::bounded::{Extents, Leaders};
 use crate::copy::progress::{CompletedOffsets, OffsetTracker};
-use crate::copy::state::{self, Checkpoint, Since};
+use crate::copy::state::{self, Checkpoint, Diversion, Since};
 use crate::copy::tail::Tail;
 use crate::copy::{Partitioning, Resume, Route, Until, is_same_cluster};
 use crate::fetch;
@@ -51,6 +51,7 @@ impl Copier {
                 false => job.destination.metadata(Topics::None).await?.cluster_id.unwrap_or_default(),
             };
             state.redrive_to(&job.resume, cluster)?;
+            self.report_diversion(&mut state);
         }
         self.check_filter(&mut state)?;
         self.check_logs(&mut state).await?;
@@ -112,6 +113,18 @@ impl Copier {
         };
         let from = &self.job.from;
         self.warn(format!("{store} has no saved progress, so the redrive starts at the first record of {from}"));
+    }
+
+    /// Reports once that an earlier redrive has sent elsewhere what this one selects. A filter of its own shows that
+    /// this was meant.
+    fn report_diversion(&mut self, state: &mut Checkpoint) {
+        let is_skipped = |earlier: &mut Diversion| {
+            !matches!(&self.job.route, Route::Topic(to) if *to == earlier.topic)
+                && earlier.filter.is_none_or(|filter| filter == self.filter_checksum())
+        };
+        if let Some(Diversion { topic, .. }) = state.diversion.take_if(is_skipped) {
+            self.remarks.gaps.push(format!("it skips the records that an earlier run has sent to {topic}"));
+        }
     }
 
     /// Limits the copy to these offsets for good, so that recovery after a kill checks no later record.

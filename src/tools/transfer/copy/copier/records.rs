@@ -7,6 +7,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use super::{Copier, Flow, Result, STOP_CHECK_INTERVAL};
+use crate::copy::route::has_other_origin;
+use crate::copy::state::Diversion;
 use crate::fetch::{Batch, batch_error};
 use crate::transfer::{QueueId, fingerprint, looks_framed};
 use logbus_client::At;
@@ -187,6 +189,10 @@ impl Copier {
         self.note_sent(index, offset..offset + 1, bytes);
         if self.job.keeps_rest {
             *self.redriven.entry(topic.to_owned()).or_default() += 1;
+            if has_other_origin(&self.options.origin_headers, record, topic) {
+                let filter = (!self.job.filter.is_empty()).then(|| self.filter_checksum());
+                self.state.diversion = Some(Diversion { topic: topic.to_owned(), filter });
+            }
         }
         if self.writer.is_full() {
             self.make_room().await?;

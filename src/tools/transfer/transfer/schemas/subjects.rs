@@ -77,6 +77,25 @@ impl SchemaTransfer {
         Ok(failures)
     }
 
+    /// Returns the subjects whose latest version in the destination is not a live one in the source, with that version.
+    ///
+    /// # Errors
+    /// Fails if a registry does.
+    #[doc(hidden)]
+    pub async fn extra_latest_versions(&self, topics: Option<&[String]>) -> Result<Vec<(String, i32)>> {
+        let mut found = Vec::new();
+        // Rewritten schemas have other version numbers.
+        if self.rewrites_ids() {
+            return Ok(found);
+        }
+        for subject in self.subjects_of(topics).await? {
+            let live = self.source.version_numbers(&subject, false).await?;
+            let latest = self.destination.version_numbers(&subject, false).await?.into_iter().max();
+            found.extend(latest.filter(|latest| !live.contains(latest)).map(|latest| (subject, latest)));
+        }
+        Ok(found)
+    }
+
     async fn subjects_of(&self, topics: Option<&[String]>) -> Result<Vec<String>> {
         let mut subjects = self.source.subjects(true).await?;
         let Some(topics) = topics else { return Ok(subjects) };

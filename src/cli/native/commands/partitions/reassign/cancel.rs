@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use crate::actions::{print_lines, print_notes};
 use crate::connection::ConnectionArgs;
 use crate::error::{CliError, Exit};
-use logbus_actions::partitions::throttle::cleared_lines;
+use logbus_actions::partitions::throttle::cleared_line;
 use logbus_actions::partitions::{CancelReassignments, Partitions, reassign};
 use logbus_client::At;
 use logbus_ops::reassign::name;
@@ -43,8 +43,8 @@ impl Args {
         let partitions = named.or(plan.map(|plan| Partitions::of(plan.into_keys()))).unwrap_or_default();
         let (mut report, cancelled) =
             self.connect.act(CancelReassignments { partitions, prior_throttles }, !self.execute)?;
-        let throttles = cleared_lines(&cancelled.cleared);
-        report.lines.truncate(report.lines.len() - throttles.len());
+        let throttles = cleared_line(&cancelled.cleared);
+        report.lines.retain(|line| Some(line) != throttles.as_ref());
         if cancelled.started.len() > 1 {
             let verb = if self.execute { "cancelled" } else { "would cancel" };
             let each = cancelled.started.iter().map(|at| format!("{verb} the reassignment of {}", name(at)));

@@ -9,9 +9,11 @@ use crate::connection::ConnectionArgs;
 use crate::display;
 use crate::error::{CliError, Exit};
 use crate::output::{Listing, print_out};
+use crate::reporter::Reporter;
 use crate::style::Style;
 use crate::table::Table;
-use logbus_actions::partitions::{reassign, throttle::cleared_lines};
+use logbus_actions::partitions::reassign;
+use logbus_actions::partitions::throttle::{cleared_line, down_broker_lines};
 use logbus_client::Cluster;
 use logbus_ops::Result as OpsResult;
 use logbus_ops::reassign::apply;
@@ -19,6 +21,7 @@ use logbus_ops::reassign::prior_throttles::PriorThrottles;
 use logbus_ops::reassign::progress::{self, PartitionProgress, Progress};
 use logbus_ops::reassign::throttle::Limits;
 use logbus_reassignment::{PlanMeter, PlanProgress, Plans, settle};
+use logbus_shortfall::{Part, Shortfall};
 
 /// Show reassignment progress, and remove the throttle when finished
 #[derive(Debug, clap::Args)]
@@ -62,10 +65,10 @@ struct Status {
 
 impl Args {
     pub(super) fn run(self) -> Result<Exit, CliError> {
-        self.connect.clone().verify_after(|| self.report())
+        Reporter::new(&self.output).read(self.connect.clone(), |reporter| self.report(reporter))
     }
 
-    fn report(self) -> Result<Exit, CliError> {
+    fn report(self, reporter: &mut Reporter) -> Result<(), CliError> {
         let prior_throttles = self.undo.as_deref().map(reassign::read_prior_throttles).transpose()?.flatten();
         let Status { moving, rates: (rate, shrinking), plans, progress, cleared } =
             self.connect.run(async |cluster| self.measure(&cluster, prior_throttles.as_ref()).await)?;
@@ -89,7 +92,7 @@ impl Args {
             print_out(if is_idle { "No reassignment is in progress.\n" } else { "No partition is moving now.\n" })?;
         } else {
             let names = || moving.partitions.iter().map(|p| format!("{}-{}", p.topic, p.partition)).collect();
-            self.output.show("reassignments", &shown, names, |_, style| table(&moving, style))?;
+            reporter.show("reassignments", &shown, names, |_, style| table(&moving, style))?;
             if self.output.is_table() && progress.is_empty() {
                 let StatusOutput { done_bytes, total_bytes, seconds_left, .. } = shown;
                 let totals = PlanProgress {
@@ -102,17 +105,16 @@ impl Args {
                 print_out(&format!("{}\n", totals.bytes()))?;
             }
         }
-        cleared_lines(&cleared).iter().for_each(|line| note!("{line}"));
+        down_broker_lines(&cleared).into_iter().chain(cleared_line(&cleared)).for_each(|line| note!("{line}"));
         if progress.iter().any(|plan| !plan.is_shared) {
             note!("note: only this machine sees this plan");
         }
         if progress.iter().any(|plan| plan.is_stopped) {
             note!("warning: no process runs the plan; to resume: logbus partitions reassign resume");
         }
-        plans.hidden().into_iter().for_each(|warning| note!("warning: {warning}"));
-        let Some(error) = plans.missing() else { return Ok(Exit::Done) };
-        CliError::from(error).print();
-        Ok(Exit::Partly)
+        plans.hidden().into_iter().for_each(|fact| reporter.note(Shortfall::new(Part::Reassignments, fact, "")));
+        plans.missing().into_iter().for_each(|error| reporter.add_error(Part::Reassignments, error));
+        Ok(())
     }
 
     async fn measure(&self, cluster: &Cluster, prior_throttles: Option<&PriorThrottles>) -> OpsResult<Status> {

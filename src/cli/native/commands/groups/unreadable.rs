@@ -1,0 +1,31 @@
+//! The errors for groups whose lag cannot be read.
+
+use crate::error::CliError;
+use logbus_client::ClientError;
+use logbus_ops::OpsError;
+use logbus_ops::groups::PartitionLag;
+
+/// Maximum number of partitions to name in one error. The rest are counted.
+const MAX_NAMED_PARTITIONS: usize = 3;
+
+/// Returns the error for a failed request about a group, or about the groups of a broker.
+pub(crate) fn group(subject: &str, error: OpsError) -> CliError {
+    let hint = "`logbus groups list` shows the existing groups and their coordinators";
+    CliError::from(error).about(subject).or_hint(hint)
+}
+
+/// Returns the error for the group's partitions whose offsets are unavailable, if there are any.
+pub(crate) fn partitions<'a>(group: &str, rows: impl IntoIterator<Item = &'a PartitionLag>) -> Option<CliError> {
+    let unavailable = Vec::from_iter(rows.into_iter().filter_map(|row| Some((row, row.error?, row.reason()?))));
+    let (_, code, _) = unavailable.first()?;
+    let named = unavailable
+        .iter()
+        .take(MAX_NAMED_PARTITIONS)
+        .map(|(row, _, why)| format!("{}-{}: {why}", row.topic, row.partition));
+    let mut text = named.collect::<Vec<_>>().join(", ");
+    if unavailable.len() > MAX_NAMED_PARTITIONS {
+        text.push_str(&format!(" and {} more", unavailable.len() - MAX_NAMED_PARTITIONS));
+    }
+    let hint = "`logbus topics describe --unavailable` shows leaderless partitions and their replicas";
+    Some(CliError::from(ClientError::refused(format!("group {group}"), *code, Some(text))).or_hint(hint))
+}
