@@ -80,7 +80,7 @@ pub fn run<'f>(cluster: &'f Cluster, patterns: &'f [String], executes: bool) -> 
             commit_fences(cluster, &notes, fenced > 0).await?;
         }
         let mut failover = Failover { fenced, ..describe(&selected, &notes) };
-        let hidden = hidden::topics(cluster, &["*".to_owned()], &[]).await?.filter(|_| patterns.is_empty());
+        let hidden = hidden::topics(cluster, &["*".to_owned()], &[], &[]).await?.filter(|_| patterns.is_empty());
         failover.shortfalls.extend(shortfalls.into_iter().chain(hidden));
         failover.problems = facts(&failover.shortfalls);
         Ok(failover)
@@ -123,6 +123,9 @@ fn describe(selected: &[String], notes: &Notes) -> Failover {
         let Note { origins, complete_until_ms, lag_records, groups_synced_ms, problems, failed_over_ms, .. } =
             notes.get(topic).cloned().unwrap_or_default();
         noted.extend(problems);
+        if origins.is_empty() {
+            noted.insert(format!("no standby has noted {topic}, so one that copies it may not see the fence: stop it"));
+        }
         noted.extend(complete_until_ms.is_none().then(|| format!("it is unknown how much of {topic} was copied")));
         without_groups += usize::from(groups_synced_ms.is_none());
         let (topic, source_cluster) = (topic.clone(), origins.into_iter().next().and_then(|origin| origin.cluster));

@@ -158,7 +158,7 @@ fn source_offsets(plan: &Plan, pairs: &[TopicPair], finished: &Finished, to: &st
     let from = &pairs.iter().find(|pair| pair.to == to)?.from;
     let outcome = finished.outcomes.iter().find(|outcome| outcome.report.from == *from)?;
     let lacks_records = |each: &Shortfall| each.part == Part::Records && each.affects(&|topic| topic == to);
-    (plan.selection().is_none() && !finished.left_behind.iter().any(lacks_records))
+    (outcome.copied.is_whole && plan.selection().is_none() && !finished.left_behind.iter().any(lacks_records))
         .then(|| outcome.report.next.values().sum())
 }
 

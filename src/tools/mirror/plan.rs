@@ -7,7 +7,7 @@ use logbus_model::CollectRows;
 use logbus_model::plural;
 use logbus_ops::OpsError;
 use logbus_ops::configs::{self, Change, Resource};
-use logbus_ops::topic_patterns::is_pattern;
+use logbus_ops::topic_patterns::{Rename, is_pattern};
 use logbus_shortfall::{Part, Shortfall, facts};
 use logbus_transfer::copy::{self, Job, Options, Resume, Route, TopicPair, Until};
 use logbus_transfer::transfer::{TopicIdentity, hidden};
@@ -104,8 +104,15 @@ impl Plan {
     /// Returns what ACLs may hide of the topics and groups that the plan selects.
     pub(crate) async fn hidden(&self) -> Result<Vec<Shortfall>> {
         let source = &self.template.source;
-        let topics = hidden::topics(source, std::slice::from_ref(&self.from), &self.exclude).await?;
-        let groups = hidden::groups(source, self.groups.as_deref().unwrap_or_default()).await?;
+        let mut copied = Vec::new();
+        if let (true, Ok(back)) = (self.has_pattern(), Rename::new(&self.to, &self.from))
+            && !source.may_describe_cluster().await?
+        {
+            let copies = self.template.destination.metadata(Topics::All).await?.topics.into_values();
+            copied.extend(copies.filter(|topic| !topic.internal).filter_map(|topic| back.apply(&topic.name)));
+        }
+        let topics = hidden::topics(source, std::slice::from_ref(&self.from), &self.exclude, &copied).await?;
+        let groups = hidden::groups(source, self.groups.as_deref().unwrap_or_default(), &[]).await?;
         let in_source = |each: Shortfall| Shortfall { fact: format!("in the source, {}", each.fact), ..each };
         Ok(topics.into_iter().chain(groups).map(in_source).collect())
     }
@@ -314,7 +321,7 @@ impl Plan {
         Ok(differences.split_first().map(|(first, others)| match others.len() {
             0 => format!("the destination is less durable than the source: {first}"),
             count => format!(
-                "the destination is less durable than the source: {first}, and {} differ too",
+                "the destination is less durable than the source: {first}, and so it is for {}",
                 plural(count, "other topic")
             ),
         }))

@@ -9,19 +9,13 @@ use logbus_client::{At, Isolation, OffsetAt};
 use logbus_ops::records;
 use logbus_transfer::copy::{Copied, TopicPair};
 use logbus_transfer::transfer::Translated;
-use logbus_transfer::transfer::preflight::{SourceConfigs, has_policy};
+use logbus_transfer::transfer::preflight;
 
 use crate::{Plan, Result, with_hint};
 
-/// The ends of the names that Streams gives to its repartition topics, including those of foreign-key joins.
-const SUFFIXES: [&str; 3] = ["-repartition", "-subscription-registration-topic", "-subscription-response-topic"];
-
 /// Returns whether Streams purges the source topic.
 pub(crate) fn is_purged(pair: &TopicPair) -> bool {
-    let configs = pair.configs.as_ref().map(SourceConfigs::effective).unwrap_or_default();
-    SUFFIXES.iter().any(|suffix| pair.from.ends_with(suffix))
-        && configs.get("retention.ms").is_some_and(|ms| ms == "-1")
-        && !has_policy(&configs, "compact")
+    pair.configs.as_ref().is_some_and(|configs| preflight::is_purged(&pair.from, &configs.effective()))
 }
 
 /// Deletes the copies of the records that Streams has purged. Returns a warning if that fails.

@@ -6,6 +6,8 @@ mod held_back;
 mod owners;
 mod producers;
 
+#[doc(hidden)]
+pub use self::owners::hides_transactional_ids;
 pub use abort::{AbortSpec, abort, terminate};
 pub use hanging::{Hanging, Search, find_hanging, partitions_to_search};
 #[doc(hidden)]

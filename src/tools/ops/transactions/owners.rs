@@ -141,14 +141,24 @@ async fn listing(cluster: &Cluster) -> Result<Listing> {
     if response.is_ok_and(|response| response.error_code == ErrorCode::SecurityDisabled.code()) {
         return Ok(Listing::Complete);
     }
+    if hides_transactional_ids(cluster).await? {
+        let denied = ErrorCode::TransactionalIdAuthorizationFailed;
+        return incomplete(denied, "this user may not describe all transactional ids");
+    }
+    Ok(Listing::Authorized)
+}
+
+/// Returns whether the principal lacks an ACL for all transactional IDs.
+///
+/// # Errors
+/// [`crate::OpsError`] if the cluster is unreachable.
+#[doc(hidden)]
+pub async fn hides_transactional_ids(cluster: &Cluster) -> Result<bool> {
     // Brokers authorize the id before they check that they coordinate it.
     let probe = DescribeTransactionsRequest { transactional_ids: vec![PROBE_ID.to_owned()] };
     let response = cluster.connection(Target::Any).await?.send(&probe).await?;
     let denied = ErrorCode::TransactionalIdAuthorizationFailed;
-    if response.transaction_states.iter().any(|state| state.error_code == denied.code()) {
-        return incomplete(denied, "this user may not describe all transactional ids");
-    }
-    Ok(Listing::Authorized)
+    Ok(response.transaction_states.iter().any(|state| state.error_code == denied.code()))
 }
 
 #[cfg(test)]

@@ -297,13 +297,16 @@ impl Transfer {
     }
 
     fn account_for(&mut self, chunk: &Chunk) {
+        let is_purged =
+            |topic: &super::manifest::Topic| crate::transfer::preflight::is_purged(&chunk.at.0, &topic.configs);
+        let is_missed = chunk.was_deleted && !self.manifest.topics.get(&chunk.at.0).is_some_and(is_purged);
         let (Some(partition), Some(topic)) = (self.manifest.partition_mut(&chunk.at), self.topics.get_mut(&chunk.at.0))
         else {
             return;
         };
         // Retention that runs ahead of a partition's first records leaves no hole in the backup.
         let has_begun = partition.records > 0 || !self.snapshot.new_partitions.contains(&chunk.at);
-        if chunk.was_deleted && has_begun {
+        if is_missed && has_begun {
             partition.missed.push((chunk.offsets.start, chunk.offsets.end));
             topic.missed_offsets += chunk.offsets.end - chunk.offsets.start;
             *self.snapshot.deleted.entry(chunk.at.clone()).or_default() +=

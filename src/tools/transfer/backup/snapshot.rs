@@ -61,13 +61,14 @@ impl Snapshot {
         let mut snapshot = Snapshot::default();
         let everything = ["*".to_owned()];
         let patterns = if options.topics.include.is_empty() { &everything[..] } else { &options.topics.include };
-        let hidden = hidden::topics(cluster, patterns, &options.topics.exclude).await?;
+        let saved = Vec::from_iter(manifest.topics.keys().cloned());
+        let hidden = hidden::topics(cluster, patterns, &options.topics.exclude, &saved).await?;
         snapshot.shortfalls.extend(hidden.map(|hidden| hidden.in_topics(patterns)));
         let mut described = Vec::new();
         for (name, topic) in topics::describe(cluster, Some(names), PARTITIONS_PER_REQUEST).await? {
             described.push(topic.map_err(|refusal| refusal.about(format!("cannot describe topic {name}")))?);
         }
-        let offsets = snapshot.read_groups(cluster, names, groups).await?;
+        let offsets = snapshot.read_groups(cluster, names, groups, manifest).await?;
         let extents = read_extents(cluster, &described).await?.report_to(&mut snapshot.shortfalls);
         let lacking = snapshot.shortfalls.iter().filter(|shortfall| shortfall.part == Part::Records);
         snapshot.unreachable = lacking.flat_map(|shortfall| shortfall.topics.clone()).to_set();
@@ -143,6 +144,7 @@ impl Snapshot {
         cluster: &Cluster,
         names: &[String],
         patterns: &[String],
+        manifest: &Manifest,
     ) -> Result<Partial<SourceOffsets>> {
         if patterns.is_empty() || names.is_empty() {
             return Ok(Partial::new(SourceOffsets::default(), Vec::new()));
@@ -152,7 +154,10 @@ impl Snapshot {
         self.warnings.extend(rewound.into_iter().map(|(group, reason)| format!("group {group}: {reason}")));
         let hint =
             "the backup keeps the offsets of earlier runs; --group selects groups, and --no-groups leaves all out";
-        let hidden = hidden::groups(cluster, patterns).await?.map(|shortfall| shortfall.fact);
+        let topics = names.iter().filter_map(|name| manifest.topics.get(name));
+        let saved = topics.flat_map(|topic| topic.groups.keys().chain(topic.share_groups.keys()));
+        let unlisted = Vec::from_iter(saved.filter(|group| !offsets.groups.contains_key(*group)).cloned());
+        let hidden = hidden::groups(cluster, patterns, &unlisted).await?.map(|shortfall| shortfall.fact);
         let facts = hidden.into_iter().chain(offsets.failures.clone());
         Ok(Partial::new(offsets, facts.map(|fact| Shortfall::new(Part::Groups, fact, hint).in_topics(names)).collect()))
     }

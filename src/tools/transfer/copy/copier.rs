@@ -118,6 +118,8 @@ pub struct Copier {
     /// The configs of the source, once they were needed.
     source_configs: Option<Configs>,
     has_warned_about_tombstones: bool,
+    /// Whether this run has added to [`Checkpoint::has_gap`].
+    has_gap: bool,
     /// Whether the caller says when the copy was complete, because it knows how old its end offsets are.
     is_timed_by_caller: bool,
     /// Earliest time at which the rate limits allow the next record.
@@ -143,6 +145,7 @@ impl Copier {
             recovery: None,
             counts: Counts::default(),
             redriven: BTreeMap::new(),
+            has_gap: false,
             is_resumed: None,
             remarks: Remarks::default(),
             framing_sample: FramingSample::default(),
@@ -202,7 +205,9 @@ impl Copier {
         let rewrites_ids = self.options.schemas.as_ref().is_some_and(|schemas| schemas.rewrites_ids());
         let (job, next, foreign) = (Arc::clone(&self.job), self.resume_offsets(), self.state.foreign.clone());
         let source_id = Some(self.state.id.clone()).filter(|id| !id.is_empty());
-        Copied { job, source_id, next, maps: maps.to_map(), foreign, rewrites_ids }
+        let Checkpoint { has_gap, since, filter, .. } = &self.state;
+        let is_whole = !self.has_gap && !has_gap && since.is_none() && filter.is_none();
+        Copied { job, source_id, next, maps: maps.to_map(), foreign, rewrites_ids, is_whole }
     }
 
     /// Sets the time at which the source last had no record that the copy lacks, if it is known.
@@ -396,6 +401,7 @@ impl Copier {
     fn note_gap(&mut self, fact: String) {
         self.options.on_warning.inspect(|on_warning| on_warning(&fact));
         self.remarks.gaps.push(fact);
+        self.has_gap = true;
     }
 
     /// Notes a gap if the user has accepted gaps, and fails otherwise.

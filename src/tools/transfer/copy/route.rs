@@ -8,8 +8,8 @@ use logbus_wire::batch::Record;
 pub enum Route {
     /// One topic for all records.
     Topic(String),
-    /// The topic named by the first of these headers that is set. Dead-letter producers record the original topic in
-    /// such a header.
+    /// The topic that the last of these headers in the record names. Dead-letter producers record the original topic
+    /// in such a header.
     Header(Vec<String>),
 }
 
@@ -38,17 +38,14 @@ fn header<'a>(record: &Record<'a>, name: &str) -> Option<&'a [u8]> {
     record.headers.filter(|header| header.key == name.as_bytes()).last()?.value
 }
 
-/// Returns the first of these headers that names a topic, and that topic.
-fn origin<'n, 'a>(names: &'n [String], record: &Record<'a>) -> Option<(&'n str, &'a str)> {
-    names.iter().find_map(|name| {
-        let topic = std::str::from_utf8(header(record, name)?).ok()?;
+/// Returns the record's last header that has one of these names and names a topic, and that topic.
+pub(super) fn origin<'n, 'a>(names: &'n [String], record: &Record<'a>) -> Option<(&'n str, &'a str)> {
+    let origins = record.headers.filter_map(|header| {
+        let name = names.iter().find(|name| name.as_bytes() == header.key)?;
+        let topic = std::str::from_utf8(header.value?).ok()?;
         (!topic.is_empty()).then_some((name.as_str(), topic))
-    })
-}
-
-/// Returns whether a dead letter came from another topic than this one.
-pub(super) fn has_other_origin(names: &[String], record: &Record<'_>, topic: &str) -> bool {
-    origin(names, record).is_some_and(|(_, origin)| origin != topic)
+    });
+    origins.last()
 }
 
 /// Returns the partition of `topic` that a dead letter came from. Clients hash keys in different ways, so only its

@@ -84,14 +84,19 @@ pub(super) struct Checkpoint {
     /// The cluster to which a redrive sends: [`SAME_CLUSTER`], or the ID of another. Release 3ffcc1b1 did not save it.
     pub(super) redrives_to: Option<String>,
     pub(super) diversion: Option<Diversion>,
+    /// Whether a run has passed over a gap, or has not started at the first record.
+    pub(super) has_gap: bool,
 }
 
-/// The last redrive that has sent dead letters to another topic than their origin.
+/// The last redrive that has sent dead letters to a topic that their headers do not name.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Diversion {
     pub(super) topic: String,
     /// A checksum of its filter, if it had one.
     pub(super) filter: Option<u32>,
+    /// Whether any of those records has an origin header.
+    #[serde(default)]
+    pub(super) has_origins: bool,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -131,6 +136,8 @@ struct StateFile {
     redrives_to: Option<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     diversion: Option<Diversion>,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    has_gap: bool,
 }
 
 /// The metadata that a group commits with the offset of a partition.
@@ -165,6 +172,8 @@ pub(super) struct OffsetMetadata {
     pub(super) redrives_to: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) diversion: Option<Diversion>,
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(super) has_gap: bool,
     /// Whether a copy or a restore has brought it from another topic.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub(super) translated: bool,
@@ -237,6 +246,7 @@ impl Checkpoint {
                 may_keep_deleted_keys: self.may_keep_deleted_keys,
                 redrives_to: self.redrives_to.clone(),
                 diversion: self.diversion.clone(),
+                has_gap: self.has_gap,
                 translated: false,
             };
             while let Some(next) = ends.next_if(|next| note.has_space_for(next)) {
@@ -359,6 +369,7 @@ pub(super) async fn load(resume: &Resume, cluster: &Cluster, from: &str) -> Resu
                     state.since = note.since.or(state.since);
                     state.redrives_to = note.redrives_to.or(state.redrives_to);
                     state.diversion = note.diversion.or(state.diversion);
+                    state.has_gap |= note.has_gap;
                     (state.filter, state.caught_up_ms) =
                         (note.filter.or(state.filter), note.caught_up_ms.max(state.caught_up_ms));
                     state.destination = match (state.destination, note.destination) {
@@ -413,6 +424,7 @@ fn load_file(path: &Path, from: &str) -> Result<Option<Checkpoint>> {
         may_keep_deleted_keys: file.may_keep_deleted_keys,
         redrives_to: file.redrives_to,
         diversion: file.diversion,
+        has_gap: file.has_gap,
     }))
 }
 
@@ -447,6 +459,7 @@ pub(super) async fn save(resume: &Resume, cluster: &Cluster, from: &str, state: 
                 may_keep_deleted_keys: state.may_keep_deleted_keys,
                 redrives_to: state.redrives_to.clone(),
                 diversion: state.diversion.clone(),
+                has_gap: state.has_gap,
             };
             let text = serde_json::to_string(&file).unwrap_or_default();
             replace_file(path, text.as_bytes(), FileClass::Durable)
@@ -499,7 +512,8 @@ mod tests {
             foreign: BTreeMap::from([(0, ForeignRecords::before(3))]),
             may_keep_deleted_keys: true,
             redrives_to: Some(SAME_CLUSTER.into()),
-            diversion: Some(Diversion { topic: "scratch".into(), filter: Some(3) }),
+            diversion: Some(Diversion { topic: "scratch".into(), filter: Some(3), has_origins: true }),
+            has_gap: true,
         };
         let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
         runtime.block_on(async {
@@ -513,10 +527,11 @@ mod tests {
     }
 
     #[test]
-    fn reads_the_diversion_that_format_18_stores() {
-        let stored = r#"{"id":"i","redrives_to":"same","diversion":{"topic":"scratch","filter":null}}"#;
+    fn reads_the_fields_of_format_18() {
+        let stored = r#"{"id":"i","diversion":{"topic":"scratch","filter":null,"has_origins":true},"has_gap":true}"#;
         let metadata: OffsetMetadata = serde_json::from_str(stored).unwrap();
-        assert_eq!(metadata.diversion, Some(Diversion { topic: "scratch".into(), filter: None }));
+        assert_eq!(metadata.diversion, Some(Diversion { topic: "scratch".into(), filter: None, has_origins: true }));
+        assert!(metadata.has_gap);
     }
 
     #[test]

@@ -57,6 +57,8 @@ pub struct Copied {
     pub foreign: BTreeMap<i32, ForeignRecords>,
     /// Whether the copies may have other schema IDs.
     pub rewrites_ids: bool,
+    /// Whether no run has left out a record below those offsets.
+    pub is_whole: bool,
 }
 
 impl Copied {
@@ -167,6 +169,7 @@ impl Job {
 /// Fails if a cluster does not respond, or if a copy did not keep the partitions of its records.
 pub async fn translate_offsets(copies: &[(Job, Report)], patterns: &[String]) -> Result<Translation> {
     let copied = |(job, report): &(Job, Report)| Copied {
+        is_whole: false,
         job: Arc::new(job.clone()),
         source_id: None,
         next: report.next.clone(),

@@ -4,28 +4,34 @@
 //! the selection that ACLs can treat differently.
 
 use logbus_client::{ClientError, Cluster, ErrorKind, glob_matches};
-use logbus_model::TopicName;
 use logbus_model::acl::{PatternType, ResourceType};
-use logbus_ops::Result;
+use logbus_model::{ErrorCode, TopicName};
 use logbus_ops::acls::{self, Filter, Pattern};
 use logbus_ops::cluster::Side;
 use logbus_ops::topic_patterns::is_pattern;
+use logbus_ops::{OpsError, Result};
 use logbus_shortfall::{Part, Shortfall};
 
 /// The end of a name that has no ACL of its own.
 const PROBE_SUFFIX: &str = "-logbus-access-probe";
 
 /// Returns a shortfall if the principal may not see every topic that matches `include` and not `exclude`.
+/// `known` has names from earlier runs, which reveal a deny rule also to a principal that cannot list the ACLs.
 ///
 /// # Errors
 /// Fails if the cluster does not respond.
-pub async fn topics(cluster: &Cluster, include: &[String], exclude: &[String]) -> Result<Option<Shortfall>> {
+pub async fn topics(
+    cluster: &Cluster,
+    include: &[String],
+    exclude: &[String],
+    known: &[String],
+) -> Result<Option<Shortfall>> {
     // A request that names a hidden topic fails by itself.
     let include = Vec::from_iter(include.iter().filter(|text| is_pattern(text)).cloned());
     if include.is_empty() {
         return Ok(None);
     }
-    let mut names = probes(&include, exclude, &acl_patterns(cluster, ResourceType::Topic).await?);
+    let mut names = probes(&include, exclude, &acl_patterns(cluster, ResourceType::Topic, known).await?);
     names.retain(|name| TopicName::new(name).is_ok());
     let hint = "use a principal that may, or select only the topics that this one may read, or --exclude the others";
     let fact = "the view is partial: this principal may not describe all topics";
@@ -36,24 +42,27 @@ pub async fn topics(cluster: &Cluster, include: &[String], exclude: &[String]) -
 ///
 /// # Errors
 /// Fails if the cluster does not respond.
-pub async fn groups(cluster: &Cluster, patterns: &[String]) -> Result<Option<Shortfall>> {
+pub async fn groups(cluster: &Cluster, patterns: &[String], known: &[String]) -> Result<Option<Shortfall>> {
     if patterns.is_empty() {
         return Ok(None);
     }
-    let names = probes(patterns, &[], &acl_patterns(cluster, ResourceType::Group).await?);
+    let names = probes(patterns, &[], &acl_patterns(cluster, ResourceType::Group, known).await?);
     let hint = "use a principal that may, or select only the groups that this one may read";
     let fact = "the view is partial: this principal may not describe all groups";
     Ok(cluster.hides_a_group(&names).await?.then(|| Shortfall::new(Part::Groups, fact, hint)))
 }
 
-/// Returns the resources that have ACLs, or none if the principal cannot list them.
-async fn acl_patterns(cluster: &Cluster, kind: ResourceType) -> Result<Vec<Pattern>> {
+/// Returns the resources that have ACLs, or the `known` ones if the principal cannot list the ACLs.
+async fn acl_patterns(cluster: &Cluster, kind: ResourceType, known: &[String]) -> Result<Vec<Pattern>> {
+    let known =
+        || known.iter().map(|name| Pattern { kind, name: name.clone(), pattern: PatternType::Literal }).collect();
     if !cluster.may_describe_cluster().await? {
-        return Ok(Vec::new());
+        return Ok(known());
     }
     match acls::list(cluster, Side::Brokers, &Filter { kind, ..Filter::default() }).await {
         Ok(found) => Ok(found.into_iter().map(|acl| acl.pattern).collect()),
-        Err(error) if matches!(error.kind(), ErrorKind::Unsupported | ErrorKind::Denied) => Ok(Vec::new()),
+        Err(OpsError::Client(error)) if error.code() == Some(ErrorCode::SecurityDisabled) => Ok(Vec::new()),
+        Err(error) if matches!(error.kind(), ErrorKind::Unsupported | ErrorKind::Denied) => Ok(known()),
         Err(error) => Err(error),
     }
 }

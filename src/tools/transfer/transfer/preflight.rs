@@ -94,6 +94,15 @@ pub fn has_policy(configs: &Configs, word: &str) -> bool {
     configs.get(POLICY).is_some_and(|policy| policy.split(',').any(|each| each.trim() == word))
 }
 
+/// Returns whether this is a repartition topic of Kafka Streams, which deletes the records that it has processed.
+pub fn is_purged(topic: &str, configs: &Configs) -> bool {
+    // The last two belong to foreign-key joins.
+    const SUFFIXES: [&str; 3] = ["-repartition", "-subscription-registration-topic", "-subscription-response-topic"];
+    SUFFIXES.iter().any(|suffix| topic.ends_with(suffix))
+        && configs.get("retention.ms").is_some_and(|ms| ms == "-1")
+        && !has_policy(configs, "compact")
+}
+
 /// Returns whether the broker overwrites the timestamps of records.
 pub fn replaces_timestamps(configs: &Configs) -> bool {
     configs.get(TIMESTAMP_TYPE).is_some_and(|kind| kind == "LogAppendTime")

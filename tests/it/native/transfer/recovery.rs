@@ -88,6 +88,25 @@ fn a_fail_back_keeps_a_topic_whose_copy_has_deleted_records() {
 }
 
 #[test]
+fn a_fail_back_keeps_a_topic_whose_copy_once_had_a_gap() {
+    let (source, destination) = with_stopped_standby();
+    destination.done("failover --execute");
+    destination.recreate("t", 1);
+    destination.fill("t", 20..21);
+    destination.run("failover t --execute", "");
+    source.expect(4, &format!("{RECOVER} --execute --accept-gaps"), "was recreated in the destination");
+    source.run(&format!("{RECOVER} --execute"), "");
+    source.expect(1, &failback(&source, " --execute"), "t may have records");
+}
+
+#[test]
+fn a_failover_says_that_a_standby_without_notes_may_not_stop() {
+    let (site, _) = sites([&[], &[]]);
+    site.done("topics create t");
+    site.expect(4, "failover t --execute", "may not see the fence: stop it");
+}
+
+#[test]
 fn a_standby_that_has_lost_its_state_refuses_to_start() {
     let (source, destination) = with_stopped_standby();
     let lost = STANDBY.replace("--state s", "--state lost");
@@ -112,7 +131,7 @@ fn a_redrive_follows_the_last_origin_header_and_keeps_to_one_cluster() {
     let (source, destination) = sites([&[], &[]]);
     [&source, &destination].iter().for_each(|site| drop(site.done("topics create dead a b")));
     source.produce("dead -H kafka_dlt-original-topic=a -H kafka_dlt-original-topic=b", "twice\n");
-    source.produce("dead -H __streams.errors.topic=a", "streams\n");
+    source.produce("dead -H kafka_dlt-original-topic=b -H __streams.errors.topic=a", "streams\n");
     source.produce("dead -H kafka_original-topic=a", "retried\n");
     source.expect(0, "redrive dead --dry-run", "  2 to a\n  1 to b\n");
     source.done("redrive dead @TO");
@@ -137,6 +156,9 @@ fn a_redrive_says_once_that_an_earlier_one_has_sent_its_records_to_another_topic
     source.done("redrive dead scratch --header error=poison");
     source.done("redrive dead");
     assert_eq!(["pay", "scratch"].map(|topic| source.values(topic, 0).join(" ")), ["second", "first poison"]);
+    source.produce("dead", "without a header\n");
+    source.done("redrive dead scratch");
+    source.expect(4, "redrive dead pay", "an earlier run has sent to scratch");
 }
 
 #[test]
@@ -146,6 +168,7 @@ fn only_the_purges_of_kafka_streams_are_followed() {
     source.done(&format!("topics create {purged} t -c retention.ms=-1"));
     [purged, "t"].iter().for_each(|topic| source.fill(topic, 0..5));
     source.done(copy);
+    source.done("backup create b --no-schemas");
     source.fill(purged, 5..10);
     source.commit_directly("app", purged, 8);
     source.done(&format!("topics trim {purged} --offset 7 --execute"));
@@ -153,6 +176,7 @@ fn only_the_purges_of_kafka_streams_are_followed() {
     source.done(copy);
     assert_eq!([purged, "t"].map(|topic| destination.values(topic, 0)), [values(7..10), values(0..5)]);
     source.done("copy * * @TO --verify");
+    source.done("backup create b --no-schemas");
     let standby = source.spawn(&format!("{copy} --follow --sync-interval 1s"));
     source.done(&format!("topics trim {purged} --offset 8 --execute"));
     standby.wait(|| destination.values(purged, 0) == values(8..10));

@@ -137,3 +137,17 @@ fn a_backup_of_a_cluster_with_a_registry_needs_its_url_or_no_schemas() {
     source.done("backup create b --no-schemas");
     source.done("backup verify b");
 }
+
+#[test]
+fn a_principal_that_cannot_list_acls_notices_when_it_loses_a_name_that_it_has_saved() {
+    let (source, _destination) = sites([&AUTHORIZER, &[]]);
+    source.done("topics create t secret");
+    source.commit_directly("audit", "t", 0);
+    let (backup, copy) = ("backup create b --no-acls --no-schemas", "copy * * @TO --create-topics --state s");
+    [backup, copy].iter().for_each(|line| drop(source.done(line)));
+    source.done("acls add --deny User:ANONYMOUS --operation all --topic secret --group audit");
+    source.done("acls add --deny User:ANONYMOUS --operation describe --cluster --yes");
+    assert!(source.expect(4, backup, "may not describe all topics").err.contains("may not describe all groups"));
+    assert_eq!(source.json("backup list b")["topics"][1]["groups"], serde_json::json!(["audit"]));
+    source.expect(4, copy, "may not describe all topics");
+}

@@ -11,7 +11,7 @@ use crate::reporter::Reporter;
 use crate::table::Table;
 use logbus_model::SortRows as _;
 use logbus_ops::transactions::{self, ListFilter, TransactionList};
-use logbus_shortfall::Part;
+use logbus_shortfall::{Part, Shortfall};
 
 #[rustfmt::skip]
 const STATES: [&str; 8] = [
@@ -48,8 +48,14 @@ impl Args {
             pattern: self.pattern,
             ..ListFilter::default()
         };
-        let TransactionList { mut listed, silent } =
-            self.connect.run(|cluster| async move { transactions::list(&cluster, &filter).await })?;
+        let TransactionList { mut listed, silent } = self.connect.run(async |cluster| {
+            let list = transactions::list(&cluster, &filter).await?;
+            if transactions::hides_transactional_ids(&cluster).await? {
+                let fact = "the view is partial: this principal may not describe all transactional IDs";
+                reporter.note(Shortfall::new(Part::Transactions, fact, ""));
+            }
+            Ok::<_, CliError>(list)
+        })?;
         listed.sort_rows_by(|a, b| a.transactional_id.cmp(&b.transactional_id));
         let names = || listed.iter().map(|t| t.transactional_id.clone()).collect();
         reporter.show("transactions", &listed, names, |_, _| {

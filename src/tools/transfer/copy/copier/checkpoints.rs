@@ -81,6 +81,7 @@ impl Copier {
     async fn save(&mut self, in_flight_limits: BTreeMap<i32, i64>) -> Result<()> {
         self.flush().await?;
         let mut state = self.state.clone();
+        state.has_gap |= self.has_gap;
         // An interrupted recovery starts over, because the saved progress must match the saved end offsets.
         if self.recovery.is_none() {
             self.confirm_written().await?;

@@ -119,8 +119,11 @@ impl Copier {
     /// this was meant.
     fn report_diversion(&mut self, state: &mut Checkpoint) {
         let is_skipped = |earlier: &mut Diversion| {
-            !matches!(&self.job.route, Route::Topic(to) if *to == earlier.topic)
-                && earlier.filter.is_none_or(|filter| filter == self.filter_checksum())
+            let goes_elsewhere = match &self.job.route {
+                Route::Topic(to) => *to != earlier.topic,
+                Route::Header(_) => earlier.has_origins,
+            };
+            goes_elsewhere && earlier.filter.is_none_or(|filter| filter == self.filter_checksum())
         };
         if let Some(Diversion { topic, .. }) = state.diversion.take_if(is_skipped) {
             self.remarks.gaps.push(format!("it skips the records that an earlier run has sent to {topic}"));
@@ -334,6 +337,7 @@ impl Copier {
                     by_time.get(at).copied().filter(|found| *found >= 0).unwrap_or(extent.end).min(extent.end)
                 }
             };
+            self.has_gap |= saved.is_none() && next > extent.start;
             let end = self.written.get(&index).map(|written| written.offset);
             let map = self.keeps_partitions().then(|| match (&saved, self.state.maps.get(&index)) {
                 (None, _) => OffsetMap::resumed(0, end),

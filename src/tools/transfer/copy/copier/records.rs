@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use super::{Copier, Flow, Result, STOP_CHECK_INTERVAL};
-use crate::copy::route::has_other_origin;
+use crate::copy::route::origin;
 use crate::copy::state::Diversion;
 use crate::fetch::{Batch, batch_error};
 use crate::transfer::{QueueId, fingerprint, looks_framed};
@@ -189,9 +189,12 @@ impl Copier {
         self.note_sent(index, offset..offset + 1, bytes);
         if self.job.keeps_rest {
             *self.redriven.entry(topic.to_owned()).or_default() += 1;
-            if has_other_origin(&self.options.origin_headers, record, topic) {
+            let origin = origin(&self.options.origin_headers, record).map(|(_, origin)| origin);
+            if origin != Some(topic) {
                 let filter = (!self.job.filter.is_empty()).then(|| self.filter_checksum());
-                self.state.diversion = Some(Diversion { topic: topic.to_owned(), filter });
+                let earlier = self.state.diversion.take().filter(|earlier| earlier.topic == topic);
+                let has_origins = origin.is_some() || earlier.is_some_and(|earlier| earlier.has_origins);
+                self.state.diversion = Some(Diversion { topic: topic.to_owned(), filter, has_origins });
             }
         }
         if self.writer.is_full() {
