@@ -99,7 +99,7 @@ async fn deleted(pair: &TopicPair, copied: &Copied, destination: &Extents) -> Re
             Translated::Exact(new) => new < start,
             Translated::Unknown { next: Some((_, new)), .. } if new < start => true,
             Translated::Unknown { floor: Some(floor), .. } if floor >= start => false,
-            Translated::Unknown { .. } => first < extent.end && copied.search(index, &[first].into()).await?.is_empty(),
+            Translated::Unknown { .. } => first < extent.end && !copied.has_record(index, first).await?,
         };
         if is_deleted {
             reasons.push(format!(

@@ -27,7 +27,7 @@ use logbus_ops::{OpsError, Result};
 use logbus_wire::batch::Record;
 
 /// Number of records after a group's offset to search for. Compaction may have removed the first ones from the copy.
-const MAX_CANDIDATES: usize = 1_000;
+const MAX_CANDIDATES: i64 = 1_000;
 
 /// The result of translating group offsets.
 #[derive(Clone, Debug, Default, Serialize)]
@@ -121,11 +121,28 @@ impl Copied {
     /// # Errors
     /// Fails if a cluster does not respond.
     pub async fn search(&self, partition: i32, offsets: &BTreeSet<i64>) -> Result<BTreeMap<i64, i64>> {
+        self.search_among(partition, offsets, MAX_CANDIDATES).await
+    }
+
+    /// Returns whether the destination has the first record at or after an offset.
+    ///
+    /// # Errors
+    /// Fails if a cluster does not respond.
+    pub async fn has_record(&self, partition: i32, offset: i64) -> Result<bool> {
+        Ok(!self.search_among(partition, &[offset].into(), 1).await?.is_empty())
+    }
+
+    async fn search_among(
+        &self,
+        partition: i32,
+        offsets: &BTreeSet<i64>,
+        candidates: i64,
+    ) -> Result<BTreeMap<i64, i64>> {
         let (job, to, mut found) = (&*self.job, self.destination()?, BTreeMap::new());
         let Some(&copied_to) = self.next.get(&partition).filter(|_| !offsets.is_empty()) else { return Ok(found) };
         let with_time = !preflight::replaces_timestamps(&readable_configs(&job.destination, to).await?);
         let (from, to) = ((job.from.clone(), partition), (to.to_owned(), partition));
-        let pair = Pair { job, from, to, with_time, ignores_ids: self.rewrites_ids };
+        let pair = Pair { job, from, to, with_time, ignores_ids: self.rewrites_ids, candidates };
         let mut by_known_point: BTreeMap<Option<(i64, i64)>, BTreeSet<i64>> = BTreeMap::new();
         for &offset in offsets {
             let point =
@@ -288,6 +305,8 @@ struct Pair<'a> {
     /// Whether the copy kept its timestamps.
     with_time: bool,
     ignores_ids: bool,
+    /// Number of records from an offset on, of which the first that is found counts.
+    candidates: i64,
 }
 
 impl Pair<'_> {
@@ -358,7 +377,7 @@ impl Pair<'_> {
             while pending.next_if(|&&offset| offset <= record.offset.0).is_some() {
                 landmarks.push((count, Landmark::new(self.fingerprint(record), record.timestamp)));
             }
-            for (_, landmark) in landmarks.iter_mut().rev().take_while(|(at, _)| count - *at < MAX_CANDIDATES as i64) {
+            for (_, landmark) in landmarks.iter_mut().rev().take_while(|(at, _)| count - *at < self.candidates) {
                 landmark.all.insert(self.fingerprint(record));
                 landmark.min_timestamp = landmark.min_timestamp.min(record.timestamp);
             }

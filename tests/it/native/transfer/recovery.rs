@@ -88,6 +88,27 @@ fn a_fail_back_keeps_a_topic_whose_copy_has_deleted_records() {
 }
 
 #[test]
+fn a_copy_without_an_offset_map_notices_deleted_records_too() {
+    let (source, destination) = sites([&[], &[]]);
+    source.done("topics create t");
+    source.fill("t", 0..10);
+    let copy = "copy t t @TO --group progress --create-topics --translate-offsets";
+    source.done(copy);
+    destination.done("topics trim t --offset 5 --execute");
+    source.expect(4, copy, "t-0 has deleted the copied records");
+}
+
+#[test]
+fn a_recovery_without_registries_refuses_records_with_schema_ids() {
+    let (source, destination) = with_stopped_standby();
+    destination.done("failover --execute");
+    source.produce("t", "\0\0\0\0\u{1}framed\n");
+    source.expect(1, &format!("{RECOVER} --execute"), "have schema IDs");
+    assert_eq!(destination.values("t", 0), values(0..10));
+    source.done(&format!("{RECOVER} --execute --no-schemas"));
+}
+
+#[test]
 fn a_fail_back_keeps_a_topic_whose_copy_once_had_a_gap() {
     let (source, destination) = with_stopped_standby();
     destination.done("failover --execute");

@@ -108,8 +108,9 @@ def report_stale(c: Check) -> None:
     if c.limited:
         c.equal(deleted, set(), "deletions")
     else:
-        c.holds({"app-flights", "other-ledger"} <= deleted, f"the idle topics to be deleted, got {deleted}")
-        c.equal(deleted & {"app-shared", "app-orders", "app-live", "other-live"}, set(), "deletions of used resources")
+        # The other idle topics have a group that may have read them, so the script has them as comments.
+        c.equal(deleted, set() if c.down else {"other-solo"}, "deletions")
+        c.matches(script.read_text(), "(?m)^#.*app-flights", "(?m)^#.*other-ledger")
 
 
 @row("report capacity")
@@ -162,7 +163,8 @@ def top_in_a_terminal(c: Check) -> None:
     tmux("new-session", "-d", "-x", "140", "-y", "40", top)
     c.cleanup.callback(tmux, "kill-server")
     lag = f"{sum(billing_lags(c)):,}"
-    press("", rf"app-billing +Empty +0 +{lag} ")
+    # The columns of the groups differ once one of them has a problem.
+    press("", rf"app-billing +(Empty +0 +)?{lag} ")
     press("2", rf"app-flights +3 +3 +{len(c.world.flights):,} .*{'3 under-replicated' if c.down else 'ok'}")
     press("5", *(node.address for node in c.cluster.running_nodes()))
     press("4 / billing Enter Enter", *(rf"app-flights +{n} .* {lag:,} " for n, lag in enumerate(billing_lags(c))))

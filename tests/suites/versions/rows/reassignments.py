@@ -124,15 +124,19 @@ def demote(c: Check) -> None:
     c.world.remove_scratch()
     topic = c.new_topic(replicas=[3, 1])
     before = c.oracle.replicas(topic)
-    c.run("brokers demote 3 --execute")
+    c.matches(c.run("brokers demote 3 --execute", exit=4).err, "left out.*other-solo-0")
     c.eventually(lambda: c.oracle.topics()[topic][0].leader, 1, "leader")
     c.run("undo last --execute")
     c.eventually(lambda: (c.oracle.replicas(topic), c.oracle.topics()[topic][0].leader), (before, 3))
 
 
-@row("brokers demote", "partitions reassign resume")
-def preview_without_work(c: Check) -> None:
+@row("brokers demote")
+def demote_unknown_broker(c: Check) -> None:
     c.matches(c.run("brokers demote 99", cluster_acl=True, exit=1).err, "broker 99")
+
+
+@row("partitions reassign resume")
+def resume_without_a_plan(c: Check) -> None:
     c.matches(c.run("partitions reassign resume --dry-run", cluster_acl=True).text, "No reassignment")
 
 

@@ -67,7 +67,9 @@ impl Copier {
             None => None,
         };
         let batch = rewritten.as_ref().unwrap_or(batch);
-        self.check_framing(batch).map_err(invalid)?;
+        if self.has_stranded_schemas(batch).map_err(invalid)? {
+            self.report_stranded_schemas()?;
+        }
         if self.writer.is_full() {
             self.make_room().await?;
         }
@@ -99,19 +101,26 @@ impl Copier {
         Ok(None)
     }
 
-    /// Warns once if the records seem to have schemas that stay behind.
-    fn check_framing(&mut self, batch: &Batch) -> Result<(), BatchError> {
+    /// Returns whether the records seem to have schemas that stay behind, unless that was reported.
+    fn has_stranded_schemas(&mut self, batch: &Batch) -> Result<bool, BatchError> {
         if !self.options.warns_about_schemas || !self.framing_sample.takes(batch) {
-            return Ok(());
+            return Ok(false);
         }
-        if batch.records(&mut Vec::new())?.flatten().any(|record| looks_framed(&record)) {
-            self.options.warns_about_schemas = false;
-            self.warn(format!(
-                "the records of {} have schema IDs, which may mean other schemas in the destination; pass \
-                 --schema-registry and --to-schema-registry, or --no-schemas if both clusters use one registry",
-                self.job.from
-            ));
+        Ok(batch.records(&mut Vec::new())?.flatten().any(|record| looks_framed(&record)))
+    }
+
+    /// Warns, or fails after a failover, when both registries have given out the same IDs.
+    fn report_stranded_schemas(&mut self) -> Result<()> {
+        let fact = format!(
+            "the records of {} have schema IDs, which may mean other schemas in the destination",
+            self.job.from
+        );
+        let hint = "pass --schema-registry and --to-schema-registry, or --no-schemas if both clusters use one registry";
+        if self.options.has_failed_over {
+            return Err(logbus_ops::OpsError::blocked(fact, hint).into());
         }
+        self.options.warns_about_schemas = false;
+        self.warn(format!("{fact}; {hint}"));
         Ok(())
     }
 
