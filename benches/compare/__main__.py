@@ -22,6 +22,7 @@ BENCHMARKS = {
     "growth": ("scenarios.growth", "The effect of ten times the partitions, groups, connections or bytes"),
     "lag": ("scenarios.lag", "`lag` and `health`, beside `kafka-consumer-groups --describe`"),
     "large-cluster": ("scenarios.large_cluster", "`health` and `brokers rebalance` with 1,000 mock brokers"),
+    "partitions": ("scenarios.partitions", "Three nodes with 100,000 replicated partitions: queries, stops and restarts"),
     "recovery": ("scenarios.recovery", "Two logbus binaries: the time until all partitions are writable after a crash"),
     "schemas": ("scenarios.schemas", "Avro decoding, key search and loading a registry"),
     "sql": ("scenarios.sql", "The speed and memory of `logbus sql`"),

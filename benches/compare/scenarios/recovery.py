@@ -9,26 +9,24 @@ and the binaries take turns. Nothing else should run meanwhile.
 """
 
 import argparse
-import contextlib
 import os
 import signal
 import statistics
-import struct
 import time
 from collections import defaultdict
 from concurrent.futures import ThreadPoolExecutor
+from itertools import repeat
 from pathlib import Path
 
 from benches.compare.support import brokers, paired
 from benches.compare.support.progress import say
-from benches.compare.support.wide_cluster import PRODUCE, record_batch
+from benches.compare.support.wide_cluster import produce_to
 from tests.harness import LogbusCluster, create_topic, wait_until, wire
 
 TOPIC = "crashed"
 LEADERS, WRITABLE = "all have a leader, s", "all are writable, s"
 # A real crash invalidates this checkpoint, because the machine then has a new boot ID.
 UNSYNCED_CHECKPOINT = "logbus-written-offset-checkpoint"
-PRODUCE_TIMEOUT_MS = 30_000
 POLL_SECONDS = 0.2
 MAX_WAIT_SECONDS = 900
 
@@ -39,20 +37,6 @@ def partition_states(cluster: LogbusCluster) -> dict[int, wire.PartitionState]:
         return cluster.metadata(topics=[TOPIC]).topics.get(TOPIC, {})
     except OSError:
         return {}
-
-
-def produce(address: str, partitions: list[int]) -> dict[int, int]:
-    """Sends a record to each partition in one request, and returns the offsets of those that were acknowledged."""
-    batch = record_batch()
-    request = struct.pack(">hhii", -1, -1, PRODUCE_TIMEOUT_MS, 1) + wire.string(TOPIC)
-    request += struct.pack(">i", len(partitions))
-    request += b"".join(struct.pack(">ii", index, len(batch)) + batch for index in partitions)
-    with contextlib.suppress(OSError), wire.connect(address) as connection:
-        response = wire.Response(wire.exchange(connection, PRODUCE, 3, request))
-        _topics, _name = response.int32(), response.string()
-        results = response.array(lambda: struct.unpack(">ihqq", response.take(22)))
-        return {index: offset for index, error, offset, _append_time in results if error == 0}
-    return {}
 
 
 def write_to_all(cluster: LogbusCluster, partitions: int, min_offset: int) -> paired.Readings:
@@ -75,7 +59,7 @@ def write_to_all(cluster: LogbusCluster, partitions: int, min_offset: int) -> pa
             if states[index].leader >= 0 and len(states[index].isr) >= 2:
                 by_leader[cluster.nodes[states[index].leader].address].append(index)
         with ThreadPoolExecutor(len(cluster.brokers)) as pool:
-            for offsets in pool.map(produce, by_leader.keys(), by_leader.values()):
+            for offsets in pool.map(produce_to, by_leader.keys(), repeat(TOPIC), by_leader.values()):
                 if emptied := [index for index, offset in offsets.items() if offset < min_offset]:
                     raise SystemExit(f"{TOPIC}-{emptied[0]} lost its record in the crash")
                 unwritten.difference_update(offsets)

@@ -6,7 +6,7 @@ import struct
 import threading
 import time
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 
 from benches.compare.support import brokers
 from benches.compare.support.progress import say
@@ -81,6 +81,19 @@ def produce(sock: socket.socket, topics: list[str]) -> None:
         response = wire.exchange(sock, PRODUCE, 3, head + partitions)
         if error := struct.unpack_from(">h", response, 4 + len(wire.string(topic)) + 8)[0]:
             raise RuntimeError(f"producing to {topic} failed with error code {error}")
+
+
+def produce_to(address: str, topic: str, partitions: list[int]) -> dict[int, int]:
+    """Sends a record to each partition with acks=all, and returns the offsets of those that were acknowledged."""
+    batch = record_batch()
+    request = struct.pack(">hhii", -1, -1, 30_000, 1) + wire.string(topic) + struct.pack(">i", len(partitions))
+    request += b"".join(struct.pack(">ii", index, len(batch)) + batch for index in partitions)
+    with suppress(OSError), wire.connect(address) as connection:
+        response = wire.Response(wire.exchange(connection, PRODUCE, 3, request))
+        _topics, _name = response.int32(), response.string()
+        results = response.array(lambda: struct.unpack(">ihqq", response.take(22)))
+        return {index: offset for index, error, offset, _append_time in results if error == 0}
+    return {}
 
 
 class Traffic:
