@@ -8,6 +8,7 @@
 //! are rarer ([`quiet_scan_interval_ms`]).
 
 use std::collections::HashMap;
+use std::ops::RangeInclusive;
 use std::sync::Arc;
 
 use foldhash::fast::RandomState;
@@ -29,6 +30,8 @@ pub const fn full_scan_interval_ms(lag_max_ms: i64, fetch_wait_ms: i64) -> i64 {
 
 /// Maximum interval between full scans while the metadata is unchanged.
 const MAX_QUIET_SCAN_INTERVAL_MS: i64 = 4000;
+/// A large session is scanned less often, down to the quiet interval, so that scans leave time for other work.
+const MAX_SCANNED_PER_MS: i64 = 20;
 /// Time after a metadata change from which the metadata counts as unchanged.
 const QUIET_AFTER_MS: i64 = 10_000;
 
@@ -293,7 +296,8 @@ impl<A: Default> FetchSessions<A> {
         now: TimestampMs,
     ) -> Result<Plan, ErrorCode> {
         let is_quiet = now - self.metadata_changed_at > QUIET_AFTER_MS;
-        let full_scan_ms = if is_quiet { self.quiet_scan_ms } else { self.full_scan_ms };
+        let shortest_scan_ms = if is_quiet { self.quiet_scan_ms } else { self.full_scan_ms };
+        let scan_ms = shortest_scan_ms..=self.quiet_scan_ms.max(shortest_scan_ms);
         if request.epoch <= 0 {
             // Epoch 0 or -1 closes the given session, if it exists.
             self.sessions.remove(&request.id);
@@ -313,7 +317,7 @@ impl<A: Default> FetchSessions<A> {
             }
             let mut session = Session::new(request, now);
             session.update(request);
-            let plan = session.plan(is_watched, now, full_scan_ms);
+            let plan = session.plan(is_watched, now, &scan_ms);
             self.sessions.insert(fresh_id, session);
             return Ok((FetchMode::Full(fresh_id), plan));
         }
@@ -329,7 +333,7 @@ impl<A: Default> FetchSessions<A> {
         session.epoch = if session.epoch == i32::MAX { 1 } else { session.epoch + 1 };
         session.last_used = now;
         session.update(request);
-        Ok((FetchMode::Incremental(request.id), session.plan(is_watched, now, full_scan_ms)))
+        Ok((FetchMode::Incremental(request.id), session.plan(is_watched, now, &scan_ms)))
     }
 
     /// Returns the partitions for slots that changed while a fetch was waiting.
@@ -496,7 +500,8 @@ impl<A: Default> Session<A> {
         }
     }
 
-    fn plan(&mut self, is_watched: bool, now: TimestampMs, full_scan_ms: i64) -> Vec<Planned> {
+    fn plan(&mut self, is_watched: bool, now: TimestampMs, scan_ms: &RangeInclusive<i64>) -> Vec<Planned> {
+        let full_scan_ms = (self.slots.len() as i64 / MAX_SCANNED_PER_MS).clamp(*scan_ms.start(), *scan_ms.end());
         let is_watched = is_watched || self.privileged;
         let is_due = |last: TimestampMs| now - last >= full_scan_ms || now < last;
         let is_full_scan = !is_watched || self.last_full_scan.is_none_or(is_due);

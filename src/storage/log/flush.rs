@@ -1,6 +1,7 @@
 //! Durability: flushes, checkpoints and clean shutdown.
 
 use std::fs::File;
+use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -10,6 +11,7 @@ use super::handle::Log;
 use super::markers::Marker;
 use super::open_files::OPEN_FILES;
 use super::retention::RetiredFiles;
+use super::segment::Segment;
 use super::unsynced::Version;
 use logbus_model::{Offset, TimestampMs};
 
@@ -50,6 +52,16 @@ impl FlushTicket {
     }
 }
 
+/// The unsynced changes of a log, which a sync of its whole file system can make durable.
+#[doc(hidden)]
+#[derive(Debug)]
+pub struct UnsyncedChanges {
+    /// It has no files to sync.
+    ticket: FlushTicket,
+    /// The log's directory may be a link to another file system.
+    device: u64,
+}
+
 /// A sync of a log's directory that can run without the log's lock.
 #[doc(hidden)]
 #[derive(Debug)]
@@ -82,34 +94,43 @@ impl Log {
         self.unsynced_files().map(Some)
     }
 
-    fn unsynced_files(&self) -> Result<FlushTicket, LogError> {
-        let (mut files, mut indexes) = (Vec::new(), Vec::new());
-        // A segment that ends at the recovery point may have been sealed since the last sync.
-        for i in self.segment_index(self.recovery_point + -1)..self.segments.len() {
-            let segment = &self.segments[i];
-            if segment.size == 0 {
-                continue;
-            }
-            if self.recovery_point < self.segment_end(i) {
-                files.push((segment.file()?, segment.path(FileKind::Log)));
-                if segment.has_aborted {
-                    files.push(open_for_sync(segment.path(FileKind::TxnIndex))?);
-                }
-            }
-            // Recovery trusts the indexes below the recovery point.
-            if let Some(version) = segment.indexes.unsynced() {
-                files.push(open_for_sync(segment.path(FileKind::OffsetIndex))?);
-                files.push(open_for_sync(segment.path(FileKind::TimeIndex))?);
-                indexes.push((segment.base, version));
-            }
-        }
+    /// Returns a ticket for all unsynced changes, without their files.
+    fn unsynced_changes(&self) -> FlushTicket {
+        // Recovery trusts the indexes below the recovery point.
+        let indexes =
+            self.unsynced_segments().filter_map(|(_, segment)| Some((segment.base, segment.indexes.unsynced()?)));
         // Recovery after a system crash does not read the epochs of durable batches.
         let epochs = self.epochs.file.unsynced();
-        if epochs.is_some() {
-            files.push(open_for_sync(self.epochs.path())?);
-        }
         let dir = (epochs.is_some() || self.has_unsynced_entries()).then(|| self.directory_sync());
-        Ok(FlushTicket { files, dir, indexes, epochs, up_to: self.end, truncations: self.truncations })
+        let (up_to, truncations) = (self.end, self.truncations);
+        FlushTicket { files: Vec::new(), dir, indexes: indexes.collect(), epochs, up_to, truncations }
+    }
+
+    /// Returns the segments that may have unsynced changes, each with its index.
+    fn unsynced_segments(&self) -> impl Iterator<Item = (usize, &Segment)> {
+        // A segment that ends at the recovery point may have been sealed since the last sync.
+        let first = self.segment_index(self.recovery_point + -1);
+        self.segments.iter().enumerate().skip(first).filter(|(_, segment)| segment.size > 0)
+    }
+
+    fn unsynced_files(&self) -> Result<FlushTicket, LogError> {
+        let mut ticket = self.unsynced_changes();
+        for (i, segment) in self.unsynced_segments() {
+            if self.recovery_point < self.segment_end(i) {
+                ticket.files.push((segment.file()?, segment.path(FileKind::Log)));
+                if segment.has_aborted {
+                    ticket.files.push(open_for_sync(segment.path(FileKind::TxnIndex))?);
+                }
+            }
+            if segment.indexes.unsynced().is_some() {
+                ticket.files.push(open_for_sync(segment.path(FileKind::OffsetIndex))?);
+                ticket.files.push(open_for_sync(segment.path(FileKind::TimeIndex))?);
+            }
+        }
+        if ticket.epochs.is_some() {
+            ticket.files.push(open_for_sync(self.epochs.path())?);
+        }
+        Ok(ticket)
     }
 
     /// Returns whether a power cut could bring back a deleted segment, or lose a new one.
@@ -254,18 +275,51 @@ impl Log {
         Ok(())
     }
 
-    /// Closes the log for a clean shutdown, with indexes, snapshot and data on disk. The directory can then be marked
-    /// clean.
-    ///
-    /// # Errors
-    /// [`LogError`] if any write fails. The directory must not be marked clean in that case.
-    pub fn close_clean(&mut self, now: TimestampMs) -> Result<Offset, LogError> {
+    fn write_for_close(&mut self) -> Result<(), LogError> {
         self.check_fence()?;
         self.write_pending_indexes()?;
         self.active_mut().seal()?;
         self.take_snapshot(self.end)?;
         self.unlinked = None;
         (self.written_offset, self.uncheckpointed) = (self.end, 0);
+        Ok(())
+    }
+
+    /// Writes what [`Log::close_clean`] would, without syncing it. Returns `None` if the log needs no sync.
+    ///
+    /// # Errors
+    /// [`LogError`] if any write fails.
+    #[doc(hidden)]
+    pub fn prepare_close(&mut self) -> Result<Option<UnsyncedChanges>, LogError> {
+        self.write_for_close()?;
+        let ticket = self.unsynced_changes();
+        if self.recovery_point >= self.end && ticket.indexes.is_empty() && ticket.dir.is_none() {
+            return Ok(None);
+        }
+        Ok(Some(UnsyncedChanges { ticket, device: self.dir.metadata().at("stat", &self.dir)?.dev() }))
+    }
+
+    /// Records that the file system of `device` was synced after [`Log::prepare_close`].
+    ///
+    /// # Errors
+    /// [`LogError::Fenced`] if the log was fenced in the meantime.
+    #[doc(hidden)]
+    pub fn file_system_synced(
+        &mut self,
+        changes: &UnsyncedChanges,
+        device: u64,
+        now: TimestampMs,
+    ) -> Result<(), LogError> {
+        if changes.device == device { self.flushed(&changes.ticket, Ok(()), now) } else { Ok(()) }
+    }
+
+    /// Closes the log for a clean shutdown, with indexes, snapshot and data on disk. The directory can then be marked
+    /// clean.
+    ///
+    /// # Errors
+    /// [`LogError`] if any write fails. The directory must not be marked clean in that case.
+    pub fn close_clean(&mut self, now: TimestampMs) -> Result<Offset, LogError> {
+        self.write_for_close()?;
         // The indexes may be unsynced although the records are not.
         let ticket = self.unsynced_files();
         let ticket = self.fence_on_error(ticket)?;

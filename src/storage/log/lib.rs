@@ -65,9 +65,9 @@ pub use compaction::{Compactable, Compacted, Compaction, CompactionRules, KeyOff
 pub use config::LogConfig;
 pub use dir::{FoundLog, scan_log_dir};
 pub use error::{AppendError, LogError, ReadError};
-#[doc(hidden)]
-pub use flush::DirectorySync;
 pub use flush::FlushTicket;
+#[doc(hidden)]
+pub use flush::{DirectorySync, UnsyncedChanges};
 pub use handle::Log;
 pub use index::{OffsetEntry, TimeEntry};
 #[doc(hidden)]

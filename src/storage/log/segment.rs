@@ -33,6 +33,13 @@ pub(crate) struct MaxTimestamp {
     pub offset: Offset,
 }
 
+/// The first record with the largest timestamp of a batch. Both offsets are relative to the segment.
+#[derive(Clone, Copy, Debug)]
+struct MaxRecord {
+    batch_last: u32,
+    record: u32,
+}
+
 /// Number of recent batches whose positions are kept in memory, so that tail reads need no disk access for the lookup.
 const RECENT_BATCHES: usize = 64;
 
@@ -79,6 +86,8 @@ pub(crate) struct Segment {
     preallocated_until: u64,
     first_timestamp: OnceLock<TimestampMs>,
     sealed_max: OnceLock<MaxTimestamp>,
+    /// Saves reading the batch with the largest timestamp, which tools request for every partition.
+    max_record: Mutex<Option<MaxRecord>>,
     bad_max_timestamp: OnceLock<bool>,
     active: Option<Box<ActiveState>>,
     /// The most recently used part of the offset index, for a sealed segment that is being read.
@@ -104,6 +113,7 @@ impl Segment {
             preallocated_until: 0,
             first_timestamp: OnceLock::new(),
             sealed_max: OnceLock::new(),
+            max_record: Mutex::default(),
             bad_max_timestamp: OnceLock::new(),
             active: None,
             window: Mutex::default(),
@@ -270,6 +280,8 @@ impl Segment {
         let Some(active) = self.active.as_deref_mut() else { return };
         if entry.max_timestamp > active.max.timestamp {
             active.max = MaxTimestamp { timestamp: entry.max_timestamp, offset: entry.last_offset };
+            let is_one_record = base == last && entry.header.is_some_and(|h| h.record_count == 1 && !h.is_control());
+            *self.max_record.get_mut() = is_one_record.then_some(MaxRecord { batch_last: last, record: last });
         }
         let position = entry.position as u32;
         if active.bytes_since_entry > u64::from(interval) {

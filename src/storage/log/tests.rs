@@ -1,6 +1,7 @@
 //! Tests of the log's guarantees, on real files.
 
 mod append_read;
+mod closing;
 mod corruption;
 mod emptied;
 mod java;

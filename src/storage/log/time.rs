@@ -62,9 +62,14 @@ impl Log {
             }
         }
         let Some((segment, max)) = best else { return Ok(None) };
+        let found = |offset| TimestampOffset { timestamp: max.timestamp, offset, epoch: self.epoch_at(offset) };
+        if let Some(offset) = segment.known_max_record(max) {
+            return Ok(Some(found(offset)));
+        }
         let Some(entry) = segment.entry_of(max.offset)? else { return Ok(None) };
-        let found = find_record(segment, &entry, |timestamp, _| timestamp == max.timestamp)?;
-        Ok(found.map(|(timestamp, offset)| TimestampOffset { timestamp, offset, epoch: self.epoch_at(offset) }))
+        let record = find_record(segment, &entry, |timestamp, _| timestamp == max.timestamp)?;
+        record.inspect(|(_, offset)| segment.remember_max_record(max, *offset));
+        Ok(record.map(|(_, offset)| found(offset)))
     }
 }
 

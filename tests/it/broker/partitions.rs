@@ -6,7 +6,7 @@ use logbus::client::{
     ClientConfig, Cluster, Consumer, ConsumerConfig, Producer, ProducerConfig, ProducerRecord, StartAt, Topics,
 };
 
-use crate::support::harness::{Broker, logbus, test_timeout};
+use crate::support::harness::{Broker, logbus, test_timeout, wait_until};
 
 fn runtime() -> tokio::runtime::Runtime {
     tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap()
@@ -161,4 +161,40 @@ fn long_log_is_checkpointed_during_writes_and_survives_a_kill() {
     assert!(broker.terminate().success());
     let recovery_points = std::fs::read_to_string(broker.data().join("recovery-point-offset-checkpoint")).unwrap();
     assert!(recovery_points.contains(&format!("long 0 {records}")), "{recovery_points}");
+}
+
+/// Returns the offsets that a checkpoint file has for a topic.
+fn checkpointed(broker: &Broker, file: &str, topic: &str) -> Vec<i64> {
+    let text = std::fs::read_to_string(broker.data().join(file)).unwrap_or_default();
+    let lines = text.lines().filter(|line| line.starts_with(&format!("{topic} ")));
+    lines.map(|line| line.rsplit(' ').next().unwrap().parse().unwrap()).collect()
+}
+
+#[test]
+fn a_clean_shutdown_syncs_hundreds_of_logs() {
+    let mut broker = Broker::start();
+    run(&broker, &["topics", "create", "wide", "-p", "250"]);
+    runtime().block_on(async {
+        let mut producer = Producer::new(cluster(&broker), ProducerConfig::default());
+        for partition in (0..250).map(Some) {
+            let record = ProducerRecord { topic: "wide", partition, value: Some(b"x"), ..ProducerRecord::default() };
+            producer.send(&record).await.unwrap();
+        }
+        producer.flush().await.unwrap();
+    });
+    assert!(broker.terminate().success());
+    assert_eq!(checkpointed(&broker, "recovery-point-offset-checkpoint", "wide"), [1; 250]);
+    assert!(broker.data().join(".kafka_cleanshutdown").exists());
+    broker.restart();
+    assert_eq!(runtime().block_on(count(&broker, "wide", 249)), 1);
+}
+
+#[test]
+fn a_partition_that_has_been_quiet_is_checkpointed_again() {
+    let broker = Broker::with(&["replica.high.watermark.checkpoint.interval.ms=500"]);
+    run(&broker, &["topics", "create", "quiet", "-p", "1"]);
+    for end in 1..=2 {
+        runtime().block_on(produce(&broker, "quiet", 0, 1, 10));
+        assert!(wait_until(|| checkpointed(&broker, "replication-offset-checkpoint", "quiet") == [end]));
+    }
 }

@@ -51,6 +51,21 @@ pub fn write_back(file: &File, position: u64, len: u64) -> io::Result<()> {
     if result == 0 { Ok(()) } else { Err(io::Error::last_os_error()) }
 }
 
+/// Syncs the whole file system of `file`. It fails if any write to it has failed since `file` was opened.
+///
+/// # Errors
+/// Also fails where the call could hide an error: before Linux 5.17, and on file systems other than ext4 and XFS.
+pub fn sync_file_system(file: &File) -> io::Result<()> {
+    const EXT4_AND_XFS: [rustix::fs::FsWord; 2] = [0xEF53, 0x5846_5342];
+    let system = rustix::system::uname();
+    let release = system.release().to_string_lossy();
+    let version = Vec::from_iter(release.split(['.', '-']).take(2).map_while(|number| number.parse::<u32>().ok()));
+    if version[..] < [5, 17][..] || !EXT4_AND_XFS.contains(&rustix::fs::fstatfs(file)?.f_type) {
+        return Err(io::ErrorKind::Unsupported.into());
+    }
+    Ok(rustix::fs::syncfs(file)?)
+}
+
 /// Returns the boot ID, device and mount of a directory, which must be unchanged for its unsynced data to survive.
 /// `None` if they are unavailable.
 pub fn page_cache_identity(dir: &Path) -> Option<String> {

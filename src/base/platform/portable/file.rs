@@ -35,6 +35,11 @@ pub fn write_back(_file: &File, _position: u64, _len: u64) -> io::Result<()> {
     Err(super::unsupported())
 }
 
+/// Fails, so that the caller syncs each file.
+pub fn sync_file_system(_file: &File) -> io::Result<()> {
+    Err(super::unsupported())
+}
+
 /// Returns `None`, because nothing shows whether a file system was mounted again.
 pub fn page_cache_identity(_dir: &Path) -> Option<String> {
     None

@@ -1,25 +1,29 @@
 //! Background log maintenance: retention, flushing, checkpoints and full disks. It runs on a dedicated thread, because
 //! every step may block on disk I/O.
 
-use std::collections::{HashMap, HashSet};
+mod shutdown;
+
+use std::collections::HashMap;
 use std::path::Path;
 use std::sync::Arc;
 use std::thread::ScopedJoinHandle;
 use std::time::{Duration, Instant};
 
 use tokio::runtime::Handle;
-use tracing::{error, info, warn};
+use tracing::{info, warn};
 
+pub use self::shutdown::close;
+#[cfg(test)]
+pub(super) use self::shutdown::close_logs;
 use super::broker::Broker;
 use super::disk_usage::enforce_disk_usage_limit;
-use super::moves::mover::Mover;
 use super::offset_checkpoints::CheckpointFile;
 use super::page_cache::MIN_REPORT_BYTES;
 use super::partition::Partition;
 use super::pending_maintenance::PartitionKey;
 use super::replicas::{Replicas, log_start_line};
 use super::set_aside::apply_orders;
-use logbus_log::files::{Space, keep_reserve, spend_reserve, write_clean_shutdown};
+use logbus_log::files::{Space, keep_reserve, spend_reserve};
 use logbus_log::{Log, LogError};
 use logbus_model::{Offset, TimestampMs};
 
@@ -119,6 +123,8 @@ fn recovery_threads(broker: &Broker) -> usize {
 struct Housekeeper<'a> {
     broker: &'a Broker,
     active: ActivePartitions,
+    /// Those among them that have changed in the last seconds. The frequent tasks visit only these.
+    changing: HashMap<PartitionKey, Arc<Partition>>,
     next_round: Instant,
     next_written_checkpoint: Instant,
     retention: Schedule,
@@ -143,6 +149,7 @@ impl<'a> Housekeeper<'a> {
         Housekeeper {
             broker,
             active: ActivePartitions::new(),
+            changing: HashMap::new(),
             next_round: Instant::now(),
             next_written_checkpoint: Instant::now(),
             retention: Schedule::from_ms(config.log_retention_check_interval_ms(), initial),
@@ -173,8 +180,8 @@ impl<'a> Housekeeper<'a> {
         self.next_round = Instant::now() + TICK;
         let broker = self.broker;
         if self.flush.is_due() {
-            self.for_each_active(|partition| flush_if_due(partition, now));
-            self.for_each_active(|partition| partition.notify_appended(MIN_REPORT_BYTES));
+            self.for_each_changing(|partition| flush_if_due(partition, now));
+            self.for_each_changing(|partition| partition.notify_appended(MIN_REPORT_BYTES));
         }
         if self.retention.is_due() {
             for_each_open(broker, |partition| retain(partition, now));
@@ -190,16 +197,16 @@ impl<'a> Housekeeper<'a> {
         }
         if self.recovery_points.is_due() {
             self.sync_oldest(now);
-            self.update_all_checkpoints();
+            self.settle_changing();
             write_checkpoints(&broker.replicas, CheckpointFile::RecoveryPoints);
             write_checkpoints(&broker.replicas, CheckpointFile::Written);
         }
         if self.high_watermarks.is_due() {
-            self.update_all_checkpoints();
+            self.settle_changing();
             write_checkpoints(&broker.replicas, CheckpointFile::HighWatermarks);
         }
         if self.log_starts.is_due() {
-            self.update_all_checkpoints();
+            self.settle_changing();
             write_checkpoints(&broker.replicas, CheckpointFile::LogStarts);
             write_checkpoints(&broker.replicas, CheckpointFile::Compacted);
         }
@@ -225,6 +232,7 @@ impl<'a> Housekeeper<'a> {
         let due = replicas.maintenance().take();
         for key in due.stirred {
             if let Ok(partition) = replicas.by_id(key.0, key.1) {
+                self.changing.insert(key, Arc::clone(&partition));
                 self.active.insert(key, (partition, None));
             }
         }
@@ -289,20 +297,28 @@ impl<'a> Housekeeper<'a> {
             run_task(self.broker, partition, &|partition: &Arc<Partition>| {
                 partition.sync(now, Log::prepare_checkpoint)
             });
+            update_checkpoints(&self.broker.replicas, partition);
         }
     }
 
-    fn for_each_active(&self, task: impl Fn(&Arc<Partition>) -> Result<(), LogError>) {
-        for (partition, _) in self.active.values() {
+    fn for_each_changing(&self, task: impl Fn(&Arc<Partition>) -> Result<(), LogError>) {
+        for partition in self.changing.values() {
             run_task(self.broker, partition, &task);
         }
     }
 
-    /// Updates the checkpoint entries of all active partitions.
-    fn update_all_checkpoints(&self) {
-        for (partition, _) in self.active.values() {
-            update_checkpoints(&self.broker.replicas, partition);
-        }
+    /// Updates the checkpoint entries of the partitions that have changed, and forgets those that will report their next
+    /// change.
+    fn settle_changing(&mut self) {
+        let replicas = &self.broker.replicas;
+        self.changing.retain(|_, partition| {
+            // In this order, no change can fall between the two.
+            let is_settled = partition.is_offline() || partition.settle();
+            update_checkpoints(replicas, partition);
+            !is_settled
+        });
+        // Iterating takes as long as the map was at its largest.
+        self.changing.shrink_to(2 * self.changing.len());
     }
 
     /// Stops tracking partitions that have become idle, once their checkpoint entries are final.
@@ -397,86 +413,6 @@ pub(super) fn update_checkpoints(replicas: &Replicas, partition: &Partition) {
 fn write_checkpoints(replicas: &Replicas, file: CheckpointFile) {
     for dir in replicas.dirs().iter() {
         replicas.write_checkpoint(dir, file);
-    }
-}
-
-/// Closes all logs and writes the clean shutdown markers, so that the next start skips recovery. A directory gets no
-/// marker if some of its logs have not been recovered since the last unclean shutdown. Shutdown does not wait for their
-/// recovery.
-pub fn close(broker: &Broker) {
-    if broker.replicas.dirs().iter().any(|dir| dir.disk_space().is_full()) {
-        spend_reserve(&broker.config.metadata_log_dir());
-    }
-    let epoch = broker.metadata.peek().broker(broker.id).map_or(-1, |registration| registration.epoch);
-    create_missing_directories(broker);
-    close_logs(&broker.mover, epoch);
-}
-
-/// Gives a directory to each empty replica that the metadata relies on, if there are several log directories. An operator
-/// who retires a disk moves its directories to another one, and a replica that is not among them counts as lost.
-fn create_missing_directories(broker: &Broker) {
-    let dirs = broker.replicas.dirs();
-    if dirs.iter().count() < 2 {
-        return;
-    }
-    let image = broker.metadata.image();
-    for_each_open(broker, |partition| {
-        let (topic_id, index) = partition.key();
-        let Some(state) = image.topic_by_id(topic_id).and_then(|topic| topic.partition(index)) else { return Ok(()) };
-        // A replica whose disk was replaced is in another directory, and must not pass for an empty one.
-        let is_in_place =
-            dirs.at(&partition.log_dir()).is_some_and(|dir| state.directory_of(broker.id) == Some(dir.id()));
-        if is_in_place && state.relies_on(broker.id) { partition.create_directory() } else { Ok(()) }
-    });
-}
-
-/// Closes all logs and future logs, and writes the clean shutdown markers with broker epoch `epoch`.
-pub(super) fn close_logs(mover: &Mover, epoch: i64) {
-    let (replicas, now) = (&*mover.replicas, TimestampMs::now());
-    let mut unclean = HashSet::new();
-    for partition in replicas.all() {
-        // An unopened log that was closed cleanly is still clean. A log that failed to open must be recovered at the
-        // next start.
-        if partition.is_broken() || partition.unopened().is_some_and(|unopened| !unopened.spec.clean_shutdown) {
-            unclean.insert(partition.log_dir());
-        }
-        if !partition.is_offline()
-            && !partition.is_unopened()
-            && let Err(failure) = partition.close_clean(now)
-        {
-            unclean.insert(partition.log_dir());
-            replicas.handle_log_error(&partition, &failure);
-        }
-        update_checkpoints(replicas, &partition);
-    }
-    close_future_logs(mover, now);
-    unclean.extend(replicas.close_stray_logs());
-    write_checkpoints(replicas, CheckpointFile::RecoveryPoints);
-    write_checkpoints(replicas, CheckpointFile::Written);
-    write_checkpoints(replicas, CheckpointFile::HighWatermarks);
-    write_checkpoints(replicas, CheckpointFile::LogStarts);
-    write_checkpoints(replicas, CheckpointFile::Compacted);
-    for dir in replicas.dirs().iter().filter(|dir| !dir.is_offline()) {
-        if unclean.contains(dir.path()) {
-            info!(dir = %dir.path().display(), "not writing the clean shutdown marker: some logs have not been recovered yet; recovery continues at \
-                 the next start");
-            continue;
-        }
-        if let Err(failure) = write_clean_shutdown(dir.path(), epoch) {
-            error!(error = %failure, "cannot write the clean shutdown marker; the next start will recover the logs in this directory");
-        }
-    }
-}
-
-/// Closes the future logs. Their moves resume at the next start.
-fn close_future_logs(mover: &Mover, now: TimestampMs) {
-    let replicas = &mover.replicas;
-    for future in replicas.futures().all() {
-        let Some(dir) = replicas.dirs().at(future.log_dir()).filter(|dir| !dir.is_offline()) else { continue };
-        if let Err(failure) = mover.close(&future, now) {
-            error!(partition = %future.partition().name(), error = %failure, "cannot close the future log");
-            replicas.handle_dir_error(dir, &failure);
-        }
     }
 }
 

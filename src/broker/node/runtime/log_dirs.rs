@@ -133,7 +133,7 @@ pub struct LogDir {
     strays: Vec<FoundLog>,
     /// Partitions that had committed records here, and have no directory anywhere. See [`LogDirs::missing_log`].
     missing: Mutex<HashSet<TopicPartition>>,
-    _lock: DirLock,
+    lock: DirLock,
 }
 
 impl LogDir {
@@ -175,7 +175,7 @@ impl LogDir {
             leftovers,
             strays,
             missing: Mutex::new(missing),
-            _lock: lock,
+            lock,
         })
     }
 
@@ -230,6 +230,11 @@ impl LogDir {
     /// Makes the next start distrust everything that was not synced.
     pub(super) fn record_failure(&self) {
         record_disk_failure(&self.path);
+    }
+
+    /// Syncs the whole file system, and returns its device number.
+    pub(super) fn sync_file_system(&self) -> Result<u64, LogError> {
+        self.lock.sync_file_system()
     }
 
     /// Writes a checkpoint file if it has changed. Never write one under the lock of [`LogDir::checkpoints`]: threads

@@ -435,6 +435,10 @@ impl Partition {
             inner.maybe_advance_high_watermark(0, TimestampMs::steady());
             self.mark_active(&mut inner);
         }
+        if inner.log.made().is_some_and(|log| log.unsynced_since().is_some()) {
+            // The config may have a new `flush.ms`.
+            self.mark_active(&mut inner);
+        }
     }
 
     /// Returns the leader and leader epoch from the latest assignment.

@@ -252,3 +252,16 @@ fn full_scans_are_rare_until_the_metadata_changes() {
     let every = [30_000, 10_000, 2_000, 1_000].map(|lag| quiet_scan_interval_ms(lag, 500));
     assert_eq!(every, [4000, 1583, 500, 250]);
 }
+
+#[test]
+fn a_large_session_is_scanned_less_often() {
+    let mut sessions = FetchSessions::<()>::new(2, 100, MAX_FULL_SCAN_INTERVAL_MS).with_quiet_scans(4000);
+    let wants = Vec::from_iter((0..20_000).map(|partition| (key(partition), params(0))));
+    let (mode, plan) =
+        sessions.plan(&SessionRequest { privileged: true, ..request(0, 0, &wants, &[]) }, 42, NOW).unwrap();
+    sessions.settle(mode, plan.iter().map(|planned| (planned.slot, PartitionReadOutcome::Quiet)));
+    sessions.metadata_changed(NOW);
+    assert_eq!(read_by(&mut sessions, 1, true, &[], NOW + 1000).len(), 20_000);
+    assert_eq!(read_by(&mut sessions, 2, true, &[], NOW + 1999).len(), 0);
+    assert_eq!(read_by(&mut sessions, 3, true, &[], NOW + 2000).len(), 20_000);
+}

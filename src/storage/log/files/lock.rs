@@ -18,7 +18,7 @@ static HELD: Mutex<BTreeSet<PathBuf>> = Mutex::new(BTreeSet::new());
 #[derive(Debug)]
 pub struct DirLock {
     path: PathBuf,
-    _file: File,
+    file: File,
 }
 
 impl DirLock {
@@ -41,7 +41,17 @@ impl DirLock {
             Err(e) => return Err(e).at("lock", &path),
         }
         held.insert(key.clone());
-        Ok(Some(DirLock { path: key, _file: file }))
+        Ok(Some(DirLock { path: key, file }))
+    }
+
+    /// Syncs the directory's whole file system, and returns its device number.
+    ///
+    /// # Errors
+    /// [`LogError::Io`] if any write to it has failed since the lock was taken, or if the system cannot show that.
+    #[doc(hidden)]
+    pub fn sync_file_system(&self) -> Result<u64, LogError> {
+        logbus_platform::file::sync_file_system(&self.file).at("sync the file system of", &self.path)?;
+        Ok(std::os::unix::fs::MetadataExt::dev(&self.file.metadata().at("stat", &self.path)?))
     }
 }
 

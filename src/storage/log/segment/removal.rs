@@ -57,6 +57,7 @@ impl Segment {
             return Ok(());
         }
         self.clear_tail();
+        *self.max_record.get_mut() = None;
         let path = self.path(FileKind::Log);
         match disposal {
             Disposal::SetAside(tail) => tail.split_off(&path, position, &segment_file_name(first, FileKind::Log))?,

@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use super::{MaxTimestamp, Segment};
+use super::{MaxRecord, MaxTimestamp, Segment};
 use crate::error::{IoContext, LogError};
 use crate::files::FileKind;
 use crate::index::{IndexView, TimeEntry};
@@ -49,6 +49,18 @@ impl Segment {
         let is_complete = self.last_timestamp()?.is_none_or(|last| last <= max.timestamp);
         let max = if is_complete { max } else { self.scan_max_timestamp(max)? };
         Ok(*self.sealed_max.get_or_init(|| max))
+    }
+
+    /// Returns the offset of the first record with the timestamp of `max`, if it is known without reading.
+    pub(crate) fn known_max_record(&self, max: MaxTimestamp) -> Option<Offset> {
+        let known = self.max_record.lock().filter(|known| known.batch_last == self.relative(max.offset))?;
+        Some(self.base + i64::from(known.record))
+    }
+
+    /// Keeps the result of a lookup for [`Segment::known_max_record`].
+    pub(crate) fn remember_max_record(&self, max: MaxTimestamp, record: Offset) {
+        *self.max_record.lock() =
+            Some(MaxRecord { batch_last: self.relative(max.offset), record: self.relative(record) });
     }
 
     /// Returns the timestamp of the last batch, unless the end of the segment is corrupt.

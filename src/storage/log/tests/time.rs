@@ -88,3 +88,25 @@ fn retention_uses_the_file_time_if_the_max_timestamp_is_wrong() {
     assert!(log.delete_old_segments(Offset(60), now).unwrap().is_empty());
     assert!(log.delete_old_segments(Offset(60), now + 7_200_000).unwrap().len() > 1);
 }
+
+#[test]
+fn the_record_with_the_max_timestamp_is_read_at_most_once_and_forgotten_by_a_truncation() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut log = open(dir.path(), LogConfig::default());
+    let path = dir.path().join("00000000000000000000.log");
+    let found = |log: &Log| log.offset_of_max_timestamp().unwrap().unwrap().offset;
+    let found_without_the_file = |log: &Log| {
+        let bytes = std::fs::read(&path).unwrap();
+        std::fs::write(&path, vec![0; bytes.len()]).unwrap();
+        let offset = found(log);
+        std::fs::write(&path, bytes).unwrap();
+        offset
+    };
+    append(&mut log, &batch_at(1, 10, 100));
+    assert_eq!(found_without_the_file(&log), Offset(0));
+    append(&mut log, &batch_at(3, 10, 200));
+    let read = found(&log);
+    assert_eq!(found_without_the_file(&log), read);
+    log.truncate_to(Offset(1), TimestampMs(0)).unwrap();
+    assert_eq!(found(&log), Offset(0));
+}

@@ -5,7 +5,7 @@ mod catch_up;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use tracing::{info, warn};
+use tracing::{debug, info, warn};
 
 use super::{Inner, Partition, run_blocking};
 use crate::runtime::log_limit::limited;
@@ -66,7 +66,7 @@ impl Partition {
             return Err(ErrorCode::NotLeaderOrFollower);
         }
         self.check_leader_epochs(&mut inner, epoch);
-        info!(partition = %self.name(), leader = %inner.state.assignment().leader, leader_epoch = %epoch, from = %inner.log.end_offset(), high_watermark = %inner.state.high_watermark(), "became follower");
+        debug!(partition = %self.name(), leader = %inner.state.assignment().leader, leader_epoch = %epoch, from = %inner.log.end_offset(), high_watermark = %inner.state.high_watermark(), "became follower");
         Ok(FollowerState::new(epoch, &inner.log))
     }
 

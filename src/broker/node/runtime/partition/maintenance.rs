@@ -7,7 +7,7 @@ use parking_lot::MutexGuard;
 
 use super::super::waiters::Durable;
 use super::{Inner, MARK_EVERY, Partition};
-use logbus_log::{DeletedSegment, FlushTicket, Log, LogError};
+use logbus_log::{DeletedSegment, FlushTicket, Log, LogError, UnsyncedChanges};
 use logbus_model::{ErrorCode, LeaderEpoch, Offset, TimestampMs};
 
 impl Partition {
@@ -59,6 +59,15 @@ impl Partition {
             self.sync_directory()?;
         }
         Ok(marked)
+    }
+
+    /// Returns whether the partition needs no frequent maintenance until it reports itself as active again.
+    pub(crate) fn settle(&self) -> bool {
+        let mut inner = self.inner.lock();
+        let waits_for_flush = |log: &Log| log.config().flush_ms.is_some() && log.unsynced_since().is_some();
+        inner.is_active =
+            inner.state.high_watermark() < inner.log.end_offset() || inner.log.made().is_some_and(waits_for_flush);
+        !inner.is_active
     }
 
     /// Releases the files of closed segments. If the log end offset still equals `seen`, releases all files and
@@ -146,6 +155,12 @@ impl Partition {
             self.home.load().flusher.submit(Arc::clone(self));
         }
         durable.complete();
+    }
+
+    /// Records a sync of the log's file system. A log that was fenced meanwhile fails when it is closed.
+    pub(crate) fn file_system_synced(&self, changes: &UnsyncedChanges, device: u64, now: TimestampMs) {
+        let _guard = self.syncing.lock();
+        let _ = self.inner.lock().log.file_system_synced(changes, device, now);
     }
 
     /// Closes the log cleanly.

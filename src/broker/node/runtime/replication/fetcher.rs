@@ -15,7 +15,7 @@ use super::checkpoints::PendingCheckpoints;
 use super::leader::{FetchFailure, leader_response, list_offset, send_fetch, start_from_tiered_storage};
 use super::{Replication, ReplicationSettings, Throttles, request};
 use logbus_client::{ClientConfig, Connection, Security};
-use logbus_model::{BrokerId, ErrorCode, LeaderEpoch, Offset, TimestampMs, address};
+use logbus_model::{BrokerId, ErrorCode, LeaderEpoch, Offset, TimestampMs, TopicPartition, address};
 use logbus_state::replication::{FetcherSession, FollowerState, ReplicaKey, Throttle, Want};
 use logbus_task_group::TaskGroup;
 use logbus_wire::messages::fetch::{FetchResponse, PartitionData};
@@ -32,8 +32,12 @@ const INITIAL_RECONNECT_BACKOFF_MS: i64 = 50;
 /// Interval for scanning all partitions, to pick up changes that the fetcher is not notified of, such as the log start
 /// offset.
 const FULL_SCAN_INTERVAL_MS: i64 = 1000;
+/// With more partitions than this, the interval grows so that scans take the same share of the time.
+const MAX_SCANNED_PER_INTERVAL: i64 = 4000;
 /// Maximum wait for records while a checkpoint is being written.
 const CHECKPOINT_POLL_MS: i32 = 10;
+/// Maximum number of partitions that a log line names.
+const MAX_LOGGED_PARTITIONS: usize = 5;
 /// Allowance for response bytes other than records: the headers of tens of thousands of partitions.
 const RESPONSE_OVERHEAD: usize = 16 << 20;
 /// The ListOffsets timestamp for the log end offset.
@@ -83,6 +87,8 @@ pub(super) struct Fetcher {
     backoffs: BTreeSet<(TimestampMs, ReplicaKey)>,
     /// Partitions that need the leader's log start or end offset before they can continue.
     out_of_range: BTreeSet<ReplicaKey>,
+    /// Partitions that were added since the last request.
+    added: Vec<TopicPartition>,
     /// Time of the last scan of all partitions.
     last_full_scan: Option<TimestampMs>,
     was_throttled: bool,
@@ -121,6 +127,7 @@ impl Fetcher {
             changed: Vec::new(),
             backoffs: BTreeSet::new(),
             out_of_range: BTreeSet::new(),
+            added: Vec::new(),
             last_full_scan: None,
             was_throttled: false,
             session: FetcherSession::default(),
@@ -149,6 +156,7 @@ impl Fetcher {
                     Err(mpsc::error::TryRecvError::Disconnected) => return,
                 }
             }
+            self.log_added();
             let now = TimestampMs::steady();
             let throttled_ms = self.throttles.follower.lock().wait_ms(now);
             self.update_session(now, throttled_ms > 0);
@@ -226,6 +234,7 @@ impl Fetcher {
                 match partition.follow(epoch) {
                     Ok(mut state) => {
                         let outcome = partition.prepare_first_fetch(&mut state).unwrap_or(FollowerOutcome::Nothing);
+                        self.added.push(partition.name().clone());
                         self.partitions.insert(key, FetchedPartition { partition, state, in_sync: false });
                         self.handle_outcome(key, outcome);
                     }
@@ -238,6 +247,15 @@ impl Fetcher {
                     self.disconnect();
                 }
             }
+        }
+    }
+
+    /// Logs one line for a batch of new partitions. The debug level has each with its offsets.
+    fn log_added(&mut self) {
+        if !self.added.is_empty() {
+            let added = std::mem::take(&mut self.added);
+            let first = Vec::from_iter(added.iter().take(MAX_LOGGED_PARTITIONS).map(ToString::to_string)).join(",");
+            info!(leader = %self.leader, partitions = added.len(), %first, "became follower");
         }
     }
 
@@ -275,7 +293,8 @@ impl Fetcher {
         if self.dir_failures.borrow_and_update().has_changed() {
             self.last_full_scan = None;
         }
-        let is_due = |at: TimestampMs| now - at >= FULL_SCAN_INTERVAL_MS || now < at;
+        let interval = FULL_SCAN_INTERVAL_MS * (1 + self.partitions.len() as i64 / MAX_SCANNED_PER_INTERVAL);
+        let is_due = |at: TimestampMs| now - at >= interval || now < at;
         let was_throttled = std::mem::replace(&mut self.was_throttled, is_throttled);
         if is_throttled || was_throttled || self.last_full_scan.is_none_or(is_due) {
             self.last_full_scan = Some(now);
