@@ -69,6 +69,8 @@ pub fn run<'f>(cluster: &'f Cluster, patterns: &'f [String], executes: bool) -> 
             for note in notes.values_mut().filter(|note| note.failed_over_ms.is_none()) {
                 (note.failed_over_ms, fenced) = (Some(now), fenced + 1);
             }
+            // This comes first, so that a refusal leaves no fence behind.
+            commit_fences(cluster, &notes, fenced > 0).await?;
             if let Err(error) = fence::write(cluster, &notes).await {
                 let fact = format!("the fence will expire with the offsets of group {STANDBY_GROUP}: {error}");
                 shortfalls.push(Shortfall::new(
@@ -77,7 +79,6 @@ pub fn run<'f>(cluster: &'f Cluster, patterns: &'f [String], executes: bool) -> 
                     "disable the standby, or run the command again when the cause is gone",
                 ));
             }
-            commit_fences(cluster, &notes, fenced > 0).await?;
         }
         let mut failover = Failover { fenced, ..describe(&selected, &notes) };
         let hidden = hidden::topics(cluster, &["*".to_owned()], &[], &[]).await?.filter(|_| patterns.is_empty());

@@ -51,7 +51,7 @@ def damage_to_coordinators(changes: Difference) -> Difference:
     return {
         key: change
         for key, change in changes.items()
-        if key.name.startswith("__") and key.kind in ("partitions", "start")
+        if key.name.startswith("__") and key.name != "__logbus_failover" and key.kind in ("partitions", "start")
     }
 
 

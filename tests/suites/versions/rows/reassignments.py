@@ -137,7 +137,7 @@ def demote_unknown_broker(c: Check) -> None:
 
 @row("partitions reassign resume")
 def resume_without_a_plan(c: Check) -> None:
-    c.matches(c.run("partitions reassign resume --dry-run", cluster_acl=True).text, "No reassignment")
+    c.matches(c.run("partitions reassign resume --dry-run").text, "No reassignment")
 
 
 @row("brokers drain")
