@@ -59,15 +59,21 @@ class JavaClient:
 
     def __init__(self, tools: brokers.Tools) -> None:
         self.bulk = Program("LoadClient", tools.jars, BULK_CONFIG)
+        self.defaults = Program("LoadClient", tools.jars, {})
         self.services = Program("Services", tools.jars, {})
 
     def close(self) -> None:
         self.bulk.close()
+        self.defaults.close()
         self.services.close()
 
     def produce(self, broker: brokers.Broker, topic: str, size: int, records: int) -> float:
         """Produces as fast as possible, and returns the seconds that it took."""
         return float(self.bulk.run("produce", broker, topic, size, records)["seconds"])
+
+    def produce_with_defaults(self, broker: brokers.Broker, topic: str, size: int, records: int) -> float:
+        """Like `produce`, with a producer that has no config. Its batches have 16 KB."""
+        return float(self.defaults.run("produce", broker, topic, size, records)["seconds"])
 
     def latency(self, broker: brokers.Broker, topic: str, size: int, rate: float, seconds: float) -> Any:
         """Produces at a fixed rate while a consumer reads. Returns the latencies `ack` and `end_to_end`."""

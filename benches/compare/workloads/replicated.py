@@ -1,4 +1,4 @@
-"""The rows for three nodes: 1 KB records, replication factor 3 and acks=all."""
+"""The rows for three nodes. Unless they say otherwise: 1 KB records, replication factor 3 and acks=all."""
 
 import functools
 import os
@@ -35,6 +35,24 @@ def java_produce(by: Clients, cluster: brokers.Broker, topic: str) -> Readings:
     seconds = by.java.produce(cluster, topic, SIZE, records)
     gigabytes = SIZE * records / 1e9
     return {"MB/s": gigabytes * 1e3 / seconds, "CPU s/GB": (cluster.cpu() - before) / gigabytes}
+
+
+def with_defaults(size: int, count: int) -> Measure:
+    """Returns a load from a Java producer that has no config."""
+
+    def measure(by: Clients, cluster: brokers.Broker, topic: str) -> Readings:
+        records = by.scaled(count)
+        settle(REPLICAS * size * records)
+        before = cluster.cpu()
+        seconds = by.java.produce_with_defaults(cluster, topic, size, records)
+        gigabytes = size * records / 1e9
+        return {
+            "records/s": records / seconds,
+            "MB/s": gigabytes * 1e3 / seconds,
+            "CPU s/GB": (cluster.cpu() - before) / gigabytes,
+        }
+
+    return measure
 
 
 def floor(by: Clients, directory: str, size: int) -> Readings:
@@ -154,11 +172,14 @@ def row(name: str, title: str, measure: Measure, deployment: Deployment) -> Row:
 PLAINTEXT, SASL_SSL = Deployment.THREE_NODES, Deployment.THREE_NODES_SASL_SSL
 REPLICATED_ROWS = [
     row("replicated-java", "three nodes, Java client", java_produce, PLAINTEXT),
+    row("replicated-defaults", "three nodes, the Java producer's defaults", with_defaults(SIZE, 200_000), PLAINTEXT),
+    row("replicated-100", "three nodes, those defaults and 100 B", with_defaults(100, 1_000_000), PLAINTEXT),
     row("replicated-light", "three nodes, `logbus bench`", light_produce(), PLAINTEXT),
     row("replicated-128k", "three nodes, batches of 128 KB", light_produce(128), PLAINTEXT),
     row("replicated-16k", "three nodes, batches of 16 KB", light_produce(16), PLAINTEXT),
     # Kafka keeps up with this rate of single records on two cores.
     row("replicated-latency", "three nodes, 500 records/s", latency(500, acks="all"), PLAINTEXT),
+    row("replicated-latency-acks-1", "three nodes, 500 records/s, acks=1", latency(500), PLAINTEXT),
     row("replicated-librdkafka", "three nodes, librdkafka", librdkafka_produce, PLAINTEXT),
     Row(
         "sustained",
