@@ -3,7 +3,7 @@
 use std::collections::HashSet;
 use std::sync::Arc;
 
-use tracing::{error, info};
+use tracing::{error, info, warn};
 
 use super::{for_each_open, update_checkpoints, write_checkpoints};
 use crate::runtime::broker::Broker;
@@ -11,8 +11,8 @@ use crate::runtime::moves::mover::Mover;
 use crate::runtime::offset_checkpoints::CheckpointFile;
 use crate::runtime::partition::Partition;
 use crate::runtime::replicas::Replicas;
-use logbus_log::UnsyncedChanges;
 use logbus_log::files::{spend_reserve, write_clean_shutdown};
+use logbus_log::{LogError, UnsyncedChanges};
 use logbus_model::TimestampMs;
 
 /// Fewer logs are synced one by one, because a sync of the file system also waits for the data of other programs.
@@ -104,7 +104,10 @@ fn sync_together(replicas: &Replicas, partitions: &[Arc<Partition>], now: Timest
             Ok(device) => {
                 logs.iter().for_each(|(partition, changes)| partition.file_system_synced(changes, device, now))
             }
-            Err(error) => info!(logs = logs.len(), %error, "syncing the logs one by one"),
+            Err(LogError::Io { source, .. }) if source.kind() == std::io::ErrorKind::Unsupported => {
+                info!(logs = logs.len(), "syncing the logs one by one")
+            }
+            Err(error) => warn!(%error, "cannot sync the file system; syncing the logs one by one"),
         }
     }
 }

@@ -65,7 +65,8 @@ impl Partition {
     pub(crate) fn settle(&self) -> bool {
         let mut inner = self.inner.lock();
         let waits_for_flush = |log: &Log| log.config().flush_ms.is_some() && log.unsynced_since().is_some();
-        inner.is_active =
+        // Never set it here: a partition that `rest` found idle must report its next change.
+        inner.is_active &=
             inner.state.high_watermark() < inner.log.end_offset() || inner.log.made().is_some_and(waits_for_flush);
         !inner.is_active
     }

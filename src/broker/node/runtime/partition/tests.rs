@@ -231,6 +231,19 @@ fn internal_append_is_committed_once_durable() {
 }
 
 #[test]
+fn an_idle_partition_with_uncommitted_records_reports_its_next_append() {
+    let t = fixture(1000, &[1, 2]);
+    t.partition.append_internal(batch(None), NOW).unwrap();
+    assert!(!t.partition.settle(), "the follower lacks the record");
+    t.partition.lock().log.checkpoint(NOW).unwrap();
+    assert_eq!(t.partition.rest(Some(Offset(1))).unwrap(), None);
+    t.partition.settle();
+    t.partition.background.maintenance.take();
+    t.partition.append_internal(batch(None), NOW).unwrap();
+    assert_eq!(t.partition.background.maintenance.take().stirred, [t.partition.key()]);
+}
+
+#[test]
 fn lowering_min_insync_replicas_commits_the_records_that_waited_for_replicas() {
     let t = fixture(1000, &[1, 2]);
     let set_min_isr = |min_insync| {
