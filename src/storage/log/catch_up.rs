@@ -11,7 +11,7 @@ use super::files::{read_text, replace_unsynced};
 use super::handle::Log;
 use logbus_model::{LeaderEpoch, Offset, TimestampMs};
 use logbus_removal::set_aside::Manifest;
-use logbus_removal::{Conclusion, Order};
+use logbus_removal::{DeleteCause, SetAsideCause};
 
 const DAY_MS: i64 = 24 * 3_600_000;
 
@@ -134,8 +134,8 @@ impl Log {
     /// [`LogError`]; the log is fenced then.
     pub fn clear_for_copy(&mut self, start: Offset, now: TimestampMs) -> Result<(), LogError> {
         self.set_catch_up(Some(CatchUp::Unverified))?;
-        self.set_aside_from(self.segments[0].base, Manifest::new(Conclusion::Stale, self.start, now), now)?;
-        self.start_over(start, Order::Empty, now)
+        self.set_aside_from(self.segments[0].base, Manifest::new(SetAsideCause::Stale, self.start, now), now)?;
+        self.start_over(start, DeleteCause::Empty, now)
     }
 }
 

@@ -4,7 +4,7 @@ use super::error::{LogError, ignore_disk_full};
 use super::handle::Log;
 use super::markers::Marker;
 use logbus_model::{Offset, TimestampMs};
-use logbus_removal::Conclusion;
+use logbus_removal::SetAsideCause;
 use logbus_removal::set_aside::{Manifest, Offsets, Tail, tails};
 
 impl Log {
@@ -36,12 +36,12 @@ impl Log {
     #[doc(hidden)]
     pub fn settle_expected_records(
         &mut self,
-        conclusion: Conclusion,
+        cause: SetAsideCause,
         now: TimestampMs,
     ) -> Result<Option<Offsets>, LogError> {
         let lost = self.committed_to().and_then(|committed| Offsets::between(self.end, committed));
         if let Some(offsets) = lost
-            && !self.record_loss(conclusion, offsets, now)?
+            && !self.record_loss(cause, offsets, now)?
         {
             return Ok(lost);
         }
@@ -60,7 +60,7 @@ impl Log {
         let holes = self.corruption.iter().flat_map(|corruption| &corruption.holes).filter(|hole| hole.end > known);
         let holes: Vec<_> = holes.filter_map(|hole| Offsets::between(hole.start, hole.end)).collect();
         for hole in &holes {
-            if !self.record_loss(Conclusion::Missing, *hole, now)? {
+            if !self.record_loss(SetAsideCause::Missing, *hole, now)? {
                 break;
             }
             ignore_disk_full(self.set_marker(Marker::LostTo, Offset(hole.end)))?;
@@ -74,17 +74,17 @@ impl Log {
     /// # Errors
     /// [`LogError`] if the record cannot be written.
     #[doc(hidden)]
-    pub fn record_loss(&mut self, conclusion: Conclusion, lost: Offsets, now: TimestampMs) -> Result<bool, LogError> {
+    pub fn record_loss(&mut self, cause: SetAsideCause, lost: Offsets, now: TimestampMs) -> Result<bool, LogError> {
         let manifests = tails(&self.dir)?.into_iter().filter_map(|dir| Some((Manifest::read(&dir).ok()??, dir)));
         let has_them = |manifest: &Manifest| manifest.truncated_to == Some(lost.first) && manifest.lost.is_none();
         let tail = manifests.filter(|(manifest, _)| has_them(manifest)).max_by_key(|(manifest, _)| manifest.at_ms);
-        if let Some((manifest, dir)) = tail.filter(|_| conclusion == Conclusion::Missing) {
+        if let Some((manifest, dir)) = tail.filter(|_| cause == SetAsideCause::Missing) {
             return match (Manifest { lost: Some(lost), ..manifest }).write(&dir) {
                 Err(error) if error.is_full() => Ok(false),
                 written => Ok(written.map(|()| true)?),
             };
         }
-        let manifest = Manifest::new(conclusion, self.start, now);
+        let manifest = Manifest::new(cause, self.start, now);
         self.begin_tail(&Manifest { truncated_to: Some(self.end.0), lost: Some(lost), ..manifest })
             .map(|tail| tail.dir().is_some())
     }

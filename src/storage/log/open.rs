@@ -31,7 +31,7 @@ use super::producers::ProducerStates;
 use super::segment::{Disposal, Segment};
 use super::unsynced::Changes;
 use logbus_model::{LeaderEpoch, Offset, TimestampMs};
-use logbus_removal::Order;
+use logbus_removal::DeleteCause;
 use logbus_removal::set_aside::TAIL_PREFIX;
 
 /// The inputs to log recovery, mostly from the checkpoint files of the log directory.
@@ -284,7 +284,7 @@ impl Log {
                 ));
                 report.truncated_bytes += self.size();
                 self.end = end;
-                self.restart_at(spec.log_start_offset, &Disposal::Delete(Order::BelowLogStart), now)?;
+                self.restart_at(spec.log_start_offset, &Disposal::Delete(DeleteCause::BelowLogStart), now)?;
             }
             Some(end) => self.end = end,
         }

@@ -14,7 +14,7 @@ use super::segment::Segment;
 use super::txn_index::{ABORTED_TXN_LEN, AbortedTxn};
 use logbus_model::{Offset, TimestampMs};
 use logbus_removal::set_aside::{MANIFEST_FILE, Manifest, Tail};
-use logbus_removal::{Conclusion, Owner, remove_derived, replace_derived};
+use logbus_removal::{Owner, SetAsideCause, remove_derived, replace_derived};
 
 /// The indexes of a segment, with the size of their entries.
 const INDEXES: [(FileKind, usize); 3] = [
@@ -234,7 +234,7 @@ pub fn replace_indexes(indexes: &[&IndexReport]) -> Result<Option<PathBuf>, LogE
     let old: Vec<_> = contents.iter().map(|(path, _)| *path).filter(|path| path.exists()).collect();
     let mut aside = None;
     if !old.is_empty() {
-        let tail = Tail::begin(dir, &Manifest::new(Conclusion::Replaced, Offset::ZERO, TimestampMs::now()))?;
+        let tail = Tail::begin(dir, &Manifest::new(SetAsideCause::Replaced, Offset::ZERO, TimestampMs::now()))?;
         let owner = Owner::of(dir)?;
         aside = tail.dir().map(Path::to_owned);
         aside.iter().try_for_each(|aside| owner.adopt(aside).and_then(|()| owner.adopt(&aside.join(MANIFEST_FILE))))?;

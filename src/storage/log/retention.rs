@@ -4,7 +4,7 @@ use super::error::{LogError, ignore_disk_full};
 use super::handle::Log;
 use super::segment::Segment;
 use logbus_model::{Offset, TimestampMs};
-use logbus_removal::{Order, delete_file};
+use logbus_removal::{DeleteCause, delete_file};
 
 /// The reason why a segment was deleted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -30,11 +30,11 @@ impl DeleteReason {
         }
     }
 
-    const fn order(self) -> Order {
+    const fn order(self) -> DeleteCause {
         match self {
-            DeleteReason::LogStart => Order::BelowLogStart,
-            DeleteReason::Size | DeleteReason::Time => Order::Retention,
-            DeleteReason::DiskUsage => Order::DiskUsage,
+            DeleteReason::LogStart => DeleteCause::BelowLogStart,
+            DeleteReason::Size | DeleteReason::Time => DeleteCause::Retention,
+            DeleteReason::DiskUsage => DeleteCause::DiskUsage,
         }
     }
 }
@@ -69,7 +69,7 @@ pub struct RetiredFiles(pub(super) Vec<std::path::PathBuf>);
 impl RetiredFiles {
     /// Removes the files that still exist.
     pub fn remove(self) -> Result<(), LogError> {
-        Ok(self.0.iter().try_for_each(|path| delete_file(path, Order::Retired))?)
+        Ok(self.0.iter().try_for_each(|path| delete_file(path, DeleteCause::Retired))?)
     }
 
     /// Returns the size of the files.
@@ -170,7 +170,7 @@ impl Log {
     pub(super) fn retire_oldest<T>(
         &mut self,
         deletable: &mut Vec<T>,
-        order: impl Fn(&T) -> Order,
+        order: impl Fn(&T) -> DeleteCause,
         now: TimestampMs,
     ) -> Result<(), LogError> {
         let with_records = self.segments.len() - usize::from(self.active().size == 0);
@@ -189,7 +189,7 @@ impl Log {
     }
 
     /// Renames the files of the first segment for deletion, once what that relies on is durable.
-    pub(super) fn retire_first(&mut self, order: Order) -> Result<Vec<std::path::PathBuf>, LogError> {
+    pub(super) fn retire_first(&mut self, order: DeleteCause) -> Result<Vec<std::path::PathBuf>, LogError> {
         if self.is_tiered {
             self.mark_tiered()?;
             if self.epochs.file.unsynced().is_some() {
@@ -239,7 +239,7 @@ impl Log {
     /// # Errors
     /// [`LogError`]. The log is then fenced.
     pub fn delete_oldest_closed(&mut self, high_watermark: Offset) -> Result<Option<DeletedSegment>, LogError> {
-        let deleted = self.delete_first_segment(high_watermark, Order::DiskUsage)?;
+        let deleted = self.delete_first_segment(high_watermark, DeleteCause::DiskUsage)?;
         Ok(deleted.map(|segment| DeletedSegment { segment, reason: DeleteReason::DiskUsage }))
     }
 
@@ -251,7 +251,7 @@ impl Log {
     pub fn delete_first_segment(
         &mut self,
         high_watermark: Offset,
-        order: Order,
+        order: DeleteCause,
     ) -> Result<Option<ClosedSegment>, LogError> {
         self.check_fence()?;
         let Some(segment) = self.oldest_closed_segment(high_watermark)? else { return Ok(None) };

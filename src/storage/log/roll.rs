@@ -7,7 +7,7 @@ use super::handle::Log;
 use super::markers::Marker;
 use super::segment::Segment;
 use logbus_model::{Offset, TimestampMs};
-use logbus_removal::Order;
+use logbus_removal::DeleteCause;
 
 impl Log {
     /// Rolls a segment for batches from `first` to `last`.
@@ -41,7 +41,7 @@ impl Log {
             // The new segment replaces the empty one, so its file must be durable before that is removed.
             next.create(None)?;
             self.sync_entries_now()?;
-            let old = std::mem::replace(self.active_mut(), next).retire(Order::Empty)?;
+            let old = std::mem::replace(self.active_mut(), next).retire(DeleteCause::Empty)?;
             self.retired.extend(old.into_iter().map(|path| (now + self.config.file_delete_delay_ms, path)));
             self.entries.add();
         } else {

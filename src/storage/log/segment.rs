@@ -24,7 +24,7 @@ use super::tail::Tail;
 use super::txn_index::{AbortedTxn, append_txn, truncate_txn_index};
 use super::unsynced::Changes;
 use logbus_model::{Offset, TimestampMs};
-use logbus_removal::{Order, truncate};
+use logbus_removal::{DeleteCause, truncate};
 
 /// The largest timestamp of a segment, and the last offset of the batch that has it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -166,7 +166,7 @@ impl Segment {
             && logbus_platform::file::preallocate(&file, 0, bytes).is_err()
         {
             // A failed call keeps the blocks that it got.
-            truncate(&file, &self.path(FileKind::Log), self.size, Order::Abandoned)?;
+            truncate(&file, &self.path(FileKind::Log), self.size, DeleteCause::Abandoned)?;
         }
         // Index entries stay in memory until a checkpoint, but operators and Kafka's tools expect the files to exist.
         for kind in [FileKind::OffsetIndex, FileKind::TimeIndex] {
@@ -261,7 +261,7 @@ impl Segment {
                 let error = Err(errno).at("write to", &path);
                 if matches!(&error, Err(fault) if fault.is_full()) {
                     // The log continues from its old end, so remove any partial write.
-                    truncate(&file, &path, self.size, Order::Abandoned)?;
+                    truncate(&file, &path, self.size, DeleteCause::Abandoned)?;
                 }
                 return error;
             }

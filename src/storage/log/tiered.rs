@@ -14,7 +14,7 @@ use super::producers::ProducerStates;
 use super::retention::ClosedSegment;
 use super::segment::{Disposal, Segment};
 use logbus_model::{LeaderEpoch, Offset, TimestampMs};
-use logbus_removal::Order;
+use logbus_removal::DeleteCause;
 
 /// What a log must know about the records before its first segment.
 #[derive(Clone, Debug)]
@@ -128,7 +128,7 @@ impl Log {
         let end = if self.is_tiered { end.min(self.deletable_end) } else { Offset::ZERO };
         let copied = self.segments.windows(2).take_while(|pair| pair[1].base <= end);
         let mut deletable: Vec<_> = copied.map(|pair| (pair[0].base, pair[0].size)).collect();
-        let result = self.retire_oldest(&mut deletable, |_| Order::Tiered, now);
+        let result = self.retire_oldest(&mut deletable, |_| DeleteCause::Tiered, now);
         self.fence_on_error(result).map(|()| deletable)
     }
 
@@ -173,7 +173,7 @@ impl Log {
     fn replace_with_remote(&mut self, part: &RemotePart, now: TimestampMs) -> Result<(), LogError> {
         self.mark_tiered()?;
         let base = self.segments[0].base;
-        self.truncate_tail(base, &Disposal::Delete(Order::Tiered), now)?;
+        self.truncate_tail(base, &Disposal::Delete(DeleteCause::Tiered), now)?;
         let snapshot = self.dir.join(segment_file_name(part.end, FileKind::Snapshot));
         write_atomically(&snapshot, &part.producers.snapshot())?;
         // Recovery drops the epochs beyond the log's end, but cannot restore those before it.

@@ -13,7 +13,7 @@ use super::segment::{Disposal, Segment};
 use super::tiered::RemotePart;
 use logbus_model::{CollectRows as _, Offset, TimestampMs};
 use logbus_removal::set_aside::Manifest;
-use logbus_removal::{Order, remove_derived, rename};
+use logbus_removal::{DeleteCause, remove_derived, rename};
 
 impl Log {
     /// Removes all records and leader epochs at or above `offset`. Returns whether any record was removed.
@@ -21,7 +21,7 @@ impl Log {
     /// # Errors
     /// [`LogError`]. The log is then fenced.
     pub fn truncate_to(&mut self, offset: Offset, now: TimestampMs) -> Result<bool, LogError> {
-        self.delete_from(offset, Order::Requested, now)
+        self.delete_from(offset, DeleteCause::Requested, now)
     }
 
     /// Like [`Log::truncate_to`], for the given reason.
@@ -29,8 +29,8 @@ impl Log {
     /// # Errors
     /// [`LogError`]. The log is then fenced.
     #[doc(hidden)]
-    pub fn delete_from(&mut self, offset: Offset, order: Order, now: TimestampMs) -> Result<bool, LogError> {
-        self.remove_from(offset, &Disposal::Delete(order), now)
+    pub fn delete_from(&mut self, offset: Offset, cause: DeleteCause, now: TimestampMs) -> Result<bool, LogError> {
+        self.remove_from(offset, &Disposal::Delete(cause), now)
     }
 
     /// Like [`Log::truncate_to`], but keeps the records in a subdirectory, with `manifest`.
@@ -55,13 +55,13 @@ impl Log {
     pub fn truncate_to_last_batch(&mut self, now: TimestampMs) -> Result<(), LogError> {
         let last = self.segments.iter().rfind(|segment| segment.size > 0);
         let end = last.map(Segment::next_offset).transpose()?.unwrap_or_default().max(self.local_start_offset());
-        self.delete_from(end, Order::Empty, now).map(drop)
+        self.delete_from(end, DeleteCause::Empty, now).map(drop)
     }
 
     /// Prepares to set `bytes` aside. Empty segments need no manifest, unless it records a loss.
     pub(super) fn disposal_for(&mut self, manifest: &Manifest, bytes: u64) -> Result<Disposal, LogError> {
         if bytes == 0 && manifest.lost.is_none() {
-            return Ok(Disposal::Delete(Order::Empty));
+            return Ok(Disposal::Delete(DeleteCause::Empty));
         }
         self.ensure_dir().and_then(|()| self.begin_tail(manifest)).map(Disposal::SetAside)
     }
@@ -80,7 +80,7 @@ impl Log {
             // Starting at `offset` would give up the remote part. The leader sends the replica there again.
             self.restart_after_remote(&RemotePart::none(self.start), now)?;
         } else if offset < base {
-            self.start_over(offset, Order::Empty, now)?;
+            self.start_over(offset, DeleteCause::Empty, now)?;
         }
         Ok(true)
     }
@@ -159,7 +159,7 @@ impl Log {
     /// # Errors
     /// [`LogError`]. The log is then fenced.
     pub fn truncate_fully_and_start_at(&mut self, offset: Offset, now: TimestampMs) -> Result<(), LogError> {
-        self.start_over(offset, Order::Requested, now)
+        self.start_over(offset, DeleteCause::Requested, now)
     }
 
     /// Like [`Log::truncate_fully_and_start_at`], for the given reason.
@@ -167,9 +167,9 @@ impl Log {
     /// # Errors
     /// [`LogError`]. The log is then fenced, unless the disk is full before anything has changed.
     #[doc(hidden)]
-    pub fn start_over(&mut self, offset: Offset, order: Order, now: TimestampMs) -> Result<(), LogError> {
+    pub fn start_over(&mut self, offset: Offset, cause: DeleteCause, now: TimestampMs) -> Result<(), LogError> {
         self.prepare_restart()?;
-        let result = self.restart_at(offset, &Disposal::Delete(order), now);
+        let result = self.restart_at(offset, &Disposal::Delete(cause), now);
         self.fence_on_error(result)
     }
 

@@ -7,7 +7,7 @@ use std::path::Path;
 use tracing::debug;
 
 use crate::error::{FileError, IoContext as _, found};
-use crate::reason::Order;
+use crate::reason::DeleteCause;
 
 /// Returns whether a file's name is that of a segment or of a metadata snapshot, with any suffix.
 pub fn holds_records(path: &Path) -> bool {
@@ -17,14 +17,14 @@ pub fn holds_records(path: &Path) -> bool {
 }
 
 /// Deletes a file, if it exists.
-pub fn delete_file(path: &Path, order: Order) -> Result<(), FileError> {
+pub fn delete_file(path: &Path, order: DeleteCause) -> Result<(), FileError> {
     debug!(file = %path.display(), ?order, "deleting");
     found(fs::remove_file(path)).map(drop).at("remove", path)
 }
 
 /// Deletes a log's directory with its contents, if it exists. If it is a symbolic link, the log's files in the target are
 /// deleted too, and the target itself if that leaves it empty.
-pub fn delete_dir(path: &Path, order: Order) -> Result<(), FileError> {
+pub fn delete_dir(path: &Path, order: DeleteCause) -> Result<(), FileError> {
     debug!(dir = %path.display(), ?order, "deleting");
     if path.is_symlink()
         && let Ok(target) = fs::canonicalize(path)
@@ -49,19 +49,19 @@ fn belongs_to_log(path: &Path) -> bool {
 }
 
 /// Renames a file or directory to a name that marks it for deletion. Returns whether it existed.
-pub fn retire(path: &Path, to: &Path, order: Order) -> Result<bool, FileError> {
+pub fn retire(path: &Path, to: &Path, order: DeleteCause) -> Result<bool, FileError> {
     debug!(path = %path.display(), ?order, "renaming for deletion");
     found(fs::rename(path, to)).at("rename", path)
 }
 
 /// Renames a file over another that may hold records.
-pub fn replace(from: &Path, to: &Path, order: Order) -> Result<(), FileError> {
+pub fn replace(from: &Path, to: &Path, order: DeleteCause) -> Result<(), FileError> {
     debug!(file = %to.display(), ?order, "replacing");
     fs::rename(from, to).at("rename to", to)
 }
 
 /// Truncates the open file at `path`. It keeps its modification time, which shows how long a replica has been away.
-pub fn truncate(file: &File, path: &Path, size: u64, order: Order) -> Result<(), FileError> {
+pub fn truncate(file: &File, path: &Path, size: u64, order: DeleteCause) -> Result<(), FileError> {
     debug!(file = %path.display(), size, ?order, "truncating");
     truncate_keeping_mtime(file, size).at("truncate", path)
 }
@@ -143,7 +143,7 @@ mod tests {
         fs::create_dir(&target).unwrap();
         std::os::unix::fs::symlink(&target, &link).unwrap();
         [SEGMENT, "partition.metadata", "notes.txt"].iter().for_each(|name| fs::write(link.join(name), "x").unwrap());
-        delete_dir(&link, Order::TopicDeleted).unwrap();
+        delete_dir(&link, DeleteCause::TopicDeleted).unwrap();
         let left: Vec<_> = fs::read_dir(&target).unwrap().map(|entry| entry.unwrap().file_name()).collect();
         assert_eq!((left, link.is_symlink()), (vec!["notes.txt".into()], false));
     }

@@ -2,8 +2,8 @@
 //!
 //! Every function takes the reason, and its type decides what can happen:
 //!
-//! - An [`Order`] rests on committed metadata or on a synced copy. The records are deleted.
-//! - A [`Conclusion`] is what the broker infers from its files. The records are only [set aside](set_aside).
+//! - An [`DeleteCause`] rests on committed metadata or on a synced copy. The records are deleted.
+//! - A [`SetAsideCause`] is what the broker infers from its files. The records are only [set aside](set_aside).
 //! - Absence and ambiguity are no reason, so the caller must leave the files alone.
 //!
 //! `tests/it/project/house/removal.rs` keeps the rest of the broker from removing, renaming or truncating files.
@@ -22,5 +22,5 @@ pub use files::{
     sync_dir, sync_open_dir, truncate,
 };
 pub use owner::Owner;
-pub use reason::{Conclusion, Order};
+pub use reason::{DeleteCause, SetAsideCause};
 pub use space::DiskUsage;

@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 
 /// A reason to delete records for good. Whatever it relies on must be synced first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Order {
+pub enum DeleteCause {
     /// The metadata log has the record that deletes the topic.
     TopicDeleted,
     /// The records are below the log start offset, which DeleteRecords or the leader has advanced.
@@ -23,7 +23,7 @@ pub enum Order {
     Tiered,
     /// `remote.log.delete.on.disable`.
     TieringDisabled,
-    /// `__remote_log_metadata` records that an earlier order began the deletion of the remote segment.
+    /// `__remote_log_metadata` records that the deletion of the remote segment has begun.
     Recorded,
     /// A synced snapshot of the metadata replaces them.
     Snapshotted,
@@ -31,7 +31,7 @@ pub enum Order {
     Abandoned,
     /// The file has no bytes.
     Empty,
-    /// An earlier order renamed the file for deletion.
+    /// The file was already renamed for deletion.
     Retired,
     /// The records were set aside, and their time limit has passed.
     Expired,
@@ -44,7 +44,7 @@ pub enum Order {
 /// A reason to set records aside. It is the broker's own inference, which may be wrong.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub enum Conclusion {
+pub enum SetAsideCause {
     /// A crash interrupted a write.
     TornTail,
     /// A crash lost earlier records, so the later ones would follow a hole.
@@ -68,26 +68,26 @@ pub enum Conclusion {
     Replaced,
     /// The log lacks offsets that were committed. There are no records to set aside.
     Missing,
-    /// The log has lost all of its segments, and starts again at its former end. That start offset is no order.
+    /// The log has lost all of its segments, and starts again at its former end. That start offset deletes nothing.
     Emptied,
 }
 
-impl Conclusion {
+impl SetAsideCause {
     /// Returns the name in manifests, findings and metrics.
     pub const fn name(self) -> &'static str {
         match self {
-            Conclusion::TornTail => "torn-tail",
-            Conclusion::LostTail => "lost-tail",
-            Conclusion::Corrupt => "corrupt",
-            Conclusion::Diverged => "diverged",
-            Conclusion::Stale => "stale",
-            Conclusion::NotAssigned => "not-assigned",
-            Conclusion::UnknownTopic => "unknown-topic",
-            Conclusion::Duplicate => "duplicate",
-            Conclusion::UnfinishedMove => "unfinished-move",
-            Conclusion::Replaced => "replaced",
-            Conclusion::Missing => "missing",
-            Conclusion::Emptied => "emptied",
+            SetAsideCause::TornTail => "torn-tail",
+            SetAsideCause::LostTail => "lost-tail",
+            SetAsideCause::Corrupt => "corrupt",
+            SetAsideCause::Diverged => "diverged",
+            SetAsideCause::Stale => "stale",
+            SetAsideCause::NotAssigned => "not-assigned",
+            SetAsideCause::UnknownTopic => "unknown-topic",
+            SetAsideCause::Duplicate => "duplicate",
+            SetAsideCause::UnfinishedMove => "unfinished-move",
+            SetAsideCause::Replaced => "replaced",
+            SetAsideCause::Missing => "missing",
+            SetAsideCause::Emptied => "emptied",
         }
     }
 }

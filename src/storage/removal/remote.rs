@@ -1,8 +1,8 @@
-//! Deletes the objects of remote segments. A [`Conclusion`](crate::Conclusion) leaves them where they are.
+//! Deletes the objects of remote segments. A [`SetAsideCause`](crate::SetAsideCause) leaves them where they are.
 
 use tracing::debug;
 
-use crate::reason::Order;
+use crate::reason::DeleteCause;
 
 /// Proves that a deletion has passed this module, because no other code can create one.
 #[derive(Debug)]
@@ -21,13 +21,13 @@ pub trait ObjectStore {
 }
 
 /// Deletes an object, if it exists.
-pub async fn delete_object<S: ObjectStore>(store: &S, key: &str, order: Order) -> Result<(), S::Error> {
+pub async fn delete_object<S: ObjectStore>(store: &S, key: &str, order: DeleteCause) -> Result<(), S::Error> {
     debug!(key, ?order, "deleting an object");
     store.remove(key, Permit(())).await
 }
 
 /// Deletes all objects in a directory.
-pub async fn delete_objects<S: ObjectStore>(store: &S, directory: &str, order: Order) -> Result<(), S::Error> {
+pub async fn delete_objects<S: ObjectStore>(store: &S, directory: &str, order: DeleteCause) -> Result<(), S::Error> {
     debug!(directory, ?order, "deleting all objects");
     store.remove_all(directory, Permit(())).await
 }

@@ -1,4 +1,4 @@
-//! Sets records aside, so that a wrong [`Conclusion`] can be undone.
+//! Sets records aside, so that a wrong [`SetAsideCause`] can be undone.
 //!
 //! | What | Where |
 //! |---|---|
@@ -16,7 +16,7 @@ use tracing::error;
 
 use crate::error::{FileError, IoContext as _, found};
 use crate::files::{rename, sync_dir, truncate_keeping_mtime};
-use crate::reason::Conclusion;
+use crate::reason::SetAsideCause;
 use crate::space::DiskUsage;
 use logbus_model::{Offset, SortRows as _, TimestampMs, TopicPartition};
 
@@ -49,7 +49,7 @@ impl Offsets {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Manifest {
     /// The reason.
-    pub reason: Conclusion,
+    pub reason: SetAsideCause,
     /// The time, in milliseconds since the epoch.
     pub at_ms: i64,
     /// The partition of a whole replica, as `TOPIC-PARTITION`. The name of a stray directory truncates a long topic.
@@ -71,7 +71,7 @@ pub struct Manifest {
 
 impl Manifest {
     /// Returns a manifest with only the fields that every one has.
-    pub const fn new(reason: Conclusion, log_start: Offset, now: TimestampMs) -> Manifest {
+    pub const fn new(reason: SetAsideCause, log_start: Offset, now: TimestampMs) -> Manifest {
         Manifest {
             reason,
             at_ms: now.0,
@@ -236,7 +236,7 @@ mod tests {
         fs::write(&first, "abcde").unwrap();
         fs::write(&second, "fg").unwrap();
         let manifest =
-            Manifest { truncated_to: Some(2), ..Manifest::new(Conclusion::Diverged, Offset(0), TimestampMs(9)) };
+            Manifest { truncated_to: Some(2), ..Manifest::new(SetAsideCause::Diverged, Offset(0), TimestampMs(9)) };
         let tail = Tail::begin(log.path(), &manifest).unwrap();
         tail.take(&second).unwrap();
         tail.split_off(&first, 2, "2.log").unwrap();
@@ -254,7 +254,7 @@ mod tests {
         let root = tempfile::tempdir().unwrap();
         let (dir, stray) = (root.path().join("t-0"), root.path().join("t-0.x-stray"));
         let partition = TopicPartition::new(TopicName::new("t").unwrap(), 0);
-        let manifest = Manifest::new(Conclusion::NotAssigned, Offset(3), TimestampMs(9));
+        let manifest = Manifest::new(SetAsideCause::NotAssigned, Offset(3), TimestampMs(9));
         assert!(!replica(&dir, &stray, &partition, manifest.clone()).unwrap());
         fs::create_dir(&dir).unwrap();
         assert!(replica(&dir, &stray, &partition, manifest).unwrap());

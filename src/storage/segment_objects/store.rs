@@ -6,7 +6,7 @@ use crate::keys::{self, CustomLocation, ObjectKind, SegmentName};
 use crate::reader::SegmentObjects;
 use crate::upload::SegmentUpload;
 use logbus_bucket::{Bucket, BucketError, BucketOptions, Object};
-use logbus_removal::Order;
+use logbus_removal::DeleteCause;
 use logbus_removal::remote::{ObjectStore, Permit, delete_object, delete_objects};
 use logbus_tiering::{RemotePartition, RemoteSegment};
 
@@ -164,7 +164,7 @@ impl SegmentStore {
         &self,
         partition: &RemotePartition,
         segment: &RemoteSegment,
-        order: Order,
+        cause: DeleteCause,
     ) -> Result<(), ObjectError> {
         let mut stems = vec![self.stem(partition, segment)];
         match self.locate(partition, segment) {
@@ -179,7 +179,7 @@ impl SegmentStore {
         }
         for stem in stems {
             for kind in DELETION_ORDER {
-                delete_object(&Gated(&self.bucket), &kind.key(&stem), order).await?;
+                delete_object(&Gated(&self.bucket), &kind.key(&stem), cause).await?;
             }
         }
         Ok(())
@@ -189,14 +189,14 @@ impl SegmentStore {
     ///
     /// # Errors
     /// If a request fails. The deletion can then be repeated.
-    pub async fn delete_partition(&self, partition: &RemotePartition, order: Order) -> Result<(), ObjectError> {
+    pub async fn delete_partition(&self, partition: &RemotePartition, cause: DeleteCause) -> Result<(), ObjectError> {
         let directory = self.directory(partition);
         for object in self.bucket.list(&directory).await? {
             if matches!(ObjectKind::split(&object.key), Some((_, ObjectKind::Manifest))) {
-                delete_object(&Gated(&self.bucket), &object.key, order).await?;
+                delete_object(&Gated(&self.bucket), &object.key, cause).await?;
             }
         }
-        Ok(delete_objects(&Gated(&self.bucket), &directory, order).await?)
+        Ok(delete_objects(&Gated(&self.bucket), &directory, cause).await?)
     }
 
     fn directory(&self, partition: &RemotePartition) -> String {

@@ -9,7 +9,7 @@ use super::*;
 use crate::store::{Location, locate_prefix};
 use logbus_bucket::{Bucket, BucketErrorKind, BucketOptions};
 use logbus_model::{BrokerId, LeaderEpoch, Offset, TimestampMs, Uuid, base64_encode};
-use logbus_removal::Order;
+use logbus_removal::DeleteCause;
 use logbus_tiering::{RemotePartition, RemoteSegment, SegmentState};
 
 /// Objects that Aiven's plug-in wrote from the files in `source`.
@@ -202,7 +202,7 @@ async fn the_manifest_is_written_last_and_deleted_first() {
     let directory = copy_of("plain", "");
     fs::remove_file(file(directory.path(), ObjectKind::Indexes)).unwrap();
     block(directory.path());
-    assert!(store(directory.path()).delete(&partition(), &segment(), Order::Retention).await.is_err());
+    assert!(store(directory.path()).delete(&partition(), &segment(), DeleteCause::Retention).await.is_err());
     assert_eq!(keys(directory.path()).await, [ObjectKind::Log.key(STEM)]);
 }
 
@@ -218,11 +218,11 @@ async fn deletions_can_be_repeated_and_spare_other_partitions() {
         upload.finish(indexes()).await.unwrap();
     }
     for _ in 0..2 {
-        store.delete(&partition(), &segment(), Order::Retention).await.unwrap();
+        store.delete(&partition(), &segment(), DeleteCause::Retention).await.unwrap();
         assert_eq!(keys(directory.path()).await.len(), 6);
     }
     for _ in 0..2 {
-        store.delete_partition(&partition(), Order::TopicDeleted).await.unwrap();
+        store.delete_partition(&partition(), DeleteCause::TopicDeleted).await.unwrap();
         let left = keys(directory.path()).await;
         assert!(left.len() == 3 && left.iter().all(|key| key.starts_with("eu-my-orders-") && key.contains("/30/")));
     }
@@ -238,7 +238,7 @@ async fn a_deletion_removes_what_a_killed_upload_left_in_a_directory() {
         fs::create_dir_all(log.parent().unwrap()).unwrap();
         fs::write(staging, "records").unwrap();
     }
-    store.delete(&partition(), &segment(), Order::Abandoned).await.unwrap();
+    store.delete(&partition(), &segment(), DeleteCause::Abandoned).await.unwrap();
     assert_eq!(files(), 1);
 }
 
@@ -268,7 +268,7 @@ async fn follows_the_location_in_custom_metadata() {
         assert!(store.url_of(&partition(), &segment).ends_with(&format!("/old/eu-{STEM}.log")));
         assert_equals_source(&store.open(&partition(), &segment).await.unwrap()).await;
     }
-    store(directory.path()).delete(&partition(), &segment, Order::Retention).await.unwrap();
+    store(directory.path()).delete(&partition(), &segment, DeleteCause::Retention).await.unwrap();
     assert_eq!(keys(directory.path()).await, [""; 0]);
 }
 

@@ -10,14 +10,14 @@ use crate::{Entry, Segment, batches, list, rules};
 use logbus_log::files::{FileKind, Space, segment_file_name};
 use logbus_model::Offset;
 use logbus_removal::set_aside::{Manifest, tails};
-use logbus_removal::{Conclusion, DiskUsage, FileError, Order, delete_dir, delete_file, remove_derived};
+use logbus_removal::{DeleteCause, DiskUsage, FileError, SetAsideCause, delete_dir, delete_file, remove_derived};
 
 /// Holds a log start offset that the partition reached through a loss, because the record of that loss may go first.
 pub(crate) const LOST_END_FILE: &str = "logbus-lost-end";
 
 impl Entry {
     /// Deletes the records and the manifest. A replica takes its tails with it.
-    pub fn delete(&self, order: Order) -> Result<(), FileError> {
+    pub fn delete(&self, order: DeleteCause) -> Result<(), FileError> {
         // The records go first, because without a manifest they would never expire.
         self.segments.iter().try_for_each(|segment| delete_file(&segment.path, order))?;
         delete_dir(&self.path, order)?;
@@ -26,7 +26,7 @@ impl Entry {
     }
 
     /// Deletes the first `count` segments, and the directory if nothing is left to report. Returns the bytes freed.
-    pub fn delete_oldest(&self, count: usize, order: Order) -> Result<u64, FileError> {
+    pub fn delete_oldest(&self, count: usize, order: DeleteCause) -> Result<u64, FileError> {
         let (oldest, rest) = self.segments.split_at(count.min(self.segments.len()));
         let bytes = oldest.iter().map(|segment| segment.bytes).sum();
         let is_kept = self.lost().is_some() || self.has_only_indexes();
@@ -49,7 +49,7 @@ impl Entry {
     /// Returns whether it has the indexes that a repair replaced. They stay until they expire.
     fn has_only_indexes(&self) -> bool {
         let is_repair =
-            |manifest: &Manifest| manifest.reason == Conclusion::Replaced && manifest.truncated_to.is_none();
+            |manifest: &Manifest| manifest.reason == SetAsideCause::Replaced && manifest.truncated_to.is_none();
         !self.is_replica && self.manifest.as_ref().is_some_and(is_repair)
     }
 
@@ -60,7 +60,7 @@ impl Entry {
 
     /// Returns whether the partition is known to have reached this log start offset through a loss.
     pub(crate) fn is_lost_end(&self, log_start: i64) -> bool {
-        (self.reason() == Conclusion::Emptied.name() && self.lost().is_some_and(|lost| lost.end == log_start))
+        (self.reason() == SetAsideCause::Emptied.name() && self.lost().is_some_and(|lost| lost.end == log_start))
             || fs::read_to_string(self.path.join(LOST_END_FILE)).is_ok_and(|text| text.trim().parse() == Ok(log_start))
     }
 }
@@ -80,7 +80,7 @@ pub fn follow_log_start(entry: &Entry, log_start: i64, lost_ends: &[i64]) -> Res
     let end =
         |last: &Segment| batches::summarize(&last.path, last.base).map_or(i64::MAX, |s| s.end().unwrap_or(last.base));
     let count = rules::below_log_start(&entry.segments, log_start, end);
-    entry.delete_oldest(count, Order::BelowLogStart)?;
+    entry.delete_oldest(count, DeleteCause::BelowLogStart)?;
     // It comes last, so that the next check repeats an interrupted deletion.
     if entry.path.exists() { Manifest { log_start, ..manifest.clone() }.write(&entry.path) } else { Ok(()) }
 }
@@ -95,7 +95,7 @@ pub fn space_to_free(log_dir: &Path, max_percent: u8) -> u64 {
 /// Deletes the oldest records until `bytes` are freed. Calls `on_change` for each entry, and returns the bytes freed.
 pub fn give_way<'a>(entries: impl IntoIterator<Item = &'a Entry>, bytes: u64, on_change: impl Fn(&Entry)) -> u64 {
     let delete = |(entry, count): (&Entry, usize)| {
-        let freed = entry.delete_oldest(count, Order::OutOfSpace);
+        let freed = entry.delete_oldest(count, DeleteCause::OutOfSpace);
         on_change(entry);
         freed.inspect_err(|error| warn!(%error, "cannot delete records that were set aside")).unwrap_or(0)
     };

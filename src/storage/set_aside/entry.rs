@@ -9,7 +9,7 @@ use crate::error::{Error, IoContext as _};
 use logbus_log::files::{DirKind, FileKind, parse_dir_name, parse_file_name, read_partition_metadata};
 use logbus_model::{SortRows as _, TimestampMs, TopicPartition, Uuid};
 use logbus_removal::set_aside::{Manifest, Offsets, TAIL_PREFIX, tails};
-use logbus_removal::{Conclusion, FileError};
+use logbus_removal::{FileError, SetAsideCause};
 
 /// The length of an ID, which is the start of the random part of the directory's name.
 const ID_LEN: usize = 12;
@@ -106,7 +106,7 @@ impl Entry {
 
     /// Returns whether normal operation explains it, so that it needs no attention.
     pub fn is_routine(&self) -> bool {
-        use Conclusion::{Diverged, NotAssigned, Replaced, Stale, TornTail, UnfinishedMove};
+        use SetAsideCause::{Diverged, NotAssigned, Replaced, Stale, TornTail, UnfinishedMove};
         self.manifest.as_ref().filter(|manifest| manifest.lost.is_none()).is_some_and(|manifest| {
             match manifest.reason {
                 Diverged => manifest.unconfirmed_end.is_none(),

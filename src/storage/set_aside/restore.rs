@@ -16,7 +16,7 @@ use crate::{Entry, Error, batches, list};
 use logbus_log::files::{DirKind, DirLock, distrust_checkpoints, read_partition_metadata, stray_dir_name};
 use logbus_model::{Offset, TimestampMs};
 use logbus_removal::set_aside::{self, MANIFEST_FILE, Manifest};
-use logbus_removal::{Conclusion, Owner, remove_derived, rename, sync_dir};
+use logbus_removal::{Owner, SetAsideCause, remove_derived, rename, sync_dir};
 use logbus_tiering::{SNAPSHOT_FILE, Snapshot};
 
 /// The start of the name of a marker of `logbus-log`.
@@ -113,7 +113,7 @@ impl Restore<'_> {
         for log in &in_the_way {
             let (dir, aside) = (log.parent().unwrap_or(log_dir), log.with_file_name(stray_dir_name(partition)));
             let manifest =
-                Manifest::new(Conclusion::Replaced, Offset(checkpoints::log_start(dir, partition)?), self.now);
+                Manifest::new(SetAsideCause::Replaced, Offset(checkpoints::log_start(dir, partition)?), self.now);
             set_aside::replica(log, &aside, partition, manifest)?;
             self.owner.adopt(&aside.join(MANIFEST_FILE))?;
             restored.replaced.extend(Entry::read(&aside)?.map(|entry| entry.id));
@@ -192,7 +192,7 @@ impl Restore<'_> {
         }
         // An interrupted restore may have set the live log aside, with the only record of its start.
         let is_replaced =
-            |other: &&Entry| other.topic_id == self.entry.topic_id && other.reason() == Conclusion::Replaced.name();
+            |other: &&Entry| other.topic_id == self.entry.topic_id && other.reason() == SetAsideCause::Replaced.name();
         let replaced = entries.iter().filter(is_replaced).filter_map(|other| other.manifest.as_ref());
         let mut starts = Vec::from_iter(replaced.map(|manifest| manifest.log_start));
         for dir in log_dirs {

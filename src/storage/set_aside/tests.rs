@@ -7,7 +7,7 @@ use super::*;
 use logbus_log::files::{FileKind, segment_file_name, stray_dir_name};
 use logbus_model::{LeaderEpoch, Offset, TimestampMs, TopicName, TopicPartition};
 use logbus_removal::set_aside::{Manifest, Offsets, Tail};
-use logbus_removal::{Conclusion, Order};
+use logbus_removal::{DeleteCause, SetAsideCause};
 use logbus_wire::batch::{BatchBuilder, BatchHeader, BuilderOptions, RecordToWrite};
 
 fn batches(offsets: std::ops::Range<i64>, epoch: i32) -> Vec<u8> {
@@ -31,7 +31,7 @@ fn stray(root: &Path, at_ms: Option<i64>, lost: Option<Offsets>) -> Entry {
     fs::create_dir(&path).unwrap();
     [0, 10, 20].into_iter().for_each(|base| fs::write(segment(&path, base), batches(base..base + 10, 0)).unwrap());
     if let Some(at_ms) = at_ms {
-        Manifest { lost, ..Manifest::new(Conclusion::NotAssigned, Offset(0), TimestampMs(at_ms)) }
+        Manifest { lost, ..Manifest::new(SetAsideCause::NotAssigned, Offset(0), TimestampMs(at_ms)) }
             .write(&path)
             .unwrap();
     }
@@ -64,10 +64,10 @@ fn a_replica_that_gives_way_keeps_the_loss_that_its_tail_records() {
     let lost = Offsets { first: 30, end: 40 };
     Tail::begin(
         &entry.path,
-        &Manifest { lost: Some(lost), ..Manifest::new(Conclusion::Missing, Offset(0), TimestampMs(1)) },
+        &Manifest { lost: Some(lost), ..Manifest::new(SetAsideCause::Missing, Offset(0), TimestampMs(1)) },
     )
     .unwrap();
-    entry.delete_oldest(usize::MAX, Order::OutOfSpace).unwrap();
+    entry.delete_oldest(usize::MAX, DeleteCause::OutOfSpace).unwrap();
     assert_eq!(Vec::from_iter(list(root.path()).unwrap().iter().filter_map(Entry::lost)), [lost]);
 }
 
@@ -92,7 +92,8 @@ fn restore_tail(live: &[(i64, Vec<u8>)], tail: &[(i64, Vec<u8>)]) -> (Vec<u8>, V
     let root = tempfile::tempdir().unwrap();
     let log = root.path().join("t-0");
     fs::create_dir(&log).unwrap();
-    let manifest = Manifest { truncated_to: Some(5), ..Manifest::new(Conclusion::Diverged, Offset(0), TimestampMs(1)) };
+    let manifest =
+        Manifest { truncated_to: Some(5), ..Manifest::new(SetAsideCause::Diverged, Offset(0), TimestampMs(1)) };
     let aside = Tail::begin(&log, &manifest).unwrap().dir().unwrap().to_owned();
     for (dir, files) in [(&log, live), (&aside, tail)] {
         files.iter().for_each(|(base, bytes)| fs::write(segment(dir, *base), bytes).unwrap());
@@ -140,7 +141,8 @@ fn a_tail_is_not_restored_across_a_gap_that_may_have_had_a_transactions_marker()
     let root = tempfile::tempdir().unwrap();
     let log = root.path().join("t-0");
     fs::create_dir(&log).unwrap();
-    let manifest = Manifest { truncated_to: Some(1), ..Manifest::new(Conclusion::LostTail, Offset(0), TimestampMs(1)) };
+    let manifest =
+        Manifest { truncated_to: Some(1), ..Manifest::new(SetAsideCause::LostTail, Offset(0), TimestampMs(1)) };
     let aside = Tail::begin(&log, &manifest).unwrap().dir().unwrap().to_owned();
     let mut open = BatchBuilder::new(BuilderOptions { transactional: true, ..BuilderOptions::default() });
     open.append(&RecordToWrite::default());
@@ -156,7 +158,8 @@ fn a_tail_does_not_replace_records_of_a_tiered_log() {
     let root = tempfile::tempdir().unwrap();
     let log = root.path().join("t-0");
     fs::create_dir(&log).unwrap();
-    let manifest = Manifest { truncated_to: Some(5), ..Manifest::new(Conclusion::Diverged, Offset(0), TimestampMs(1)) };
+    let manifest =
+        Manifest { truncated_to: Some(5), ..Manifest::new(SetAsideCause::Diverged, Offset(0), TimestampMs(1)) };
     let aside = Tail::begin(&log, &manifest).unwrap().dir().unwrap().to_owned();
     fs::write(segment(&aside, 5), batches(5..8, 0)).unwrap();
     fs::write(segment(&log, 20), batches(20..22, 1)).unwrap();

@@ -68,7 +68,7 @@ impl<T> Shared<T> {
     }
 
     fn fail(&self) {
-        self.0.send_modify(|finding| finding.failed = true);
+        self.0.send_modify(|poll| poll.failed = true);
     }
 
     fn last(&self) -> Option<Arc<T>> {
@@ -78,7 +78,7 @@ impl<T> Shared<T> {
     /// Waits for the first poll. Returns the last value, or `None` if no poll has succeeded.
     async fn get(&self) -> Option<Arc<T>> {
         let mut receiver = self.0.subscribe();
-        let settled = receiver.wait_for(|finding| finding.known.is_some() || finding.failed).await;
+        let settled = receiver.wait_for(|poll| poll.known.is_some() || poll.failed).await;
         settled.ok()?.known.clone()
     }
 }

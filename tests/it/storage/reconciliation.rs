@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use logbus::log::files::stray_dir_name;
 use logbus::model::{ErrorCode, Offset, TimestampMs, TopicName, TopicPartition};
-use logbus_removal::Conclusion;
+use logbus_removal::SetAsideCause;
 use logbus_removal::set_aside::{self, Manifest};
 
 use crate::support::harness::{Broker, CommandResult, command_result, logbus, wait_until};
@@ -436,10 +436,10 @@ fn a_loss_is_reported_although_its_last_copy_was_reassigned_while_its_broker_was
 
 #[test]
 fn a_copy_that_was_set_aside_does_not_replace_a_lost_disk() {
-    [Conclusion::NotAssigned, Conclusion::UnknownTopic].into_iter().for_each(assert_stays_set_aside);
+    [SetAsideCause::NotAssigned, SetAsideCause::UnknownTopic].into_iter().for_each(assert_stays_set_aside);
 }
 
-fn assert_stays_set_aside(reason: Conclusion) {
+fn assert_stays_set_aside(reason: SetAsideCause) {
     let root = tempfile::tempdir().unwrap();
     let (mut broker, [disk, other]) = with_two_disks(root.path(), &[]);
     broker.terminate();

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use logbus::log::files::{REPLICATION_OFFSET_CHECKPOINT, stray_dir_name};
 use logbus::model::{Offset, TimestampMs, TopicName, TopicPartition};
 use logbus_removal::set_aside::{self, Manifest, Offsets, Tail};
-use logbus_removal::{Conclusion, Order};
+use logbus_removal::{DeleteCause, SetAsideCause};
 use logbus_set_aside::{Entry, follow_log_start};
 use serde_json::Value;
 
@@ -64,7 +64,7 @@ fn stopped_with(topics: &[&str]) -> Broker {
     broker
 }
 
-fn manifest(reason: Conclusion) -> Manifest {
+fn manifest(reason: SetAsideCause) -> Manifest {
     Manifest::new(reason, Offset(0), TimestampMs::now())
 }
 
@@ -91,10 +91,10 @@ fn health(broker: &Broker) -> (i32, Vec<String>, String) {
 #[test]
 fn a_loss_fails_every_frontend_until_it_is_discarded_and_a_routine_cause_fails_none() {
     let mut broker = stopped_with(&["moved", "orders", "twice"]);
-    set_copy_aside(&broker, "moved", manifest(Conclusion::NotAssigned));
-    set_copy_aside(&broker, "twice", manifest(Conclusion::Duplicate));
+    set_copy_aside(&broker, "moved", manifest(SetAsideCause::NotAssigned));
+    set_copy_aside(&broker, "twice", manifest(SetAsideCause::Duplicate));
     let lost = Some(Offsets { first: 3, end: 10 });
-    set_copy_aside(&broker, "orders", Manifest { lost, ..manifest(Conclusion::Diverged) });
+    set_copy_aside(&broker, "orders", Manifest { lost, ..manifest(SetAsideCause::Diverged) });
     broker.restart();
 
     assert!(
@@ -119,7 +119,7 @@ fn a_loss_fails_every_frontend_until_it_is_discarded_and_a_routine_cause_fails_n
 fn what_is_set_aside_expires_and_follows_retention_and_delete_records() {
     let mut broker = stopped_with(&["trimmed", "retained", "expired", "foreign"]);
     let [trimmed, retained, expired, foreign] = ["trimmed", "retained", "expired", "foreign"]
-        .map(|topic| set_copy_aside(&broker, topic, manifest(Conclusion::NotAssigned)));
+        .map(|topic| set_copy_aside(&broker, topic, manifest(SetAsideCause::NotAssigned)));
     fs::remove_file(foreign.join(set_aside::MANIFEST_FILE)).unwrap();
     broker.restart();
     let change = |line: &str| assert!(wait_until(|| run(&broker, line).code == 0), "{}", run(&broker, line).err);
@@ -138,7 +138,7 @@ fn what_is_set_aside_expires_and_follows_retention_and_delete_records() {
 #[test]
 fn a_clean_shutdown_leaves_no_file_of_a_stray_replica_that_kafka_would_trust() {
     let mut broker = stopped_with(&["orders"]);
-    let stray = set_copy_aside(&broker, "orders", manifest(Conclusion::NotAssigned));
+    let stray = set_copy_aside(&broker, "orders", manifest(SetAsideCause::NotAssigned));
     fs::write(stray.join("leader-epoch-checkpoint"), [0; 9]).unwrap();
     let names = || fs::read_dir(&stray).unwrap().map(|file| file.unwrap().file_name().into_string().unwrap());
     let is_trusted = |name: String| name.ends_with("index") || name == "leader-epoch-checkpoint";
@@ -155,8 +155,8 @@ fn a_clean_shutdown_leaves_no_file_of_a_stray_replica_that_kafka_would_trust() {
 #[test]
 fn a_restored_replica_replaces_the_log_which_can_be_restored_in_turn() {
     let mut broker = stopped_with(&["orders", "recreated"]);
-    set_copy_aside(&broker, "orders", manifest(Conclusion::NotAssigned));
-    let other = set_copy_aside(&broker, "recreated", manifest(Conclusion::UnknownTopic));
+    set_copy_aside(&broker, "orders", manifest(SetAsideCause::NotAssigned));
+    let other = set_copy_aside(&broker, "recreated", manifest(SetAsideCause::UnknownTopic));
     fs::write(other.join("partition.metadata"), "version: 0\ntopic_id: AAAAAAAAAAAAAAAAAAAABQ").unwrap();
     broker.restart();
     produce(&broker, "orders", &["d"]);
@@ -194,7 +194,7 @@ fn a_tail_is_dumped_on_its_own_and_restored_in_place_of_later_records() {
     let log = broker.data().join("orders-0");
     let segment = log.join(format!("{:020}.log", 0));
     let (original, position) = (fs::read(&segment).unwrap(), batch_of(b"a", TimestampMs::now()).len());
-    let tail = Tail::begin(&log, &Manifest { truncated_to: Some(1), ..manifest(Conclusion::Diverged) }).unwrap();
+    let tail = Tail::begin(&log, &Manifest { truncated_to: Some(1), ..manifest(SetAsideCause::Diverged) }).unwrap();
     tail.split_off(&segment, position as u64, &format!("{:020}.log", 1)).unwrap();
     for file in fs::read_dir(&log).unwrap().flatten().map(|file| file.path()) {
         if file.extension().is_some_and(|suffix| suffix != "log" && suffix != "metadata") {
@@ -305,7 +305,7 @@ fn restored_records_keep_their_offsets_if_the_partition_is_first_reassigned_to_t
 fn several_entries_are_discarded_at_once_unless_an_id_is_unknown() {
     let broker = stopped_with(&["a", "b", "c"]);
     for topic in ["a", "b", "c"] {
-        set_copy_aside(&broker, topic, manifest(Conclusion::NotAssigned));
+        set_copy_aside(&broker, topic, manifest(SetAsideCause::NotAssigned));
     }
     let ids = Vec::from_iter(listed(&broker).iter().map(|row| row["id"].as_str().unwrap().to_owned()));
     assert_eq!(storage(&broker, &["--discard", &format!("{},unknown", ids[0])]).code, 1);
@@ -319,7 +319,7 @@ fn several_entries_are_discarded_at_once_unless_an_id_is_unknown() {
 #[test]
 fn a_migration_to_kafka_warns_until_what_is_set_aside_is_discarded() {
     let mut broker = stopped_with(&["orders"]);
-    set_copy_aside(&broker, "orders", manifest(Conclusion::NotAssigned));
+    set_copy_aside(&broker, "orders", manifest(SetAsideCause::NotAssigned));
     broker.restart();
     let check = || run(&broker, "migrate check --to kafka");
     assert!(wait_until(|| check().code == 0 && check().out.contains("WARN  set aside")), "{:?}", check());
@@ -336,7 +336,7 @@ fn what_the_broker_removes_from_a_set_aside_replica_is_no_damage() {
     for file in fs::read_dir(repository().join("tests/data/fixtures/segments/kafka-log/t-0")).unwrap().flatten() {
         fs::copy(file.path(), stray.join(file.file_name())).unwrap();
     }
-    manifest(Conclusion::NotAssigned).write(&stray).unwrap();
+    manifest(SetAsideCause::NotAssigned).write(&stray).unwrap();
     let entry = || Entry::read(&stray).unwrap().unwrap();
     let dump = |options: &[&str]| {
         let result = command_result(logbus(["dump-log"]).arg(root.path()).args(options).output().unwrap());
@@ -349,12 +349,12 @@ fn what_the_broker_removes_from_a_set_aside_replica_is_no_damage() {
     dump(&[]);
     let records = dump(&["-p", "-o", "csv", "--columns", "offset,deleted", "--to-offset", "56"]);
     assert_eq!(records, "OFFSET,DELETED\n54,yes\n55,yes\n56,\n");
-    entry().delete_oldest(1, Order::OutOfSpace).unwrap();
+    entry().delete_oldest(1, DeleteCause::OutOfSpace).unwrap();
     dump(&[]);
     entry().force_recovery().unwrap();
     dump(&[]);
-    Manifest { lost: Some(Offsets { first: 1, end: 2 }), ..manifest(Conclusion::Diverged) }.write(&stray).unwrap();
-    entry().delete_oldest(usize::MAX, Order::Retention).unwrap();
+    Manifest { lost: Some(Offsets { first: 1, end: 2 }), ..manifest(SetAsideCause::Diverged) }.write(&stray).unwrap();
+    entry().delete_oldest(usize::MAX, DeleteCause::Retention).unwrap();
     dump(&[]);
 }
 

@@ -14,7 +14,7 @@ use super::broker::Broker;
 use super::pending_maintenance::PartitionKey;
 use crate::runtime::join::join_all;
 use logbus_model::{BrokerId, SortRows as _, TimestampMs};
-use logbus_removal::{Conclusion, Order};
+use logbus_removal::{DeleteCause, SetAsideCause};
 use logbus_set_aside::{Entry, follow_log_start, rules};
 use logbus_state::metadata::MetadataImage;
 use logbus_wire::messages::describe_load::{DescribeLoadRequest, StorageNotice};
@@ -64,7 +64,7 @@ pub(super) fn apply_orders(broker: &Broker, runtime: &Handle) {
                 |entry: &Entry| retention_ms.map_or(0, |ms| rules::past_retention(entry, ms, TimestampMs::now()));
             if outdated(entry) > 0 {
                 replicas.change_set_aside(&entry.path, |entry| {
-                    entry.delete_oldest(outdated(entry), Order::Retention).map(drop)
+                    entry.delete_oldest(outdated(entry), DeleteCause::Retention).map(drop)
                 });
             }
         }
@@ -98,7 +98,7 @@ async fn log_starts(
     let responses = join_all(brokers.iter().map(|id| notices_of(broker, *id))).await;
     let silent = Vec::from_iter(brokers.iter().zip(&responses).filter(|(_, sent)| sent.is_none()).map(|(id, _)| *id));
     let losses = Vec::from_iter(
-        responses.into_iter().flatten().flatten().filter(|notice| notice.reason == Conclusion::Emptied.name()),
+        responses.into_iter().flatten().flatten().filter(|notice| notice.reason == SetAsideCause::Emptied.name()),
     );
     let with_losses = |(key, start): (PartitionKey, i64)| {
         let name = image.topic_by_id(key.0)?.name.as_str();

@@ -14,7 +14,7 @@ use crate::handle::Log;
 use crate::markers::Marker;
 use crate::segment::Segment;
 use logbus_model::TimestampMs;
-use logbus_removal::{Order, delete_file, rename, retire};
+use logbus_removal::{DeleteCause, delete_file, rename, retire};
 
 /// A cleaned segment, synced to disk next to the segments that it will replace.
 #[derive(Debug)]
@@ -51,7 +51,7 @@ impl Rename {
     /// Returns whether the file existed. An old segment may lack some of its indexes.
     pub(super) fn apply(&self) -> Result<bool, LogError> {
         let Rename { from, to, is_old } = self;
-        Ok(if *is_old { retire(from, to, Order::Compacted)? } else { rename(from, to).map(|()| true)? })
+        Ok(if *is_old { retire(from, to, DeleteCause::Compacted)? } else { rename(from, to).map(|()| true)? })
     }
 }
 
@@ -83,7 +83,7 @@ impl Drop for Rewritten {
     fn drop(&mut self) {
         for kind in &self.kinds {
             // Files that were swapped in have already been renamed.
-            let _ = delete_file(&cleaned_path(&self.dir, self.sources[0].base, *kind), Order::Abandoned);
+            let _ = delete_file(&cleaned_path(&self.dir, self.sources[0].base, *kind), DeleteCause::Abandoned);
         }
     }
 }

@@ -25,7 +25,7 @@ use crate::segment::Segment;
 use crate::txn_index::{AbortedTxn, read_txn_index};
 use crate::validity::undecodable;
 use logbus_model::{Offset, ProducerId, TimestampMs};
-use logbus_removal::{Order, delete_file};
+use logbus_removal::{DeleteCause, delete_file};
 use logbus_wire::batch::{BatchError, BatchHeader, ControlRecordType, RecordsIter, decompressed};
 use logbus_wire::compression::DEFAULT_DECOMPRESSED_LIMIT;
 
@@ -428,7 +428,7 @@ impl Drop for CleanedSegmentWriter {
             // Recovery deletes any file that cannot be deleted now.
             FileKind::ALL
                 .into_iter()
-                .for_each(|kind| drop(delete_file(&cleaned_path(&self.dir, self.base, kind), Order::Abandoned)));
+                .for_each(|kind| drop(delete_file(&cleaned_path(&self.dir, self.base, kind), DeleteCause::Abandoned)));
         }
     }
 }

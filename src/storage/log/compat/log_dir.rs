@@ -118,6 +118,6 @@ impl LogDir {
     }
 
     pub fn remove(&self, path: &Path) -> Result<(), LogError> {
-        Ok(logbus_removal::delete_dir(path, logbus_removal::Order::Requested)?)
+        Ok(logbus_removal::delete_dir(path, logbus_removal::DeleteCause::Requested)?)
     }
 }

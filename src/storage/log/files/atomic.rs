@@ -7,7 +7,7 @@ use std::path::Path;
 
 use crate::error::{IoContext, LogError};
 use crate::open_files::OPEN_FILES;
-use logbus_removal::{Order, delete_file, replace_derived, resize_derived, sync_open_dir};
+use logbus_removal::{DeleteCause, delete_file, replace_derived, resize_derived, sync_open_dir};
 
 /// The requirements of a file that [`replace_file`] writes.
 #[doc(hidden)]
@@ -31,7 +31,7 @@ pub fn replace_file(path: &Path, content: &[u8], class: FileClass) -> io::Result
     let tmp = path.with_file_name(format!(".logbus-{}.tmp", uuid::Uuid::new_v4().simple()));
     write_and_rename(&tmp, path, content, class).map_err(|error| {
         // No later write reuses this name. The first error is the one to report.
-        let _ = delete_file(&tmp, Order::Abandoned);
+        let _ = delete_file(&tmp, DeleteCause::Abandoned);
         error.into_io()
     })
 }
@@ -98,7 +98,7 @@ pub fn write_over_unsynced(path: &Path, content: &[u8]) -> Result<(), LogError> 
 fn remove_on_error(tmp: &Path, written: Result<(), LogError>) -> Result<(), LogError> {
     if written.is_err() {
         // The write error is the one to report.
-        let _ = delete_file(tmp, Order::Abandoned);
+        let _ = delete_file(tmp, DeleteCause::Abandoned);
     }
     written
 }

@@ -10,7 +10,7 @@ use rustix::io::Errno;
 
 use super::{DirKind, parse_dir_name};
 use crate::error::{IoContext, LogError};
-use logbus_removal::{Order, delete_dir, remove_derived};
+use logbus_removal::{DeleteCause, delete_dir, remove_derived};
 
 /// The file's name.
 pub const RESERVE_FILE: &str = "logbus-reserve";
@@ -75,7 +75,7 @@ pub fn free_space_for_startup(dir: &Path) -> bool {
         let name = entry.file_name();
         if matches!(name.to_str().and_then(parse_dir_name), Some((_, DirKind::Delete))) {
             // A failed removal is retried later.
-            let _ = delete_dir(&entry.path(), Order::Retired);
+            let _ = delete_dir(&entry.path(), DeleteCause::Retired);
         }
     }
     true

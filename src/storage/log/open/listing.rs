@@ -10,7 +10,7 @@ use crate::files::{FileKind, parse_file_name, segment_file_name, sync_dir};
 use crate::open_files::OPEN_FILES;
 use logbus_model::Offset;
 use logbus_removal::set_aside::MANIFEST_FILE;
-use logbus_removal::{Order, delete_file, remove_derived};
+use logbus_removal::{DeleteCause, delete_file, remove_derived};
 
 /// The files of a partition directory, by kind.
 #[derive(Default)]
@@ -36,7 +36,7 @@ pub(super) fn list(dir: &Path, found: Vec<String>, report: &mut RecoveryReport) 
                 listing.indexes.insert((base.0, kind));
             }
             // Left by an atomic write that was interrupted before its rename.
-            _ if name.ends_with(".tmp") => delete_file(&path, Order::Abandoned)?,
+            _ if name.ends_with(".tmp") => delete_file(&path, DeleteCause::Abandoned)?,
             // The directory was about to be set aside, or was put back.
             _ if name == MANIFEST_FILE => _ = remove_derived(&path)?,
             _ => {}

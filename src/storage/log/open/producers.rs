@@ -16,7 +16,7 @@ use crate::retention::RetiredFiles;
 use crate::scan::{LOOKUP_CHUNK, Scanner, Step, read_entry};
 use crate::segment::Segment;
 use logbus_model::{CollectRows as _, Offset, TimestampMs};
-use logbus_removal::Order;
+use logbus_removal::DeleteCause;
 
 impl Log {
     pub(super) fn recover_producers(
@@ -27,7 +27,7 @@ impl Log {
         report: &mut RecoveryReport,
     ) -> Result<(), LogError> {
         while self.segments.len() > 1 && self.segments[0].base < recovered.deleted_gap_end {
-            self.retire_first(Order::BelowLogStart).and_then(|files| RetiredFiles(files).remove())?;
+            self.retire_first(DeleteCause::BelowLogStart).and_then(|files| RetiredFiles(files).remove())?;
         }
         for stale in snapshots.extract_if(..recovered.deleted_gap_end.0, |_| true).collect::<Vec<_>>() {
             self.remove_snapshot(Offset(stale))?;

@@ -14,7 +14,7 @@ use crate::markers::Marker;
 use crate::segment::{Disposal, Segment};
 use crate::txn_index::truncate_txn_index;
 use logbus_model::{Offset, TimestampMs, plural};
-use logbus_removal::Conclusion;
+use logbus_removal::SetAsideCause;
 use logbus_removal::set_aside::Manifest;
 
 /// What recovery has scanned.
@@ -153,7 +153,7 @@ impl Log {
             segment_file_name(segment.base, FileKind::Log),
             plural(segment.size - valid_bytes, "byte"),
         ));
-        let conclusion = if was_durable || follow.is_some() { Conclusion::Corrupt } else { Conclusion::TornTail };
+        let conclusion = if was_durable || follow.is_some() { SetAsideCause::Corrupt } else { SetAsideCause::TornTail };
         let manifest = Manifest { truncated_to: Some(end.0), ..Manifest::new(conclusion, trust.log_start, now) };
         self.set_aside_after(
             i,
@@ -190,7 +190,7 @@ impl Log {
         now: TimestampMs,
         report: &mut RecoveryReport,
     ) -> Result<(), LogError> {
-        let manifest = Manifest::new(Conclusion::LostTail, trust.log_start, now);
+        let manifest = Manifest::new(SetAsideCause::LostTail, trust.log_start, now);
         let manifest = Manifest { truncated_to: Some(lost.start.0), ..manifest };
         let cause = format!("the lost offsets {} to {}", lost.start, lost.end + -1);
         self.set_aside_after(i, self.segments[i].size, trust.only_torn, &manifest, &cause, report)

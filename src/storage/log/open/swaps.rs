@@ -14,7 +14,7 @@ use crate::markers::{Marker, Markers};
 use crate::open_files::OPEN_FILES;
 use crate::scan::{LOOKUP_CHUNK, Scanner, Step};
 use logbus_model::{Offset, plural};
-use logbus_removal::{Order, delete_file, rename};
+use logbus_removal::{DeleteCause, delete_file, rename};
 
 /// Returns whether any file was removed or renamed.
 pub(super) fn finish_swaps(dir: &Path, found: &[String], report: &mut RecoveryReport) -> Result<bool, LogError> {
@@ -26,7 +26,7 @@ pub(super) fn finish_swaps(dir: &Path, found: &[String], report: &mut RecoveryRe
         found.iter().filter(|name| name.ends_with(wanted)).filter_map(parse).collect()
     };
     let (deleted, cleaned, swaps) = (with_suffix("deleted"), with_suffix("cleaned"), with_suffix("swap"));
-    deleted.iter().try_for_each(|(_, _, path)| delete_file(path, Order::Retired))?;
+    deleted.iter().try_for_each(|(_, _, path)| delete_file(path, DeleteCause::Retired))?;
     if cleaned.is_empty() && swaps.is_empty() {
         return Ok(!deleted.is_empty());
     }
@@ -40,7 +40,7 @@ pub(super) fn finish_swaps(dir: &Path, found: &[String], report: &mut RecoveryRe
         report.note(format!("removed {} of an interrupted compaction", plural(cleaned.len(), "file")));
         // Without the `.cleaned` files, the incomplete `.swap` files would count as complete.
         for files in [undone, cleaned] {
-            files.iter().try_for_each(|(_, _, path)| delete_file(path, Order::Abandoned))?;
+            files.iter().try_for_each(|(_, _, path)| delete_file(path, DeleteCause::Abandoned))?;
             sync_dir(dir)?;
         }
     }
@@ -79,7 +79,7 @@ fn remove_replaced_segments(
     for name in names {
         if matches!(parse_file_name(&name), Some((old, kind, "")) if kind != FileKind::Snapshot && (base..end).contains(&old))
         {
-            delete_file(&dir.join(name), Order::Compacted)?;
+            delete_file(&dir.join(name), DeleteCause::Compacted)?;
         }
     }
     sync_dir(dir)

@@ -7,18 +7,18 @@ use crate::error::{IoContext, LogError};
 use crate::files::{FileKind, segment_file_name, sync_dir};
 use logbus_model::Offset;
 use logbus_removal::set_aside::Tail;
-use logbus_removal::{Order, delete_file, remove_derived, retire, truncate};
+use logbus_removal::{DeleteCause, delete_file, remove_derived, retire, truncate};
 
 /// What happens to the records at the end of a log.
 pub(crate) enum Disposal {
-    Delete(Order),
+    Delete(DeleteCause),
     SetAside(Tail),
 }
 
 impl Segment {
     /// Renames the segment's files with the suffix `.deleted` and returns the new paths. On a full disk it may delete
     /// them at once instead.
-    pub(crate) fn retire(&mut self, order: Order) -> Result<Vec<PathBuf>, LogError> {
+    pub(crate) fn retire(&mut self, cause: DeleteCause) -> Result<Vec<PathBuf>, LogError> {
         self.release();
         self.active = None;
         let mut retired = Vec::new();
@@ -29,10 +29,10 @@ impl Segment {
             }
             let path = self.path(kind);
             let renamed = path.with_added_extension("deleted");
-            match retire(&path, &renamed, order) {
+            match retire(&path, &renamed, cause) {
                 Ok(existed) => retired.extend(existed.then_some(renamed)),
                 // The longer name may need a new block of the directory.
-                Err(error) if error.is_full() => delete_file(&path, order)?,
+                Err(error) if error.is_full() => delete_file(&path, cause)?,
                 Err(error) => return Err(error.into()),
             }
         }
@@ -45,8 +45,8 @@ impl Segment {
         let path = self.path(FileKind::Log);
         match disposal {
             Disposal::SetAside(tail) if self.size > 0 => tail.take(&path)?,
-            Disposal::SetAside(_) => delete_durably(&path, Order::Empty)?,
-            Disposal::Delete(order) => delete_durably(&path, *order)?,
+            Disposal::SetAside(_) => delete_durably(&path, DeleteCause::Empty)?,
+            Disposal::Delete(cause) => delete_durably(&path, *cause)?,
         }
         FileKind::ALL[1..].iter().try_for_each(|kind| Ok(remove_derived(&self.path(*kind)).map(drop)?))
     }
@@ -61,9 +61,9 @@ impl Segment {
         let path = self.path(FileKind::Log);
         match disposal {
             Disposal::SetAside(tail) => tail.split_off(&path, position, &segment_file_name(first, FileKind::Log))?,
-            Disposal::Delete(order) => {
+            Disposal::Delete(cause) => {
                 let file = self.file()?;
-                truncate(&file, &path, position, *order)?;
+                truncate(&file, &path, position, *cause)?;
                 file.sync_data().at("sync", &path)?;
             }
         }
@@ -76,7 +76,7 @@ impl Segment {
     }
 }
 
-fn delete_durably(path: &Path, order: Order) -> Result<(), LogError> {
-    delete_file(path, order)?;
+fn delete_durably(path: &Path, cause: DeleteCause) -> Result<(), LogError> {
+    delete_file(path, cause)?;
     path.parent().map_or(Ok(()), sync_dir)
 }

@@ -165,7 +165,7 @@ impl CheckpointWriter {
         let file = self.file.into_inner().map_err(std::io::IntoInnerError::into_error).at("write to", &self.part)?;
         file.sync_all().at("sync", &self.part)?;
         drop(file);
-        logbus_removal::replace(&self.part, &self.path, logbus_removal::Order::Snapshotted)?;
+        logbus_removal::replace(&self.part, &self.path, logbus_removal::DeleteCause::Snapshotted)?;
         if commit == CommitCheckpoint::Durable {
             self.path.parent().map_or(Ok(()), sync_dir)?;
         }

@@ -14,7 +14,7 @@ use logbus_log::LogError;
 use logbus_log::files::{FileKind, LEADER_EPOCH_FILE, read_leader_epochs, segment_file_name, write_leader_epochs};
 use logbus_model::{Offset, format};
 use logbus_removal::set_aside::{MANIFEST_FILE, Manifest, Tail};
-use logbus_removal::{Conclusion, DiskUsage, Order, delete_file, remove_derived, rename, sync_dir};
+use logbus_removal::{DeleteCause, DiskUsage, SetAsideCause, delete_file, remove_derived, rename, sync_dir};
 
 /// Free space for the manifest and the checkpoint files.
 const SPARE_BYTES: u64 = 1 << 20;
@@ -112,10 +112,10 @@ impl Restore<'_> {
         }
         checkpoints::raise_high_watermark(log_dir, partition, end, &self.owner)?;
         if invalid_bytes == 0 {
-            self.entry.delete(Order::Moved)?;
+            self.entry.delete(DeleteCause::Moved)?;
         } else {
             let mut intact = sources.iter().filter(|source| source.is_intact());
-            intact.try_for_each(|source| delete_file(&source.segment.path, Order::Moved))?;
+            intact.try_for_each(|source| delete_file(&source.segment.path, DeleteCause::Moved))?;
         }
         Ok(restored)
     }
@@ -197,11 +197,11 @@ impl Restore<'_> {
         let (kept, later) = live.split_at(cut.kept);
         let split = kept.last().filter(|last| last.bytes > cut.position);
         let (empty, later): (Vec<&Segment>, Vec<&Segment>) = later.iter().partition(|segment| segment.bytes == 0);
-        empty.iter().try_for_each(|segment| delete_file(&segment.path, Order::Empty))?;
+        empty.iter().try_for_each(|segment| delete_file(&segment.path, DeleteCause::Empty))?;
         if split.is_none() && later.is_empty() {
             return Ok(None);
         }
-        let manifest = Manifest::new(Conclusion::Replaced, Offset(log_start), self.now);
+        let manifest = Manifest::new(SetAsideCause::Replaced, Offset(log_start), self.now);
         let tail = Tail::begin(log, &Manifest { truncated_to: Some(cut.end), ..manifest })?;
         let dir = tail.dir().ok_or_else(|| no_space(log, SPARE_BYTES))?;
         self.owner.adopt(dir)?;

@@ -15,7 +15,7 @@ use crate::runtime::replicas::Replicas;
 use logbus_log::files::{read_partition_metadata, sync_dir, write_partition_metadata};
 use logbus_log::{Log, LogError, RecoverySpec, TopicTraits};
 use logbus_model::{BrokerId, Offset, TimestampMs};
-use logbus_removal::Order;
+use logbus_removal::DeleteCause;
 use logbus_state::moves::{DirAssignmentState, MoveStatus, Span, Step};
 
 /// Backoff after records could not be copied.
@@ -128,7 +128,7 @@ impl Mover {
         };
         let step = moving.next(&seen, now);
         match step {
-            Step::Cut(at) => log.delete_from(at, Order::Abandoned, now).map(drop).map_err(CopyError::Copy)?,
+            Step::Cut(at) => log.delete_from(at, DeleteCause::Abandoned, now).map(drop).map_err(CopyError::Copy)?,
             Step::StartOver(at) => partition.restart_copy(log, at, now)?,
             Step::RaiseStart(at) => advance_start_offset(log, at, now).map_err(CopyError::Copy)?,
             Step::Copy => {
@@ -181,7 +181,7 @@ impl Mover {
         };
         if is_stale && copy.size() > 0 {
             info!(partition = %partition.name(), "restarting the move to another log directory, because the log may have been compacted since it was copied");
-            copy.start_over(Offset::ZERO, Order::Abandoned, now)?;
+            copy.start_over(Offset::ZERO, DeleteCause::Abandoned, now)?;
             self.replicas.lower_checkpoints(future.log_dir(), partition.name(), copy);
         }
         Ok(())

@@ -13,7 +13,7 @@ use crate::runtime::page_cache::REPORT_BYTES;
 use logbus_log::files::{FileKind, segment_file_name};
 use logbus_log::{AppendError, BatchToAppend, CatchUp, Log, LogError};
 use logbus_model::{ErrorCode, LeaderEpoch, Offset, TimestampMs};
-use logbus_removal::Conclusion;
+use logbus_removal::SetAsideCause;
 use logbus_removal::set_aside::Manifest;
 use logbus_state::replication::{Action, AppendFailure, FetchOutcome, FollowerState, Position};
 use logbus_wire::batch::{BatchError, BatchHeader, batches, validate_crc};
@@ -273,7 +273,7 @@ impl Partition {
                 .committed_to()
                 .is_some_and(|to| end >= to || (response.records.is_empty() && inner.state.is_in_sync()))
             {
-                self.settle_missing_records(inner, Conclusion::Missing)?;
+                self.settle_missing_records(inner, SetAsideCause::Missing)?;
             }
         }
         inner.has_stale_high_watermark = false;
@@ -365,7 +365,7 @@ impl Partition {
         let high_watermark = inner.state.high_watermark();
         let result = inner.log.set_catch_up(catch_up).and_then(|()| {
             let now = TimestampMs::now();
-            let manifest = Manifest::new(Conclusion::Corrupt, inner.log.start_offset(), now);
+            let manifest = Manifest::new(SetAsideCause::Corrupt, inner.log.start_offset(), now);
             inner.log.set_aside_from(from, manifest, now)?;
             inner.log.expect_records_to(high_watermark)
         });

@@ -6,7 +6,7 @@ use tracing::warn;
 use super::{Inner, Partition};
 use logbus_log::{Log, LogError};
 use logbus_model::{BrokerId, Offset, TimestampMs};
-use logbus_removal::Conclusion;
+use logbus_removal::SetAsideCause;
 use logbus_removal::set_aside::Manifest;
 
 impl Partition {
@@ -43,7 +43,7 @@ impl Partition {
         }
         let (start, high_watermark, now) = (inner.log.start_offset(), inner.state.high_watermark(), TimestampMs::now());
         warn!(partition = %self.name, log_start = %start, "copying the log again, because the leader has earlier records and tiered storage is switched off");
-        inner.log.set_aside_from(Offset::ZERO, Manifest::new(Conclusion::Stale, start, now), now)?;
+        inner.log.set_aside_from(Offset::ZERO, Manifest::new(SetAsideCause::Stale, start, now), now)?;
         inner.log.start_over(Offset::ZERO, now)?;
         inner.log.expect_records_to(high_watermark)?;
         self.note_set_aside(&inner.log);

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use logbus_log::{Log, LogConfig, LogError, TimestampOffset};
 use logbus_model::{LeaderEpoch, Offset, TimestampMs, TopicPartition};
-use logbus_removal::Order;
+use logbus_removal::DeleteCause;
 use logbus_state::replication::ReplicaLog;
 
 /// A [`Log`] that is allocated on the first append or read of records. Until then it is only a path and an offset. Most
@@ -170,9 +170,9 @@ impl PartitionLog {
     /// Returns a [`LogError`], after which the log is fenced.
     pub fn start_over(&mut self, offset: Offset, now: TimestampMs) -> Result<(), LogError> {
         match self.made_mut() {
-            Some(log) => log.start_over(offset, Order::BelowLogStart, now),
+            Some(log) => log.start_over(offset, DeleteCause::BelowLogStart, now),
             // A segment file is needed so that a restart knows that the log does not start at 0.
-            None if offset > Offset::ZERO => Log::start_over(self, offset, Order::Empty, now),
+            None if offset > Offset::ZERO => Log::start_over(self, offset, DeleteCause::Empty, now),
             None => {
                 self.reset_to(offset);
                 Ok(())

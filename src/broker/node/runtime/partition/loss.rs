@@ -9,12 +9,12 @@ use logbus_log::files::stray_dir_name;
 use logbus_log::{Log, LogError};
 use logbus_model::{BrokerId, LeaderEpoch, Offset, TimestampMs, TopicPartition};
 use logbus_removal::set_aside::{self, Manifest, Offsets};
-use logbus_removal::{Conclusion, Order};
+use logbus_removal::{DeleteCause, SetAsideCause};
 use logbus_state::divergence::Divergence;
 
 impl Partition {
     /// Records the loss of the committed records that the log lacks. Call it once no leader can supply them.
-    pub(super) fn settle_missing_records(&self, inner: &mut Inner, conclusion: Conclusion) -> Result<(), LogError> {
+    pub(super) fn settle_missing_records(&self, inner: &mut Inner, conclusion: SetAsideCause) -> Result<(), LogError> {
         let Some(log) = inner.log.made_mut().filter(|log| log.committed_to().is_some()) else { return Ok(()) };
         if let Some(lost) = log.settle_expected_records(conclusion, TimestampMs::now())? {
             self.report_loss(lost, "this replica's log ends before them, and no other replica can supply them");
@@ -30,7 +30,7 @@ impl Partition {
         if !follows || inner.unopened.is_some() || self.is_offline() {
             return Ok(());
         }
-        self.settle_missing_records(inner, Conclusion::Missing)
+        self.settle_missing_records(inner, SetAsideCause::Missing)
     }
 
     /// Records the holes of a log as lost. Call it if no other replica is in sync.
@@ -52,7 +52,7 @@ impl Partition {
         if inner.state.assignment().isr.len() <= 1 {
             self.settle_holes(inner)?;
         }
-        self.settle_missing_records(inner, Conclusion::Missing)
+        self.settle_missing_records(inner, SetAsideCause::Missing)
     }
 
     /// Returns whether the open log has a part that is corrupt or missing.
@@ -78,7 +78,7 @@ impl Partition {
         }
         error!(partition = %self.name, "committed records were lost at unknown offsets: {cause}. See `logbus storage set-aside`");
         self.ensure_topic_id(inner)?;
-        inner.log.record_loss(Conclusion::Missing, Offsets::UNKNOWN, TimestampMs::now())?;
+        inner.log.record_loss(SetAsideCause::Missing, Offsets::UNKNOWN, TimestampMs::now())?;
         self.note_set_aside(&inner.log);
         Ok(())
     }
@@ -102,7 +102,7 @@ impl Partition {
         let from = to.max(log.start_offset());
         let committed = log.committed_to().map_or(high_watermark, |known| known.max(high_watermark));
         if to >= end || (from >= committed && !inner.has_stale_high_watermark) {
-            let has_removed = log.delete_from(to, Order::Uncommitted, now)?;
+            let has_removed = log.delete_from(to, DeleteCause::Uncommitted, now)?;
             return if has_removed { log.truncate_to_last_batch(now) } else { Ok(()) };
         }
         let divergence = Divergence { from, committed, leader_end, is_compacted: inner.config.compaction.is_some() };
@@ -112,7 +112,7 @@ impl Partition {
         let manifest = Manifest {
             lost,
             unconfirmed_end: is_doubtful.then_some(end.0),
-            ..Manifest::new(Conclusion::Diverged, log.start_offset(), now)
+            ..Manifest::new(SetAsideCause::Diverged, log.start_offset(), now)
         };
         log.forget_expected_records_above(to)?;
         log.set_aside_from(to, manifest, now)?;
@@ -149,7 +149,7 @@ pub(crate) fn set_replica_aside(
         return Ok(None);
     }
     let (dir, reason) = (stray.display(), conclusion.name());
-    if conclusion == Conclusion::NotAssigned {
+    if conclusion == SetAsideCause::NotAssigned {
         info!(partition = %name, %dir, reason, "set the log aside as a stray log");
     } else {
         warn!(partition = %name, %dir, reason, "set the log aside as a stray log; see `logbus storage set-aside`");

@@ -12,7 +12,7 @@ use logbus_log::files::{delete_dir_name, sync_dir};
 use logbus_log::{AppendError, FileSlice, Log, LogError, ReadError};
 use logbus_model::{Offset, TimestampMs};
 use logbus_removal::set_aside::Manifest;
-use logbus_removal::{Conclusion, Order, rename, retire};
+use logbus_removal::{DeleteCause, SetAsideCause, rename, retire};
 use logbus_state::moves::{Span, divergence_offset};
 
 /// Maximum number of bytes copied per step, unless a single batch is larger. This also bounds what a swap copies under
@@ -82,7 +82,7 @@ impl Partition {
         drop(inner);
         match remote {
             Some(part) => copy.restart_after_remote(&part, now),
-            None => copy.start_over(offset, Order::Abandoned, now),
+            None => copy.start_over(offset, DeleteCause::Abandoned, now),
         }
         .map_err(CopyError::Copy)
     }
@@ -150,9 +150,9 @@ impl Partition {
         let deleted_dir = old_dir.with_file_name(delete_dir_name(&self.name));
         // What the old log has set aside must outlive it.
         let renamed = if keeps_old {
-            set_replica_aside(&self.name, &old_dir, Manifest::new(Conclusion::Replaced, start, now))
+            set_replica_aside(&self.name, &old_dir, Manifest::new(SetAsideCause::Replaced, start, now))
         } else {
-            retire(&old_dir, &deleted_dir, Order::Moved)
+            retire(&old_dir, &deleted_dir, DeleteCause::Moved)
                 .map(|existed| existed.then_some(deleted_dir))
                 .map_err(Into::into)
         };
@@ -265,7 +265,7 @@ fn append(copy: &mut Log, bytes: &[u8], now: TimestampMs) -> Result<u64, CopyErr
     let is_empty = copy.start_offset() == from;
     if is_empty && first.header.base_offset < from && from < first.header.next_offset() {
         // The current log starts inside a batch (DeleteRecords). Start the future log at the batch's base offset.
-        copy.start_over(first.header.base_offset, Order::Empty, now).map_err(CopyError::Copy)?;
+        copy.start_over(first.header.base_offset, DeleteCause::Empty, now).map_err(CopyError::Copy)?;
     }
     let segment_bytes = usize::try_from(copy.config().segment_bytes).unwrap_or(usize::MAX);
     let mut copied = 0;

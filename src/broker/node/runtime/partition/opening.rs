@@ -12,7 +12,7 @@ use logbus_log::files::{LogOwner, PARTITION_METADATA_FILE, read_log_owner, write
 use logbus_log::tiered::RemotePart;
 use logbus_log::{CatchUp, Log, LogConfig, LogError, RecoverySpec, TopicTraits};
 use logbus_model::{ErrorCode, Offset, TimestampMs};
-use logbus_removal::Conclusion;
+use logbus_removal::SetAsideCause;
 use logbus_removal::set_aside::Manifest;
 use logbus_state::group_commit::GroupCommit;
 use logbus_state::partition::Assignment;
@@ -118,11 +118,11 @@ impl Partition {
             if inner.state.may_lack_remote_records() {
                 return Ok(());
             }
-            return self.settle_missing_records(inner, Conclusion::Missing);
+            return self.settle_missing_records(inner, SetAsideCause::Missing);
         }
         let resumed = self.ensure_topic_id(inner).and_then(|()| {
             inner.log.expect_records_to(lost_end)?;
-            self.settle_missing_records(inner, Conclusion::Emptied)?;
+            self.settle_missing_records(inner, SetAsideCause::Emptied)?;
             self.resume_after_lost_end(inner, lost_end)
         });
         resumed.map_err(|failure| offline_if_full(inner.log.dir(), failure))
@@ -237,7 +237,7 @@ impl Partition {
             let stray = set_replica_aside(
                 &self.name,
                 path,
-                Manifest::new(Conclusion::UnknownTopic, unopened.spec.log_start_offset, now),
+                Manifest::new(SetAsideCause::UnknownTopic, unopened.spec.log_start_offset, now),
             )?;
             replicas.zip(stray).inspect(|(replicas, stray)| replicas.records_set_aside(stray));
             return Ok(Log::new_lazy(path, config, Offset::ZERO, now));

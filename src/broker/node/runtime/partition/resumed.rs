@@ -9,7 +9,7 @@ use logbus_log::LogError;
 use logbus_log::files::write_atomically;
 use logbus_log::tiered::RemotePart;
 use logbus_model::{BrokerId, ErrorCode, Offset, TimestampMs};
-use logbus_removal::Conclusion;
+use logbus_removal::SetAsideCause;
 use logbus_removal::set_aside::Manifest;
 use logbus_state::partition::Assignment;
 use logbus_state::produce::ProduceRefusal;
@@ -109,7 +109,7 @@ impl Partition {
             self.restart_after_bucket(inner, resumption)?;
         }
         inner.state.set_may_lack_remote_records(false);
-        self.settle_missing_records(inner, Conclusion::Missing)?;
+        self.settle_missing_records(inner, SetAsideCause::Missing)?;
         Ok(true)
     }
 
@@ -118,7 +118,7 @@ impl Partition {
         let now = TimestampMs::now();
         self.ensure_topic_id(inner)?;
         if copied.end < inner.log.end_offset() {
-            let manifest = Manifest::new(Conclusion::Diverged, inner.log.start_offset(), now);
+            let manifest = Manifest::new(SetAsideCause::Diverged, inner.log.start_offset(), now);
             inner.log.set_aside_from(copied.end, manifest, now)?;
             self.note_set_aside(&inner.log);
         }

@@ -294,7 +294,7 @@ impl RaftStateMachine<Types> for StateMachine {
         let (dir, target) = (self.dir.clone(), path.clone());
         let install = move || {
             if snapshot.path != target {
-                logbus_removal::replace(&snapshot.path, &target, logbus_removal::Order::Snapshotted)?;
+                logbus_removal::replace(&snapshot.path, &target, logbus_removal::DeleteCause::Snapshotted)?;
                 logbus_log::files::sync_dir(&dir).map_err(io::Error::other)?;
             }
             load(&target, Some(name)).map_err(io::Error::other)

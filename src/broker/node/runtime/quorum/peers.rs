@@ -193,7 +193,7 @@ impl IncomingSnapshot {
     /// Writes a chunk. After the last one, syncs the file and returns its path.
     fn write(incoming: &mut Option<Self>, dir: &Path, chunk: &SnapshotChunk) -> Result<Option<PathBuf>, LogError> {
         if let Some(IncomingSnapshot { path, .. }) = incoming.take_if(|_| chunk.position == 0) {
-            logbus_removal::delete_file(&path, logbus_removal::Order::Abandoned)?;
+            logbus_removal::delete_file(&path, logbus_removal::DeleteCause::Abandoned)?;
         }
         let current = match incoming {
             Some(current) => current,

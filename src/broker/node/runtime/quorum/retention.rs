@@ -5,7 +5,7 @@ use std::time::Duration;
 use logbus_log::storage::checkpoints_in;
 use logbus_log::{Log, LogError};
 use logbus_model::{Offset, TimestampMs};
-use logbus_removal::Order;
+use logbus_removal::DeleteCause;
 
 /// The interval at which retention runs between snapshots, as in Kafka.
 pub(super) const CHECK_INTERVAL: Duration = Duration::from_mins(1);
@@ -62,13 +62,13 @@ impl Retention {
         // A snapshot before the first segment is of no use, because the records after it are gone.
         let first_kept = cutoff.max(log.start_offset()).min(in_use);
         for (_, path) in files.into_iter().filter(|(name, _)| name.end < first_kept) {
-            logbus_removal::delete_file(&path, Order::Snapshotted)?;
+            logbus_removal::delete_file(&path, DeleteCause::Snapshotted)?;
         }
         // The active segment may otherwise grow to ten times the default size limit.
         if log.active_base_offset() < cutoff {
             log.roll_active(TimestampMs::now())?;
         }
-        while log.delete_first_segment(cutoff, Order::Snapshotted)?.is_some() {}
+        while log.delete_first_segment(cutoff, DeleteCause::Snapshotted)?.is_some() {}
         Ok(())
     }
 }

@@ -16,7 +16,7 @@ use logbus_log::files::{
 use logbus_log::storage::CheckpointName;
 use logbus_log::{Log, LogConfig, LogError, RecoverySpec};
 use logbus_model::{Offset, SortRows as _, TimestampMs};
-use logbus_removal::Order;
+use logbus_removal::DeleteCause;
 
 /// Opens the log in `dir`, which continues `snapshot`. All its records are durable afterwards.
 ///
@@ -93,7 +93,7 @@ fn sync_and_evict(path: PathBuf) -> Result<(), LogError> {
 /// Empties a log that does not lead up to a snapshot from the leader (`KafkaRaftLog.truncateToLatestSnapshot`).
 fn restart_if_behind(log: &mut Log, snapshot: CheckpointName) -> Result<(), LogError> {
     if log.end_offset() < snapshot.end || log.latest_epoch().is_some_and(|epoch| epoch < snapshot.epoch) {
-        log.start_over(snapshot.end, Order::Snapshotted, TimestampMs::now())?;
+        log.start_over(snapshot.end, DeleteCause::Snapshotted, TimestampMs::now())?;
     }
     Ok(())
 }
@@ -116,7 +116,7 @@ pub(super) fn maintain(log: &mut Log, snapshot_end: Offset, retention: Retention
 /// Deletes partial snapshots left by an interrupted write or transfer.
 pub(super) fn remove_partial_snapshots(dir: &Path) -> Result<(), LogError> {
     for path in list(dir)?.into_iter().filter(|path| path.extension().is_some_and(|extension| extension == "part")) {
-        logbus_removal::delete_file(&path, Order::Abandoned)?;
+        logbus_removal::delete_file(&path, DeleteCause::Abandoned)?;
     }
     Ok(())
 }

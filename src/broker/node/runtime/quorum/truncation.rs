@@ -14,7 +14,7 @@ use super::entries::{rebuild_batch, starting_at};
 use logbus_log::files::{FileKind, segment_file_name, sync_dir, write_atomically};
 use logbus_log::{AppendError, BatchToAppend, Log, LogError, ReadError};
 use logbus_model::{Offset, TimestampMs};
-use logbus_removal::Order;
+use logbus_removal::DeleteCause;
 use logbus_wire::batch::{BatchHeader, validate_crc};
 
 /// Holds one record batch, and exists only during a truncation.
@@ -65,7 +65,7 @@ pub(super) fn complete(log: &mut Log, boundary: Offset) -> Result<(), LogError> 
             .filter(|base| (boundary.next()..log.end_offset()).contains(base))
             .collect();
         for offset in later.into_iter().rev().chain([boundary]) {
-            log.delete_from(offset, Order::Uncommitted, now)?;
+            log.delete_from(offset, DeleteCause::Uncommitted, now)?;
             let path = log.dir().join(segment_file_name(log.active_base_offset(), FileKind::Log));
             let synced = File::open(&path).and_then(|file| file.sync_all());
             synced.map_err(|source| LogError::Io { action: "sync", path, source })?;
@@ -95,6 +95,6 @@ pub(super) fn redo(log: &mut Log) -> Result<(), LogError> {
         })?;
     }
     log.flush(log.end_offset(), now)?;
-    logbus_removal::delete_file(&path, Order::Uncommitted)?;
+    logbus_removal::delete_file(&path, DeleteCause::Uncommitted)?;
     sync_dir(log.dir())
 }

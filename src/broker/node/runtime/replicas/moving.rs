@@ -13,7 +13,7 @@ use crate::runtime::offset_checkpoints::CheckpointFile;
 use crate::runtime::partition::Partition;
 use logbus_log::{Log, LogError, files};
 use logbus_model::{Offset, TopicPartition, Uuid};
-use logbus_removal::{Conclusion, Order};
+use logbus_removal::{DeleteCause, SetAsideCause};
 use logbus_state::metadata::DirectoryId;
 use logbus_state::moves::Move;
 
@@ -83,9 +83,9 @@ impl Replicas {
 
     fn set_future_log_aside(&self, dir: &LogDir, name: &TopicPartition, path: &Path) {
         if matches!(files::read_log_owner(path), Ok(files::LogOwner::Unused)) {
-            return self.schedule_deletion(name, path, Order::Empty, 0);
+            return self.schedule_deletion(name, path, DeleteCause::Empty, 0);
         }
-        self.set_log_aside(name, path, Conclusion::UnfinishedMove, dir.checkpointed(name).0.log_start_offset);
+        self.set_log_aside(name, path, SetAsideCause::UnfinishedMove, dir.checkpointed(name).0.log_start_offset);
     }
 
     /// Starts or resumes a move to a directory, with the future log in `path`.
@@ -124,9 +124,9 @@ impl Replicas {
         let delay_ms = partition.config().log.file_delete_delay_ms;
         if self.dirs.at(&partition.log_dir()).is_some_and(LogDir::is_offline) {
             // The copy may be all that can still be read.
-            self.set_log_aside(partition.name(), future.path(), Conclusion::UnfinishedMove, Offset::ZERO);
+            self.set_log_aside(partition.name(), future.path(), SetAsideCause::UnfinishedMove, Offset::ZERO);
         } else {
-            self.schedule_deletion(partition.name(), future.path(), Order::Abandoned, delay_ms);
+            self.schedule_deletion(partition.name(), future.path(), DeleteCause::Abandoned, delay_ms);
         }
         Some(moving)
     }

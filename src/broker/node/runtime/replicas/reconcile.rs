@@ -13,7 +13,7 @@ use logbus_log::storage::METADATA_DIR;
 use logbus_log::{FoundLog, LogError};
 use logbus_model::{Offset, SortRows as _, TimestampMs, TopicPartition};
 use logbus_removal::set_aside::Manifest;
-use logbus_removal::{Conclusion, Order};
+use logbus_removal::{DeleteCause, SetAsideCause};
 use logbus_state::metadata::DirectoryId;
 use logbus_state::reconcile::{Reconciliation, Verdict};
 
@@ -77,14 +77,14 @@ impl Replicas {
         let log_start = spec.log_start_offset;
         match metadata.verdict(name, topic_id) {
             Verdict::Hosted => return Ok(()),
-            Verdict::TopicDeleted => self.schedule_deletion(name, &path, Order::TopicDeleted, 0),
+            Verdict::TopicDeleted => self.schedule_deletion(name, &path, DeleteCause::TopicDeleted, 0),
             Verdict::NotAssigned => {
                 // An unclean election may have preceded the reassignment.
-                let manifest = Manifest::new(Conclusion::NotAssigned, log_start, TimestampMs::now());
+                let manifest = Manifest::new(SetAsideCause::NotAssigned, log_start, TimestampMs::now());
                 let unconfirmed_end = Some(high_watermark.0).filter(|end| *end > log_start.0);
                 self.set_log_aside_with(name, &path, Manifest { unconfirmed_end, ..manifest });
             }
-            Verdict::UnknownTopic => self.set_log_aside(name, &path, Conclusion::UnknownTopic, log_start),
+            Verdict::UnknownTopic => self.set_log_aside(name, &path, SetAsideCause::UnknownTopic, log_start),
         }
         dir.claim(name);
         dir.checkpoints().lock().forget(name);
@@ -101,7 +101,7 @@ impl Replicas {
         let LogOwner::Topic(topic_id) = read_log_owner(&path)? else { return Ok(()) };
         if metadata.verdict(name, topic_id) == Verdict::TopicDeleted {
             dir.claim_future(name);
-            self.schedule_deletion(name, &path, Order::TopicDeleted, 0);
+            self.schedule_deletion(name, &path, DeleteCause::TopicDeleted, 0);
         }
         Ok(())
     }
@@ -115,7 +115,7 @@ impl Replicas {
         let Some(kept) = copies.iter().find(|dir| is_named(dir) && has_records(dir)) else { return };
         for dir in copies.iter().filter(|dir| dir.id() != kept.id()) {
             let log_start = dir.checkpointed(name).0.log_start_offset;
-            self.set_log_aside(name, &dir.partition_path(name), Conclusion::Duplicate, log_start);
+            self.set_log_aside(name, &dir.partition_path(name), SetAsideCause::Duplicate, log_start);
             dir.claim(name);
             dir.checkpoints().lock().forget(name);
         }
@@ -150,7 +150,7 @@ impl Replicas {
         metadata: Reconciliation<'_>,
     ) -> Result<bool, LogError> {
         let manifest = read_or_repair_manifest(stray)?;
-        let Some(manifest) = manifest.filter(|manifest| manifest.reason == Conclusion::UnknownTopic) else {
+        let Some(manifest) = manifest.filter(|manifest| manifest.reason == SetAsideCause::UnknownTopic) else {
             return Ok(false);
         };
         let full_name = manifest.partition.as_deref().and_then(files::parse_dir_name);
@@ -188,7 +188,7 @@ fn is_metadata_log(name: &TopicPartition) -> bool {
 fn read_or_repair_manifest(stray: &FoundLog) -> Result<Option<Manifest>, LogError> {
     match Manifest::read(&stray.path) {
         Err(error) if error.source.raw_os_error().is_none() => {
-            let manifest = Manifest::new(Conclusion::NotAssigned, Offset::ZERO, TimestampMs::now());
+            let manifest = Manifest::new(SetAsideCause::NotAssigned, Offset::ZERO, TimestampMs::now());
             Ok(manifest.write(&stray.path).map(|()| Some(manifest))?)
         }
         read => Ok(read?),

@@ -14,7 +14,7 @@ use logbus_log::files::{self, LogOwner};
 use logbus_log::{Log, LogError};
 use logbus_model::{ErrorCode, Offset, PartitionId, TimestampMs, TopicPartition, Uuid};
 use logbus_removal::set_aside::{MANIFEST_FILE, Manifest};
-use logbus_removal::{Conclusion, Order};
+use logbus_removal::{DeleteCause, SetAsideCause};
 
 /// Why a replica leaves this broker, which decides what happens to its log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -103,12 +103,12 @@ impl Replicas {
         match removal {
             Removal::KeepFiles => {}
             _ if !owns_files && matches!(files::read_log_owner(&path), Ok(LogOwner::Unknown)) => {
-                self.set_log_aside(name, &path, Conclusion::UnknownTopic, log_start);
+                self.set_log_aside(name, &path, SetAsideCause::UnknownTopic, log_start);
             }
             _ if !owns_files => {}
-            Removal::TopicDeleted => self.schedule_deletion(name, &path, Order::TopicDeleted, delay_ms),
-            Removal::NotAssigned if is_empty => self.schedule_deletion(name, &path, Order::Empty, delay_ms),
-            Removal::NotAssigned => self.set_log_aside(name, &path, Conclusion::NotAssigned, log_start),
+            Removal::TopicDeleted => self.schedule_deletion(name, &path, DeleteCause::TopicDeleted, delay_ms),
+            Removal::NotAssigned if is_empty => self.schedule_deletion(name, &path, DeleteCause::Empty, delay_ms),
+            Removal::NotAssigned => self.set_log_aside(name, &path, SetAsideCause::NotAssigned, log_start),
         }
         dir.count(-1);
         dir.release(name);
@@ -126,10 +126,10 @@ impl Replicas {
             let current = dir.claim(name).then(|| dir.partition_path(name));
             for path in current.into_iter().chain(std::iter::from_fn(|| dir.claim_future(name))) {
                 if removal == Removal::TopicDeleted && has_topic_id(&path, topic_id) {
-                    self.schedule_deletion(name, &path, Order::TopicDeleted, 0);
+                    self.schedule_deletion(name, &path, DeleteCause::TopicDeleted, 0);
                 } else {
                     let log_start = dir.checkpointed(name).0.log_start_offset;
-                    self.set_log_aside(name, &path, Conclusion::NotAssigned, log_start);
+                    self.set_log_aside(name, &path, SetAsideCause::NotAssigned, log_start);
                 }
             }
             dir.checkpoints().lock().forget(name);
@@ -143,7 +143,13 @@ impl Replicas {
     }
 
     /// Renames a log's directory to a stray log.
-    pub(super) fn set_log_aside(&self, name: &TopicPartition, path: &Path, conclusion: Conclusion, log_start: Offset) {
+    pub(super) fn set_log_aside(
+        &self,
+        name: &TopicPartition,
+        path: &Path,
+        conclusion: SetAsideCause,
+        log_start: Offset,
+    ) {
         self.set_log_aside_with(name, path, Manifest::new(conclusion, log_start, TimestampMs::now()));
     }
 
@@ -151,8 +157,8 @@ impl Replicas {
         let conclusion = manifest.reason;
         match set_replica_aside(name, path, manifest) {
             // A full disk has no space for the manifest, without which the log would never give way.
-            Ok(Some(stray)) if conclusion == Conclusion::NotAssigned && !stray.join(MANIFEST_FILE).exists() => {
-                self.schedule_deletion(name, &stray, Order::OutOfSpace, 0);
+            Ok(Some(stray)) if conclusion == SetAsideCause::NotAssigned && !stray.join(MANIFEST_FILE).exists() => {
+                self.schedule_deletion(name, &stray, DeleteCause::OutOfSpace, 0);
             }
             Ok(stray) => stray.iter().for_each(|stray| self.note_set_aside(stray)),
             Err(failure) => self.cannot_rename(name, path, &failure),
@@ -160,7 +166,7 @@ impl Replicas {
     }
 
     /// Renames a log's directory, which frees its name immediately. The files are deleted after `delay_ms`.
-    pub(super) fn schedule_deletion(&self, name: &TopicPartition, path: &Path, order: Order, delay_ms: i64) {
+    pub(super) fn schedule_deletion(&self, name: &TopicPartition, path: &Path, order: DeleteCause, delay_ms: i64) {
         let deleted_dir = path.with_file_name(files::delete_dir_name(name));
         match logbus_removal::retire(path, &deleted_dir, order) {
             Ok(true) => {
@@ -200,7 +206,7 @@ impl Replicas {
             let bytes: u64 = files.filter_map(|file| file.metadata().ok()).map(|file| file.len()).sum();
             // Otherwise a power cut could bring back the old name with some of the files.
             let renamed = path.parent().map_or(Ok(()), logbus_removal::sync_dir);
-            match renamed.and_then(|()| logbus_removal::delete_dir(&path, Order::Retired)) {
+            match renamed.and_then(|()| logbus_removal::delete_dir(&path, DeleteCause::Retired)) {
                 Ok(()) => freed += bytes,
                 Err(error) => warn!(%error, "cannot remove a deleted log"),
             }

@@ -12,7 +12,7 @@ use crate::runtime::partition::Partition;
 use logbus_log::files::delete_dir_name;
 use logbus_model::{TimestampMs, Uuid};
 use logbus_removal::set_aside::{MANIFEST_FILE, Manifest};
-use logbus_removal::{Conclusion, DiskUsage, FileError, Order, retire};
+use logbus_removal::{DeleteCause, DiskUsage, FileError, SetAsideCause, retire};
 use logbus_set_aside::{Entry, give_way, paths_in, rules, space_to_free};
 
 /// The free space that a reassignment cannot use up between two checks. Below it, replicas that were moved away go at once.
@@ -25,7 +25,7 @@ fn missing_headroom(log_dir: &Path) -> u64 {
 /// Returns whether it is a replica whose records are known to be on other brokers.
 fn was_moved_away(entry: &Entry) -> bool {
     let is_moved =
-        |manifest: &Manifest| manifest.reason == Conclusion::NotAssigned && manifest.unconfirmed_end.is_none();
+        |manifest: &Manifest| manifest.reason == SetAsideCause::NotAssigned && manifest.unconfirmed_end.is_none();
     entry.is_routine() && entry.manifest.as_ref().is_some_and(is_moved)
 }
 
@@ -114,8 +114,8 @@ impl Replicas {
                 self.reread_set_aside(&entry.path);
             } else if rules::is_expired(entry, retention_ms, now) && !self.is_copying_again(entry) {
                 self.change_set_aside(&entry.path, |entry| match entry.has_tails()? {
-                    true => entry.delete_oldest(usize::MAX, Order::Expired).map(drop),
-                    false => entry.delete(Order::Expired),
+                    true => entry.delete_oldest(usize::MAX, DeleteCause::Expired).map(drop),
+                    false => entry.delete(DeleteCause::Expired),
                 });
             }
         }
@@ -169,7 +169,7 @@ impl Replicas {
             // A tail goes with the directory that it is in.
             if entry.is_replica {
                 let retired = entry.log_dir.join(delete_dir_name(&entry.partition));
-                match retire(&entry.path, &retired, Order::TopicDeleted) {
+                match retire(&entry.path, &retired, DeleteCause::TopicDeleted) {
                     Ok(existed) => self.deleted_dirs.lock().extend(existed.then_some((TimestampMs::NONE, retired))),
                     Err(error) => {
                         warn!(%error, "cannot delete the records that were set aside of a deleted topic");

@@ -16,7 +16,7 @@ use logbus_log::LogError;
 use logbus_log::files::{FileKind, render_leader_epochs};
 use logbus_log::tiered::SegmentToCopy;
 use logbus_model::{TimestampMs, Uuid};
-use logbus_removal::Order;
+use logbus_removal::DeleteCause;
 use logbus_segment_objects::Indexes;
 use logbus_tasks::spawn_blocking;
 use logbus_tiering::{Event, LocalSegment, RemotePartition, RemoteSegment, SegmentState};
@@ -85,7 +85,7 @@ impl Tiering {
         let state = self.metadata.read().catalog.log(name.key()).get(segment.id).map(|stored| stored.state);
         if state != Some(SegmentState::CopyFinished) {
             // Another broker may have deleted this attempt before its objects arrived.
-            self.store.delete(name, segment, Order::Abandoned).await?;
+            self.store.delete(name, segment, DeleteCause::Abandoned).await?;
             return Err(StepError::Superseded);
         }
         Ok(())

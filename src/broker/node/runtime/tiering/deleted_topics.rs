@@ -19,7 +19,7 @@ use crate::runtime::broker::Broker;
 use crate::runtime::log_limit::limited;
 use crate::runtime::pending_maintenance::PartitionKey;
 use logbus_model::{Offset, Uuid};
-use logbus_removal::Order;
+use logbus_removal::DeleteCause;
 use logbus_tiering::{RemotePartition, RemoteSegment, SegmentState};
 
 /// The longest interval between checks for deleted topics.
@@ -165,10 +165,15 @@ impl Tiering {
         for (i, id) in marked.iter().enumerate() {
             if is_ordered && i + 1 == marked.len() {
                 // Whatever else is in the directory goes while the catalog still shows that there is work left.
-                self.store.delete_partition(name, Order::TopicDeleted).await?;
+                self.store.delete_partition(name, DeleteCause::TopicDeleted).await?;
             }
-            self.finish_deletion(broker, name, *id, if is_ordered { Order::TopicDeleted } else { Order::Recorded })
-                .await?;
+            self.finish_deletion(
+                broker,
+                name,
+                *id,
+                if is_ordered { DeleteCause::TopicDeleted } else { DeleteCause::Recorded },
+            )
+            .await?;
         }
         if is_ordered && !(unmarked.is_empty() && marked.is_empty()) {
             self.sweep_later(name.clone());
@@ -182,7 +187,7 @@ impl Tiering {
         self.tasks.spawn(async move {
             for _ in 0..MAX_SWEEPS {
                 tokio::time::sleep(delay).await;
-                match store.delete_partition(&name, Order::TopicDeleted).await {
+                match store.delete_partition(&name, DeleteCause::TopicDeleted).await {
                     Ok(()) => return,
                     Err(error) => {
                         limited!(warn, partition = %name, %error, "cannot check for late objects of a deleted topic")

@@ -12,7 +12,7 @@ use crate::runtime::broker::Broker;
 use crate::runtime::partition::{Partition, run_blocking};
 use crate::runtime::pending_maintenance::PartitionKey;
 use logbus_model::{Offset, TimestampMs, Uuid};
-use logbus_removal::Order;
+use logbus_removal::DeleteCause;
 use logbus_tiering::{Event, RemotePartition, RemoteSegment, SegmentState};
 use logbus_wire::messages::describe_quorum::{DescribeQuorumRequest, DescribeQuorumRequestTopicData};
 
@@ -125,7 +125,7 @@ impl Tiering {
         broker: &Broker,
         name: &RemotePartition,
         id: Uuid,
-        order: Order,
+        order: DeleteCause,
     ) -> Result<(), StepError> {
         let stored = self.metadata.read().catalog.log(name.key()).get(id).cloned();
         let Some(segment) = stored.filter(|segment| segment.state == SegmentState::DeleteStarted) else {
@@ -148,14 +148,14 @@ impl Tiering {
 }
 
 /// Returns why a plan deletes a segment.
-fn order_for(segment: &RemoteSegment, planned: &Planned) -> Order {
+fn order_for(segment: &RemoteSegment, planned: &Planned) -> DeleteCause {
     match segment.state {
-        _ if planned.rules.is_enabled && segment.end <= planned.plan.log_start => Order::BelowLogStart,
-        _ if !planned.rules.is_enabled && planned.rules.deletes_on_disable => Order::TieringDisabled,
-        SegmentState::CopyStarted => Order::Abandoned,
+        _ if planned.rules.is_enabled && segment.end <= planned.plan.log_start => DeleteCause::BelowLogStart,
+        _ if !planned.rules.is_enabled && planned.rules.deletes_on_disable => DeleteCause::TieringDisabled,
+        SegmentState::CopyStarted => DeleteCause::Abandoned,
         // An unclean election discarded it.
-        SegmentState::CopyFinished => Order::Retention,
-        SegmentState::DeleteStarted | SegmentState::DeleteFinished => Order::Recorded,
+        SegmentState::CopyFinished => DeleteCause::Retention,
+        SegmentState::DeleteStarted | SegmentState::DeleteFinished => DeleteCause::Recorded,
     }
 }
 

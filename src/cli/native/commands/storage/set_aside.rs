@@ -11,7 +11,7 @@ use crate::table::Table;
 use crate::{confirm, display, watch};
 use logbus_log::files::META_PROPERTIES_FILE;
 use logbus_model::{CollectRows as _, SortRows as _, SuggestedCommand, TimestampMs, TopicPartition, format, plural};
-use logbus_removal::{DiskUsage, Order};
+use logbus_removal::{DeleteCause, DiskUsage};
 use logbus_set_aside::{Entry, Error, Restored, list, preview_restore, restore};
 
 /// List, restore or discard records that the broker has set aside
@@ -188,7 +188,10 @@ impl Args {
         // An entry is gone already if it is named twice, or after its replica.
         for entry in named.iter().filter(|entry| !matches!(entry.path.try_exists(), Ok(false))) {
             // A running broker may write a manifest into the directory at the same time.
-            entry.delete(Order::Requested).or_else(|_| entry.delete(Order::Requested)).map_err(|e| to_cli(e.into()))?;
+            entry
+                .delete(DeleteCause::Requested)
+                .or_else(|_| entry.delete(DeleteCause::Requested))
+                .map_err(|e| to_cli(e.into()))?;
         }
         print_out(&report)
     }

@@ -7,7 +7,7 @@ use super::super::{Inner, Partition};
 use super::LeaderResponse;
 use logbus_log::{BatchToAppend, CatchUp, LogError};
 use logbus_model::{Offset, TimestampMs};
-use logbus_removal::Order;
+use logbus_removal::DeleteCause;
 
 impl Partition {
     /// Removes what a follower must fetch again before it appends `batches`. Returns whether it removed anything.
@@ -46,7 +46,7 @@ impl Partition {
             return Ok(false);
         }
         info!(partition = %self.name(), from = %end, to = %committed, "truncating to the high watermark, because the leader may have compacted the records that diverge");
-        log.delete_from(committed, Order::Uncommitted, TimestampMs::now())
+        log.delete_from(committed, DeleteCause::Uncommitted, TimestampMs::now())
     }
 
     /// Records where a lagging follower's records come from, before `batches` are appended. Returns `true` if it cleared the

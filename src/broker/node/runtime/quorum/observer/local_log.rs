@@ -23,7 +23,7 @@ use super::super::{segments, truncation};
 use logbus_log::storage::{CheckpointName, METADATA_DIR, checkpoints_in};
 use logbus_log::{AppendError, BatchToAppend, Log, LogError, ReadError};
 use logbus_model::{BrokerId, LeaderEpoch, Offset, TimestampMs};
-use logbus_removal::Order;
+use logbus_removal::DeleteCause;
 use logbus_state::metadata::{MetadataImage, MetadataLoader};
 use logbus_wire::batch::{BatchHeader, batches, validate_crc};
 use logbus_wire::records::metadata::MetadataRecord;
@@ -334,7 +334,7 @@ impl LocalLog {
     /// Installs a completely fetched snapshot, which supersedes everything before it.
     pub(super) fn install(&mut self, name: CheckpointName, part: &std::path::Path) -> Result<(), LogError> {
         let path = self.dir.join(name.file_name());
-        logbus_removal::replace(part, &path, Order::Snapshotted)?;
+        logbus_removal::replace(part, &path, DeleteCause::Snapshotted)?;
         logbus_log::files::sync_dir(&self.dir)?;
         let loaded = load(&path, Some(name)).map_err(|e| match e {
             QuorumError::Log(error) => error,
@@ -344,7 +344,7 @@ impl LocalLog {
         self.last_timestamp = loaded.timestamp;
         self.snapshot_check = loaded.check;
         let update = self.loader.replace(loaded.image);
-        self.log.start_over(name.end, Order::Snapshotted, TimestampMs::now())?;
+        self.log.start_over(name.end, DeleteCause::Snapshotted, TimestampMs::now())?;
         self.applied = name.end;
         self.high_watermark = self.high_watermark.max(name.end);
         self.on_snapshot(name)?;
