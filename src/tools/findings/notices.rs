@@ -12,7 +12,7 @@ use logbus_model::{CollectRows, SuggestedCommand, format};
 use logbus_ops::health::{Check, CheckId, Level, Unit};
 use logbus_ops::times::rfc3339;
 
-/// The kinds of notice, as `runtime/storage_notices.rs` of the broker names them. Unknown kinds are ignored.
+/// The kinds of notice, as `runtime/storage/storage_notices.rs` of the broker names them. Unknown kinds are ignored.
 const LOST: &str = "records-lost";
 const SET_ASIDE: &str = "records-set-aside";
 const ROUTINE: &str = "routine-set-aside";

@@ -27,7 +27,7 @@ const EXCLUDED: [&str; 9] = [
     "testing.rs",
     "compat",
     "compat.rs",
-    "runtime/config_rules.rs",
+    "runtime/cluster/config_rules.rs",
     "config_rules/tiered.rs",
     "log_dirs/tiered.rs",
     "segment_objects/config/kafka.rs",

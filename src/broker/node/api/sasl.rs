@@ -7,9 +7,9 @@
 //!
 //! 1. `net/listener` runs the TLS handshake in the connection's own task (`net/tls`, with the keystores that
 //!    `credentials/store` reads). `net/connection` then uses a `net/transport`, which is plaintext or TLS.
-//! 2. On a SASL listener, this module consumes frames until it has verified the credentials against `runtime/authentication`,
+//! 2. On a SASL listener, this module consumes frames until it has verified the credentials against `runtime/security/authentication`,
 //!    and stores the principal in the request's `Origin`.
-//! 3. `runtime/access` derives the principal's `Permissions` from the ACLs in the metadata image (`state/access`), once per
+//! 3. `runtime/security/access` derives the principal's `Permissions` from the ACLs in the metadata image (`state/access`), once per
 //!    request.
 //! 4. The pipeline authorizes the cluster operation listed in the API table. Handlers authorize topics and groups, and
 //!    `api/screening` authorizes requests for the controller.

@@ -54,8 +54,11 @@ fn layers_of_the_broker_import_only_layers_below_them() {
 #[test]
 fn partitions_replicas_and_replication_do_not_import_in_a_cycle() {
     let order = ["pending_maintenance", "log_dirs", "partition", "replicas", "replication"];
-    let rank =
-        |path: &[String]| order.iter().position(|name| path.len() > 1 && path[0] == "runtime" && path[1] == *name);
+    // A path may have the module's folder after `runtime`.
+    let rank = |path: &[String]| {
+        let mut names = path.strip_prefix(&["runtime".to_owned()])?.iter().take(2);
+        names.find_map(|name| order.iter().position(|listed| listed == name))
+    };
     for file in
         sources().iter().filter(|file| file.crate_dir == "broker/node" && !file.module.iter().any(|m| m == "tests"))
     {

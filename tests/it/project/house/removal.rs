@@ -27,8 +27,8 @@ const MAY_DESTROY: &[(&str, &str, &str)] = &[
     ("src/storage/log/files/reserve.rs", "File::create(", "the reserve has no records"),
     ("src/storage/log/compaction/rewrite.rs", "File::create(", "`.cleaned` files, which no log has loaded"),
     ("src/storage/log/storage/checkpoint.rs", "File::create(", "a `.part` file"),
-    ("src/broker/node/runtime/quorum/peers.rs", "File::create(", "a `.part` file"),
-    ("src/broker/node/runtime/quorum/observer/local_log.rs", "File::create(", "a `.part` file"),
+    ("src/broker/node/runtime/cluster/quorum/peers.rs", "File::create(", "a `.part` file"),
+    ("src/broker/node/runtime/cluster/quorum/observer/local_log.rs", "File::create(", "a `.part` file"),
 ];
 
 #[test]

@@ -51,7 +51,7 @@ impl ProducerIdManager {
         })
     }
 
-    pub(super) async fn next_with_epoch(
+    pub(in crate::runtime) async fn next_with_epoch(
         &self,
         controller: &ControllerLink,
         broker_epoch: i64,

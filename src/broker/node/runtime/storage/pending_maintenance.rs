@@ -36,7 +36,7 @@ struct State {
 }
 
 /// The owner of the log directories, which handles the events that cannot wait in the queue.
-pub(super) trait LogDirOwner: Debug + Send + Sync {
+pub(in crate::runtime) trait LogDirOwner: Debug + Send + Sync {
     /// Lowers a partition's checkpoints in `dir` to match its log.
     fn log_opened(&self, dir: &Path, name: &TopicPartition, log: &mut Log);
 
@@ -67,12 +67,12 @@ pub struct PendingMaintenance {
 
 impl PendingMaintenance {
     /// Creates the queue for the partitions of `owner`.
-    pub(super) fn new(owner: Weak<impl LogDirOwner + 'static>) -> PendingMaintenance {
+    pub(in crate::runtime) fn new(owner: Weak<impl LogDirOwner + 'static>) -> PendingMaintenance {
         PendingMaintenance { owner: Some(owner), ..PendingMaintenance::default() }
     }
 
     /// Returns the owner of the log directories, unless it was dropped.
-    pub(super) fn owner(&self) -> Option<Arc<dyn LogDirOwner>> {
+    pub(in crate::runtime) fn owner(&self) -> Option<Arc<dyn LogDirOwner>> {
         self.owner.as_ref()?.upgrade()
     }
 
@@ -88,19 +88,19 @@ impl PendingMaintenance {
     }
 
     /// Wakes the maintenance thread for the repair of a corrupt log, whose clients wait for it.
-    pub(super) fn repair_requested(&self) {
+    pub(in crate::runtime) fn repair_requested(&self) {
         self.state.lock().has_repair = true;
         self.wake.notify_one();
     }
 
     /// Reports that a full disk rejected an append.
-    pub(super) fn append_rejected(&self) {
+    pub(in crate::runtime) fn append_rejected(&self) {
         self.state.lock().has_rejection = true;
         self.rejected.notify_one();
     }
 
     /// Waits for [`PendingMaintenance::append_rejected`]. Returns `false` on shutdown.
-    pub(super) fn wait_for_rejection(&self) -> bool {
+    pub(in crate::runtime) fn wait_for_rejection(&self) -> bool {
         let mut state = self.state.lock();
         while !state.stopping && !std::mem::take(&mut state.has_rejection) {
             self.rejected.wait(&mut state);

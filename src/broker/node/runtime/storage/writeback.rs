@@ -11,7 +11,7 @@ use logbus_log::{DirtyRange, LogError};
 
 /// Number of bytes that a log appends before they are queued. Shorter writes would cost more CPU time and fragment the
 /// files, so the kernel and the periodic sync write the rest.
-pub(super) const MIN_BYTES: u64 = 2 << 20;
+pub(in crate::runtime) const MIN_BYTES: u64 = 2 << 20;
 /// Maximum size of one write. It takes a few milliseconds on an SSD.
 const MAX_BYTES: u64 = 4 << 20;
 /// Time for which a range stays in memory only, so that the disk work of a short burst does not slow that burst down.
@@ -19,13 +19,13 @@ const DELAY: Duration = Duration::from_secs(2);
 
 /// The writeback thread of one log directory.
 #[derive(Debug)]
-pub(super) struct Writeback {
+pub(in crate::runtime) struct Writeback {
     worker: Workers<(Instant, DirtyRange)>,
 }
 
 impl Writeback {
     /// Creates the queue. `on_error` is called when the disk fails a write.
-    pub(super) fn new(on_error: impl Fn(&LogError) + Send + Sync + 'static) -> Writeback {
+    pub(in crate::runtime) fn new(on_error: impl Fn(&LogError) + Send + Sync + 'static) -> Writeback {
         let write = move |(due, range): (Instant, DirtyRange)| {
             std::thread::sleep(due.saturating_duration_since(Instant::now()));
             if let Err(error) = range.write_back(MAX_BYTES) {
@@ -36,7 +36,7 @@ impl Writeback {
     }
 
     /// Queues a range that was just appended.
-    pub(super) fn submit(&self, range: DirtyRange) {
+    pub(in crate::runtime) fn submit(&self, range: DirtyRange) {
         self.worker.submit("writeback", (Instant::now() + DELAY, range));
     }
 }

@@ -63,7 +63,7 @@ impl FetchWaiter {
         self.high_watermark_changed.notified().await;
     }
 
-    pub(super) fn is_done(&self) -> bool {
+    pub(in crate::runtime) fn is_done(&self) -> bool {
         self.done.load(Ordering::Acquire)
     }
 }

@@ -15,7 +15,7 @@ use logbus_removal::DiskUsage;
 /// segments of the topics that have a retention.
 ///
 /// It counts what it frees instead of measuring again, because XFS and btrfs free blocks in the background.
-pub(super) fn enforce_disk_usage_limit(broker: &Broker, config: &BrokerConfig) {
+pub(in crate::runtime) fn enforce_disk_usage_limit(broker: &Broker, config: &BrokerConfig) {
     let Some(limit) = u8::try_from(config.log_retention_disk_usage_percent()).ok().filter(|limit| *limit < 100) else {
         return;
     };

@@ -14,7 +14,7 @@ use tracing::{info, warn};
 
 pub use self::shutdown::close;
 #[cfg(test)]
-pub(super) use self::shutdown::close_logs;
+pub(in crate::runtime) use self::shutdown::close_logs;
 use super::broker::Broker;
 use super::disk_usage::enforce_disk_usage_limit;
 use super::offset_checkpoints::CheckpointFile;
@@ -380,7 +380,7 @@ fn flush_if_due(partition: &Arc<Partition>, now: TimestampMs) -> Result<(), LogE
     if partition.lock().log.flush_due(now) { partition.sync(now, |_| Ok(())) } else { Ok(()) }
 }
 
-pub(super) fn retain(partition: &Partition, now: TimestampMs) -> Result<(), LogError> {
+pub(in crate::runtime) fn retain(partition: &Partition, now: TimestampMs) -> Result<(), LogError> {
     for segment in partition.retain(now)? {
         info!(partition = %partition.name(), base_offset = %segment.segment.base, bytes = segment.segment.size, reason = segment.reason.describe(), "deleted segment");
     }
@@ -388,7 +388,7 @@ pub(super) fn retain(partition: &Partition, now: TimestampMs) -> Result<(), LogE
 }
 
 /// Copies a partition's offsets into the checkpoints of its log directory.
-pub(super) fn update_checkpoints(replicas: &Replicas, partition: &Partition) {
+pub(in crate::runtime) fn update_checkpoints(replicas: &Replicas, partition: &Partition) {
     if partition.is_unopened() {
         return;
     }

@@ -33,7 +33,7 @@ struct Times {
 
 /// One thread's histograms, by API key. They are allocated on an API's first request.
 #[derive(Debug)]
-pub(super) struct RequestTimes<const KEYS: usize>([OnceLock<Box<Times>>; KEYS]);
+pub(in crate::runtime) struct RequestTimes<const KEYS: usize>([OnceLock<Box<Times>>; KEYS]);
 
 impl<const KEYS: usize> Default for RequestTimes<KEYS> {
     fn default() -> Self {
@@ -42,7 +42,7 @@ impl<const KEYS: usize> Default for RequestTimes<KEYS> {
 }
 
 impl<const KEYS: usize> RequestTimes<KEYS> {
-    pub(super) fn add(&self, api: i16, time: RequestTime) {
+    pub(in crate::runtime) fn add(&self, api: i16, time: RequestTime) {
         let Some(times) = usize::try_from(api).ok().and_then(|api| self.0.get(api)) else { return };
         let times = times.get_or_init(Box::default);
         // Most requests do not wait. Their zeros are added when a snapshot is taken.
@@ -57,7 +57,7 @@ impl<const KEYS: usize> RequestTimes<KEYS> {
         times.total.add(time.queue + time.local + time.remote + time.send);
     }
 
-    pub(super) fn read(&self, key: ApiKey, sum: &mut RequestTimesSnapshot) {
+    pub(in crate::runtime) fn read(&self, key: ApiKey, sum: &mut RequestTimesSnapshot) {
         let Some(times) = self.0.get(key.code() as usize).and_then(OnceLock::get) else { return };
         sum.queue.read(&times.queue);
         sum.local.read(&times.local);

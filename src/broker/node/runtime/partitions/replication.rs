@@ -192,7 +192,7 @@ impl Replication {
     }
 
     /// Hands a partition to its fetcher again, if it is still followed in `epoch`.
-    pub(super) fn resume(&self, key: ReplicaKey, epoch: LeaderEpoch) {
+    pub(in crate::runtime) fn resume(&self, key: ReplicaKey, epoch: LeaderEpoch) {
         let mut registry = self.registry.lock();
         let following = registry.followed.get(&key).filter(|following| following.epoch == epoch);
         if let Some((leader, partition)) =

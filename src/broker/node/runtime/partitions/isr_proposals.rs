@@ -14,8 +14,8 @@ use logbus_state::replication::{AlterQueue, ReplicaKey};
 /// The pending ISR changes of the partitions that this broker leads.
 #[derive(Debug, Default)]
 pub struct IsrProposals {
-    pub(super) queue: Mutex<AlterQueue>,
-    pub(super) wake: Notify,
+    pub(in crate::runtime) queue: Mutex<AlterQueue>,
+    pub(in crate::runtime) wake: Notify,
     shrunk: AtomicU64,
     expanded: AtomicU64,
 }
@@ -44,7 +44,7 @@ impl IsrProposals {
 
     /// Takes the pending proposals, as if they were sent and lost.
     #[cfg(test)]
-    pub(super) fn take(&self) -> std::collections::BTreeMap<ReplicaKey, IsrProposal> {
+    pub(in crate::runtime) fn take(&self) -> std::collections::BTreeMap<ReplicaKey, IsrProposal> {
         let mut queue = std::mem::take(&mut *self.queue.lock());
         queue.next(logbus_model::TimestampMs(0)).cloned().unwrap_or_default()
     }

@@ -42,7 +42,7 @@ use parking_lot::Mutex;
 use tokio::sync::{Notify, Semaphore};
 
 use self::configs::configured_rules;
-pub(super) use self::configs::protect as protect_config;
+pub(in crate::runtime) use self::configs::protect as protect_config;
 use self::metadata::RemoteMetadata;
 use self::notices::Notices;
 use self::orders::{Ordered, Orders};
@@ -204,7 +204,7 @@ impl Tiering {
 
     /// Applies the topic configs of a metadata update. Call it before its partitions are placed, because a log that is
     /// opened without tiered storage gives up its remote part.
-    pub(super) fn on_metadata(&self, broker: &Broker, update: &MetadataUpdate) {
+    pub(in crate::runtime) fn on_metadata(&self, broker: &Broker, update: &MetadataUpdate) {
         // An image that is older than the previous one lacks topics and configs that were not deleted.
         let is_newer = update.new.offset() > update.old.offset();
         let mut orders = Vec::new();
@@ -245,7 +245,7 @@ impl Tiering {
     }
 
     /// Starts the work that the new assignments of an update need. Call it after its partitions are placed.
-    pub(super) fn on_placed(&self, broker: &Broker, update: &MetadataUpdate) {
+    pub(in crate::runtime) fn on_placed(&self, broker: &Broker, update: &MetadataUpdate) {
         let starts = std::mem::take(&mut *self.offline_starts.lock());
         for partition in changed_replicas(broker, update) {
             match starts.get(&partition.key()).map(|start| partition.keep_log_start(*start)) {

@@ -219,7 +219,7 @@ impl LogDir {
         self.fail_with(&"an I/O error")
     }
 
-    pub(super) fn fail_with(&self, cause: &dyn Display) -> bool {
+    pub(in crate::runtime) fn fail_with(&self, cause: &dyn Display) -> bool {
         let is_first = self.failure.set(cause.to_string()).is_ok();
         if is_first {
             error!(dir = %self.path.display(), error = %cause, "log directory failed and is offline until the broker restarts");
@@ -228,18 +228,18 @@ impl LogDir {
     }
 
     /// Makes the next start distrust everything that was not synced.
-    pub(super) fn record_failure(&self) {
+    pub(in crate::runtime) fn record_failure(&self) {
         record_disk_failure(&self.path);
     }
 
     /// Syncs the whole file system, and returns its device number.
-    pub(super) fn sync_file_system(&self) -> Result<u64, LogError> {
+    pub(in crate::runtime) fn sync_file_system(&self) -> Result<u64, LogError> {
         self.lock.sync_file_system()
     }
 
     /// Writes a checkpoint file if it has changed. Never write one under the lock of [`LogDir::checkpoints`]: threads
     /// wait for that lock while they hold a partition's.
-    pub(super) fn write_checkpoint(&self, file: CheckpointFile) -> Result<(), LogError> {
+    pub(in crate::runtime) fn write_checkpoint(&self, file: CheckpointFile) -> Result<(), LogError> {
         file.write_unlocked(&self.checkpoints, &self.path)
     }
 
@@ -270,12 +270,12 @@ impl LogDir {
 
     /// Returns whether a log with these checkpoints may be older than the one that the broker last ran with. After a crash,
     /// only the written offsets show that it is the same disk.
-    pub(super) fn may_be_older_copy(&self, spec: RecoverySpec) -> bool {
+    pub(in crate::runtime) fn may_be_older_copy(&self, spec: RecoverySpec) -> bool {
         if spec.clean_shutdown { self.is_current.get() != Some(&true) } else { spec.written == Offset::ZERO }
     }
 
     /// Returns whether the directory is a copy from before the broker's previous run.
-    pub(super) fn has_missed_a_run(&self) -> bool {
+    pub(in crate::runtime) fn has_missed_a_run(&self) -> bool {
         self.is_current.get() == Some(&false)
     }
 
@@ -284,17 +284,17 @@ impl LogDir {
         &self.leftovers
     }
 
-    pub(super) fn strays(&self) -> &[FoundLog] {
+    pub(in crate::runtime) fn strays(&self) -> &[FoundLog] {
         &self.strays
     }
 
     /// Returns the partitions whose directories no local replica has claimed.
-    pub(super) fn unclaimed(&self) -> Vec<TopicPartition> {
+    pub(in crate::runtime) fn unclaimed(&self) -> Vec<TopicPartition> {
         self.unclaimed.lock().iter().cloned().collect()
     }
 
     /// Returns the partitions that had committed records here, and have no directory anywhere.
-    pub(super) fn missing(&self) -> Vec<TopicPartition> {
+    pub(in crate::runtime) fn missing(&self) -> Vec<TopicPartition> {
         self.missing.lock().iter().cloned().collect()
     }
 
@@ -305,7 +305,7 @@ impl LogDir {
     }
 
     /// Forgets the missing logs of the partitions that are no longer assigned to this broker.
-    pub(super) fn forget_missing_except(&self, assigned: &HashSet<TopicPartition>) {
+    pub(in crate::runtime) fn forget_missing_except(&self, assigned: &HashSet<TopicPartition>) {
         self.missing.lock().retain(|name| assigned.contains(name));
     }
 
@@ -426,7 +426,7 @@ impl LogDirs {
     }
 
     /// Removes the clean shutdown markers. `on_error` must take the directory offline.
-    pub(super) fn allow_writes(&self, on_error: impl Fn(&LogDir, LogError)) {
+    pub(in crate::runtime) fn allow_writes(&self, on_error: impl Fn(&LogDir, LogError)) {
         for dir in &self.dirs {
             if let Err(error) = take_clean_shutdown(dir.path()) {
                 on_error(dir, error);
@@ -436,7 +436,7 @@ impl LogDirs {
     }
 
     /// Compares the clean shutdown markers with the epoch and directories of the broker's previous registration.
-    pub(super) fn compare_with_previous_run(&self, previous: Option<(i64, &[Uuid])>) {
+    pub(in crate::runtime) fn compare_with_previous_run(&self, previous: Option<(i64, &[Uuid])>) {
         let Some((epoch, dirs)) = previous else { return };
         for dir in &self.dirs {
             let Some(clean_epoch) = dir.clean_epoch.filter(|clean| (0..=epoch).contains(clean)) else { continue };
@@ -503,12 +503,12 @@ impl LogDirs {
     }
 
     /// Returns the online directories that hold an unclaimed log of a partition.
-    pub(super) fn copies_of(&self, name: &TopicPartition) -> impl Iterator<Item = &LogDir> {
+    pub(in crate::runtime) fn copies_of(&self, name: &TopicPartition) -> impl Iterator<Item = &LogDir> {
         self.dirs.iter().filter(move |dir| !dir.is_offline() && dir.unclaimed.lock().contains(name))
     }
 
     /// Returns the directory whose checkpoint shows committed records of a partition that has no log and no replica yet.
-    pub(super) fn missing_log(&self, name: &TopicPartition) -> Option<&LogDir> {
+    pub(in crate::runtime) fn missing_log(&self, name: &TopicPartition) -> Option<&LogDir> {
         self.dirs.iter().find(|dir| !dir.is_offline() && dir.missing.lock().contains(name))
     }
 

@@ -204,7 +204,7 @@ mod tests {
     /// The file records the results of `ControllerConfigurationValidator` and `DynamicLogConfig` in Apache Kafka 4.4.0.
     #[test]
     fn refuses_what_kafka_refuses_with_the_same_message() {
-        for line in include_str!("../../../../../tests/data/golden/kafka-tiering-refusals.tsv").lines().skip(1) {
+        for line in include_str!("../../../../../../tests/data/golden/kafka-tiering-refusals.tsv").lines().skip(1) {
             let [kind, file, before, requested, kafka] = line.split('\t').collect::<Vec<_>>()[..] else {
                 panic!("{line}")
             };

@@ -5,7 +5,7 @@
 //! retained records to new segment files without holding the log's lock, and swaps the files in under the lock. A log
 //! that was truncated, trimmed or moved in the meantime is left unchanged and is cleaned later.
 
-pub(super) mod pass;
+pub(in crate::runtime) mod pass;
 mod selection;
 #[cfg(test)]
 mod tests;

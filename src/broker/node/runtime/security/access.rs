@@ -247,20 +247,20 @@ pub(crate) mod testing {
     use logbus_state::metadata::{LogPosition, MetadataChanges};
     use logbus_wire::records::metadata::{AccessControlEntryRecord, MetadataRecord, TopicRecord};
 
-    pub(super) fn access(super_users: &str, is_open: bool) -> Access {
+    pub(in crate::runtime) fn access(super_users: &str, is_open: bool) -> Access {
         let policy = AccessPolicy::parse(Some(super_users), Some(&is_open.to_string())).unwrap();
         Access { policy: Some(policy), acl_index: ArcSwap::default(), audit: Arc::new(Audit::without_file()) }
     }
 
     /// Returns the image that results from applying one more record.
-    pub(super) fn next(image: &Arc<MetadataImage>, record: MetadataRecord) -> Arc<MetadataImage> {
+    pub(in crate::runtime) fn next(image: &Arc<MetadataImage>, record: MetadataRecord) -> Arc<MetadataImage> {
         let mut next = MetadataImage::clone(image);
         next.apply(&record, &mut MetadataChanges::default()).unwrap();
         let offset = image.offset().next();
         Arc::new(next.at(LogPosition { offset, epoch: LeaderEpoch(1) }))
     }
 
-    pub(super) fn acl(id: u128, topic: &str, operation: Operation) -> MetadataRecord {
+    pub(in crate::runtime) fn acl(id: u128, topic: &str, operation: Operation) -> MetadataRecord {
         MetadataRecord::AccessControlEntryRecord(AccessControlEntryRecord {
             id: Uuid(id),
             resource_type: ResourceType::Topic.code(),

@@ -144,7 +144,7 @@ impl Audit {
     }
 
     /// Creates an instance without an audit file, which writes denials to the broker log.
-    pub(super) fn without_file() -> Audit {
+    pub(in crate::runtime) fn without_file() -> Audit {
         Audit {
             enabled: Kind::ALL.map(|kind| kind == Kind::Denied),
             trail: None,

@@ -325,7 +325,7 @@ mod tests {
         pairs.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect()
     }
 
-    pub(super) fn image(configs: &[(ConfigResource, &str, &str)]) -> MetadataImage {
+    pub(in crate::runtime) fn image(configs: &[(ConfigResource, &str, &str)]) -> MetadataImage {
         let mut image = MetadataImage::default();
         for (resource, name, value) in configs {
             let record = MetadataRecord::ConfigRecord(ConfigRecord {

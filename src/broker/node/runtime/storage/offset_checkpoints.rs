@@ -21,7 +21,7 @@ type Entries = BTreeMap<TopicPartition, Offset>;
 
 /// One of the checkpoint files of a log directory.
 #[derive(Clone, Copy, Debug)]
-pub(super) enum CheckpointFile {
+pub(in crate::runtime) enum CheckpointFile {
     LogStarts,
     Compacted,
     RecoveryPoints,
@@ -30,12 +30,16 @@ pub(super) enum CheckpointFile {
 }
 
 impl CheckpointFile {
-    pub(super) const ALL: [CheckpointFile; 5] =
+    pub(in crate::runtime) const ALL: [CheckpointFile; 5] =
         [Self::LogStarts, Self::Compacted, Self::RecoveryPoints, Self::HighWatermarks, Self::Written];
 
     /// Writes the file in `dir` if it has changed. It does not hold the lock of `checkpoints` while it waits for the
     /// disk, because creating, opening and deleting a partition need that lock.
-    pub(super) fn write_unlocked(self, checkpoints: &Mutex<OffsetCheckpoints>, dir: &Path) -> Result<(), LogError> {
+    pub(in crate::runtime) fn write_unlocked(
+        self,
+        checkpoints: &Mutex<OffsetCheckpoints>,
+        dir: &Path,
+    ) -> Result<(), LogError> {
         let (entries, version, file) = {
             let mut checkpoints = checkpoints.lock();
             let current = checkpoints.of(self);
@@ -93,7 +97,7 @@ impl CheckpointedOffsets {
         self.offsets.get(name).copied().unwrap_or(Offset::ZERO)
     }
 
-    pub(super) fn partitions(&self) -> impl Iterator<Item = &TopicPartition> {
+    pub(in crate::runtime) fn partitions(&self) -> impl Iterator<Item = &TopicPartition> {
         self.offsets.keys()
     }
 
@@ -210,7 +214,7 @@ impl OffsetCheckpoints {
     }
 
     /// Returns the files in which an entry was lowered or removed since they were written.
-    pub(super) fn lowered(&mut self) -> Vec<CheckpointFile> {
+    pub(in crate::runtime) fn lowered(&mut self) -> Vec<CheckpointFile> {
         CheckpointFile::ALL.into_iter().filter(|file| self.of(*file).is_lowered()).collect()
     }
 

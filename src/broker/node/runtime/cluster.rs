@@ -1,0 +1,12 @@
+//! The metadata quorum, the controller, and this broker's links to it and to other brokers.
+
+pub mod config_rules;
+pub(crate) mod config_warnings;
+pub mod controller;
+pub mod controller_link;
+pub mod lifecycle;
+pub mod metadata;
+pub mod peers;
+pub mod quorum;
+
+use super::*;

@@ -1,0 +1,6 @@
+//! What the broker measures about itself and its clients.
+
+pub(crate) mod clients;
+pub mod durations;
+pub mod metrics;
+pub mod request_times;

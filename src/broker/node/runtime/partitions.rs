@@ -1,0 +1,10 @@
+//! This broker's replicas: their appends and reads, the requests that wait for them, and replication.
+
+pub(super) mod isr_proposals;
+pub mod partition;
+pub mod replicas;
+pub mod replication;
+pub mod session_changes;
+pub mod waiters;
+
+use super::*;

@@ -1,0 +1,10 @@
+//! Small utilities that know nothing about Kafka.
+
+pub(crate) mod join;
+pub(crate) mod log_limit;
+pub(crate) mod log_rate_limiter;
+pub(crate) mod memory;
+pub mod response_cache;
+pub mod workers;
+
+use super::*;
