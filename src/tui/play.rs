@@ -22,7 +22,8 @@ const FRAME_INTERVAL: Duration = Duration::from_millis(200);
 /// that time, or the last frame.
 pub async fn replay(recording: Recording, at: Option<i64>, options: Options) -> Result<(), TopError> {
     let (from, until) = recording.span();
-    let (events, damage) = (recording.events.clone(), recording.damage.clone());
+    let events = recording.events.clone();
+    let damage = recording.damage.clone();
     let mut model = initial_model(&options);
     model.replay = Some(Replay { from, until, events, speed: 1, damage });
     let mut player = Player::new(recording);
@@ -69,7 +70,8 @@ async fn play(
         while let Ok(next) = inbox.try_recv() {
             model = apply(model, next);
         }
-        let (elapsed, speed) = (last.elapsed(), model.replay.as_ref().map_or(1, |replay| replay.speed));
+        let elapsed = last.elapsed();
+        let speed = model.replay.as_ref().map_or(1, |replay| replay.speed);
         last = Instant::now();
         if !model.ui.frozen {
             let to = model.picture.now.saturating_add(i64::try_from((elapsed * speed).as_millis()).unwrap_or(0));

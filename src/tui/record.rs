@@ -89,7 +89,8 @@ impl RecordingWriter {
         let written = thread.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic));
         let bytes = written.map_err(|source| TopError::Unrecorded { path: path.clone(), source })?;
         let time = format::duration_ms(u64::try_from(started.elapsed().as_millis()).unwrap_or(u64::MAX));
-        let (size, path) = (format::bytes(bytes), path.display());
+        let size = format::bytes(bytes);
+        let path = path.display();
         let replay = logbus_model::SuggestedCommand::new("top").option("--replay", &path);
         Ok(format!("recorded {time} to {path} ({size}); replay it with `{replay}`"))
     }

@@ -32,7 +32,8 @@ pub struct Replay {
 
 /// Handles an action during a replay. Returns false if the action works as it does on a live cluster.
 pub(super) fn handle_action(model: &mut Model, action: Action) -> bool {
-    let (now, interval) = (model.picture.now, model.picture.interval.as_millis() as i64);
+    let now = model.picture.now;
+    let interval = model.picture.interval.as_millis() as i64;
     let is_running = !model.ui.frozen;
     let Some(replay) = &mut model.replay else { return false };
     let to = match action {
@@ -107,7 +108,8 @@ pub fn moment_of(recording: &Recording, text: &str) -> Result<i64, String> {
     let (from, until) = recording.span();
     let replay = Replay { from, until, events: Vec::new(), speed: 1, damage: Vec::new() };
     let at = parse_seek_time(text, if text.trim().starts_with('-') { until } else { from }, &replay)?;
-    let (first, last) = (format::time(from), format::time(until));
+    let first = format::time(from);
+    let last = format::time(until);
     let is_covered = (from..=until).contains(&at);
     is_covered
         .then_some(at)

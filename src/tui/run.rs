@@ -181,7 +181,9 @@ pub(super) fn spawn_pollers(
     let mut pollers = JoinSet::new();
     let always = Part::ALL.map(|part| (part, None));
     for (part, front) in always.into_iter().chain(Part::ON_DEMAND.map(|part| (part, active_part.clone()))) {
-        let (source, interval_rx, on_result) = (Arc::clone(source), interval_rx.clone(), on_result.clone());
+        let source = Arc::clone(source);
+        let interval_rx = interval_rx.clone();
+        let on_result = on_result.clone();
         match front {
             Some(front) => pollers.spawn(poll_while_wanted(source, part, interval_rx, front, on_result)),
             None => pollers.spawn(poll_forever(source, part, interval_rx, on_result)),
@@ -201,7 +203,8 @@ pub(super) fn spawn_connect_poller(
 ) -> mpsc::UnboundedReceiver<ConnectPoll> {
     let (results, inbox) = mpsc::unbounded_channel();
     for client in source.connect_clients() {
-        let (results, cluster) = (results.clone(), client.cluster().map(str::to_owned));
+        let results = results.clone();
+        let cluster = client.cluster().map(str::to_owned);
         let on_result = move |result, at| results.send((cluster.clone(), result, at)).is_ok();
         pollers.spawn(connect::poll_forever(client, interval.min(MAX_CONNECT_INTERVAL), on_result));
     }
@@ -264,7 +267,8 @@ async fn run_live(
     let mut searcher = Searcher::default();
     let mut load_poller = LoadPoller::new(source.load_source());
     let mut next = Instant::now();
-    let (mut is_urgent, mut is_stale) = (true, true);
+    let mut is_urgent = true;
+    let mut is_stale = true;
     loop {
         load_poller.sync(&model);
         if is_urgent || is_stale && Instant::now() >= next {

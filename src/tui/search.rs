@@ -61,7 +61,8 @@ impl Searcher {
             self.latest = wanted.as_ref().map(|_| Progress::default());
             self.running = wanted.map(|request| {
                 let ((sender, receiver), mut task) = (mpsc::channel(1), JoinSet::new());
-                let (source, copy) = (Arc::clone(source), request.clone());
+                let source = Arc::clone(source);
+                let copy = request.clone();
                 task.spawn(async move { source.search(copy, sender).await });
                 (request, receiver, task)
             });

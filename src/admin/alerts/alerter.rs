@@ -95,14 +95,17 @@ impl Alerter {
     pub fn observe(&self, cluster: &ClusterSnapshot, findings: Vec<Finding>, checks: &[Check]) {
         let forgotten = self.state.lock().observe_cluster(cluster, findings, checks, &self.policy, now_ms());
         for id in forgotten {
-            let (id, cluster) = (id.to_string(), &self.config.cluster);
+            let id = id.to_string();
+            let cluster = &self.config.cluster;
             tracing::warn!("dropped the alert {} of {cluster}: its status was unknown for 7 days", visible_line(&id));
         }
     }
 
     /// Returns the alerts, deliveries, mutes and receivers.
     pub fn report(&self) -> Report {
-        let (receivers, state_error, now) = (self.receivers(), self.state_error(), now_ms());
+        let receivers = self.receivers();
+        let state_error = self.state_error();
+        let now = now_ms();
         let state = self.state.lock();
         Report {
             now,
@@ -168,7 +171,9 @@ impl Alerter {
     }
 
     async fn send_until_stopped(self: Arc<Self>, receiver: Arc<Receiver>) {
-        let (mut stopped, mut repeat_at, mut last_error) = (self.stopped.subscribe(), Instant::now(), None);
+        let mut stopped = self.stopped.subscribe();
+        let mut repeat_at = Instant::now();
+        let mut last_error = None;
         while !*stopped.borrow() {
             let due: Vec<Message> = {
                 let outbox = &self.state.lock().outbox;
@@ -193,8 +198,9 @@ impl Alerter {
                 let _ = timeout(IDLE_PAUSE, stopped.changed()).await;
                 continue;
             };
-            let (error, cluster, name) =
-                (result.err().map(|failure| failure.text), &self.config.cluster, &receiver.name);
+            let error = result.err().map(|failure| failure.text);
+            let cluster = &self.config.cluster;
+            let name = &receiver.name;
             match &error {
                 _ if error == last_error => {}
                 Some(error) => tracing::warn!("cannot send alerts of {cluster} to receiver {name}: {error}"),

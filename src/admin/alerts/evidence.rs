@@ -48,7 +48,9 @@ impl<'a> Evidence<'a> {
     pub(crate) fn new(cluster: &'a ClusterSnapshot, mut findings: Vec<Finding>, checks: &'a [Check]) -> Evidence<'a> {
         findings.extend(connect_outages(cluster));
         let impacts = findings.iter().filter_map(|found| Some((found.id.subject.clone(), found.impact()?))).collect();
-        let (trust, current, withheld) = (Trust::of(cluster), Vec::new(), BTreeSet::new());
+        let trust = Trust::of(cluster);
+        let current = Vec::new();
+        let withheld = BTreeSet::new();
         let mut evidence = Evidence { cluster, checks, trust, current, effects: Vec::new(), withheld, impacts };
         let unavailable =
             if evidence.has_unavailable_partitions() { evidence.unavailable() } else { Unavailable::default() };
@@ -114,7 +116,8 @@ impl<'a> Evidence<'a> {
     /// Returns whether current data shows that a problem does not exist. The caller has not found it among the current
     /// findings.
     pub(crate) fn proves_absent(&self, problem: &Problem) -> bool {
-        let (id, severity) = (&problem.id, problem.severity);
+        let id = &problem.id;
+        let severity = problem.severity;
         if !self.is_reachable() || self.withheld.contains(&(family(id.kind), id.subject.clone())) {
             return false;
         }
@@ -327,7 +330,10 @@ mod tests {
         };
         apply(&mut cluster, Part::Partitions, Ok(PartData::Partitions([("a", 1), ("b", 2)].map(topic).into())));
         let group = |name: &str| {
-            let (committed, start, end, lag) = (Some(9), Some(0), Some(9), Some(0));
+            let committed = Some(9);
+            let start = Some(0);
+            let end = Some(9);
+            let lag = Some(0);
             let offset = GroupOffset { topic: name.into(), committed, start, end, lag, ..GroupOffset::default() };
             GroupSample { id: name.into(), members: 1, offsets: vec![offset], ..GroupSample::default() }
         };
@@ -372,7 +378,8 @@ mod tests {
 
     #[test]
     fn nothing_is_absent_at_the_start_or_while_polls_fail_or_hang() {
-        let (mut failing, mut hung) = (healthy(), healthy());
+        let mut failing = healthy();
+        let mut hung = healthy();
         apply(&mut failing, Part::Brokers, Err("refused".into()));
         hung.now += 60_000;
         let subjects =

@@ -103,7 +103,8 @@ struct Text {
 
 impl Text {
     fn of(message: &Message, origin: &Origin<'_>) -> Text {
-        let (cluster, link) = (origin.cluster, origin.link(message.notice().map(|notice| &notice.problem.id)));
+        let cluster = origin.cluster;
+        let link = origin.link(message.notice().map(|notice| &notice.problem.id));
         let Some(Notice { problem, started_at, ended_at }) = message.notice() else {
             let title = format!("Test for {cluster}: logbus can send alerts here");
             return Text { title, details: Vec::new(), command: None, link, style: ("🔵", "Accent") };
@@ -111,10 +112,8 @@ impl Text {
         let (word, style) = heading(problem, ended_at.is_some());
         let duration = ended_at.map(|at| format!("{word} after {}", format::millis(at - started_at)));
         let detail = one_line(&Vec::from_iter(duration.iter().chain(&problem.effects).map(String::as_str)).join(", "));
-        let (details, command) = (
-            Vec::from_iter(Some(detail).filter(|text| !text.is_empty())),
-            ended_at.is_none().then(|| origin.command(problem)),
-        );
+        let details = Vec::from_iter(Some(detail).filter(|text| !text.is_empty()));
+        let command = ended_at.is_none().then(|| origin.command(problem));
         Text { title: format!("{word} in {cluster}: {}", problem.cause), details, command, link, style }
     }
 
@@ -186,7 +185,8 @@ impl Origin<'_> {
     /// Adds the cluster's options to a command. They go before a `--`, unless that is part of a quoted name.
     fn command(&self, problem: &Problem) -> String {
         let command = &problem.next;
-        let (mut is_quoted, mut is_escaped) = (false, false);
+        let mut is_quoted = false;
+        let mut is_escaped = false;
         let separator = command.char_indices().find(|&(at, c)| {
             is_quoted ^= c == '\'' && !is_escaped;
             is_escaped = c == '\\' && !is_quoted && !is_escaped;
@@ -212,7 +212,8 @@ impl Origin<'_> {
 }
 
 fn webhook(message: &Message, origin: &Origin<'_>) -> Value {
-    let (text, notice) = (Text::of(message, origin), message.notice());
+    let text = Text::of(message, origin);
+    let notice = message.notice();
     let problem = notice.map(|notice| &notice.problem);
     json!({
         "version": 1,

@@ -140,7 +140,8 @@ mod tests {
     #[test]
     fn a_name_cannot_add_lines_or_make_a_message_too_long() {
         let name = format!("a\nb{}", "é".repeat(30_000));
-        let (cause, next) = (format!("group {name}"), format!("logbus lag {name}"));
+        let cause = format!("group {name}");
+        let next = format!("logbus lag {name}");
         let problem = Problem::of(&Finding::new(Kind::GroupStalled, Subject::Group(name), Severity::Fail, cause, next));
         assert!(problem.cause.starts_with("group a\\nbé") && problem.cause.chars().count() == MAX_CHARS + 1);
         assert_eq!(problem.next, "logbus health");

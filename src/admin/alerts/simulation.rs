@@ -89,7 +89,8 @@ fn a_service_whose_records_wait_too_long_or_are_lost_pages_once_and_nothing_else
         first.parse().unwrap()..end.parse().unwrap()
     });
     let (seeds, length) = selected.map_or((0..12, SHORT_DAY), |seeds| (seeds, DAY));
-    let (mut counts, mut failures) = (BTreeMap::new(), Vec::new());
+    let mut counts = BTreeMap::new();
+    let mut failures = Vec::new();
     for seed in seeds.clone() {
         let mut day = Day::new(seed);
         day.live(length);
@@ -97,7 +98,8 @@ fn a_service_whose_records_wait_too_long_or_are_lost_pages_once_and_nothing_else
         *counts.entry("pages").or_insert(0) += day.daemon.messages.iter().filter(|sent| sent.is_page()).count();
         if let Err((at, mismatch)) = day.oracle.verify(&day.daemon.messages) {
             let story = &day.story[..day.story.partition_point(|(time, _)| *time <= at)];
-            let (setup, story) = (day.world.setup, &story[story.len().saturating_sub(4)..]);
+            let setup = day.world.setup;
+            let story = &story[story.len().saturating_sub(4)..];
             failures.push(format!("seed {seed}: {mismatch}\n  {setup:?}\n  {story:?}"));
         }
     }

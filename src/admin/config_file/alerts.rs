@@ -77,7 +77,9 @@ impl AlertSection {
     ) -> Result<(), ActionError> {
         let mut receivers = Vec::new();
         if let Some(url) = webhook {
-            let (name, format, route) = ("webhook".to_owned(), Format::Webhook, Route::default());
+            let name = "webhook".to_owned();
+            let format = Format::Webhook;
+            let route = Route::default();
             let receiver =
                 Receiver { name, format, url, headers: Vec::new(), ca_file: None, route, pace: Pace::default() };
             receiver.validate().map_err(|why| ActionError::usage(format!("invalid alert webhook: {why}")))?;

@@ -30,7 +30,8 @@ pub fn authenticator(
     exposure: &Exposure<'_>,
 ) -> Result<Option<Arc<dyn Authenticator>>, ActionError> {
     let names: Vec<&str> = clusters.iter().map(|cluster| cluster.name.as_str()).collect();
-    let (grants, has_method) = (grants::table(&access, Some(&names))?, access.has_method());
+    let grants = grants::table(&access, Some(&names))?;
+    let has_method = access.has_method();
     grants::check_connect_clusters(&grants, clusters)?;
     check_combination(&access, &grants, has_method)?;
     if !has_method && grants.anonymous.is_empty() {

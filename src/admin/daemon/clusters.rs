@@ -313,7 +313,8 @@ pub(crate) fn select_visible(
     identity: &Identity,
     extensions: &mut Extensions,
 ) -> Option<Arc<ManagedCluster>> {
-    let (segment, visible) = (extensions.remove::<Segment>()?, daemon.clusters_of(identity));
+    let segment = extensions.remove::<Segment>()?;
+    let visible = daemon.clusters_of(identity);
     let found = find(daemon, &visible, &segment).map(Arc::clone);
     if let Ok(cluster) = &found {
         extensions.insert(entry(&visible, cluster, &segment));
@@ -324,7 +325,8 @@ pub(crate) fn select_visible(
 }
 
 fn entry(clusters: &[&Arc<ManagedCluster>], cluster: &ManagedCluster, segment: &Segment) -> SelectedEntry {
-    let (name, id) = (cluster.config.name.clone(), cluster.id());
+    let name = cluster.config.name.clone();
+    let id = cluster.id();
     let mut earlier = clusters.iter().take_while(|other| other.config.name != name).map(|other| other.id());
     let is_linked_by_name = name == segment.text && earlier.any(|other| other.is_none() || other == id);
     SelectedEntry { name, is_linked_by_name }

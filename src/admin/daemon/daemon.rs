@@ -80,7 +80,8 @@ impl Daemon {
     pub fn new(config: DaemonConfig) -> Daemon {
         let clusters = config.clusters.iter().cloned().map(ManagedCluster::new).collect();
         let sessions = Sessions::new(config.session_lifetime);
-        let (denial_limiter, queries) = (DenialLimiter::default(), QueryRunner::new(config.queries));
+        let denial_limiter = DenialLimiter::default();
+        let queries = QueryRunner::new(config.queries);
         Daemon(Arc::new(Shared {
             config,
             clusters,

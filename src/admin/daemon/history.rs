@@ -162,7 +162,8 @@ mod tests {
 
     #[test]
     fn events_are_ordered_bounded_and_not_repeated() {
-        let (mut history, event) = (History::default(), |at| Incident { at, text: "x".into(), bad: false });
+        let mut history = History::default();
+        let event = |at| Incident { at, text: "x".into(), bad: false };
         [5, 3, 5, 4].into_iter().for_each(|at| history.add_event(&event(at)));
         assert_eq!(history.events().map(|event| event.at).collect::<Vec<_>>(), [5, 4, 3]);
         (0..2 * MAX_EVENTS as i64).for_each(|at| history.add_event(&event(at)));

@@ -129,7 +129,8 @@ mod tests {
 
     #[test]
     fn entries_are_evicted_by_age_and_by_count() {
-        let (changes, start) = (IdempotencyCache::default(), Instant::now());
+        let changes = IdempotencyCache::default();
+        let start = Instant::now();
         let first = changes.entry("POST /a 1", start);
         assert!(Arc::ptr_eq(&first, &changes.entry("POST /a 1", start + CACHE_TTL)));
         assert!(!Arc::ptr_eq(&first, &changes.entry("POST /b 1", start)));

@@ -124,7 +124,8 @@ impl QueryRunner {
             allow_partial: query.allow_partial,
             limits: Some(limits),
         };
-        let (slot, cancel) = (self.acquire_slot().await?, CancelOnDrop::default());
+        let slot = self.acquire_slot().await?;
+        let cancel = CancelOnDrop::default();
         let (control, (sender, receiver)) = (Arc::clone(&cancel.0), oneshot::channel());
         // The thread owns the slot, because a cancelled statement still runs until its next check.
         let execute = move || {
@@ -162,7 +163,8 @@ fn unavailable(message: impl Into<String>) -> Problem {
 
 impl From<SqlError> for Problem {
     fn from(error: SqlError) -> Problem {
-        let (message, hint) = (error.to_string(), error.hint());
+        let message = error.to_string();
+        let hint = error.hint();
         let problem = match error {
             // Their hints name options of the commands, which a caller of the daemon cannot set.
             SqlError::Cluster(error) => return error.into(),

@@ -36,9 +36,11 @@ struct InProcess {
 
 impl Exchange for InProcess {
     fn send<'a>(&'a self, request: &'a Request, deadline: Instant) -> BoxFuture<'a, Result<Response, Failure>> {
-        let (registry, writer) = (self.registry.clone(), self.writer.clone());
-        let (method, target, body) =
-            (request.method.clone(), request.path.clone(), request.body.clone().unwrap_or_default());
+        let registry = self.registry.clone();
+        let writer = self.writer.clone();
+        let method = request.method.clone();
+        let target = request.path.clone();
+        let body = request.body.clone().unwrap_or_default();
         let handled = logbus_tasks::spawn_on(&self.runtime, async move {
             let (path, query) = target.split_once('?').unwrap_or((&target, ""));
             registry

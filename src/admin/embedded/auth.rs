@@ -87,7 +87,8 @@ impl TlsProvider for ListenerTls {
     }
 
     fn handshake_failed(&self, peer: SocketAddr, reason: &str) {
-        let (listener, mechanism) = (&self.listener, "TLS");
+        let listener = &self.listener;
+        let mechanism = "TLS";
         self.broker.logins.tally.log(&Refused { peer, listener, mechanism, user: None, why: reason });
     }
 }
@@ -187,7 +188,9 @@ impl ListenerAuthenticator {
             return Ok(principal);
         }
         let _permit = self.password_checks.acquire().await;
-        let (broker, rules, passwords) = (Arc::clone(&self.broker), Arc::clone(rules), Arc::clone(&self.passwords));
+        let broker = Arc::clone(&self.broker);
+        let rules = Arc::clone(rules);
+        let passwords = Arc::clone(&self.passwords);
         let check = move || passwords.check(&broker, &rules, &user, &password);
         let checked =
             logbus_tasks::spawn_blocking(check).await.map_err(|_| "the password could not be verified".to_owned())?;
@@ -195,7 +198,8 @@ impl ListenerAuthenticator {
     }
 
     fn reject(&self, reason: &str, user: Option<&str>, mechanism: &str, connection: &ConnectionInfo) -> Problem {
-        let (tally, listener) = (&self.broker.logins.tally, &self.listener);
+        let tally = &self.broker.logins.tally;
+        let listener = &self.listener;
         tally.count(listener, Outcome::Refused);
         tally.log(&Refused { peer: connection.peer_addr, listener, mechanism, user, why: reason });
         self.problem(AUTHENTICATION_FAILED)

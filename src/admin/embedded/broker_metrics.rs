@@ -168,7 +168,8 @@ fn partitions(broker: &Broker, page: &mut Page) {
             // Hold the lock only to read these values: a scrape must not block appends.
             let (size, start, end, recovery_point, segments) = {
                 let inner = partition.lock();
-                let (log, traffic) = (&inner.log, inner.traffic());
+                let log = &inner.log;
+                let traffic = inner.traffic();
                 readable = Some((log.start_offset().get(), inner.state.high_watermark().get()));
                 if traffic != Traffic::default() {
                     *topics.entry(name.topic.as_str().to_owned()).or_default() += traffic;

@@ -49,7 +49,8 @@ impl BrokerUser {
     /// Returns the request origin that the broker authorizes.
     fn origin(&self) -> Arc<Origin> {
         let ClientIdentity { principal, peer } = ClientIdentity::clone(&self.client);
-        let (listener, face) = (inter_broker_listener(&self.broker), ListenerRole::Broker);
+        let listener = inter_broker_listener(&self.broker);
+        let face = ListenerRole::Broker;
         Arc::new(Origin { principal, client_id: None, peer, listener, face, is_own: false, api: None })
     }
 }
@@ -64,13 +65,16 @@ impl KafkaUser for BrokerUser {
         // HTTP sends credentials with every request, so count only a new caller as a successful authentication.
         self.broker.logins.tally.count(&self.listener, Outcome::In);
         let connect = {
-            let (broker, client) = (Arc::clone(&self.broker), Arc::clone(&self.client));
+            let broker = Arc::clone(&self.broker);
+            let client = Arc::clone(&self.client);
             let listener = inter_broker_listener(&broker);
             Arc::new(move || connect_for(&broker, &listener, &client))
         };
-        let (broker, client) = (Arc::clone(&self.broker), Arc::clone(&self.client));
+        let broker = Arc::clone(&self.broker);
+        let client = Arc::clone(&self.client);
         let reach = move |address: String| -> BoxFuture<'static, _> {
-            let (broker, client) = (Arc::clone(&broker), Arc::clone(&client));
+            let broker = Arc::clone(&broker);
+            let client = Arc::clone(&client);
             Box::pin(async move { connect_remote_for(&broker, &client, &address).await })
         };
         let own = InProcess { address: advertised_address(&self.broker), connect, reach: Some(Arc::new(reach)) };
@@ -84,7 +88,8 @@ impl KafkaUser for BrokerUser {
     fn authorize_cluster<'a>(&'a self, _: &'a Cluster, operation: Operation) -> BoxFuture<'a, ApiResult<()>> {
         let is_allowed = self.broker.permissions(&self.origin()).allow_cluster(operation);
         let denied = || {
-            let (principal, word) = (&self.client.principal, operation.word().to_lowercase());
+            let principal = &self.client.principal;
+            let word = operation.word().to_lowercase();
             Problem::forbidden(format!(
                 "{principal} is not authorized to {word} the cluster; to grant access, run `{}`",
                 SuggestedCommand::new("acls add --cluster").option("--allow", principal).option("--operation", &word)

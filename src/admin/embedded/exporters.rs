@@ -24,7 +24,8 @@ pub(super) fn partition(
     (start, end): (i64, i64),
     page: &mut Page,
 ) {
-    let (topic, index) = (name.topic.as_str(), name.partition.to_string());
+    let topic = name.topic.as_str();
+    let index = name.partition.to_string();
     if is_enabled(enabled, KAFKA_EXPORTER) {
         let labels = [("topic", topic), ("partition", index.as_str())];
         let is_fully_replicated = image.isr.len() == image.replicas.len();
@@ -54,7 +55,8 @@ pub(super) fn topic(enabled: &[String], name: &str, partitions: usize, replicas:
         page.add(&TOPIC_PARTITIONS, &[("topic", name)], partitions as f64);
     }
     if is_enabled(enabled, KMINION) {
-        let (partitions, replicas) = (partitions.to_string(), replicas.to_string());
+        let partitions = partitions.to_string();
+        let replicas = replicas.to_string();
         let labels = [("topic_name", name), ("partition_count", &partitions), ("replication_factor", &replicas)];
         page.add(&KMINION_TOPIC_INFO, &labels, 1.0);
     }

@@ -35,7 +35,8 @@ async fn check_address(config: &BrokerConfig, host: &str, port: u16) -> Result<(
     }
     let address = logbus_model::address(if host.is_empty() { "0.0.0.0" } else { host }, port);
     let has_authorizer = config.authorizer_class_name().is_some_and(|class| !class.is_empty());
-    let (is_local, is_allowed) = (is_loopback(host, port).await, config.admin_allow_everyone());
+    let is_local = is_loopback(host, port).await;
+    let is_allowed = config.admin_allow_everyone();
     let hint = format!(
         "set logbus.admin.listener=SASL_SSL://{address} to use the TLS and authentication of the listener SASL_SSL \
          (docs/broker/security.md)"

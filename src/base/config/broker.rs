@@ -179,7 +179,8 @@ impl BrokerConfig {
                 Some(Value::Long(v)) => *v,
                 _ => 0,
             };
-            let (less, more) = (number(smaller), number(larger));
+            let less = number(smaller);
+            let more = number(larger);
             if less > more {
                 return Err(ConfigError::Order { smaller, less, larger, more });
             }

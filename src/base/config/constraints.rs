@@ -105,8 +105,8 @@ fn check_connections(config: &BrokerConfig) -> Result<(), ConfigError> {
         config.max_connections_per_ip() != 0 || !overrides.trim().is_empty(),
         "max.connections.per.ip can be set to zero only if max.connections.per.ip.overrides property is set.",
     )?;
-    let (delay, idle) =
-        (number_or_zero(config, "connection.failed.authentication.delay.ms"), config.connections_max_idle_ms());
+    let delay = number_or_zero(config, "connection.failed.authentication.delay.ms");
+    let idle = config.connections_max_idle_ms();
     require(
         idle < 0 || delay < idle,
         format!(
@@ -133,7 +133,9 @@ fn check_groups(config: &BrokerConfig) -> Result<(), ConfigError> {
             "record.lock.duration.ms",
         ] {
             let name = |bound: &str| format!("group.{protocol}.{bound}{suffix}");
-            let (min, value, max) = (name("min."), name(""), name("max."));
+            let min = name("min.");
+            let value = name("");
+            let max = name("max.");
             if !ordered(&min, &max) {
                 return conflict(format!("{max} must be greater than or equal to {min}"));
             }
@@ -149,7 +151,8 @@ fn check_groups(config: &BrokerConfig) -> Result<(), ConfigError> {
             }
         }
         let name = |suffix: &str| format!("group.{protocol}.{suffix}");
-        let (heartbeat, session) = (name("heartbeat.interval.ms"), name("session.timeout.ms"));
+        let heartbeat = name("heartbeat.interval.ms");
+        let session = name("session.timeout.ms");
         if value_of(&heartbeat).zip(value_of(&session)).is_some_and(|(heartbeat, session)| heartbeat >= session) {
             return conflict(format!("{heartbeat} must be less than {session}"));
         }
@@ -161,7 +164,8 @@ fn check_groups(config: &BrokerConfig) -> Result<(), ConfigError> {
         );
     }
     if !above("group.streams.num.standby.replicas", "group.streams.max.standby.replicas") {
-        let (value, max) = ("group.streams.num.standby.replicas", "group.streams.max.standby.replicas");
+        let value = "group.streams.num.standby.replicas";
+        let max = "group.streams.max.standby.replicas";
         return conflict(format!("{value} must be less than or equal to {max}"));
     }
     if !config.group_rebalance_protocols().iter().any(|protocol| protocol == "classic") {
@@ -208,7 +212,8 @@ fn check_roles(config: &BrokerConfig) -> Result<(), ConfigError> {
         let message = "Only one of inter.broker.listener.name and security.inter.broker.protocol should be set.";
         return Err(ConfigError::Conflict(message.to_owned()));
     }
-    let (is_broker, is_controller) = (config.has_role(Role::Broker), config.has_role(Role::Controller));
+    let is_broker = config.has_role(Role::Broker);
+    let is_controller = config.has_role(Role::Controller);
     let has_listener = |own: bool| config.listeners().iter().any(|l| config.is_controller_listener(&l.name) == own);
     if !is_controller {
         require(

@@ -124,7 +124,8 @@ impl Providers {
         if found.is_empty() {
             return Ok(None);
         }
-        let (mut resolved, mut copied) = (String::new(), 0);
+        let mut resolved = String::new();
+        let mut copied = 0;
         for placeholder in found {
             let unresolved = |reason| UnresolvedPlaceholder {
                 setting: setting.to_owned(),

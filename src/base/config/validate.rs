@@ -98,7 +98,8 @@ pub fn validate_topic_configs<'a>(
         Some(Value::Long(ms)) => Some(ms),
         _ => None,
     };
-    let (mut least, mut most) = (lag("min.compaction.lag.ms").unwrap_or(0), lag("max.compaction.lag.ms"));
+    let mut least = lag("min.compaction.lag.ms").unwrap_or(0);
+    let mut most = lag("max.compaction.lag.ms");
     let mut is_overridden = false;
     for (name, value) in overrides {
         validate_topic_config(name, value)?;

@@ -14,7 +14,8 @@ pub(crate) fn to_der(mut ber: &[u8]) -> Result<Vec<u8>, Damaged> {
 
 /// Joins a sequence of primitive octet strings.
 pub(crate) fn join_segments(segments: &[u8]) -> Result<Vec<u8>, Damaged> {
-    let (mut segments, mut joined) = (Der::new(segments), Vec::new());
+    let mut segments = Der::new(segments);
+    let mut joined = Vec::new();
     while !segments.is_empty() {
         joined.extend_from_slice(segments.take(tag::OCTETS)?);
     }

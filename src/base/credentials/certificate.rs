@@ -28,7 +28,8 @@ impl Certificate {
     /// Parses a DER certificate.
     pub fn parse(der: &[u8]) -> Result<Certificate, Damaged> {
         let certificate = decode(der)?;
-        let (mut dns_names, mut ip_addresses) = (Vec::new(), Vec::new());
+        let mut dns_names = Vec::new();
+        let mut ip_addresses = Vec::new();
         let alternative_names = certificate.subject_alternative_name().map_err(|_| Damaged)?;
         for name in alternative_names.iter().flat_map(|extension| &extension.value.general_names) {
             match *name {

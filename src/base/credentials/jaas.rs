@@ -86,7 +86,8 @@ pub fn file_of(options: &str) -> Option<&str> {
 /// # Errors
 /// A message if a system property is undefined or the value would become empty.
 pub fn expand(value: &str, property: impl Fn(&str) -> Option<String>) -> Result<String, String> {
-    let (mut expanded, mut rest) = (String::new(), value);
+    let mut expanded = String::new();
+    let mut rest = value;
     while let Some((before, after)) = rest.split_once("${") {
         expanded.push_str(before);
         rest = &rest[before.len()..];

@@ -131,7 +131,8 @@ impl ListenerTls {
                 self.subject, before.subject
             )));
         }
-        let (old, new) = (&before.certificate, &self.certificate);
+        let old = &before.certificate;
+        let new = &self.certificate;
         let has_all = old.dns_names.iter().all(|name| new.dns_names.contains(name))
             && old.ip_addresses.iter().all(|address| new.ip_addresses.contains(address));
         if !allow_san_changes && !has_all {
@@ -270,7 +271,8 @@ mod tests {
     #[test]
     fn a_renewed_certificate_keeps_its_names_unless_others_are_allowed() {
         let of = |name| tls(&[("ssl.keystore.location", name), ("ssl.keystore.type", "PEM")]).unwrap();
-        let (old, other) = (of("broker.pem"), of("elsewhere.pem"));
+        let old = of("broker.pem");
+        let other = of("elsewhere.pem");
         assert_eq!(old.ensure_compatible(&old, false, false), Ok(()));
         assert!(other.ensure_compatible(&old, false, true).unwrap_err().0.contains("ssl.allow.dn.changes"));
         assert!(other.ensure_compatible(&old, true, false).unwrap_err().0.contains("ssl.allow.san.changes"));

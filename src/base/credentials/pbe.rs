@@ -88,7 +88,8 @@ fn pbes2(mut algorithm: Der<'_>, password: &str, data: &[u8]) -> Result<Vec<u8>,
         }
     };
     let mut cipher = params.enter(tag::SEQUENCE)?;
-    let (oid, iv) = (cipher.take(tag::OID)?, cipher.take(tag::OCTETS)?);
+    let oid = cipher.take(tag::OID)?;
+    let iv = cipher.take(tag::OCTETS)?;
     let key = |len: usize| {
         let mut key = vec![0; len];
         pbkdf2::derive(function, rounds, salt, password.as_bytes(), &mut key);

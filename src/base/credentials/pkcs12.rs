@@ -73,7 +73,8 @@ fn collect(contents: &[u8], key_password: Option<&str>, bags: &mut Bags, depth: 
         let mut bag = list.enter(tag::SEQUENCE)?;
         let kind = bag.take(tag::OID)?.strip_prefix(BAG).and_then(|rest| rest.first()).copied().unwrap_or_default();
         let value = bag.take(tag::CONTEXT_0)?;
-        let (mut id, mut trusted) = (None, false);
+        let mut id = None;
+        let mut trusted = false;
         if let Some(attributes) = bag.take_if(tag::SET)? {
             let mut attributes = Der::new(attributes);
             while !attributes.is_empty() {

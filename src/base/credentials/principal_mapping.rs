@@ -123,7 +123,8 @@ impl Rule {
 
 /// Replaces the first `max_matches` matches of a pattern.
 fn replace(pattern: &Regex, with: &[Part], name: &str, max_matches: usize) -> Result<String, String> {
-    let (mut out, mut copied) = (String::new(), 0);
+    let mut out = String::new();
+    let mut copied = 0;
     for found in matches(pattern, name)?.into_iter().take(max_matches) {
         let Some(all) = found.get(0) else { continue };
         out.push_str(&name[copied..all.start()]);
@@ -142,7 +143,8 @@ fn replace(pattern: &Regex, with: &[Part], name: &str, max_matches: usize) -> Re
 
 /// Returns all matches as Java finds them, including an empty match directly after another match.
 fn matches<'t>(pattern: &Regex, text: &'t str) -> Result<Vec<Captures<'t, str>>, String> {
-    let (mut found, mut from) = (Vec::new(), 0);
+    let mut found = Vec::new();
+    let mut from = 0;
     while from <= text.len() {
         let next = pattern.captures_from_pos(text, from).map_err(|error| error.to_string())?;
         let Some((next, all)) = next.and_then(|next| next.get(0).map(|all| all.range()).map(|all| (next, all))) else {

@@ -94,7 +94,8 @@ fn with_public_key(key: &[u8], certificate: &[u8]) -> Option<Vec<u8>> {
     let version = info.take(tag::INTEGER).ok()?;
     let algorithm = info.take(tag::SEQUENCE).ok()?;
     let mut private = Der::new(info.take(tag::OCTETS).ok()?).enter(tag::SEQUENCE).ok()?;
-    let (number, secret) = (private.take(tag::INTEGER).ok()?, private.take(tag::OCTETS).ok()?);
+    let number = private.take(tag::INTEGER).ok()?;
+    let secret = private.take(tag::OCTETS).ok()?;
     private.take_if(tag::CONTEXT_0).ok()?;
     let (key_algorithm, bits) = public_key(certificate).ok()?;
     if Der::new(algorithm).take(tag::OID).ok()? != EC || key_algorithm != algorithm || !private.is_empty() {

@@ -74,7 +74,8 @@ impl<'a> Translator<'a> {
     }
 
     fn pattern(&mut self) -> Parsed<()> {
-        let (mut depth, mut is_repeatable) = (0_usize, false);
+        let mut depth = 0_usize;
+        let mut is_repeatable = false;
         loop {
             if let Some(operator) = self.repetition()? {
                 if !std::mem::take(&mut is_repeatable) {

@@ -102,7 +102,8 @@ impl Translator<'_> {
                     false
                 }
                 '{' => {
-                    let (times, suffix) = (self.repetition()?, self.quantifier_suffix());
+                    let times = self.repetition()?;
+                    let suffix = self.quantifier_suffix();
                     // A repetition with no preceding item is ignored.
                     if repeatable {
                         self.out.push_str(&times);
@@ -381,7 +382,8 @@ impl Translator<'_> {
             'x' => (2, 2),
             _ => (4, 4),
         };
-        let (mut number, mut digits) = (0, 0);
+        let mut number = 0;
+        let mut digits = 0;
         while digits < max {
             let Some(digit) = self.peek().and_then(|c| c.to_digit(radix)) else { break };
             number = number * radix + digit;

@@ -207,7 +207,9 @@ mod tests {
 
     #[test]
     fn the_kerberos_code_takes_precedence_over_the_general_status() {
-        let (no_credential, expired, failure) = (7 << 16, 11 << 16, 13 << 16);
+        let no_credential = 7 << 16;
+        let expired = 11 << 16;
+        let failure = 13 << 16;
         for (major, minor, expected) in [
             (failure, -1_765_328_347, Problem::ClockSkew),
             (failure, -1_765_328_377, Problem::UnknownService),

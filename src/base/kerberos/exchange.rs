@@ -28,7 +28,8 @@ pub struct ClientExchange {
 impl ClientExchange {
     /// Gets a ticket for the service, and returns the first message.
     pub(crate) fn start(credential: Arc<Credential>, service: &str) -> Result<(ClientExchange, Vec<u8>), Error> {
-        let (mut context, service) = (Context::new()?, Name::import(service)?);
+        let mut context = Context::new()?;
+        let service = Name::import(service)?;
         let (token, _) = context.initiate(&credential, &service, &[])?;
         Ok((ClientExchange { context, credential, service }, token))
     }

@@ -90,7 +90,8 @@ unsafe impl Send for Name {}
 impl Name {
     /// Imports `primary[/instance][@REALM]`.
     pub(crate) fn import(principal: &str) -> Result<Name, Error> {
-        let (library, text) = (library()?, c_string(principal)?);
+        let library = library()?;
+        let text = c_string(principal)?;
         let mut name = Name(library, null_mut());
         // SAFETY: See the module's documentation.
         call(library, |minor| unsafe {
@@ -139,7 +140,8 @@ impl Credential {
         let name = owner.as_ref().map_or(null_mut(), |owner| owner.1);
         let mechanism = oid(KERBEROS);
         let mechanisms = OidSet { count: 1, elements: &mechanism };
-        let (mut credential, usage) = (Credential(library, null_mut()), usage as c_int);
+        let mut credential = Credential(library, null_mut());
+        let usage = usage as c_int;
         let handle = &raw mut credential.1;
         if store.is_empty() {
             // SAFETY: See the module's documentation.
@@ -165,7 +167,8 @@ impl Credential {
 
     /// Returns a client's principal and the time until its ticket-granting ticket expires, which is never zero.
     pub(crate) fn inquire(&self) -> Result<(String, Duration), Error> {
-        let (mut name, mut seconds) = (Name(self.0, null_mut()), 0);
+        let mut name = Name(self.0, null_mut());
+        let mut seconds = 0;
         // SAFETY: See the module's documentation.
         call(self.0, |minor| unsafe {
             (self.0.gss_inquire_cred)(minor, self.1, &mut name.1, &mut seconds, null_mut(), null_mut())
@@ -202,8 +205,10 @@ impl Context {
         service: &Name,
         token: &[u8],
     ) -> Result<(Vec<u8>, bool), Error> {
-        let (library, context) = (self.0, &raw mut self.1);
-        let (mut output, mut granted) = (Output::new(library), 0);
+        let library = self.0;
+        let context = &raw mut self.1;
+        let mut output = Output::new(library);
+        let mut granted = 0;
         // SAFETY: See the module's documentation.
         let status = call(library, |minor| unsafe {
             (library.gss_init_sec_context)(
@@ -228,8 +233,10 @@ impl Context {
     /// Verifies a client's token, which Kerberos does in one step. Returns the client's principal, and the token to
     /// send, which is empty unless the client requested mutual authentication.
     pub(crate) fn accept(&mut self, own: &Credential, token: &[u8]) -> Result<(String, Vec<u8>), Error> {
-        let (library, context) = (self.0, &raw mut self.1);
-        let (mut output, mut client) = (Output::new(library), Name(library, null_mut()));
+        let library = self.0;
+        let context = &raw mut self.1;
+        let mut output = Output::new(library);
+        let mut client = Name(library, null_mut());
         // SAFETY: See the module's documentation.
         let status = call(library, |minor| unsafe {
             (library.gss_accept_sec_context)(

@@ -121,7 +121,8 @@ impl Initiator {
             }
         })?;
         if !self.cache_renewer.as_ref().is_some_and(CacheRenewer::is_running) {
-            let (principal, location) = (self.login.principal.clone(), cache.clone());
+            let principal = self.login.principal.clone();
+            let location = cache.clone();
             let lifetime = move || read_cache(principal.as_deref(), &location).ok().map(|valid| valid.lifetime);
             let name = cache.name().map(str::to_owned);
             self.cache_renewer = Some(CacheRenewer::start(self.policy.clone(), name, lifetime)?);

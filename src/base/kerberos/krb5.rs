@@ -15,7 +15,8 @@ struct Config(&'static Library, Handle);
 
 impl Config {
     fn read() -> Result<Config, Error> {
-        let (library, mut context) = (library()?, null_mut());
+        let library = library()?;
+        let mut context = null_mut();
         // SAFETY: The pointer is valid for one handle.
         match unsafe { (library.krb5_init_context)(&mut context) } {
             0 => Ok(Config(library, context)),
@@ -36,7 +37,8 @@ impl Drop for Config {
 /// # Errors
 /// Fails if the library or its config cannot be loaded.
 pub fn default_realm() -> Result<Option<String>, Error> {
-    let (config, mut realm) = (Config::read()?, null_mut());
+    let config = Config::read()?;
+    let mut realm = null_mut();
     // SAFETY: On success, the library stores a C string, which is copied before it is freed.
     unsafe {
         if (config.0.krb5_get_default_realm)(config.1, &mut realm) != 0 {
@@ -50,7 +52,9 @@ pub fn default_realm() -> Result<Option<String>, Error> {
 
 /// Returns the realm to which the `[domain_realm]` section maps a host, if any.
 pub(crate) fn host_realm(host: &str) -> Result<Option<String>, Error> {
-    let (config, host, mut realms) = (Config::read()?, c_string(host)?, null_mut());
+    let config = Config::read()?;
+    let host = c_string(host)?;
+    let mut realms = null_mut();
     // SAFETY: On success, the library stores a null-terminated list of C strings, which is read before it is freed.
     unsafe {
         if (config.0.krb5_get_host_realm)(config.1, host.as_ptr(), &mut realms) != 0 {

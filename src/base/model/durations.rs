@@ -124,7 +124,8 @@ mod tests {
     use super::*;
 
     fn snapshot_of(micros: impl IntoIterator<Item = u64>) -> DurationsSnapshot {
-        let (durations, mut spread) = (Durations::default(), DurationsSnapshot::default());
+        let durations = Durations::default();
+        let mut spread = DurationsSnapshot::default();
         micros.into_iter().for_each(|micros| durations.add(Duration::from_micros(micros)));
         spread.read(&durations);
         spread

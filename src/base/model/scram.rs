@@ -73,7 +73,8 @@ impl ScramMechanism {
         let mut block = if key.len() > size { self.hash(&[key]) } else { key.to_vec() };
         block.resize(size, 0);
         let padded = |pad: u8| block.iter().map(|byte| byte ^ pad).collect::<Vec<u8>>();
-        let (inner, outer) = (padded(0x36), padded(0x5c));
+        let inner = padded(0x36);
+        let outer = padded(0x5c);
         let message: Vec<&[u8]> = std::iter::once(inner.as_slice()).chain(parts.iter().copied()).collect();
         self.hash(&[&outer, &self.hash(&message)])
     }
@@ -118,7 +119,8 @@ mod tests {
 
     #[test]
     fn matches_the_rfc_4231_hmacs() {
-        let (key, text) = (b"Jefe".as_slice(), b"what do ya want for nothing?".as_slice());
+        let key = b"Jefe".as_slice();
+        let text = b"what do ya want for nothing?".as_slice();
         assert_eq!(
             hex(&ScramMechanism::Sha256.hmac(key, &[text])),
             "5bdcc146bf60754e6a042426089575c75a003f089d2739839dec58b964ec3843"

@@ -61,7 +61,8 @@ fn unmarked_order(bytes: &[u8]) -> Option<ByteOrder> {
     let breaks = memchr::memchr_iter(b'\n', bytes).count();
     let is_printable = |byte: u8| matches!(byte, b'\t' | b'\n' | b'\r' | b' '..=b'~' | 0xa0..);
     let is_text = |order: ByteOrder| {
-        let (mut plain, mut ends) = (0, 0);
+        let mut plain = 0;
+        let mut ends = 0;
         for pair in bytes.chunks_exact(2) {
             match order.unit([pair[0], pair[1]]).to_be_bytes() {
                 [_, 0] => return false,

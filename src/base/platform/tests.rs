@@ -49,7 +49,8 @@ fn a_file_range_arrives_intact_through_a_socket_that_fills_up() {
     let (file, (sender, mut receiver)) = (file_with(&bytes), connection());
     assert_eq!(socket::send_more(sender.as_fd(), b"head").unwrap(), 4);
     sender.set_nonblocking(true).unwrap();
-    let (mut position, end) = (7, bytes.len() as u64 - 5);
+    let mut position = 7;
+    let end = bytes.len() as u64 - 5;
     let mut send = || -> io::Result<()> {
         while position < end {
             let len = (end - position) as usize;
@@ -115,12 +116,14 @@ fn a_process_is_signalled_only_with_its_own_start_time() {
 #[test]
 fn a_program_that_was_started_by_a_link_is_found_with_its_arguments_and_directory() {
     let dir = tempfile::tempdir().unwrap();
-    let (shell, link) = (fs::canonicalize("/bin/sh").unwrap(), dir.path().join("sh"));
+    let shell = fs::canonicalize("/bin/sh").unwrap();
+    let link = dir.path().join("sh");
     std::os::unix::fs::symlink(&shell, &link).unwrap();
     fs::write(dir.path().join("marker"), "").unwrap();
     let args = ["-c", "read line", "two words"];
     let child = Running(Command::new(link).args(args).current_dir(&dir).stdin(Stdio::piped()).spawn().unwrap());
-    let (name, pid) = (shell.file_name().unwrap().to_str().unwrap(), child.0.id().cast_signed());
+    let name = shell.file_name().unwrap().to_str().unwrap();
+    let pid = child.0.id().cast_signed();
     wait_until(|| {
         process::program(name, pid).is_some_and(|found| found.args.get(1..).is_some_and(|rest| rest == args))
     });

@@ -58,7 +58,8 @@ impl TaskGroup {
     /// Fails if the monitor's thread cannot be created.
     pub fn start(&self) -> io::Result<Started> {
         let started = self.start_runner();
-        let (queue, runtime) = (Arc::clone(&self.queue), Handle::current());
+        let queue = Arc::clone(&self.queue);
+        let runtime = Handle::current();
         std::thread::Builder::new().name("task-monitor".to_owned()).spawn(move || monitor::run(&queue, &runtime))?;
         Ok(started)
     }

@@ -22,7 +22,8 @@ struct Reading {
 impl Reading {
     fn take(queue: &Queue) -> Option<Reading> {
         let cpu = ClockId::CLOCK_PROCESS_CPUTIME_ID.now().map(Duration::from).unwrap_or_default();
-        let (polled, is_polling) = (queue.meter.finished(), queue.meter.is_running());
+        let polled = queue.meter.finished();
+        let is_polling = queue.meter.is_running();
         Some(Reading { at: Instant::now(), cpu, polled, is_polling, progress: queue.progress()? })
     }
 }
@@ -34,7 +35,8 @@ pub(crate) fn run(queue: &Queue, runtime: &Handle) {
         std::thread::sleep(INTERVAL);
         let Some(after) = Reading::take(queue) else { return };
         let is_unchanged = after.progress == before.progress;
-        let (cpu, polled) = (after.cpu.saturating_sub(before.cpu), after.polled.saturating_sub(before.polled));
+        let cpu = after.cpu.saturating_sub(before.cpu);
+        let polled = after.polled.saturating_sub(before.polled);
         let sample = Sample {
             cores: cpu.max(polled).div_duration_f64(after.at - before.at),
             is_stuck: (is_unchanged && !after.progress.is_idle)

@@ -48,10 +48,12 @@ async fn no_wakeup_is_lost_however_often_the_group_is_shared_and_spread() {
     const ROUNDS: usize = 3000;
     let (group, _started) = shared();
     let (senders, receivers): (Vec<_>, Vec<_>) = (0..MEMBERS).map(|_| mpsc::unbounded_channel()).unzip();
-    let (by_runner, is_done) = (Arc::new(AtomicUsize::new(0)), Arc::new(AtomicBool::new(false)));
+    let by_runner = Arc::new(AtomicUsize::new(0));
+    let is_done = Arc::new(AtomicBool::new(false));
     // Each member passes tokens to the next, so that a single lost wakeup stops the ring.
     let spawn_member = |(at, mut tokens): (usize, mpsc::UnboundedReceiver<()>)| {
-        let (next, by_runner) = (senders[(at + 1) % MEMBERS].clone(), Arc::clone(&by_runner));
+        let next = senders[(at + 1) % MEMBERS].clone();
+        let by_runner = Arc::clone(&by_runner);
         group.spawn(async move {
             move_to_runner().await;
             for round in 0..ROUNDS {
@@ -65,7 +67,8 @@ async fn no_wakeup_is_lost_however_often_the_group_is_shared_and_spread() {
         })
     };
     let members: Vec<_> = receivers.into_iter().enumerate().map(spawn_member).collect();
-    let (queue, stop) = (Arc::clone(&group.queue), Arc::clone(&is_done));
+    let queue = Arc::clone(&group.queue);
+    let stop = Arc::clone(&is_done);
     let switcher = std::thread::spawn(move || {
         while !stop.load(Ordering::Relaxed) {
             for switch in [Queue::spread, Queue::share] {
@@ -139,7 +142,8 @@ async fn sockets_are_served_while_a_member_blocks_without_announcing_it() {
         assert_eq!(released.recv(), Ok(7));
     });
     is_blocked.await.unwrap();
-    let (queue, runtime) = (Arc::clone(&group.queue), Handle::current());
+    let queue = Arc::clone(&group.queue);
+    let runtime = Handle::current();
     std::thread::spawn(move || monitor::run(&queue, &runtime));
     client.write_u8(7).await.unwrap();
     blocking.await.unwrap();

@@ -84,7 +84,8 @@ pub fn as_understood(ms: i64, now_ms: i64) -> String {
 
 /// Returns a warning if a typed time is in the future. That is usually a local time, or one in microseconds.
 pub fn future_warning(ms: i64, now_ms: i64) -> Option<String> {
-    let (time, distance) = (display::time(ms), distance(ms, now_ms));
+    let time = display::time(ms);
+    let distance = distance(ms, now_ms);
     (ms > now_ms).then(|| format!("{time} is in the future ({distance}); a time without a zone is UTC"))
 }
 
@@ -109,7 +110,8 @@ pub fn format_expanded_year(ms: i64, separator: char, with_millis: bool) -> Stri
     const DAY: i64 = 86_400_000;
     // Count years from March, so that the leap day comes last. An era of 400 years has 146,097 days.
     let days = ms.div_euclid(DAY) + 719_468;
-    let (era, day) = (days.div_euclid(146_097), days.rem_euclid(146_097));
+    let era = days.div_euclid(146_097);
+    let day = days.rem_euclid(146_097);
     let year = (day - day / 1_460 + day / 36_524 - day / 146_096) / 365;
     let day = day - (365 * year + year / 4 - year / 100);
     let month = (5 * day + 2) / 153;
@@ -117,9 +119,12 @@ pub fn format_expanded_year(ms: i64, separator: char, with_millis: bool) -> Stri
     let month = if month < 10 { month + 3 } else { month - 9 };
     let year = era * 400 + year + i64::from(month <= 2);
     let rest = ms.rem_euclid(DAY);
-    let (seconds, millis) = (rest / 1000, rest % 1000);
+    let seconds = rest / 1000;
+    let millis = rest % 1000;
     let millis = if with_millis { format!(".{millis:03}") } else { String::new() };
-    let (h, m, s) = (seconds / 3600, seconds % 3600 / 60, seconds % 60);
+    let h = seconds / 3600;
+    let m = seconds % 3600 / 60;
+    let s = seconds % 60;
     format!("{year:+}-{month:02}-{day:02}{separator}{h:02}:{m:02}:{s:02}{millis}Z")
 }
 

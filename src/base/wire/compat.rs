@@ -22,7 +22,9 @@ impl BatchHeader {
         max_timestamp: TimestampMs,
     ) -> Result<(), BatchError> {
         let mut header = BatchHeader::parse(batch)?;
-        let (needed, have, before) = (header.size_in_bytes(), batch.len(), header.encode());
+        let needed = header.size_in_bytes();
+        let have = batch.len();
+        let before = header.encode();
         let batch = batch.get_mut(..needed).ok_or(BatchError::Truncated { needed, have })?;
         header.set_timestamp(timestamps, max_timestamp);
         if header.encode() != before {

@@ -250,7 +250,8 @@ mod tests {
         ) {
             let input = word.repeat(times);
             for codec in Codec::ALL {
-                let (mut packed, mut unpacked) = (vec![9u8], vec![8u8]);
+                let mut packed = vec![9u8];
+                let mut unpacked = vec![8u8];
                 compress(Compression::of(codec), &input, &mut packed).unwrap();
                 decompress(codec, &packed[1..], input.len(), &mut unpacked).unwrap();
                 prop_assert_eq!(packed[0], 9);

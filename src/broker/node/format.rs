@@ -23,7 +23,8 @@ pub fn bootstrap_values() -> Vec<Bytes> {
 /// # Errors
 /// Fails if a directory cannot be read or written, or belongs to another node.
 pub fn format_if_new(config: &BrokerConfig) -> Result<(), FormatError> {
-    let (log_dirs, metadata_dir) = (config.log_dirs(), config.metadata_log_dir());
+    let log_dirs = config.log_dirs();
+    let metadata_dir = config.metadata_log_dir();
     let all: BTreeSet<_> = log_dirs.iter().chain([&metadata_dir]).to_set();
     let found = all.iter().map(|dir| MetaProperties::read(dir)).collect::<Result<Vec<_>, LogError>>()?;
     // The directories of a broker from ZooKeeper mode are not those of a standalone node.

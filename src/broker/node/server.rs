@@ -138,7 +138,8 @@ impl Server {
         let audit = Audit::begin(&config).map_err(StartError::Unsupported)?;
 
         let (controller_sockets, sockets) = bind(&config).await?;
-        let (controller_addresses, addresses) = (addresses_of(&controller_sockets)?, addresses_of(&sockets)?);
+        let controller_addresses = addresses_of(&controller_sockets)?;
+        let addresses = addresses_of(&sockets)?;
         let control_plane = ControlPlane::start()?;
         let joining = MetadataPlane::start(&config, quorum_settings, &to_controllers, &controller_addresses);
         let (metadata_plane, history) = control_plane.enter_async(joining).await?;
@@ -295,7 +296,8 @@ fn start_lifecycle(broker: &Broker, addresses: &[Address], incarnation: Uuid) ->
         heartbeat_interval: Duration::from_millis(interval_ms),
         registration: broker_registration(broker, addresses, incarnation),
     };
-    let (metadata, replicas) = (Arc::clone(&broker.metadata), Arc::clone(&broker.replicas));
+    let metadata = Arc::clone(&broker.metadata);
+    let replicas = Arc::clone(&broker.replicas);
     Lifecycle::start(settings, broker.controller.clone(), metadata, Some(replicas)).0
 }
 
@@ -306,7 +308,8 @@ async fn join_cluster(broker: &Broker, lifecycle: Option<&Lifecycle>, sockets: B
         _ = broker.controller.leadership().wait_for(|now| now.leader.is_some()).await;
         return Ok(Listening::new());
     };
-    let (reports, metadata) = (Arc::clone(&broker.directories), Arc::clone(&broker.metadata));
+    let reports = Arc::clone(&broker.directories);
+    let metadata = Arc::clone(&broker.metadata);
     logbus_tasks::spawn(directory_reports::run(reports, broker.id, metadata, broker.controller.clone()));
     // Clients and followers connect as soon as they see that the broker is unfenced, which can be before it does.
     lifecycle.wait_until_caught_up().await;

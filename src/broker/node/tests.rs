@@ -183,7 +183,8 @@ fn random_below(random: &mut u64, n: usize) -> usize {
 
 /// Produces to the presumed leader, and returns the acknowledged records.
 async fn write_until(cluster: Arc<Cluster>, writer: u64, until: Instant) -> Vec<(i64, String)> {
-    let (mut random, mut acknowledged) = (writer, Vec::new());
+    let mut random = writer;
+    let mut acknowledged = Vec::new();
     for n in 0.. {
         if Instant::now() >= until {
             break;
@@ -203,7 +204,8 @@ async fn write_until(cluster: Arc<Cluster>, writer: u64, until: Instant) -> Vec<
 /// Returns the base offset and bytes of each batch in a replica's log.
 fn log_of(partition: &Partition) -> Vec<(i64, Vec<u8>)> {
     let inner = partition.lock();
-    let (start, end) = (inner.log.start_offset(), inner.log.end_offset());
+    let start = inner.log.start_offset();
+    let end = inner.log.end_offset();
     let Some(slice) = inner.log.read(start, 1 << 30, end, true).unwrap() else { return Vec::new() };
     let mut bytes = vec![0; slice.len];
     slice.read_exact_at(&mut bytes, 0).unwrap();

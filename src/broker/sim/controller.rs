@@ -165,7 +165,8 @@ impl Controller {
                 if let (true, Some(active)) = (ctx.bug.accepts_stale_isr_changes(), &self.active) {
                     injected::refresh_epochs(&active.tip, &mut request);
                 }
-                let (bug, log_dirs) = (ctx.bug, self.topology.log_dirs);
+                let bug = ctx.bug;
+                let log_dirs = self.topology.log_dirs;
                 self.decide(from, respond, ctx, |active, rules, _| {
                     let wrong = bug.admits_offline_replicas().then(|| injected::all_online(&active.tip, log_dirs));
                     let context = Context { image: wrong.as_ref().unwrap_or(&active.tip), rules, defaults: DEFAULTS };
@@ -187,7 +188,8 @@ impl Controller {
     pub fn tick(&mut self, ctx: &mut Ctx<'_>) {
         self.raft.tick(ctx.now, ctx.rng);
         self.process_quorum_state(ctx);
-        let (now, leads) = (ctx.now, self.raft.is_active());
+        let now = ctx.now;
+        let leads = self.raft.is_active();
         self.serve_observers(|until| !leads || until <= now, ctx);
         self.fence_expired_brokers(ctx);
         self.create_topic(ctx);
@@ -224,7 +226,8 @@ impl Controller {
         }
         for (at, entry) in (self.applied..).zip(self.raft.entries(self.applied, commit)) {
             ctx.oracle.metadata.committed(at, entry);
-            let (offset, epoch) = (Offset(at as i64), LeaderEpoch(entry.term as i32));
+            let offset = Offset(at as i64);
+            let epoch = LeaderEpoch(entry.term as i32);
             let loaded = match &entry.record {
                 Some(record) => self.loader.load(offset, epoch, record),
                 None => {
@@ -358,7 +361,8 @@ impl Controller {
                     return ctx.send(self.me, to, refusal);
                 }
                 let message = respond(Ok(decision.answer));
-                let (end, term) = (Offset(self.raft.end() as i64 - 1), self.raft.term());
+                let end = Offset(self.raft.end() as i64 - 1);
+                let term = self.raft.term();
                 if ctx.bug.controller_responds_early() {
                     return ctx.send(self.me, to, message);
                 }

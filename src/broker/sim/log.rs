@@ -27,7 +27,8 @@ impl Batch {
 
     /// Returns the records with their offsets.
     pub fn records(&self) -> impl Iterator<Item = (i64, u64)> + use<> {
-        let (base, value) = (self.header.base_offset.get(), self.value);
+        let base = self.header.base_offset.get();
+        let value = self.value;
         (0..self.count()).map(move |at| (base + at, value + at as u64))
     }
 }

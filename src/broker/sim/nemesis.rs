@@ -311,8 +311,9 @@ impl Nemesis {
     }
 
     fn degrade_link(&mut self, fault: Fault, (from, to): (Machine, Machine), until: Micros, world: &mut World) {
-        let (loss, copies, slow) =
-            (world.rng.between(3, 40), world.rng.between(5, 60), world.rng.between(MS, 120 * MS));
+        let loss = world.rng.between(3, 40);
+        let copies = world.rng.between(5, 60);
+        let slow = world.rng.between(MS, 120 * MS);
         let link = world.network.link(from, to);
         let undo = match fault {
             Fault::Loss => {

@@ -153,7 +153,8 @@ mod tests {
 
     #[test]
     fn partition_blocks_one_direction_until_healed() {
-        let (mut network, mut rng) = (Network::new(2, (100, 200)), Rng::new(1));
+        let mut network = Network::new(2, (100, 200));
+        let mut rng = Rng::new(1);
         network.link(0, 1).cut = true;
         assert_eq!(network.send((0, 1), Delivery::Connection, 0, 0, &mut rng), [None, None]);
         assert!(network.send((1, 0), Delivery::Connection, 0, 0, &mut rng)[0].is_some());
@@ -164,7 +165,8 @@ mod tests {
 
     #[test]
     fn connection_keeps_order_and_clog_delays_all_messages() {
-        let (mut network, mut rng) = (Network::new(2, (100, 5000)), Rng::new(1));
+        let mut network = Network::new(2, (100, 5000));
+        let mut rng = Rng::new(1);
         network.link(0, 1).clogged_until = 9000;
         let arrivals: Vec<_> =
             (0..20).map(|at| network.send((0, 1), Delivery::Connection, 0, at * 10, &mut rng)[0].unwrap()).collect();
@@ -174,7 +176,8 @@ mod tests {
 
     #[test]
     fn duplicates_arrive_later_and_never_on_a_connection() {
-        let (mut network, mut rng) = (Network::new(2, (100, 200)), Rng::new(1));
+        let mut network = Network::new(2, (100, 200));
+        let mut rng = Rng::new(1);
         network.link(0, 1).copies = 100;
         let [first, second] = network.send((0, 1), Delivery::Single, 0, 0, &mut rng);
         assert!(second > first);
@@ -183,7 +186,8 @@ mod tests {
 
     #[test]
     fn lost_pipelined_message_blocks_the_link_until_reconnect() {
-        let (mut network, mut rng) = (Network::new(2, (100, 200)), Rng::new(1));
+        let mut network = Network::new(2, (100, 200));
+        let mut rng = Rng::new(1);
         let mut arrives = |network: &mut Network, generation| {
             network.send((0, 1), Delivery::Pipelined, generation, 0, &mut rng)[0].is_some()
         };

@@ -38,7 +38,8 @@ impl Plan {
         };
         let topic = TopicPlan { partitions: rng.between(1, 4) as usize, replication: 3, min_insync: 2 };
         let slowest = *rng.pick(&[1, 3, 10, 30]).unwrap_or(&3) * MS;
-        let (busy, disk) = (rng.between(15, 60) as u32, rng.between(300, 5000));
+        let busy = rng.between(15, 60) as u32;
+        let disk = rng.between(300, 5000);
         Plan { topology, topic, tiering: Rules::default(), producers, busy, delay: (100, slowest), disk, bug, trace }
     }
 }

@@ -199,7 +199,8 @@ impl Raft {
         if !self.is_active() {
             return false;
         }
-        let (term, from) = (self.term, self.log.len());
+        let term = self.term;
+        let from = self.log.len();
         self.log.extend(records.into_iter().map(|record| Entry { term, record: Some(record), voters: None }));
         self.wrote_log(from);
         self.replicate(now);
@@ -353,7 +354,9 @@ impl Raft {
         self.generation += 1;
         self.become_follower(None, now, rng);
         self.role = Role::Candidate { votes: 1 << self.me };
-        let (term, end, last_term) = (self.term, self.log.len(), self.last_term());
+        let term = self.term;
+        let end = self.log.len();
+        let last_term = self.last_term();
         for voter in self.others() {
             self.send(voter, RaftMessage::RequestVote { term, end, last_term });
         }

@@ -154,7 +154,8 @@ impl LargeCluster {
                 replication_factor: 3,
                 ..Default::default()
             };
-            let (request, id) = (CreateTopicsRequest { topics: vec![topic], ..Default::default() }, self.new_id());
+            let request = CreateTopicsRequest { topics: vec![topic], ..Default::default() };
+            let id = self.new_id();
             // Consecutive seeds would give similar placements.
             let seed = (id.0 as u64).wrapping_mul(0x9e37_79b9_7f4a_7c15);
             let response =

@@ -23,7 +23,8 @@ fn run(seed: u64, steps: u64, bug: Bug) -> SeedReport {
 
 #[test]
 fn seed_replays_exactly_and_seeds_differ() {
-    let (first, second) = (run_seed(Options::new(3, 60)), run_seed(Options::new(3, 60)));
+    let first = run_seed(Options::new(3, 60));
+    let second = run_seed(Options::new(3, 60));
     assert_eq!(first, second);
     assert_ne!(run(4, 60, Bug::None).fingerprint, first.0.fingerprint);
 }
@@ -31,7 +32,10 @@ fn seed_replays_exactly_and_seeds_differ() {
 #[test]
 fn seeds_pass_and_inject_every_kind_of_fault() {
     let mut total = std::collections::BTreeMap::new();
-    let (mut lost, mut copied, mut delayed, mut batches) = (0, 0, 0, 0);
+    let mut lost = 0;
+    let mut copied = 0;
+    let mut delayed = 0;
+    let mut batches = 0;
     for seed in 0..16 {
         let report = run(seed, 100, Bug::None);
         assert!(report.holds(), "seed {seed}: {:#?} {:#?}", report.broken, report.findings);

@@ -134,7 +134,8 @@ impl World {
             Slot::Up(Box::new(Broker::new(place, topology, topic, place as u64 + 1, disk)))
         });
         let brokers = brokers.collect();
-        let (producers, last) = (plan.producers, topology.clients - 1);
+        let producers = plan.producers;
+        let last = topology.clients - 1;
         let mut name = |kind: &str, n: usize| history.client(&format!("{kind}{n}"));
         let of = |n: usize, client| Producer::new(n, client, parts.clone(), topology.brokers, plan.busy);
         let producers_made = (0..producers).map(|n| of(n, name("p", n))).collect();
@@ -204,7 +205,8 @@ impl World {
             Event::Tick(addr, _) => *addr,
             Event::Wrote(place, _) => Addr::Controller(*place),
             Event::Start(machine, life) => {
-                let (machine, life) = (*machine, *life);
+                let machine = *machine;
+                let life = *life;
                 if self.machines[machine].generation == life && self.failed_disk != Some(machine) {
                     self.start(machine);
                 }
@@ -304,7 +306,8 @@ impl World {
                 }
             }
             Addr::Client(n) => {
-                let (producers, last) = (self.producers.len(), self.plan.topology.clients - 1);
+                let producers = self.producers.len();
+                let last = self.plan.topology.clients - 1;
                 if n < producers {
                     self.producers[n].receive(message, &mut ctx!(self, to));
                 } else if n < last {
@@ -340,7 +343,8 @@ impl World {
                 BROKER_TICK
             }
             Addr::Client(n) => {
-                let (producers, last) = (self.producers.len(), self.plan.topology.clients - 1);
+                let producers = self.producers.len();
+                let last = self.plan.topology.clients - 1;
                 if n < producers {
                     self.producers[n].tick(&mut ctx!(self, addr));
                 } else if n < last {
@@ -370,8 +374,10 @@ impl World {
         }
         let mut sent = std::mem::take(&mut self.sent);
         for (from, to, message) in sent.drain(..) {
-            let (machine, target) = (self.plan.topology.machine(from), self.plan.topology.machine(to));
-            let (class, life) = (message.class(), self.machines[target].generation);
+            let machine = self.plan.topology.machine(from);
+            let target = self.plan.topology.machine(to);
+            let class = message.class();
+            let life = self.machines[target].generation;
             let [first, copy] = self.network.send((machine, target), class, life, self.now, &mut self.rng);
             if let Some(at) = copy {
                 // The duplicate comes from a proxy, so it is not tied to a connection.
@@ -416,7 +422,9 @@ impl World {
         }
         if let Some(place) = self.plan.topology.controller_on(machine) {
             let power_lost = matches!(how, StopKind::PowerCut | StopKind::Wiped);
-            let (now, topology, topic) = (self.now, self.plan.topology, self.plan.topic);
+            let now = self.now;
+            let topology = self.plan.topology;
+            let topic = self.plan.topic;
             let raft = Raft::new(place, topology.controllers, now, &mut self.rng);
             let old = std::mem::replace(&mut self.controllers[place], Controller::new(place, topology, topic, raft));
             self.controllers[place] = old.restarted(power_lost, now, &mut self.rng);
@@ -460,7 +468,8 @@ impl World {
                     self.oracle.restarts.started(part, place, start, end);
                 }
                 self.incarnations += 1;
-                let (topology, topic) = (self.plan.topology, self.plan.topic);
+                let topology = self.plan.topology;
+                let topic = self.plan.topic;
                 let broker = Broker::new(place, topology, topic, self.incarnations, *disk);
                 self.brokers[place] = Slot::Up(Box::new(broker));
             }

@@ -405,7 +405,8 @@ mod tests {
         let mut commits = after_sync(began, Duration::from_millis(10));
         commits.appended(append(4, 5), Offset(4), EACH);
         assert_eq!(commits.linger_until(began + Duration::from_secs(1)), None);
-        let (mut commits, ended) = (after_sync(began, Duration::from_secs(5)), began + Duration::from_secs(5));
+        let mut commits = after_sync(began, Duration::from_secs(5));
+        let ended = began + Duration::from_secs(5);
         commits.appended(append(4, 5), Offset(4), EACH);
         assert_eq!(
             commits.linger_until(ended),

@@ -200,7 +200,8 @@ impl PartitionState {
             self.leader_state = None;
             return;
         }
-        let (fresh, new_epoch) = (self.leader_state.is_none(), new_epoch || self.leader_state.is_none());
+        let fresh = self.leader_state.is_none();
+        let new_epoch = new_epoch || self.leader_state.is_none();
         let leader_state = self.leader_state.get_or_insert_with(|| Box::new(LeaderState::new(log_end)));
         let isr_before = if fresh { &self.assignment.isr } else { isr_before };
         leader_state.update_assignment(self.local_id, &self.assignment, isr_before, new_epoch.then_some(log_end), now);

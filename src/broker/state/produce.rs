@@ -238,7 +238,8 @@ fn check_timestamp(header: &BatchHeader, rules: &ProduceRules, now: TimestampMs)
         return Ok(());
     }
     // The base timestamp is a real record's timestamp. The max timestamp is checked against the records later.
-    let (oldest, newest) = (header.base_timestamp, header.max_timestamp.max(header.base_timestamp));
+    let oldest = header.base_timestamp;
+    let newest = header.max_timestamp.max(header.base_timestamp);
     let too_old = oldest != TimestampMs::NONE
         && rules.timestamp_before_max_ms != i64::MAX
         && now.get().saturating_sub(oldest.get()) > rules.timestamp_before_max_ms;
@@ -366,7 +367,9 @@ fn renumber(header: &BatchHeader, body: &[u8], target: Compression) -> Result<Ve
     for record in RecordsIter::new(header, body) {
         let record = record?;
         let headers: Vec<(&[u8], Option<&[u8]>)> = record.headers.map(|h| (h.key, h.value)).collect();
-        let (timestamp, key, value) = (record.timestamp, record.key, record.value);
+        let timestamp = record.timestamp;
+        let key = record.key;
+        let value = record.value;
         builder.append(&RecordToWrite { timestamp, key, value, headers: &headers });
     }
     Ok(builder.build()?)
@@ -446,7 +449,8 @@ mod tests {
     #[test]
     fn recompression_preserves_records() {
         let read = |batch: &[u8]| {
-            let (header, mut scratch) = (validate_crc(batch).unwrap(), Vec::new());
+            let header = validate_crc(batch).unwrap();
+            let mut scratch = Vec::new();
             let records = RecordsIter::of(&header, batch, &mut scratch, 1 << 20).unwrap();
             let plain = |r: Record<'_>| (r.offset, r.timestamp, r.key.map(<[u8]>::to_vec), r.value.map(<[u8]>::to_vec));
             (header.record_count, header.max_timestamp, records.map(|r| plain(r.unwrap())).collect::<Vec<_>>())

@@ -97,7 +97,8 @@ pub fn decode(
     if records::Format::of_internal_topic(topic).is_some() {
         return None;
     }
-    let (data, mut buffer) = (if part == Part::Key { record.key } else { record.value }?, Vec::new());
+    let data = if part == Part::Key { record.key } else { record.value }?;
+    let mut buffer = Vec::new();
     let content = decoder.decode(topic, part, data, record.headers, &mut buffer);
     match content.encoding {
         Encoding::Plain => None,

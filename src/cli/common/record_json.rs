@@ -32,7 +32,8 @@ pub fn write(
 ) -> io::Result<()> {
     out.write_all(b"{\"topic\":")?;
     serde_json::to_writer(&mut *out, topic)?;
-    let (offset, timestamp) = (record.offset.0, record.timestamp.0);
+    let offset = record.offset.0;
+    let timestamp = record.timestamp.0;
     write!(out, r#","partition":{partition},"offset":{offset},"#)?;
     match timestamp {
         // Records of magic 0 have no timestamp.

@@ -10,7 +10,8 @@ pub fn run(
     line: &str,
 ) -> (u8, String, String) {
     let args: Vec<String> = line.split_whitespace().map(str::to_owned).collect();
-    let (mut out, mut err) = (Vec::new(), Vec::new());
+    let mut out = Vec::new();
+    let mut err = Vec::new();
     let mut streams = Streams { out: &mut out, err: &mut err };
     let ended = tool(&args, &mut streams);
     let code = ended.map_or_else(|stop| stop.finish(options, &mut streams), |()| 0);

@@ -276,7 +276,8 @@ pub fn action_done_with(action: &str, resource: &str, name: impl Display, more: 
 /// Reports a failed action, and records it as an error.
 pub fn refused(action: &str, resource: &str, name: impl Display, why: impl Display) {
     with_state(|state| {
-        let (name, why) = (name.to_string(), why.to_string());
+        let name = name.to_string();
+        let why = why.to_string();
         state.errors.push(ReportedError { exception: String::new(), message: format!("{name}: {why}") });
         if state.mode.json {
             state.add(

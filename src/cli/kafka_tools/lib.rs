@@ -180,8 +180,8 @@ fn run_with_text_output(tool: &Tool, args: &[String]) -> u8 {
 /// Runs a tool with JSON output: one document on stdout, and one error object on stderr if it fails.
 fn run_with_json_output(tool: &Tool, args: &[String]) -> u8 {
     // For a streaming tool, the only text that is ever shown is the help, which comes first.
-    let (mut out, mut err) =
-        (CappedBuffer { kept: Vec::new(), limit: reporting::is_lines().then_some(HELP_BYTES) }, Vec::new());
+    let mut out = CappedBuffer { kept: Vec::new(), limit: reporting::is_lines().then_some(HELP_BYTES) };
+    let mut err = Vec::new();
     let stop = (tool.run)(args, &mut Streams { out: &mut out, err: &mut err }).err();
     let out = out.kept;
     if reporting::is_help() {
@@ -196,7 +196,8 @@ fn run_with_json_output(tool: &Tool, args: &[String]) -> u8 {
         Some(Stop::Io(error)) if error.kind() == io::ErrorKind::BrokenPipe => 0,
         Some(_) => 1,
     };
-    let (out, err) = (String::from_utf8_lossy(&out), String::from_utf8_lossy(&err));
+    let out = String::from_utf8_lossy(&out);
+    let err = String::from_utf8_lossy(&err);
     let printed = reporting::json_output(code, stop.as_ref(), &out, &err);
     reporting::flush();
     if let Some(document) = &printed.document

@@ -104,7 +104,8 @@ fn options<'a>(tool: &Tool, mut rest: &'a [String]) -> Vec<(&'a str, &'a [String
 /// Rewrites the old flags of a command line to those of the current release.
 pub(crate) fn translate(tool: &Tool, args: &[String]) -> Vec<String> {
     let given = options(tool, args);
-    let (mut words, mut subcommand) = (Vec::new(), None);
+    let mut words = Vec::new();
+    let mut subcommand = None;
     for (name, original) in &given {
         match handling(tool.name, name) {
             Some(Renamed(new)) if given.iter().any(|(name, _)| *name == new) => {}

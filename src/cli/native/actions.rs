@@ -65,7 +65,9 @@ impl<'a> Actions<'a> {
     }
 
     fn record(&mut self, name: &str, expires_ms: Option<i64>, error: Option<String>) {
-        let (action, resource, name) = (self.action.clone(), self.resource, name.to_owned());
+        let action = self.action.clone();
+        let resource = self.resource;
+        let name = name.to_owned();
         self.actions.push(Action {
             action,
             resource,

@@ -356,7 +356,8 @@ fn condense_clap_error(rendered: &str) -> (String, Option<String>) {
 
 /// Returns the longest command path that the arguments name, such as `logbus topics list`.
 fn command_path(args: &[OsString]) -> String {
-    let (mut command, mut path) = (command(), "logbus".to_owned());
+    let mut command = command();
+    let mut path = "logbus".to_owned();
     for word in args.iter().skip(1) {
         let Some(sub) = word.to_str().and_then(|word| command.find_subcommand(word)).cloned() else { break };
         path = format!("{path} {}", sub.get_name());

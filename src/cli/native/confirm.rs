@@ -60,7 +60,8 @@ pub fn is_interactive() -> bool {
 /// `docker run -t` never answers, so a change that deletes no records goes ahead after a countdown.
 pub fn ask(question: &str, risk: Risk) -> Result<(), CliError> {
     let counts_down = risk != Risk::DeletesRecords;
-    let (seconds, waiting_bytes) = (COUNTDOWN.as_secs(), input_bytes()?);
+    let seconds = COUNTDOWN.as_secs();
+    let waiting_bytes = input_bytes()?;
     if counts_down && waiting_bytes > 0 {
         // It may be the next line of a script, so it is not read. It is no answer to a question that nobody has seen.
         note!("logbus goes ahead in {seconds} seconds. Press Enter to cancel.");

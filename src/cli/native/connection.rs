@@ -137,7 +137,8 @@ impl ConnectionArgs {
 
     /// Translates the options and the file. As in kcat, each part of a login may come from another source.
     fn layers(&self, others: &Inputs) -> Result<Vec<Layer>, CliError> {
-        let (mut pairs, mut options) = (self.extra.clone(), Draft::default());
+        let mut pairs = self.extra.clone();
+        let mut options = Draft::default();
         let mut file = self.command_config.as_deref().map(client_file::draft).transpose()?;
         file.iter_mut().for_each(|file| file.merge_login(&mut pairs));
         pairs.iter().for_each(|(key, value)| options.set(key, value));
@@ -267,7 +268,8 @@ impl ConnectionArgs {
 impl ConnectionArgs {
     /// Returns the context of a command's actions.
     pub fn context(&self) -> Result<Context, CliError> {
-        let (command_options, journal) = (self.typed_options(), Journal::of_user());
+        let command_options = self.typed_options();
+        let journal = Journal::of_user();
         Ok(Context { command_options, journal, ..Context::new(self.cluster()?) })
     }
 

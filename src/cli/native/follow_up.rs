@@ -113,7 +113,8 @@ impl CommandLine {
     }
 
     fn complete_with(&self, line: &str, options: &Options) -> String {
-        let (mut completed, mut rest) = (String::new(), line);
+        let mut completed = String::new();
+        let mut rest = line;
         while let Some(start) = rest.find("logbus ") {
             completed.push_str(&rest[..start]);
             rest = &rest[start..];
@@ -183,7 +184,10 @@ fn without_secret(name: &str, value: &str) -> String {
 
 /// Returns the shell words at the start of `text`, and their end: a backtick, two spaces or the end of the line.
 fn split_command(text: &str) -> (Vec<&str>, usize) {
-    let (mut words, mut start, mut is_quoted, mut is_escaped) = (Vec::new(), 0, false, false);
+    let mut words = Vec::new();
+    let mut start = 0;
+    let mut is_quoted = false;
+    let mut is_escaped = false;
     for (at, c) in text.char_indices() {
         if !is_quoted && !is_escaped && matches!(c, ' ' | '`' | '\n') {
             words.push(&text[start..at]);
@@ -240,7 +244,8 @@ mod tests {
 
     #[test]
     fn the_undo_of_a_copy_selects_the_destination() {
-        let (undo, hint) = ("to undo: logbus groups undo-reset f --execute^", ("hint: `logbus topics create`", ""));
+        let undo = "to undo: logbus groups undo-reset f --execute^";
+        let hint = ("hint: `logbus topics create`", "");
         assert_completes("logbus copy a b -b k:1 --ssh h --to-profile dr", &[(undo, " -C dr"), hint]);
         assert_completes("logbus copy a b -C p --ssh h --to-bootstrap-server d:1", &[(undo, " -b d:1 -C p --ssh h")]);
     }

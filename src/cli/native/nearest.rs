@@ -56,7 +56,8 @@ pub(crate) fn suggest(mut command: &Command, mut matches: &ArgMatches) {
         let values = of_kind.filter_map(|arg| matches.try_get_raw(arg.get_id().as_str()).ok()?).flatten();
         Vec::from_iter(values.map(|value| value.to_string_lossy().into_owned()))
     };
-    let (topics, group_ids) = (typed("topic"), typed("group"));
+    let topics = typed("topic");
+    let group_ids = typed("group");
     let search = async {
         let cluster = Cluster::new(config);
         if !topics.is_empty() {

@@ -31,7 +31,8 @@ Kafka's tools work under their own names, as in `logbus kafka-topics --list`.";
 /// Replaces the flat command list in the help of `root`.
 pub fn with_grouped_commands(root: Command) -> Command {
     let styles = root.get_styles();
-    let (header, literal) = (styles.get_header(), styles.get_literal());
+    let header = styles.get_header();
+    let literal = styles.get_literal();
     let width = root.get_subcommands().map(|command| command.get_name().len()).max().unwrap_or(0);
     let mut list = String::new();
     for (heading, names) in GROUPS {

@@ -6,7 +6,8 @@ const LINE_WIDTH: usize = 80;
 
 /// Escapes text and breaks it at spaces. The first line starts with `label`, and the others with `indent` spaces.
 pub(crate) fn wrapped(label: &str, text: &str, indent: usize) -> String {
-    let (mut lines, mut width) = (label.to_owned(), label.len());
+    let mut lines = label.to_owned();
+    let mut width = label.len();
     for (index, word) in cell(text).split(' ').enumerate() {
         let length = word.chars().count();
         if index > 0 && width + 1 + length > LINE_WIDTH {

@@ -164,7 +164,8 @@ impl Printer<'_> {
             consumer.used_until(&at.0, at.1, records.start());
             return Ok(());
         }
-        let (mut written, mut scratch) = (Ok(()), Scratch::default());
+        let mut written = Ok(());
+        let mut scratch = Scratch::default();
         let mut found = matches.as_ref().map(|matches| matches.found.iter().peekable());
         let mut scanned = 0;
         let mut visit = |record: &logbus_wire::batch::Record<'_>| {

@@ -120,14 +120,16 @@ impl<'a> SegmentWriter<'a> {
             Item::Damage(problem, bytes) if matches!(format, Format::Json | Format::Yaml) => (problem, bytes),
             Item::Damage(..) => return Ok(()),
         };
-        let (partition, range) = (&self.partition, problem.bytes.clone().unwrap_or_default());
+        let partition = &self.partition;
+        let range = problem.bytes.clone().unwrap_or_default();
         let batch = bytes.and_then(|bytes| Batch::parse(bytes).ok());
         if let Some(batch) = batch.filter(|batch| !filter.filters_records() && filter.may_hold(batch)) {
             write_value(format, &batch_json(partition, &batch, range.start), out)?;
         }
         write_value(format, &problem_json(partition, problem), out)?;
         if problem.kind == ProblemKind::TornTail {
-            let (position, bytes) = (range.start, range.end - range.start);
+            let position = range.start;
+            let bytes = range.end - range.start;
             let torn = json!({"kind": "torn_tail", "partition": partition, "position": position, "bytes": bytes});
             write_value(format, &torn, out)?;
         }
@@ -136,7 +138,8 @@ impl<'a> SegmentWriter<'a> {
 
     fn write_batch(&mut self, valid: &ValidBatch, bytes: &[u8], out: &mut dyn Write) -> Result<(), EntryError> {
         let DumpOptions { deep, decoder, schemas, filter, format, columns, replica, outcomes } = self.options;
-        let (partition, position) = (&self.partition, valid.entry.position);
+        let partition = &self.partition;
+        let position = valid.entry.position;
         let for_batches = matches!(format, Format::Json | Format::Yaml);
         let batch_error = |source: logbus_wire::batch::BatchError| EntryError::Message(source.to_string());
         let batch = Batch::parse(bytes).map_err(batch_error)?;

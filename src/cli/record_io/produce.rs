@@ -178,8 +178,10 @@ impl Sender<'_> {
         encoders: &Encoders,
     ) -> Result<(), ActionError> {
         let encode = |part, text: Option<&[u8]>| text.map_or(Ok(None), |text| encoders.encode_text(part, text));
-        let (encoded_key, encoded_value) = (encode(Part::Key, key)?, encode(Part::Value, value)?);
-        let (key, value) = (encoded_key.as_deref().or(key), encoded_value.as_deref().or(value));
+        let encoded_key = encode(Part::Key, key)?;
+        let encoded_value = encode(Part::Value, value)?;
+        let key = encoded_key.as_deref().or(key);
+        let value = encoded_value.as_deref().or(value);
         let record =
             ProducerRecord { topic: self.topic, partition: self.partition, timestamp: None, key, value, headers };
         producer.send(&record).await?;

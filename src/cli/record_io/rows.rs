@@ -76,7 +76,8 @@ impl Printer {
         }
         let style = ProgressStyle::with_template("{spinner} {msg}  {elapsed}");
         let bar = ProgressBar::new_spinner().with_style(style.unwrap_or_else(|_| ProgressStyle::default_spinner()));
-        let (weak, control) = (bar.downgrade(), Arc::clone(control));
+        let weak = bar.downgrade();
+        let control = Arc::clone(control);
         self.progress = Some(bar);
         logbus_tasks::spawn_on(runtime, async move {
             tokio::time::sleep(PROGRESS_DELAY).await;
@@ -198,7 +199,8 @@ impl RowSink for Printer {
                     Value::Exact(digits) if digits.parse::<u64>().is_err() => Value::Text(digits.clone()),
                     other => other.clone(),
                 });
-                let (values, mut json) = (quoted.collect::<Vec<_>>(), Vec::new());
+                let values = quoted.collect::<Vec<_>>();
+                let mut json = Vec::new();
                 write_json_object(self.columns.iter().zip(&values), &mut json);
                 match serde_json::from_slice(&json) {
                     Ok(row) => self.text.extend(yaml::write(&serde_json::Value::Array(vec![row])).bytes()),
@@ -250,7 +252,8 @@ impl RowSink for Printer {
     }
 
     fn warning_sink(&self) -> logbus_sql::WarningSink {
-        let (progress, warn) = (self.progress.clone(), self.warn);
+        let progress = self.progress.clone();
+        let warn = self.warn;
         Box::new(move |message| {
             let print = || warn(message);
             progress.as_ref().map_or_else(print, |bar| bar.suspend(print));

@@ -503,7 +503,8 @@ mod tests {
         let cluster = scripted::cluster(move |requested| match requested.key {
             ApiKey::FindCoordinator if lookups == 0 => {
                 lookups += 1;
-                let (host, port) = (dead.ip().to_string(), i32::from(dead.port()));
+                let host = dead.ip().to_string();
+                let port = i32::from(dead.port());
                 let gone = Coordinator { key: "g".into(), node_id: 9, host, port, ..Default::default() };
                 requested.answer(&FindCoordinatorResponse { coordinators: vec![gone], ..Default::default() })
             }

@@ -154,7 +154,8 @@ impl Consumer {
             rebalance: config.rebalance_timeout,
             heartbeat: config.heartbeat,
         };
-        let (at, instance_id) = (cluster.clone(), config.instance_id.clone());
+        let at = cluster.clone();
+        let instance_id = config.instance_id.clone();
         let member = match config.protocol {
             GroupProtocol::Classic => {
                 Member::Classic(GroupMember::new(at, group, instance_id, topics, config.assignors.clone(), timing))

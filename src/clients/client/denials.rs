@@ -135,7 +135,8 @@ mod tests {
             _ => None,
         })
         .await;
-        let (poller, names) = (cluster.for_polling(), ["mine".to_owned(), "theirs".to_owned()]);
+        let poller = cluster.for_polling();
+        let names = ["mine".to_owned(), "theirs".to_owned()];
         for _ in 0..3 {
             let quorum = poller.describe_quorum(Target::Any).await;
             let code = quorum.map_or_else(|error| error.code().unwrap(), |r| ErrorCode::from_code(r.error_code));

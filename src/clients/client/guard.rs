@@ -367,12 +367,14 @@ mod tests {
         use m::incremental_alter_configs::{AlterConfigsResource, AlterableConfig, IncrementalAlterConfigsRequest};
         let guard = guard(&[(Guard::PROFILE, "prod"), (Guard::PROTECT, "prod-*")]);
         let set = |resource_type, name: &str, setting: &str, value: Option<&str>| {
-            let (config_operation, value) = (i8::from(value.is_none()), value.map(str::to_owned));
+            let config_operation = i8::from(value.is_none());
+            let value = value.map(str::to_owned);
             let configs = vec![AlterableConfig { name: setting.to_owned(), config_operation, value }];
             let resources = vec![AlterConfigsResource { resource_type, resource_name: name.to_owned(), configs }];
             guard.check(&IncrementalAlterConfigsRequest { resources, ..Default::default() }).map_err(|e| e.to_string())
         };
-        let (topic, broker) = (2, 4);
+        let topic = 2;
+        let broker = 4;
         assert_eq!(
             set(topic, "prod-orders", "retention.ms", Some("1")).unwrap_err(),
             "blocked by profile prod: topic prod-orders is protected by prod-*, and retention.ms can cause data loss"

@@ -148,7 +148,8 @@ impl Origin {
     }
 
     async fn check_topic_ids(&self, connection: &Connection, config: &ClientConfig) -> Result<()> {
-        let (address, route) = (connection.address(), config.route());
+        let address = connection.address();
+        let route = config.route();
         let is_bootstrap =
             self.bootstrap.iter().any(|server| is_same_address(&route.target(server), &route.target(address)));
         let source = self.known().as_ref().map(|known| known.source.clone()).filter(|_| !is_bootstrap);

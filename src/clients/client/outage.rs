@@ -49,7 +49,8 @@ mod tests {
 
     #[test]
     fn retries_only_transient_errors_after_a_first_success() {
-        let (mut outage, now) = (Outage::new(&ClientConfig::new(vec![])), Instant::now());
+        let mut outage = Outage::new(&ClientConfig::new(vec![]));
+        let now = Instant::now();
         assert!(outage.should_retry(refused(ErrorCode::CoordinatorNotAvailable), now).is_err());
         assert!(!outage.should_retry(Ok(()), now).unwrap());
         for later in [now, now + Duration::from_secs(86_400)] {
@@ -61,7 +62,8 @@ mod tests {
     #[test]
     fn an_interactive_client_limits_each_outage_to_the_api_timeout() {
         let config = ClientConfig::new(vec![]).impatient();
-        let (mut outage, started) = (Outage::new(&config), Instant::now());
+        let mut outage = Outage::new(&config);
+        let started = Instant::now();
         let at = |operations: u32| started + config.api_timeout * operations;
         for first in [0, 1] {
             outage.should_retry(Ok(()), at(first)).unwrap();

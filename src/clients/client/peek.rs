@@ -41,7 +41,9 @@ impl Cluster {
             let mut requests = JoinSet::new();
             for (leader, items) in by_leader {
                 for chunk in items.chunks(MAX_PARTITIONS_PER_REQUEST) {
-                    let (cluster, request, chunk) = (self.clone(), request(chunk), chunk.to_vec());
+                    let cluster = self.clone();
+                    let request = request(chunk);
+                    let chunk = chunk.to_vec();
                     requests.spawn(async move {
                         let connection = cluster.connection(Target::Broker(leader)).await.ok()?;
                         let response = connection.send_within(&request, REQUEST_TIMEOUT).await.ok()?;
@@ -109,7 +111,8 @@ fn time_at(header: &BatchHeader, offset: i64) -> i64 {
         // All records have the append time. The base timestamp still holds the create time.
         return header.max_timestamp.0;
     }
-    let (first, last) = (header.base_timestamp.0, header.max_timestamp.0.max(header.base_timestamp.0));
+    let first = header.base_timestamp.0;
+    let last = header.max_timestamp.0.max(header.base_timestamp.0);
     let records = i64::from(header.last_offset_delta).max(1);
     let passed = (offset - header.base_offset.get()).clamp(0, records);
     first
@@ -171,7 +174,8 @@ mod tests {
     #[test]
     fn recognizes_transaction_markers() {
         let end = EndTxnMarker { committed: true, coordinator_epoch: 0 };
-        let (id, epoch) = (ProducerId(7), ProducerEpoch(0));
+        let id = ProducerId(7);
+        let epoch = ProducerEpoch(0);
         let marker = end_txn_batch(id, epoch, end, TimestampMs(9), Offset(43), LeaderEpoch(0));
         let items = [(("t".to_owned(), 0), 43)];
         assert_eq!(times(&items, &fetch_response(marker, 0)).into_values().collect::<Vec<_>>(), [Peeked::Marker(44)]);

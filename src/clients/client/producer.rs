@@ -473,7 +473,8 @@ impl Producer {
                     let subject = format!("cannot produce to {name}-{partition}");
                     let error = ClientError::refused(subject, ErrorCode::RequestTimedOut, Some(text));
                     if self.config.report_deliveries {
-                        let (topic, partition) = (name.clone(), i32::try_from(partition).unwrap_or(-1));
+                        let topic = name.clone();
+                        let partition = i32::try_from(partition).unwrap_or(-1);
                         let result = Err(error.clone());
                         self.deliveries.push(Delivery { topic, partition, count: batch.count, result });
                     }

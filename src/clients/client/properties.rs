@@ -55,7 +55,8 @@ impl Properties {
 
     fn resolve(&self) -> (Properties, Option<ClientError>) {
         let providers = Providers::automatic(|key| self.get(key));
-        let (mut all, mut first_error) = (self.clone(), None);
+        let mut all = self.clone();
+        let mut first_error = None;
         for (key, value) in self.iter().filter(|(key, _)| !self.templates.contains_key(*key)) {
             match providers.resolve(key, value) {
                 Ok(None) => {}
@@ -97,7 +98,8 @@ impl Properties {
 
     /// Sets a property.
     pub fn set(&mut self, key: impl AsRef<str>, value: impl AsRef<str>) {
-        let (key, value) = (key.as_ref(), value.as_ref());
+        let key = key.as_ref();
+        let value = value.as_ref();
         if self.values.get(key) != Some(value) {
             self.templates.remove(key);
         }

@@ -65,7 +65,8 @@ impl MockRequest {
                 requested.into_iter().map(|t| named(&t.name).unwrap_or_else(|| missing(t.name))).collect()
             }
         };
-        let (host, port) = (self.local_address.ip().to_string(), i32::from(self.local_address.port()));
+        let host = self.local_address.ip().to_string();
+        let port = i32::from(self.local_address.port());
         let broker = MetadataResponseBroker { node_id: NODE, host, port, ..Default::default() };
         self.answer(&MetadataResponse { brokers: vec![broker], controller_id: NODE, topics, ..Default::default() })
     }

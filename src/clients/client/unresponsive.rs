@@ -119,7 +119,8 @@ impl Connection {
         let mut response = self.exchange_in_latest(request, cap, limit);
         let Some((config, timeout)) = self.probe_settings() else { return response };
         Box::pin(async move {
-            let (started, mut pause) = (Instant::now(), timeout / FIRST_PROBE_DIVISOR);
+            let started = Instant::now();
+            let mut pause = timeout / FIRST_PROBE_DIVISOR;
             let mut election = timeout * (NO_FALLBACK_FACTOR - 1);
             if is_metadata_change(key) {
                 // The broker forwards the request once there is a controller. The last check must end before the timeout.
@@ -268,7 +269,8 @@ mod tests {
         use logbus_wire::messages::create_topics::{CreatableTopicResult, CreateTopicsRequest, CreateTopicsResponse};
         use logbus_wire::messages::describe_quorum::DescribeQuorumResponse;
         let timed_out = ErrorCode::RequestTimedOut.code();
-        let (mut creates, mut describes) = ([timed_out, timed_out, 0].into_iter(), [timed_out, 0].into_iter());
+        let mut creates = [timed_out, timed_out, 0].into_iter();
+        let mut describes = [timed_out, 0].into_iter();
         let broker = scripted::cluster(move |requested| match requested.key {
             ApiKey::CreateTopics => {
                 let topics = vec![CreatableTopicResult { error_code: creates.next()?, ..Default::default() }];

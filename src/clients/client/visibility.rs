@@ -127,7 +127,8 @@ impl Cluster {
 
     async fn probe_visibility(&self) -> Result<Visibility> {
         let cluster = self.may_describe_cluster().await?;
-        let (mut topics, mut groups) = (vec![PROBE_NAME.to_owned()], vec![PROBE_NAME.to_owned()]);
+        let mut topics = vec![PROBE_NAME.to_owned()];
+        let mut groups = vec![PROBE_NAME.to_owned()];
         if cluster {
             let Some(names) = self.names_with_acls().await? else { return Ok(Visibility::COMPLETE) };
             for (kind, name) in names {

@@ -161,7 +161,8 @@ mod tests {
 
     #[test]
     fn each_part_of_a_login_comes_from_the_strongest_source_that_has_it() {
-        let (alice, password) = (("sasl.username", "alice"), ("sasl.password", "a"));
+        let alice = ("sasl.username", "alice");
+        let password = ("sasl.password", "a");
         assert_eq!(login("SCRAM sasl.username=admin sasl.password=x", &[alice, password]), ["alice", "a"]);
         assert_eq!(login("SCRAM sasl.username=admin", &[password]), ["admin", "a"]);
         assert_eq!(login("sasl.username=bob sasl.password=b", &[]), ["bob", "b"]);

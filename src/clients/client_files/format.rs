@@ -44,7 +44,8 @@ pub fn is_name(text: &str) -> bool {
 }
 
 fn lines(text: &str) -> Vec<Line<'_>> {
-    let (mut found, mut is_continued) = (Vec::new(), false);
+    let mut found = Vec::new();
+    let mut is_continued = false;
     for (at, whole) in natural_lines(text).enumerate() {
         let text = whole.trim();
         if !is_continued {

@@ -113,9 +113,11 @@ fn check_pasted(text: &str) -> Result<(), Problem> {
 
 /// Builds a map from alternating keys and values, and applies its merge keys.
 fn map(items: &[Node], nodes: &mut usize) -> Result<Value, Problem> {
-    let (mut entries, mut merged) = (BTreeMap::new(), Vec::new());
+    let mut entries = BTreeMap::new();
+    let mut merged = Vec::new();
     for pair in items.chunks_exact(2) {
-        let (key, value) = (&pair[0], &pair[1]);
+        let key = &pair[0];
+        let value = &pair[1];
         let Value::Text(name) = &key.value else { return Err(invalid(key.line, "a key is not text")) };
         if &**name == "<<" {
             merged.extend(value.items());

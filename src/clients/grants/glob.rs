@@ -2,7 +2,8 @@
 
 /// Returns whether a glob matches the whole name. `*` matches any characters, and `?` matches one.
 pub fn glob_matches(glob: &str, name: &str) -> bool {
-    let (mut glob, mut name) = (glob.chars(), name.chars());
+    let mut glob = glob.chars();
+    let mut name = name.chars();
     // The positions after the last star, from which to try again.
     let mut star = None;
     loop {

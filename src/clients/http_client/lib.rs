@@ -132,7 +132,8 @@ impl Servers {
     /// Sends a request to the servers in turn, until one responds.
     pub async fn send(&self, request: &Request, deadline: Instant) -> Result<Response, Failure> {
         let servers = self.current();
-        let (first, count) = (self.preferred.load(Ordering::Relaxed), servers.len());
+        let first = self.preferred.load(Ordering::Relaxed);
+        let count = servers.len();
         let mut tried = Vec::new();
         for index in (first..count).chain(0..first) {
             let server = &servers[index];

@@ -30,7 +30,8 @@ impl Server {
     /// same as to the brokers.
     pub fn new(url: &Url, tls: &Properties, cluster: &Properties) -> Result<Server, ClientError> {
         let tls = (url.scheme() == "https").then(|| Tls::from_properties(tls)).transpose()?;
-        let (url, route) = (url.as_str().trim_end_matches('/').to_owned(), logbus_client::route(cluster)?);
+        let url = url.as_str().trim_end_matches('/').to_owned();
+        let route = logbus_client::route(cluster)?;
         Ok(Server {
             url,
             tls,

@@ -35,7 +35,8 @@ impl Catalog<'_> {
     /// # Errors
     /// If a topic cannot be read.
     pub fn definitions(&self, script: &Script<'_>, with_secrets: bool) -> Result<Definitions> {
-        let (mut definitions, mut seen) = (Definitions::default(), BTreeSet::new());
+        let mut definitions = Definitions::default();
+        let mut seen = BTreeSet::new();
         for statement in &script.statements {
             let target = statement.insert.as_ref().map(|insert| &insert.target);
             for name in statement.sources.iter().chain(target).filter(|name| seen.insert(*name)) {

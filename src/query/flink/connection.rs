@@ -116,7 +116,8 @@ mod tests {
     use super::*;
 
     fn options(configs: &str, registry: &str) -> Vec<String> {
-        let (properties, is_secret) = (Properties::parse(configs.as_bytes()).unwrap(), |key: &str| key == JAAS_CONFIG);
+        let properties = Properties::parse(configs.as_bytes()).unwrap();
+        let is_secret = |key: &str| key == JAAS_CONFIG;
         let connection = Connection::new("b:1", &properties, is_secret).unwrap();
         let Connection { kafka, registry } = connection.with_registry(registry, registry, &properties, is_secret);
         kafka.iter().chain(&registry).map(|option| format!("{}={}", option.key, option.value)).collect()

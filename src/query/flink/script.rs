@@ -51,7 +51,8 @@ impl<'a> Script<'a> {
     /// # Errors
     /// [`FlinkError::Invalid`] for a statement set.
     pub fn parse(script: &'a str) -> Result<Script<'a>> {
-        let (tokens, mut statements) = (tokenize(script), Vec::new());
+        let tokens = tokenize(script);
+        let mut statements = Vec::new();
         for tokens in tokens.split_inclusive(|token| token.is(";")) {
             let (Some(first), Some(last)) = (tokens.first().filter(|first| !first.is(";")), tokens.last()) else {
                 continue;
@@ -163,8 +164,10 @@ fn parse_insert<'a>(text: &'a str, tokens: &[Token<'a>]) -> Option<Insert<'a>> {
 /// Returns the unqualified names in the positions of tables.
 fn table_names(tokens: &[Token<'_>]) -> Vec<String> {
     // For each open parenthesis, whether a comma at the enclosing level separates tables.
-    let (mut enclosing, mut is_table_list) = (Vec::new(), false);
-    let (mut names, mut is_table_due) = (Vec::new(), false);
+    let mut enclosing = Vec::new();
+    let mut is_table_list = false;
+    let mut names = Vec::new();
+    let mut is_table_due = false;
     for (index, token) in tokens.iter().enumerate() {
         let is_qualifier = tokens.get(index + 1).is_some_and(|next| next.is("."));
         if is_table_due && is_name(token) && !is_qualifier && !token.is_any(&QUERY_STARTS) {

@@ -124,7 +124,9 @@ impl<'a> Session<'a> {
             let (table, filled) = sink.define(&name, is_upsert, &self.catalog.connection);
             self.apply(&table.to_sql(true))?;
             let (names, values): (Vec<_>, Vec<_>) = filled.into_iter().unzip();
-            let (name, names, values) = (quote_name(&name), names.join(", "), values.join(", "));
+            let name = quote_name(&name);
+            let names = names.join(", ");
+            let values = values.join(", ");
             let statement = format!("INSERT INTO {name}{hints}({names}) SELECT {values} FROM {view}");
             Ok(Outcome { is_upsert, ..self.print(&statement, Output::new(rows, false, None))? })
         };
@@ -175,7 +177,8 @@ impl<'a> Session<'a> {
     }
 
     fn poll(&self, operation: &str, receive: &mut dyn FnMut(&Page) -> ControlFlow<()>) -> Result<()> {
-        let (mut token, mut pause) = (0_u64, MIN_PAUSE);
+        let mut token = 0_u64;
+        let mut pause = MIN_PAUSE;
         loop {
             let page: Page = self.gateway.call(&Request::new(Method::GET, format!("{operation}/result/{token}")))?;
             if page.result_type != PageType::NotReady {

@@ -58,7 +58,8 @@ pub fn define(topic: &str, layout: &Layout, connection: &Connection, scan: &Scan
 }
 
 fn interval(time: Duration) -> String {
-    let (seconds, millis) = (time.as_secs(), time.subsec_millis());
+    let seconds = time.as_secs();
+    let millis = time.subsec_millis();
     let fraction = if millis == 0 { String::new() } else { format!(".{millis:03}") };
     // The leading field of an interval has two digits, unless it declares more.
     let precision = if seconds < 100 { String::new() } else { format!("({})", seconds.ilog10() + 1) };

@@ -55,7 +55,8 @@ impl Table {
             format!("{} = {}", quote_text(&option.key), quote_text(value))
         };
         let options = self.options.iter().map(option).collect::<Vec<_>>().join(",\n  ");
-        let (name, elements) = (quote_name(&self.name), self.elements.join(",\n  "));
+        let name = quote_name(&self.name);
+        let elements = self.elements.join(",\n  ");
         format!("CREATE TEMPORARY TABLE {name} (\n  {elements}\n) WITH (\n  {options}\n)")
     }
 }

@@ -112,8 +112,10 @@ fn partitions(execution: &Execution, metadata: &Metadata) -> Result<Rows> {
         let wanted: Vec<_> = all().map(|(at, _)| (at, kind)).collect();
         execution.wait(execution.engine.cluster.list_offsets(wanted, Isolation::ReadUncommitted))
     };
-    let (starts, ends) = (list(OffsetAt::Earliest)??, list(OffsetAt::Latest)??);
-    let (mut rows, mut unknown) = (Vec::new(), 0);
+    let starts = list(OffsetAt::Earliest)??;
+    let ends = list(OffsetAt::Latest)??;
+    let mut rows = Vec::new();
+    let mut unknown = 0;
     for (at, partition) in all() {
         let [start, end] =
             [&starts, &ends].map(|found| found.get(&at).copied().unwrap_or(Err(ErrorCode::UnknownServerError)));

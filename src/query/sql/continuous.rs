@@ -70,7 +70,8 @@ impl Engine {
     ) -> Result<Summary> {
         match (Statement::parse(statement, TimestampMs::now().0)?, &options.name) {
             (Statement::Select(mut query), None) => {
-                let (execution, limit) = (Execution::new(self, control), shape::take_limit(&mut query.sql));
+                let execution = Execution::new(self, control);
+                let limit = shape::take_limit(&mut query.sql);
                 let rows = run(&execution, &query, None, limit, options, sink)?.rows;
                 Ok(execution.summary(rows))
             }

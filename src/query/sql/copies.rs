@@ -65,7 +65,8 @@ pub fn query_plan(database: &Database, sql: &str) -> Result<Vec<PlanNode>> {
 /// Returns the tables that a plan scans more than once, and the tables that are joined with them.
 fn tables_to_copy(plan: &[PlanNode]) -> BTreeSet<usize> {
     let by_id: BTreeMap<i64, &PlanNode> = plan.iter().map(|node| (node.id, node)).to_map();
-    let (mut seen, mut tables) = (BTreeSet::new(), BTreeSet::new());
+    let mut seen = BTreeSet::new();
+    let mut tables = BTreeSet::new();
     for (position, node) in plan.iter().enumerate() {
         let Some((table, _)) = node.scan() else { continue };
         let outer: Vec<&PlanNode> =
@@ -186,7 +187,9 @@ impl<'a> Copy<'a> {
     /// Creates the table, and the view that takes the topic's place. `filter` is the view's condition.
     pub fn create(database: &'a Database, table: &'a TopicTable, used: ColumnSet, filter: &str) -> Result<Copy<'a>> {
         let definitions: Vec<String> = table.columns.iter().map(|column| column.define(false)).collect();
-        let (rows, view, visible) = (rows_table(table), quote_name(&table.name), table.visible_columns());
+        let rows = rows_table(table);
+        let view = quote_name(&table.name);
+        let visible = table.visible_columns();
         let layout = Layout {
             rows: rows.clone(),
             columns: table.columns.clone(),

@@ -102,7 +102,8 @@ impl<'a> Cursor<'a> {
     }
 
     fn open_batch(&self, partition: i32, offsets: Range<i64>, batch: &Batch) -> Result<OpenBatch> {
-        let (at, end_offset) = ((self.table.snapshot.topic.clone(), partition), offsets.end);
+        let at = (self.table.snapshot.topic.clone(), partition);
+        let end_offset = offsets.end;
         let (header, body) = open_batch(&self.table.execution, &at, batch, offsets.start)?;
         let in_range = i64::from(header.record_count).min(end_offset - header.base_offset.0.max(offsets.start));
         self.table.execution.add_batch(in_range.max(0).unsigned_abs(), body.len() as u64)?;
@@ -157,7 +158,8 @@ impl<'a> Cursor<'a> {
 
     /// Like [`Cursor::event_time`], for a record that gets a window. It refuses a number in another unit.
     fn checked_event_time(&mut self) -> Result<Option<i64>> {
-        let (table, value) = (self.table, self.column(self.table.time_column)?);
+        let table = self.table;
+        let value = self.column(self.table.time_column)?;
         let column = &table.columns[table.time_column];
         let is_basic_date =
             matches!(&value, Value::Text(text) if text.len() == "20261122".len() && time::parse_any(text).is_some());

@@ -95,7 +95,8 @@ impl Database {
 
     /// Reports the columns of a prepared statement that may not be what the user means.
     fn check_columns(&self, sql: &str) -> Result<()> {
-        let (tokens, mut warnings) = (tokenize(sql), BTreeSet::new());
+        let tokens = tokenize(sql);
+        let mut warnings = BTreeSet::new();
         for table in &self.tables {
             let used = table.used();
             if let Some(error) = table.schema.registry_error.clone().filter(|_| table.reads(Part::Value)) {

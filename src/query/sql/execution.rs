@@ -221,7 +221,8 @@ pub(crate) struct Execution {
 
 impl Execution {
     pub fn new(engine: &Engine, control: &Arc<Control>) -> Arc<Execution> {
-        let (engine, control) = (engine.clone(), Arc::clone(control));
+        let engine = engine.clone();
+        let control = Arc::clone(control);
         // An earlier statement of the same shell may have seen an outage.
         engine.decoder.retry_registry();
         Arc::new(Execution {
@@ -268,7 +269,8 @@ impl Execution {
 
     /// Blocks until a future is ready, or until [`Execution::check`] fails.
     pub fn wait<T>(&self, future: impl Future<Output = T>) -> Result<T> {
-        let (mut future, mut output) = (pin!(future), None);
+        let mut future = pin!(future);
+        let mut output = None;
         self.wait_dyn(pin!(async { output = Some(future.as_mut().await) }))?;
         output.ok_or(SqlError::Cancelled)
     }

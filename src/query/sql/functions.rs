@@ -24,7 +24,8 @@ pub fn register(connection: &Connection, execution: &Arc<Execution>) -> rusqlite
     let flags = FunctionFlags::SQLITE_UTF8 | FunctionFlags::SQLITE_DETERMINISTIC;
     // SQLite's own versions fail the query at the first record that is not JSON.
     for name in ["->", "->>", "json_extract"] {
-        let (execution, flags) = (Arc::clone(execution), flags | FunctionFlags::SQLITE_RESULT_SUBTYPE);
+        let execution = Arc::clone(execution);
+        let flags = flags | FunctionFlags::SQLITE_RESULT_SUBTYPE;
         connection.create_scalar_function(name, 2, flags, move |context| {
             let Some(found) = extract(context, &execution)? else { return Ok((SqliteValue::Null, None)) };
             let found = if name == "->" { found } else { execution.schemas.unwrap_scalar(found) };

@@ -31,7 +31,8 @@ pub fn common_type(samples: &[&Value]) -> DataType {
 
 /// Returns the members of objects, in the order of their first occurrence.
 fn fields(objects: &[&Value]) -> Vec<Field> {
-    let (mut names, mut seen) = (Vec::new(), foldhash::HashSet::default());
+    let mut names = Vec::new();
+    let mut seen = foldhash::HashSet::default();
     for name in objects.iter().filter_map(|value| value.as_object()).flat_map(|object| object.keys()) {
         if names.len() < MAX_FIELDS && seen.insert(name) {
             names.push(name);

@@ -45,7 +45,8 @@ impl Engine {
 }
 
 fn select(database: &Database, sink: &mut dyn RowSink) -> Result<u64> {
-    let (sql, mut rows) = (&database.sql, 0);
+    let sql = &database.sql;
+    let mut rows = 0;
     if sink.start(&database.columns).is_continue() {
         copy_tables(database, sql)?;
         let _ = database.prepare(sql)?.for_each_row(&mut |row| {

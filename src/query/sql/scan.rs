@@ -107,7 +107,8 @@ pub fn open_batch(execution: &Execution, at: &At, batch: &Batch, start: i64) -> 
 }
 
 fn decompress(execution: &Execution, at: &At, Batch { header, bytes }: &Batch) -> Result<Bytes> {
-    let (mut memory, mut body) = (Reservation::new(execution.engine.limits), Vec::new());
+    let mut memory = Reservation::new(execution.engine.limits);
+    let mut body = Vec::new();
     let limit = memory.available().min(DEFAULT_DECOMPRESSED_LIMIT);
     match decompressed(header, bytes, &mut body, limit) {
         Ok(_) => {}

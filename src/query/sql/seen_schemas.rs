@@ -45,7 +45,8 @@ impl SeenSchemas {
     pub fn wrapped<'a>(&self, json: &'a str) -> Option<&'a str> {
         let after_brace = json.strip_prefix("{\"").filter(|_| self.has_unions.load(Relaxed))?;
         after_brace.split_once('"').filter(|(name, _)| self.is_branch(name))?;
-        let (mut count, mut inner) = (0, None);
+        let mut count = 0;
+        let mut inner = None;
         json::members(json, |_| Some(()), |(), value| (count, inner) = (count + 1, Some(value))).ok()?;
         inner.filter(|_| count == 1)
     }

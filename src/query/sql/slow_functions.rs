@@ -36,7 +36,8 @@ pub fn register(connection: &Connection, execution: &Arc<Execution>) -> rusqlite
     let originals = Arc::new(Mutex::new(originals));
     let flags = FunctionFlags::SQLITE_UTF8 | FunctionFlags::SQLITE_DETERMINISTIC;
     for &(name, count) in FUNCTIONS {
-        let (originals, execution) = (Arc::clone(&originals), Arc::clone(execution));
+        let originals = Arc::clone(&originals);
+        let execution = Arc::clone(execution);
         let sql = format!("SELECT \"{name}\"({})", vec!["?"; count].join(", "));
         connection.create_scalar_function(name, count as i32, flags, move |context| -> rusqlite::Result<Value> {
             execution.check().map_err(|error| execution.abort(error))?;

@@ -26,7 +26,8 @@ pub struct Snapshot {
 impl Snapshot {
     pub fn take(execution: &Execution, topic: &Topic) -> Result<Snapshot> {
         let partitions: Vec<At> = topic.partitions.iter().map(|each| (topic.name.clone(), each.index)).collect();
-        let (leaders, wait) = (Leaders::All(&execution.engine.cluster), execution.transaction_wait());
+        let leaders = Leaders::All(&execution.engine.cluster);
+        let wait = execution.transaction_wait();
         let extents = execution.wait(Extents::take(leaders, &partitions, Isolation::ReadCommitted, wait))??;
         Ok(Snapshot { topic: topic.name.clone(), topic_id: topic.id, extents })
     }
@@ -62,7 +63,8 @@ impl Snapshot {
             }
         }
         if let Some(since) = bounds.since() {
-            let (at, partitions) = (OffsetAt::Time(TimestampMs(since)), ranges.keys().copied());
+            let at = OffsetAt::Time(TimestampMs(since));
+            let partitions = ranges.keys().copied();
             for (partition, found) in list_offsets(execution, &self.topic, partitions, at, Isolation::ReadCommitted)? {
                 let Some(range) = ranges.remove(&partition) else { continue };
                 let start = match found {

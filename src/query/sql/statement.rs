@@ -143,7 +143,9 @@ impl Query {
             let hint = "the statements are SELECT, EXPLAIN, DESCRIBE, SHOW TOPICS and INSERT INTO … SELECT";
             return Err(SqlError::invalid(format!("expected SELECT, found {found}"), hint));
         };
-        let (mut query, mut copied_to, mut rest) = (Query::default(), first.span.start, tokens);
+        let mut query = Query::default();
+        let mut copied_to = first.span.start;
+        let mut rest = tokens;
         while let [name, after_name @ ..] = rest {
             rest = after_name;
             let Some((arguments, after_call)) = literal_arguments(after_name).filter(|_| name.kind == Kind::Word)

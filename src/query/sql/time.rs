@@ -21,7 +21,8 @@ pub fn compare(left: &str, right: &str) -> Ordering {
         None => Ordering::Equal,
         Some((Some(one), Some(other))) => one.cmp(&other),
         Some((one, other)) => {
-            let (one, other) = (one.map(canonical), other.map(canonical));
+            let one = one.map(canonical);
+            let other = other.map(canonical);
             one.as_deref().unwrap_or(left).cmp(other.as_deref().unwrap_or(right))
         }
     }

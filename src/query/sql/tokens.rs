@@ -51,7 +51,8 @@ impl Token<'_> {
 
 /// Returns the tokens of a text, without its whitespace and comments.
 pub fn tokenize(text: &str) -> Vec<Token<'_>> {
-    let (mut tokens, mut start) = (Vec::new(), 0);
+    let mut tokens = Vec::new();
+    let mut start = 0;
     while let Some(first) = text[start..].chars().next() {
         let rest = &text[start..];
         let (kind, length) = match first {

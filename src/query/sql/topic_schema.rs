@@ -85,8 +85,10 @@ pub(crate) struct PartTypes {
 
 impl TopicSchema {
     pub(crate) fn sample(execution: &Execution, snapshot: &Snapshot) -> Result<TopicSchema> {
-        let (mut keys, mut values) = (Sample::new(Part::Key), Sample::new(Part::Value));
-        let (decoder, topic) = (&*execution.engine.decoder, snapshot.topic.as_str());
+        let mut keys = Sample::new(Part::Key);
+        let mut values = Sample::new(Part::Value);
+        let decoder = &*execution.engine.decoder;
+        let topic = snapshot.topic.as_str();
         let filled = || snapshot.available().filter(|(_, offsets)| !offsets.is_empty());
         let tail_start = |offsets: &Range<i64>| offsets.start.max(offsets.end - SAMPLE_OFFSETS);
         let tails = filled().take(TAIL_PARTITIONS).map(|(at, offsets)| (at, tail_start(&offsets)..offsets.end));
@@ -122,7 +124,8 @@ impl TopicSchema {
             Format::Schema { schema, .. } => schema.fallbacks(),
             _ => Vec::new(),
         });
-        let (key, fallbacks) = (keys.format(key_schemas), fallbacks.collect());
+        let key = keys.format(key_schemas);
+        let fallbacks = fallbacks.collect();
         let registry_error = decoder.registry_error().filter(|_| values.has_undecodable);
         Ok(TopicSchema {
             key,
@@ -241,7 +244,8 @@ impl Sample {
         if let Some(number) = named.number_type() {
             return (ValueType::of(Kind::Number), Some(number));
         }
-        let (mut value_type, samples) = (ValueType::default(), self.objects.iter().chain(&self.scalars));
+        let mut value_type = ValueType::default();
+        let samples = self.objects.iter().chain(&self.scalars);
         // The sample knows more than a JSON schema, such as which strings are times.
         let is_sampled = |format: &&Format| {
             self.count > 0 && matches!(format, Format::Schema { schema, .. } if schema.kind() == SchemaType::Json)

@@ -79,7 +79,8 @@ unsafe impl VTab for VirtualTable {
             info.constraints().map(|c| (c.column(), comparison(&c.operator()), c.is_usable())).collect();
         for (index, constraint) in constraints.into_iter().enumerate() {
             let (column @ 0.., Some(comparison), is_usable) = constraint else { continue };
-            let (column, literal) = (column as usize, info.rhs_value(index)?.map(Value::from));
+            let column = column as usize;
+            let literal = info.rhs_value(index)?.map(Value::from);
             match literal {
                 // Rows that fail an unusable constraint are still needed, as with the left table's in a LEFT JOIN's ON.
                 Some(value) if is_usable => scan.bounds.narrow(column, comparison, &[value]),
@@ -165,7 +166,8 @@ unsafe impl VTabCursor for VirtualCursor<'_> {
 
 /// Returns the values of an `IN` list. Those that are not integers become NULL, which narrows nothing.
 fn list(arguments: &Filters<'_>, index: usize) -> Result<Vec<Value<'static>>> {
-    let (mut items, mut values) = (arguments.in_values(index)?, Vec::new());
+    let mut items = arguments.in_values(index)?;
+    let mut values = Vec::new();
     while let Some(item) = items.next()? {
         values.push(ValueRef::from(item).as_i64().map_or(Value::Null, Value::Integer));
     }

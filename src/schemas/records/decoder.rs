@@ -305,7 +305,8 @@ impl Decoder {
         buffer: &'a mut Vec<u8>,
         tags: &mut Tags,
     ) -> (Content<'a>, Fidelity) {
-        let (part, is_masked) = (source.part, !self.mask.is_empty());
+        let part = source.part;
+        let is_masked = !self.mask.is_empty();
         buffer.clear();
         tags.reset(is_masked);
         let topic = self.topic(source.topic);

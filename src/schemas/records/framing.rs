@@ -156,7 +156,8 @@ mod tests {
 
         #[test]
         fn any_bytes_give_a_part_of_the_data_or_an_error(tail: Vec<u8>, header: Option<Vec<u8>>, magic in 0..2_u8) {
-            let (data, header) = ([&[0, 0, 0, 0, 1], &tail[..]].concat(), header.map(|rest| [vec![magic], rest].concat()));
+            let data = [&[0, 0, 0, 0, 1], &tail[..]].concat();
+            let header = header.map(|rest| [vec![magic], rest].concat());
             if let Ok((payload, path)) = Frame::find(&data, header.as_deref()).unwrap().payload(true) {
                 prop_assert!(data.ends_with(payload) && (1..=MAX_DEPTH).contains(&path.len()));
             }

@@ -77,7 +77,8 @@ impl Serialize for SchemaInfo {
 
 impl std::fmt::Display for SchemaInfo {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let (format, kind) = (self.split().0, self.schema_type());
+        let format = self.split().0;
+        let kind = self.schema_type();
         match format {
             Some(format) if kind.is_none() && self.id.is_none() => return f.write_str(format),
             Some(format) => write!(f, "{format}, ")?,

@@ -131,7 +131,9 @@ pub fn member_names(data: &[u8]) -> impl Iterator<Item = Cow<'_, str>> {
 
 /// Returns a copy in which each number beyond the range of doubles is the nearest double.
 pub fn clamp_numbers(json: &[u8]) -> Vec<u8> {
-    let (mut out, mut rest, mut in_string) = (Vec::with_capacity(json.len()), json, false);
+    let mut out = Vec::with_capacity(json.len());
+    let mut rest = json;
+    let mut in_string = false;
     while let Some(first) = rest.first() {
         let length = match first {
             b'\\' => rest.len().min(2),

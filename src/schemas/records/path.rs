@@ -26,7 +26,8 @@ impl FieldPath {
     /// Parses a path. The error is the cause, without the path.
     pub fn parse(text: &str) -> Result<FieldPath, &'static str> {
         let rest = text.strip_prefix('$').filter(|rest| rest.starts_with(['.', '['])).unwrap_or(text);
-        let (mut steps, mut rest) = (Vec::new(), rest.strip_prefix('.').unwrap_or(rest));
+        let mut steps = Vec::new();
+        let mut rest = rest.strip_prefix('.').unwrap_or(rest);
         while !rest.is_empty() {
             let (step, after) = match split_item(rest) {
                 Some(item) => item,
@@ -110,7 +111,8 @@ fn select(
     match level(value.json())? {
         Level::Object(members) => {
             for (index, (name, member)) in members.iter().enumerate() {
-                let (member, mut rest) = (value.child(member), after_name(steps, name));
+                let member = value.child(member);
+                let mut rest = after_name(steps, name);
                 // A path may name the branch, but a field with the same name takes precedence.
                 if is_wrapper && index + 1 == members.len() && (rest.is_none() || has_field(member, steps)) {
                     rest = Some(steps);

@@ -135,7 +135,8 @@ impl Query {
             if result == Ok(false) && field.was_compared() {
                 continue;
             }
-            let (mut best, mut is_masked) = (Comparison::Absent, false);
+            let mut best = Comparison::Absent;
+            let mut is_masked = false;
             let selected = field.path.select(TypedValue::new(json, tags), &mut |value| {
                 is_masked |= decoder.mask().is_placeholder(value.json());
                 best = best.max(field.wanted.compare_any(value, 0));
@@ -160,7 +161,8 @@ impl Query {
 
 /// Returns whether a key, or the key in a windowed one, equals the literal.
 fn is_key(decoder: &Decoder, wanted: &Literal, key: &Content<'_>, tags: &Tags) -> bool {
-    let (data, text) = (key.bytes, wanted.text().as_bytes());
+    let data = key.bytes;
+    let text = wanted.text().as_bytes();
     if key.encoding == Encoding::Plain {
         wanted.record(Comparison::Different);
     }
@@ -216,7 +218,8 @@ impl FieldCondition {
     }
 
     fn problem(&self) -> Option<String> {
-        let (name, wanted) = (&self.name, self.wanted.text());
+        let name = &self.name;
+        let wanted = self.wanted.text();
         match self.wanted.best() {
             best if best == Comparison::Absent as u8 => {
                 Some(format!("none of the searched values has the field {name}"))
@@ -291,7 +294,8 @@ fn builder(pattern: &str, shares: usize) -> RegexBuilder {
 
 /// Splits at spaces. A quote counts only at the start of a word or of its value, so that JSON can be typed as it is.
 fn words(line: &str) -> Result<Vec<String>, String> {
-    let (mut words, mut rest) = (Vec::new(), line.trim_start());
+    let mut words = Vec::new();
+    let mut rest = line.trim_start();
     while !rest.is_empty() {
         let end = rest.find(char::is_whitespace).unwrap_or(rest.len());
         let quote = rest[..end].find(['"', '\'']).filter(|at| *at == 0 || rest[..*at].ends_with([':', '=']));

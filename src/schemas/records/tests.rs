@@ -181,7 +181,8 @@ fn text_and_numeric_keys_and_headers_are_shown() {
     for text in ["hello {name}", r#"{"a": "[INFO] {id}\n", "b": "{\"c\": 1}"}"#, ""] {
         assert_eq!(Sample::plain(text).masked("pin").shown(), text);
     }
-    let (mask, number) = (mask("pin"), 42_i64.to_be_bytes());
+    let mask = mask("pin");
+    let number = 42_i64.to_be_bytes();
     assert_eq!((mask.apply_to_plain(Part::Key, &number), mask.header(b"n", &number)), (None, &number[..]));
     assert_eq!(mask.header(b"__value_schema_id", b"\0\0\0\0\x07"), b"\0\0\0\0\x07");
 }

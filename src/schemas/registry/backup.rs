@@ -148,7 +148,8 @@ pub async fn export(registry: &RegistryClient, mut names: Vec<String>) -> Result
 }
 
 async fn export_subject(registry: &RegistryClient, name: &str) -> Result<Subject> {
-    let (all, live) = (registry.versions(name, true).await?, registry.version_numbers(name, false).await?);
+    let all = registry.versions(name, true).await?;
+    let live = registry.version_numbers(name, false).await?;
     if all.is_empty() {
         return Err(RegistryError::Invalid(format!("subject {name} does not exist")));
     }
@@ -230,7 +231,8 @@ impl<'a> Import<'a> {
         subject: &'a Subject,
         may_overwrite: bool,
     ) -> Result<()> {
-        let (existing, live) = (registry.versions(name, true).await?, registry.version_numbers(name, false).await?);
+        let existing = registry.versions(name, true).await?;
+        let live = registry.version_numbers(name, false).await?;
         let mode = registry.setting(Setting::Mode, Some(name)).await?;
         // An interrupted import leaves its subjects in this mode.
         let is_importing = mode.as_deref() == Some("IMPORT");

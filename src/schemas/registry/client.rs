@@ -324,7 +324,8 @@ impl RegistryClient {
             Emit(Dependency),
         }
         let mut steps: Vec<Step> = references.iter().rev().cloned().map(Step::Fetch).collect();
-        let (mut seen, mut dependencies) = (BTreeSet::new(), Vec::new());
+        let mut seen = BTreeSet::new();
+        let mut dependencies = Vec::new();
         while let Some(step) = steps.pop() {
             match step {
                 Step::Emit(dependency) => dependencies.push(dependency),

@@ -38,8 +38,10 @@ pub async fn compare(registry: &RegistryClient, old: &Definition, new: &Definiti
             .map(|each| format!("reference {}: version {} of {}\n", each.name, each.version, each.subject));
         lines.collect::<String>() + &pretty(&Definition { schema: schema.canonical(), ..definition.clone() })
     };
-    let (old_schema, new_schema) = (registry.parse(old).await?, registry.parse(new).await?);
-    let (old_text, new_text) = (text(old, &old_schema), text(new, &new_schema));
+    let old_schema = registry.parse(old).await?;
+    let new_schema = registry.parse(new).await?;
+    let old_text = text(old, &old_schema);
+    let new_text = text(new, &new_schema);
     Ok(Comparison {
         diff: TextDiff::configure().timeout(DIFF_TIMEOUT).diff_lines(&old_text, &new_text).unified_diff().to_string(),
         backward: reasons(&new_schema, &old_schema),

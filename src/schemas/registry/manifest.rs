@@ -169,7 +169,8 @@ impl Change {
 
 /// Sorts subjects so that each follows those that it refers to.
 fn in_dependency_order(wanted: &BTreeMap<String, Wanted>) -> Result<Vec<&String>> {
-    let (mut left, mut ordered) = (wanted.iter().to_map(), Vec::new());
+    let mut left = wanted.iter().to_map();
+    let mut ordered = Vec::new();
     while let Some((&first, _)) = left.first_key_value() {
         let is_ready = |wanted: &Wanted| {
             let mut references = wanted.definition.iter().flat_map(|definition| &definition.references);

@@ -35,13 +35,15 @@ pub struct Fingerprints {
 impl Fingerprints {
     /// Prints a schema in both forms.
     pub fn of(schema: &Schema) -> Fingerprints {
-        let (canonical, normalized) = (Md5::digest(schema.canonical()), Md5::digest(schema.normalized()));
+        let canonical = Md5::digest(schema.canonical());
+        let normalized = Md5::digest(schema.normalized());
         Fingerprints { canonical: canonical.into(), normalized: normalized.into() }
     }
 
     /// Prints an Avro schema in both forms, with the types of its references defined in place.
     fn of_inlined(schema: &Schema) -> Option<Fingerprints> {
-        let (canonical, normalized) = (Md5::digest(schema.inlined(false)?), Md5::digest(schema.inlined(true)?));
+        let canonical = Md5::digest(schema.inlined(false)?);
+        let normalized = Md5::digest(schema.inlined(true)?);
         Some(Fingerprints { canonical: canonical.into(), normalized: normalized.into() })
     }
 

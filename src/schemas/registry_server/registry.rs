@@ -182,7 +182,8 @@ impl Registry {
     ) -> Result<Option<Response>> {
         // Once a batch may have been sent, only the log can show the outcome, so every failure is worth a retry.
         self.catch_up().await.map_err(|e| if *is_validated { Code::NoLeader.error(e.message) } else { e })?;
-        let (call, attempts) = (call.clone(), attempts.clone());
+        let call = call.clone();
+        let attempts = attempts.clone();
         let step = self.blocking(move |shared| {
             let snapshot = shared.snapshot.read();
             let step = attempts.lock().step(&snapshot.replica, TimestampMs::now(), || shared.decide(&snapshot, &call));
@@ -214,7 +215,8 @@ impl Registry {
     /// Reads every record that was acknowledged before this call. Concurrent calls share the work, which continues if
     /// they are cancelled.
     fn catch_up(&self) -> impl Future<Output = Result<()>> + use<> {
-        let (registry, requested) = (self.clone(), Instant::now());
+        let registry = self.clone();
+        let requested = Instant::now();
         let task = logbus_tasks::spawn(async move {
             let mut last = registry.0.last_catch_up.lock().await;
             if let Some((_, result)) = last.as_ref().filter(|(started, _)| *started > requested) {
@@ -276,7 +278,8 @@ impl Registry {
 
     /// Logs the stored schemas that cannot be parsed. It locks the state for one at a time, so that requests can go on.
     async fn log_unparsable(self) {
-        let (mut last, mut warnings) = (Default::default(), 0);
+        let mut last = Default::default();
+        let mut warnings = 0;
         while warnings < MAX_UNPARSABLE_WARNINGS {
             let next = self.blocking(move |shared| {
                 let state = &shared.snapshot.read().replica.state;
@@ -319,7 +322,8 @@ impl Registry {
 
     /// Reads the whole log into a new replica, while the current one still serves known ids.
     async fn load(&self, location: Location, end: i64) -> Result<Replica> {
-        let (cluster, started) = (&self.0.cluster, Instant::now());
+        let cluster = &self.0.cluster;
+        let started = Instant::now();
         let mut replica = Replica::new(topic::offset(cluster, location, OffsetAt::Earliest).await?);
         while replica.position < end {
             let data = topic::fetch(cluster, location, replica.position).await?.unwrap_or_default();

@@ -98,7 +98,8 @@ impl Replica {
         let is_ours = header.producer_id == PRODUCER_ID;
         let mut hasher = DefaultHasher::new();
         let applied = for_each_record(TOPIC, bytes, self.position, &AbortedTransactions::default(), |record| {
-            let (offset, key) = (record.offset.0, record.key.unwrap_or_default());
+            let offset = record.offset.0;
+            let key = record.key.unwrap_or_default();
             if is_ours {
                 (key, record.value).hash(&mut hasher);
             }

@@ -58,7 +58,8 @@ pub async fn locate(cluster: &Cluster) -> Result<(String, Option<Location>)> {
     let location = match (topic.error, topic.partitions.first()) {
         (ErrorCode::UnknownTopicOrPartition, _) => None,
         (ErrorCode::None, Some(first)) if first.leader >= 0 => {
-            let (leader, leader_epoch) = (first.leader, first.leader_epoch);
+            let leader = first.leader;
+            let leader_epoch = first.leader_epoch;
             Some(Location { id: topic.id, leader, leader_epoch, partitions: topic.partitions.len() })
         }
         (ErrorCode::None, _) => return Err(refused("read", ErrorCode::LeaderNotAvailable)),
@@ -70,7 +71,8 @@ pub async fn locate(cluster: &Cluster) -> Result<(String, Option<Location>)> {
 /// Returns the log start offset or the high watermark. Unlike Fetch, ListOffsets fails while a new leader's high
 /// watermark is behind that of the previous leader (KIP-207).
 pub async fn offset(cluster: &Cluster, location: Location, at: OffsetAt) -> Result<i64> {
-    let (current_leader_epoch, timestamp) = (location.leader_epoch, at.timestamp());
+    let current_leader_epoch = location.leader_epoch;
+    let timestamp = at.timestamp();
     let partitions = vec![ListOffsetsPartition { current_leader_epoch, timestamp, ..Default::default() }];
     let topics = vec![ListOffsetsTopic { name: TOPIC.into(), partitions }];
     let request = ListOffsetsRequest { replica_id: -1, topics, timeout_ms: BROKER_TIMEOUT_MS, ..Default::default() };

@@ -34,7 +34,10 @@ impl<'a> Literals<'a> {
 
 /// Puts quotes around the numbers that a double may not represent. Returns `None` if there are none.
 fn quote_long_numbers(json: &[u8]) -> Option<Vec<u8>> {
-    let (mut out, mut copied, mut position, mut in_string) = (Vec::new(), 0, 0, false);
+    let mut out = Vec::new();
+    let mut copied = 0;
+    let mut position = 0;
+    let mut in_string = false;
     while let Some(&byte) = json.get(position) {
         let mut length = 1;
         match byte {
@@ -82,7 +85,9 @@ mod tests {
     use crate::{JsonStyle, Schema, SchemaType};
 
     fn round_trip(schema: &Schema, json: &str) -> Result<Value, String> {
-        let (value, mut payload, mut decoded) = (serde_json::from_str(json).unwrap(), Vec::new(), Vec::new());
+        let value = serde_json::from_str(json).unwrap();
+        let mut payload = Vec::new();
+        let mut decoded = Vec::new();
         schema
             .encode_parsed(json.as_bytes(), &value, &[0], JsonStyle::Readable, &mut payload)
             .map_err(|e| e.to_string())?;

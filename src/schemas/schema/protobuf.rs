@@ -143,7 +143,8 @@ impl Schema {
         }
         // The producer may have counted nested messages in another way.
         for other in candidates.filter(|other| other.name != first.name) {
-            let (mut other_json, mut other_tags) = (Vec::new(), tags.empty_like());
+            let mut other_json = Vec::new();
+            let mut other_tags = tags.empty_like();
             if let Ok((decode::Fit::Exact, fidelity)) =
                 decode::decode(types, other, payload, output, &mut other_json, &mut other_tags)
             {

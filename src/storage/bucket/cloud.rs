@@ -78,7 +78,8 @@ impl Cloud {
         range: Option<Range<u64>>,
         check: &(dyn Fn(u64) -> Result<()> + Sync),
     ) -> Result<(Bytes, Version)> {
-        let (path, options) = (self.path(key)?, GetOptions { range: range.map(Into::into), ..GetOptions::default() });
+        let path = self.path(key)?;
+        let options = GetOptions { range: range.map(Into::into), ..GetOptions::default() };
         let read = async {
             match self.store.get_opts(&path, options).await {
                 Ok(response) => {
@@ -135,7 +136,8 @@ impl Cloud {
 
     pub(crate) async fn list(&self, directory: &str) -> Result<Vec<Object>> {
         let path = if directory.is_empty() { parse(&self.prefix)? } else { self.path(directory)? };
-        let (mut listing, mut objects) = (self.store.list(Some(&path)), Vec::new());
+        let mut listing = self.store.list(Some(&path));
+        let mut objects = Vec::new();
         // Each page has its own deadline.
         while let Some(found) = self.request(listing.try_next().boxed()).await? {
             // Consoles create an empty object with the name of a folder.
@@ -158,7 +160,8 @@ async fn read_body(response: GetResult) -> Result<(Bytes, Version)> {
     const MAX_RESERVED: u64 = 64 << 20;
     let version = UpdateVersion { e_tag: response.meta.e_tag.clone(), version: response.meta.version.clone() };
     let expected = response.range.end - response.range.start;
-    let (mut body, mut bytes) = (response.into_stream(), BUFFERS.take(expected.min(MAX_RESERVED) as usize));
+    let mut body = response.into_stream();
+    let mut bytes = BUFFERS.take(expected.min(MAX_RESERVED) as usize);
     while bytes.len() as u64 <= expected
         && let Some(chunk) = body.try_next().await.map_err(|error| diagnose(&error))?
     {

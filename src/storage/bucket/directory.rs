@@ -151,7 +151,8 @@ impl Directory {
     pub(crate) async fn delete_for_good(&self, key: &str) -> Result<()> {
         let path = self.path(key)?;
         self.run(move |root| {
-            let (parent, name) = (path.parent().unwrap_or(root), path.file_name().unwrap_or_default());
+            let parent = path.parent().unwrap_or(root);
+            let name = path.file_name().unwrap_or_default();
             // An upload that finished has renamed its staging file, which spares most deletions the listing.
             if if_present(fs::remove_file(&path))?.is_none() {
                 let prefix = format!("{}{STAGING_MARK}", name.display());
@@ -223,7 +224,8 @@ fn if_present<T>(result: io::Result<T>) -> io::Result<Option<T>> {
 
 /// Returns the objects and the subdirectories of one directory.
 fn list_one(root: &Path, path: &Path) -> Result<(Vec<Object>, Vec<PathBuf>)> {
-    let (mut objects, mut directories) = (Vec::new(), Vec::new());
+    let mut objects = Vec::new();
+    let mut directories = Vec::new();
     for entry in if_present(fs::read_dir(path))?.into_iter().flatten() {
         let entry = entry?;
         let (path, Some(metadata)) = (entry.path(), if_present(entry.metadata())?) else { continue };

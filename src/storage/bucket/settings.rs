@@ -89,7 +89,11 @@ impl Setup<'_> {
         use AmazonS3ConfigKey as Key;
         // Not every compatible store has bulk deletion.
         let mut builder = AmazonS3Builder::from_env().with_config(Key::DisableBulkDelete, "true");
-        let (mut region, mut endpoint, mut key_id, mut secret_key, mut token) = (None, None, None, None, None);
+        let mut region = None;
+        let mut endpoint = None;
+        let mut key_id = None;
+        let mut secret_key = None;
+        let mut token = None;
         for (name, value) in self.settings.iter().cloned() {
             check_text(&name, &value)?;
             match name.parse().map_err(|_| unsupported(&name))? {

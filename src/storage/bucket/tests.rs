@@ -35,11 +35,13 @@ fn cloud(scheme: &str, endpoint: &str, timeout_ms: u64) -> Bucket {
 /// Serves each request with the text that `respond` returns for its first line, and keeps the connection open.
 /// Returns the endpoint, and the first line and the body size of each request.
 fn mock(respond: impl Fn(&str) -> String + Send + Sync + 'static) -> (String, mpsc::Receiver<(String, u64)>) {
-    let (listener, respond) = (TcpListener::bind("127.0.0.1:0").unwrap(), Arc::new(respond));
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let respond = Arc::new(respond);
     let (endpoint, (log, requests)) = (format!("http://{}", listener.local_addr().unwrap()), mpsc::channel());
     std::thread::spawn(move || {
         for socket in listener.incoming().flatten() {
-            let (respond, log) = (Arc::clone(&respond), log.clone());
+            let respond = Arc::clone(&respond);
+            let log = log.clone();
             std::thread::spawn(move || {
                 let mut socket = BufReader::new(socket);
                 while let Some(request) = read_request(&mut socket) {
@@ -147,7 +149,8 @@ async fn a_directory_stores_lists_and_deletes_objects() {
 #[tokio::test]
 async fn a_missing_root_is_neither_empty_nor_created() {
     let temp = tempfile::tempdir().unwrap();
-    let (bucket, text) = (directory(&temp.path().join("share")), "share does not exist");
+    let bucket = directory(&temp.path().join("share"));
+    let text = "share does not exist";
     assert_fails(bucket.put("t/a", Bytes::new()).await, Unavailable, text);
     assert_fails(bucket.get("t/a", 1).await, Unavailable, text);
     assert_fails(bucket.list("t").await, Unavailable, text);

@@ -170,7 +170,8 @@ impl Multipart {
     }
 
     fn spawn(&mut self, part: Bytes) {
-        let (cloud, request) = (self.cloud.clone(), self.upload.get_mut().put_part(part.into()));
+        let cloud = self.cloud.clone();
+        let request = self.upload.get_mut().put_part(part.into());
         self.parts.spawn(async move { cloud.request(request).await });
     }
 

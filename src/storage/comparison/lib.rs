@@ -99,14 +99,16 @@ impl Comparison {
     }
 
     fn compare_length(&self, one: usize, other: usize) -> Ordering {
-        let (a, b) = (&self.replicas[one], &self.replicas[other]);
+        let a = &self.replicas[one];
+        let b = &self.replicas[other];
         // No checksum covers the epoch, so it decides only if the records differ.
         self.diverge_at(one, other).map_or(Ordering::Equal, |_| a.epoch.cmp(&b.epoch)).then(a.end.cmp(&b.end))
     }
 
     /// Returns the offset from which `one` has records that `other` lacks, apart from those before its start or in its gaps.
     pub fn exceeds_from(&self, one: usize, other: usize) -> Option<Offset> {
-        let (a, b) = (&self.replicas[one], &self.replicas[other]);
+        let a = &self.replicas[one];
+        let b = &self.replicas[other];
         self.diverge_at(one, other).or((a.end > b.end && a.start < a.end).then_some(b.end.max(a.start)))
     }
 }

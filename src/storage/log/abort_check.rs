@@ -39,7 +39,8 @@ impl OpenTransactions {
     }
 
     pub(crate) fn on_marker(&mut self, batch: &BatchHeader) -> EndedTransaction {
-        let (producer, marker) = (batch.producer_id, batch.base_offset);
+        let producer = batch.producer_id;
+        let marker = batch.base_offset;
         let previous_marker = self.last_markers.insert(producer, marker);
         EndedTransaction { producer, first: self.forget(producer), marker, previous_marker }
     }

@@ -114,7 +114,8 @@ impl Log {
             headers.push(header);
         }
         debug_assert_eq!(first.bytes.len(), first.header.size_in_bytes());
-        let (bytes, segment_bytes) = (batches.iter().map(|b| b.bytes.len() as u64).sum(), self.config.segment_bytes);
+        let bytes = batches.iter().map(|b| b.bytes.len() as u64).sum();
+        let segment_bytes = self.config.segment_bytes;
         if bytes > segment_bytes {
             return Err(AppendError::TooLarge { bytes, segment_bytes });
         }
@@ -146,7 +147,8 @@ impl Log {
         let mut accepted = Vec::with_capacity(batches.len());
         let mut headers = Vec::with_capacity(batches.len());
         let mut markers = Vec::with_capacity(batches.len());
-        let (mut bytes, mut next) = (0, self.end);
+        let mut bytes = 0;
+        let mut next = self.end;
         for (batch, options) in batches {
             let size = batch.bytes.len() as u64;
             if !can_coalesce(&headers, bytes, &batch.header, size, max_bytes) {
@@ -191,7 +193,8 @@ impl Log {
         leader_epoch: LeaderEpoch,
         base: Offset,
     ) -> Result<PreparedBatch, AppendError> {
-        let (bytes, segment_bytes) = (batch.bytes.len() as u64, self.config.segment_bytes);
+        let bytes = batch.bytes.len() as u64;
+        let segment_bytes = self.config.segment_bytes;
         if bytes > segment_bytes {
             return Err(AppendError::TooLarge { bytes, segment_bytes });
         }
@@ -254,7 +257,8 @@ impl Log {
         now: TimestampMs,
     ) -> Result<AppendInfo, AppendError> {
         let bytes: u64 = batches.iter().map(|b| b.bytes.len() as u64).sum();
-        let (first_offset, last_offset) = (headers[0].base_offset, headers[headers.len() - 1].last_offset());
+        let first_offset = headers[0].base_offset;
+        let last_offset = headers[headers.len() - 1].last_offset();
         let max_timestamp = headers.iter().map(|h| h.max_timestamp).max().unwrap_or(TimestampMs::NONE);
         let end = self.end;
         let result = self.try_write(batches, headers, markers, now, bytes, max_timestamp);
@@ -285,7 +289,8 @@ impl Log {
         bytes: u64,
         max_timestamp: TimestampMs,
     ) -> Result<bool, LogError> {
-        let (first_offset, last_offset) = (headers[0].base_offset, headers[headers.len() - 1].last_offset());
+        let first_offset = headers[0].base_offset;
+        let last_offset = headers[headers.len() - 1].last_offset();
         self.ensure_dir()?;
         self.write_pending_indexes()?;
         for header in headers {

@@ -102,7 +102,8 @@ impl Log {
         // Recovery after a system crash does not read the epochs of durable batches.
         let epochs = self.epochs.file.unsynced();
         let dir = (epochs.is_some() || self.has_unsynced_entries()).then(|| self.directory_sync());
-        let (up_to, truncations) = (self.end, self.truncations);
+        let up_to = self.end;
+        let truncations = self.truncations;
         FlushTicket { files: Vec::new(), dir, indexes: indexes.collect(), epochs, up_to, truncations }
     }
 
@@ -148,7 +149,8 @@ impl Log {
     /// Returns a sync of the directory's entries.
     #[doc(hidden)]
     pub fn directory_sync(&self) -> DirectorySync {
-        let (entries, own_entry) = (self.entries.unsynced(), self.own_entry.unsynced());
+        let entries = self.entries.unsynced();
+        let own_entry = self.own_entry.unsynced();
         DirectorySync { dir: Arc::clone(&self.dir), entries, own_entry }
     }
 

@@ -220,7 +220,8 @@ impl<'a, E: Entry> IndexView<'a, E> {
 
     /// Returns the length of the prefix for which `predicate` is true.
     fn count_where(&self, predicate: impl Fn(E) -> bool) -> Result<usize, LogError> {
-        let (mut low, mut high) = (0, self.len());
+        let mut low = 0;
+        let mut high = self.len();
         while low < high {
             let middle = low + (high - low) / 2;
             if predicate(self.get(middle)?) {

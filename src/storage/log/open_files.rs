@@ -153,7 +153,8 @@ mod tests {
 
     #[test]
     fn round_robin_over_slightly_too_many_files_rarely_reopens_them() {
-        let (files, opened) = (OpenFiles::new(100), std::cell::Cell::new(0));
+        let files = OpenFiles::new(100);
+        let opened = std::cell::Cell::new(0);
         let slots: Vec<FileSlot> = (0..105).map(|_| FileSlot::default()).collect();
         for slot in slots.iter().cycle().take(2100) {
             slot.get(&files, || File::open("/dev/null").inspect(|_| opened.set(opened.get() + 1))).unwrap();

@@ -76,8 +76,10 @@ impl Log {
             if segment.reported >= segment.size {
                 break;
             }
-            let (position, len) = (segment.reported, segment.size - segment.reported);
-            let (file, path) = (Arc::downgrade(&segment.file()?), Some(segment.path(FileKind::Log)));
+            let position = segment.reported;
+            let len = segment.size - segment.reported;
+            let file = Arc::downgrade(&segment.file()?);
+            let path = Some(segment.path(FileKind::Log));
             ranges.push(CachedRange { file, path, position, len });
             segment.reported = segment.size;
         }

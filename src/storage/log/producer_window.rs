@@ -48,7 +48,8 @@ impl Log {
             if from >= to {
                 continue;
             }
-            let (file, path) = (segment.file()?, segment.path(FileKind::Log));
+            let file = segment.file()?;
+            let path = segment.path(FileKind::Log);
             let mut scanner = Scanner::new(&file, &path, from, to, 16 * LOOKUP_CHUNK);
             // Recovery trusts this range, so an invalid batch only ends the scan. It is reported when a client reads
             // it.

@@ -166,7 +166,8 @@ impl ProducerStates {
             return Ok(AppendDecision::Duplicate(original));
         }
         if batch.producer_epoch.0 < entry.epoch.0 {
-            let (current, got) = (entry.epoch, batch.producer_epoch);
+            let current = entry.epoch;
+            let got = batch.producer_epoch;
             return Err(ProducerRefusal::InvalidProducerEpoch { producer_id, current, got });
         }
         if rules.origin == AppendOrigin::Client && entry.epoch != ProducerEpoch::NONE {
@@ -197,14 +198,17 @@ impl ProducerStates {
         if rules.origin == AppendOrigin::Replication {
             return Ok(());
         }
-        let (producer_id, current, got) = (batch.producer_id, entry.epoch, batch.producer_epoch);
+        let producer_id = batch.producer_id;
+        let current = entry.epoch;
+        let got = batch.producer_epoch;
         // TV2 bumps the epoch with the marker, so an equal epoch is stale. The exceptions are a marker that is retried
         // after its transaction ended, and an epoch that is already the maximum (KIP-1228).
         let may_reuse_epoch = entry.txn_first_offset.is_none() || got.0 == i16::MAX;
         if got.0 < current.0 || (rules.transaction_v2 && got.0 == current.0 && !may_reuse_epoch) {
             return Err(ProducerRefusal::InvalidProducerEpoch { producer_id, current, got });
         }
-        let (current, got) = (entry.coordinator_epoch, marker.coordinator_epoch);
+        let current = entry.coordinator_epoch;
+        let got = marker.coordinator_epoch;
         if got < current {
             return Err(ProducerRefusal::CoordinatorFenced { producer_id, current, got });
         }
@@ -313,7 +317,8 @@ impl ProducerStates {
     pub fn from_snapshot(bytes: &[u8], now: TimestampMs, expiration_ms: i64) -> Result<ProducerStates, SnapshotError> {
         let mut states = ProducerStates::default();
         for stored in parse_snapshot(bytes)? {
-            let (id, entry) = (stored.producer_id, stored.entry());
+            let id = stored.producer_id;
+            let entry = stored.entry();
             if entry.is_expired(now, expiration_ms) {
                 continue;
             }

@@ -133,8 +133,10 @@ pub fn plan_indexes(
         };
         let lacks_remote_part = replica.may_be_tiered() && !report.knows_first_transactions;
         let mut indexes = INDEXES.into_iter().zip(built?).map(|((kind, entry_len), (found, content))| {
-            let (path, made) = (segment.sibling(kind), content.len() / entry_len);
-            let (state, is_txn) = (state_of(&report, segment, kind, found, made), kind == FileKind::TxnIndex);
+            let path = segment.sibling(kind);
+            let made = content.len() / entry_len;
+            let state = state_of(&report, segment, kind, found, made);
+            let is_txn = kind == FileKind::TxnIndex;
             let remote = || "no snapshot shows the transactions that began in remote storage".to_owned();
             let obstacle = obstacle.clone().or_else(|| (is_txn && lacks_remote_part).then(remote));
             IndexReport {

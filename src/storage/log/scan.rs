@@ -226,7 +226,8 @@ impl<'a> Scanner<'a> {
     }
 
     pub(crate) fn next(&mut self) -> Result<Step, LogError> {
-        let (position, remaining) = (self.position, self.end - self.position);
+        let position = self.position;
+        let remaining = self.end - self.position;
         if remaining == 0 {
             return Ok(Step::End);
         }

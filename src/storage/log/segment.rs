@@ -180,7 +180,8 @@ impl Segment {
     /// Fails if the file was replaced while it was closed. An append would overwrite records.
     fn check_size(&self, file: &File) -> Result<(), LogError> {
         let path = self.path(FileKind::Log);
-        let (found, size) = (file.metadata().at("stat", &path)?.len(), self.size);
+        let found = file.metadata().at("stat", &path)?.len();
+        let size = self.size;
         if found == size {
             return Ok(());
         }
@@ -272,7 +273,8 @@ impl Segment {
 
     /// Adds a written entry to the in-memory indexes.
     pub(crate) fn index_entry(&mut self, entry: &LogEntry, interval: u32) {
-        let (base, last) = (self.relative(entry.base_offset), self.relative(entry.last_offset));
+        let base = self.relative(entry.base_offset);
+        let last = self.relative(entry.last_offset);
         if entry.position == 0 {
             let _ = self.first_timestamp.get_or_init(|| entry.max_timestamp);
         }
@@ -342,7 +344,8 @@ impl Segment {
 
     /// Writes the in-memory indexes to their files.
     pub(crate) fn write_indexes(&mut self) -> Result<(), LogError> {
-        let (offsets, times) = (self.path(FileKind::OffsetIndex), self.path(FileKind::TimeIndex));
+        let offsets = self.path(FileKind::OffsetIndex);
+        let times = self.path(FileKind::TimeIndex);
         let Some(active) = self.active.as_deref_mut() else { return Ok(()) };
         self.indexes.add();
         active.offsets.write(&offsets)?;
@@ -404,7 +407,8 @@ impl Segment {
     ) -> Result<(), LogError> {
         self.activate(config)?;
         self.cut(position, offset, disposal)?;
-        let (base, relative) = (self.base, self.relative(offset));
+        let base = self.base;
+        let relative = self.relative(offset);
         if let Some(active) = self.active.as_deref_mut() {
             let offsets = active.offsets.entries().partition_point(|e| u64::from(e.position) < position);
             active.offsets.truncate(offsets);
@@ -432,7 +436,8 @@ impl Segment {
             return Ok(());
         };
         let Some(first) = self.entry_of(self.base + i64::from(last))? else { return Ok(()) };
-        let (file, path) = (self.file()?, self.path(FileKind::Log));
+        let file = self.file()?;
+        let path = self.path(FileKind::Log);
         let mut scanner = Scanner::new(&file, &path, first.position, self.size, SCAN_CHUNK.min(64 << 10));
         while let Step::Entry(entry) = scanner.next()? {
             if let Some(active) = self.active.as_deref_mut()
@@ -480,7 +485,8 @@ impl Segment {
     /// Finishes a scan that rebuilt the indexes. Returns the encoded offset index and time index.
     pub(crate) fn scanned_indexes(&mut self) -> (Vec<u8>, Vec<u8>) {
         let base = self.base;
-        let (mut offsets, mut times) = (Vec::new(), Vec::new());
+        let mut offsets = Vec::new();
+        let mut times = Vec::new();
         if let Some(mut active) = self.active.take() {
             active.push_time(base);
             active.offsets.entries().iter().for_each(|entry| entry.encode(&mut offsets));
@@ -505,7 +511,8 @@ impl Segment {
         let index = MemoryIndex::<OffsetEntry>::load(&self.path(FileKind::OffsetIndex), usize::MAX)?;
         let below = index.entries().iter().rfind(|entry| entry.offset < limit);
         let Some(entry) = below.filter(|entry| u64::from(entry.position) < self.size) else { return Ok(0) };
-        let (position, expected) = (u64::from(entry.position), self.base + i64::from(entry.offset));
+        let position = u64::from(entry.position);
+        let expected = self.base + i64::from(entry.offset);
         let found = Scanner::new(&*self.file()?, self.lazy_path(), position, self.size, LOOKUP_CHUNK).next()?;
         Ok(if matches!(found, Step::Entry(entry) if entry.last_offset == expected) { position } else { 0 })
     }

@@ -112,7 +112,8 @@ impl FileSlice {
 impl Log {
     /// Records that a range was verified, so that it need not be verified again.
     pub fn mark_verified(&mut self, slice: &FileSlice) {
-        let (from, to) = (slice.position, slice.position + slice.len as u64);
+        let from = slice.position;
+        let to = slice.position + slice.len as u64;
         let Some(segment) = self.segments.iter_mut().find(|segment| segment.base == slice.segment_base) else { return };
         let unchecked = &mut segment.unchecked;
         // Readers move forward, so only the ends of the unverified range shrink. A range in the middle is verified
@@ -127,7 +128,8 @@ impl Log {
     /// Makes the next read of a range verify it, although this process has written or verified it.
     #[doc(hidden)]
     pub fn mark_unverified(&mut self, slice: &FileSlice) {
-        let (from, to) = (slice.position, slice.position + slice.len as u64);
+        let from = slice.position;
+        let to = slice.position + slice.len as u64;
         let Some(segment) = self.segments.iter_mut().find(|segment| segment.base == slice.segment_base) else { return };
         let unchecked = &mut segment.unchecked;
         *unchecked = if unchecked.is_empty() { from..to } else { unchecked.start.min(from)..unchecked.end.max(to) };

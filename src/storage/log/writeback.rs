@@ -25,7 +25,8 @@ impl DirtyRange {
         // The kernel reports a failed write once per open file, so using the log's own would hide it from the next
         // sync. If the file cannot be opened, it was deleted or moved, or the kernel will write it later.
         let Ok(file) = File::open(&self.path) else { return Ok(()) };
-        let (mut position, end) = (self.position, self.position + self.len);
+        let mut position = self.position;
+        let end = self.position + self.len;
         while position < end {
             let len = (end - position).min(max_bytes.max(1));
             match logbus_platform::file::write_back(&file, position, len) {
@@ -46,7 +47,8 @@ impl Log {
     /// least `min_bytes`.
     pub fn take_dirty(&mut self, min_bytes: u64) -> Option<DirtyRange> {
         let segment = self.active_mut();
-        let (position, len) = (segment.dirty_from, segment.size.saturating_sub(segment.dirty_from));
+        let position = segment.dirty_from;
+        let len = segment.size.saturating_sub(segment.dirty_from);
         if len < min_bytes.max(1) {
             return None;
         }

@@ -71,7 +71,8 @@ impl MetadataBatch {
         for record in RecordsIter::of(&header, bytes, scratch, DECOMPRESSED_LIMIT).map_err(&on_error)? {
             let record = record.map_err(&on_error)?;
             let value = Bytes::copy_from_slice(record.value.unwrap_or_default());
-            let (offset, time) = (record.offset.get(), record.timestamp.0);
+            let offset = record.offset.get();
+            let time = record.timestamp.0;
             let (record, _) =
                 MetadataRecord::from_value(value).map_err(|source| TreeError::Record { offset, source })?;
             records.push((offset, time, record));
@@ -83,7 +84,8 @@ impl MetadataBatch {
 /// Calls `visit` for every data batch in a `.log` or `.checkpoint` file. Only the last file of a log may have a torn
 /// tail.
 pub(crate) fn each_batch(path: &Path, is_last: bool, mut visit: impl FnMut(&MetadataBatch)) -> Result<(), TreeError> {
-    let (mut scratch, mut result) = (Vec::new(), Ok(()));
+    let mut scratch = Vec::new();
+    let mut result = Ok(());
     let mut read = |item: Item<'_>| match item {
         Item::Damage(problem, _) if problem.kind == ProblemKind::TornTail && is_last => Ok(()),
         Item::Damage(problem, _) => {

@@ -159,7 +159,9 @@ impl Cache {
             .by_key
             .insert(key, Entry { slot: Slot::Loading(loading.clone()), bytes, used: now, is_finished: false });
         drop(entries);
-        let (cache, load, done) = (Arc::clone(self), load(), loading.clone());
+        let cache = Arc::clone(self);
+        let load = load();
+        let done = loading.clone();
         logbus_tasks::spawn_on(&self.runtime, async move {
             let permit = cache.requests.acquire().await;
             let loaded = load.await;

@@ -209,7 +209,8 @@ impl RemoteReader {
 
     /// Starts to load the windows after `window`, also in the next segment.
     fn read_ahead(&self, view: &dyn RemoteView, open: &Arc<OpenSegment>, window: &Window, valid_end: Offset) {
-        let (mut open, mut valid_end) = (Arc::clone(open), valid_end);
+        let mut open = Arc::clone(open);
+        let mut valid_end = valid_end;
         let mut positions = open.positions_after(window.position, READ_AHEAD);
         for _ in 0..READ_AHEAD {
             if positions.is_empty() {

@@ -92,7 +92,8 @@ impl Remote {
 
     /// Reads from `from` to the local log or the first error.
     async fn offsets(&self, reader: &RemoteReader, from: i64) -> (Vec<i64>, Option<RemoteError>) {
-        let (mut found, mut offset) = (Vec::new(), Offset(from));
+        let mut found = Vec::new();
+        let mut offset = Offset(from);
         loop {
             let limits = ReadLimits {
                 offset,
@@ -137,9 +138,11 @@ async fn more_consumers_than_windows_all_finish_within_the_memory_limit() {
     for start in (0..400).step_by(50) {
         remote.add((start, start + 50), &range(start, start + 50), 80_000, Some).await;
     }
-    let (reader, remote) = (Arc::new(remote.reader()), Arc::new(remote));
+    let reader = Arc::new(remote.reader());
+    let remote = Arc::new(remote);
     let consumers = (0..400).step_by(50).map(|from| {
-        let (reader, remote) = (Arc::clone(&reader), Arc::clone(&remote));
+        let reader = Arc::clone(&reader);
+        let remote = Arc::clone(&remote);
         logbus_tasks::spawn(async move {
             assert_eq!(remote.offsets(&reader, from).await.0, range(from, 400));
             assert!(reader.cached_bytes() <= MEMORY);
@@ -154,7 +157,8 @@ async fn more_consumers_than_windows_all_finish_within_the_memory_limit() {
 async fn results_that_are_never_sent_shrink_later_ones_but_do_not_stop_them() {
     let mut remote = Remote::new();
     remote.add((0, 40), &range(0, 40), 80_000, Some).await;
-    let (reader, mut unsent) = (remote.reader(), Vec::new());
+    let reader = remote.reader();
+    let mut unsent = Vec::new();
     let limits = ReadLimits {
         offset: Offset(0),
         end: Offset(40),
@@ -186,7 +190,8 @@ async fn a_gap_at_the_end_of_a_compacted_segment_leads_to_the_next_one() {
 async fn damage_is_an_error_that_names_the_object_until_it_is_restored() {
     let mut remote = Remote::new();
     remote.add((0, 10), &range(0, 10), 1_000, Some).await;
-    let (path, reader) = (remote.log_path(0), remote.reader());
+    let path = remote.log_path(0);
+    let reader = remote.reader();
     let intact = std::fs::read(&path).unwrap();
     let mut damaged = intact.clone();
     damaged[intact.len() / 2 + 500] ^= 1;
@@ -217,7 +222,8 @@ async fn every_read_that_waits_for_a_load_gets_its_failure() {
     let mut remote = Remote::new();
     remote.add((0, 10), &range(0, 10), 10, Some).await;
     std::fs::remove_file(remote.log_path(0)).unwrap();
-    let (reader, end) = (remote.reader(), Offset(10));
+    let reader = remote.reader();
+    let end = Offset(10);
     let limits = ReadLimits { offset: Offset(0), end, max_bytes: 100, at_least_one: true, lists_aborted: false };
     until_ready(|| reader.read(&remote, limits)).await.unwrap_err();
     assert!(matches!(reader.read(&remote, limits), Err(Stall::Failed(_))));

@@ -46,7 +46,8 @@ impl Cached for Window {
 
 impl Window {
     pub(crate) async fn load(segment: Arc<OpenSegment>, position: u64) -> Result<Window, ObjectError> {
-        let (objects, boundary) = (&segment.objects, segment.boundary_at(position));
+        let objects = &segment.objects;
+        let boundary = segment.boundary_at(position);
         let next = segment.positions_after(position, 1).pop().unwrap_or(objects.size());
         let end = next.clamp(position + HEADER_LEN as u64, position + WINDOW_BYTES).min(objects.size());
         let mut bytes = objects.read(position..end).await?;
@@ -127,7 +128,8 @@ impl Window {
     /// Returns each batch that ends after `offset`, with its bytes.
     pub(crate) fn entries_after(&self, offset: Offset) -> impl Iterator<Item = (LogEntry, &[u8])> {
         (self.first_after(offset)..self.batches.len()).filter_map(|batch| {
-            let (from, to) = (self.start_of(batch), self.batches[batch].1);
+            let from = self.start_of(batch);
+            let to = self.batches[batch].1;
             let bytes = &self.bytes[from..to];
             Some((LogEntry::parse(bytes, self.position + from as u64, bytes.len() as u64).ok()?, bytes))
         })

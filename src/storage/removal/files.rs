@@ -139,7 +139,8 @@ mod tests {
     #[test]
     fn deleting_a_linked_directory_deletes_only_the_files_of_the_log() {
         let root = tempfile::tempdir().unwrap();
-        let (target, link) = (root.path().join("disk"), root.path().join("t-0"));
+        let target = root.path().join("disk");
+        let link = root.path().join("t-0");
         fs::create_dir(&target).unwrap();
         std::os::unix::fs::symlink(&target, &link).unwrap();
         [SEGMENT, "partition.metadata", "notes.txt"].iter().for_each(|name| fs::write(link.join(name), "x").unwrap());

@@ -232,7 +232,8 @@ mod tests {
     #[test]
     fn a_tail_keeps_every_byte_that_leaves_the_log() {
         let log = tempfile::tempdir().unwrap();
-        let (first, second) = (log.path().join("0.log"), log.path().join("5.log"));
+        let first = log.path().join("0.log");
+        let second = log.path().join("5.log");
         fs::write(&first, "abcde").unwrap();
         fs::write(&second, "fg").unwrap();
         let manifest =
@@ -252,7 +253,8 @@ mod tests {
     #[test]
     fn a_replica_is_renamed_with_a_manifest_that_names_it() {
         let root = tempfile::tempdir().unwrap();
-        let (dir, stray) = (root.path().join("t-0"), root.path().join("t-0.x-stray"));
+        let dir = root.path().join("t-0");
+        let stray = root.path().join("t-0.x-stray");
         let partition = TopicPartition::new(TopicName::new("t").unwrap(), 0);
         let manifest = Manifest::new(SetAsideCause::NotAssigned, Offset(3), TimestampMs(9));
         assert!(!replica(&dir, &stray, &partition, manifest.clone()).unwrap());

@@ -22,7 +22,8 @@ pub(crate) struct Chunks {
 impl Chunks {
     /// Decodes the manifest's `transformedChunks`. `chunk_size` must not be 0.
     pub(crate) fn parse(chunk_size: u64, original_size: u64, encoded: &str) -> Result<Chunks, Invalid> {
-        let (count, largest) = (original_size.div_ceil(chunk_size), chunk_size.min(original_size));
+        let count = original_size.div_ceil(chunk_size);
+        let largest = chunk_size.min(original_size);
         if largest > MAX_CHUNK_BYTES {
             return unsupported(format!("its compressed chunks have {largest} bytes; the limit is {MAX_CHUNK_BYTES}"));
         }
@@ -107,7 +108,8 @@ fn decode_sizes(list: &[u8], count: u64) -> Option<Vec<u64>> {
     }
     let mut sizes = Vec::new();
     if count > 1 {
-        let (base, width) = (number(4)?, number(1).filter(|width| (1..=4).contains(width))?);
+        let base = number(4)?;
+        let width = number(1).filter(|width| (1..=4).contains(width))?;
         for _ in 1..count {
             sizes.push(base + number(width)?);
         }

@@ -118,7 +118,8 @@ impl CustomLocation {
         let mut reader = Reader::new(bytes);
         let mut location = CustomLocation::default();
         for _ in 0..reader.uvarint()? {
-            let (tag, len) = (reader.uvarint()?, reader.uvarint()?);
+            let tag = reader.uvarint()?;
+            let len = reader.uvarint()?;
             let mut field = reader.sub(len as usize)?;
             let slot = match tag {
                 1 => &mut location.prefix,

@@ -156,7 +156,8 @@ impl Manifest {
             return damaged(format!("it describes {} bytes, but the segment has {}", self.size, segment.size));
         }
         if let Some(own) = self.description.as_ref().filter(|own| own.end != segment.end) {
-            let (own, recorded) = (own.end.0, segment.end.0);
+            let own = own.end.0;
+            let recorded = segment.end.0;
             return damaged(format!("it ends before offset {own}, but the segment ends before {recorded}"));
         }
         if !segment.has_txn_index && !self.index(IndexKind::Transaction).is_empty() {
@@ -176,7 +177,8 @@ fn size_field(object: &Value, object_name: &str, name: &str) -> Result<u64, Inva
 /// Returns the size of the original file, and its chunks if they are compressed.
 fn parse_chunk_index(index: &Value, compression: bool) -> Result<(u64, Option<Chunks>), Invalid> {
     let field = |name| size_field(index, "chunkIndex", name);
-    let (chunk_size, size) = (field("originalChunkSize")?, field("originalFileSize")?);
+    let chunk_size = field("originalChunkSize")?;
+    let size = field("originalFileSize")?;
     if chunk_size == 0 {
         return damaged("chunkIndex.originalChunkSize is 0");
     }
@@ -208,7 +210,8 @@ fn parse_indexes(all: &Value) -> Result<[Range<u64>; 5], Invalid> {
         }
         let name = format!("segmentIndexes.{}", kind.field());
         let field = |field| size_field(&all[kind.field()], &name, field);
-        let (position, size) = (field("position")?, field("size")?);
+        let position = field("position")?;
+        let size = field("size")?;
         if size > MAX_INDEX_BYTES {
             return unsupported(format!("its {kind} has {size} bytes; the limit is {MAX_INDEX_BYTES}"));
         }
@@ -240,7 +243,8 @@ fn parse_description(json: &Value) -> Option<Description> {
         topic_id: uuid(&id["topicIdPartition"]["topicId"])?,
         partition: int(&topic_partition["partition"])?,
     };
-    let (start, end) = (json["startOffset"].as_i64()?, json["endOffset"].as_i64()?.checked_add(1)?);
+    let start = json["startOffset"].as_i64()?;
+    let end = json["endOffset"].as_i64()?.checked_add(1)?;
     let mut epochs = Vec::new();
     for (epoch, offset) in json["segmentLeaderEpochs"].as_object()? {
         epochs.push((LeaderEpoch(epoch.parse().ok()?), Offset(offset.as_i64()?)));

@@ -88,7 +88,9 @@ impl SegmentObjects {
     pub async fn read(&self, range: Range<u64>) -> Result<Bytes, ObjectError> {
         let damaged = |reason| ObjectError::Damaged { url: self.log_url(), reason };
         if range.start > range.end || range.end > self.size() {
-            let (start, end, size) = (range.start, range.end, self.size());
+            let start = range.start;
+            let end = range.end;
+            let size = self.size();
             return Err(damaged(format!("positions {start} to {end} are not within its {size} bytes")));
         }
         if range.is_empty() {
@@ -113,7 +115,8 @@ impl SegmentObjects {
         if range.is_empty() {
             return Ok(Bytes::new());
         }
-        let (key, checksum_size) = (ObjectKind::Indexes.key(&self.stem), self.manifest.checksum_size(kind));
+        let key = ObjectKind::Indexes.key(&self.stem);
+        let checksum_size = self.manifest.checksum_size(kind);
         let mut index = self.bucket.get_range(&key, range.start - checksum_size..range.end).await?;
         let stored = index.split_to(checksum_size as usize);
         if !stored.is_empty() && *stored != checksum(&index) {

@@ -168,7 +168,8 @@ async fn a_flipped_bit_in_an_index_that_nothing_else_verifies_is_an_error() {
 async fn the_last_chunk_is_never_empty_and_a_transaction_index_is_optional() {
     for (size, last_chunk) in [(0, 0), (4 << 20, 4 << 20), ((4 << 20) + 1, 1)] {
         let directory = TempDir::new().unwrap();
-        let (store, segment) = (store(directory.path()), RemoteSegment { size, has_txn_index: false, ..segment() });
+        let store = store(directory.path());
+        let segment = RemoteSegment { size, has_txn_index: false, ..segment() };
         upload(&store, &segment, vec![7; size as usize].into(), Indexes::default()).await.unwrap();
         let written = manifest(directory.path());
         assert_eq!(written["chunkIndex"]["finalTransformedChunkSize"], last_chunk);
@@ -210,8 +211,8 @@ async fn the_manifest_is_written_last_and_deleted_first() {
 async fn deletions_can_be_repeated_and_spare_other_partitions() {
     let directory = TempDir::new().unwrap();
     let store = SegmentStore::new(bucket(directory.path()), "eu-");
-    let (other_segment, other_partition) =
-        (RemoteSegment { id: Uuid(9), ..segment() }, RemotePartition { partition: 30, ..partition() });
+    let other_segment = RemoteSegment { id: Uuid(9), ..segment() };
+    let other_partition = RemotePartition { partition: 30, ..partition() };
     for (partition, segment) in [(partition(), segment()), (partition(), other_segment), (other_partition, segment())] {
         let mut upload = store.upload(&partition, &segment);
         upload.write(source("log")).await.unwrap();
@@ -231,7 +232,8 @@ async fn deletions_can_be_repeated_and_spare_other_partitions() {
 #[tokio::test]
 async fn a_deletion_removes_what_a_killed_upload_left_in_a_directory() {
     let directory = TempDir::new().unwrap();
-    let (store, log) = (store(directory.path()), file(directory.path(), ObjectKind::Log));
+    let store = store(directory.path());
+    let log = file(directory.path(), ObjectKind::Log);
     let files = || fs::read_dir(log.parent().unwrap()).unwrap().count();
     for segment in [segment(), RemoteSegment { id: Uuid(9), ..segment() }] {
         let staging = format!("{}#staging-0", store.url_of(&partition(), &segment).strip_prefix("file://").unwrap());

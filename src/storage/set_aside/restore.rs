@@ -111,7 +111,8 @@ impl Restore<'_> {
         }
 
         for log in &in_the_way {
-            let (dir, aside) = (log.parent().unwrap_or(log_dir), log.with_file_name(stray_dir_name(partition)));
+            let dir = log.parent().unwrap_or(log_dir);
+            let aside = log.with_file_name(stray_dir_name(partition));
             let manifest =
                 Manifest::new(SetAsideCause::Replaced, Offset(checkpoints::log_start(dir, partition)?), self.now);
             set_aside::replica(log, &aside, partition, manifest)?;

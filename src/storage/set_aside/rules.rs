@@ -31,7 +31,8 @@ pub fn giving_way<'a>(entries: impl IntoIterator<Item = &'a Entry>, bytes: u64) 
     let mut ours: Vec<_> =
         entries.into_iter().filter_map(|entry| Some((entry.manifest.as_ref()?.at_ms, entry))).collect();
     ours.sort_rows_by_key(|(at_ms, entry)| (!entry.is_routine(), *at_ms));
-    let (mut plan, mut freed) = (Vec::new(), 0_u64);
+    let mut plan = Vec::new();
+    let mut freed = 0_u64;
     for (_, entry) in ours {
         let before = freed;
         let mut count = 0;

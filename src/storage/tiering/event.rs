@@ -85,7 +85,8 @@ impl Event {
         broker: BrokerId,
         time: TimestampMs,
     ) -> Event {
-        let (partition, custom) = (partition.clone(), segment.custom.clone());
+        let partition = partition.clone();
+        let custom = segment.custom.clone();
         Event::Updated { partition, id: segment.id, state, custom, broker, time }
     }
 

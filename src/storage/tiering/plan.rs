@@ -199,7 +199,8 @@ fn expired_end(limits: Limits, local: &LocalLog, remote: Option<&RemoteLog>, now
 
 /// Splits the whole log into spans, and counts the records that are in both tiers once.
 fn spans(local: &LocalLog, remote: Option<&RemoteLog>) -> Vec<Span> {
-    let (mut spans, mut cursor) = (Vec::new(), local.start);
+    let mut spans = Vec::new();
+    let mut cursor = local.start;
     let mut add = |base: Offset, end: Offset, size: u64, timestamp: TimestampMs, to: Offset, cursor: &mut Offset| {
         let from = if spans.is_empty() { base } else { base.max(*cursor) };
         let share = u128::from(size) * (to - from) as u128 / (end - base).max(1) as u128;

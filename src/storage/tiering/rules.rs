@@ -36,7 +36,8 @@ impl Rules {
             value => value,
         };
         let limits = |ms: i64, bytes: i64| Limits { ms: (ms >= 0).then_some(ms), bytes: u64::try_from(bytes).ok() };
-        let (ms, bytes) = (number("retention.ms", 7 * 24 * 3_600_000), number("retention.bytes", -1));
+        let ms = number("retention.ms", 7 * 24 * 3_600_000);
+        let bytes = number("retention.bytes", -1);
         let local_ms = inherit("local.retention.ms", -2, -2, ms);
         let local_bytes = inherit("local.retention.bytes", -2, -2, bytes);
         let lag_ms = inherit("remote.copy.lag.ms", 0, -1, local_ms);

@@ -97,7 +97,8 @@ fn a_copy_waits_until_it_reaches_either_lag() {
 
 #[test]
 fn a_local_segment_stays_until_its_copy_is_finished() {
-    let (rules, local) = (rules(&[("local.retention.ms", "1")]), leader(&[0, 100, 200, 250]));
+    let rules = rules(&[("local.retention.ms", "1")]);
+    let local = leader(&[0, 100, 200, 250]);
     let log = remote([copy(1, 0, 100, &[(0, 0)]), started(copy(2, 100, 200, &[(0, 100)]))]);
     assert_eq!(plan(&rules, &local, Some(&log), NOW).local_start, Offset(100));
     assert_eq!(plan(&rules, &local, None, NOW).local_start, Offset::ZERO);
@@ -130,7 +131,8 @@ fn retention_by_size_counts_records_in_both_tiers_once() {
 
 #[test]
 fn nothing_remote_expires_before_the_metadata_has_loaded() {
-    let (local, rules) = (leader(&[100, 200, 250]), rules(&[("retention.ms", "1"), ("retention.bytes", "100")]));
+    let local = leader(&[100, 200, 250]);
+    let rules = rules(&[("retention.ms", "1"), ("retention.bytes", "100")]);
     let plan = plan(&rules, &local, None, NOW);
     assert_eq!((plan.log_start, plan.local_start, plan.delete.len()), (Offset::ZERO, Offset::ZERO, 0));
 }
@@ -151,7 +153,8 @@ fn remote_segments_are_deleted_below_the_log_start_offset() {
 
 #[test]
 fn a_failed_attempt_is_deleted_only_after_another_one_finished() {
-    let (local, attempt) = (leader(&[0, 100, 150]), started(copy(1, 0, 100, &[(0, 0)])));
+    let local = leader(&[0, 100, 150]);
+    let attempt = started(copy(1, 0, 100, &[(0, 0)]));
     assert!(plan(&rules(&[]), &local, Some(&remote([attempt.clone()])), NOW).delete.is_empty());
     assert_eq!(plan(&rules(&[]), &local, Some(&remote([attempt, copy(2, 0, 100, &[(0, 0)])])), NOW).delete, [Uuid(1)]);
 }
@@ -204,7 +207,8 @@ fn switching_off_deletes_remote_segments_only_on_request() {
 #[test]
 fn a_started_deletion_is_finished_whatever_the_configs_say() {
     let begun = RemoteSegment { state: SegmentState::DeleteStarted, ..copy(1, 0, 100, &[(0, 0)]) };
-    let (log, rules) = (remote([begun, copy(2, 100, 200, &[(0, 100)])]), rules(&[("remote.storage.enable", "false")]));
+    let log = remote([begun, copy(2, 100, 200, &[(0, 100)])]);
+    let rules = rules(&[("remote.storage.enable", "false")]);
     assert_eq!(plan(&rules, &leader(&[200, 250]), Some(&log), NOW).delete, [Uuid(1)]);
 }
 
@@ -212,7 +216,8 @@ fn a_started_deletion_is_finished_whatever_the_configs_say() {
 fn segments_that_an_unclean_election_discarded_expire_by_their_age() {
     let log = remote([copy(1, 100, 200, &[(0, 100)]), copy(2, 200, 300, &[(0, 200)])]);
     let deleted = |start, bounds: &[i64], retention_ms| {
-        let (epochs, leads) = (epochs(&[(0, 100), (1, 150)]), Some(LeaderEpoch(1)));
+        let epochs = epochs(&[(0, 100), (1, 150)]);
+        let leads = Some(LeaderEpoch(1));
         let local = LocalLog { start: Offset(start), epochs, leads, ..leader(bounds) };
         plan(&rules(&[("retention.ms", retention_ms)]), &local, Some(&log), TimestampMs(400)).delete
     };
@@ -351,7 +356,8 @@ fn a_leader_rolls_if_no_follower_could_start_from_the_bucket() {
 
 #[test]
 fn records_whose_only_copy_has_a_diverged_tail_are_copied_again_once() {
-    let (rules, local) = (rules(&[("local.retention.ms", "1")]), leader(&[120, 130, 150, 150]));
+    let rules = rules(&[("local.retention.ms", "1")]);
+    let local = leader(&[120, 130, 150, 150]);
     let local = LocalLog { epochs: epochs(&[(0, 0), (1, 150)]), leads: Some(LeaderEpoch(1)), ..local };
     let next = |again: Option<RemoteSegment>| {
         let log = remote([copy(1, 0, 200, &[(0, 0)])].into_iter().chain(again));
@@ -377,7 +383,8 @@ fn no_follower_can_start_after_a_segment_with_a_diverged_tail() {
 #[test]
 fn an_interrupted_deletion_of_overlapping_segments_leaves_no_hole() {
     let segments = [copy(1, 0, 100, &[(0, 0)]), copy(2, 10, 50, &[(0, 10)]), copy(3, 100, 200, &[(0, 100)])];
-    let (old, next) = (LocalLog { start: Offset(200), ..leader(&[200, 250]) }, leader(&[200, 250]));
+    let old = LocalLog { start: Offset(200), ..leader(&[200, 250]) };
+    let next = leader(&[200, 250]);
     let delete = plan(&rules(&[]), &old, Some(&remote(segments.clone())), NOW).delete;
     assert_eq!(delete.len(), 3);
     for done in 0..=delete.len() {
@@ -399,7 +406,8 @@ fn a_follower_starts_after_the_nearest_segment_that_reaches_the_leader() {
 
 #[test]
 fn late_and_repeated_events_do_not_revive_a_segment() {
-    let (mut catalog, segment) = (Catalog::default(), started(copy(1, 0, 100, &[(0, 0)])));
+    let mut catalog = Catalog::default();
+    let segment = started(copy(1, 0, 100, &[(0, 0)]));
     let update = |state| Event::update(&partition(), &segment, state, BrokerId(2), NOW);
     let added = Event::Added { partition: partition(), segment: segment.clone() };
     for event in [added.clone(), update(SegmentState::DeleteStarted), update(SegmentState::CopyFinished), added] {
@@ -424,7 +432,8 @@ proptest! {
                 catalog.apply(Event::decode(&update.encode()).unwrap());
             }
         }
-        let (topic_id, positions) = (Uuid(5), vec![Offset(3), Offset(0)]);
+        let topic_id = Uuid(5);
+        let positions = vec![Offset(3), Offset(0)];
         let mut file = Snapshot::encode(topic_id, &positions, &catalog);
         prop_assert_eq!(Snapshot::decode(&file).unwrap(), Snapshot { topic_id, positions, catalog });
         file[40] ^= 1;

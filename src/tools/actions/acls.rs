@@ -144,7 +144,8 @@ impl Action for ChangeAcls {
             }
             AclChange::Delete(filters) => ("remove", "removed", acls::remove(&context.cluster, self.1, filters).await?),
         };
-        let (mut report, mut changed) = (Report { undo: Some(Undo::Acls), ..Report::default() }, BTreeSet::new());
+        let mut report = Report { undo: Some(Undo::Acls), ..Report::default() };
+        let mut changed = BTreeSet::new();
         for result in results {
             let error = result.map(|acls| changed.extend(acls)).err();
             report.items.push(Item {

@@ -136,7 +136,8 @@ impl Action for AlterConfigs {
     }
 
     fn difference(&self, previewed: &Plan, current: &Plan) -> Option<String> {
-        let (shown, now) = (&previewed.impact, &current.impact);
+        let shown = &previewed.impact;
+        let now = &current.impact;
         if shown.values != now.values || previewed.before != current.before {
             return Some(format!("the configs of {} changed", self.resource));
         }

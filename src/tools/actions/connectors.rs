@@ -102,7 +102,8 @@ impl Action for ChangeConnector {
     }
 
     async fn preview(&self, context: &Context, connector: &Connector) -> Result<(Report, ())> {
-        let (name, verb) = (self.id(), self.change.words()[0]);
+        let name = self.id();
+        let verb = self.change.words()[0];
         let summary = format!("would {verb} connector {name} ({})", overall_state(connector));
         let report = match self.change {
             // The state of a failed connector does not show whether it is paused.
@@ -127,7 +128,9 @@ impl Action for ChangeConnector {
     }
 
     async fn run(&self, context: &Context, before: &Connector) -> Result<(Report, ())> {
-        let (client, name, verb) = (self.client(context)?, &self.name, self.change.words()[1]);
+        let client = self.client(context)?;
+        let name = &self.name;
+        let verb = self.change.words()[1];
         let mut report = Report::new(format!("{verb} connector {}", self.id()));
         match self.change {
             ConnectorChange::Transition(transition) => {
@@ -183,7 +186,8 @@ impl ChangeConnector {
 
     /// Waits until the workers have applied a transition, so that the next command of a script can rely on it.
     async fn wait_for(&self, context: &Context, transition: Transition) -> Result<Connector> {
-        let (name, deadline) = (self.id(), Instant::now() + self.timeout);
+        let name = self.id();
+        let deadline = Instant::now() + self.timeout;
         loop {
             let connector = self.client(context)?.connector(&self.name).await?;
             if has_reached(&connector, transition) {
@@ -208,7 +212,8 @@ impl ChangeConnector {
 
     /// Names the instances that a restart affects.
     fn restart_report(&self, context: &Context, connector: &Connector, restart: Restart, verb: &str) -> Result<Report> {
-        let (name, failed) = (self.id(), plural(connector.tasks_in(State::Failed).count(), "failed task"));
+        let name = self.id();
+        let failed = plural(connector.tasks_in(State::Failed).count(), "failed task");
         let subject = match restart {
             _ if connector.state == State::Stopped => {
                 let message = format!("connector {name} is stopped, and a restart does not start it");

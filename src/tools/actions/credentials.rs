@@ -49,7 +49,8 @@ impl Action for AlterCredential {
         let mut report = Report { risk: if exists { Risk::Destructive } else { Risk::None }, ..Report::default() };
         report.add(&self.0, Ok(format!("would {}; {effect}", self.title())));
         report.confirm_with = exists.then(|| self.0.clone());
-        let (user, mechanism) = (&self.0, self.mechanism());
+        let user = &self.0;
+        let mechanism = self.mechanism();
         report.warnings.extend(
             exists.then(|| format!("the current {mechanism} password of {user} stops working, and there is no undo")),
         );
@@ -79,7 +80,8 @@ impl Action for AlterCredential {
 impl AlterCredential {
     /// Creates the action that sets a password. Without `iterations`, it uses Kafka's minimum.
     pub fn set(user: String, mechanism: ScramMechanism, iterations: Option<i32>, password: String) -> Result<Self> {
-        let (min, max) = (ScramMechanism::MIN_ITERATIONS, ScramMechanism::MAX_ITERATIONS);
+        let min = ScramMechanism::MIN_ITERATIONS;
+        let max = ScramMechanism::MAX_ITERATIONS;
         let iterations = iterations.unwrap_or(min);
         if password.is_empty() {
             return Err(ActionError::usage("the password is empty"));
@@ -196,7 +198,8 @@ impl Action for DeleteUser {
         match read(&context.cluster, &self.0).await {
             // A principal may change what it may not describe. The run then warns that its risks are unknown.
             Err(error) if !purpose.is_detailed() && error.kind() == ErrorKind::Denied => {
-                let (mechanism, iterations) = (ScramMechanism::Sha512.name(), ScramMechanism::MIN_ITERATIONS);
+                let mechanism = ScramMechanism::Sha512.name();
+                let iterations = ScramMechanism::MIN_ITERATIONS;
                 Ok(vec![Credential { mechanism, iterations }])
             }
             known => known,

@@ -141,7 +141,8 @@ impl From<OpsError> for ActionError {
             OpsError::Blocked { details, .. } => (details.clone(), false),
             _ => (Vec::new(), true),
         };
-        let (message, hint) = (error.to_string(), error.hint());
+        let message = error.to_string();
+        let hint = error.hint();
         ActionError { failure, message, details, hint, hint_is_for_commands, code, cause: Some(Box::new(error)) }
     }
 }

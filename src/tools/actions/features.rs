@@ -91,10 +91,13 @@ impl UpdateFeatures {
         validate_only: bool,
     ) -> Result<(Report, Vec<LevelChange>)> {
         let outcomes = features::update(cluster, self.side, &self.levels, self.kind, validate_only).await?;
-        let (mut report, mut changes, mut has_changes) = (Report::default(), Vec::new(), false);
+        let mut report = Report::default();
+        let mut changes = Vec::new();
+        let mut has_changes = false;
         for Outcome { name, result } in &outcomes {
             let [old, new] = [before, &self.levels].map(|levels| levels.get(name).copied().unwrap_or(0));
-            let (level, warning) = (level_text(name, new), self.irreversible_effect(name, old, new));
+            let level = level_text(name, new);
+            let warning = self.irreversible_effect(name, old, new);
             let line = match result {
                 Ok(()) if old == new => Ok(format!("{name} is already {level}")),
                 Ok(()) if validate_only => Ok(format!("would set {name}: {} -> {level}", level_text(name, old))),

@@ -143,8 +143,8 @@ impl Action for ApplyManifest {
     }
 
     async fn run(&self, context: &Context, plan: &Self::Plan) -> Result<(Report, Applied)> {
-        let (mut report, mut output) =
-            (Report::default(), Applied { differences: Arc::clone(plan), ..Applied::default() });
+        let mut report = Report::default();
+        let mut output = Applied { differences: Arc::clone(plan), ..Applied::default() };
         if !plan.subjects.is_empty() {
             // The registry's settings may forbid what the cluster's allow.
             crate::schemas::client(context)?.check_may_change()?;
@@ -221,7 +221,10 @@ async fn apply_subjects(registry: &RegistryClient, changes: &[subjects::Change])
 
 /// Returns the warnings about the changes. Those about configs are in their impact.
 async fn warnings(context: &Context, changes: &[Change]) -> Vec<String> {
-    let (mut warnings, mut names, mut added, mut removed) = (Vec::new(), Vec::new(), Vec::new(), Vec::new());
+    let mut warnings = Vec::new();
+    let mut names = Vec::new();
+    let mut added = Vec::new();
+    let mut removed = Vec::new();
     for change in changes.iter().filter(|change| change.impossible.is_none()) {
         let name = change.name.clone();
         match change.step() {
@@ -230,7 +233,8 @@ async fn warnings(context: &Context, changes: &[Change]) -> Vec<String> {
             Request::RemoveAcl(acl) => removed.push(Filter::exactly(&acl.pattern, &acl.entry)),
             Request::AddPartitions(_) => warnings.extend(AddPartitions::WARNINGS.map(str::to_owned)),
             Request::User { mechanism, wanted } if change.action != manifest::Action::Create => {
-                let (mechanism, password) = (*mechanism, Vec::new());
+                let mechanism = *mechanism;
+                let password = Vec::new();
                 let set =
                     wanted.as_ref().map(|user| scram::Change::Set { mechanism, iterations: user.iterations, password });
                 let action = AlterCredential(name, set.unwrap_or(scram::Change::Delete(mechanism)));
@@ -254,7 +258,8 @@ async fn warnings(context: &Context, changes: &[Change]) -> Vec<String> {
 
 /// Returns the record of a change that was made.
 fn step(change: &Change) -> Option<Step> {
-    let (name, now) = (&change.name, change.now.clone());
+    let name = &change.name;
+    let now = change.now.clone();
     let irreversible = |what: String| Step::Irreversible { what };
     Some(match change.step() {
         Request::CreateTopic { .. } => Step::new_topic(name),

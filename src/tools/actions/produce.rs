@@ -130,7 +130,8 @@ fn summary(record: &ProduceRecord) -> String {
         Some(partition) => format!("{}-{partition}", record.topic),
         None => format!("topic {}", record.topic),
     };
-    let (key, value) = (describe("key", &record.key), describe("value", &record.value));
+    let key = describe("key", &record.key);
+    let value = describe("value", &record.value);
     format!("would produce 1 record to {place}, with {key}, {value} and {}", plural(record.headers.len(), "header"))
 }
 

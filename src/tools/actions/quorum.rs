@@ -92,7 +92,8 @@ impl Action for RemoveVoter {
     }
 
     async fn plan(&self, Context { cluster, .. }: &Context, _: Purpose) -> Result<Removal> {
-        let (id, quorum) = (self.id, quorum::describe(cluster, self.side).await?);
+        let id = self.id;
+        let quorum = quorum::describe(cluster, self.side).await?;
         let mut same_id = quorum.voters.iter().filter(|voter| voter.id == id).map(|voter| voter.directory_id);
         let directory_id =
             same_id.find(|own| self.directory_id.is_none_or(|wanted| wanted == *own)).ok_or_else(|| {
@@ -143,7 +144,9 @@ impl Action for RemoveVoter {
 
 impl RemoveVoter {
     fn report(&self, verb: &str, Removal { quorum, directory_id }: &Removal) -> Report {
-        let (id, left, mut report) = (self.id, plural(quorum.voters.len() - 1, "voter"), Report::default());
+        let id = self.id;
+        let left = plural(quorum.voters.len() - 1, "voter");
+        let mut report = Report::default();
         report.add(
             &id.to_string(),
             Ok(format!("{verb} controller {id} with directory ID {directory_id}, leaving {left}")),

@@ -84,7 +84,8 @@ impl AlterQuotas {
     async fn send(&self, cluster: &Cluster, old: Option<&Values>, validate_only: bool) -> Result<Report> {
         let result = quotas::alter(cluster, &self.entity, &self.changes, validate_only).await;
         result.map_err(or_hint("`logbus quotas set --help` lists the quota names"))?;
-        let (mut report, entity) = (Report::default(), entity_text(&self.entity));
+        let mut report = Report::default();
+        let entity = entity_text(&self.entity);
         let verb = if validate_only { "would change" } else { "changed" };
         let is_changed = |change: &&(String, Option<f64>)| old.is_none_or(|old| !old.contains(change));
         let (changed, same): (Vec<_>, Vec<_>) = self.changes.iter().partition(is_changed);

@@ -167,7 +167,8 @@ async fn recheck(
 async fn prepare(context: &Context, action: Box<dyn ErasedAction>) -> Result<Pending> {
     (context.audit)(action.title());
     authorize(context, action.privilege(), &action.targets(None))?;
-    let (mut plan, mut purpose) = (action.plan(context, Purpose::Run).await?, Purpose::Run);
+    let mut plan = action.plan(context, Purpose::Run).await?;
+    let mut purpose = Purpose::Run;
     let mut report = Report::default();
     if action.needs_assessment() {
         check_grants(context, action.privilege(), &action.targets(Some(&plan)))?;
@@ -253,7 +254,8 @@ async fn execute(
 
 /// Polls until the cluster reports the change, so that the caller's next request sees it too.
 async fn verify<'a>(timeout: Duration, is_applied: &(dyn Fn() -> BoxFuture<'a, Result<bool>> + Sync)) -> Result<()> {
-    let (deadline, mut pause) = (Instant::now() + timeout, Duration::from_millis(2));
+    let deadline = Instant::now() + timeout;
+    let mut pause = Duration::from_millis(2);
     let mut reason = "no broker responded".to_owned();
     while Instant::now() < deadline {
         match timeout_at(deadline, is_applied()).await {

@@ -115,7 +115,8 @@ impl AbortTransaction {
     }
 
     fn report(&self, plan: &Plan, [terminate, abort]: [&str; 2]) -> Report {
-        let (mut report, name) = (Report::default(), self.name());
+        let mut report = Report::default();
+        let name = self.name();
         let start = if let AbortTransaction::Partition(_, start) = self { *start } else { 0 };
         let summary = match plan {
             Plan::Coordinator(t @ Described { producer_id, state, .. }) => {

@@ -28,7 +28,8 @@ pub fn as_placeholder(masked: &str) -> String {
 /// Replaces the ranges, which may overlap, with the mask.
 fn replace(text: &str, mut ranges: Vec<Range<usize>>) -> String {
     ranges.sort_rows_by_key(|range| range.start);
-    let (mut masked, mut copied) = (String::new(), 0);
+    let mut masked = String::new();
+    let mut copied = 0;
     for range in ranges {
         if range.start >= copied {
             masked.push_str(&text[copied..range.start]);

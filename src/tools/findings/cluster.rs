@@ -95,7 +95,8 @@ pub fn evaluate(
             Finding::new(kind, Subject::Broker(broker), Severity::Fail, cause, next)
         };
         if offline_dirs > 0 {
-            let (impact, dirs) = (take(broker), plural(offline_dirs, "log directory"));
+            let impact = take(broker);
+            let dirs = plural(offline_dirs, "log directory");
             found.push(Finding {
                 effects: effects(impact, "unavailable"),
                 evidence: Evidence::LogDirs { offline_dirs, impact },

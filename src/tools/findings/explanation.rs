@@ -105,7 +105,8 @@ pub async fn observe(
     let remarks = Vec::from_iter(measured.rows.iter().filter_map(diagnosis::remark));
     let Lags { rows: lags, untold: mut failures } = measured.into();
     let topics: Vec<String> = lags.iter().map(|row| row.topic.clone()).collect();
-    let (timeline, group) = (lag::timeline(cluster, name, &topics).await, describe(cluster, &names).await?);
+    let timeline = lag::timeline(cluster, name, &topics).await;
+    let group = describe(cluster, &names).await?;
     let mut stuck_partitions = Vec::new();
     for partition in diagnosis::stuck_partitions(&lags).into_iter().take(MAX_RECORDS) {
         match next_record(cluster, partition, view, has_schemas).await {

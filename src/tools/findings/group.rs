@@ -107,7 +107,8 @@ impl<'a> Worst<'a> {
     ) -> Option<Worst<'a>> {
         let (status, condition) = states.iter().filter_map(|state| rate(&state.assessment)).max()?;
         let alike = || states.iter().filter(|state| rate(&state.assessment) == Some((status, condition)));
-        let (example, partitions) = (alike().rev().max_by_key(|state| state.lag)?, alike().count());
+        let example = alike().rev().max_by_key(|state| state.lag)?;
+        let partitions = alike().count();
         let oldest = alike().map(|state| &state.assessment).max_by_key(|verdict| verdict.age.map(|age| age.ms))?;
         let places = match partitions {
             _ if partitions == states.len() || status == Status::Ok => String::new(),
@@ -136,20 +137,25 @@ impl<'a> Worst<'a> {
     }
 
     fn finding(&self, group: &str, states: &[PartitionState<'_>], expectation: Expectation) -> Option<Finding> {
-        let (kind, severity) = (kind_of(self.condition)?, Severity::of(level_of(self.status))?);
+        let kind = kind_of(self.condition)?;
+        let severity = Severity::of(level_of(self.status))?;
         let Worst { example, partitions, is_presumed, .. } = *self;
-        let (topic, partition, lag) = (example.topic.to_owned(), example.partition, total_lag(states.iter()));
+        let topic = example.topic.to_owned();
+        let partition = example.partition;
+        let lag = total_lag(states.iter());
         let effects = self.effects(states, expectation);
         let late_ms = self.oldest.age.map(|age| age.ms).filter(|_| severity == Severity::Fail);
         let (kind, cause, evidence) = match (kind, late_ms) {
             (Kind::GroupFallingBehind, Some(ms)) => {
                 let cause = format!("group {group} lags by {} on {topic}", format::millis(ms));
-                let (value, limit, unit) = (ms as f64, expectation.limit_ms as f64, Unit::Ms);
+                let value = ms as f64;
+                let limit = expectation.limit_ms as f64;
+                let unit = Unit::Ms;
                 (Kind::HighLag, cause, Evidence::Late { value, limit, unit, lag, topic, partition, is_presumed })
             }
             _ => {
-                let (cause, is_uncommitted) =
-                    (sentence(group, self.condition, &self.text()), example.assessment.is_uncommitted);
+                let cause = sentence(group, self.condition, &self.text());
+                let is_uncommitted = example.assessment.is_uncommitted;
                 (kind, cause, Evidence::Group { lag, topic, partition, partitions, is_presumed, is_uncommitted })
             }
         };
@@ -217,7 +223,9 @@ fn loss(group: &str, states: &[PartitionState<'_>]) -> Option<(Finding, String)>
     let affected = || states.iter().filter_map(|state| Some((state, state.assessment.lost?)));
     let (example, _) = affected().rev().max_by_key(|(_, records)| *records)?;
     let records = affected().fold(0, |sum, (_, records)| records.saturating_add(sum));
-    let (topic, partition, partitions) = (example.topic.to_owned(), example.partition, affected().count());
+    let topic = example.topic.to_owned();
+    let partition = example.partition;
+    let partitions = affected().count();
     let lost = count(records as usize, "record");
     let more = if partitions > 1 { format!(" and {} more", partitions - 1) } else { String::new() };
     let cause = format!("group {group} lost {lost} to deletion before it read them ({topic}-{partition}{more})");
@@ -248,7 +256,8 @@ pub fn lag_ms<'a>(partitions: impl Iterator<Item = &'a Assessment> + Clone) -> O
 impl GroupVerdict {
     /// Returns the verdict on a group that could not be evaluated.
     pub fn unknown(group: &str, text: String) -> GroupVerdict {
-        let (group, condition) = (group.to_owned(), Condition::Unknown);
+        let group = group.to_owned();
+        let condition = Condition::Unknown;
         GroupVerdict {
             group,
             condition,
@@ -287,7 +296,8 @@ impl GroupVerdict {
                 ..GroupVerdict::unknown(group, text)
             };
         };
-        let (expectation, assessments) = (policy.expectation(group), states.iter().map(|state| &state.assessment));
+        let expectation = policy.expectation(group);
+        let assessments = states.iter().map(|state| &state.assessment);
         let finding = |rate: &dyn Fn(&Assessment) -> Option<(Status, Condition)>| {
             Worst::of(states, rate)?.finding(group, states, expectation)
         };
@@ -341,7 +351,8 @@ impl GroupVerdict {
 
     /// Returns the level of its worst partition, or that of its worst finding if that is worse.
     pub fn level(&self) -> Level {
-        let (own, found) = (level_of(self.status), self.findings.iter().map(|found| found.severity.level()).min());
+        let own = level_of(self.status);
+        let found = self.findings.iter().map(|found| found.severity.level()).min();
         found.map_or(own, |found| found.min(own))
     }
 
@@ -368,7 +379,8 @@ impl GroupVerdict {
 /// Returns the health check for these groups. Unless `is_complete`, there may be others with a problem.
 pub fn check(groups: &[GroupVerdict], is_complete: bool) -> Check {
     let at = |levels: &'static [Level]| groups.iter().filter(move |group| levels.contains(&group.level()));
-    let (problems, unknown) = (at(&[Level::Fail, Level::Warn]), at(&[Level::Unknown]));
+    let problems = at(&[Level::Fail, Level::Warn]);
+    let unknown = at(&[Level::Unknown]);
     let more = |all: usize| if all > 1 { format!(", and {} more", all - 1) } else { String::new() };
     let rank = |group: &&GroupVerdict| (group.level() == Level::Fail, group.condition, group.lag);
     let next = |group: &GroupVerdict| Some(SuggestedCommand::new("lag").arg(&group.group).into());

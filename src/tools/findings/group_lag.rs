@@ -129,7 +129,8 @@ impl RecordLimits<'_> {
 
     fn finding(&self, GroupLag { group, topic, lag, .. }: &GroupLag) -> Finding {
         let cause = format!("group {group} lags by {} on {topic}", count(*lag as usize, "record"));
-        let (subject, next) = (Subject::Group(group.clone()), SuggestedCommand::new("lag").arg(group));
+        let subject = Subject::Group(group.clone());
+        let next = SuggestedCommand::new("lag").arg(group);
         let evidence = Evidence::Limit { value: Some(*lag as f64), limit: self.limits.lag as f64, unit: Unit::Count };
         Finding { evidence, ..Finding::new(Kind::HighLag, subject, Severity::Fail, cause, next) }
     }

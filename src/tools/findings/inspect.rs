@@ -67,7 +67,8 @@ pub struct Options {
 
 impl Default for Options {
     fn default() -> Options {
-        let (sampling, lag_reach) = (Sampling { sample: Duration::from_millis(500), network: None }, Reach::Default);
+        let sampling = Sampling { sample: Duration::from_millis(500), network: None };
+        let lag_reach = Reach::Default;
         Options { sampling, limits: Limits::default(), lag_reach, policy: Policy::default(), groups: Groups::Measure }
     }
 }
@@ -91,7 +92,8 @@ pub async fn inspect(cluster: &Cluster, connect: Option<&ConnectClusters>, optio
     checks.extend(Box::pin(check_tiers(cluster, facts.evidence.is_complete(), &mut findings)).await);
     let mut connect_errors = Vec::new();
     if let Some(clusters) = connect {
-        let (mut all, mut outages) = (Vec::new(), Vec::new());
+        let mut all = Vec::new();
+        let mut outages = Vec::new();
         let results = join_all(clusters.clients().iter().map(|client| client.connectors())).await;
         for (client, result) in clusters.clients().iter().zip(&results) {
             match result {
@@ -235,7 +237,8 @@ fn verdicts(measured: &Measurement, policy: &Policy) -> Vec<GroupVerdict> {
 
 /// Returns the earliest forecast of each group.
 async fn forecasts(cluster: &Cluster, measured: &Measurement, policy: &Policy) -> Vec<Finding> {
-    let (backlogs, mut seen) = (expiring_backlogs(cluster, measured).await, BTreeSet::new());
+    let backlogs = expiring_backlogs(cluster, measured).await;
+    let mut seen = BTreeSet::new();
     let earliest = backlogs.iter().filter(|backlog| !policy.ignores(&backlog.group) && seen.insert(&backlog.group));
     earliest.map(ExpiringBacklog::finding).collect()
 }

@@ -160,7 +160,8 @@ fn losses(notices: &Notices) -> Vec<Finding> {
 }
 
 fn loss(all: &[&Notice]) -> Option<Finding> {
-    let (main, ranges) = (all.iter().max_by_key(|notice| notice.bytes)?, merged_ranges(all));
+    let main = all.iter().max_by_key(|notice| notice.bytes)?;
+    let ranges = merged_ranges(all);
     let Notice { topic, partition, .. } = (*main).clone();
     let lost = LostRecords {
         topic: topic.clone(),
@@ -206,7 +207,8 @@ fn merged_ranges(all: &[&Notice]) -> Vec<(i64, i64)> {
 }
 
 fn set_aside(all: &[&Notice]) -> Option<Finding> {
-    let (newest, bytes) = (*all.first()?, total_bytes(all));
+    let newest = *all.first()?;
+    let bytes = total_bytes(all);
     let Notice { broker, topic, partition, reason, expires_ms, .. } = newest.clone();
     let cause = format!("broker {broker} has set aside {} of records", format::size(bytes));
     let describe = |notice: &&Notice| {
@@ -247,7 +249,8 @@ fn set_aside_check(notices: &Notices) -> Option<Check> {
     let summary = |all: &[&Notice], kind| {
         let reasons = Vec::from_iter(all.iter().map(|notice| notice.reason.as_str()).to_set());
         let partitions = all.iter().map(|notice| (&notice.topic, notice.partition)).to_set();
-        let (size, partitions) = (format::size(total_bytes(all)), count(partitions.len(), "partition"));
+        let size = format::size(total_bytes(all));
+        let partitions = count(partitions.len(), "partition");
         (!all.is_empty()).then(|| format!("{}{size} of {partitions} ({})", notices.more_than(kind), reasons.join(", ")))
     };
     let parts = [summary(&unusual, SET_ASIDE), summary(&routine, ROUTINE).map(|text| format!("routine: {text}"))];
@@ -295,7 +298,10 @@ mod tests {
     use super::*;
 
     fn notice(broker: i32, kind: &str, reason: &str) -> Notice {
-        let (kind, reason, topic, location) = (kind.into(), reason.into(), "t".into(), "/data".into());
+        let kind = kind.into();
+        let reason = reason.into();
+        let topic = "t".into();
+        let location = "/data".into();
         Notice { broker, kind, reason, topic, location, bytes: Some(0), expires_ms: Some(0), ..Notice::default() }
     }
 

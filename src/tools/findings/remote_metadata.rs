@@ -32,7 +32,9 @@ fn gaps(tiers: &Tiers) -> impl Iterator<Item = (&str, i32, Gap)> {
 /// Returns the finding, if any partition has a gap.
 pub fn evaluate(tiers: &Tiers) -> Option<Finding> {
     let (topic, partition, gap) = gaps(tiers).min_by_key(|(.., gap)| !gap.is_confirmed)?;
-    let (first_offset, last_offset, partitions) = (gap.from, gap.to - 1, gaps(tiers).count());
+    let first_offset = gap.from;
+    let last_offset = gap.to - 1;
+    let partitions = gaps(tiers).count();
     let cause = match gap.is_trimmed {
         true => format!("{METADATA_TOPIC} was trimmed, and lacks remote segments"),
         false => format!("{METADATA_TOPIC} lacks remote segments"),
@@ -41,14 +43,16 @@ pub fn evaluate(tiers: &Tiers) -> Option<Finding> {
         true => (Severity::Fail, "consumers cannot read them"),
         false => (Severity::Warn, "only brokers that read the metadata earlier can serve them"),
     };
-    let (first, last) = (format::grouped(first_offset), format::grouped(last_offset));
+    let first = format::grouped(first_offset);
+    let last = format::grouped(last_offset);
     let effects = vec![
         format!("offsets {first} to {last} of {topic}-{partition} have no segment, so {consequence}"),
         format!("{} affected", count(partitions, "partition")),
         "the bucket may still have the records, so keep its objects and do not trim the topics".to_owned(),
     ];
     let next = SuggestedCommand::new("topics describe").arg(topic);
-    let (topic, trimmed) = (topic.to_owned(), gap.is_trimmed);
+    let topic = topic.to_owned();
+    let trimmed = gap.is_trimmed;
     let missing = MissingMetadata { topic, partition, first_offset, last_offset, trimmed, partitions };
     Some(Finding {
         effects,

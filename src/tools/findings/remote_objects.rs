@@ -51,7 +51,8 @@ pub(crate) fn evaluate(notices: &Notices) -> Vec<Finding> {
 pub(crate) fn checks(notices: &Notices) -> Vec<Check> {
     let check = |(kind, id): &(Kind, CheckId)| {
         let (Finding { cause, next, .. }, value) = finding(*kind, notices)?;
-        let (check, value) = (id.title(), Some(value as f64));
+        let check = id.title();
+        let value = Some(value as f64);
         Some(Check { check, level: Level::Fail, value, limit: 0.0, unit: Unit::Count, detail: cause, next: Some(next) })
     };
     KINDS.iter().filter_map(check).collect()

@@ -25,11 +25,12 @@ impl Rewind {
     /// Returns the finding.
     pub fn finding(&self) -> Finding {
         let Rewind { topic, partition, from_offset, to_offset, .. } = self;
-        let (from, to) = (format::grouped(*from_offset), format::grouped(*to_offset));
+        let from = format::grouped(*from_offset);
+        let to = format::grouped(*to_offset);
         let cause = format!("the end offset of {topic}-{partition} went back from {from} to {to}");
         let lost = count(usize::try_from(from_offset - to_offset).unwrap_or(usize::MAX), "committed offset");
-        let (subject, next) =
-            (Subject::Partition(topic.clone(), *partition), SuggestedCommand::new("topics describe").arg(topic));
+        let subject = Subject::Partition(topic.clone(), *partition);
+        let next = SuggestedCommand::new("topics describe").arg(topic);
         Finding {
             effects: vec![format!("at least {lost} lost"), "consumers may skip the new records".to_owned()],
             evidence: Evidence::Rewind(self.clone()),

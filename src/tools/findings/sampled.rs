@@ -56,7 +56,8 @@ pub const fn is_noisy(kind: Kind) -> bool {
 }
 
 fn of_check(check: &Check) -> Option<Finding> {
-    let (id, severity) = (check.id()?, Severity::of(check.level)?);
+    let id = check.id()?;
+    let severity = Severity::of(check.level)?;
     let (_, kind) = KINDS.into_iter().find(|(known, _)| *known == id)?;
     let Check { check: title, value, limit, unit, .. } = *check;
     let cause = match (value, unit) {

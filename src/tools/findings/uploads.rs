@@ -90,7 +90,8 @@ fn finding(backlog: UploadBacklog) -> Finding {
         0 => String::new(),
         n => format!(" ({})", count(n as usize, "failed attempt")),
     };
-    let (offset, waited) = (format::grouped(*offset), format::millis(*waiting_ms));
+    let offset = format::grouped(*offset);
+    let waited = format::millis(*waiting_ms);
     let amount = backlog.waiting_bytes.map_or_else(|| count(backlog.waiting_records as usize, "record"), format::size);
     let effects = vec![
         format!("segment {offset} of {topic}-{partition} has waited {waited}{attempts}"),
@@ -126,7 +127,8 @@ pub fn check(tiers: &Tiers) -> Check {
         (None, Some(gap)) => return Check::unknown(CheckId::Uploads, &gap),
         (None, None) => (Level::Ok, String::new()),
     };
-    let (value, next) = (Some(behind().count() as f64), worst.map(|_| NEXT.to_owned()));
+    let value = Some(behind().count() as f64);
+    let next = worst.map(|_| NEXT.to_owned());
     Check { check: CheckId::Uploads.title(), level, value, limit: 0.0, unit: Unit::Count, detail, next }
 }
 
@@ -136,7 +138,8 @@ mod tests {
     use logbus_ops::tiering::PartitionTiers;
 
     fn behind(cause: Cause, since_ms: i64) -> Uploads {
-        let (waiting_records, waiting_bytes) = (10, Some(1 << 20));
+        let waiting_records = 10;
+        let waiting_bytes = Some(1 << 20);
         Uploads::Behind(Delay { cause, offset: 4_000, since_ms, waiting_records, waiting_bytes, failed_attempts: 0 })
     }
 

@@ -90,7 +90,8 @@ impl DiskForecast {
 
     /// Describes the evidence for a log directory.
     pub fn evidence(&self, path: &str) -> Vec<String> {
-        let (free, rate) = (format::size(self.free_bytes), format::byte_rate(self.bytes_per_second as f64));
+        let free = format::size(self.free_bytes);
+        let rate = format::byte_rate(self.bytes_per_second as f64);
         let growth = format!("growing by {rate} for {}", format::millis(self.observed_ms));
         let topic = self.topic.as_ref().map(|topic| format!("mostly topic {topic}"));
         [format!("{free} free in {path}"), growth].into_iter().chain(topic).collect()
@@ -135,8 +136,10 @@ impl DiskTrend {
         let free = self.total - used;
         let intervals = std::iter::successors(Some(shortest), |interval| Some(interval * 2));
         intervals.take_while(|interval| interval * INTERVALS as i64 <= HISTORY_MS).find_map(|interval| {
-            let (rate, observed_ms) = (self.steady_rate(last, interval)?, interval * INTERVALS as i64);
-            let (in_ms, horizon) = ((free as f64 / rate) as i64, HORIZON_MS.min(observed_ms * MAX_EXTRAPOLATION));
+            let rate = self.steady_rate(last, interval)?;
+            let observed_ms = interval * INTERVALS as i64;
+            let in_ms = (free as f64 / rate) as i64;
+            let horizon = HORIZON_MS.min(observed_ms * MAX_EXTRAPOLATION);
             if in_ms > horizon {
                 return None;
             }
@@ -176,7 +179,9 @@ impl DiskTrend {
         check_ms: i64,
         policy_of: impl Fn(&str) -> Option<RetentionPolicy>,
     ) -> (f64, Option<String>) {
-        let (mut total, mut other_rate, mut largest) = (0.0, disk_rate, (0.0, None));
+        let mut total = 0.0;
+        let mut other_rate = disk_rate;
+        let mut largest = (0.0, None);
         for (name, growth) in &self.topics {
             let rate = growth.rate();
             other_rate -= rate;

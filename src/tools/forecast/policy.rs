@@ -23,7 +23,8 @@ impl RetentionPolicy {
         let number = |key| value(key)?.trim().parse::<i64>().ok().filter(|number| *number >= 0);
         let limit = |key| number(key).filter(|_| has_policy("delete"));
         let is_tiered = value("remote.storage.enable") == Some("true");
-        let (ms, bytes) = (limit("retention.ms"), limit("retention.bytes"));
+        let ms = limit("retention.ms");
+        let bytes = limit("retention.bytes");
         Some(RetentionPolicy {
             ms,
             bytes,

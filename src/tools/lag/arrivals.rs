@@ -67,7 +67,8 @@ mod tests {
 
         let at = WEEK * 1_000;
         arrivals.add(at, WEEK / 2, WEEK);
-        let (min, max) = (arrivals.min_age_ms(at), arrivals.max_age_ms(at).unwrap());
+        let min = arrivals.min_age_ms(at);
+        let max = arrivals.max_age_ms(at).unwrap();
         assert!(min <= at / 2 && at / 2 <= max && max - min < at / 50, "{min} {max}");
     }
 }

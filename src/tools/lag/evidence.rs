@@ -111,7 +111,9 @@ pub(crate) struct Case<'a> {
 impl Evidence {
     pub(crate) fn of(case: &Case<'_>) -> Evidence {
         let Case { poll, seen, state, presence, .. } = *case;
-        let (at, offsets, commits) = (poll.at, case.offsets(), seen.logged.commits);
+        let at = poll.at;
+        let offsets = case.offsets();
+        let commits = seen.logged.commits;
         let work = state.work(seen, offsets);
         let since_progress_ms = case.since_progress_ms();
         let idle_ms = match work {
@@ -206,7 +208,9 @@ impl Case<'_> {
 
     /// Decides whether the group should be running, after `idle_ms` without progress.
     fn duty(&self, idle_ms: i64) -> Duty {
-        let (at, expectation, runs) = (self.poll.at, self.poll.expectation, &self.topic.runs);
+        let at = self.poll.at;
+        let expectation = self.poll.expectation;
+        let runs = &self.topic.runs;
         let run = runs.last(at);
         // The history may begin after the last progress of members that left as they should.
         let known_ms = self.seen.logged.commits.map(|commits| commits.unchanged_ms.max(at - self.state.first_at));
@@ -230,7 +234,8 @@ impl Case<'_> {
 
     /// Returns the time since the latest run started, unless it may be older than the polls and the history.
     fn run_start_ms(&self) -> Option<i64> {
-        let (at, started_ms) = (self.poll.at, self.topic.runs.last(self.poll.at)?.started_ms);
+        let at = self.poll.at;
+        let started_ms = self.topic.runs.last(self.poll.at)?.started_ms;
         let is_known = match started_ms.cmp(&(at - self.topic.first_at?)) {
             Ordering::Less => true,
             Ordering::Equal => false,
@@ -246,7 +251,8 @@ impl Case<'_> {
 
     /// Returns the age of a record that polls saw arrive. A timestamp that agrees with them is more exact.
     fn arrival_age(&self) -> Option<Age> {
-        let (at, arrivals) = (self.poll.at, &self.state.arrivals);
+        let at = self.poll.at;
+        let arrivals = &self.state.arrivals;
         let max_ms = arrivals.max_age_ms(at).filter(|_| self.offsets().committed.is_some())?;
         let exact = self.timestamp_age().filter(|age| age.ms <= max_ms);
         Some(Age { ms: exact.map_or(arrivals.min_age_ms(at), |age| age.ms), source: AgeSource::Arrival })
@@ -283,7 +289,8 @@ impl Case<'_> {
 
     /// Returns the time since the committed offset changed. If that was before all that is known, it is unlimited.
     fn since_progress_ms(&self) -> Option<i64> {
-        let (at, watched_ms) = (self.poll.at, self.poll.at - self.state.first_at);
+        let at = self.poll.at;
+        let watched_ms = self.poll.at - self.state.first_at;
         match (self.state.moved_at, self.seen.logged.commits) {
             (Some(then), _) => Some(at - then),
             _ if self.offsets().committed.is_none() => Some(i64::MAX),
@@ -332,7 +339,9 @@ impl Case<'_> {
 
     /// Returns whether the verdict rests on timestamps or on the time of an outage, and polls have yet to confirm it.
     fn is_presumed(&self) -> bool {
-        let (at, state, logged) = (self.poll.at, self.state, &self.seen.logged);
+        let at = self.poll.at;
+        let state = self.state;
+        let logged = &self.seen.logged;
         let window_ms = self.poll.expectation.window_ms();
         // A record that is older than the last commit may be a backfill that has only just arrived.
         let agrees =

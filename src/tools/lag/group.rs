@@ -47,7 +47,8 @@ impl GroupState {
             return Vec::new();
         }
         let overdue_ms = rhythm::overdue_ms(self.rhythm.interval_ms());
-        let (mut earlier, mut commits) = (std::mem::take(&mut self.topics), Vec::new());
+        let mut earlier = std::mem::take(&mut self.topics);
+        let mut commits = Vec::new();
         for (partitions, membership) in self.by_topic(poll) {
             let name = partitions[0].topic;
             let (name, mut topic) =
@@ -117,7 +118,8 @@ impl GroupState {
     /// Returns the verdict on each partition of `poll`, in their order. `poll` has the offsets of the last observed one,
     /// and may have a later time and further evidence.
     pub fn assess(&self, poll: &GroupPoll<'_>) -> Vec<Assessment> {
-        let (interval_ms, job_pause_ms) = (self.rhythm.interval_ms(), self.job_pause_ms());
+        let interval_ms = self.rhythm.interval_ms();
+        let job_pause_ms = self.job_pause_ms();
         let mut all = Vec::with_capacity(poll.partitions.len());
         for (partitions, membership) in self.by_topic(poll) {
             let topic = &*self.state_of(poll, partitions, membership);

@@ -246,7 +246,8 @@ impl GroupHistory {
         let schedule = |commits: &[Commit]| {
             let commits = &commits[commits.partition_point(|commit| Some(commit.time_ms) <= self.left_ms)..];
             // A running consumer overwrites a reset with an offset that may be lower, so the direction says nothing.
-            let (intervals, last_ms) = (intervals(commits), commits.last()?.time_ms);
+            let intervals = intervals(commits);
+            let last_ms = commits.last()?.time_ms;
             let interval_ms = *intervals.last()?;
             let overdue_ms = last_ms + interval_ms + (interval_ms / 2).max(MIN_JITTER_MS);
             let is_established = intervals.len() > 1 && commits.iter().rev().take(3).is_sorted_by_key(|c| -c.offset);
@@ -406,10 +407,12 @@ impl Summary<'_> {
     }
 
     fn commits(&self, topic: &str, partition: i32, committed: i64) -> Option<Commits> {
-        let (now_ms, of_group) = (self.now_ms, self.longest_interval_ms);
+        let now_ms = self.now_ms;
+        let of_group = self.longest_interval_ms;
         let covered_ms = now_ms - self.history.covered_from_ms?;
         let Some(all) = self.history.commits.get(topic).and_then(|of_topic| of_topic.get(&partition)) else {
-            let (unchanged_ms, silent_ms) = (covered_ms, covered_ms);
+            let unchanged_ms = covered_ms;
+            let silent_ms = covered_ms;
             let commits = Commits { unchanged_ms, silent_ms, longest_interval_ms: of_group, ..Commits::default() };
             return (covered_ms >= MIN_COVERAGE_MS || of_group.is_some()).then_some(commits);
         };
@@ -417,7 +420,8 @@ impl Summary<'_> {
         // Later records are newer than the offsets that were fetched, or belong to transactions that did not commit.
         let all = &all[..=all.iter().rposition(|commit| commit.offset == committed)?];
         let commits = since_reset(all);
-        let (last, reached) = (commits.last()?, last_progress(all, self.limit_ms)?);
+        let last = commits.last()?;
+        let reached = last_progress(all, self.limit_ms)?;
         let intervals = intervals(commits);
         let usual_interval_ms = intervals.get(intervals.len().saturating_sub(1) / 2).copied();
         let window_ms = usual_interval_ms.map_or(0, |interval| interval * 5 / 2).max(RATE_WINDOW_MS);
@@ -436,7 +440,8 @@ impl Summary<'_> {
 
 /// Returns the last commit that made progress or started a replay.
 fn last_progress(commits: &[Commit], limit_ms: i64) -> Option<Commit> {
-    let (mut progress, mut last) = (Progress::default(), *commits.first()?);
+    let mut progress = Progress::default();
+    let mut last = *commits.first()?;
     for pair in commits.windows(2).filter(|pair| pair[0].offset != pair[1].offset) {
         if progress.step(pair[0].offset, pair[1].offset, pair[1].time_ms, limit_ms) != Step::Repeat {
             last = pair[1];

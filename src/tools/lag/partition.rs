@@ -83,7 +83,8 @@ impl PartitionState {
         poll: &GroupPoll<'_>,
         overdue_ms: i64,
     ) -> Option<SeenCommit> {
-        let (at, expectation) = (poll.at, poll.expectation);
+        let at = poll.at;
+        let expectation = poll.expectation;
         let offsets = seen.offsets.ok()?;
         let position = offsets.committed.filter(|_| !offsets.is_past_end()).unwrap_or(offsets.start);
         let now = Sample { at, position, end: offsets.end };

@@ -31,7 +31,9 @@ pub enum Subscription {
 impl Subscription {
     /// Classifies a topic by the topics of each member.
     pub fn of<'a>(topic: &str, members: impl IntoIterator<Item = &'a [String]>) -> Subscription {
-        let (mut is_read, mut has_own, mut has_other) = (false, false, false);
+        let mut is_read = false;
+        let mut has_own = false;
+        let mut has_other = false;
         for topics in members {
             let reads = topics.iter().any(|name| name == topic);
             is_read |= reads;

@@ -99,7 +99,8 @@ pub(crate) fn assess(seen: &PartitionPoll<'_>, evidence: &Evidence, consumer: &C
 impl Rules<'_> {
     /// Decides whether a group fails. Only its limit and the measured times matter.
     fn failure(&self, condition: Condition) -> Option<Failure> {
-        let (evidence, limit_ms) = (self.evidence, self.group.expectation.limit_ms);
+        let evidence = self.evidence;
+        let limit_ms = self.group.expectation.limit_ms;
         let Duty::Run { for_ms } = evidence.duty else { return None };
         let is_measured = evidence.trends.is_some() && evidence.has_advanced || self.awaits_turn();
         match condition {
@@ -162,7 +163,8 @@ impl Rules<'_> {
 
     /// Explains a group whose next commit is not overdue.
     fn with_progress(&self) -> Condition {
-        let (evidence, consumer) = (self.evidence, self.consumer.trends);
+        let evidence = self.evidence;
+        let consumer = self.consumer.trends;
         let grows = |own: Trends| [own.recent, own.lasting, consumer.recent].iter().all(|rates| rates.grows());
         match evidence.trends {
             _ if !evidence.is_idle_known && evidence.wait_ms >= evidence.overdue_ms => Condition::Pending,
@@ -215,7 +217,8 @@ impl Rules<'_> {
 
     /// Returns whether the group is so far within its limit that the wait for its next commit will not exceed it.
     fn is_recovered(&self, condition: Condition) -> bool {
-        let (evidence, limit_ms) = (self.evidence, self.group.expectation.limit_ms);
+        let evidence = self.evidence;
+        let limit_ms = self.group.expectation.limit_ms;
         match condition {
             Condition::Deleted | Condition::Unsubscribed | Condition::Inactive | Condition::BetweenRuns => true,
             Condition::Pending => evidence.work == Work::MaybeMarker,

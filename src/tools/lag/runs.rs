@@ -23,7 +23,8 @@ impl Run {
 
     /// Joins two views of a run. Only the time that they prove counts as running.
     fn join(self, other: Run) -> Run {
-        let (start, end) = (self.start.min(other.start), self.end.max(other.end));
+        let start = self.start.min(other.start);
+        let end = self.end.max(other.end);
         let gap_ms = (self.start.max(other.start) - self.end.min(other.end)).max(0);
         let unproven_ms = end - start - self.running_ms().max(other.running_ms());
         Run { start, end, paused_ms: unproven_ms.min(self.paused_ms + gap_ms + other.paused_ms) }

@@ -313,7 +313,8 @@ fn a_partition_without_a_commit_is_stalled_only_by_records_that_came_after_its_c
 #[test]
 fn a_share_group_is_presumed_stalled_by_an_old_record() {
     let verdict = |age| {
-        let (seen, mut state) = (partition(Group::Member, &GroupHistory::default(), age), GroupState::default());
+        let seen = partition(Group::Member, &GroupHistory::default(), age);
+        let mut state = GroupState::default();
         state.observe(&GroupPoll { is_share: true, ..poll(0, vec![seen]) });
         state.observe(&GroupPoll { is_share: true, ..poll(6_000, vec![seen]) })[0].condition
     };
@@ -322,7 +323,8 @@ fn a_share_group_is_presumed_stalled_by_an_old_record() {
 
 #[test]
 fn a_topic_without_a_member_was_left_unless_its_member_is_missing() {
-    let (read, unread) = (partition(Group::Member, &history([]), 1), partition(Group::Empty, &history([]), 900));
+    let read = partition(Group::Member, &history([]), 1);
+    let unread = partition(Group::Empty, &history([]), 900);
     let expectation = Expectation { role: Some(Role::Service), ..Expectation::default() };
     let with = |members, owner| GroupPoll {
         members,
@@ -339,7 +341,8 @@ fn a_topic_without_a_member_was_left_unless_its_member_is_missing() {
 #[test]
 fn deleted_records_are_a_loss_unless_they_were_a_marker_or_the_group_keeps_up() {
     let deleted = |history: &GroupHistory, records: i64| {
-        let (start, seen) = (COMMITTED + records, partition(Group::Member, history, 0));
+        let start = COMMITTED + records;
+        let seen = partition(Group::Member, history, 0);
         let offsets = Result::Ok(Offsets { committed: Some(COMMITTED), start, end: start, lag: 0 });
         let verdict = GroupState::default().observe(&poll(0, vec![PartitionPoll { offsets, ..seen }]))[0];
         (verdict.condition, verdict.lost)
@@ -366,7 +369,9 @@ fn after_generations(is_complete: bool, generations: &[(i64, &[(&str, &str)])]) 
 
 #[test]
 fn a_topic_that_lost_its_member_is_stopped_unless_a_deployment_replaced_it() {
-    let (old, new, own) = (("old", "t,u"), ("new", "u"), ("own", "t"));
+    let old = ("old", "t,u");
+    let new = ("new", "u");
+    let own = ("own", "t");
     assert_eq!(after_generations(false, &[(58, &[new])]), Stopped, "no member has joined");
     assert_eq!(after_generations(true, &[(300, &[old, new]), (58, &[new])]), Stopped, "they started together");
     assert_eq!(after_generations(true, &[(300, &[own]), (90, &[own, new]), (58, &[new])]), Stopped);

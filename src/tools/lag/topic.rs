@@ -30,7 +30,8 @@ impl TopicState {
         group: Membership,
         overdue_ms: i64,
     ) -> Vec<SeenCommit> {
-        let (at, limit_ms) = (poll.at, poll.expectation.limit_ms);
+        let at = poll.at;
+        let limit_ms = poll.expectation.limit_ms;
         self.first_at.get_or_insert(at);
         self.readers = self.readers.after(group, subscription(partitions), at);
         self.align(partitions);

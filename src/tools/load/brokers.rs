@@ -62,7 +62,8 @@ impl BrokerLoads {
 
 impl BrokerLoad {
     fn from_report(report: &Report) -> BrokerLoad {
-        let (broker_id, round_trip_ms) = (report.broker_id, report.round_trip.as_micros() as f64 / 1000.0);
+        let broker_id = report.broker_id;
+        let round_trip_ms = report.round_trip.as_micros() as f64 / 1000.0;
         let Some(load) = &report.load else {
             let latency_ms = Some(round_trip_ms);
             return BrokerLoad { broker_id, is_estimated: true, round_trip_ms, latency_ms, ..BrokerLoad::default() };
@@ -122,8 +123,8 @@ impl BrokerLoad {
             Some(_) => format!("p50 {}, p99 {}", self.millis(p50), self.millis(p99)),
             None => "idle".to_owned(),
         };
-        let (produce, fetch) =
-            (latency(self.produce_p50_ms, self.produce_p99_ms), latency(self.fetch_p50_ms, self.fetch_p99_ms));
+        let produce = latency(self.produce_p50_ms, self.produce_p99_ms);
+        let fetch = latency(self.fetch_p50_ms, self.fetch_p99_ms);
         [
             format!("traffic: in {received}, out {sent}, to followers {replicated}"),
             format!("latency: produce {produce}; fetch {fetch}"),
@@ -141,7 +142,8 @@ impl LoadSource {
             return Err(denied("the load"));
         }
         let reports = self.reports(only, false).await?;
-        let (unmeasured, subject) = (reports.unmeasured(), reports.name_unmeasured());
+        let unmeasured = reports.unmeasured();
+        let subject = reports.name_unmeasured();
         let brokers = reports.received.iter().map(BrokerLoad::from_report).collect();
         let mut loads = BrokerLoads { brokers, notes: Vec::from_iter(reports.fenced), missing: reports.missing };
         if !unmeasured.is_empty() {

@@ -90,7 +90,8 @@ fn connections_boxed<'f>(
         std::thread::sleep(bench.hold);
         let growth = match (idle, before) {
             (Some(meter), Some(rss_before_bytes)) => {
-                let (rss_after_bytes, cpu_seconds) = (meter.resident()?, meter.cpu()?);
+                let rss_after_bytes = meter.resident()?;
+                let cpu_seconds = meter.cpu()?;
                 Some(Growth { rss_before_bytes, rss_after_bytes, cpu_seconds })
             }
             _ => None,

@@ -102,12 +102,14 @@ fn consume_boxed<'f>(
         }
         let broker = bench.broker_pid.map(Meter::with_peak_memory).transpose()?;
         let client = Meter::current_process()?;
-        let (records, wire_bytes) = (AtomicU64::new(0), AtomicU64::new(0));
+        let records = AtomicU64::new(0);
+        let wire_bytes = AtomicU64::new(0);
         let started = Instant::now();
         std::thread::scope(|scope| {
             let read = |mut fetcher: Fetcher| {
                 while !fetcher.is_done() && bench.records.is_none_or(|max| records.load(Ordering::Relaxed) < max) {
-                    let (mut count, mut bytes) = (0, 0);
+                    let mut count = 0;
+                    let mut bytes = 0;
                     fetcher.fetch(|size, header| {
                         count += header.record_count.max(0) as u64;
                         bytes += size as u64;
@@ -122,7 +124,8 @@ fn consume_boxed<'f>(
             threads.into_iter().try_for_each(|thread| thread.join().map_err(thread_panicked)?)
         })?;
         let seconds = started.elapsed().as_secs_f64().max(1e-9);
-        let (records, wire_bytes) = (records.into_inner(), wire_bytes.into_inner());
+        let records = records.into_inner();
+        let wire_bytes = wire_bytes.into_inner();
         Ok(ConsumeReport {
             records,
             wire_bytes,
@@ -189,7 +192,8 @@ impl Fetcher {
         self.socket.send(&mut Frame::new(&self.socket.client_id, &request, FETCH_VERSION, Bytes::new()), 0)?;
         let positions = &mut self.positions;
         let response = self.socket.read_response("Fetch")?;
-        let (mut error_code, mut invalid) = (None, None);
+        let mut error_code = None;
+        let mut invalid = None;
         let read = parse_response(response, |partition, code, records| {
             if code != 0 {
                 error_code.get_or_insert(code);

@@ -135,7 +135,8 @@ fn send_all(mut stream: TcpStream, bytes: u64) -> io::Result<()> {
 
 fn receive_and_write(stream: &TcpStream, file: &File, bytes: u64, progress: &Progress) -> io::Result<()> {
     let mut buffer = Vec::with_capacity(READ_BYTES);
-    let (mut position, mut sums) = (0, 0u32);
+    let mut position = 0;
+    let mut sums = 0u32;
     while position < bytes {
         // Write whole blocks, as a broker writes whole batches. A write for each short read would measure the sender's
         // timing.

@@ -80,7 +80,8 @@ fn latency_boxed<'f>(
         let Some(first) = topic.partitions.first() else {
             return Err(ClientError::refused(&bench.topic, ErrorCode::UnknownTopicOrPartition, None));
         };
-        let (partition, leader) = (first.index, first.leader);
+        let partition = first.index;
+        let leader = first.leader;
         let address = cluster.connection(Target::Broker(leader)).await?.address().to_owned();
         // Record n gets offset `base + n`, which lets consumers identify it.
         let base = if bench.consumers > 0 { log_end_offset(cluster, &bench.topic, partition).await? } else { 0 };
@@ -117,7 +118,8 @@ fn latency_boxed<'f>(
                 writer.send(&mut frame, n as i32)?;
             }
             let acked = acks.join().map_err(thread_panicked)??;
-            let (mut received, mut arrived) = (0, Latencies::new()?);
+            let mut received = 0;
+            let mut arrived = Latencies::new()?;
             for reader in reading {
                 let (records, times) = reader.join().map_err(thread_panicked)??;
                 received += records;

@@ -106,14 +106,17 @@ fn produce_boxed<'f>(
             deadline: bench.duration.map(|duration| started + duration),
             progress,
         };
-        let (mut sent, mut latencies) = (0, Latencies::new()?);
+        let mut sent = 0;
+        let mut latencies = Latencies::new()?;
         std::thread::scope(|scope| {
             let threads: Vec<_> = sockets
                 .into_iter()
                 .zip(&assignments)
                 .enumerate()
                 .map(|(lane, (socket, assignment))| {
-                    let (plan, batch, lanes) = (&plan, &batch, assignments.len());
+                    let plan = &plan;
+                    let batch = &batch;
+                    let lanes = assignments.len();
                     scope.spawn(move || {
                         let mut frames = frames(&socket.client_id, bench, assignment, batch);
                         match bench.rate {
@@ -132,7 +135,8 @@ fn produce_boxed<'f>(
         })?;
         let seconds = started.elapsed().as_secs_f64().max(1e-9);
         let records = sent * plan.per_batch;
-        let (bytes, wire_bytes) = (records * bench.record_size as u64, sent * batch.len() as u64);
+        let bytes = records * bench.record_size as u64;
+        let wire_bytes = sent * batch.len() as u64;
         Ok(ProduceReport {
             records,
             bytes,
@@ -176,7 +180,8 @@ fn closed_loop(
 ) -> Result<(u64, Latencies)> {
     let mut latencies = Latencies::new()?;
     let mut in_flight = std::collections::VecDeque::with_capacity(bench.in_flight.max(1));
-    let (mut sent, mut more) = (0u64, true);
+    let mut sent = 0u64;
+    let mut more = true;
     while more || !in_flight.is_empty() {
         while more && in_flight.len() < bench.in_flight.max(1) {
             more = plan.claim();
@@ -223,7 +228,8 @@ fn open_loop(
     let (due_tx, due_rx) = mpsc::channel::<Instant>();
     std::thread::scope(|scope| {
         let reader = scope.spawn(move || {
-            let (mut socket, mut latencies) = (socket, Latencies::new()?);
+            let mut socket = socket;
+            let mut latencies = Latencies::new()?;
             while let Ok(at) = due_rx.recv() {
                 read_produce_response(&mut socket)?;
                 latencies.record(at.elapsed());

@@ -101,7 +101,8 @@ impl Socket {
     /// Returns a second handle to the connection, so that one thread can read while another writes.
     pub(super) fn try_clone(&self) -> Result<Socket> {
         let stream = self.stream.try_clone().map_err(|e| self.disconnected("cloning a socket", &e))?;
-        let (address, client) = (self.address.clone(), Arc::clone(&self.client_id));
+        let address = self.address.clone();
+        let client = Arc::clone(&self.client_id);
         Ok(Socket { stream, address, client_id: client, buffer: Vec::new(), position: 0 })
     }
 

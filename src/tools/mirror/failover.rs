@@ -62,7 +62,9 @@ pub struct FailoverTopic {
 pub fn run<'f>(cluster: &'f Cluster, patterns: &'f [String], executes: bool) -> LocalBoxFuture<'f, Result<Failover>> {
     Box::pin(async move {
         let mut notes = notes::read(cluster).await?;
-        let (selected, mut fenced, mut shortfalls) = (select(cluster, patterns, &notes).await?, 0, Vec::new());
+        let selected = select(cluster, patterns, &notes).await?;
+        let mut fenced = 0;
+        let mut shortfalls = Vec::new();
         if executes {
             let now = TimestampMs::now().0;
             notes = selected.iter().map(|topic| (topic.clone(), notes.remove(topic).unwrap_or_default())).to_map();
@@ -119,7 +121,9 @@ async fn select(cluster: &Cluster, patterns: &[String], notes: &Notes) -> Result
 }
 
 fn describe(selected: &[String], notes: &Notes) -> Failover {
-    let (mut failover, mut without_groups, mut noted) = (Failover::default(), 0, BTreeSet::new());
+    let mut failover = Failover::default();
+    let mut without_groups = 0;
+    let mut noted = BTreeSet::new();
     for topic in selected {
         let Note { origins, complete_until_ms, lag_records, groups_synced_ms, problems, failed_over_ms, .. } =
             notes.get(topic).cloned().unwrap_or_default();
@@ -129,7 +133,8 @@ fn describe(selected: &[String], notes: &Notes) -> Failover {
         }
         noted.extend(complete_until_ms.is_none().then(|| format!("it is unknown how much of {topic} was copied")));
         without_groups += usize::from(groups_synced_ms.is_none());
-        let (topic, source_cluster) = (topic.clone(), origins.into_iter().next().and_then(|origin| origin.cluster));
+        let topic = topic.clone();
+        let source_cluster = origins.into_iter().next().and_then(|origin| origin.cluster);
         failover.topics.push(FailoverTopic {
             topic,
             source_cluster,

@@ -36,10 +36,12 @@ pub(crate) async fn read(cluster: &Cluster) -> logbus_ops::Result<Notes> {
     let extents =
         Extents::take(Leaders::All(cluster), std::slice::from_ref(&at), Isolation::ReadUncommitted, Default::default());
     let ranges = extents.await?.require_all()?.known().map(|(at, extent)| (at.clone(), extent.readable())).collect();
-    let (mut fetcher, mut fences) = (Fetcher::new(cluster, ranges), BTreeMap::new());
+    let mut fetcher = Fetcher::new(cluster, ranges);
+    let mut fences = BTreeMap::new();
     while let Some(chunks) = fetcher.next().await? {
         for batch in chunks.iter().flat_map(|chunk| &chunk.batches) {
-            let (invalid, mut scratch) = (|error| batch_error(&at, batch.header.base_offset.0, error), Vec::new());
+            let invalid = |error| batch_error(&at, batch.header.base_offset.0, error);
+            let mut scratch = Vec::new();
             for record in batch.records(&mut scratch).map_err(invalid)? {
                 let value = record.map_err(invalid)?.value.unwrap_or_default();
                 fences.extend(
@@ -80,7 +82,8 @@ pub(crate) async fn write(cluster: &Cluster, notes: &Notes) -> logbus_ops::Resul
     for (name, topic) in identities(cluster, &Vec::from_iter(notes.keys().cloned())).await? {
         let Some(note) = notes.get(&name).cloned() else { continue };
         let json = serde_json::to_vec(&Fence { topic, note }).unwrap_or_default();
-        let (key, value) = (Some(name.as_bytes()), Some(json.as_slice()));
+        let key = Some(name.as_bytes());
+        let value = Some(json.as_slice());
         producer
             .send(&ProducerRecord { topic: FENCE_TOPIC, partition: Some(0), key, value, ..Default::default() })
             .await?;
@@ -135,7 +138,8 @@ mod tests {
         let stored = r#"{"topic":{"cluster":"dr","topic":"t","id":"j"},"note":{"origins":[{"cluster":"prod","topic":"t","id":"i"}],"complete_until_ms":7,"failed_over_ms":9,"source_offsets":12}}"#;
         let fence: Fence = serde_json::from_str(stored).unwrap();
         assert_eq!(serde_json::to_string(&fence).unwrap(), stored);
-        let (pairs, notes) = ([("t".to_owned(), "t".to_owned())], Notes::from([("t".to_owned(), fence.note)]));
+        let pairs = [("t".to_owned(), "t".to_owned())];
+        let notes = Notes::from([("t".to_owned(), fence.note)]);
         assert_eq!(fenced(&pairs, &notes, false), [("t".to_owned(), 9)]);
     }
 }

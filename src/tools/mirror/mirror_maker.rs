@@ -126,7 +126,8 @@ impl MirrorMaker {
     }
 
     fn policy(&self) -> Result<Policy<'_>> {
-        let (from, to) = (&self.from, &self.to);
+        let from = &self.from;
+        let to = &self.to;
         Rename::new(from, to).map_err(OpsError::Invalid)?;
         if from == to {
             if self.source.id == self.destination.id {
@@ -207,7 +208,8 @@ impl MirrorMaker {
 
     /// Returns the configs on which both connectors must agree.
     fn shared_config(&self) -> Result<ConnectorConfig> {
-        let (id, mut config) = (self.id(), ConnectorConfig::new());
+        let id = self.id();
+        let mut config = ConnectorConfig::new();
         // This replaces MirrorMaker's default, which includes `_schemas` and leaves out `*.replica`.
         let mut excluded = vec!["__.*".to_owned()];
         excluded.extend((self.from != "_schemas").then(|| "_schemas".to_owned()));
@@ -267,7 +269,8 @@ impl MirrorMaker {
         let mut warnings = Vec::from_iter((!skipped.is_empty()).then_some(skips));
         let renamed: Vec<&str> = copied.into_iter().filter(|topic| topic.ends_with("heartbeats")).collect();
         if !renamed.is_empty() && self.policy()? == Policy::Identity {
-            let (topics, id) = (list(&renamed), self.id());
+            let topics = list(&renamed);
+            let id = self.id();
             warnings.push(format!("MirrorMaker 2 adds the prefix {id}. to names that end in heartbeats: {topics}"));
         }
         if !self.syncs_configs {
@@ -337,7 +340,8 @@ mod tests {
     fn mirror(from: &str, to: &str) -> MirrorMaker {
         let endpoint =
             |id: &str| Endpoint { id: id.to_owned(), bootstrap: vec![format!("{id}:9092")], ..Endpoint::default() };
-        let (from, to) = (from.to_owned(), to.to_owned());
+        let from = from.to_owned();
+        let to = to.to_owned();
         MirrorMaker { from, to, source: endpoint("a"), destination: endpoint("b"), ..MirrorMaker::default() }
     }
 

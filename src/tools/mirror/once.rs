@@ -54,12 +54,14 @@ pub fn copy_once<'f>(
     on_progress: &'f mut dyn FnMut(CopyProgress),
 ) -> LocalBoxFuture<'f, Result<Finished>> {
     Box::pin(async move {
-        let (is_dry_run, started_ms) = (plan.template.dry_run, TimestampMs::now().0);
+        let is_dry_run = plan.template.dry_run;
+        let started_ms = TimestampMs::now().0;
         let mut finished = Finished { left_behind: preflight.shortfalls(), ..Finished::default() };
         let is_unprepared =
             |to: &String| preflight.created.contains(to) || preflight.grown.iter().any(|(name, _)| name == to);
         for pair in preflight.pairs.iter().filter(|pair| !(is_dry_run && is_unprepared(&pair.to))) {
-            let (job, mut options) = (plan.job(&pair.from, &pair.to), plan.options.clone());
+            let job = plan.job(&pair.from, &pair.to);
+            let mut options = plan.options.clone();
             options.has_failed_over = preflight.failed_over.contains(&pair.to);
             options.is_purged = purged::is_purged(pair);
             let result = match stale_values(plan, pair, &options, stop).await {
@@ -129,8 +131,8 @@ async fn stale_values(
     {
         return Ok(None);
     }
-    let (job, mut options) =
-        (Job { dry_run: true, until: Until::End, ..plan.job(&pair.from, &pair.to) }, options.clone());
+    let job = Job { dry_run: true, until: Until::End, ..plan.job(&pair.from, &pair.to) };
+    let mut options = options.clone();
     (options.schemas, options.on_warning) = (None, None);
     let missing = copy::run_with(&job, &options, stop, &mut |_| {}).await?.report.counts.copied;
     let kind = if pair.destination_configs.is_empty() { "may be" } else { "is" };
@@ -143,7 +145,8 @@ async fn stale_values(
 /// Returns the shortfalls for copied records that only the source still has, or soon will. No recovery can put them back.
 async fn lost_since_copied(plan: &Plan, preflight: &Preflight, outcomes: &[Outcome]) -> Result<Vec<Shortfall>> {
     let copies = Vec::from_iter(outcomes.iter().map(|outcome| outcome.copied.clone()));
-    let (destination, mut found) = (left_behind::destination_extents(plan, &copies).await?, Vec::new());
+    let destination = left_behind::destination_extents(plan, &copies).await?;
+    let mut found = Vec::new();
     for copied in &copies {
         let Some(pair) = preflight.pairs.iter().find(|pair| pair.from == copied.job.from) else { continue };
         let hint = "the source still has those records: copy such a topic to another name before a fail back";

@@ -193,8 +193,8 @@ impl Plan {
 
     /// Returns the destinations that have failed over. A copy may only append their missing records.
     async fn check_failover(&self, pairs: &[TopicPair], is_same_cluster: bool) -> Result<Vec<String>> {
-        let (destination, names) =
-            (&self.template.destination, Vec::from_iter(pairs.iter().map(|p| (p.from.clone(), p.to.clone()))));
+        let destination = &self.template.destination;
+        let names = Vec::from_iter(pairs.iter().map(|p| (p.from.clone(), p.to.clone())));
         if self.template.until == Until::Never || self.groups.is_some() {
             return fence::check(destination, &names, is_same_cluster).await.map(|()| Vec::new());
         }
@@ -306,15 +306,13 @@ impl Plan {
         // A partition that is being reassigned has extra replicas.
         let replicas = |topic: &logbus_client::Topic| topic.partitions.iter().map(|each| each.replicas.len()).min();
         let difference = |pair: &TopicPair| {
-            let (before, now) =
-                (replicas(source.topics.get(&pair.from)?)?, replicas(destination.topics.get(&pair.to)?)?);
+            let before = replicas(source.topics.get(&pair.from)?)?;
+            let now = replicas(destination.topics.get(&pair.to)?)?;
             if now < before {
                 return Some(format!("{} has a replication factor of {now} instead of {before}", pair.to));
             }
-            let (before, now) = (
-                pair.min_isr?.min(before),
-                pair.destination_configs.get("min.insync.replicas")?.parse::<usize>().ok()?,
-            );
+            let before = pair.min_isr?.min(before);
+            let now = pair.destination_configs.get("min.insync.replicas")?.parse::<usize>().ok()?;
             (now < before).then(|| format!("{} has min.insync.replicas={now} instead of {before}", pair.to))
         };
         let differences = Vec::from_iter(pairs.iter().filter_map(difference));

@@ -90,7 +90,8 @@ impl Standby {
     fn start(self: &Rc<Standby>, pair: &TopicPair) {
         self.topics.borrow_mut().insert(pair.from.clone(), Topic { to: pair.to.clone(), ..Topic::default() });
         self.status.lock().topics.insert(pair.from.clone(), TopicStatus::default());
-        let (standby, job) = (Rc::clone(self), self.plan.job(&pair.from, &pair.to));
+        let standby = Rc::clone(self);
+        let job = self.plan.job(&pair.from, &pair.to);
         let is_purged = crate::purged::is_purged(pair);
         self.tasks
             .borrow_mut()

@@ -80,7 +80,8 @@ pub async fn verify(plan: &Plan, on_topic: &mut dyn FnMut(&str)) -> Result<Verif
 
 fn verify_boxed<'f>(plan: &'f Plan, on_topic: &'f mut dyn FnMut(&str)) -> LocalBoxFuture<'f, Result<Verification>> {
     Box::pin(async move {
-        let (job, names) = (&plan.template, plan.topics().await?);
+        let job = &plan.template;
+        let names = plan.topics().await?;
         if plan.is_into_itself(&names).await? {
             return Err(OpsError::Invalid(format!("cannot compare topic {} with itself", plan.from)).into());
         }
@@ -176,7 +177,8 @@ impl Verifier<'_> {
             pair.configs.as_ref().map(SourceConfigs::effective).unwrap_or_else(|| pair.destination_configs.clone());
         let with_keys = preflight::has_policy(&configs, "compact");
         let with_time = !preflight::replaces_timestamps(&pair.destination_configs);
-        let (schemas, everything) = (self.schemas, Filter::default());
+        let schemas = self.schemas;
+        let everything = Filter::default();
         let sides = [
             Side { cluster: &job.source, filter: &job.filter, schemas, with_time, with_keys },
             Side { cluster: &job.destination, filter: &everything, schemas: None, with_time, with_keys },
@@ -222,7 +224,8 @@ impl Verifier<'_> {
             counts.older_records += compared.older;
         }
         if !is_by_key && count != pair.partitions && job.partitions.is_none() {
-            let (to, has) = (&pair.to, plural(count, "partition"));
+            let to = &pair.to;
+            let has = plural(count, "partition");
             self.result
                 .differences
                 .push(format!("{to} has {has} in the destination, but its source has {}", pair.partitions));

@@ -28,7 +28,8 @@ pub struct ClusterIdentity {
 impl ClusterIdentity {
     /// Reads the identity of a cluster.
     pub async fn of(cluster: &Cluster) -> Result<ClusterIdentity> {
-        let (metadata, config) = (cluster.metadata(Topics::None).await?, cluster.config());
+        let metadata = cluster.metadata(Topics::None).await?;
+        let config = cluster.config();
         let advertised = metadata.brokers.values().map(|broker| broker.address());
         // A bootstrap server that is not advertised may be a forwarded port, behind which `localhost` is elsewhere.
         let is_direct =
@@ -47,7 +48,8 @@ impl ClusterIdentity {
             target if route.is_tunneled() && is_loopback(&target) => format!("{target} through {route}"),
             target => target,
         };
-        let (servers, id) = (all.map(name).collect(), metadata.cluster_id);
+        let servers = all.map(name).collect();
+        let id = metadata.cluster_id;
         Ok(ClusterIdentity { id, servers, advertised: indirect, sampled_topic_ids, topic_ids: BTreeMap::new() })
     }
 

@@ -34,7 +34,8 @@ impl fmt::Display for Unready {
 
 /// Returns the coordinators of a broker that are not ready.
 pub(crate) async fn unready(cluster: &Cluster, broker: i32) -> Result<Vec<Unready>, ClientError> {
-    let (target, dead) = (Target::Broker(broker), || vec![DEAD.to_owned()]);
+    let target = Target::Broker(broker);
+    let dead = || vec![DEAD.to_owned()];
     let connection = cluster.connection(target).await?;
     let groups = ListGroupsRequest { states_filter: dead(), types_filter: Vec::new() };
     let mut codes = vec![("group", cluster.request(target, &groups).await?.error_code)];

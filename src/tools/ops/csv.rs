@@ -39,7 +39,8 @@ pub fn read(text: &str) -> Result<Vec<Row>> {
     let mut reader =
         builder.has_headers(false).flexible(true).delimiter(separator as u8).from_reader(padded.as_bytes());
     let mut rows = Vec::new();
-    let (mut line, mut counted) = (1 + skipped, 0);
+    let mut line = 1 + skipped;
+    let mut counted = 0;
     for record in reader.records() {
         let record = record.map_err(|error| OpsError::Invalid(format!("line {line}: {error}")))?;
         // The reader counts only `\n`, and its position is before any blank lines.

@@ -106,7 +106,8 @@ pub async fn check(config: &ClientConfig, checkup: &Checkup, on_step: &mut (dyn 
         on_step(&step);
         report.steps.push(step);
     };
-    let (mut has_broker, mut cluster_ids) = (false, Vec::new());
+    let mut has_broker = false;
+    let mut cluster_ids = Vec::new();
     for address in &config.bootstrap {
         let mut steps = Vec::new();
         let connected = reach::reach(address, config, &mut steps).await;

@@ -276,8 +276,8 @@ async fn controller(cluster: &Cluster, metadata: &Metadata) -> Result<Option<i32
     let deadline = |usual: Duration| Instant::now() + usual.max(round_trip * ROUND_TRIPS).min(MAX_TIMEOUT);
     // A longer timeout for slow brokers also applies to the controller.
     let client_timeout = cluster.config().patience.unwrap_or_default();
-    let (until, response_deadline) =
-        (deadline(ELECTION_TIMEOUT), deadline(RESPONSE_TIMEOUT).max(Instant::now() + client_timeout));
+    let until = deadline(ELECTION_TIMEOUT);
+    let response_deadline = deadline(RESPONSE_TIMEOUT).max(Instant::now() + client_timeout);
     let mut why = NO_CONTROLLER.to_owned();
     loop {
         match timeout_at(response_deadline, cluster.describe_quorum(Target::Any)).await {
@@ -382,7 +382,8 @@ mod tests {
 
     #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
     async fn the_broker_timeout_also_applies_to_a_slow_controller() {
-        let (one, other) = (slow_controller().await, slow_controller().await);
+        let one = slow_controller().await;
+        let other = slow_controller().await;
         let (evidence, quorum) = tokio::join!(Evidence::gather(&one), describe_soon(&other, Side::Brokers));
         assert_eq!((evidence.unwrap().controller, quorum.unwrap().leader_id), (Some(3), 3));
     }

@@ -197,7 +197,8 @@ mod tests {
 
     #[test]
     fn reports_the_most_specific_reason() {
-        let (live, fenced) = (BTreeSet::from([1, 2]), BTreeSet::from([3]));
+        let live = BTreeSet::from([1, 2]);
+        let fenced = BTreeSet::from([3]);
         assert_eq!(classify(&live, &fenced, &[], 2), OutOfSyncReason::Lagging);
         assert_eq!(classify(&live, &fenced, &[2], 2), OutOfSyncReason::OfflineDir);
         assert_eq!(classify(&live, &fenced, &[3], 3), OutOfSyncReason::Fenced);

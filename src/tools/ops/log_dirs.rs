@@ -34,7 +34,8 @@ pub const FULL_PERCENT: u8 = 95;
 impl LogDirDescription {
     /// Returns the disk usage in percent, if reported.
     pub fn used_percent(&self) -> Option<f64> {
-        let (total, free) = (self.total_bytes?, self.usable_bytes?);
+        let total = self.total_bytes?;
+        let free = self.usable_bytes?;
         (total > 0).then(|| (total - free) as f64 / total as f64 * 100.0)
     }
 }

@@ -169,7 +169,9 @@ pub(crate) async fn measure_with(
         look_up(partitions, OffsetAt::Latest),
         log_dirs::describe(cluster, brokers)
     );
-    let (mut starts, local_starts, ends) = (starts?, local_starts?, ends?);
+    let mut starts = starts?;
+    let local_starts = local_starts?;
+    let ends = ends?;
     // Retention may have run between the two lookups, which would look like a remote tier.
     let has_gap = |at: &&At| offset(&starts, at).is_some_and(|start| Some(start) < offset(&local_starts, at));
     let with_gap: Vec<At> = partitions.iter().filter(has_gap).cloned().collect();
@@ -178,7 +180,8 @@ pub(crate) async fn measure_with(
     }
     let replicas = ReplicaSizes::new(&directories);
     let log_of = |at: &At| {
-        let (start, end) = (offset(&starts, at), offset(&ends, at));
+        let start = offset(&starts, at);
+        let end = offset(&ends, at);
         let local_start = match local_starts.get(at) {
             // A broker that cannot look this offset up is too old for tiered storage.
             Some(Err(ErrorCode::UnsupportedVersion)) => start,
@@ -240,7 +243,8 @@ async fn estimate_remote_tiers(cluster: &Cluster, logs: &mut Logs, sampled: &mut
     let tiered = logs.partitions.iter().filter(|(_, log)| log.size.is_estimate());
     let first_remote: BTreeMap<&String, (At, i64)> =
         tiered.filter_map(|(at, log)| Some((&at.0, (at.clone(), log.start?)))).to_map();
-    let (mut by_topic, mut to_sample) = (BTreeMap::new(), Vec::new());
+    let mut by_topic = BTreeMap::new();
+    let mut to_sample = Vec::new();
     for (topic, position) in first_remote {
         match logs.local_record_bytes(topic) {
             Some(bytes) => drop(by_topic.insert(topic.clone(), bytes)),

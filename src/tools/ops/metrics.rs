@@ -182,7 +182,9 @@ fn parse_sample(line: &str) -> Option<Sample> {
                 break behind;
             }
             let (label, value) = rest.trim_start_matches(',').split_once("=\"")?;
-            let (mut text, mut chars, mut closed) = (String::new(), value.char_indices(), None);
+            let mut text = String::new();
+            let mut chars = value.char_indices();
+            let mut closed = None;
             while let Some((at, c)) = chars.next() {
                 match c {
                     '"' => {

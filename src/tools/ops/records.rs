@@ -132,7 +132,8 @@ pub async fn plan(cluster: &Cluster, topic: &str, partitions: Option<&[i32]>, to
     let topics = [topic.to_owned()];
     let isolation = Isolation::ReadUncommitted;
     let get = async |at| offsets::get(cluster, &topics, partitions, at, isolation).await;
-    let (starts, ends) = (get(OffsetAt::Earliest).await?, get(OffsetAt::Latest).await?);
+    let starts = get(OffsetAt::Earliest).await?;
+    let ends = get(OffsetAt::Latest).await?;
     let targets = match to {
         TrimTo::Time(time) => Some(get(OffsetAt::Time(time)).await?),
         TrimTo::Offset(_) | TrimTo::End => None,
@@ -172,7 +173,8 @@ pub async fn plan(cluster: &Cluster, topic: &str, partitions: Option<&[i32]>, to
                 found.and_then(|found| found.offset).unwrap_or(last)
             }
         };
-        let (topic, partition) = (topic.to_owned(), start.partition);
+        let topic = topic.to_owned();
+        let partition = start.partition;
         plan.push(Trim { topic, partition, start: first, end: last, to: target.max(first), error: None });
     }
     if let TrimTo::Time(_) = to {

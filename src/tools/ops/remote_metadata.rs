@@ -143,7 +143,8 @@ impl MetadataReader {
         read.unread.extend(leaderless.into_iter().map(|index| (index, reason_of_code(ErrorCode::LeaderNotAvailable))));
         let mut requests = JoinSet::new();
         for (leader, indexes) in by_leader {
-            let (cluster, request) = (cluster.clone(), self.request(&indexes));
+            let cluster = cluster.clone();
+            let request = self.request(&indexes);
             requests.spawn(async move { (indexes, cluster.send_to(leader, &request, 2 * READ_TIMEOUT).await) });
         }
         let mut more = BTreeSet::new();
@@ -196,7 +197,8 @@ impl MetadataReader {
 
     /// Applies the fetched records, and returns whether the partition has been read to its end.
     fn apply(&mut self, data: &PartitionData) -> Result<bool, Reason> {
-        let (index, mut scratch) = (data.partition_index, Vec::new());
+        let index = data.partition_index;
+        let mut scratch = Vec::new();
         let position = self.positions.entry(index).or_default();
         let invalid =
             |offset: i64, error: &dyn std::fmt::Display| format!("partition {index}, offset {offset}: {error}");

@@ -143,7 +143,8 @@ impl Verification {
     pub async fn round(&mut self, mut on_difference: impl FnMut(Difference) -> bool) -> Vec<Verified> {
         let mut requests = JoinSet::new();
         for (&broker, partitions) in &self.by_broker {
-            let (cluster, request) = (self.cluster.clone(), self.request(partitions));
+            let cluster = self.cluster.clone();
+            let request = self.request(partitions);
             let wait = Duration::from_millis(u64::try_from(self.limits.max_wait_ms).unwrap_or(0));
             let wait = wait + cluster.config().request_timeout;
             requests.spawn(async move { (broker, cluster.send_to(broker, &request, wait).await) });

@@ -208,7 +208,8 @@ pub async fn quorum_if_any(cluster: &Cluster) -> Result<Option<Quorum>> {
 #[doc(hidden)]
 pub async fn confirmed_quorum(cluster: &Cluster) -> Result<Option<Quorum>> {
     let Some(mut quorum) = quorum_if_any(cluster).await? else { return Ok(None) };
-    let (live, deadline) = (cluster.metadata(Topics::None).await?.brokers, Instant::now() + NEXT_FETCH_TIMEOUT);
+    let live = cluster.metadata(Topics::None).await?.brokers;
+    let deadline = Instant::now() + NEXT_FETCH_TIMEOUT;
     let in_doubt = quorum.voters.iter().filter(|voter| {
         voter.id != quorum.leader_id
             && !live.contains_key(&voter.id)
@@ -261,7 +262,8 @@ fn at_risk(topic: &DescribedTopic, id: i32) -> impl Iterator<Item = Reason> {
     let min_isr = topic.known_min_isr();
     // Losing an out-of-sync replica changes nothing.
     topic.partitions.iter().filter(move |p| p.isr.contains(&id)).filter_map(move |p| {
-        let (topic, partition) = (topic.name.clone(), p.partition);
+        let topic = topic.name.clone();
+        let partition = p.partition;
         let left = p.isr.len() - 1;
         if p.replicas == [id] {
             return Some(Reason::OnlyReplica { topic, partition });
@@ -288,7 +290,8 @@ fn check_majority(quorum: &Quorum, id: i32) -> Option<Reason> {
     if !quorum.voters.iter().any(|voter| voter.id == id) {
         return None;
     }
-    let (left, needed) = (live_voters_without(quorum, &[id]), quorum.majority());
+    let left = live_voters_without(quorum, &[id]);
+    let needed = quorum.majority();
     (left < needed).then_some(Reason::QuorumMajority { left, needed })
 }
 

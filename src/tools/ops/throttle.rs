@@ -83,8 +83,10 @@ pub struct Decided {
 /// Returns the quotas of one type that match a client, highest precedence first (`DefaultQuotaCallback` of
 /// `ClientQuotaManager`).
 pub fn limits(all: &[Quotas], kind: Kind, user: &str, client_id: &str) -> Vec<Limit> {
-    let (named_user, any_user) = (Some(Some(user)), Some(None));
-    let (named_client, any_client) = (Some(Some(client_id)), Some(None));
+    let named_user = Some(Some(user));
+    let any_user = Some(None);
+    let named_client = Some(Some(client_id));
+    let any_client = Some(None);
     let order = [
         (named_user, named_client, Shared::UserAndClient),
         (named_user, any_client, Shared::UserAndClient),
@@ -206,7 +208,9 @@ mod tests {
 
     #[test]
     fn the_most_specific_quota_comes_first() {
-        let (alice, app, default) = (Some(Some("alice")), Some(Some("app")), Some(None));
+        let alice = Some(Some("alice"));
+        let app = Some(Some("app"));
+        let default = Some(None);
         // In order of precedence, with the rank as the value.
         let mut all = vec![
             set(alice, app, 1.0),

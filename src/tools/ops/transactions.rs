@@ -80,7 +80,8 @@ pub async fn list(cluster: &Cluster, filter: &ListFilter) -> Result<TransactionL
     let metadata = cluster.metadata(Topics::None).await?;
     let mut requests = JoinSet::new();
     for &broker in metadata.brokers.keys() {
-        let (cluster, filter) = (cluster.clone(), filter.clone());
+        let cluster = cluster.clone();
+        let filter = filter.clone();
         requests.spawn(async move { (broker, list_from_broker(&cluster, broker, &filter).await) });
     }
     let mut results = requests.join_all().await;

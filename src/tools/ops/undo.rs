@@ -52,7 +52,8 @@ fn file_prefix(what: &str) -> String {
 fn candidate_paths(dir: &Path, what: &str, now: TimestampMs) -> impl Iterator<Item = PathBuf> {
     // A problem with the directory is reported when the file is written.
     let _ = fs::create_dir_all(dir);
-    let (dir, prefix) = (dir.to_owned(), file_prefix(what));
+    let dir = dir.to_owned();
+    let prefix = file_prefix(what);
     (now.0..).map(move |at| dir.join(format!("{prefix}{at}.json")))
 }
 

@@ -98,7 +98,8 @@ pub(crate) struct Use {
 
 /// Returns the use of each group whose commits can be read.
 pub(crate) async fn recent(cluster: &Cluster, groups: &[&str]) -> BTreeMap<String, Use> {
-    let (histories, now_ms) = (commit_log::read(cluster, groups).await, TimestampMs::now().0);
+    let histories = commit_log::read(cluster, groups).await;
+    let now_ms = TimestampMs::now().0;
     let of = |history: GroupHistory| Use {
         is_committing: history.schedule_without_members(|_, _| true, now_ms).is_some_and(|found| found.is_established),
         unused_since_ms: history.unused_since_ms(),

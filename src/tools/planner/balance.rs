@@ -168,7 +168,8 @@ impl Balance {
             for slot in placement.slots.iter().filter(|slot| draft.is_target[slot.broker]) {
                 balance.add(slot.broker, &balance.item(index, slot.bytes));
             }
-            let (item, missing) = (balance.items[index], placement.factor.saturating_sub(placement.slots.len()));
+            let item = balance.items[index];
+            let missing = placement.factor.saturating_sub(placement.slots.len());
             let add = |(total, measure): (&mut f64, &Measure)| *total += item.amount(measure.quantity) * missing as f64;
             totals.iter_mut().zip(&balance.measures).take(balance.of_cluster).for_each(add);
         }
@@ -232,7 +233,8 @@ impl Balance {
             sized.map(|(now, rate)| Item { bytes: now.bytes as f64, rate, count: 1.0, topic: None }).collect();
         let sums = |items: &[Item]| items.iter().fold((0.0, 0.0), |sum, item| (sum.0 + item.bytes, sum.1 + item.rate));
         let (all_bytes, all_rate) = sums(&items);
-        let (mut topics, mut first) = (Vec::new(), 0);
+        let mut topics = Vec::new();
+        let mut first = 0;
         for topic in draft.snapshot.partitions.chunk_by(|a, b| a.topic == b.topic) {
             let items = &mut items[first..first + topic.len()];
             let (bytes, rate) = sums(items);
@@ -308,7 +310,8 @@ impl Measure {
     fn share_out(&mut self, brokers: &[usize], weights: Option<&[f64]>, missing: f64, tolerance: f64) {
         let sum = |part: &dyn Fn(usize) -> f64| brokers.iter().map(|broker| part(*broker)).sum::<f64>();
         let weight = |broker: usize| weights.map_or(1.0, |weights| weights[broker]);
-        let (total, total_weight) = (sum(&|broker| self.gauges[broker].load) + missing, sum(&weight));
+        let total = sum(&|broker| self.gauges[broker].load) + missing;
+        let total_weight = sum(&weight);
         let is_traffic = matches!(self.quantity, Quantity::Input | Quantity::Output);
         if !self.quantity.is_count() && self.quantity != Quantity::Overflow {
             self.slack = NOISE.min(tolerance / 2.0);
@@ -316,7 +319,8 @@ impl Measure {
             self.share_error = likely_error(total, 3.0 * sum(&|broker| self.gauges[broker].squares)) / total.max(1.0);
         }
         for &broker in brokers {
-            let (gauge, share) = (&mut self.gauges[broker], total * weight(broker) / total_weight);
+            let gauge = &mut self.gauges[broker];
+            let share = total * weight(broker) / total_weight;
             gauge.share = share;
             if self.quantity.is_count() {
                 // Disks of nearly the same size give the same whole numbers.

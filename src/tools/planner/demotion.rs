@@ -7,8 +7,10 @@ use crate::spread::Leaderships;
 use crate::{LeftOut, Limits, Move, Partition, Plan, Snapshot, Status};
 
 pub(crate) fn plan(snapshot: &Snapshot, demoted: &BTreeSet<i32>, limits: &Limits) -> Plan {
-    let (mut led, mut moves) = (Leaderships::default(), Vec::new());
-    let (mut alone, mut cordoned) = (Vec::new(), Vec::new());
+    let mut led = Leaderships::default();
+    let mut moves = Vec::new();
+    let mut alone = Vec::new();
+    let mut cordoned = Vec::new();
     let is_demoted = |id: &i32| demoted.contains(id);
     let needs_leader = |p: &Partition| is_demoted(&p.replicas[0].broker) || p.leader.as_ref().is_some_and(is_demoted);
     snapshot.partitions.iter().filter(|p| !needs_leader(p)).for_each(|p| led.add(p, p.replicas[0].broker));

@@ -34,7 +34,8 @@ impl Disk {
 
     /// Returns the bytes that it may still get, which is negative above the limit.
     pub fn headroom(&self, limit_percent: f64) -> f64 {
-        let (total, used) = (self.total_bytes as f64, self.used_bytes() as f64);
+        let total = self.total_bytes as f64;
+        let used = self.used_bytes() as f64;
         let other = (used - self.replica_bytes as f64).max(0.0);
         let as_guest = other + (total - other) * GUEST_PERCENT.min(limit_percent) / 100.0;
         (total * limit_percent / 100.0).max(as_guest).floor() - used

@@ -99,9 +99,11 @@ impl<'a> Draft<'a> {
     }
 
     fn push(&mut self, partition: &Partition, bytes: u64, goal: &Goal) {
-        let (snapshot, index) = (self.snapshot, self.placements.len());
+        let snapshot = self.snapshot;
+        let index = self.placements.len();
         let slots = partition.replicas.iter().filter_map(|replica| {
-            let (broker, is_in_sync) = (snapshot.broker_index(replica.broker)?, replica.is_in_sync);
+            let broker = snapshot.broker_index(replica.broker)?;
+            let is_in_sync = replica.is_in_sync;
             Some(Slot { broker, disk: replica.disk, bytes: replica.bytes.unwrap_or(bytes), is_in_sync, is_new: false })
         });
         let original: Vec<Slot> = slots.collect();
@@ -180,7 +182,8 @@ impl<'a> Draft<'a> {
     }
 
     pub fn add(&mut self, partition: usize, broker: usize) {
-        let (placement, disk) = (&mut self.placements[partition], self.space.roomiest(broker).0);
+        let placement = &mut self.placements[partition];
+        let disk = self.space.roomiest(broker).0;
         let new = Slot { broker, disk, bytes: placement.bytes, is_in_sync: true, is_new: true };
         let slot = placement.original_slot(broker).copied().unwrap_or(new);
         placement.slots.push(slot);
@@ -228,7 +231,8 @@ impl<'a> Draft<'a> {
 
     /// Chooses a successor for each preferred leader that is gone: the replica whose broker leads the least.
     pub fn choose_preferred_leaders(&mut self) {
-        let (mut led, mut orphans) = (Leaderships::default(), Vec::new());
+        let mut led = Leaderships::default();
+        let mut orphans = Vec::new();
         for (index, (placement, partition)) in self.placements.iter().zip(&self.snapshot.partitions).enumerate() {
             let first = placement.slots[0].broker;
             if first == placement.original[0].broker {
@@ -239,7 +243,8 @@ impl<'a> Draft<'a> {
         }
         orphans.sort_rows_by(|a, b| b.0.total_cmp(&a.0));
         for (_, index) in orphans {
-            let (slots, partition) = (&mut self.placements[index].slots, &self.snapshot.partitions[index]);
+            let slots = &mut self.placements[index].slots;
+            let partition = &self.snapshot.partitions[index];
             let id = |slot: &Slot| self.snapshot.brokers[slot.broker].id;
             let rank = |at: &usize| {
                 let slot = &slots[*at];

@@ -41,7 +41,8 @@ pub fn domains(snapshot: &Snapshot) -> Vec<Domain> {
 
 /// Returns the effect of losing `brokers`, in addition to what is down now.
 pub fn loss(snapshot: &Snapshot, brokers: &BTreeSet<i32>, limits: &Limits) -> Loss {
-    let (mut offline, mut under_min_isr) = (Vec::new(), Vec::new());
+    let mut offline = Vec::new();
+    let mut under_min_isr = Vec::new();
     let mut after = snapshot.clone();
     after.brokers.iter_mut().filter(|b| brokers.contains(&b.id)).for_each(|broker| broker.status = Status::Down);
     for partition in &mut after.partitions {
@@ -80,7 +81,8 @@ pub fn brokers_needed(snapshot: &Snapshot, limits: &Limits) -> BrokersNeeded {
     let for_disks = bytes.zip(capacities.collect::<Option<Vec<f64>>>()).and_then(|(mut bytes, mut capacities)| {
         capacities.sort_rows_by(|a, b| b.total_cmp(a));
         // The largest broker is the one that fails.
-        let (largest, mut count) = (*capacities.first()?, 1);
+        let largest = *capacities.first()?;
+        let mut count = 1;
         for capacity in &capacities[1..] {
             count += usize::from(bytes > 0.0);
             bytes -= capacity;

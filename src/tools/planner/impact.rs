@@ -92,7 +92,8 @@ impl Load {
         self.replicas += 1;
         self.leaders += usize::from(leads);
         self.bytes = self.bytes.map(|sum| sum.saturating_add(bytes));
-        let (input, output) = (partition.bytes_in_per_second.unwrap_or(0.0), partition.output(replicas));
+        let input = partition.bytes_in_per_second.unwrap_or(0.0);
+        let output = partition.output(replicas);
         self.bytes_in_per_second = self.bytes_in_per_second.map(|sum| sum + input);
         self.bytes_out_per_second = self.bytes_out_per_second.map(|sum| sum + if leads { output } else { 0.0 });
     }
@@ -108,7 +109,8 @@ impl Plan {
             index.into_iter().for_each(|index| targets[index] = Some(m));
             bytes.push(index.map_or(0, |index| sizes[index]).saturating_mul(m.adding().count() as u64));
         }
-        let (brokers, warnings) = (impacts(snapshot, &sizes, &targets), unknowns(snapshot, &targets));
+        let brokers = impacts(snapshot, &sizes, &targets);
+        let warnings = unknowns(snapshot, &targets);
         Plan { moves: moves.into_iter().zip(bytes).collect(), brokers, warnings, ..Plan::default() }
     }
 
@@ -153,7 +155,8 @@ fn impacts(snapshot: &Snapshot, sizes: &[u64], targets: &[Option<&Move>]) -> Vec
         snapshot.broker_index(id).into_iter().for_each(|index| change(&mut impacts[index]));
     };
     for ((partition, &size), target) in snapshot.partitions.iter().zip(sizes).zip(targets) {
-        let (from, replica) = (partition.brokers(), |id: i32| partition.replicas.iter().find(|r| r.broker == id));
+        let from = partition.brokers();
+        let replica = |id: i32| partition.replicas.iter().find(|r| r.broker == id);
         let to = target.map_or(&from, |m| &m.to);
         let electable = to.iter().copied().find(|id| replica(*id).is_none_or(|replica| replica.is_in_sync));
         let leader = partition.leader.and(electable);
@@ -248,8 +251,8 @@ pub(crate) fn out_of_reach(draft: &Draft<'_>, goal: &Goal) -> Vec<String> {
 fn imbalance(draft: &Draft<'_>, balance: &Balance, measure: &Measure) -> Option<String> {
     let distance = |broker: &usize| measure.excess(*broker).abs();
     let broker = draft.targets.iter().copied().max_by(|a, b| distance(a).total_cmp(&distance(b)))?;
-    let (gauge, id) =
-        (Some(measure.gauges[broker]).filter(|_| distance(&broker) > 0.0)?, draft.snapshot.brokers[broker].id);
+    let gauge = Some(measure.gauges[broker]).filter(|_| distance(&broker) > 0.0)?;
+    let id = draft.snapshot.brokers[broker].id;
     let what = match measure.quantity {
         Quantity::Overflow => {
             return Some(format!("broker {id} stays above the disk limit of {}%", draft.disk_percent));
@@ -268,7 +271,8 @@ fn imbalance(draft: &Draft<'_>, balance: &Balance, measure: &Measure) -> Option<
 fn reason(draft: &Draft<'_>, balance: &Balance, measure: &Measure, broker: usize) -> String {
     let amount = |p: usize| balance.item(p, draft.placements[p].bytes).amount(measure.quantity);
     let largest = (0..draft.placements.len()).max_by(|a, b| amount(*a).total_cmp(&amount(*b))).unwrap_or(0);
-    let (partition, gauge) = (&draft.snapshot.partitions[largest], measure.gauges[broker]);
+    let partition = &draft.snapshot.partitions[largest];
+    let gauge = measure.gauges[broker];
     let rack = draft.racks.neighbors(broker);
     let is_like_rack = rack.iter().all(|other| measure.excess(*other) * measure.excess(broker) > 0.0);
     let size = |broker: usize| draft.snapshot.brokers[broker].disks.iter().map(|d| d.total_bytes as f64).sum::<f64>();

@@ -22,7 +22,9 @@ pub struct DiskMove {
 /// Plans moves off the disks that are above the limit. The largest replicas go first, so that few are needed.
 /// Also returns each broker and disk that ends below the limit.
 pub fn relieve(snapshot: &Snapshot, limit_percent: f64) -> (Vec<DiskMove>, Vec<(i32, usize)>) {
-    let (mut space, mut moves, mut relieved) = (Space::new(snapshot, limit_percent), Vec::new(), Vec::new());
+    let mut space = Space::new(snapshot, limit_percent);
+    let mut moves = Vec::new();
+    let mut relieved = Vec::new();
     for (index, broker) in snapshot.brokers.iter().enumerate() {
         for (from, disk) in broker.disks.iter().enumerate() {
             let mut excess = -disk.headroom(limit_percent);
@@ -59,10 +61,12 @@ mod tests {
     #[test]
     fn two_full_disks_do_not_overfill_a_third_and_a_cordoned_one_gets_nothing() {
         let sizes: [&[u64]; 4] = [&[5, 30, 60], &[5, 30, 60], &[40], &[]];
-        let (mut broker, mut partitions) = (Broker::default(), Vec::new());
+        let mut broker = Broker::default();
+        let mut partitions = Vec::new();
         for (disk, sizes) in sizes.into_iter().enumerate() {
             let replica_bytes = sizes.iter().sum();
-            let (free_bytes, is_cordoned) = (100 - replica_bytes, sizes.is_empty());
+            let free_bytes = 100 - replica_bytes;
+            let is_cordoned = sizes.is_empty();
             broker.disks.push(Disk { total_bytes: 100, free_bytes, replica_bytes, is_cordoned, ..Disk::default() });
             for (partition, bytes) in (0..).zip(sizes) {
                 let replicas = vec![Replica { bytes: Some(*bytes), disk, ..Replica::default() }];

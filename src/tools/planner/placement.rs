@@ -114,7 +114,8 @@ fn gain_on(draft: &Draft<'_>, balance: &Balance, partition: usize, broker: usize
 /// Chooses the broker for one more replica. If none has the space, it moves other replicas away.
 fn choose(draft: &mut Draft<'_>, balance: &mut Balance, partition: usize) -> Result<usize, PlanError> {
     let placement = &draft.placements[partition];
-    let (kept, missing) = (Vec::from_iter(placement.brokers()), placement.factor - placement.slots.len());
+    let kept = Vec::from_iter(placement.brokers());
+    let missing = placement.factor - placement.slots.len();
     let best = draft.racks.least_crowding(&kept, missing);
     let allowed = best.max(draft.racks.crowding(&Vec::from_iter(placement.original.iter().map(|slot| slot.broker))));
     let crowding = |broker: usize| draft.racks.least_crowding(&[&kept[..], &[broker]].concat(), missing - 1);
@@ -209,7 +210,8 @@ pub(crate) fn can_repair_racks(draft: &Draft<'_>) -> bool {
 pub(crate) fn repair_racks(draft: &mut Draft<'_>, balance: &mut Balance) -> bool {
     let mut crowded: Vec<usize> = (0..draft.placements.len()).filter(|p| is_crowded(draft, *p)).collect();
     crowded.sort_rows_by_key(|partition| Reverse(draft.placements[*partition].bytes));
-    let (mut moves, mut earlier) = (0, None);
+    let mut moves = 0;
+    let mut earlier = None;
     // One repair may free the space for another.
     while earlier.replace(moves) != Some(moves) {
         for &partition in &crowded {

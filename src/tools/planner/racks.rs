@@ -16,7 +16,9 @@ pub(crate) struct Racks {
 
 impl Racks {
     pub fn new(snapshot: &Snapshot, is_target: &[bool]) -> Racks {
-        let (mut numbers, mut of, mut targets) = (BTreeMap::new(), Vec::new(), Vec::<Vec<usize>>::new());
+        let mut numbers = BTreeMap::new();
+        let mut of = Vec::new();
+        let mut targets = Vec::<Vec<usize>>::new();
         for (index, broker) in snapshot.brokers.iter().enumerate() {
             let rack = *numbers.entry(broker.rack.as_deref().ok_or(index)).or_insert_with(|| {
                 targets.push(Vec::new());

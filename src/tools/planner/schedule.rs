@@ -143,7 +143,8 @@ pub(crate) fn order(snapshot: &Snapshot, mut moves: Vec<Move>, limit_percent: f6
     keyed.sort_rows_by_key(|(urgency, _)| *urgency);
     let mut pending: Vec<Move> = keyed.into_iter().map(|(_, m)| m).collect();
     while !pending.is_empty() {
-        let (before, mut error) = (moves.len(), None);
+        let before = moves.len();
+        let mut error = None;
         for m in std::mem::take(&mut pending) {
             match simulation.start(&m) {
                 Ok(log_dirs) => {
@@ -181,7 +182,8 @@ pub fn next_batch(
     limit_percent: f64,
     moves_per_broker: Option<u32>,
 ) -> Batch {
-    let (mut simulation, mut batch) = (Simulation::new(snapshot, limit_percent), Batch::default());
+    let mut simulation = Simulation::new(snapshot, limit_percent);
+    let mut batch = Batch::default();
     let mut window =
         Window { used: BTreeMap::new(), size: moves_per_broker.map_or(u32::MAX, |n| n.saturating_mul(SMALL_PER_MOVE)) };
     for m in running {

@@ -78,7 +78,8 @@ impl<'s, 'a> Search<'s, 'a> {
         let brokers = draft.targets.len().max(1) as f64;
         // If only counts matter, they must be reached at any price.
         let price = if balance.measures[0].quantity == Quantity::Replicas { PRICE / 1e6 } else { PRICE };
-        let (mean_bytes, fixed_cost) = ((bytes / brokers).max(1.0), FIXED_COST * brokers / replicas.max(1) as f64);
+        let mean_bytes = (bytes / brokers).max(1.0);
+        let fixed_cost = FIXED_COST * brokers / replicas.max(1) as f64;
         let budget = if is_small(draft) { SMALL_BUDGET } else { LARGE_BUDGET.0.max(LARGE_BUDGET.1 * replicas) };
         Search { draft, balance, steps, is_certain: false, price, mean_bytes, fixed_cost, budget }
     }
@@ -129,7 +130,8 @@ impl<'s, 'a> Search<'s, 'a> {
 
     /// Improves the brokers in turn, the worst first, until none of them has a step left.
     fn sweep(&mut self, find: fn(&mut Self, usize) -> Vec<(f64, Step)>) -> bool {
-        let (mut active, mut has_moved) = (self.brokers(|_, _| true), false);
+        let mut active = self.brokers(|_, _| true);
+        let mut has_moved = false;
         let mut before = self.imbalance();
         while !active.is_empty() {
             active.retain(|broker| {
@@ -214,8 +216,8 @@ impl<'s, 'a> Search<'s, 'a> {
 
     fn gain(&self, broker: usize, arriving: Option<&Priced>, leaving: Option<&Priced>) -> f64 {
         let nothing = Item::default();
-        let (arriving, leaving) =
-            (arriving.map_or(&nothing, |p| &p.arriving), leaving.map_or(&nothing, |p| &p.leaving));
+        let arriving = arriving.map_or(&nothing, |p| &p.arriving);
+        let leaving = leaving.map_or(&nothing, |p| &p.leaving);
         self.balance.gain(broker, arriving, leaving, self.is_certain)
     }
 
@@ -244,7 +246,9 @@ impl<'s, 'a> Search<'s, 'a> {
 
     /// Returns the shifts onto a broker, and those off it.
     fn shifts(&mut self, broker: usize) -> [Vec<Priced>; 2] {
-        let (draft, mut onto, mut off) = (&*self.draft, Vec::new(), Vec::new());
+        let draft = &*self.draft;
+        let mut onto = Vec::new();
+        let mut off = Vec::new();
         let mut tried = 0;
         let mut offer = |partition: usize, from: usize, to: usize| {
             tried += 1;
@@ -283,7 +287,8 @@ impl<'s, 'a> Search<'s, 'a> {
         }
         let gauges = &self.balance.worst_measure(broker).gauges;
         let surplus = |broker: usize| (gauges[broker].load - gauges[broker].share) / gauges[broker].scale;
-        let (is_giving, mut partners) = (surplus(broker) > 0.0, Vec::new());
+        let is_giving = surplus(broker) > 0.0;
+        let mut partners = Vec::new();
         for group in [self.draft.racks.neighbors(broker), &self.draft.targets] {
             let mut group = others(group);
             group
@@ -316,11 +321,12 @@ impl<'s, 'a> Search<'s, 'a> {
             return self.swaps(&onto, &off);
         }
         self.budget = self.budget.saturating_sub(onto.len() * off.len() / 4);
-        let (own, mut found) = (self.balance.penalty(broker), Vec::new());
+        let own = self.balance.penalty(broker);
+        let mut found = Vec::new();
         let at_ends: Vec<f64> = off.iter().map(|second| self.gain(second.shift.to, Some(second), None)).collect();
         for first in &onto {
-            let (at_start, most) =
-                (self.gain(first.shift.from, None, Some(first)), self.balance.penalty(first.shift.from));
+            let at_start = self.gain(first.shift.from, None, Some(first));
+            let most = self.balance.penalty(first.shift.from);
             for (second, at_end) in off.iter().zip(&at_ends) {
                 // No broker gains more than its penalty. That rules out most pairs quickly.
                 let bound = own + if second.shift.to == first.shift.from { most } else { at_start + at_end };

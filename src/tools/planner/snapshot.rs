@@ -166,7 +166,8 @@ impl Snapshot {
     }
 
     fn problem_of(&self, partition: &Partition) -> Option<&'static str> {
-        let (replicas, mut seen) = (&partition.replicas, BTreeSet::new());
+        let replicas = &partition.replicas;
+        let mut seen = BTreeSet::new();
         let exists = |r: &Replica| self.broker(r.broker).is_some_and(|broker| r.disk < broker.disks.len().max(1));
         if replicas.is_empty() || !replicas.iter().all(|replica| seen.insert(replica.broker)) {
             Some("has no replica, or two on one broker")

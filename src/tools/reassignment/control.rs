@@ -23,7 +23,8 @@ pub struct Cancelled {
 impl OpenPlan {
     /// Cancels the moves of some partitions, or the whole plan. Once this has returned, none of them starts.
     pub async fn cancel(&self, cluster: &Cluster, only: Option<&BTreeSet<At>>) -> Result<Cancelled> {
-        let (session, moving) = (Session::join(self, &user_name()), requests::moving(cluster, None).await?);
+        let session = Session::join(self, &user_name());
+        let moving = requests::moving(cluster, None).await?;
         let unfinished = self.record.unfinished(&moving);
         let is_selected =
             |position: &usize| only.is_none_or(|only| only.contains(&self.record.job.change(*position).at()));
@@ -87,7 +88,8 @@ impl OpenPlan {
             let moving = requests::moving(cluster, None).await?;
             let copying = Vec::from_iter(job.changes().filter(|m| moving.contains_key(&m.at())).cloned());
             let metadata = cluster.metadata(Topics::Named(&crate::job::topics_of(&copying))).await?;
-            let (mut snapshot, mut live) = (survey::placement(cluster, &metadata, None).await, LiveTraffic::default());
+            let mut snapshot = survey::placement(cluster, &metadata, None).await;
+            let mut live = LiveTraffic::default();
             if state.runner.is_none_or(|runner| !runner.is_live()) {
                 live.update(&snapshot);
                 tokio::time::sleep(live_traffic::FIRST_INTERVAL).await;

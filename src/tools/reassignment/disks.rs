@@ -15,7 +15,8 @@ pub(crate) fn of_dirs(
     cordoned: &BTreeSet<String>,
     max_bytes: Option<u64>,
 ) -> (Vec<Disk>, Vec<usize>) {
-    let (mut disks, mut positions) = (Vec::<Disk>::new(), Vec::new());
+    let mut disks = Vec::<Disk>::new();
+    let mut positions = Vec::new();
     for dir in dirs {
         let size = |bytes: Option<i64>| bytes.and_then(|bytes| u64::try_from(bytes).ok()).unwrap_or(0);
         let disk = Disk {

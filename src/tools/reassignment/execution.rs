@@ -227,10 +227,14 @@ impl Execution {
         at_end: AtEnd,
         watch: &mut (dyn FnMut(&Update) + Send),
     ) -> Result<Outcome> {
-        let (mut pause, mut succeeded, mut adapted) = (POLL_INTERVAL.0, Instant::now(), Instant::now());
-        let (mut lowest, mut lagged) = ((u64::MAX, Instant::now()), None);
+        let mut pause = POLL_INTERVAL.0;
+        let mut succeeded = Instant::now();
+        let mut adapted = Instant::now();
+        let mut lowest = (u64::MAX, Instant::now());
+        let mut lagged = None;
         loop {
-            let (started, unfinished) = (Instant::now(), self.queue.len());
+            let started = Instant::now();
+            let unfinished = self.queue.len();
             let result = async {
                 if lagged.is_none() || adapted.elapsed() >= ADAPT_INTERVAL {
                     self.adapt(cluster, &mut lagged).await?;

@@ -73,7 +73,8 @@ impl Plans {
 
     /// Reads the plans. While the topic is offline, it tries again for the time `wait`.
     pub async fn read(cluster: &Cluster, wait: Duration) -> Result<Plans> {
-        let (deadline, mut plans) = (Instant::now() + wait, Plans::default());
+        let deadline = Instant::now() + wait;
+        let mut plans = Plans::default();
         loop {
             match Store::Topic.read(cluster, None).await {
                 Ok(stored) => plans.open.extend(stored.record.map(|record| OpenPlan { store: Store::Topic, record })),

@@ -141,8 +141,8 @@ impl PlanMeter {
     }
 
     fn measure(&mut self, plan: &mut PlanProgress, now: Instant) {
-        let (polls, left) =
-            (self.polls.entry(plan.id.clone()).or_default(), plan.total_bytes.saturating_sub(plan.done_bytes));
+        let polls = self.polls.entry(plan.id.clone()).or_default();
+        let left = plan.total_bytes.saturating_sub(plan.done_bytes);
         while polls.len() > 1 && polls.front().is_some_and(|(then, ..)| now - *then > RATE_WINDOW) {
             polls.pop_front();
         }
@@ -164,7 +164,8 @@ mod tests {
     #[test]
     fn a_remainder_that_grows_has_no_time_left() {
         let after = |done_bytes, total_bytes| {
-            let (mut meter, start) = (PlanMeter::default(), Instant::now());
+            let mut meter = PlanMeter::default();
+            let start = Instant::now();
             meter.measure(&mut PlanProgress { total_bytes: 1000, ..PlanProgress::default() }, start);
             let mut plan = PlanProgress { done_bytes, total_bytes, ..PlanProgress::default() };
             meter.measure(&mut plan, start + Duration::from_secs(2));

@@ -116,8 +116,10 @@ impl Queue {
 
     /// Removes the moves that have ended. If another client has cancelled or replaced one, nothing more starts.
     pub fn observe(&mut self, metadata: &Metadata, moving: &BTreeMap<At, Moving>) {
-        let (running, pending) = (std::mem::take(&mut self.running), std::mem::take(&mut self.pending));
-        let (unclear_before, mut diverged) = (std::mem::take(&mut self.unclear_since), Vec::new());
+        let running = std::mem::take(&mut self.running);
+        let pending = std::mem::take(&mut self.pending);
+        let unclear_before = std::mem::take(&mut self.unclear_since);
+        let mut diverged = Vec::new();
         for &position in running.union(&pending) {
             let since = unclear_before.get(&position).copied().unwrap_or_else(Instant::now);
             match self.job.state(self.job.change(position), metadata, moving) {

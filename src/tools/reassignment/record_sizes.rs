@@ -75,7 +75,8 @@ fn totals(response: &FetchResponse) -> Vec<(String, (usize, usize))> {
 
 /// The header of a batch that the fetch size has cut off still has both figures.
 fn bytes_and_records(mut data: &[u8]) -> (usize, usize) {
-    let (mut bytes, mut records) = (0, 0);
+    let mut bytes = 0;
+    let mut records = 0;
     while let Ok(header) = BatchHeader::parse(data) {
         if let Ok(count @ 1..) = usize::try_from(header.record_count) {
             (bytes, records) = (bytes + header.size_in_bytes(), records + count);

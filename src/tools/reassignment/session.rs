@@ -131,7 +131,8 @@ impl Session {
 
     /// Applies an edit, and renews this process's leases if that is due.
     pub(crate) async fn update(&self, cluster: &Cluster, edit: Edit<'_>) -> Result<Option<Record>> {
-        let (deadline, called_at) = (Instant::now() + TIMEOUT, TimestampMs::now());
+        let deadline = Instant::now() + TIMEOUT;
+        let called_at = TimestampMs::now();
         let mut has_written = false;
         loop {
             let obstacle = match self.store.read(cluster, Some(&self.job)).await {

@@ -77,7 +77,8 @@ impl State {
 impl Record {
     /// Creates the record of a job of which nothing has started.
     pub fn new(job: Job, pace: Pace) -> Record {
-        let (pending, cancelled) = ((0..job.moves.len()).collect(), BTreeSet::new());
+        let pending = (0..job.moves.len()).collect();
+        let cancelled = BTreeSet::new();
         Record {
             job: Arc::new(job),
             state: State { runner: None, lock: None, pending, cancelled, pace, throttle: None },

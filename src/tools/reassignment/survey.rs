@@ -59,8 +59,8 @@ impl Survey {
         }
         let mut snapshot = Box::pin(placement(cluster, &metadata, self.disk_size)).await;
         let names = Vec::from_iter(metadata.topics.keys().map(String::as_str));
-        let (rule, min_isrs) =
-            (MinIsrRule::of(cluster).await?, in_sync::min_isrs(cluster, &names).await.unwrap_or_default());
+        let rule = MinIsrRule::of(cluster).await?;
+        let min_isrs = in_sync::min_isrs(cluster, &names).await.unwrap_or_default();
         for partition in &mut snapshot.partitions {
             let min_isr = min_isrs.get(&partition.topic).copied().flatten();
             partition.min_isr = min_isr.map(|min_isr| rule.needed(min_isr, partition.replicas.len()));

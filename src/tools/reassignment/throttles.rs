@@ -22,7 +22,8 @@ fn routes<'a>(moves: impl IntoIterator<Item = &'a Move>) -> BTreeMap<At, Route> 
 
 /// Returns the throttles that a job will replace.
 pub async fn read_prior_throttles(cluster: &Cluster, job: &Job) -> Result<PriorThrottles> {
-    let (routes, live) = (routes(job.changes()), cluster.metadata(Topics::None).await?.brokers);
+    let routes = routes(job.changes());
+    let live = cluster.metadata(Topics::None).await?.brokers;
     let brokers = throttle::brokers(&routes).into_iter().filter(|id| live.contains_key(id)).collect();
     let existing = cluster.metadata(Topics::Named(&job.topics())).await?.topics;
     let topics =
@@ -92,7 +93,8 @@ impl Throttles {
         let has_ended = |topic: &&String| !routes.is_empty() && routes.keys().all(|at| at.0 != **topic);
         lists.extend(self.set.lists.keys().filter(has_ended).map(|topic| (topic.clone(), Default::default())));
         lists.retain(|topic, _| !prior.limits_all_of(topic));
-        let (ours, mut rates) = (prior.slowed_by(*rate), rates(&routes, snapshot, live, *allowance));
+        let ours = prior.slowed_by(*rate);
+        let mut rates = rates(&routes, snapshot, live, *allowance);
         rates.retain(|id, wanted| {
             let is_near =
                 |set: &[u64; 2]| set.iter().zip(*wanted).all(|(set, wanted)| set.abs_diff(wanted) <= set / 20);

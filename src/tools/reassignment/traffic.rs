@@ -31,9 +31,11 @@ pub(crate) async fn measure(cluster: &Cluster, snapshot: &mut Snapshot, sample: 
         let lookup = timeout(TIMEOUT, cluster.list_offsets(wanted, Isolation::ReadUncommitted));
         async { lookup.await.ok().and_then(Result::ok).unwrap_or_default() }
     };
-    let (now, mut unlisted) = (TimestampMs::now(), Vec::new());
+    let now = TimestampMs::now();
+    let mut unlisted = Vec::new();
     let ends = async {
-        let (ends, started) = (look_up(OffsetAt::Latest).await, Instant::now());
+        let ends = look_up(OffsetAt::Latest).await;
+        let started = Instant::now();
         sleep(sample).await;
         let later = if sample.is_zero() { Offsets::new() } else { look_up(OffsetAt::Latest).await };
         (ends, later, started.elapsed())
@@ -49,7 +51,8 @@ pub(crate) async fn measure(cluster: &Cluster, snapshot: &mut Snapshot, sample: 
     let log = |partition: &Partition| {
         let at = at(partition);
         let found = |offsets: &Offsets| offsets.get(&at)?.as_ref().ok().copied();
-        let (start, end) = (found(&starts)?.offset, found(&ends)?.offset);
+        let start = found(&starts)?.offset;
+        let end = found(&ends)?.offset;
         Some(Log {
             written: Written { start, end, first: found(&firsts)? },
             local_start: found(&local_starts).map(|local| local.offset.max(start)),
@@ -145,7 +148,8 @@ fn record_rates(logs: &[&Log], retention: Retention, now: TimestampMs, sample: D
     };
     let written = Vec::from_iter(logs.iter().map(|log| since_first(log.written)));
     let (records, _) = rates(&written, now, WINDOW);
-    let (sampled, seconds) = (logs.iter().map(|log| log.sampled_records).sum::<f64>(), sample.as_secs_f64().max(1e-3));
+    let sampled = logs.iter().map(|log| log.sampled_records).sum::<f64>();
+    let seconds = sample.as_secs_f64().max(1e-3);
     let has_future_records = written.iter().any(|log| log.first.offset >= 0 && log.first.timestamp > now.0 + 60_000);
     if has_future_records || sampled >= CONVINCING.0 && sampled / seconds > CONVINCING.1 * records.iter().sum::<f64>() {
         return logs.iter().map(|log| log.sampled_records / seconds).collect();
@@ -156,7 +160,8 @@ fn record_rates(logs: &[&Log], retention: Retention, now: TimestampMs, sample: D
 /// Divides the size of a topic by its offsets, for a principal that may not read it. That holds only if the logs have
 /// exactly the records of those offsets.
 fn mean_record_size(logs: &[&Log], retention: Retention) -> Option<f64> {
-    let (mut bytes, mut records) = (0, 0);
+    let mut bytes = 0;
+    let mut records = 0;
     for log in logs {
         let start = log.local_start.unwrap_or(log.written.start);
         if retention != Retention::Segments && (retention, start) != (Retention::Requests, 0) {

@@ -205,7 +205,8 @@ impl Settings {
         let mut named =
             self.layers.iter().filter(|layer| !matches!(layer.source, Source::Profile(_, ProfileChoice::Current)));
         let is_named = named.any(|layer| input.service.urls(&layer.properties).next().is_some());
-        let (url, variable) = (input.variable.clone().filter(|_| !is_named)?, input.service.variable());
+        let url = input.variable.clone().filter(|_| !is_named)?;
+        let variable = input.service.variable();
         if let Some((profile, _)) = &self.profile {
             self.warnings.push(format!("{variable} is used, and may belong to another cluster than profile {profile}"));
         }
@@ -236,7 +237,8 @@ impl Settings {
         let mut conflict = None;
         if let Some(servers) = foreign {
             self.is_other_cluster = true;
-            let (withheld, profile) = (remove_if(&mut layer.properties, belongs_to_cluster), &layer.source);
+            let withheld = remove_if(&mut layer.properties, belongs_to_cluster);
+            let profile = &layer.source;
             if profile.is_typed() {
                 let fact = format!("{} names {servers}, which is not a server of {profile}", self.servers_source);
                 conflict =
@@ -272,7 +274,8 @@ impl Settings {
     /// `localhost` may mean this machine, or the other end of a tunnel that a forgotten profile still selects.
     fn hidden_route_to(&self, contacted: &[(String, Source)]) -> Option<Conflict> {
         let profile = logbus_route::CONFIGS.into_iter().find_map(|key| self.hidden_source_of(key))?;
-        let (route, has_tunnel) = (self.route()?, self.hidden_tunnel_source().is_some());
+        let route = self.route()?;
+        let has_tunnel = self.hidden_tunnel_source().is_some();
         let mut local = contacted.iter().filter(|(address, source)| source != profile && is_loopback(address));
         let (address, _) = local.find(|(address, _)| has_tunnel || route.is_mapped(address))?;
         let way = if has_tunnel { format!("through {route}") } else { format!("to {}", route.target(address)) };

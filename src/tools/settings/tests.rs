@@ -65,7 +65,8 @@ fn a_profile_without_servers_does_not_fall_back_to_the_default() {
 }
 
 fn resolve_registry(typed: Option<&str>, variable: Option<&str>, typed_profile: Option<&str>) -> Settings {
-    let (typed, variable) = (typed.map(str::to_owned), variable.map(str::to_owned));
+    let typed = typed.map(str::to_owned);
+    let variable = variable.map(str::to_owned);
     let inputs = Inputs {
         service: Some(ServiceInput { service: Service::Registry, typed, variable }),
         typed_profile: typed_profile.map(str::to_owned),

@@ -101,7 +101,9 @@ fn page_boxed<'f>(
             Position::After(cursor) => cursor.resume(&topic).map_err(OpsError::Invalid)?,
         };
         // Searching takes CPU time, and the decoder blocks while it fetches a schema.
-        let (cluster, view, runtime) = (cluster.clone(), view.clone(), tokio::runtime::Handle::current());
+        let cluster = cluster.clone();
+        let view = view.clone();
+        let runtime = tokio::runtime::Handle::current();
         let page = logbus_tasks::spawn_blocking(move || runtime.block_on(read(&cluster, &topic, cursor, limits, view)));
         let mut page = page.await.map_err(|error| OpsError::Invalid(format!("cannot read records: {error}")))??;
         if let Some(cursor) = page.cursor.as_mut().filter(|cursor| cursor.start == Start::At(StartAt::Latest)) {
@@ -136,7 +138,8 @@ async fn read_once(
     limits: Limits,
     view: View,
 ) -> Result<(Page, Gaps)> {
-    let (name, count) = (&topic.name, topic.partitions.len());
+    let name = &topic.name;
+    let count = topic.partitions.len();
     if let Some(index) = cursor.partition.filter(|index| !topic.partitions.iter().any(|p| p.index == *index)) {
         let text = format!("partition {index} does not exist: {name} has {}", logbus_model::plural(count, "partition"));
         return Err(ClientError::refused("cannot read records", ErrorCode::UnknownTopicOrPartition, Some(text)).into());
@@ -245,7 +248,8 @@ impl Reader<'_> {
                     continue;
                 }
             };
-            let (start, saved) = (self.cursor.start, self.cursor.position(index));
+            let start = self.cursor.start;
+            let saved = self.cursor.position(index);
             let position = start.position_in(&log, saved);
             if saved.is_some_and(|saved| saved > position) && start != Start::Newest {
                 self.notes.push(format!("partition {index} was truncated to offset {position}"));
@@ -270,7 +274,8 @@ impl Reader<'_> {
     fn request_records(&mut self, leader: i32, mut partitions: Vec<i32>) {
         let needs_data = |scan: &Scan| scan.needs_data(&self.merge);
         partitions.retain(|index| !self.failed.contains_key(index) && self.scans.get(index).is_some_and(needs_data));
-        let (mut fetches, mut bytes) = (Vec::new(), 0);
+        let mut fetches = Vec::new();
+        let mut bytes = 0;
         for scan in partitions.iter().filter_map(|index| self.scans.get(index)) {
             bytes += scan.fetch_bytes();
             if bytes > self.max_request_bytes && !fetches.is_empty() {
@@ -337,7 +342,8 @@ impl Reader<'_> {
                 self.failed.insert(index, Outage::Other(cause));
             }
         }
-        let (mut scanned, mut remaining) = (0, 0);
+        let mut scanned = 0;
+        let mut remaining = 0;
         for (index, scan) in &self.scans {
             let (done, left) = scan.progress(&self.merge);
             (scanned, remaining) = (scanned + done, remaining + left);
@@ -351,7 +357,8 @@ impl Reader<'_> {
         });
         self.cursor.skipped.has_uncompared |= self.merge.has_uncompared;
         let gaps = Gaps::new(self.topic, self.held, self.failed, self.cursor.skipped, is_backward);
-        let (records, cursor) = (self.merge.into_records(), (!is_complete).then_some(self.cursor));
+        let records = self.merge.into_records();
+        let cursor = (!is_complete).then_some(self.cursor);
         (Page { records, cursor, has_more, missing: self.notes, warnings: Vec::new(), scanned, remaining }, gaps)
     }
 }

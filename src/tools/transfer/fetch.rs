@@ -177,7 +177,8 @@ impl Fetcher {
             }
         }
         for (leader, cursors) in requests {
-            let (cluster, isolation) = (self.cluster.clone(), self.isolation);
+            let cluster = self.cluster.clone();
+            let isolation = self.isolation;
             self.in_flight.spawn(async move {
                 let timeout = MAX_WAIT + cluster.config().request_timeout;
                 let result = cluster.send_to(leader, &request(&cursors, isolation), timeout).await;
@@ -205,7 +206,8 @@ impl Fetcher {
         for topic in &response.responses {
             partitions.extend(topic.partitions.iter().map(|data| ((topic.topic.as_str(), data.partition_index), data)));
         }
-        let (mut chunks, mut served) = (Vec::new(), Vec::new());
+        let mut chunks = Vec::new();
+        let mut served = Vec::new();
         for (at, offsets) in cursors {
             let data = partitions.get(&(at.0.as_str(), at.1));
             let code = data.map_or(ErrorCode::None, |data| ErrorCode::from_code(data.error_code));

@@ -114,14 +114,16 @@ async fn read_records(cluster: &Cluster, at: &At, from: StartAt, bounds: Bounds,
     let mut consumer = Consumer::assign(cluster.clone(), config, vec![(at.clone(), from)]).await?;
     let next = consumer.positions().next().map_or(end, |(_, next)| next);
     let mut read = Read { records: Vec::new(), next, end };
-    let (started, mut bytes) = (Instant::now(), 0);
+    let started = Instant::now();
+    let mut bytes = 0;
     while read.next < end && read.records.len() < bounds.records && bytes < bounds.bytes {
         let left = bounds.time.saturating_sub(started.elapsed());
         if left.is_zero() {
             break;
         }
         for batch in consumer.poll(left).await? {
-            let (mut is_full, mut rejected) = (false, None);
+            let mut is_full = false;
+            let mut rejected = None;
             let next = batch.for_each(|record| {
                 let owned = |bytes: Option<&[u8]>| bytes.map(<[u8]>::to_vec);
                 bytes +=

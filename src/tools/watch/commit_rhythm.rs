@@ -138,7 +138,8 @@ mod tests {
 
     #[test]
     fn a_rhythm_survives_a_restart() {
-        let (mut before, mut after) = (History::default(), History::default());
+        let mut before = History::default();
+        let mut after = History::default();
         poll(&mut before, 0..=2_900, EVERY_TEN_MINUTES);
         after.commit_rhythms_mut().import(before.commit_rhythms().export(), 3_000_000);
         assert_eq!(poll(&mut after, 3_000..=3_400, EVERY_TEN_MINUTES), "ok");

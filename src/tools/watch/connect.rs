@@ -201,7 +201,8 @@ impl ConnectState {
         let mut events = Vec::new();
         let was_unrecovered = std::mem::take(&mut self.unrecovered);
         for connector in connectors {
-            let (name, before) = (&connector.in_cluster(cluster).id(), find(&self.connectors, &connector.name));
+            let name = &connector.in_cluster(cluster).id();
+            let before = find(&self.connectors, &connector.name);
             match (before.map(|before| before.state), connector.state) {
                 (None, _) => events.push((false, format!("connector {name} created"))),
                 (Some(was), is) if was == is => {}

@@ -128,7 +128,8 @@ pub(super) async fn fetch(
         DetailsRequest::Topic(topic) => settings(cluster, Resource::topic(&topic)).await.map(DetailsResponse::Topic),
         DetailsRequest::Records(reading) => {
             // The consumer must stay on one thread.
-            let (cluster, runtime) = (cluster.clone(), tokio::runtime::Handle::current());
+            let cluster = cluster.clone();
+            let runtime = tokio::runtime::Handle::current();
             let read = logbus_tasks::spawn_blocking(move || runtime.block_on(read(&cluster, &decoder, &reading)));
             let read = read.await.map_err(|e| e.to_string())?;
             read.map(DetailsResponse::Records).map_err(|e| e.to_string())
@@ -172,7 +173,8 @@ async fn read(cluster: &Cluster, decoder: &Decoder, reading: &Reading) -> Result
         consumer.drop_partition(&at.0, at.1);
         open.remove(&at);
     }
-    let (mut found, until) = (Vec::new(), Instant::now() + READ_TIMEOUT);
+    let mut found = Vec::new();
+    let until = Instant::now() + READ_TIMEOUT;
     while !open.is_empty() && Instant::now() < until && found.len() < MAX_RECORDS.max(share) {
         for batch in consumer.poll(Duration::from_millis(500)).await? {
             let at = (batch.topic.clone(), batch.partition);

@@ -222,7 +222,8 @@ impl ClusterSnapshot {
     pub fn document(&self) -> Document {
         let missing: Vec<String> = missing_data(self).into_iter().map(|lack| lack.text).collect();
         let brokers: Vec<Broker> = rows::brokers(self).into_iter().map(Broker::from).collect();
-        let (topics, groups) = (rows::topics(self), rows::groups(self));
+        let topics = rows::topics(self);
+        let groups = rows::groups(self);
         let findings: Vec<Finding> = findings::all(self, &groups).into_iter().map(Finding::of).collect();
         let totals = rows::totals(self, &topics, &groups).into();
         let topics: Vec<Topic> =

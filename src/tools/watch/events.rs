@@ -159,7 +159,8 @@ impl ClusterSnapshot {
     }
 
     fn report(&mut self, at: i64, find: impl FnOnce(&mut EventTracker, &ClusterSnapshot, &mut Batch)) {
-        let (mut tracker, mut batch) = (std::mem::take(&mut self.history.events), Batch { at, events: Vec::new() });
+        let mut tracker = std::mem::take(&mut self.history.events);
+        let mut batch = Batch { at, events: Vec::new() };
         find(&mut tracker, self, &mut batch);
         // Event streams resume from a time, and concurrent polls may be applied out of order.
         let at = at.max(tracker.last_event_at);

@@ -100,7 +100,8 @@ pub fn unavailable_offsets_partitions(snapshot: &ClusterSnapshot) -> usize {
 /// Returns the problems other than those of groups, the most severe first.
 pub fn findings(cluster: &ClusterSnapshot) -> Vec<Finding> {
     let convert = |found: rules::Finding| {
-        let (health, hides) = (health_of(found.severity), found.hides_data());
+        let health = health_of(found.severity);
+        let hides = found.hides_data();
         Finding { health, cause: found.cause, effects: found.effects, next: found.next, hides }
     };
     of_cluster(cluster).into_iter().map(convert).collect()
@@ -118,7 +119,8 @@ pub const fn health_of(severity: Severity) -> Health {
 /// Returns all findings, the most severe first. With the rows, only the groups that have a problem are evaluated again.
 #[doc(hidden)]
 pub fn all(cluster: &ClusterSnapshot, groups: &[GroupRow]) -> Vec<rules::Finding> {
-    let (mut found, trust) = (of_cluster(cluster), Trust::of(cluster));
+    let mut found = of_cluster(cluster);
+    let trust = Trust::of(cluster);
     let problems = groups.iter().filter(|row| row.verdict.is_problem());
     let problems = problems.filter_map(|row| find_group(&cluster.snapshot.groups, &row.id));
     found.extend(problems.flat_map(|group| cluster.verdict_with(group, &trust).findings));
@@ -129,7 +131,8 @@ pub fn all(cluster: &ClusterSnapshot, groups: &[GroupRow]) -> Vec<rules::Finding
 /// Returns the findings other than the verdicts on groups, the most severe first.
 #[doc(hidden)]
 pub fn of_cluster(cluster: &ClusterSnapshot) -> Vec<rules::Finding> {
-    let (snapshot, trust) = (&cluster.snapshot, Trust::of(cluster));
+    let snapshot = &cluster.snapshot;
+    let trust = Trust::of(cluster);
     let mut found = Vec::new();
     found.extend(cluster.seen.unreachable_since().map(|since| rules::cluster::unreachable(&format::since(since))));
     found.extend(snapshot.leaderless.as_ref().map(controller_finding));

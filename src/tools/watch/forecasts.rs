@@ -39,7 +39,8 @@ struct Offsets {
 
 impl ClusterSnapshot {
     pub(super) fn update_forecasts(&mut self, inventory: &Inventory) {
-        let (before, mut after) = (std::mem::take(&mut self.history.backlogs), BacklogHistory::default());
+        let before = std::mem::take(&mut self.history.backlogs);
+        let mut after = BacklogHistory::default();
         let groups =
             self.snapshot.groups.iter().filter(|g| g.untold.is_none() && !self.history.lag_policy.ignores(&g.id));
         let mut backlogs: Vec<_> =
@@ -70,12 +71,14 @@ impl ClusterSnapshot {
         before: &BacklogHistory,
         after: &mut BacklogHistory,
     ) -> Option<ExpiringBacklog> {
-        let (at, mut at_risk) = (self.seen.last(Part::Groups)?, HashMap::new());
+        let at = self.seen.last(Part::Groups)?;
+        let mut at_risk = HashMap::new();
         for offsets in group.offsets.chunk_by(|a, b| a.topic == b.topic) {
             let name = offsets[0].topic.as_str();
             let known = find_topic(&self.snapshot.topics, name).zip(inventory.retention(name));
             let Some((topic, (id, policy))) = known.filter(|(topic, (id, _))| topic.id == *id) else { continue };
-            let (key, mut samples) = ((group.id.clone(), name.to_owned(), id), HashMap::new());
+            let key = (group.id.clone(), name.to_owned(), id);
+            let mut samples = HashMap::new();
             for offset in offsets {
                 let size = match policy.is_tiered() {
                     true => self.partition_tiers(name, offset.partition).and_then(|size| size.total_bytes),
@@ -128,7 +131,8 @@ fn advance(earlier: Option<[Offsets; 2]>, now: Offsets) -> ([Offsets; 2], Progre
         Some(samples) => samples,
         None => [now; 2],
     };
-    let (produced, consumed) = (now.end - older.end, now.committed - older.committed);
+    let produced = now.end - older.end;
+    let consumed = now.committed - older.committed;
     ([older, newer], Progress { elapsed_ms: now.at - older.at, produced, consumed })
 }
 
@@ -147,10 +151,13 @@ mod tests {
         let value = |text: &str| Value { text: Some(text.into()), origin: Origin::Override };
         let configs = [("cleanup.policy", "delete"), limit].map(|(key, text)| (key.into(), value(text)));
         let topics = Arc::new([("t".into(), (Uuid::ZERO, Arc::new(configs.into())))].into());
-        let (inventory, mut cluster) = (Inventory { topics, ..Inventory::default() }, ClusterSnapshot::default());
+        let inventory = Inventory { topics, ..Inventory::default() };
+        let mut cluster = ClusterSnapshot::default();
         let poll = |second: i64| {
-            let (at, committed) = ((3_601 + second) * 1_000, 60 + second * rate);
-            let (start, end) = (Some(0), at * 60 / 1_000);
+            let at = (3_601 + second) * 1_000;
+            let committed = 60 + second * rate;
+            let start = Some(0);
+            let end = at * 60 / 1_000;
             let partition =
                 PartitionSample { start, end: Some(end), size: Some(end as u64 * 100), ..Default::default() };
             cluster.snapshot.topics =

@@ -38,7 +38,8 @@ impl HiddenGroups {
         let again = self.hidden.first().filter(|_| is_due);
         let suspects: Vec<String> = self.visible.iter().filter(is_gone).chain(again).cloned().collect();
         if !suspects.is_empty() {
-            let (mut is_confirmed, mut is_settled) = (false, true);
+            let mut is_confirmed = false;
+            let mut is_settled = true;
             for (id, response) in groups::describe_any(cluster, &suspects).await? {
                 match response.err().map(|error| error.kind()) {
                     Some(ErrorKind::Denied) => is_confirmed |= self.hidden.insert(id) || is_due,

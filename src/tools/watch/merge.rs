@@ -157,7 +157,8 @@ impl Snapshot {
 
     fn merge_sizes(&mut self, response: &Sizes) {
         for topic in &mut self.topics {
-            let (replicas, starts) = (response.replicas.get(&topic.name), response.starts.get(&topic.name));
+            let replicas = response.replicas.get(&topic.name);
+            let starts = response.starts.get(&topic.name);
             for p in &mut topic.partitions {
                 p.start = starts.and_then(|starts| starts.get(&p.index)).copied();
                 let sizes = replicas.and_then(|replicas| replicas.get(&p.index));

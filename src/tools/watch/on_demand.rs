@@ -182,7 +182,9 @@ mod tests {
     use logbus_ops::reassign::progress::Progress;
 
     fn moving(snapshot: &mut ClusterSnapshot, at: i64, done_bytes: u64) {
-        let (replicas, adding, removing) = (vec![1, 2], vec![2], vec![1]);
+        let replicas = vec![1, 2];
+        let adding = vec![2];
+        let removing = vec![1];
         let p = PartitionProgress {
             topic: "t".into(),
             partition: 0,

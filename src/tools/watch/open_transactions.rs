@@ -23,7 +23,8 @@ pub(super) async fn fetch(cluster: &Cluster) -> Result<Transactions> {
     }
     let mut tasks = JoinSet::new();
     for listed in listing.listed.into_iter().take(MAX_DESCRIBED) {
-        let (cluster, id) = (cluster.clone(), listed.transactional_id);
+        let cluster = cluster.clone();
+        let id = listed.transactional_id;
         tasks.spawn(async move { (transactions::describe(&cluster, &id).await, id) });
     }
     for (response, id) in tasks.join_all().await {

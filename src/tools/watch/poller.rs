@@ -162,7 +162,9 @@ pub async fn poll_all(source: &Arc<impl Source>, parts: Vec<Part>) -> Vec<PollRe
     let (silence, silent) = watch::channel(false);
     let mut tasks = JoinSet::new();
     for part in parts {
-        let (source, mut silent, started) = (Arc::clone(source), silent.clone(), now_ms());
+        let source = Arc::clone(source);
+        let mut silent = silent.clone();
+        let started = now_ms();
         tasks.spawn(async move {
             let given_up = async {
                 if silent.wait_for(|silent| *silent).await.is_err() {

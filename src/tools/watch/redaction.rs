@@ -39,8 +39,10 @@ impl Redact for ClusterSnapshot {
             quorum: all.quorum.clone(),
             transactions: None,
         };
-        let (seen, history) = (self.seen.redacted(), self.history.visible_to(grants));
-        let (now, interval) = (self.now, self.interval);
+        let seen = self.seen.redacted();
+        let history = self.history.visible_to(grants);
+        let now = self.now;
+        let interval = self.interval;
         let mut visible = ClusterSnapshot { snapshot, seen, history, now, interval, ..ClusterSnapshot::default() };
         visible.set_connectors(Connect(self.history.connect.clone()).visible_to(grants).0);
         if let Some(inventory) = &self.history.inventory {

@@ -61,7 +61,8 @@ impl Rewinds {
                 if let Some((from_offset, Suspect { first, since, .. })) =
                     ends.observe(slot, partition, metadata_at, at)
                 {
-                    let (name, partition) = (topic.name.clone(), partition.index);
+                    let name = topic.name.clone();
+                    let partition = partition.index;
                     let rewind = Rewind { topic: name.clone(), partition, from_offset, to_offset: first, at_ms: since };
                     self.found.insert((name, partition), (topic.id, at, rewind));
                 }
@@ -125,7 +126,8 @@ mod tests {
 
     /// Polls every 5 s, each with a topic ID, a leader epoch and an end offset. Returns the reported offsets.
     fn after(polls: &[(u128, i32, Option<i64>)]) -> Vec<(i64, i64)> {
-        let (mut rewinds, mut at) = (Rewinds::default(), 0);
+        let mut rewinds = Rewinds::default();
+        let mut at = 0;
         for &(id, leader_epoch, end) in polls {
             at += 5_000;
             let partitions = vec![PartitionSample { leader_epoch, end, replicas: vec![1, 2], ..Default::default() }];
@@ -142,7 +144,9 @@ mod tests {
     #[test]
     fn an_end_offset_that_stays_lower_is_reported_even_after_new_records_cover_it() {
         for id in [0, 1] {
-            let (high, gap, low) = ((id, 0, Some(90)), (id, 1, None), (id, 2, Some(40)));
+            let high = (id, 0, Some(90));
+            let gap = (id, 1, None);
+            let low = (id, 2, Some(40));
             assert_eq!(after(&[high, high, gap, low, low, low, low, (id, 2, Some(200))]), [(90, 40)]);
         }
         assert_eq!(after(&[90, 90, 40, 50, 60, 99].map(|end| (1, 1, Some(end)))), [(90, 40)]);
@@ -157,7 +161,8 @@ mod tests {
     #[test]
     fn a_recreated_topic_is_no_loss() {
         for (old, new) in [(1, 2), (0, 0)] {
-            let (high, low) = ((old, 3, Some(90)), (new, 0, Some(0)));
+            let high = (old, 3, Some(90));
+            let low = (new, 0, Some(0));
             // The offsets and the metadata are polled separately, so either may show the new topic first.
             for between in [(old, 3, Some(0)), (new, 0, Some(90))] {
                 assert_eq!(after(&[high, high, between, low, low, low, low, low]), []);

@@ -362,7 +362,8 @@ fn topic_row(snapshot: &ClusterSnapshot, topic: &TopicSample, trust: &Trust) -> 
 }
 
 fn partition_row(snapshot: &ClusterSnapshot, topic: &TopicSample, p: &PartitionSample, trust: &Trust) -> PartitionRow {
-    let (out, state) = (trust.out(p), trust.state_needing(p, snapshot.needed_in_sync(topic, p)));
+    let out = trust.out(p);
+    let state = trust.state_needing(p, snapshot.needed_in_sync(topic, p));
     PartitionRow { topic: topic.name.clone(), sample: p.clone(), out, state }
 }
 
@@ -425,7 +426,8 @@ pub fn brokers(cluster: &ClusterSnapshot) -> Vec<BrokerRow> {
         replicas: usize,
         out_of_sync: usize,
     }
-    let (snapshot, trust) = (&cluster.snapshot, Trust::of(cluster));
+    let snapshot = &cluster.snapshot;
+    let trust = Trust::of(cluster);
     let mut loads: HashMap<i32, Load> = HashMap::new();
     for p in snapshot.topics.iter().flat_map(|t| &t.partitions) {
         if let Some(leader) = p.leader {

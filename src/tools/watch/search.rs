@@ -72,7 +72,8 @@ pub(super) async fn run(
     };
     let Reading { topic, partition, from } = request.reading;
     let start = from.map_or(Start::Newest, |offset| Start::At(StartAt::Offset(offset)));
-    let (mut position, mut progress) = (Some(Position::First { partition, start }), Progress::default());
+    let mut position = Some(Position::First { partition, start });
+    let mut progress = Progress::default();
     while let Some(current) = position.take() {
         let records = MAX_MATCHES - progress.records.len();
         let limits = Limits { records, bytes: 8 << 20, field_bytes: MAX_VALUE_BYTES, weigh: <[u8]>::len };

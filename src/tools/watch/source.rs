@@ -326,7 +326,9 @@ impl ClusterSource {
             untold: Some(Since { why, ..Since::default() }),
             ..GroupSample::default()
         };
-        let (mut described, mut samples, mut has_denied) = (Vec::new(), Vec::new(), false);
+        let mut described = Vec::new();
+        let mut samples = Vec::new();
+        let mut has_denied = false;
         let responses = groups::describe_listed(&self.cluster, &readers).await?;
         self.group_listing.retain(|group| responses.binary_search_by(|(name, _)| name.as_str().cmp(group)).is_ok());
         for (name, response) in responses {

@@ -38,7 +38,8 @@ impl TierPoller {
         if let Some((_, tiers)) = self.last.as_ref().filter(|(at, _)| at.elapsed() < pause) {
             return Arc::clone(tiers);
         }
-        let (mut found, mut unread) = (Discovery::default(), Vec::new());
+        let mut found = Discovery::default();
+        let mut unread = Vec::new();
         for (name, _) in topics {
             match known.topics.get(name.as_str()) {
                 Some((_, configs)) => {

@@ -188,7 +188,8 @@ pub(super) fn evaluate(group: &GroupSample, history: &History, now: i64, is_trus
 }
 
 pub(super) fn assessments(group: &GroupSample, history: &History, now: i64) -> Vec<Assessment> {
-    let (poll, new) = (to_poll(group, history.lag_policy.expectation(&group.id), now), GroupState::default());
+    let poll = to_poll(group, history.lag_policy.expectation(&group.id), now);
+    let new = GroupState::default();
     history.commit_rhythms().get(&group.id).map_or(&new, |tracked| &tracked.state).assess(&poll)
 }
 
@@ -218,7 +219,8 @@ pub(super) fn to_poll(group: &GroupSample, expectation: Expectation, at: i64) ->
             logged: activity.unwrap_or_default().into(),
         }
     });
-    let (members, is_share) = (group.members, group.kind == "share");
+    let members = group.members;
+    let is_share = group.kind == "share";
     GroupPoll { at, members, state: &group.state, is_share, expectation, partitions: partitions.collect() }
 }
 
@@ -324,7 +326,10 @@ mod tests {
     #[test]
     fn a_group_without_members_is_not_stopped_at_the_first_poll() {
         let waiting = Waiting { committed: 5, written: Some(0), looked: 20_000, ..Waiting::default() };
-        let (committed, start, end, lag) = (Some(5), Some(0), Some(9), Some(4));
+        let committed = Some(5);
+        let start = Some(0);
+        let end = Some(9);
+        let lag = Some(4);
         let offset = GroupOffset { committed, start, end, lag, waiting: Some(waiting), ..Default::default() };
         let group = GroupSample { state: "Empty".into(), offsets: vec![offset], ..Default::default() };
         assert_eq!(verdict(&group, &History::default(), 20_000, true).doing, GroupStatus::NotKnown);

@@ -35,7 +35,8 @@ impl WaitingPoller {
     ) -> HashMap<String, ByPartition<Waiting>> {
         let polled = TimestampMs::now().0;
         self.polls = (self.polls + 1) % POLLS_PER_FULL_CHECK;
-        let (records, is_full_check) = (&self.records, self.polls == 0);
+        let records = &self.records;
+        let is_full_check = self.polls == 0;
         let may_be_held: Vec<_> =
             rows.iter().flatten().filter(|row| is_full_check || records.get(row).is_none()).collect();
         let mut shared = Vec::new();

@@ -38,7 +38,8 @@ const INFERRED: &[Column] = &[
 ];
 
 pub(super) fn draw(model: &Model, theme: &Theme, area: Rect, buf: &mut Buffer) -> usize {
-    let (rows, polled) = (rows::clients(model), model.picture.clients());
+    let rows = rows::clients(model);
+    let polled = model.picture.clients();
     let found = polled.and_then(|polled| polled.as_ref().ok());
     let body = section(&format!("Brokers › Clients ({})", rows.len()), &controls(model), theme, area, buf);
     let body = found.map_or(body, |found| remarks::draw(&found.missing, &found.notes, theme, body, buf));

@@ -26,7 +26,8 @@ pub(super) fn draw(model: &Model, theme: &Theme, area: Rect, buf: &mut Buffer) -
     };
     let body = section(&format!("Events ({})", rows.len()), &controls(model), theme, area, buf);
     let empty = "no events since top started";
-    let (selected, max_width) = (selected(model, &rows), usize::from(body.width));
+    let selected = selected(model, &rows);
+    let max_width = usize::from(body.width);
     // A change ends with its new value, so the selected event is repeated in full if its row is too short.
     let text = selected.and_then(|at| rows.get(at)).map(|row| &row.incident.text);
     let text = text.filter(|text| max_width > MARGIN && width(text) + MARGIN > max_width);

@@ -29,7 +29,8 @@ pub(super) fn lines(findings: &[Finding], theme: &Theme, max_width: usize) -> Ve
 /// Draws the findings below a section rule.
 pub(super) fn draw(lines: &[(String, Style)], causes: usize, hint: &str, theme: &Theme, area: Rect, buf: &mut Buffer) {
     let body = section(&logbus_watch::format::plural(causes, "problem", "problems"), hint, theme, area, buf);
-    let (height, max_width) = (usize::from(body.height), usize::from(body.width).saturating_sub(1));
+    let height = usize::from(body.height);
+    let max_width = usize::from(body.width).saturating_sub(1);
     if max_width == 0 {
         return;
     }

@@ -53,7 +53,8 @@ pub(super) fn detail_views(watched: &Model) -> Vec<(&'static str, Model)> {
         let question = model.details.as_ref().map(|details| details.question.clone()).unwrap();
         update(model, Event::Told(question, Ok(response)))
     };
-    let (down, records) = (Key::Char('j'), || DetailsResponse::Records((0..20).map(record).collect()));
+    let down = Key::Char('j');
+    let records = || DetailsResponse::Records((0..20).map(record).collect());
     let messages = [Key::Char('2'), Key::Enter, Key::Char('m')];
     vec![
         (

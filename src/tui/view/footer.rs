@@ -26,7 +26,8 @@ pub(super) fn draw(model: &Model, theme: &Theme, area: Rect, buf: &mut Buffer) -
         return area;
     }
     let recent = model.notice.as_ref().filter(|notice| model.picture.now - notice.at < NOTICE_MS);
-    let (max_width, height) = (usize::from(area.width) - 1, area.height - 1);
+    let max_width = usize::from(area.width) - 1;
+    let height = area.height - 1;
     let is_search = search::is_search(model);
     let (text, style) = match recent {
         _ if is_search && model.ui.editing_filter => (search::SYNTAX.to_owned(), theme.dim()),

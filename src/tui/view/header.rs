@@ -194,7 +194,8 @@ fn tabs(active: Screen, theme: &Theme, area: Rect, buf: &mut Buffer) {
     let label = |name: &dyn Fn(Screen) -> &'static str| {
         Screen::ALL.map(|screen| format!("{} {}", screen.index() + 1, name(screen)).trim_end().to_owned())
     };
-    let (long, short) = (label(&Screen::title), label(&Screen::short_title));
+    let long = label(&Screen::title);
+    let short = label(&Screen::short_title);
     let minimal = label(&|screen| if screen == active { screen.short_title() } else { "" });
     let total = |labels: &[String]| labels.iter().map(|label| width(label) + 1).sum::<usize>() + 1;
     let max_width = usize::from(area.width);
@@ -330,7 +331,8 @@ pub(super) fn draw_warnings(model: &Model, theme: &Theme, area: Rect, buf: &mut 
     if messages.is_empty() || area.width < 2 {
         return area;
     }
-    let (max_width, above) = (usize::from(area.width) - 1, area.height - messages.len() as u16);
+    let max_width = usize::from(area.width) - 1;
+    let above = area.height - messages.len() as u16;
     for (text, y) in messages.iter().zip(area.y + above..) {
         buf.set_stringn(area.x + 1, y, shorten(text, max_width), max_width, theme.health(Health::AtRisk));
     }

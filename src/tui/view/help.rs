@@ -23,7 +23,8 @@ pub(super) fn draw(is_replay: bool, theme: &Theme, area: Rect, buf: &mut Buffer)
         if i >= usize::from(body.height) || body.width < 2 {
             return;
         }
-        let (y, max_width) = (body.y + i as u16, usize::from(body.width) - 1);
+        let y = body.y + i as u16;
+        let max_width = usize::from(body.width) - 1;
         buf.set_stringn(body.x + 1, y, label, max_width, theme.heading());
         if max_width > 12 {
             buf.set_stringn(body.x + 13, y, description, max_width - 12, Style::new());

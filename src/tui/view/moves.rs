@@ -76,7 +76,8 @@ fn sum(model: &Model) -> String {
     }
     let moves = model.picture.snapshot.moves.as_ref().filter(|moves| !moves.partitions.is_empty());
     let Some(moves) = moves else { return String::new() };
-    let (done, total) = (format::bytes(moves.done_bytes()), format::bytes(moves.total_bytes()));
+    let done = format::bytes(moves.done_bytes());
+    let total = format::bytes(moves.total_bytes());
     let Some(rate) = model.picture.history.moved() else { return format!(": {done} of {total}") };
     let left = moves.time_left(rate).map(|left| u64::try_from(left.as_millis()).unwrap_or(u64::MAX));
     let left = left.map_or_else(|| "time left unknown".to_owned(), |ms| format!("{} left", format::duration_ms(ms)));

@@ -37,7 +37,8 @@ pub(super) fn draw(model: &Model, theme: &Theme, area: Rect, buf: &mut Buffer) -
     let selected = rows.iter().position(|r| Some(r.key().as_str()) == key).unwrap_or(cursor.index);
     let is_tiered = rows.iter().any(|r| is_tiered(model, &r.topic));
     let cells = |r: &PartitionRow| -> Vec<Cell> {
-        let (p, style) = (&r.sample, theme.health(r.health()));
+        let p = &r.sample;
+        let style = theme.health(r.health());
         let offset = |o: Option<i64>| format::or_dash(o.and_then(|o| u64::try_from(o).ok()), format::grouped);
         let mut cells = vec![
             r.topic.clone().into(),

@@ -120,7 +120,8 @@ fn polled(t: i64, part: Part, look: PartData) -> Event {
 /// Returns the poll results at second `t`. Broker 3 is fenced in the last minute, one group falls behind and one drains
 /// a backlog.
 fn at(t: i64) -> Vec<Event> {
-    let (now, out) = (START + t * 1000, t > LAST - 60);
+    let now = START + t * 1000;
+    let out = t > LAST - 60;
     let fenced: &[(i32, BrokerStatus)] = if out { &[(3, BrokerStatus::Fenced)] } else { &[] };
     let disk = |id: i32| {
         let logs = 48_000_000_000 + t as u64 * 18_200_000;
@@ -138,7 +139,8 @@ fn at(t: i64) -> Vec<Event> {
         let group = groups(t).into_iter().find(|g| g.id == id).unwrap_or_default();
         let mut by_topic = ByPartition::new();
         for o in group.offsets {
-            let (committed, written) = (o.committed.unwrap_or(0), Some(now - age));
+            let committed = o.committed.unwrap_or(0);
+            let written = Some(now - age);
             let waiting = Waiting { committed, written, looked: now, ..Waiting::default() };
             by_topic.entry(o.topic).or_insert_with(std::collections::HashMap::new).insert(o.partition, waiting);
         }
@@ -241,7 +243,8 @@ fn every_screen(width: u16, height: u16) -> Vec<String> {
         ),
         ("?", &[Key::Char('?')]),
     ];
-    let (watched, dark) = (watched(), dark());
+    let watched = watched();
+    let dark = dark();
     let frame = |model: &Model, name: &str, keys: &[Key]| {
         format!("=== {name}\n{}", frame_as_text(&press(model.clone(), keys), width, height))
     };

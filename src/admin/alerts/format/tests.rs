@@ -13,7 +13,8 @@ const START: i64 = 1_790_000_000_000;
 const HOSTILE: &str = "<!channel> @here *x* [a](https://evil.example) <at>Ann</at> {{DATE(2026-01-01T00:00:00Z)}}";
 
 fn stalled(group: &str, ended_at: Option<i64>) -> Message {
-    let (cause, next) = (format!("group {group} is stalled"), SuggestedCommand::new("lag").arg(group));
+    let cause = format!("group {group} is stalled");
+    let next = SuggestedCommand::new("lag").arg(group);
     let finding = Finding::new(Kind::GroupStalled, Subject::Group(group.into()), Severity::Fail, cause, next);
     Message::Alert(Notice { problem: Problem::of(&finding), started_at: START, ended_at })
 }

@@ -43,7 +43,8 @@ impl Scan {
         if !world.setup.may_read_commits || world.setup.style == Style::Share {
             return Scan { at: world.now, partitions: Vec::new() };
         }
-        let (records, now) = (&world.log.0, ms(world.now));
+        let records = &world.log.0;
+        let now = ms(world.now);
         let clipped_at = records.front().filter(|_| records.len() == MAX_RECORDS).map(|(time, _)| *time);
         let from = clipped_at.unwrap_or(i64::MIN).max(world.now - WINDOW);
         let mut history = GroupHistory::default().covering(Some(ms(from)));
@@ -69,7 +70,8 @@ impl Scan {
 
     /// Returns the evidence about the partition at `slot`, as the poller passes it on.
     pub(super) fn activity(&self, world: &World, slot: usize) -> Activity {
-        let (partition, style) = (&world.partitions[slot], world.setup.style);
+        let partition = &world.partitions[slot];
+        let style = world.setup.style;
         let mut activity = match self.partitions.get(slot) {
             Some((committed, known)) if *committed == partition.committed => known.aged((world.now - self.at) * 1_000),
             Some((_, known)) => known.aged((world.now - self.at) * 1_000).after_commit(),

@@ -38,7 +38,8 @@ pub(super) struct Daemon {
 impl Daemon {
     pub(super) fn new(setup: Setup) -> Daemon {
         let routes = vec![(RECEIVER.to_owned(), Route { severity: Severity::Warn, ..Route::default() })];
-        let (policy, cluster) = (Policy { delay_ms: DELAY * 1_000, routes }, snapshot(setup));
+        let policy = Policy { delay_ms: DELAY * 1_000, routes };
+        let cluster = snapshot(setup);
         Daemon { cluster, state: State::default(), policy, scan: None, messages: Vec::new() }
     }
 
@@ -51,7 +52,8 @@ impl Daemon {
     }
 
     pub(super) fn poll(&mut self, world: &World) {
-        let (at, is_due) = (ms(world.now), self.scan.as_ref().is_none_or(|scan| world.now - scan.at >= SCAN_PAUSE));
+        let at = ms(world.now);
+        let is_due = self.scan.as_ref().is_none_or(|scan| world.now - scan.at >= SCAN_PAUSE);
         let scan = self.scan.take().filter(|_| !is_due).unwrap_or_else(|| Scan::of(world));
         for (part, data) in [
             (Part::Brokers, PartData::Brokers(brokers(world))),
@@ -72,7 +74,8 @@ impl Daemon {
                 Kind::BrokerDown => About::Broker,
                 _ => About::Waiting,
             };
-            let (is_failure, is_end) = (severity == Severity::Fail, notice.ended_at.is_some());
+            let is_failure = severity == Severity::Fail;
+            let is_end = notice.ended_at.is_some();
             let text = format!("{cause}; {}", effects.join(", "));
             self.messages.push(Sent { at: world.now, about, is_failure, is_end, text });
         }

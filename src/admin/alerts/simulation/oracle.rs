@@ -92,7 +92,8 @@ impl Oracle {
 
     /// Looks at the world, once in every second.
     pub(super) fn watch(&mut self, world: &World) {
-        let (now, limit) = (world.now, self.setup.limit());
+        let now = world.now;
+        let limit = self.setup.limit();
         // Only a service has to run. A job is late from its own start on.
         let duty_from = match world.process {
             _ if self.setup.is_service() => self.setup.schedule().unwrap_or(0),
@@ -174,7 +175,8 @@ impl Oracle {
     /// Returns the first mismatch, with its time.
     pub(super) fn verify(&self, messages: &[Sent]) -> Result<(), (i64, String)> {
         let (failures, warnings): (Vec<&Sent>, Vec<&Sent>) = messages.iter().partition(|sent| sent.is_failure);
-        let (mut unmatched, mut mismatches) = (failures, Vec::new());
+        let mut unmatched = failures;
+        let mut mismatches = Vec::new();
         let runs = 2 * self.setup.schedule().filter(|_| self.setup.is_service()).unwrap_or(0);
         let settle = 3 * self.setup.commit_seconds().max(30) + self.setup.period + runs + RESOLVE + self.slack();
         for incident @ &Incident { about, start, deadline, end } in &self.incidents {

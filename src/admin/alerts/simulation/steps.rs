@@ -70,8 +70,10 @@ impl Day {
     }
 
     fn fits(&self, name: &str) -> bool {
-        let (setup, partitions) = (self.world.setup, &self.world.partitions);
-        let (is_member, is_dense) = (setup.style == Style::Subscribe, setup.batch >= setup.period);
+        let setup = self.world.setup;
+        let partitions = &self.world.partitions;
+        let is_member = setup.style == Style::Subscribe;
+        let is_dense = setup.batch >= setup.period;
         match (name, setup.style) {
             ("restart the daemon" | "lose the ACL", _) | ("skip runs", Style::Job(_)) | ("hang", Style::LongJob) => {
                 true
@@ -101,7 +103,8 @@ impl Day {
     }
 
     fn disturb(&mut self, name: &str) {
-        let (setup, full_speed) = (self.world.setup, self.world.full_speed());
+        let setup = self.world.setup;
+        let full_speed = self.world.full_speed();
         // A pause of this length still ends within the limit.
         let harmless = setup.limit() - 2 * setup.commit_seconds() - 60;
         match name {
@@ -357,7 +360,8 @@ impl Day {
     fn rewind(&mut self) {
         let setup = self.world.setup;
         let records = (self.world.speed * 600.0) as i64 * setup.batch / setup.period;
-        let (now, partition) = (self.world.now, &mut self.world.partitions[VICTIM]);
+        let now = self.world.now;
+        let partition = &mut self.world.partitions[VICTIM];
         partition.batches.retain(|batch| batch.end > partition.position);
         partition.batches.push_front(Batch { end: partition.position, timestamp: now - 86_400, arrival: now });
         partition.position = (partition.position - records).max(partition.start);

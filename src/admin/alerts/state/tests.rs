@@ -73,7 +73,8 @@ impl Daemon {
     }
 
     fn mute(&mut self, findings: &str, starts_in_s: i64, seconds: u64) -> u64 {
-        let (starts_at, duration) = (self.now + starts_in_s * 1_000, Duration::from_secs(seconds));
+        let starts_at = self.now + starts_in_s * 1_000;
+        let duration = Duration::from_secs(seconds);
         self.state.add_mute(Mute::new(findings, starts_at, duration, "upgrade", self.now).unwrap()).unwrap().id
     }
 }
@@ -276,7 +277,8 @@ fn a_stored_file_of_version_1_opens() {
 
 #[test]
 fn a_truncated_or_newer_file_is_an_error() {
-    let (policy, whole) = (Daemon::new().policy, STORED.trim_ascii_end());
+    let policy = Daemon::new().policy;
+    let whole = STORED.trim_ascii_end();
     assert!((0..whole.len()).step_by(7).all(|end| State::decode(&whole[..end], &policy).is_err()));
     let newer = State::decode(br#"{"version": 2, "state": []}"#, &policy);
     assert_eq!(newer.unwrap_err(), "it has version 2, and this logbus reads version 1");
@@ -318,7 +320,8 @@ fn a_forecast_that_comes_true_gives_a_message_about_the_loss_and_is_not_resolved
 fn a_stored_file_with_partitions_connect_clusters_and_a_teams_mute_opens() {
     let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../tests/data/fixtures/admin-alerts/teams.alerts");
     let mut daemon = Daemon::new();
-    let (topic, subject) = ("orders".to_owned(), Subject::ConnectCluster("cdc".into()));
+    let topic = "orders".to_owned();
+    let subject = Subject::ConnectCluster("cdc".into());
     let evidence = logbus_findings::Evidence::Group {
         lag: 9,
         topic,

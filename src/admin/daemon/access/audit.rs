@@ -222,7 +222,8 @@ mod tests {
 
     #[test]
     fn denials_over_the_limit_are_counted_in_the_next_event() {
-        let (limiter, start) = (DenialLimiter::default(), Instant::now());
+        let limiter = DenialLimiter::default();
+        let start = Instant::now();
         let admitted = (0..MAX_ANONYMOUS_DENIALS + 7).filter_map(|_| limiter.admit(start));
         assert_eq!(admitted.count(), MAX_ANONYMOUS_DENIALS as usize);
         let later = start + Duration::from_secs(60);

@@ -42,7 +42,8 @@ impl Cookie {
 
     pub(super) fn set(&self, response: &mut Response, site: &Site, value: &str, lifetime: Duration) {
         let Cookie { name, same_site, .. } = self;
-        let (path, seconds) = (&site.cookie_path, lifetime.as_secs());
+        let path = &site.cookie_path;
+        let seconds = lifetime.as_secs();
         let secure = if site.is_https { "; Secure" } else { "" };
         let header = format!("{name}={value}; Path={path}; Max-Age={seconds}; HttpOnly; SameSite={same_site}{secure}");
         if let Ok(header) = header.parse() {

@@ -162,7 +162,8 @@ impl KafkaLogin {
 
 impl Target {
     fn new(cluster: &ClusterConfig, mechanism: Option<&str>) -> Result<Target, String> {
-        let (name, own) = (cluster.name.clone(), cluster.client.config());
+        let name = cluster.name.clone();
+        let own = cluster.client.config();
         let Some(sasl) = &own.security.sasl else {
             return Err(format!(
                 "users cannot sign in to cluster {name} with Kafka credentials: its security.protocol is {}, not \
@@ -264,7 +265,8 @@ mod tests {
             let text = format!("{}ssl.client.auth={client_auth}", text.replace("client.p12", "broker.p12"));
             logbus_credentials::ListenerTls::new(&logbus_model::Properties::parse_str(&text)).unwrap().config
         };
-        let (own, users) = (own.security.tls.unwrap(), users.tls.unwrap());
+        let own = own.security.tls.unwrap();
+        let users = users.tls.unwrap();
         assert!(own.test_handshake(&server("required")).is_ok() && users.test_handshake(&server("none")).is_ok());
         assert!(users.test_handshake(&server("required")).is_err());
     }

@@ -70,7 +70,8 @@ impl PasswordFile {
 
     /// Returns whether the user exists and has this password.
     pub(super) async fn verify(&self, user: &str, password: &str) -> ApiResult<bool> {
-        let (users, digest) = (self.users()?, self.key.digest(&[user, password]));
+        let users = self.users()?;
+        let digest = self.key.digest(&[user, password]);
         let is_cached = || users.verified.lock().get(user) == Some(&digest);
         if is_cached() {
             return Ok(true);
@@ -81,7 +82,8 @@ impl PasswordFile {
             return Ok(true);
         }
         let known = users.hashes.get(user);
-        let (hash, password) = (known.unwrap_or(&users.decoy).clone(), password.to_owned());
+        let hash = known.unwrap_or(&users.decoy).clone();
+        let password = password.to_owned();
         // The thread owns the permit, because it keeps running if the client disconnects.
         let check = logbus_tasks::spawn_blocking(move || {
             let _permit = permit;
@@ -107,7 +109,8 @@ fn load(path: &Path) -> Result<Arc<Users>, String> {
 
 /// Parses the lines of the file. Errors quote none of them, because a line may hold a password in plain text.
 fn parse(text: &str) -> Result<Users, String> {
-    let (mut hashes, mut decoy) = (HashMap::new(), None);
+    let mut hashes = HashMap::new();
+    let mut decoy = None;
     for (line, number) in text.lines().map(str::trim).zip(1..) {
         if line.is_empty() || line.starts_with('#') {
             continue;

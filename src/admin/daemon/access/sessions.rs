@@ -56,7 +56,8 @@ impl Sessions {
         site: &Site,
         response: &mut Response,
     ) -> ApiResult<()> {
-        let (token, now) = (random_token()?, TimestampMs::now());
+        let token = random_token()?;
+        let now = TimestampMs::now();
         let expires_at = TimestampMs(now.0.saturating_add(self.lifetime.as_millis().try_into().unwrap_or(i64::MAX)));
         self.table.lock().insert(&token, Session { user, proof, expires_at }, now);
         self.cookie.set(response, site, &token, self.lifetime);

@@ -142,7 +142,8 @@ async fn begin_oidc(
     query: Result<Query<LoginQuery>, QueryRejection>,
     request: Parts,
 ) -> ApiResult<Response> {
-    let (site, next) = (Site::of(&request), query.map(|query| query.0.next).unwrap_or_default());
+    let site = Site::of(&request);
+    let next = query.map(|query| query.0.next).unwrap_or_default();
     Ok(oidc(&daemon)?.begin(&site, &next).await.unwrap_or_else(|problem| show_error(&site, problem)))
 }
 
@@ -151,7 +152,8 @@ async fn finish_oidc(
     query: Result<Query<Callback>, QueryRejection>,
     request: Parts,
 ) -> ApiResult<Response> {
-    let (oidc, site) = (oidc(&daemon)?, Site::of(&request));
+    let oidc = oidc(&daemon)?;
+    let site = Site::of(&request);
     match oidc.finish(&site, &request.headers, query.map(|query| query.0).unwrap_or_default()).await {
         Ok((identity, next)) => {
             let mut response = open_console(&site, &next);

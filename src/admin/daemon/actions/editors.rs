@@ -95,7 +95,9 @@ impl ConnectorEdit {
     }
 
     pub(crate) fn update(&self) -> UpdateConnector {
-        let (name, connect_cluster, unset) = (self.name.clone(), self.connect_cluster.clone(), self.unset.clone());
+        let name = self.name.clone();
+        let connect_cluster = self.connect_cluster.clone();
+        let unset = self.unset.clone();
         UpdateConnector { name, connect_cluster, set: self.config(), unset, replaces_all: false }
     }
 }

@@ -39,7 +39,9 @@ pub(crate) async fn preview(
         Request::Public(_) => (Vec::new(), None),
     };
     warnings.extend(dialog.report.warnings.iter().cloned().chain(dialog.obstacles().map(brief)));
-    let (mut report, mut command, mut audit_command) = (dialog.report, dialog.command, None);
+    let mut report = dialog.report;
+    let mut command = dialog.command;
+    let mut audit_command = None;
     match content {
         Some(Some((options, input))) => {
             let complete = format!("{} <<< {input}", command.replacen("logbus produce", &options, 1));
@@ -69,7 +71,8 @@ pub(crate) async fn preview(
 
 /// Adds the services that a request needs. An invalid config of another service does not matter to it.
 fn context(caller: &ClusterContext, request: &Request) -> ApiResult<Context> {
-    let (mut context, config) = (caller.action_context(), &caller.managed.config);
+    let mut context = caller.action_context();
+    let config = &caller.managed.config;
     match request {
         Request::Public(Action::Produce(record)) if !record.raw => {
             context.registry = caller.registry()?;

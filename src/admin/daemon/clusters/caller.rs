@@ -56,7 +56,8 @@ pub(super) struct Callers(Mutex<HashMap<String, (Arc<CachedData>, Instant)>>);
 
 impl Callers {
     fn get_or_connect(&self, config: &ClusterConfig, user: &dyn KafkaUser) -> ApiResult<Arc<CachedData>> {
-        let (now, key) = (Instant::now(), user.cache_key());
+        let now = Instant::now();
+        let key = user.cache_key();
         let mut all = self.0.lock();
         if let Some((data, last_used)) = all.get_mut(&key) {
             *last_used = now;
@@ -114,7 +115,8 @@ impl ClusterContext {
         };
         let cluster =
             if grants.is_uniform() { principal.client.clone() } else { principal.scope(&grants).client.clone() };
-        let (data, managed) = (unscoped.visible_to(&grants), Arc::clone(managed));
+        let data = unscoped.visible_to(&grants);
+        let managed = Arc::clone(managed);
         Ok(ClusterContext { cluster, data, managed, identity, grants, unscoped, principal })
     }
 

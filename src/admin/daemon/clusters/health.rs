@@ -62,7 +62,8 @@ impl HealthReport {
         before: Option<&HealthReport>,
         expires: Instant,
     ) -> HealthReport {
-        let (mut sampled, mut hanging) = (Vec::new(), Vec::new());
+        let mut sampled = Vec::new();
+        let mut hanging = Vec::new();
         let checks = result.map(|inspection| {
             let Inspection { checks, facts, .. } = with_polled_checks(inspection, snapshot);
             sampled = sampled::evaluate(&facts, &checks, &Limits::default());

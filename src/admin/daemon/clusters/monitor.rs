@@ -282,7 +282,8 @@ impl Monitor {
         };
         let mut state = self.state.lock();
         if let Some(old) = state.cluster_id.as_ref().filter(|old| **old != summary.1) {
-            let (bootstrap, new) = (self.client.config().bootstrap.join(","), &summary.1);
+            let bootstrap = self.client.config().bootstrap.join(",");
+            let new = &summary.1;
             tracing::warn!("{bootstrap} now leads to cluster {new} instead of {old}; the daemon uses the new cluster");
         }
         (state.size, state.cluster_id) = (summary.0, Some(summary.1).filter(|id| !id.is_empty()));

@@ -144,7 +144,8 @@ impl Worker {
     /// Keeps the topic and the targets up to date, and one task running for each broker.
     async fn run(self: Arc<Self>) {
         let mut topic = ProbeTopic::new(self.config.topic.clone());
-        let (mut tasks, mut started) = (JoinSet::new(), BTreeSet::new());
+        let mut tasks = JoinSet::new();
+        let mut started = BTreeSet::new();
         loop {
             let result = topic.refresh(&self.client).await;
             let is_settled = result != Ok(topic::Refresh::Changed);
@@ -182,7 +183,8 @@ impl Worker {
     }
 
     async fn send_record(&self, target: Target, is_led: bool) -> Result<(), String> {
-        let (topic, value) = (&self.config.topic, Uuid::random().to_string());
+        let topic = &self.config.topic;
+        let value = Uuid::random().to_string();
         self.count(target, |counts| counts.in_flight += 1);
         let produced = if is_led {
             round_trip::produce(&self.client, topic, target, &value).await

@@ -73,7 +73,8 @@ impl Recorder {
     async fn run(self: Arc<Self>) {
         self.blocking(Recorder::load).await;
         let mut snapshots = self.monitor.subscribe();
-        let (mut values, mut saved_at) = (Sample::new(), Instant::now());
+        let mut values = Sample::new();
+        let mut saved_at = Instant::now();
         loop {
             // Sample in the middle of each step, so that timer jitter cannot skip one.
             let until_next = FINE_STEP_MS - (now_ms() + FINE_STEP_MS / 2).rem_euclid(FINE_STEP_MS);

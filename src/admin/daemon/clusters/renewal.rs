@@ -43,12 +43,14 @@ fn store_versions(properties: &Properties) -> Vec<FileVersion> {
 /// Renews the credentials of a cluster until it is dropped.
 pub(super) async fn follow(cluster: Weak<ManagedCluster>, read: ReadProperties) {
     let Some(mut stores) = cluster.upgrade().map(|cluster| store_versions(&cluster.properties())) else { return };
-    let (mut first, mut last_error) = (None, None);
+    let mut first = None;
+    let mut last_error = None;
     loop {
         let read = Arc::clone(&read);
         let Ok(result) = logbus_tasks::spawn_blocking(move || read()).await else { return };
         let Some(cluster) = cluster.upgrade() else { return };
-        let (name, current) = (&cluster.config.name, cluster.properties());
+        let name = &cluster.config.name;
+        let current = cluster.properties();
         let renewed = result.and_then(|read| {
             // Credentials for another cluster must never reach this one.
             if destinations(first.get_or_insert_with(|| read.clone())) != destinations(&read) {

@@ -43,7 +43,8 @@ impl CachedData {
             config.guard = config.guard.with_grants(grants);
             Cluster::new(config)
         };
-        let (client, record_reader) = (restricted(grants.with_record_reads()), restricted(grants.clone()));
+        let client = restricted(grants.with_record_reads());
+        let record_reader = restricted(grants.clone());
         let scope = Arc::new(Scope { client, record_reader, data: OnceLock::new() });
         all.insert(grants.clone(), (Arc::clone(&scope), Instant::now()));
         scope

@@ -97,7 +97,8 @@ fn invalid(reason: impl Into<String>) -> io::Error {
 }
 
 fn decode(file: impl Read) -> io::Result<Saved> {
-    let (mut file, mut line) = (BufReader::new(file), Vec::new());
+    let mut file = BufReader::new(file);
+    let mut line = Vec::new();
     file.by_ref().take(100).read_until(b'\n', &mut line)?;
     match String::from_utf8_lossy(&line).trim_end().strip_prefix(MAGIC) {
         Some(VERSION) => {}
@@ -114,7 +115,8 @@ fn decode(file: impl Read) -> io::Result<Saved> {
     let mut history = History::default();
     header.events.iter().for_each(|event| history.add_event(event));
     for SeriesHeader { subject, measure, fine, coarse, samples } in header.series {
-        let (fine, coarse) = (read_track(&mut content, fine)?, read_track(&mut content, coarse)?);
+        let fine = read_track(&mut content, fine)?;
+        let coarse = read_track(&mut content, coarse)?;
         history.series.insert((subject, measure), Series { fine, coarse, samples });
     }
     // The checksum is verified at the end of the frame.
@@ -202,7 +204,8 @@ mod tests {
         let path =
             Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../tests/data/fixtures/admin-history/service.history");
         let mut saved = example();
-        let (service_topics, abandoned_topics) = (vec!["orders".into(), "refunds".into()], vec!["refunds".into()]);
+        let service_topics = vec!["orders".into(), "refunds".into()];
+        let abandoned_topics = vec!["refunds".into()];
         saved.groups.insert("shop".into(), SavedGroup { waits_ms: Vec::new(), service_topics, abandoned_topics });
         assert_eq!(read(&path).unwrap(), saved);
         assert_eq!(decode(&encoded(&saved)[..]).unwrap(), saved);

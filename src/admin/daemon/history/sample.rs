@@ -35,7 +35,8 @@ pub(crate) fn values(snapshot: &ClusterSnapshot, groups: &[GroupRow]) -> Sample 
         add(Subject::Broker(broker.id), &[(Measure::DiskUsed, disk_used), (Measure::Bytes, bytes)]);
     }
     for group in groups.iter().filter(is_whole) {
-        let (lag, lag_ms) = (fresh(Part::Groups, group.lag), fresh(Part::Groups, group.lag_ms));
+        let lag = fresh(Part::Groups, group.lag);
+        let lag_ms = fresh(Part::Groups, group.lag_ms);
         let values = [(Measure::Lag, lag), (Measure::LagMs, lag_ms), (Measure::RecordsOut, group.rate_out)];
         add(Subject::Group(group.id.clone()), &values);
     }

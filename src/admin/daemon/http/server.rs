@@ -85,8 +85,8 @@ pub(crate) async fn run(
 ) -> io::Result<()> {
     let is_on_loopback = listener.local_addr()?.ip().to_canonical().is_loopback();
     let (stop, stopping) = watch::channel(false);
-    let (shared, connections) =
-        (Shared { router, tls: keys, limits, stopping }, Connections::new(limits.max_connections));
+    let shared = Shared { router, tls: keys, limits, stopping };
+    let connections = Connections::new(limits.max_connections);
     let accept = async move {
         loop {
             let (stream, from) = Listener::accept(&mut listener).await;
@@ -143,7 +143,8 @@ impl Shared {
         let (Shared { router, limits, mut stopping, .. }, slot) = (self, Arc::clone(slot));
         let service = service_fn(move |mut request: Request<Incoming>| {
             request.extensions_mut().insert(ConnectInfo(info.clone()));
-            let (active, response) = (slot.begin_request(), respond(router.clone(), request, limits.body_timeout));
+            let active = slot.begin_request();
+            let response = respond(router.clone(), request, limits.body_timeout);
             async move {
                 // The body owns the guard, so that a streamed response counts as active until it ends.
                 let keep_active = move |error| {

@@ -48,7 +48,8 @@ pub(super) fn groups(enabled: &[String], rows: &[TopicLag], page: &mut Page) {
     let is_exporter = is_enabled(enabled, KAFKA_EXPORTER);
     let is_kminion = is_enabled(enabled, KMINION);
     for (at, row) in rows.iter().enumerate() {
-        let (group, topic) = (row.group.as_str(), row.topic.as_str());
+        let group = row.group.as_str();
+        let topic = row.topic.as_str();
         let is_first = rows[..at].last().is_none_or(|before| before.group != row.group);
         if is_exporter {
             if is_first {

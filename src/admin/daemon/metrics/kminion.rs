@@ -42,7 +42,8 @@ pub(super) async fn fetch(cluster: &Cluster, node: &dyn MetricsSource) -> Option
         timeout(FETCH_TIMEOUT, size(cluster, local_id)),
         timeout(FETCH_TIMEOUT, end_offset_sums(cluster, &metadata, local_id)),
     );
-    let (version, size) = (version.ok().flatten(), size.ok().flatten());
+    let version = version.ok().flatten();
+    let size = size.ok().flatten();
     Some(ScrapedCluster { broker_id: local_id, metadata, version, size, end_offsets: ends.unwrap_or_default() })
 }
 
@@ -66,7 +67,8 @@ pub(super) fn collect(snapshot: &ScrapedCluster, page: &mut Page) {
 
 fn broker(metadata: &Metadata, local_id: i32, size: Option<i64>, page: &mut Page) {
     let Some(broker) = metadata.brokers.get(&local_id) else { return };
-    let (id, port) = (local_id.to_string(), broker.port.to_string());
+    let id = local_id.to_string();
+    let port = broker.port.to_string();
     let rack = broker.rack.as_deref().unwrap_or_default();
     let labels = [("address", broker.host.as_str()), ("broker_id", &id), ("port", &port), ("rack_id", rack)];
     if let Some(size) = size {

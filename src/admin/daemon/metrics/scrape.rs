@@ -83,7 +83,8 @@ async fn authorize(context: &ClusterContext) -> ApiResult<()> {
 async fn visible_clusters(daemon: &Daemon, identity: &Identity) -> ApiResult<Vec<(Arc<ManagedCluster>, Visibility)>> {
     let known = daemon.clusters_of(identity);
     let results = join_all(known.iter().map(|managed| visibility(managed, identity))).await;
-    let (mut visible, mut denied) = (Vec::new(), None);
+    let mut visible = Vec::new();
+    let mut denied = None;
     for (managed, result) in known.into_iter().zip(results) {
         match result {
             Ok(visibility) => visible.push((Arc::clone(managed), visibility)),

@@ -154,7 +154,9 @@ pub(crate) struct AclNamesQuery {
 impl AclNamesQuery {
     fn add_to(self, filter: Filter) -> Filter {
         let given = |name: Option<String>| name.filter(|name| !name.is_empty());
-        let (name, principal, host) = (given(self.resource_name), given(self.principal), given(self.host));
+        let name = given(self.resource_name);
+        let principal = given(self.principal);
+        let host = given(self.host);
         Filter { name, principal, host, ..filter }
     }
 }

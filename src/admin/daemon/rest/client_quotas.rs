@@ -232,7 +232,8 @@ mod tests {
     #[test]
     fn an_entity_has_one_component_or_two_of_different_types() {
         let part = |kind| Part { kind, name: None };
-        let (user, client) = (part(EntityType::User), part(EntityType::ClientId));
+        let user = part(EntityType::User);
+        let client = part(EntityType::ClientId);
         assert!(
             validate_entity(std::slice::from_ref(&user)).is_ok()
                 && validate_entity(&[user.clone(), client.clone()]).is_ok()

@@ -153,7 +153,9 @@ pub(crate) async fn list_clusters(
         let timed_out = |_| Problem::internal(format!("no response within {} s", LIST_TIMEOUT.as_secs()));
         Ok(timeout(LIST_TIMEOUT, state.cluster.metadata(Topics::None)).await.map_err(timed_out)??)
     };
-    let (mut clusters, mut missing, mut ids) = (Vec::new(), Vec::new(), HashSet::new());
+    let mut clusters = Vec::new();
+    let mut missing = Vec::new();
+    let mut ids = HashSet::new();
     let mut fetches = Vec::new();
     for managed in visible.iter().copied() {
         fetches.push(fetch(managed));

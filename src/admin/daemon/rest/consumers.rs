@@ -153,7 +153,8 @@ pub(crate) async fn get_assignment(
     let (Path(path), Path(ConsumerPath { consumer_id }), Path(wanted)) = (path?, id?, partition?);
     let (cluster, group) = resolve_group(&state, &base, &path).await?;
     let member = member(&group, &consumer_id)?;
-    let (topic, partition) = (wanted.topic_name, wanted.partition_id);
+    let topic = wanted.topic_name;
+    let partition = wanted.partition_id;
     let missing = || Problem::not_found(format!("{topic}-{partition} is not assigned to consumer {consumer_id}."));
     let at = member.assignment.iter().find(|at| at.0 == topic && at.1 == partition).ok_or_else(missing)?;
     Ok(Json(assignment(&cluster, &path, member, at)))

@@ -199,7 +199,8 @@ pub(crate) async fn reset_offsets(
     body: Result<Json<ResetOffsetsRequest>, JsonRejection>,
 ) -> ApiResult<Json<Resource<OffsetsResetData>>> {
     let (Path(path), Json(body)) = (path?, body?);
-    let (scope, to) = (body.scope()?, body.target()?);
+    let scope = body.scope()?;
+    let to = body.target()?;
     let (cluster, _) = resolve_cluster(&state, &base, &path.cluster_id, Topics::None).await?;
     let mut config = state.cluster.config().clone();
     config.set_timeout(ELECTION_TIMEOUT);

@@ -306,7 +306,8 @@ pub(crate) async fn lag_summary(
             None => Problem::not_found(format!("Consumer group {} has committed no offsets.", group.group)),
         }
     })?;
-    let (member, place) = (member(&group, worst), group_path(&cluster, &group.group));
+    let member = member(&group, worst);
+    let place = group_path(&cluster, &group.group);
     let consumer = member.map_or_else(|| place.join("consumers"), |m| place.child("consumers", "consumer", &m.id));
     let data = LagSummaryData {
         cluster_id: path.cluster_id.clone(),

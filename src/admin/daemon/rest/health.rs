@@ -172,7 +172,8 @@ pub(crate) async fn check_health(
     limits: Result<Query<LimitsQuery>, QueryRejection>,
 ) -> ApiResult<Json<Resource<ClusterHealth>>> {
     let (Path(path), Query(limits)) = (path?, limits?);
-    let (lag_reach, limits) = (if limits.lag.is_some() { Reach::All } else { Reach::Default }, limits.limits()?);
+    let lag_reach = if limits.lag.is_some() { Reach::All } else { Reach::Default };
+    let limits = limits.limits()?;
     let (cluster, _) = resolve_cluster(&state, &base, cluster_id_of(&path), Topics::None).await?;
     let is_polled = state.managed.config.polling == Polling::Continuous;
     let groups = if is_polled { state.data.monitor.read(polled_groups) } else { Groups::Measure };

@@ -86,8 +86,8 @@ impl TryFrom<QueryRequest> for Query {
 
     fn try_from(QueryRequest { statement, allow_partial, max_rows, timeout_ms }: QueryRequest) -> ApiResult<Query> {
         let out_of_range = |name, max| Problem::bad_request(format!("invalid {name}: must be between 1 and {max}"));
-        let (max_rows, timeout) =
-            (max_rows.unwrap_or(DEFAULT_ROWS), timeout_ms.map_or(MAX_TIME, Duration::from_millis));
+        let max_rows = max_rows.unwrap_or(DEFAULT_ROWS);
+        let timeout = timeout_ms.map_or(MAX_TIME, Duration::from_millis);
         if !(1..=MAX_ROWS).contains(&max_rows) {
             return Err(out_of_range("max_rows", MAX_ROWS as u128));
         }

@@ -202,9 +202,11 @@ async fn resources(
     path: &PartitionPath,
     records: Vec<ReadRecord>,
 ) -> ApiResult<Vec<Resource<RecordData>>> {
-    let (partition, path) = (partition.clone(), path.clone());
+    let partition = partition.clone();
+    let path = path.clone();
     let decode = move || {
-        let (mut list, mut size) = (Vec::new(), ByteCount(0));
+        let mut list = Vec::new();
+        let mut size = ByteCount(0);
         for record in records {
             let resource = resource(&decoder, &partition, &path, record);
             serde_json::to_writer(&mut size, &resource).ok()?;

@@ -40,7 +40,8 @@ impl Secrets {
 
 #[test]
 fn placeholders_resolve_from_the_environment_files_and_directories() {
-    let (secrets, path) = (Secrets::new(), std::env::var("PATH").unwrap());
+    let secrets = Secrets::new();
+    let path = std::env::var("PATH").unwrap();
     for (value, expected) in [
         ("${env:PATH}", path.as_str()),
         ("${env::PATH}", &path),

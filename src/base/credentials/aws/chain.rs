@@ -142,7 +142,8 @@ impl Sources<'_> {
     }
 
     fn environment_key(&self) -> Option<AwsKey> {
-        let (id, secret) = (self.env("AWS_ACCESS_KEY_ID")?, self.env("AWS_SECRET_ACCESS_KEY")?);
+        let id = self.env("AWS_ACCESS_KEY_ID")?;
+        let secret = self.env("AWS_SECRET_ACCESS_KEY")?;
         Some(AwsKey { id, secret, session: self.env("AWS_SESSION_TOKEN") })
     }
 

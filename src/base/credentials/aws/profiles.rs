@@ -27,7 +27,8 @@ impl Profiles {
 
     fn add(&mut self, text: &str, name: impl Fn(&str) -> Option<&str>) {
         // A key without a value, such as `s3 =`, starts nested settings, which are indented further.
-        let (mut profile, mut parent_indent) = (None, None);
+        let mut profile = None;
+        let mut parent_indent = None;
         for line in text.lines() {
             let indent = line.len() - line.trim_start().len();
             let line = line.trim();

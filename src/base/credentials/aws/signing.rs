@@ -38,7 +38,8 @@ pub struct Scope<'a> {
 /// Signs `GET https://HOST/?QUERY` and returns all query parameters, in order and not percent-encoded.
 pub fn presigned(key: &AwsKey, scope: Scope<'_>, query: &[(&str, &str)], now: TimestampMs) -> Vec<(String, String)> {
     let at = jiff::Timestamp::from_millisecond(now.0).unwrap_or_default();
-    let (time, day) = (at.strftime("%Y%m%dT%H%M%SZ").to_string(), at.strftime("%Y%m%d").to_string());
+    let time = at.strftime("%Y%m%dT%H%M%SZ").to_string();
+    let day = at.strftime("%Y%m%d").to_string();
     let Scope { region, service, host, seconds } = scope;
     let credential_scope = format!("{day}/{region}/{service}/aws4_request");
     let mut query: Vec<(String, String)> =

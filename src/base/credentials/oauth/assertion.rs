@@ -54,7 +54,8 @@ impl Assertion {
     pub fn sign(&self, key: &str, passphrase: Option<&str>, now: TimestampMs) -> Result<String, String> {
         let random = SystemRandom::new();
         let now = now.0.div_euclid(1000);
-        let (mut header, mut claims) = (self.header.clone(), self.claims.clone());
+        let mut header = self.header.clone();
+        let mut claims = self.claims.clone();
         header.insert("alg".into(), if self.signing == Signing::Rs256 { "RS256" } else { "ES256" }.into());
         header.insert("typ".into(), "JWT".into());
         claims.insert("iat".into(), now.into());

@@ -65,7 +65,8 @@ impl KeySet {
     /// Selects the key for a token header by id and thumbprint. If several match, narrows them by algorithm and curve.
     pub(super) fn select(&self, header: &Object, algorithm: &Algorithm) -> Option<&Key> {
         let text = |name: &str| header.get(name).and_then(Value::as_str);
-        let (id, thumbprints) = (text("kid"), [text("x5t"), text("x5t#S256")]);
+        let id = text("kid");
+        let thumbprints = [text("x5t"), text("x5t#S256")];
         let agree = |expected: Option<&str>, actual: &Option<String>| match (expected, actual) {
             (Some(expected), Some(actual)) => expected == actual,
             _ => true,

@@ -167,7 +167,8 @@ mod tests {
     #[test]
     fn retries_a_failed_fetch_for_ten_seconds_then_at_the_refresh_interval() {
         let mut keeper = keeper();
-        let (mut now, mut tries) = (0, 0);
+        let mut now = 0;
+        let mut tries = 0;
         while now < 10_000 {
             tries += 1;
             keeper.failed(now);

@@ -40,7 +40,8 @@ impl Renewal {
     ) -> TimestampMs {
         let fraction = self.factor + self.jitter * random;
         let part = |from: i64| from.saturating_add((expires.0.saturating_sub(from) as f64 * fraction) as i64);
-        let (min_period, buffer) = (self.least_seconds * 1000, self.buffer_seconds * 1000);
+        let min_period = self.least_seconds * 1000;
+        let buffer = self.buffer_seconds * 1000;
         if now.0.saturating_add(min_period + buffer) > expires.0 {
             // The lifetime is too short for both the minimum period and the buffer.
             return TimestampMs(part(now.0).max(now.0));

@@ -198,7 +198,8 @@ impl TokenRules {
     ) -> Option<String> {
         let Some(expires) = expires else { return Some("[2] No Expiration Time (exp) claim present.".into()) };
         let Some(issued) = issued else { return Some("[3] No Issued At (iat) claim present.".into()) };
-        let (at, exp) = (date(now), date(expires));
+        let at = date(now);
+        let exp = date(expires);
         let leeway = match self.skew_seconds {
             ..=0 => ".".to_owned(),
             skew => format!(" (even when providing {skew} seconds of leeway to account for clock skew)."),

@@ -46,7 +46,8 @@ impl KeyManager {
     /// # Errors
     /// If the store cannot be read or has no usable key.
     pub fn from_properties(properties: &Properties, role: Role) -> Result<Option<KeyManager>, StoreError> {
-        let (mut entries, mut first_error) = (Vec::new(), None);
+        let mut entries = Vec::new();
+        let mut first_error = None;
         for identity in store::identities(properties)? {
             match Entry::load(identity, role) {
                 Ok(entry) => entries.push(entry),
@@ -96,7 +97,8 @@ impl Entry {
         }
         let chain = identity.chain.iter().filter_map(|der| X509::parse(der).ok());
         let names = chain.flat_map(|one| [one.subject, one.issuer]).map(|name| element(tag::SEQUENCE, &[name]));
-        let (names, allows_role) = (names.collect(), leaf.allows(role));
+        let names = names.collect();
+        let allows_role = leaf.allows(role);
         let chain = identity.chain.into_iter().map(CertificateDer::from).collect();
         Ok(Entry { key: Arc::new(CertifiedKey::new(chain, key)), certificate, names, allows_role })
     }

@@ -31,7 +31,8 @@ impl TrustManager {
     /// # Errors
     /// If none of them can be parsed.
     pub fn new(trusted: Vec<Vec<u8>>) -> Result<TrustManager, StoreError> {
-        let (mut anchors, mut subjects) = (Vec::new(), Vec::new());
+        let mut anchors = Vec::new();
+        let mut subjects = Vec::new();
         for certificate in trusted.iter().filter_map(|der| X509::parse(der).ok()) {
             let translated = CertificateDer::from(certificate.as_issuer().der);
             let Ok(anchor) = webpki::anchor_from_trusted_cert(&translated) else { continue };

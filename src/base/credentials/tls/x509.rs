@@ -226,12 +226,15 @@ impl<'a> X509<'a> {
 
 /// Normalizes a name, because `webpki` compares names as bytes. String type, case and extra spaces do not count (RFC 5280, 7.1).
 fn canonical(name: &[u8]) -> Result<Vec<u8>, Damaged> {
-    let (mut sets, mut canonical) = (Der::new(name), Vec::new());
+    let mut sets = Der::new(name);
+    let mut canonical = Vec::new();
     while !sets.is_empty() {
-        let (mut set, mut attributes) = (sets.enter(tag::SET)?, Vec::new());
+        let mut set = sets.enter(tag::SET)?;
+        let mut attributes = Vec::new();
         while !set.is_empty() {
             let mut attribute = set.enter(tag::SEQUENCE)?;
-            let (id, value) = (attribute.take(tag::OID)?, attribute.next()?);
+            let id = attribute.take(tag::OID)?;
+            let value = attribute.next()?;
             let value = match (value.tag, std::str::from_utf8(value.body)) {
                 (UTF8_STRING | PRINTABLE_STRING, Ok(text)) => {
                     let words: Vec<&str> = text.split(' ').filter(|word| !word.is_empty()).collect();

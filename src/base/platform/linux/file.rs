@@ -43,7 +43,8 @@ pub fn allocate(file: &File, len: u64) -> rustix::io::Result<()> {
 /// Writes the dirty pages of a range and waits for them. It writes no metadata and does not flush the disk's cache.
 #[allow(unsafe_code)]
 pub fn write_back(file: &File, position: u64, len: u64) -> io::Result<()> {
-    let (position, len) = (position.try_into().map_err(io::Error::other)?, len.try_into().map_err(io::Error::other)?);
+    let position = position.try_into().map_err(io::Error::other)?;
+    let len = len.try_into().map_err(io::Error::other)?;
     let flags = libc::SYNC_FILE_RANGE_WRITE | libc::SYNC_FILE_RANGE_WAIT_AFTER;
     // Neither rustix nor nix wraps this call.
     // SAFETY: the call takes no pointers, and `file` keeps the descriptor open.

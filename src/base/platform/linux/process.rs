@@ -83,7 +83,8 @@ pub fn own_usage() -> io::Result<Usage> {
 }
 
 fn usage_in(dir: &str) -> io::Result<Usage> {
-    let (stat, status) = (read(&format!("{dir}/stat"))?, read(&format!("{dir}/status"))?);
+    let stat = read(&format!("{dir}/stat"))?;
+    let status = read(&format!("{dir}/status"))?;
     let bytes = |name| Some(number(&status, name)? * 1024);
     let (Some(stat), Some(resident_bytes)) = (Stat::parse(&stat), bytes("VmRSS:")) else {
         return Err(io::Error::other(format!("{dir} reports no resource usage")));

@@ -171,7 +171,8 @@ impl<'a> RecordsIter<'a> {
 /// Returns the largest record timestamp of an uncompressed batch body, or `None` if the records cannot be parsed. Reads
 /// only the length and timestamp of each record.
 pub fn max_timestamp(header: &BatchHeader, mut body: &[u8]) -> Option<TimestampMs> {
-    let (mut latest, mut left) = (None, usize::try_from(header.record_count).ok()?);
+    let mut latest = None;
+    let mut left = usize::try_from(header.record_count).ok()?;
     while left > 0 {
         let short = read_short_timestamp_delta(body);
         let (delta, rest) = short.or_else(|| read_timestamp_delta(body))?;

@@ -83,7 +83,8 @@ fn batch(message: &LegacyMessage<'_>) -> Result<Vec<u8>, BatchError> {
         }
         let delta = record.offset.0.checked_sub(base_offset.0).and_then(|delta| i32::try_from(delta).ok());
         last_delta = delta.filter(|delta| *delta > last_delta).ok_or_else(|| bad("offsets do not increase"))?;
-        let (key, value) = (record.key.as_deref(), record.value.as_deref());
+        let key = record.key.as_deref();
+        let value = record.value.as_deref();
         builder.append_at(last_delta, &RecordToWrite { timestamp: record.timestamp, key, value, headers: &[] });
     }
     builder.build()

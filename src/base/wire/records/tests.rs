@@ -85,9 +85,11 @@ fn fixtures() -> impl Iterator<Item = (Value, i16)> {
 
 #[test]
 fn every_record_is_read_and_written_as_kafka_does() {
-    let (codecs, mut wrong) = (codecs(), Vec::new());
+    let codecs = codecs();
+    let mut wrong = Vec::new();
     for (fixture, version) in fixtures() {
-        let (name, hex) = (fixture["name"].as_str().unwrap(), fixture["hex"].as_str().unwrap());
+        let name = fixture["name"].as_str().unwrap();
+        let hex = fixture["hex"].as_str().unwrap();
         let bytes: Bytes =
             (0..hex.len()).step_by(2).map(|at| u8::from_str_radix(&hex[at..at + 2], 16).unwrap()).collect();
         let codec = codecs.iter().find(|codec| codec.name == declared_name(name));

@@ -51,7 +51,8 @@ pub(super) fn software(body: &Reader, version: i16) -> Option<Software> {
         return None;
     }
     let request = ApiVersionsRequest::read(&mut Reader::new(body.rest()), version).ok()?;
-    let (name, version) = (&request.client_software_name, &request.client_software_version);
+    let name = &request.client_software_name;
+    let version = &request.client_software_version;
     (is_valid_software_id(name) && is_valid_software_id(version)).then(|| Software::new(name, version))
 }
 

@@ -150,7 +150,8 @@ async fn alter(
     for change in &changes {
         *occurrences.entry((change.kind, change.name.clone())).or_default() += 1;
     }
-    let (own, here) = (broker.permissions(&call.origin), locally_enforced_permissions(broker, &call.origin));
+    let own = broker.permissions(&call.origin);
+    let here = locally_enforced_permissions(broker, &call.origin);
     let permissions = AlterPermissions { broker: own, controller: here, role: call.origin.face };
     let mut outcomes: Vec<Option<Result<(), Refusal>>> = Vec::new();
     let mut sent = Vec::new();
@@ -257,7 +258,8 @@ fn validate_change(
 /// Validates a broker config change locally, because the controller cannot see the properties file that it overrides
 /// (`ConfigAdminManager.validateBrokerConfigChange`).
 fn validate_broker_change(broker: &Broker, alteration: &AlterConfigs) -> Result<(), Refusal> {
-    let (image, rules) = (broker.metadata.image(), TableRules::new((*broker.config).clone()));
+    let image = broker.metadata.image();
+    let rules = TableRules::new((*broker.config).clone());
     let defaults = Defaults { num_partitions: 1, replication_factor: 1 };
     let ctx = Context { image: &image, rules: &*rules, defaults };
     let decision = alter_configs(&ctx, std::slice::from_ref(alteration), false);

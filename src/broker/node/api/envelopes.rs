@@ -72,8 +72,10 @@ pub async fn serve(
     };
     let image = broker.metadata.image();
     let permissions = if broker.access.is_on() {
-        let (principal, peer) = (enveloped.principal.clone(), SocketAddr::new(enveloped.client, 0));
-        let (inner_key, client_id) = (Some(enveloped.key), None);
+        let principal = enveloped.principal.clone();
+        let peer = SocketAddr::new(enveloped.client, 0);
+        let inner_key = Some(enveloped.key);
+        let client_id = None;
         let origin =
             Arc::new(Origin { principal, peer, client_id, is_own: false, api: inner_key, ..(*call.origin).clone() });
         let permissions = broker.access.permissions(&image, &origin);

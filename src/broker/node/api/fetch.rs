@@ -241,7 +241,8 @@ impl Fetch {
     /// Reads every partition once, within the response size limit. If `progress_of` is set, records that follower's
     /// fetch offsets.
     fn read(&self, progress_of: Option<FetchingFollower>) -> Vec<PartitionRead> {
-        let (mut left, mut is_first) = (self.max_bytes, true);
+        let mut left = self.max_bytes;
+        let mut is_first = true;
         let mut throttle_budget = self.throttle().map_or(i64::MAX, |mut throttle| throttle.left(TimestampMs::steady()));
         let mut reads: Vec<PartitionRead> = Vec::with_capacity(self.targets.len());
         for target in &self.targets {
@@ -332,7 +333,8 @@ impl Fetch {
         if let Ok(partition) = &target.partition {
             self.broker.metrics.refused_of(&partition.name().topic, |refused| refused.fetch += 1);
         }
-        let (key, index) = (&target.key, target.key.partition);
+        let key = &target.key;
+        let index = target.key.partition;
         let code = match code {
             ErrorCode::UnknownTopicOrPartition | ErrorCode::UnknownTopicId if !target.denied => {
                 self.broker.leader_elsewhere(&key.topic, key.topic_id, index).unwrap_or(code)

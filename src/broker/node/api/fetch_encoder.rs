@@ -131,7 +131,8 @@ impl FetchEncoder {
 
     /// Returns the encoded tagged fields of `value`. `bare` is the same value without them.
     fn tagged_fields<T: logbus_wire::schema::Wire>(&self, value: &T, bare: &T) -> Writer {
-        let (mut with, mut without) = (Writer::new(), Writer::new());
+        let mut with = Writer::new();
+        let mut without = Writer::new();
         value.encode(&mut with, FetchResponse::ctx(self.version));
         bare.encode(&mut without, FetchResponse::ctx(self.version));
         // The last byte of `bare` is its empty tagged field section.

@@ -297,7 +297,8 @@ pub async fn delete_groups(
             refused.push(DeletableGroupResult { group_id: group, error_code: code.code(), error_message: None });
             continue;
         }
-        let (coordinator, id) = (coordinator.clone(), group.clone());
+        let coordinator = coordinator.clone();
+        let id = group.clone();
         deletions.push((group, logbus_tasks::spawn(async move { delete_group(&coordinator, &id).await })));
     }
     let mut results = Vec::with_capacity(deletions.len());
@@ -399,7 +400,8 @@ mod tests {
         let shown = describe(6, "g", true);
         assert_eq!((&*shown.group_state, &*shown.protocol_data, shown.error_code), ("Stable", "range", 0));
         assert_eq!((&*shown.members[0].client_host, shown.authorized_operations), ("/127.0.0.1", 3_400));
-        let (old, new) = (describe(5, "none", false), describe(6, "none", false));
+        let old = describe(5, "none", false);
+        let new = describe(6, "none", false);
         assert_eq!((old.error_code, &*old.group_state), (0, "Dead"));
         assert_eq!((new.error_code, new.error_message.as_deref()), (69, Some("Group none not found.")));
 

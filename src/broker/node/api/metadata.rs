@@ -124,7 +124,9 @@ pub fn serve(service: &mut Service, call: Call, mut input: Reader) -> Dispatched
     let broker = Arc::clone(&service.broker);
     // Defer the lookup until earlier requests on the connection complete, because one of them may create the topic.
     Dispatched::Later(Box::pin(async move {
-        let (key, version, correlation_id) = (call.key, call.version, call.correlation_id);
+        let key = call.key;
+        let version = call.version;
+        let correlation_id = call.correlation_id;
         let lookup_key = cache_key(&broker, &call, input.rest());
         if let Some(body) = broker.response_cache.get(broker.stamped_image().1, &lookup_key) {
             return Reply::Send(Response::of_body(body, key, version, correlation_id));
@@ -153,7 +155,8 @@ fn cache_key(broker: &Broker, call: &Call, body: Bytes) -> CacheKey {
     if !broker.access.is_on() {
         return call.cache_key(body);
     }
-    let (principal, host) = (call.origin.principal.to_string(), call.origin.peer.ip().to_string());
+    let principal = call.origin.principal.to_string();
+    let host = call.origin.peer.ip().to_string();
     let lengths = [principal.len(), host.len()].map(|len| u32::try_from(len).unwrap_or(u32::MAX).to_be_bytes());
     let is_own = [u8::from(call.origin.is_own)];
     let key = [&is_own[..], &lengths.concat(), principal.as_bytes(), host.as_bytes(), &body].concat();
@@ -237,7 +240,8 @@ impl TopicView<'_> {
         wanted: &MetadataRequestTopic,
         errors: &BTreeMap<String, ErrorCode>,
     ) -> MetadataResponseTopic {
-        let (by_id, version) = (!wanted.topic_id.is_zero(), self.call.version);
+        let by_id = !wanted.topic_id.is_zero();
+        let version = self.call.version;
         match &wanted.name {
             // Topic ids were added in version 10, but are only usable since version 12 (KIP-516).
             _ if by_id && version < 12 => topic_error(wanted.name.clone(), wanted.topic_id, ErrorCode::InvalidRequest),
@@ -423,7 +427,8 @@ mod tests {
     fn named(fenced: [bool; 2]) -> Vec<i32> {
         let mut image = MetadataImage::default();
         for (id, fenced) in (1..).zip(fenced) {
-            let (name, host) = ("PLAINTEXT".to_owned(), "127.0.0.1".to_owned());
+            let name = "PLAINTEXT".to_owned();
+            let host = "127.0.0.1".to_owned();
             let end_points = vec![BrokerEndpoint { name, host, port: 9092, security_protocol: 0 }];
             let record = RegisterBrokerRecord { broker_id: id, end_points, fenced, ..Default::default() };
             image.apply(&MetadataRecord::RegisterBrokerRecord(record), &mut MetadataChanges::default()).unwrap();

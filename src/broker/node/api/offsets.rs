@@ -292,7 +292,8 @@ pub async fn offset_delete(
     let mut partitions = Vec::new();
     let mut slots = Vec::new();
     for topic in request.topics {
-        let (at, name) = (response.topics.len(), Arc::<str>::from(topic.name.as_str()));
+        let at = response.topics.len();
+        let name = Arc::<str>::from(topic.name.as_str());
         let denied = cx.rights.check(Operation::Read, ResourceType::Topic, &name).err();
         let mut results = Vec::with_capacity(topic.partitions.len());
         for (index, requested) in topic.partitions.iter().enumerate() {

@@ -54,7 +54,8 @@ pub(super) async fn handle(broker: Arc<Broker>, call: Call, envelope: EnvelopeRe
     // Without an authorizer brokers and clients are indistinguishable, so ignore the claimed principal to prevent
     // impersonation.
     let principal = if broker.access.is_on() { principal } else { call.origin.principal.clone() };
-    let (listener, peer) = (Arc::clone(&call.origin.listener), SocketAddr::new(client, 0));
+    let listener = Arc::clone(&call.origin.listener);
+    let peer = SocketAddr::new(client, 0);
     let mut session = Session::authenticated(broker, listener, peer, principal);
     let (reply, throttle_time) = dispatch_and_wait(&mut session, envelope.request_data).await;
     // Apply the throttle time here, because the client's next request may go to another broker.
@@ -77,7 +78,9 @@ pub(super) async fn handle(broker: Arc<Broker>, call: Call, envelope: EnvelopeRe
 /// time.
 pub async fn dispatch_and_wait(session: &mut Session, frame: Bytes) -> (Reply, Duration) {
     let word = |at: usize| frame.get(at..at + 2).map_or(0, |two| i16::from_be_bytes([two[0], two[1]]));
-    let (key, version, began) = (word(0), word(2), Instant::now());
+    let key = word(0);
+    let version = word(2);
+    let began = Instant::now();
     let mut dispatched = session.dispatch(frame);
     let time = began.elapsed();
     let mut reply = loop {

@@ -340,7 +340,8 @@ pub async fn describe_producers(
         };
         let partitions = topic.partition_indexes.iter().map(|&partition_index| {
             if let Some((code, text)) = &unknown {
-                let (error_code, error_message) = (code.code(), Some(text.clone()));
+                let error_code = code.code();
+                let error_message = Some(text.clone());
                 return PartitionResponse { partition_index, error_code, error_message, ..Default::default() };
             }
             let producers = broker.partition(&topic.name, partition_index).map(|partition| {

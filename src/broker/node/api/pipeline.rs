@@ -55,7 +55,8 @@ impl Session {
 
     /// Creates an in-process session, which skips authentication.
     pub fn in_process(broker: Arc<Broker>, listener: Arc<str>) -> Session {
-        let (principal, peer) = (Principal::anonymous(), SocketAddr::from((Ipv4Addr::LOCALHOST, 0)));
+        let principal = Principal::anonymous();
+        let peer = SocketAddr::from((Ipv4Addr::LOCALHOST, 0));
         Session::with_origin(
             broker,
             Origin { principal, client_id: None, peer, listener, face: ListenerRole::Broker, is_own: true, api: None },

@@ -100,7 +100,9 @@ fn handle(broker: &Arc<Broker>, call: &Call, meter: &Arc<Meter>, mut request: Pr
         Err(refusal) => append_all(broker, call, meter, request, Err(refusal)),
         // Block later requests: the producer's next batch may need no verification, and must not overtake this one.
         Ok((mut terms, Some(unverified))) => {
-            let (broker, call, meter) = (Arc::clone(broker), call.clone(), Arc::clone(meter));
+            let broker = Arc::clone(broker);
+            let call = call.clone();
+            let meter = Arc::clone(meter);
             Dispatched::First(Box::pin(async move {
                 verify_txn(&broker, call.version, unverified, &mut terms).await;
                 append_all(&broker, &call, &meter, request, Ok(terms))
@@ -190,7 +192,8 @@ fn append_all(
         return Dispatched::Now(results.make_reply(broker, call, acks));
     }
     results.topics.iter_mut().for_each(TopicView::release_frame);
-    let (broker, call) = (Arc::clone(broker), call.clone());
+    let broker = Arc::clone(broker);
+    let call = call.clone();
     let wait = Duration::from_millis(u64::try_from(timeout_ms).unwrap_or(0));
     Dispatched::Later(Box::pin(async move {
         // Wait for the local append and sync without a timeout. The client's timeout applies only to replication.

@@ -76,7 +76,8 @@ impl ProduceView {
     pub fn read(input: &mut Reader, version: i16) -> Result<ProduceView, DecodeError> {
         let flexible = ProduceRequest::is_flexible(version);
         let transactional_id = input.text_len(flexible, false)?.map(|len| text(input, len)).transpose()?;
-        let (acks, timeout_ms) = (input.i16()?, input.i32()?);
+        let acks = input.i16()?;
+        let timeout_ms = input.i32()?;
         let mut view = ProduceView { transactional_id, acks, timeout_ms, ..Default::default() };
         for _ in 0..not_null(input, flexible)? {
             let mut topic = TopicView::default();

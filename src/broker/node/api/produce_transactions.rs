@@ -33,7 +33,8 @@ pub(super) fn check_txn(
     let refuse = |code: ErrorCode| ProduceRefusal::new(code, "");
     let id = request.transactional_id().ok_or_else(|| refuse(ErrorCode::TransactionalIdAuthorizationFailed))?;
     let joins = version >= 12;
-    let (mut producer, mut partitions) = (None, Vec::new());
+    let mut producer = None;
+    let mut partitions = Vec::new();
     let mut terms = Terms::with_capacity(request.partitions.len());
     let mut parts = request.partitions.iter();
     for topic in &request.topics {

@@ -135,7 +135,8 @@ impl Refusable for ElectLeadersRequest {
 
 impl Refusable for AlterPartitionReassignmentsRequest {
     fn refused(&self, refusal: &Refusal) -> AlterPartitionReassignmentsResponse {
-        let (error_code, error_message) = (refusal.code.code(), Some(refusal.text()));
+        let error_code = refusal.code.code();
+        let error_message = Some(refusal.text());
         let responses = self.topics.iter().map(|topic| ReassignableTopicResponse {
             name: topic.name.clone(),
             partitions: topic
@@ -186,7 +187,8 @@ impl Refusable for DescribeRecoveriesRequest {
 
 impl Refusable for DescribeUserScramCredentialsRequest {
     fn refused(&self, refusal: &Refusal) -> DescribeUserScramCredentialsResponse {
-        let (error_code, error_message) = (refusal.code.code(), Some(refusal.text()));
+        let error_code = refusal.code.code();
+        let error_message = Some(refusal.text());
         // The results do not name the users.
         let result = DescribeUserScramCredentialsResult {
             error_code,

@@ -117,7 +117,8 @@ impl std::fmt::Debug for Authenticator {
 /// Creates the authenticator for a new connection, or returns `None` if the listener does not use SASL.
 pub fn begin(broker: &Broker, origin: &Origin) -> Option<Box<Authenticator>> {
     let rules = broker.logins.listener_rules(&broker.in_force.load_full(), &origin.listener)?;
-    let (stage, began) = (Stage::Initial, Instant::now());
+    let stage = Stage::Initial;
+    let began = Instant::now();
     Some(Box::new(Authenticator { rules, stage, is_wrapped: false, started_at: began, session: None }))
 }
 
@@ -132,7 +133,8 @@ pub fn audit_certificate_authentication(
         return;
     }
     let principal = outcome.map_or_else(|_| Principal::anonymous(), Principal::clone);
-    let (listener, role) = (Arc::clone(listener), ListenerRole::Broker);
+    let listener = Arc::clone(listener);
+    let role = ListenerRole::Broker;
     let origin = Origin { principal, client_id: None, peer, listener, face: role, is_own: false, api: None };
     let refusal = outcome.err().map(str::to_owned);
     broker.audit.login(&Arc::new(origin), audit::Login { mechanism: "SSL", refusal, user: None });
@@ -310,7 +312,8 @@ impl Authenticator {
         message: &Bytes,
     ) -> Dispatched {
         if let Stage::KerberosTicket(rules) = &self.stage {
-            let (exchange, attempt) = (KerberosExchange::default(), self.attempt(service, origin));
+            let exchange = KerberosExchange::default();
+            let attempt = self.attempt(service, origin);
             let accepted = exchange.clone().accept(Arc::clone(rules), message.clone());
             self.stage = Stage::Kerberos(exchange, rules.max_session_ms);
             return Dispatched::First(Box::pin(async move {
@@ -424,13 +427,15 @@ impl Attempt {
     fn reject_message(self, call: Option<&Call>, refusal: &AuthFailure) -> Dispatched {
         let response = call.map(|call| {
             let client_message = refusal.client_message.clone().unwrap_or_else(|| {
-                let (again, mechanism) = (if self.is_reauthentication { "re-" } else { "" }, self.mechanism);
+                let again = if self.is_reauthentication { "re-" } else { "" };
+                let mechanism = self.mechanism;
                 format!(
                     "Authentication failed during {again}authentication due to invalid credentials with SASL mechanism \
                      {mechanism}"
                 )
             });
-            let (error_code, error_message) = (ErrorCode::SaslAuthenticationFailed.code(), Some(client_message));
+            let error_code = ErrorCode::SaslAuthenticationFailed.code();
+            let error_message = Some(client_message);
             encode(call, &SaslAuthenticateResponse { error_code, error_message, ..Default::default() })
         });
         self.fail(refusal, response)

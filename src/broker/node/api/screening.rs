@@ -184,7 +184,8 @@ impl Screened for DeleteTopicsRequest {
         if permissions.allow_cluster(Operation::Delete) {
             return Screening::Allowed;
         }
-        let (mut names, mut ids) = (Rejected::new(DUPLICATE_NAME), Rejected::new("Duplicate topic id."));
+        let mut names = Rejected::new(DUPLICATE_NAME);
+        let mut ids = Rejected::new("Duplicate topic id.");
         let mut keeps_name =
             |name: &String| names.keeps(name, authorize_delete(permissions, image, name).map_err(Refusal::bare));
         let mut results = Vec::new();

@@ -54,7 +54,8 @@ struct Member<'a> {
 
 /// Handles ShareFetch.
 pub(super) fn serve(service: &mut Service, call: Call, input: Reader, meter: &Arc<Meter>) -> Dispatched {
-    let (broker, meter) = (Arc::clone(&service.broker), Arc::clone(meter));
+    let broker = Arc::clone(&service.broker);
+    let meter = Arc::clone(meter);
     decoded::<ShareFetchRequest>(&call.clone(), input, |request| {
         Dispatched::Later(Box::pin(async move {
             fetch(&broker, &call, &meter, &request).await.unwrap_or_else(|error| respond::fetch_error(&call, error))
@@ -105,7 +106,8 @@ async fn fetch(
     if request.share_session_epoch == FINAL_EPOCH {
         member.leader.close_session(member.group, member.id, session.id);
     } else {
-        let (max_records, batch_size) = (request.max_records.into(), request.batch_size.into());
+        let max_records = request.max_records.into();
+        let batch_size = request.batch_size.into();
         let fetch = ShareFetch {
             group: member.group,
             session: session.id,
@@ -148,7 +150,9 @@ pub(super) async fn acknowledge(
 ) -> ShareAcknowledgeResponse {
     let handled = async {
         let mut member = Member::authorize(&broker, &call, request.group_id.as_deref(), request.member_id.as_deref())?;
-        let (group, id, epoch) = (member.group, member.id, request.share_session_epoch);
+        let group = member.group;
+        let id = member.id;
+        let epoch = request.share_session_epoch;
         let session = member.leader.with_sessions(|sessions| sessions.acknowledge(group, id, epoch))?;
         let mut all = Vec::new();
         for topic in &request.topics {

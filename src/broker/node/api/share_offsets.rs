@@ -71,7 +71,8 @@ async fn describe_group(
     permissions: &Permissions,
     request: &DescribeShareGroupOffsetsRequestGroup,
 ) -> Result<Vec<DescribeShareGroupOffsetsResponseTopic>, GroupError> {
-    let (id, image) = (request.group_id.as_str(), broker.metadata.image());
+    let id = request.group_id.as_str();
+    let image = broker.metadata.image();
     check_group(broker, permissions, Operation::Describe, id)?;
     let mut topics: BTreeMap<&str, Vec<PartitionId>> = BTreeMap::new();
     if let Some(requested) = &request.topics {
@@ -156,7 +157,9 @@ async fn try_alter(
     call: &Call,
     request: &AlterShareGroupOffsetsRequest,
 ) -> Result<Vec<AlterShareGroupOffsetsResponseTopic>, GroupError> {
-    let (id, image, permissions) = (&request.group_id, broker.metadata.image(), broker.permissions(&call.origin));
+    let id = &request.group_id;
+    let image = broker.metadata.image();
+    let permissions = broker.permissions(&call.origin);
     check_group(broker, &permissions, Operation::Read, id)?;
     let find = |name| find_topic(&image, &permissions, Operation::Read, name);
     let topics: Vec<_> = request.topics.iter().map(|requested| (requested, find(&requested.topic_name))).collect();
@@ -176,7 +179,8 @@ async fn try_alter(
             let (partition_index, (error_code, error_message)) = (partition.partition_index, status(result));
             AlterShareGroupOffsetsResponsePartition { partition_index, error_code, error_message }
         });
-        let (topic_name, topic_id) = (requested.topic_name.clone(), topic.map_or(Uuid::ZERO, |topic| topic.id));
+        let topic_name = requested.topic_name.clone();
+        let topic_id = topic.map_or(Uuid::ZERO, |topic| topic.id);
         AlterShareGroupOffsetsResponseTopic { topic_name, topic_id, partitions: partitions.collect() }
     });
     Ok(responses.collect())
@@ -210,7 +214,9 @@ async fn try_delete(
     call: &Call,
     request: &DeleteShareGroupOffsetsRequest,
 ) -> Result<Vec<DeleteShareGroupOffsetsResponseTopic>, GroupError> {
-    let (id, image, permissions) = (&request.group_id, broker.metadata.image(), broker.permissions(&call.origin));
+    let id = &request.group_id;
+    let image = broker.metadata.image();
+    let permissions = broker.permissions(&call.origin);
     check_group(broker, &permissions, Operation::Delete, id)?;
     let find = |name| find_topic(&image, &permissions, Operation::Read, name).map(|topic| topic.id);
     let topics: Vec<_> = request.topics.iter().map(|topic| (&topic.topic_name, find(&topic.topic_name))).collect();

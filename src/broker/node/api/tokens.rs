@@ -285,7 +285,8 @@ fn described(token: &DelegationTokenRecord, hmac: Vec<u8>) -> DescribedDelegatio
         let (kind, name) = principal.split_once(':').unwrap_or(("User", principal));
         (kind.to_owned(), name.to_owned())
     };
-    let (owner, requester) = (parts(&token.owner), parts(&token.requester));
+    let owner = parts(&token.owner);
+    let requester = parts(&token.requester);
     let renewer = |principal: &String| {
         let (principal_type, principal_name) = parts(principal);
         DescribedDelegationTokenRenewer { principal_type, principal_name }

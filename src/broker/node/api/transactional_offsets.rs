@@ -33,7 +33,8 @@ pub async fn commit(broker: Arc<Broker>, call: Call, request: TxnOffsetCommitReq
         .err();
     let mut response = TxnOffsetCommitResponse::default();
     // The (topic, partition) index in the response of each offset.
-    let (mut offsets, mut slots) = (Vec::new(), Vec::new());
+    let mut offsets = Vec::new();
+    let mut slots = Vec::new();
     for topic in request.topics {
         let found = if by_id {
             broker.topic_name(topic.topic_id).map(|name| (name, topic.topic_id))
@@ -66,7 +67,8 @@ pub async fn commit(broker: Arc<Broker>, call: Call, request: TxnOffsetCommitReq
                     ErrorCode::None
                 }
             };
-            let (partition_index, error_code) = (part.partition_index, refused.code());
+            let partition_index = part.partition_index;
+            let error_code = refused.code();
             partitions.push(TxnOffsetCommitResponsePartition { partition_index, error_code });
         }
         response.topics.push(TxnOffsetCommitResponseTopic { name: topic.name, topic_id: topic.topic_id, partitions });

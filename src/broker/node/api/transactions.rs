@@ -137,7 +137,8 @@ async fn add_to(
 ) -> AddPartitionsToTxnResult {
     let AddPartitionsToTxnTransaction { transactional_id, producer_id, producer_epoch, verify_only, topics } =
         transaction;
-    let (partitions, producer) = (flatten_partitions(&topics), producer(producer_id, producer_epoch));
+    let partitions = flatten_partitions(&topics);
+    let producer = producer(producer_id, producer_epoch);
     let is_internal = |topic: &str| TopicName::new(topic).is_ok_and(|name| name.is_internal());
     // Brokers may add the partitions of internal topics, such as a group's offsets partition. Clients may not.
     let denied: Vec<&str> = topics
@@ -162,7 +163,8 @@ async fn add_to(
     } else if verify_only {
         broker.transactions.verify(Verify { id, producer, partitions }).await
     } else {
-        let (count, level) = (partitions.len(), Level(if version >= BATCHED { 2 } else { 0 }));
+        let count = partitions.len();
+        let level = Level(if version >= BATCHED { 2 } else { 0 });
         vec![broker.transactions.add_partitions(AddPartitions { id, producer, partitions, level }).await; count]
     };
     let mut codes = codes.into_iter();

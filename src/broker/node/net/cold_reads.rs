@@ -71,7 +71,8 @@ fn run(job: Job, page_cache: Option<&PageCacheBound>) {
 
 fn read(slice: &FileSlice, bytes_ahead: usize, deadline: Instant) -> io::Result<FileSlice> {
     warm(slice).map_err(|error| UnsentRange::attach(slice, error))?;
-    let (mut len, max_len) = (slice.len, slice.len + bytes_ahead);
+    let mut len = slice.len;
+    let max_len = slice.len + bytes_ahead;
     while len < max_len && Instant::now() < deadline {
         let next = FileSlice { position: slice.position + len as u64, len: CHUNK.min(max_len - len), ..slice.clone() };
         len += next.len;
@@ -109,16 +110,19 @@ mod tests {
     }
 
     fn slice(file: &Arc<File>, position: u64, len: usize) -> FileSlice {
-        let (segment_base, upper_bound) = (Offset(0), Offset(1));
+        let segment_base = Offset(0);
+        let upper_bound = Offset(1);
         FileSlice { file: Arc::clone(file), position, len, segment_base, hot: false, upper_bound, unchecked: None }
     }
 
     #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
     async fn reads_all_ranges_when_the_queue_is_full() {
-        let (file, cold) = (file_of(1 << 20), Arc::new(ColdReads::new(None)));
+        let file = file_of(1 << 20);
+        let cold = Arc::new(ColdReads::new(None));
         let readers: Vec<_> = (0..QUEUE_SLOTS as u64 * 3)
             .map(|n| {
-                let (cold, slice) = (Arc::clone(&cold), slice(&file, n * 1000, 300_000));
+                let cold = Arc::clone(&cold);
+                let slice = slice(&file, n * 1000, 300_000);
                 logbus_tasks::spawn(async move { cold.warm(slice, 0).await })
             })
             .collect();

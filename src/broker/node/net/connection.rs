@@ -377,7 +377,8 @@ impl<T: Transport> Connection<T> {
                 Progress::Yield => tokio::task::yield_now().await,
                 Progress::Cold(slice) => {
                     // A disk read can take milliseconds, so it runs off the async worker.
-                    let (len, bytes_ahead) = (slice.len, self.read_ahead.bytes_after(&slice));
+                    let len = slice.len;
+                    let bytes_ahead = self.read_ahead.bytes_after(&slice);
                     let read = self.context.cold_reads.warm(slice, bytes_ahead).await?;
                     self.read_ahead.record(&read);
                     self.outbox.warmed(len);

@@ -137,7 +137,8 @@ impl NetContext {
 
     /// Records a new connection and returns how long the creation rate quota delays it.
     pub(super) fn throttle_time(&self, listener: &str) -> Duration {
-        let (now, per_listener) = (TimestampMs::steady(), self.listeners.get(listener));
+        let now = TimestampMs::steady();
+        let per_listener = self.listeners.get(listener);
         let own = per_listener.map_or(Duration::ZERO, |entry| entry.rate_limiter.lock().record(now));
         if per_listener.is_some_and(|entry| entry.is_for_nodes) {
             own

@@ -57,7 +57,8 @@ mod tests {
 
     #[test]
     fn a_repeated_cause_is_logged_once_in_ten_minutes_and_does_not_hide_others() {
-        let (start, mut limiter) = (Instant::now(), FailureLogLimiter::default());
+        let start = Instant::now();
+        let mut limiter = FailureLogLimiter::default();
         assert_eq!((0..100).filter_map(|_| limiter.record_once("old client", start)).count(), 1);
         assert_eq!(limiter.record_once("other client", start), Some(99));
         assert_eq!(limiter.record_once("old client", start + WINDOW), None);
@@ -67,7 +68,8 @@ mod tests {
 
     #[test]
     fn logs_the_first_failures_and_counts_the_suppressed_ones() {
-        let (start, mut limiter) = (Instant::now(), FailureLogLimiter::default());
+        let start = Instant::now();
+        let mut limiter = FailureLogLimiter::default();
         let logged = (0..25).filter(|_| limiter.record(start).is_some()).count();
         assert_eq!(logged, 10);
         assert_eq!(limiter.record(start + WINDOW), Some(15));

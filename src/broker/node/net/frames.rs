@@ -244,7 +244,8 @@ mod tests {
     #[test]
     fn uses_small_reads_without_a_pooled_buffer() {
         let pool = BufferPool::new(4, BUFFER_SIZE);
-        let (mut first, mut second) = (Frames::new(1 << 20), Frames::new(1 << 20));
+        let mut first = Frames::new(1 << 20);
+        let mut second = Frames::new(1 << 20);
         first.attach(&pool);
         second.attach(&pool);
         assert!(first.pool_permit.is_some() && second.pool_permit.is_none(), "the pool has memory for only one buffer");
@@ -262,7 +263,8 @@ mod tests {
 
     #[test]
     fn unauthenticated_client_uses_no_shared_memory() {
-        let (pool, len) = (BufferPool::new(4, 1 << 20), 65_536);
+        let pool = BufferPool::new(4, 1 << 20);
+        let len = 65_536;
         let mut frames = Frames::unauthenticated(len);
         frames.attach(&pool);
         frames.spare().put_slice(&len.to_be_bytes());

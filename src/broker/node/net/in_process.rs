@@ -39,7 +39,8 @@ pub fn connect(broker: &Arc<Broker>, listener: &Arc<str>) -> DuplexStream {
 
 /// Opens a stream to the broker on behalf of `caller`, whose ACLs apply.
 pub fn connect_for(broker: &Arc<Broker>, listener: &Arc<str>, caller: &ClientIdentity) -> DuplexStream {
-    let (listener, principal) = (Arc::clone(listener), caller.principal.clone());
+    let listener = Arc::clone(listener);
+    let principal = caller.principal.clone();
     spawn_session(Session::authenticated(Arc::clone(broker), listener, caller.peer, principal))
 }
 

@@ -98,7 +98,8 @@ impl Listener {
             handshake_failures: Mutex::default(),
             protocol_violations: Mutex::default(),
         });
-        let (name, context) = (&acceptor.name, &acceptor.context);
+        let name = &acceptor.name;
+        let context = &acceptor.context;
         // An allow list must be in place before the first connection.
         context.per_ip.configure(&acceptor.broker.in_force).await;
         loop {
@@ -162,8 +163,9 @@ impl Acceptor {
         if let Err(e) = stream.set_nodelay(true) {
             debug!(%peer, error = %e, "cannot set TCP_NODELAY");
         }
-        let (acceptor, tls, accepted_at) =
-            (Arc::clone(self), self.tls.as_ref().map(|tls| tls.load_full()), Instant::now());
+        let acceptor = Arc::clone(self);
+        let tls = self.tls.as_ref().map(|tls| tls.load_full());
+        let accepted_at = Instant::now();
         match tls {
             None => drop(self.task_group.spawn(async move {
                 let _admitted = admitted;

@@ -71,8 +71,11 @@ mod tests {
 
     /// Misses one mebibyte, and returns the number of mebibytes that are read after it.
     fn miss(read_ahead: &mut ReadAhead, file: &Arc<File>, number: u64) -> usize {
-        let (file, segment_base, upper_bound) = (Arc::clone(file), Offset(0), Offset(1));
-        let (position, len) = (number << 20, 1 << 20);
+        let file = Arc::clone(file);
+        let segment_base = Offset(0);
+        let upper_bound = Offset(1);
+        let position = number << 20;
+        let len = 1 << 20;
         let missing = FileSlice { file, position, len, segment_base, hot: false, upper_bound, unchecked: None };
         let ahead = read_ahead.bytes_after(&missing);
         read_ahead.record(&FileSlice { len: len + ahead, ..missing });
@@ -80,7 +83,8 @@ mod tests {
     }
 
     fn misses<const N: usize>(numbers: [u64; N]) -> [usize; N] {
-        let (file, mut read_ahead) = (file(), ReadAhead::default());
+        let file = file();
+        let mut read_ahead = ReadAhead::default();
         numbers.map(|number| miss(&mut read_ahead, &file, number))
     }
 
@@ -102,7 +106,8 @@ mod tests {
     #[test]
     fn follows_a_bounded_number_of_files() {
         for (count, expected) in [(MAX_STREAMS, 7), (MAX_STREAMS + 1, 0)] {
-            let (files, mut read_ahead) = (Vec::from_iter((0..count).map(|_| file())), ReadAhead::default());
+            let files = Vec::from_iter((0..count).map(|_| file()));
+            let mut read_ahead = ReadAhead::default();
             let mut turn = |number| Vec::from_iter(files.iter().map(|file| miss(&mut read_ahead, file, number)));
             assert_eq!([turn(0), turn(1)], [vec![0; count], vec![expected; count]]);
         }

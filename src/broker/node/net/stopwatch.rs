@@ -59,7 +59,8 @@ impl Stopwatch {
     /// Starts timing a request. The frame begins with the API key and version.
     pub(super) fn begin(&self, frame: &[u8]) -> RequestTiming {
         let first = frame.first_chunk().map_or(-1, |first| i32::from_be_bytes(*first));
-        let (api, version) = ((first >> 16) as i16, first as i16);
+        let api = (first >> 16) as i16;
+        let version = first as i16;
         RequestTiming {
             api,
             version,
@@ -72,8 +73,8 @@ impl Stopwatch {
     /// Returns the worker time spent on a request that has just completed. Time shared by requests that arrived
     /// together is counted only once.
     pub(super) fn processing_time(&mut self, timing: &RequestTiming) -> Duration {
-        let (from, until) =
-            (timing.started_at.max(self.counted_until), timing.waiting_since.unwrap_or_else(Instant::now));
+        let from = timing.started_at.max(self.counted_until);
+        let until = timing.waiting_since.unwrap_or_else(Instant::now);
         self.counted_until = self.counted_until.max(until);
         until.saturating_duration_since(from)
     }

@@ -351,7 +351,8 @@ impl Broker {
         self.groups.on_metadata(&self.in_force.load(), update);
         // Apply configs before starting fetchers, so that replication throttles apply from the first fetch.
         let lower_min_isr = self.configure(update, has_new_defaults, &mut config_of);
-        let (mut has_removals, mut lost) = (false, Vec::new());
+        let mut has_removals = false;
+        let mut lost = Vec::new();
         for change in update.changes.for_broker(self.id, &update.old, &update.new) {
             match change {
                 LocalChange::Lead { topic, topic_id, partition, state, .. }
@@ -468,7 +469,8 @@ impl Broker {
         };
         let mut deferred = Vec::new();
         for partition in partitions {
-            let (old, new) = (partition.config(), config_of(partition.name().topic.as_str()));
+            let old = partition.config();
+            let new = config_of(partition.name().topic.as_str());
             if new.min_insync < old.min_insync {
                 partition.configure(Arc::new(PartitionConfig { min_insync: old.min_insync, ..(*new).clone() }));
                 deferred.push((partition, new));

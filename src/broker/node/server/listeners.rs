@@ -53,7 +53,8 @@ impl Listeners {
                 .with_tls(tls)
                 .with_kernel_tls(self.kernel_tls)
                 .with_task_group(task_group.cloned());
-            let (broker, context) = (Arc::clone(&self.broker), Arc::clone(&self.context));
+            let broker = Arc::clone(&self.broker);
+            let context = Arc::clone(&self.context);
             self.tasks.push(logbus_tasks::spawn(listener.run(broker, context, self.stop.subscribe())));
         }
     }

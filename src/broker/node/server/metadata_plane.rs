@@ -78,7 +78,8 @@ impl MetadataPlane {
 
         let start_controller = || {
             let settings = controller_settings(config, &settings.cluster_id, config.metadata_log_dir(), bound);
-            let (registration, rules) = (settings.registration.clone(), TableRules::new(config.clone()));
+            let registration = settings.registration.clone();
+            let rules = TableRules::new(config.clone());
             let (controller, _) = Controller::start(settings, rules, Arc::clone(&quorum), Arc::clone(&metadata));
             (controller.with_token_secret(TokenSecret::from_config(config)), registration)
         };

@@ -27,7 +27,8 @@ pub(super) fn addresses_of(bound: &Bound) -> io::Result<Vec<Address>> {
 
 /// Binds the listeners for this node's roles. Returns the controller listeners and the broker listeners.
 pub(super) async fn bind(config: &BrokerConfig) -> Result<(Bound, Bound), StartError> {
-    let (mut controllers, mut brokers) = (Vec::new(), Vec::new());
+    let mut controllers = Vec::new();
+    let mut brokers = Vec::new();
     for listener in config.listeners() {
         let is_controller = config.is_controller_listener(&listener.name);
         let role = if is_controller { Role::Controller } else { Role::Broker };

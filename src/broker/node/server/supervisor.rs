@@ -127,7 +127,8 @@ impl Supervisor {
             NodeDirectory { id: log_dir.map(LogDir::id), has_metadata_log: dir.path == self.metadata_dir, state }
         };
         let dirs: Vec<NodeDirectory> = self.dirs.iter_mut().map(describe).collect();
-        let (image, epoch) = (self.broker.metadata.image(), self.lifecycle.as_deref().map(Lifecycle::epoch));
+        let image = self.broker.metadata.image();
+        let epoch = self.lifecycle.as_deref().map(Lifecycle::epoch);
         let registration = image.broker(self.broker.id).filter(|broker| Some(broker.epoch) == epoch);
         let (index, reason) = self.rules.check(&dirs, registration.map(Arc::as_ref))?;
         Some((self.dirs[index].explain(reason), self.dirs[index].path.clone()))
@@ -174,7 +175,8 @@ impl Supervisor {
 
 impl WatchedDirectory {
     fn start(broker: &Broker, path: PathBuf) -> io::Result<WatchedDirectory> {
-        let (replicas, log_dir) = (Arc::downgrade(&broker.replicas), path.clone());
+        let replicas = Arc::downgrade(&broker.replicas);
+        let log_dir = path.clone();
         let probe = DiskProbe::start(path.clone(), move |error| {
             if let Some(replicas) = replicas.upgrade() {
                 replicas.fail_dir(&log_dir, error);

@@ -21,7 +21,8 @@ pub(super) fn follow_metadata(
     history: Updates,
     incarnation: Option<Uuid>,
 ) -> io::Result<()> {
-    let (broker, runtime) = (Arc::clone(broker), Handle::current());
+    let broker = Arc::clone(broker);
+    let runtime = Handle::current();
     let follow = move || {
         let _runtime = runtime.enter();
         catch_up::follow(&broker, history, incarnation);
@@ -31,7 +32,9 @@ pub(super) fn follow_metadata(
 
 /// Starts retention and checkpoints, the cleaner, and moves between log directories.
 pub(super) fn start_maintenance(broker: &Arc<Broker>, health: &Arc<NodeHealth>) -> io::Result<Vec<JoinHandle<()>>> {
-    let (housekeeper, cleaned, runtime) = (Arc::clone(broker), Arc::clone(broker), Handle::current());
+    let housekeeper = Arc::clone(broker);
+    let cleaned = Arc::clone(broker);
+    let runtime = Handle::current();
     let full = Arc::clone(broker);
     let mut threads = vec![
         spawn_essential("handover", health, move || housekeeping::hand_over_full_replicas(&full))?,

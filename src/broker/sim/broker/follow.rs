@@ -44,7 +44,8 @@ impl Broker {
         if !wants.is_empty() {
             let request = self.start_request(ctx.now + REQUEST_TIMEOUT);
             self.fetching[leader] = Some(request);
-            let (follower, broker_epoch) = (self.id, self.epoch);
+            let follower = self.id;
+            let broker_epoch = self.epoch;
             let message = Message::ReplicaFetch { id: request.id, follower, broker_epoch, wants };
             ctx.send(self.me, Addr::Broker(leader), message);
         }

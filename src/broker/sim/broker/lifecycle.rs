@@ -43,14 +43,18 @@ impl Broker {
             if self.registration_request.is_none() {
                 let request = self.start_request(ctx.now + REQUEST_TIMEOUT);
                 self.registration_request = Some(request);
-                let (broker, incarnation, previous_epoch) = (self.id, self.incarnation, self.previous_epoch);
+                let broker = self.id;
+                let incarnation = self.incarnation;
+                let previous_epoch = self.previous_epoch;
                 self.send_to_controller(Message::Register { id: request.id, broker, incarnation, previous_epoch }, ctx);
             }
         } else if self.opened && self.heartbeat_request.is_none() && ctx.now >= self.heartbeat_at {
             let request = self.start_request(ctx.now + REQUEST_TIMEOUT);
             self.heartbeat_request = Some(request);
             self.heartbeat_at = ctx.now + BROKER_HEARTBEAT;
-            let (broker, epoch, want_shut_down) = (self.id, self.epoch, self.stopping);
+            let broker = self.id;
+            let epoch = self.epoch;
+            let want_shut_down = self.stopping;
             let offset = self.image.offset();
             let offline_dir = self.offline_dir().filter(|_| !ctx.bug.hides_disk_failures());
             let logs = self.log_infos();
@@ -151,7 +155,8 @@ impl Broker {
             return;
         };
         for (at, entry) in (from..).zip(&entries) {
-            let (offset, epoch) = (Offset(at as i64), LeaderEpoch(entry.term as i32));
+            let offset = Offset(at as i64);
+            let epoch = LeaderEpoch(entry.term as i32);
             if offset != self.loader.last().offset.next() {
                 continue;
             }
@@ -252,7 +257,8 @@ impl Broker {
         if self.alter_request.is_some() || self.epoch < 0 {
             return;
         }
-        let (id, epoch) = (self.id, self.epoch);
+        let id = self.id;
+        let epoch = self.epoch;
         let Some(proposals) = self.alter.next(ctx.wall) else { return };
         let partitions = proposals.iter().map(|((_, part), proposal)| proposed(id, epoch, *part, proposal)).collect();
         let topic = AlterPartitionRequestTopicData { topic_id: super::super::controller::TOPIC_ID, partitions };

@@ -61,7 +61,8 @@ impl Broker {
         max: usize,
         ctx: &mut Ctx<'_>,
     ) -> Option<Vec<Batch>> {
-        let (log, remote) = (&self.replicas[want.part].log, self.remote_metadata.log(want.part, ctx.bug)?);
+        let log = &self.replicas[want.part].log;
+        let remote = self.remote_metadata.log(want.part, ctx.bug)?;
         if remote.has_follower_start(history(log, ctx.bug), log.local_start()) || ctx.bug.strands_followers() {
             return None;
         }
@@ -82,7 +83,8 @@ impl Broker {
 
     pub(super) fn describe_log(&self, part: PartIndex, epoch: LeaderEpoch, ctx: &Ctx<'_>) -> Option<Box<LeaderLog>> {
         self.replicas[part].leading(epoch).ok()?;
-        let (log, remote) = (self.replicas[part].log.clone(), self.remote_metadata.log(part, ctx.bug));
+        let log = self.replicas[part].log.clone();
+        let remote = self.remote_metadata.log(part, ctx.bug);
         let copied_end = remote.map(|remote| remote.copied_end(history(&log, ctx.bug), log.local_start()));
         Some(Box::new(LeaderLog { log, copied_end }))
     }
@@ -99,7 +101,8 @@ impl Broker {
         if replica.locating.take_if(|request| request.id == id).is_none() {
             return;
         }
-        let (position, remote) = (replica.moved_at.take(), self.remote_metadata.log(part, ctx.bug));
+        let position = replica.moved_at.take();
+        let remote = self.remote_metadata.log(part, ctx.bug);
         let (Some(follower), Some(state)) = (&mut replica.follower, &mut replica.state) else { return };
         let (Some(leader), Some(remote), true) = (leader, remote, position == Some(follower.position())) else {
             return;

@@ -14,7 +14,8 @@ const REPLICA_BATCHES: usize = 40;
 
 impl Broker {
     pub(super) fn produce(&mut self, from: Addr, id: u64, part: PartIndex, batch: Batch, ctx: &mut Ctx<'_>) {
-        let (rules, index) = (self.rules, self.index);
+        let rules = self.rules;
+        let index = self.index;
         let replica = &mut self.replicas[part];
         let end = replica.log.end();
         if let Some(result) = replica.produce(from, id, batch, rules, ctx.bug) {

@@ -94,7 +94,8 @@ impl Broker {
             // A random size gives each replica its own segment boundaries.
             self.replicas[part].log.roll(ctx.rng.between(5, 150) as i64);
             self.request_leader_log(part, ctx);
-            let (copying, deleting) = (self.replicas[part].copying.take(), self.replicas[part].deleting.take());
+            let copying = self.replicas[part].copying.take();
+            let deleting = self.replicas[part].deleting.take();
             self.replicas[part].copying = copying.and_then(|task| self.resume(part, task, ctx));
             self.replicas[part].deleting = deleting.and_then(|task| self.resume(part, task, ctx));
             if ctx.rng.chance(25) {
@@ -107,7 +108,9 @@ impl Broker {
         let replica = &mut self.replicas[part];
         let (leads, Some(high_watermark)) = (replica.leader_epoch(), replica.high_watermark()) else { return };
         let log = &mut replica.log;
-        let (start, segments, epochs) = (log.start(), log.segments(), history(log, ctx.bug).epochs.to_vec());
+        let start = log.start();
+        let segments = log.segments();
+        let epochs = history(log, ctx.bug).epochs.to_vec();
         let local = LocalLog { leads, start, high_watermark, last_stable: high_watermark, segments, epochs };
         let remote = self.remote_metadata.log(part, ctx.bug);
         let mut rules = ctx.remote.rules;
@@ -200,7 +203,8 @@ impl Broker {
         step: Step,
         ctx: &mut Ctx<'_>,
     ) -> Option<Task> {
-        let (segment, log) = (segments.last()?, &self.replicas[part].log);
+        let segment = segments.last()?;
+        let log = &self.replicas[part].log;
         let partition = RemotePartition { topic: TOPIC.into(), topic_id: TOPIC_ID, partition: part as i32 };
         let request = match step {
             Step::Publish(SegmentState::CopyStarted) => {

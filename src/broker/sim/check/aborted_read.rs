@@ -15,7 +15,8 @@ pub(super) fn find(index: &HistoryIndex<'_>, found: &mut Vec<Finding>) {
         let Some(at) = index.observations_of(sent.value).first() else { continue };
         let sighting = &index.observations[*at as usize];
         let why = aborted.map_or_else(|| "failed".to_owned(), |txn| format!("belongs to aborted transaction {txn}"));
-        let (name, reader) = (index.name(sent), index.reader(sighting));
+        let name = index.name(sent);
+        let reader = index.reader(sighting);
         let what = format!("{name} {why}, but {reader} read it at offset {}", sighting.seen.offset);
         let entries: Vec<usize> = [sent.outcome, Some(sighting.entry)].into_iter().flatten().collect();
         found.push(index.finding(Anomaly::AbortedRead, sighting.part, what, &entries));

@@ -88,7 +88,8 @@ mod tests {
     use super::*;
 
     fn report_bounds(s: &mut Script, by: &str, start: i64, end: i64) {
-        let (by, part) = (s.history.client(by), s.part());
+        let by = s.history.client(by);
+        let part = s.part();
         s.push(Event::Bounds { by, part, start: Some(start), end: Some(end) });
     }
 

@@ -94,13 +94,15 @@ impl Script {
     }
 
     pub fn poll_in(&mut self, consumer: &str, records: &[(i64, u64)], txn: Option<u64>) {
-        let (consumer, part) = (self.history.client(consumer), self.part());
+        let consumer = self.history.client(consumer);
+        let part = self.part();
         let at = self.history.entries().len() as u64;
         self.history.poll(at, consumer, part, &seen(records), txn);
     }
 
     pub fn assigned(&mut self, consumer: &str) {
-        let (consumer, part) = (self.history.client(consumer), self.part());
+        let consumer = self.history.client(consumer);
+        let part = self.part();
         self.push(Event::Assigned { consumer, part });
     }
 

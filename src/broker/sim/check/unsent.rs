@@ -11,7 +11,8 @@ pub(super) fn find(index: &HistoryIndex<'_>, found: &mut Vec<Finding>) {
         if index.by_value.contains_key(&value) || last.replace(value) == Some(value) {
             continue;
         }
-        let (reader, offset) = (index.reader(sighting), sighting.seen.offset);
+        let reader = index.reader(sighting);
+        let offset = sighting.seen.offset;
         let what = format!("{reader} read value {value} at offset {offset}, which no producer sent");
         found.push(index.finding(Anomaly::Unsent, sighting.part, what, &[sighting.entry]));
     }

@@ -176,12 +176,15 @@ impl Producer {
             record_count: count,
         };
         partition.next_sequence = partition.next_sequence.advance(count);
-        let (seq, value) = (self.next_seq, self.next_value);
+        let seq = self.next_seq;
+        let value = self.next_value;
         self.next_seq += count as u64;
         self.next_value += count as u64;
         for at in 0..count as u64 {
-            let (client, part) = (self.client, self.parts[part]);
-            let (seq, value) = (seq + at, value + at);
+            let client = self.client;
+            let part = self.parts[part];
+            let seq = seq + at;
+            let value = value + at;
             ctx.history.push(ctx.now, Event::Send { client, seq, part, value, txn: None, copy_of: None });
         }
         let step = BatchState::Waiting(ctx.now);
@@ -254,7 +257,9 @@ impl Producer {
                 out.state = BatchState::Acked;
                 partition.last_acked_created_at = partition.last_acked_created_at.max(Some(out.created_at));
                 for n in 0..out.batch.count() {
-                    let (client, seq, value) = (self.client, out.seq + n as u64, out.batch.value + n as u64);
+                    let client = self.client;
+                    let seq = out.seq + n as u64;
+                    let value = out.batch.value + n as u64;
                     ctx.history.push(ctx.now, Event::Acked { client, seq, offset: Some(offset.get() + n) });
                     ctx.oracle.acknowledged(part, offset + n, value);
                 }
@@ -294,7 +299,8 @@ impl Producer {
             }
             if out.tried || late {
                 for n in 0..out.batch.count() as u64 {
-                    let (client, seq) = (self.client, out.seq + n);
+                    let client = self.client;
+                    let seq = out.seq + n;
                     let outcome = match out.tried {
                         true => Event::Unknown { client, seq },
                         false => Event::Failed { client, seq },

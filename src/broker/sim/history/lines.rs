@@ -174,7 +174,8 @@ impl History {
         let (at, event) = match line {
             Line::History { .. } => return,
             Line::Send { at, client, seq, topic, partition, value, txn, copy_of } => {
-                let (client, part) = (self.client(&client), self.part(&topic, partition));
+                let client = self.client(&client);
+                let part = self.part(&topic, partition);
                 (at, Event::Send { client, seq, part, value, txn, copy_of })
             }
             Line::Acked { at, client, seq, offset } => (at, Event::Acked { client: self.client(&client), seq, offset }),
@@ -184,7 +185,8 @@ impl History {
                 (at, Event::Assigned { consumer: self.client(&consumer), part: self.part(&topic, partition) })
             }
             Line::Poll { at, consumer, topic, partition, records, txn } => {
-                let (consumer, part) = (self.client(&consumer), self.part(&topic, partition));
+                let consumer = self.client(&consumer);
+                let part = self.part(&topic, partition);
                 return self.poll(at, consumer, part, &seen(records), txn);
             }
             Line::Final { at, topic, partition, start, records } => {

@@ -31,7 +31,9 @@ pub fn check_log(part: PartIndex, broker: usize, log: &SimLog, found: &mut Viola
         if let Some(expected) = sequences.insert(producer, header.last_sequence().advance(1))
             && header.base_sequence != expected
         {
-            let (id, got, expected) = (header.producer_id, header.base_sequence.get(), expected.get());
+            let id = header.producer_id;
+            let got = header.base_sequence.get();
+            let expected = expected.get();
             let what = format!("producer {id} has sequence {got} at offset {base}, expected {expected}");
             wrong("an idempotent batch stands once and in order", what);
         }

@@ -23,7 +23,8 @@ pub(in super::super) fn serves_healthy_partitions(world: &mut World) {
             return;
         };
         if world.now >= since + PROGRESS_TIMEOUT {
-            let (seconds, id) = (PROGRESS_TIMEOUT / SECOND, broker_id(failed));
+            let seconds = PROGRESS_TIMEOUT / SECOND;
+            let id = broker_id(failed);
             let what = format!("partition {part} is stalled for {seconds} s after a disk of broker {id} failed");
             return world.oracle.report_violation("every healthy partition is served", what);
         }

@@ -64,7 +64,8 @@ impl Oracle {
         let mut deleted = log.whole().take_while(|batch| batch.header.next_offset() <= to);
         if let Some(batch) = deleted.find(|b| !(self.expired.contains(part, b) || leads.is_some() && is_past_limits(b)))
         {
-            let (offset, end) = (batch.header.base_offset, log.end());
+            let offset = batch.header.base_offset;
+            let end = log.end();
             let what =
                 format!("partition {part} is deleted below {to} of {end}, but offset {offset} is within {limits:?}");
             self.report_violation(WITHIN_RETENTION, what);
@@ -138,7 +139,8 @@ pub(in super::super) fn check_copies(world: &mut World) {
         for (part, replica) in slot.broker().into_iter().flat_map(|broker| broker.replicas().iter().enumerate()) {
             let mut missing = without_copy(&world.remote, part, replica.log().offloaded());
             if let Some(batch) = missing.find(|batch| !world.oracle.expired.contains(part, batch)) {
-                let (offset, epoch) = (batch.header.base_offset, batch.header.leader_epoch);
+                let offset = batch.header.base_offset;
+                let epoch = batch.header.leader_epoch;
                 let what = format!("broker {index} has no copy of offset {offset}, epoch {epoch}, of partition {part}");
                 world.oracle.report_violation(HAS_COPY, what);
             }

@@ -125,7 +125,8 @@ fn committed_entries_never_change() {
                 1 => voters.cut = vec![false; 3],
                 2 => {
                     let at = rng.index(3);
-                    let (now, lost) = (voters.now, rng.chance(50));
+                    let now = voters.now;
+                    let lost = rng.chance(50);
                     voters.all[at] = voters.all[at].clone().restarted(lost, now, &mut rng);
                 }
                 _ => {

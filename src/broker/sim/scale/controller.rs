@@ -100,7 +100,8 @@ impl Controller {
     /// Replaces the controller with one that starts from a snapshot.
     pub fn fail_over(&mut self) -> Result<(), String> {
         let started = (self.clock)();
-        let (mut image, mut count) = (MetadataImage::default(), 0);
+        let mut image = MetadataImage::default();
+        let mut count = 0;
         for record in image_records(&self.published) {
             let stored = through_log(&record, &self.published).map_err(|error| error.to_string())?;
             image.apply(&stored, &mut MetadataChanges::default()).map_err(|error| error.to_string())?;

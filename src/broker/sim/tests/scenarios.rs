@@ -55,7 +55,8 @@ fn partition_recovers_from_a_late_heartbeat_after_a_controlled_shutdown() {
         pass(&mut world, 5);
     }
     assert_eq!(partition(&world).elr(), [broker_id(eligible)]);
-    let (broker, epoch) = (broker_id(leader), world.brokers[leader].broker().unwrap().epoch());
+    let broker = broker_id(leader);
+    let epoch = world.brokers[leader].broker().unwrap().epoch();
     let controller = Addr::Controller(world.controllers.iter().position(Controller::is_active).unwrap());
     world.stop_machine(leader, StopKind::Killed, Micros::MAX);
     for want_shut_down in [true, true, false] {
@@ -122,7 +123,8 @@ fn controller_that_accepts_stale_isr_changes_is_caught() {
 #[test]
 fn consumer_position_beyond_the_leaders_log_is_a_violation() {
     let (mut world, [leader, ..]) = cluster();
-    let (offset, epoch) = (log(&world, leader).end().next(), partition(&world).leader_epoch);
+    let offset = log(&world, leader).end().next();
+    let epoch = partition(&world).leader_epoch;
     world.deliver(Addr::Client(0), Addr::Broker(leader), Message::Fetch { id: 0, part: 0, offset, epoch, max: 1 });
     assert_eq!(violated_rules(&mut world), ["what consumers read stays there"]);
 }
@@ -174,7 +176,8 @@ fn late_produce_request_is_dropped_only_if_the_leader_never_had_records_of_its_p
     let (mut world, [leader, wiped, other]) = cluster();
     world.producers.iter_mut().for_each(Producer::stop);
     pass(&mut world, 2);
-    let (late, end) = (*log(&world, leader).batches().last().unwrap(), log(&world, leader).end());
+    let late = *log(&world, leader).batches().last().unwrap();
+    let end = log(&world, leader).end();
     let produce = |world: &mut World, broker, batch| {
         world.deliver(Addr::Client(0), Addr::Broker(broker), Message::Produce { id: 0, part: 0, batch });
         log(world, broker).end()

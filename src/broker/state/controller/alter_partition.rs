@@ -81,7 +81,8 @@ fn validate_change(
     partition: &PartitionImage,
     change: &AlterPartitionRequestPartitionData,
 ) -> Result<Target, ErrorCode> {
-    let (leader_epoch, partition_epoch) = (partition.leader_epoch.get(), partition.partition_epoch);
+    let leader_epoch = partition.leader_epoch.get();
+    let partition_epoch = partition.partition_epoch;
     // A higher epoch means that the leader has heard from a newer controller.
     if change.leader_epoch > leader_epoch || change.partition_epoch > partition_epoch {
         return Err(ErrorCode::NotController);

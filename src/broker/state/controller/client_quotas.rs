@@ -225,7 +225,8 @@ mod tests {
 
     #[test]
     fn rejects_invalid_quotas_with_kafkas_messages() {
-        let (rate, mut cluster) = ([("producer_byte_rate", Some(5.0))], Cluster::with_brokers(1));
+        let rate = [("producer_byte_rate", Some(5.0))];
+        let mut cluster = Cluster::with_brokers(1);
         let connections = |value| [("connection_creation_rate", Some(value))];
         let alice = [("user", Some("alice"))];
         let home = [("ip", Some("127.0.0.1"))];
@@ -257,7 +258,8 @@ mod tests {
 
     #[test]
     fn duplicate_entity_fails_without_affecting_others() {
-        let (rate, mut cluster) = ([("producer_byte_rate", Some(5.0))], Cluster::with_brokers(1));
+        let rate = [("producer_byte_rate", Some(5.0))];
+        let mut cluster = Cluster::with_brokers(1);
         let both = [("user", None), ("client-id", Some("c"))];
         let entries = vec![entry(&both, &rate), entry(&both, &rate), entry(&[("user", None)], &[])];
         let text = "Ignoring duplicate entity ClientQuotaEntity(entries={client-id=c, user=null})";

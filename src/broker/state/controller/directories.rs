@@ -238,7 +238,8 @@ mod tests {
     fn rejects_invalid_assignments() {
         let mut cluster = cluster();
         cluster.create("single", 1, 1);
-        let (orders, single) = (cluster.image.topic_id("orders").unwrap(), cluster.image.topic_id("single").unwrap());
+        let orders = cluster.image.topic_id("orders").unwrap();
+        let single = cluster.image.topic_id("single").unwrap();
         cluster.apply(&[MetadataRecord::PartitionChangeRecord(PartitionChangeRecord {
             topic_id: single,
             partition_id: 0,
@@ -288,7 +289,8 @@ mod tests {
     fn failed_directory_affects_only_its_own_replicas() {
         let mut cluster = cluster();
         heartbeat(&mut cluster, 1, vec![SECOND], None);
-        let (kept, moved) = (partition(&cluster, 0), partition(&cluster, 1));
+        let kept = partition(&cluster, 0);
+        let moved = partition(&cluster, 1);
         assert_eq!((kept.leader, kept.isr.len()), (BrokerId(1), 2));
         assert_eq!((moved.leader, moved.isr.as_slice()), (BrokerId(2), &[BrokerId(2)][..]));
         assert_eq!(cluster.image.broker(BrokerId(1)).unwrap().log_dirs, [Uuid(801)]);
@@ -341,7 +343,8 @@ mod tests {
     fn restart(cluster: &mut Cluster, incarnation: u128, dirs: &[Uuid]) {
         let request = BrokerRegistrationRequest { log_dirs: dirs.to_vec(), ..registration(1, incarnation) };
         let sessions = BrokerSessions::new(9_000);
-        let (end, now) = (cluster.next_offset(), TimestampMs(20_000));
+        let end = cluster.next_offset();
+        let now = TimestampMs(20_000);
         let decision = register_broker(&cluster.ctx(), &sessions, CLUSTER, &request, end, now).unwrap();
         cluster.commit(&decision.records);
         cluster.unfence(1);

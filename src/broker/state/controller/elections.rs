@@ -60,7 +60,8 @@ impl Target {
         }
         let remaining =
             |ids: &Replicas| -> Replicas { ids.iter().copied().filter(|id| !self.removing.contains(id)).collect() };
-        let (replicas, isr) = (remaining(&self.replicas), remaining(&self.isr));
+        let replicas = remaining(&self.replicas);
+        let isr = remaining(&self.isr);
         // A replica that an earlier plan added and this one removes is in both lists.
         let adding = remaining(&self.adding);
         let required = if adding.len() < self.removing.len() { &replicas } else { &adding };

@@ -125,7 +125,8 @@ fn validate_update(
     update: &FeatureUpdateKey,
     level_after: &dyn Fn(&str) -> i16,
 ) -> Result<(), Refusal> {
-    let (name, level) = (update.feature.as_str(), update.max_version_level);
+    let name = update.feature.as_str();
+    let level = update.max_version_level;
     let refuse = |reason: String| {
         let text = format!("Invalid update version {level} for feature {name}. {reason}");
         Err(Refusal::new(ErrorCode::InvalidUpdateVersion, text))

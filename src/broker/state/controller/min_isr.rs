@@ -32,7 +32,8 @@ pub(super) fn partition_changes(ctx: &Context<'_>, records: &[MetadataRecord]) -
     let mut changes = Vec::new();
     for topic in ctx.image.topics().filter(|topic| is_cleared(topic.name.as_str())) {
         let name = topic.name.as_str();
-        let (old, new) = (configured_min_isr(ctx, name), configured_min_isr(&after, name));
+        let old = configured_min_isr(ctx, name);
+        let new = configured_min_isr(&after, name);
         for (partition_id, partition) in topic.iter() {
             let mut record = PartitionChangeRecord { topic_id: topic.id, partition_id, ..Default::default() };
             let keeps_elr = keeps_elr(partition, new);

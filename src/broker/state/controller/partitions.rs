@@ -147,7 +147,8 @@ fn add_partitions(
         return Err(Refusal::new(ErrorCode::InvalidPartitions, text));
     }
     if request.count < current {
-        let (name, count) = (&request.name, request.count);
+        let name = &request.name;
+        let count = request.count;
         let text = format!("The topic {name} currently has {current} partition(s); {count} would not be an increase.");
         return Err(Refusal::new(ErrorCode::InvalidPartitions, text));
     }

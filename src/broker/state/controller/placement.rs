@@ -96,7 +96,8 @@ impl Placer {
     pub fn new(brokers: impl IntoIterator<Item = UsableBroker>, seed: u64) -> Placer {
         let mut rng = Rng(seed | 1);
         let mut racks: Vec<Rack> = Vec::new();
-        let (mut total, mut unfenced) = (0, 0);
+        let mut total = 0;
+        let mut unfenced = 0;
         for broker in brokers {
             let at = racks.iter().position(|rack| rack.name == broker.rack).unwrap_or_else(|| {
                 racks.push(Rack { name: broker.rack.clone(), ..Rack::default() });

@@ -135,7 +135,8 @@ fn cancel(
     }
     let kept =
         |ids: &Replicas| -> Replicas { ids.iter().copied().filter(|id| !partition.adding().contains(id)).collect() };
-    let (replicas, mut isr) = (kept(&partition.replicas), kept(&partition.isr));
+    let replicas = kept(&partition.replicas);
+    let mut isr = kept(&partition.isr);
     let Some(first) = replicas.first() else {
         let text = "Invalid replica assignment: addingReplicas contains all replicas.";
         return Err(Refusal::new(ErrorCode::InvalidReplicaAssignment, text));

@@ -98,7 +98,8 @@ mod tests {
     use logbus_wire::records::metadata::FeatureLevelRecord;
 
     fn set(name: &str, mechanism: i8, iterations: i32) -> ScramCredentialUpsertion {
-        let (salt, salted_password) = (b"salt"[..].into(), b"salted"[..].into());
+        let salt = b"salt"[..].into();
+        let salted_password = b"salted"[..].into();
         ScramCredentialUpsertion { name: name.to_owned(), mechanism, iterations, salt, salted_password }
     }
 

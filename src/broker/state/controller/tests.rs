@@ -39,7 +39,8 @@ fn unregister(cluster: &mut Cluster, id: i32) {
 
 fn restart(cluster: &mut Cluster, id: i32, previous_broker_epoch: i64) {
     let request = BrokerRegistrationRequest { previous_broker_epoch, ..registration(id, 900 + id as u128) };
-    let (next, now) = (cluster.next_offset(), TimestampMs(60_000));
+    let next = cluster.next_offset();
+    let now = TimestampMs(60_000);
     let decision = register_broker(&cluster.ctx(), &cluster.sessions, CLUSTER, &request, next, now).unwrap();
     cluster.commit(&decision.records);
     cluster.unfence(id);
@@ -57,7 +58,8 @@ fn partition(cluster: &Cluster) -> &PartitionImage {
 fn a_broker_that_was_unregistered_is_not_elected_from_the_elr() {
     for claims_clean_shutdown in [false, true] {
         let mut cluster = cluster("2");
-        let (epoch_2, epoch_3) = (epoch(&cluster, 2), epoch(&cluster, 3));
+        let epoch_2 = epoch(&cluster, 2);
+        let epoch_3 = epoch(&cluster, 3);
         fence(&mut cluster, &[1, 3]);
         unregister(&mut cluster, 3);
         fence(&mut cluster, &[2]);

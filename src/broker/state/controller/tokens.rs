@@ -261,7 +261,8 @@ mod tests {
         let own = tokens.create(&renewed_by(&["bob"]), "alice");
         assert_eq!((own.error_code, own.principal_name.as_str()), (0, "alice"));
         assert_eq!([own.issue_timestamp_ms, own.expiry_timestamp_ms, own.max_timestamp_ms], [1_000, 1_040, 1_100]);
-        let (kind, name) = (Some("User".to_owned()), Some("carol".to_owned()));
+        let kind = Some("User".to_owned());
+        let name = Some("carol".to_owned());
         let request = CreateDelegationTokenRequest {
             owner_principal_type: kind,
             owner_principal_name: name,

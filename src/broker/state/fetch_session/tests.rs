@@ -58,7 +58,8 @@ fn rejects_wrong_epoch_unknown_session_and_topic_id_mismatch() {
 fn omits_unchanged_partitions_and_repeats_errors() {
     let mut sessions = consumer_session();
     let status = |error, high_watermark| PartitionFetchStatus { error, high_watermark, log_start: 0 };
-    let (first, other) = (key(0), key(1));
+    let first = key(0);
+    let other = key(1);
     let mut must_respond = |mode, news, status| sessions.must_respond(mode, (0, &first), news, status);
     assert!(must_respond(FetchMode::Full(42), false, status(ErrorCode::None, 5)));
     let later = FetchMode::Incremental(42);

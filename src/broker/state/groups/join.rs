@@ -112,7 +112,8 @@ impl Group {
             return;
         }
         let Some(member) = self.members.get(join.member_id.as_str()) else { return };
-        let (member_id, unchanged) = (member.id.clone(), member.protocols == join.protocols);
+        let member_id = member.id.clone();
+        let unchanged = member.protocols == join.protocols;
         let is_leader = self.is_leader(&member_id);
         match self.state {
             // The member lost the response to its last JoinGroup.

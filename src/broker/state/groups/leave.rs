@@ -15,7 +15,9 @@ impl Group {
         reasons: &[Option<String>],
         cx: &mut GroupContext<'_>,
     ) -> LeaveResult {
-        let (mut members, mut left, mut first_reason) = (Vec::new(), Vec::new(), None);
+        let mut members = Vec::new();
+        let mut left = Vec::new();
+        let mut first_reason = None;
         for (index, leaving) in leave.members.iter().enumerate() {
             let result = self.leave_one(leaving, cx);
             members.push(result.as_ref().err().copied().unwrap_or(ErrorCode::None));

@@ -154,7 +154,8 @@ impl Shard {
         let group_id = Arc::clone(id);
         let group = modern.get_mut(&group_id)?;
         journal.holds_replies = true;
-        let (image, config) = (&environment.image, environment.configs.of(&group_id));
+        let image = &environment.image;
+        let config = environment.configs.of(&group_id);
         Some(act(&mut **group, &mut Context { group_id, image, config, now, topic_hashes, timers, events, journal }))
     }
 
@@ -181,7 +182,8 @@ impl Shard {
     pub(super) fn context(&mut self, group_id: Arc<str>, now: Now) -> Context<'_> {
         let Shard { environment, topic_hashes, timers, events, journal, .. } = self;
         journal.holds_replies = true;
-        let (image, config) = (&environment.image, environment.configs.of(&group_id));
+        let image = &environment.image;
+        let config = environment.configs.of(&group_id);
         Context { group_id, image, config, now, topic_hashes, timers, events, journal }
     }
 

@@ -44,7 +44,8 @@ impl OpenTransactions {
         value: CommittedOffset,
     ) {
         self.last_order += 1;
-        let (order, value) = (self.last_order, Some(value));
+        let order = self.last_order;
+        let value = Some(value);
         let offsets = self.by_producer.entry(producer).or_default();
         if let Some(pending) = offsets.iter_mut().find(|pending| pending.matches(group, &topic, partition)) {
             (pending.value, pending.order) = (value, order);

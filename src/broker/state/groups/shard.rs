@@ -131,7 +131,9 @@ impl Machine for Shard {
                 group.keep_alive(member, now, timers);
             }
             if members.len() > config.max_size {
-                let (id, size, max) = (&group.id, members.len(), config.max_size);
+                let id = &group.id;
+                let size = members.len();
+                let max = config.max_size;
                 let reason = format!("Freshly-loaded group {id} (size {size}) is over capacity {max}");
                 group.prepare_rebalance(
                     &Cause { member: None, reason },

@@ -229,7 +229,8 @@ impl MetadataImage {
                 self.partition_count += 1;
             }
             _ => {
-                let (topic, partition) = (record.topic_id, record.partition_id);
+                let topic = record.topic_id;
+                let partition = record.partition_id;
                 return Err(ApplyError::UnknownPartition { topic, partition, count });
             }
         }

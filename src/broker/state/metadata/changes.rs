@@ -238,7 +238,8 @@ impl MetadataChanges {
                     for partition in partitions.iter().copied() {
                         let Some(state) = topic.partition(partition) else { continue };
                         let previous = before.and_then(|t| t.partition(partition));
-                        let (topic, topic_id) = (topic.name.clone(), *id);
+                        let topic = topic.name.clone();
+                        let topic_id = *id;
                         if !state.has_replica(broker) {
                             if previous.is_some_and(|p| p.has_replica(broker)) {
                                 removals.push(LocalChange::Remove { topic, topic_id, partition });

@@ -139,7 +139,8 @@ impl MetadataLoader {
     }
 
     fn is_early(&self, partition: &PartitionRecord) -> bool {
-        let (topic, index) = (self.working.topic_by_id(partition.topic_id), usize::try_from(partition.partition_id));
+        let topic = self.working.topic_by_id(partition.topic_id);
+        let index = usize::try_from(partition.partition_id);
         topic.zip(index.ok()).is_some_and(|(topic, index)| index > topic.partitions.len())
     }
 
@@ -256,7 +257,8 @@ mod tests {
     fn loads_the_log_of_a_migration_from_zookeeper() {
         let state = |zk_migration_state| MetadataRecord::from(ZkMigrationStateRecord { zk_migration_state });
         let partition = |partition_id| {
-            let (topic_id, replicas) = (Uuid(1001), vec![partition_id]);
+            let topic_id = Uuid(1001);
+            let replicas = vec![partition_id];
             MetadataRecord::from(PartitionRecord { partition_id, topic_id, replicas, ..PartitionRecord::default() })
         };
         let end = || MetadataRecord::from(EndTransactionRecord::default());

@@ -94,7 +94,8 @@ mod tests {
         let on_first = |image: &MetadataImage| -> Vec<PartitionId> {
             image.partitions_on(BrokerId(1)).flat_map(|(_, partitions)| partitions.map(|(id, _)| id)).collect()
         };
-        let (mut image, mut earlier) = (MetadataImage::default(), Vec::new());
+        let mut image = MetadataImage::default();
+        let mut earlier = Vec::new();
         for (record, expected) in steps {
             image.apply(&record, &mut MetadataChanges::default()).unwrap();
             earlier.push((image.clone(), expected));

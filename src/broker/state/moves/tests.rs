@@ -10,7 +10,8 @@ const NOW: TimestampMs = TimestampMs(1_000_000);
 
 fn status(current: (i64, i64), copy: (i64, i64)) -> MoveStatus {
     let span = |(start, end)| Span { start: Offset(start), end: Offset(end) };
-    let (current, copy) = (span(current), span(copy));
+    let current = span(current);
+    let copy = span(copy);
     let near = copy.end == current.end;
     MoveStatus { current, copy, parted: None, near, told: DirAssignmentState::No, throttled_ms: 0 }
 }
@@ -263,7 +264,8 @@ impl Simulation {
             return;
         }
         self.now = self.now + 1;
-        let (current, copy) = (self.current.span(), self.copy.span());
+        let current = self.current.span();
+        let copy = self.copy.span();
         let near = current.end - copy.end <= i64::try_from(COPY_CHUNK).unwrap();
         let parted = divergence_offset(&self.copy, &self.current);
         let seen = MoveStatus { current, copy, parted, near, told: self.assignment, throttled_ms: 0 };

@@ -88,7 +88,9 @@ mod tests {
         let rules = ExitRules { report_timeout: Duration::from_secs(30), hang_timeout: Some(Duration::from_secs(60)) };
         let blocked = |seconds| DiskState::Online { blocked_for: Duration::from_secs(seconds) };
         let failed = |seconds| DiskState::Failed { since: Duration::from_secs(seconds) };
-        let (ok, first, second) = (blocked(0), Uuid(801), Uuid(802));
+        let ok = blocked(0);
+        let first = Uuid(801);
+        let second = Uuid(802);
         for (states, log_dirs, expected) in [
             ([ok, ok, blocked(59)], vec![first, second], None),
             ([ok, ok, blocked(60)], vec![first, second], Some((2, ExitReason::Hung))),

@@ -85,7 +85,9 @@ mod tests {
 
     /// Returns an image with broker 1 in epoch 7, and one partition on brokers 1 and 2.
     fn image(fenced: bool, leader: i32, isr: &[i32], adding: &[i32]) -> MetadataImage {
-        let (topic_id, isr, adding_replicas) = (Uuid(1000), isr.to_vec(), adding.to_vec());
+        let topic_id = Uuid(1000);
+        let isr = isr.to_vec();
+        let adding_replicas = adding.to_vec();
         let records: [MetadataRecord; 3] = [
             RegisterBrokerRecord { broker_id: 1, broker_epoch: 7, fenced, ..Default::default() }.into(),
             TopicRecord { name: "t".into(), topic_id }.into(),
@@ -127,7 +129,8 @@ mod tests {
 
     #[test]
     fn a_lost_quorum_is_reported_but_a_failover_is_not() {
-        let (mut readiness, image) = (Readiness::new(None), MetadataImage::default());
+        let mut readiness = Readiness::new(None);
+        let image = MetadataImage::default();
         for (has_controller, now) in [(false, 0), (false, 4_999), (true, 5_000), (false, 6_000)] {
             assert_eq!(readiness.poll(&image, has_controller, TimestampMs(now)), NodeStatus::Ready);
         }

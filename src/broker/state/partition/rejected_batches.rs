@@ -87,7 +87,9 @@ mod tests {
     #[test]
     fn handles_sequence_wraparound() {
         let mut rejected = RejectedBatches::default();
-        let (producer, error, now) = (ProducerId(7), ErrorCode::NotLeaderOrFollower, TimestampMs(0));
+        let producer = ProducerId(7);
+        let error = ErrorCode::NotLeaderOrFollower;
+        let now = TimestampMs(0);
         rejected.note(producer, Sequence(i32::MAX), error, now);
         rejected.note(producer, Sequence(0), error, now);
         rejected.back(producer, Sequence(i32::MAX));
@@ -99,7 +101,8 @@ mod tests {
     #[test]
     fn out_of_order_batch_gets_the_missing_batchs_error() {
         let mut rejected = RejectedBatches::default();
-        let (producer, now) = (ProducerId(7), TimestampMs(0));
+        let producer = ProducerId(7);
+        let now = TimestampMs(0);
         rejected.note(producer, Sequence(4), ErrorCode::NotEnoughReplicas, now);
         rejected.note(producer, Sequence(5), ErrorCode::NotLeaderOrFollower, now);
         assert_eq!(

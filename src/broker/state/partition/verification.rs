@@ -59,7 +59,8 @@ mod tests {
     #[test]
     fn guard_is_invalid_after_the_transaction_ends() {
         let mut partition = Verifications::default();
-        let (one, other) = (ProducerId(1), ProducerId(2));
+        let one = ProducerId(1);
+        let other = ProducerId(2);
         let guard = partition.begin(one, NOW);
         assert_eq!(partition.begin(one, NOW), guard, "concurrent verifications share a guard");
         assert!(partition.admits(one, Some(guard)) && !partition.admits(one, None));

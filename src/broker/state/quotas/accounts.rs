@@ -150,13 +150,15 @@ mod tests {
 
     #[test]
     fn reports_rate_limit_and_average_throttle_time() {
-        let (mut accounts, start) = (accounts(10), TimestampMs(0));
+        let mut accounts = accounts(10);
+        let start = TimestampMs(0);
         assert_eq!(accounts.charge(1, ALICE, 100.0, 1_000.0, start), 0);
         assert_eq!(accounts.charge(1, ALICE, 100.0, 500.0, start), 5_000);
         accounts.paused(1, ALICE, 100.0, 5_000, start);
         accounts.paused(1, ALICE, 100.0, 1_000, start);
         let read = accounts.read(start);
-        let (user, client_id) = ("alice".into(), "".into());
+        let user = "alice".into();
+        let client_id = "".into();
         assert_eq!(read, [Reading { user, client_id, limit: 100.0, rate: 150.0, pause_ms: 3_000.0 }]);
         accounts.take_back(1, 500.0, start);
         assert_eq!(accounts.owed(1, 100.0, start), 0);
@@ -166,7 +168,8 @@ mod tests {
 
     #[test]
     fn changing_client_ids_neither_fill_memory_nor_reset_other_accounts() {
-        let (mut accounts, now) = (accounts(100), TimestampMs(0));
+        let mut accounts = accounts(100);
+        let now = TimestampMs(0);
         accounts.charge(0, ALICE, 100.0, 5_000.0, now);
         for hash in 1..100_000 {
             let client_id = hash.to_string();

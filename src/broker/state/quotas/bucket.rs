@@ -51,7 +51,8 @@ mod tests {
 
     #[test]
     fn overdraft_delays_until_the_bucket_refills() {
-        let (span, start) = (Span::new(11, 1), TimestampMs(5_000));
+        let span = Span::new(11, 1);
+        let start = TimestampMs(5_000);
         let mut bucket = TokenBucket::full(span, 5.0, start);
         bucket.take(span, 5.0, 55.0, start);
         assert_eq!(bucket.delay_ms(span, 5.0, start), 0);

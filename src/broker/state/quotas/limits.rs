@@ -59,7 +59,8 @@ impl Limits {
         for (entity, values) in quotas {
             let Some(&limit) = values.get(resource.key()) else { continue };
             let part = |kind: &str| entity.iter().find(|(known, _)| known == kind).map(|(_, name)| name.as_deref());
-            let (user, client_id) = (part("user"), part("client-id"));
+            let user = part("user");
+            let client_id = part("client-id");
             let Some(user) = user else {
                 if let Some(client_id) = client_id {
                     limits.clients.set(client_id, limit);

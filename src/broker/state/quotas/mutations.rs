@@ -57,7 +57,8 @@ impl Allowance<'_> {
     /// # Errors
     /// THROTTLING_QUOTA_EXCEEDED if a strict client has already exceeded its quota.
     fn take(&mut self, partitions: usize) -> Result<(), Refusal> {
-        let (span, now) = (self.span, self.now);
+        let span = self.span;
+        let now = self.now;
         let Some((bucket, rate)) = &mut self.bucket else { return Ok(()) };
         if self.is_strict {
             let due = bucket.delay_ms(span, *rate, now);

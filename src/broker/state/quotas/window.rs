@@ -120,7 +120,9 @@ mod tests {
 
     #[test]
     fn honoring_throttle_times_keeps_the_rate_at_the_bound() {
-        let (mut window, mut now, mut used) = (Window::default(), 0, 0.0);
+        let mut window = Window::default();
+        let mut now = 0;
+        let mut used = 0.0;
         while now < 1_000_000 {
             window.add(SPAN, 700.0, at(now));
             used += 700.0;

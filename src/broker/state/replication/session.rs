@@ -89,7 +89,8 @@ impl FetcherSession {
             };
             return SessionFetch { id: self.id, epoch: 0, wants, forgotten: Vec::new() };
         }
-        let (mut wants, mut forgotten) = (Vec::new(), Vec::new());
+        let mut wants = Vec::new();
+        let mut forgotten = Vec::new();
         for key in std::mem::take(&mut self.changed) {
             let Some(entry) = self.partitions.get_mut(&key) else { continue };
             entry.sent = entry.want;

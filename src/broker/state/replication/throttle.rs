@@ -210,7 +210,8 @@ mod tests {
         #[test]
         fn the_rate_holds_over_time(rate in 1i64..1_000_000, steps in proptest::collection::vec((0i64..500, 1u64..5_000), 1..200)) {
             let mut throttle = throttle(rate);
-            let (mut now, mut moved) = (NOW, 0);
+            let mut now = NOW;
+            let mut moved = 0;
             for (pause, bytes) in steps {
                 now = now + pause;
                 if !throttle.is_exceeded(now) {

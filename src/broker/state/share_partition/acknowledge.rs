@@ -46,7 +46,8 @@ impl Acknowledgements {
         is_renew_ack: bool,
     ) -> Result<Acknowledgements, ShareError> {
         let invalid = |message| ShareError::new(ErrorCode::InvalidRequest, message);
-        let (mut runs, mut previous_end) = (Vec::new(), 0);
+        let mut runs = Vec::new();
+        let mut previous_end = 0;
         for (first, last, types) in batches {
             if first < previous_end || last < first || last == i64::MAX {
                 return Err(invalid("Acknowledgement batches must have ascending offsets and must not overlap."));

@@ -97,7 +97,8 @@ impl<'a> Selection<'a> {
         if len <= 0 {
             return false;
         }
-        let (last_offset, delivery_count) = (offsets.start + len - 1, delivery.count.saturating_add(1));
+        let last_offset = offsets.start + len - 1;
+        let delivery_count = delivery.count.saturating_add(1);
         let may_split = starts_batch && self.request.mode == AcquireMode::BatchOptimized;
         match self.acquired.last_mut() {
             Some(last)
@@ -129,7 +130,8 @@ impl SharePartition {
 
     /// Returns the offsets to read from the log for up to `max_records` records, or `None` if none can be acquired.
     pub fn next_fetch(&self, max_records: i64, rules: &DeliveryRules) -> Option<Range<i64>> {
-        let (mut found, mut missing) = (None::<Range<i64>>, max_records);
+        let mut found = None::<Range<i64>>;
+        let mut missing = max_records;
         for (offsets, _) in self.available_in(self.window.start()..self.acquirable_end(rules)) {
             if missing <= 0 {
                 break;

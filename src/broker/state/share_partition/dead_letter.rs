@@ -92,7 +92,8 @@ impl DeadLetterConfig {
 impl SharePartition {
     /// Returns up to `max_records` records that are stored as archiving, and so are due for the dead-letter topic.
     pub fn dead_letters(&self, max_records: i64) -> Vec<DeadLetters> {
-        let (mut letters, mut left) = (Vec::new(), max_records);
+        let mut letters = Vec::new();
+        let mut left = max_records;
         for (offsets, delivery) in self.window.spans() {
             if let (RecordState::Archiving(cause), Storage::Stored, 1..) = (&delivery.state, delivery.storage, left) {
                 let len = (offsets.end - offsets.start).min(left);

@@ -70,7 +70,8 @@ mod tests {
 
     /// Returns whether the leader may deliver after each of these consecutive round trips.
     fn may_deliver<const N: usize>(round_trips_ms: [i64; N]) -> [bool; N] {
-        let (mut lease, mut now) = (LeaderLease::default(), TimestampMs(0));
+        let mut lease = LeaderLease::default();
+        let mut now = TimestampMs(0);
         round_trips_ms.map(|ms| {
             lease.renew(now, now + ms);
             now = now + ms;

@@ -145,7 +145,8 @@ impl Model {
                 ensure(!self.confirmed.contains(&offset), "delivered a confirmed record again")?;
                 let previous = self.locks.insert(offset, (member, self.now + 100));
                 ensure(previous.is_none_or(|(_, deadline)| deadline <= self.now), "delivered a locked record")?;
-                let (count, limit) = (range.delivery_count, self.rules.delivery_count_limit);
+                let count = range.delivery_count;
+                let limit = self.rules.delivery_count_limit;
                 let previous = self.counts.insert(offset, count);
                 ensure(
                     count <= limit && previous.is_none_or(|previous| count == previous + 1),

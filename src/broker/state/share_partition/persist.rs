@@ -43,7 +43,9 @@ impl SharePartition {
         }
         let mut window = Window::empty_at(stored.start_offset);
         for batch in &stored.state_batches {
-            let (first, last, count) = (batch.first_offset, batch.last_offset, batch.delivery_count);
+            let first = batch.first_offset;
+            let last = batch.last_offset;
+            let count = batch.delivery_count;
             if first < 0 || last < first || last == i64::MAX || count < 0 {
                 return Err(malformed);
             }
@@ -64,7 +66,8 @@ impl SharePartition {
             });
         }
         window.compact();
-        let (state_epoch, stored_start) = (stored.state_epoch, stored.start_offset);
+        let state_epoch = stored.state_epoch;
+        let stored_start = stored.start_offset;
         Ok(SharePartition { window, state_epoch, stored_start, writing_start: None })
     }
 
@@ -92,7 +95,8 @@ impl SharePartition {
         }
         let incomplete = self.window.spans().find(|(_, delivery)| !delivery.next_state().is_complete());
         let start_offset = incomplete.map_or(self.window.end(), |(offsets, _)| offsets.start);
-        let (mut state_batches, mut complete) = (Vec::<StateBatch>::new(), 0);
+        let mut state_batches = Vec::<StateBatch>::new();
+        let mut complete = 0;
         for (offsets, delivery) in self.window.spans_in(start_offset..self.window.end()) {
             if delivery.next_state().is_complete() {
                 complete += offsets.end - offsets.start;
@@ -101,7 +105,8 @@ impl SharePartition {
             if delivery.storage != Storage::Queued || form == Delivery::UNDELIVERED.stored_form() {
                 continue;
             }
-            let (first_offset, last_offset) = (offsets.start, offsets.end - 1);
+            let first_offset = offsets.start;
+            let last_offset = offsets.end - 1;
             match state_batches.last_mut() {
                 Some(last)
                     if last.last_offset + 1 == first_offset && (last.delivery_count, last.delivery_state) == form =>

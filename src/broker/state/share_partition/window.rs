@@ -134,7 +134,8 @@ impl Window {
             self.spans.push(Span { first: self.end, delivery: Delivery::UNDELIVERED });
             self.end = offsets.end;
         }
-        let (from, to) = (self.split_at(offsets.start), self.split_at(offsets.end));
+        let from = self.split_at(offsets.start);
+        let to = self.split_at(offsets.end);
         self.spans[from..to].iter_mut().for_each(|span| change(&mut span.delivery));
     }
 

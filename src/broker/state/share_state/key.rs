@@ -23,7 +23,8 @@ impl SharePartitionKey {
     /// Parses the key of a FindCoordinator request. The group ID may contain colons.
     pub fn parse(text: &str) -> Option<SharePartitionKey> {
         let mut parts = text.rsplitn(3, ':');
-        let (partition, topic_id) = (parts.next()?.parse().ok()?, parts.next()?.parse().ok()?);
+        let partition = parts.next()?.parse().ok()?;
+        let topic_id = parts.next()?.parse().ok()?;
         let group = parts.next().filter(|group| !group.trim().is_empty())?;
         Some(SharePartitionKey { group: group.into(), topic_id, partition })
     }

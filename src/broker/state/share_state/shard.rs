@@ -139,7 +139,8 @@ impl Shard {
         now: Now,
     ) -> Result<write::PartitionResult, GroupError> {
         check_not_negative("state epoch", request.state_epoch)?;
-        let (max_updates, max_bytes) = (self.config.updates_per_snapshot, self.config.max_batch_bytes);
+        let max_updates = self.config.updates_per_snapshot;
+        let max_bytes = self.config.max_batch_bytes;
         let partition = self.partition_for_leader(key, request.leader_epoch, "Write")?;
         if partition.state.state_epoch > request.state_epoch {
             return Err(ErrorCode::FencedStateEpoch.into());

@@ -139,15 +139,19 @@ struct Expected {
 }
 
 fn simulate(seed: u64, bug: Option<Bug>) -> Result<(), &'static str> {
-    let (mut random, mut shard, mut log) = (Random(seed), load(&[]), Vec::new());
+    let mut random = Random(seed);
+    let mut shard = load(&[]);
+    let mut log = Vec::new();
     let mut expected: BTreeMap<i32, Expected> = BTreeMap::new();
-    let (mut redundant, mut sent) = (0, Vec::new());
+    let mut redundant = 0;
+    let mut sent = Vec::new();
     for _ in 0..150 {
         let partition = i32::from(random.below(3));
         let known = expected.get(&partition);
         let mut near =
             |epoch: Option<i32>| (epoch.unwrap_or(0) + [-1, 0, 0, 0, 1][usize::from(random.below(5))]).max(0);
-        let (state_epoch, leader_epoch) = (near(known.map(|e| e.state_epoch)), near(known.map(|e| e.leader_epoch)));
+        let state_epoch = near(known.map(|e| e.state_epoch));
+        let leader_epoch = near(known.map(|e| e.leader_epoch));
         match random.below(24) {
             0..=1 => {
                 let is_fenced = known.is_some_and(|known| known.state_epoch > state_epoch);
@@ -191,7 +195,8 @@ fn simulate(seed: u64, bug: Option<Bug>) -> Result<(), &'static str> {
                     });
                     sent.push(write::PartitionData { partition, state_epoch, leader_epoch, ..update(start, &batches) });
                 } else {
-                    let (old, last) = (usize::from(random.below(u8::MAX)) % sent.len(), sent.len() - 1);
+                    let old = usize::from(random.below(u8::MAX)) % sent.len();
+                    let last = sent.len() - 1;
                     sent.swap(old, last);
                 }
                 let data = sent.last().unwrap();

@@ -162,7 +162,8 @@ impl Partition {
 
     /// Scans the log for the committed records and the first offset of the earliest open transaction.
     fn read_committed(&self) -> (Vec<usize>, Option<Offset>) {
-        let (mut committed, mut open) = (Vec::new(), Vec::new());
+        let mut committed = Vec::new();
+        let mut open = Vec::new();
         for (header, content) in &self.log {
             match content {
                 Content::Record(record) => open.push((header.producer_id, header.base_offset, *record)),
@@ -238,7 +239,8 @@ impl Cluster {
             (Step::Write(partition), Some(producer)) if program.ending.is_none() => {
                 let write = program.writing.unwrap_or_else(|| {
                     self.records.push(program.transaction);
-                    let (record, sequence) = (self.records.len() - 1, program.sequences[partition]);
+                    let record = self.records.len() - 1;
+                    let sequence = program.sequences[partition];
                     Write { record, transaction: program.transaction, producer, partition, sequence }
                 });
                 program.writing = Some(write);
@@ -330,7 +332,8 @@ impl Cluster {
     }
 
     fn append(&mut self, write: &Write, guard: Option<VerificationGuard>) -> Result<(), ErrorCode> {
-        let (partition, header) = (&mut self.partitions[write.partition], write.header());
+        let partition = &mut self.partitions[write.partition];
+        let header = write.header();
         if !partition.is_open(write.producer) && !partition.verifications.admits(write.producer.id, guard) {
             return Err(ErrorCode::InvalidTxnState);
         }
@@ -349,7 +352,8 @@ impl Cluster {
         else {
             return;
         };
-        let (producer, committed) = (transaction.producer, transaction.status.marking() == Some(Ending::Commit));
+        let producer = transaction.producer;
+        let committed = transaction.status.marking() == Some(Ending::Commit);
         let end = EndTxnMarker { committed, coordinator_epoch: self.coordinator_epoch };
         for (_, partition) in transaction.partitions.iter().take(reached) {
             let marker = Marker { partition: usize::try_from(*partition).unwrap(), producer, end };
@@ -363,7 +367,8 @@ impl Cluster {
 
     /// Returns whether the partition accepted the marker.
     fn append_marker(&mut self, Marker { partition, producer, end }: Marker) -> bool {
-        let (partition, header) = (&mut self.partitions[partition], header(producer, Sequence::NONE, true));
+        let partition = &mut self.partitions[partition];
+        let header = header(producer, Sequence::NONE, true);
         let transaction_v2 = self.bug != Some(InjectedBug::LateMarkerCounts);
         let rules = ProducerRules { origin: AppendOrigin::Coordinator, transaction_v2 };
         let is_taken = partition.producers.validate_marker(&header, end, rules).is_ok();

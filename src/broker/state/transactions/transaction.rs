@@ -332,7 +332,8 @@ impl Transaction {
     }
 
     fn validate_end_v2(&self, requester: Producer, ending: Ending) -> EndVerdict {
-        let (is_retry, is_current) = (self.is_end_retry(requester), requester == self.producer);
+        let is_retry = self.is_end_retry(requester);
+        let is_current = requester == self.producer;
         if requester.id != self.producer.id && !is_retry {
             return EndVerdict::Rejected(ErrorCode::InvalidProducerIdMapping);
         }

@@ -179,7 +179,8 @@ pub fn print_table(table: &[Opt], out: &mut dyn Write) -> io::Result<()> {
     let left = widest(|row| &row.0, &rows).min((WIDTH - GAP) / 2);
     let right = widest(|row| &row.1, &rows).min(WIDTH - left - GAP);
     for (option, description) in rows {
-        let (options, descriptions) = (wrap(&option, left), wrap(&description, right));
+        let options = wrap(&option, left);
+        let descriptions = wrap(&description, right);
         for line in 0..options.len().max(descriptions.len()) {
             let cell = |lines: &[String]| lines.get(line).cloned().unwrap_or_default();
             writeln!(out, "{:left$}{:GAP$}{:right$}", cell(&options), "", cell(&descriptions))?;

@@ -99,7 +99,9 @@ fn quoted(text: &str) -> Option<(String, &str)> {
 
 fn field(out: &mut String, letter: char, count: usize, at: &ZonedDateTime) {
     let date = at.date();
-    let (year, month, day) = (i64::from(at.year()), i64::from(at.month()), i64::from(at.day()));
+    let year = i64::from(at.year());
+    let month = i64::from(at.month());
+    let day = i64::from(at.day());
     let day_of_year = i64::from(date.day_of_year());
     let weekday = i64::from(date.weekday().to_sunday_zero_offset());
     let hour = i64::from(at.hour());
@@ -152,7 +154,8 @@ fn week_of_year(year: i64, day: i64, weekday: i64, days: i64) -> (i64, i64) {
 fn zone(out: &mut String, letter: char, count: usize, at: &ZonedDateTime) {
     let seconds = at.offset().seconds();
     let sign = if seconds < 0 { '-' } else { '+' };
-    let (hours, minutes) = (seconds.abs() / 3600, seconds.abs() / 60 % 60);
+    let hours = seconds.abs() / 3600;
+    let minutes = seconds.abs() / 60 % 60;
     let _ = match (letter, count) {
         ('z', _) => write!(out, "{}", at.strftime("%Z")),
         ('X', _) if seconds == 0 => write!(out, "Z"),

@@ -57,7 +57,9 @@ fn parse_like_java(text: &str) -> Option<JavaTime> {
     }
     let small = |n: i64| i8::try_from(n).ok();
     let nanos = i32::try_from(millis).ok()? * 1_000_000;
-    let (year, month, day) = (i16::try_from(year).ok()?, small(month)?, small(day)?);
+    let year = i16::try_from(year).ok()?;
+    let month = small(month)?;
+    let day = small(day)?;
     let time = DateTime::new(year, month, day, small(hour)?, small(minute)?, small(second)?, nanos).ok()?;
     let offset = jiff::tz::Offset::from_seconds(zone * 60).ok()?;
     let at = offset.to_timestamp(time).ok()?;

@@ -318,7 +318,8 @@ async fn poll_loop(
     streams: &mut Streams<'_>,
 ) -> Result<(), ConsumeError> {
     let limit_reached = |count: u64| limit.is_some_and(|limit| limit >= 0 && count >= limit.unsigned_abs());
-    let (mut last, raw) = (Instant::now(), logbus_records::Decoder::raw());
+    let mut last = Instant::now();
+    let raw = logbus_records::Decoder::raw();
     let mut interrupted = std::pin::pin!(tokio::signal::ctrl_c());
     while !limit_reached(*count) {
         let poll_timeout = Duration::from_millis(100).min(plan.timeout.unwrap_or(Duration::MAX));

@@ -124,7 +124,8 @@ impl LineReader {
     fn headers<'a>(&self, text: &'a [u8], number: u64) -> Result<Vec<LineHeader<'a>>, String> {
         let header = |pair: &'a [u8]| match memchr::memmem::find(pair, &self.headers_key_separator) {
             Some(at) => {
-                let (name, value) = (&pair[..at], &pair[at + self.headers_key_separator.len()..]);
+                let name = &pair[..at];
+                let value = &pair[at + self.headers_key_separator.len()..];
                 if self.null_marker.as_deref() == Some(name) {
                     return Err(format!(
                         "Header keys should not be equal to the null marker '{}' as they can't be null",
@@ -176,7 +177,9 @@ impl Separator {
 
     /// Splits `text` like `Pattern.split`, which drops trailing empty parts.
     fn split<'a>(&self, text: &'a [u8]) -> Vec<&'a [u8]> {
-        let (mut parts, mut begin, mut from) = (Vec::new(), 0, 0);
+        let mut parts = Vec::new();
+        let mut begin = 0;
+        let mut from = 0;
         while let Some(found) = self.find(text, from).filter(|found| found.start < text.len()) {
             // A zero-width match splits the text, but produces no leading empty part.
             if found.end > 0 {

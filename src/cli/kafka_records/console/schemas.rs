@@ -65,9 +65,8 @@ impl LineSchemas {
         topic: &str,
         settings: &Settings,
     ) -> Result<LineSchemas, Stop> {
-        let (registry, flag) = (registry(Some(servers), settings)?, |key| {
-            settings.get(key).is_some_and(|text| text.trim().eq_ignore_ascii_case("true"))
-        });
+        let registry = registry(Some(servers), settings)?;
+        let flag = |key| settings.get(key).is_some_and(|text| text.trim().eq_ignore_ascii_case("true"));
         let has_schema_key = match settings.get("key.serializer").map(|class| class.rsplit('.').next()) {
             None => flag("parse.key"),
             Some(Some("StringSerializer" | "ByteArraySerializer")) => false,
@@ -110,7 +109,8 @@ impl Source<'_> {
     }
 
     async fn resolve(&self, part: Part) -> Result<(i32, Definition), RegistryError> {
-        let (name, invalid) = (part.name(), RegistryError::Invalid);
+        let name = part.name();
+        let invalid = RegistryError::Invalid;
         if let Some(id) = self.get(part, "schema.id") {
             let id = id.trim().parse().map_err(|_| invalid(format!("{name}.schema.id must be a number")))?;
             let definition = self.registry.by_id(SchemaId::Id(id), Some(&part.subject(self.topic))).await?;

@@ -281,7 +281,8 @@ impl Reader<'_> {
         if self.limit_reached(*count) {
             return Ok(());
         }
-        let (topic, partition) = (records.topic.as_str(), records.partition);
+        let topic = records.topic.as_str();
+        let partition = records.partition;
         let mut failed: Option<io::Error> = None;
         let mut logged: io::Result<()> = Ok(());
         let read = records.for_each(|delivery| {

@@ -158,7 +158,8 @@ impl Plan {
         let failed =
             |error: ClientError| to_stop(Failure::from_ops_error(&OpsError::Client(error), "listTopics").message);
         // Use separate connections, so that a fetch response does not queue behind a produce response.
-        let (reading, writing) = (Cluster::new(self.client.clone()), Cluster::new(self.client.clone()));
+        let reading = Cluster::new(self.client.clone());
+        let writing = Cluster::new(self.client.clone());
         let known = reading.metadata(Topics::All).await.map_err(failed)?;
         if !known.topics.contains_key(&self.topic) {
             create_topic(&reading, &self.topic, streams).await?;

@@ -430,7 +430,8 @@ mod tests {
 
     fn run_captured(line: &[&str]) -> (u8, String, String) {
         let args: Vec<String> = line.iter().map(|&word| word.to_owned()).collect();
-        let (mut out, mut err) = (Vec::new(), Vec::new());
+        let mut out = Vec::new();
+        let mut err = Vec::new();
         let mut streams = Streams { out: &mut out, err: &mut err };
         let code = run(&args, &mut streams).map_or_else(|stop| stop.finish(&[], &mut streams), |()| 0);
         (code, String::from_utf8(out).unwrap(), String::from_utf8(err).unwrap())

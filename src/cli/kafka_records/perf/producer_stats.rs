@@ -197,7 +197,8 @@ mod tests {
 
     #[test]
     fn steady_state_is_announced_and_replaces_overall_interval_lines() {
-        let (mut all, mut steady) = (Stats::new(10, 10, false), Stats::new(5, 10, true));
+        let mut all = Stats::new(10, 10, false);
+        let mut steady = Stats::new(5, 10, true);
         all.suppress_interval_lines();
         assert_eq!(all.record(1, 1, all.start + 10).unwrap(), "");
         assert!(steady.record(1, 1, steady.start + 10).unwrap().starts_with("In steady state.\n1 records sent, "));

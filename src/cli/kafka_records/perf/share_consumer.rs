@@ -161,7 +161,9 @@ impl Plan {
                 records: 0,
                 bytes: 0,
             };
-            let (wanted, timeout, reporting) = (self.records, self.timeout, self.reporting.clone());
+            let wanted = self.records;
+            let timeout = self.timeout;
+            let reporting = self.reporting.clone();
             readers.spawn(async move {
                 let mut reader = reader;
                 let read = reader.read(wanted, timeout, &reporting).await;
@@ -192,7 +194,8 @@ impl Plan {
         if self.by_consumer {
             for reader in &done {
                 let row = self.row(Some(reader.number), reader.bytes, reader.records, start, end);
-                let (number, client) = (reader.number, &reader.client_id);
+                let number = reader.number;
+                let client = &reader.client_id;
                 writeln!(streams.out, "Share consumer {number} having client id {client} consumption metrics- {row}")?;
             }
         }

@@ -206,7 +206,8 @@ impl Run {
         let mut create_time = self.plan.create_time;
         for n in 0..self.plan.records {
             let at = millis();
-            let (key, value) = (self.plan.key(n), self.plan.value(n));
+            let key = self.plan.key(n);
+            let value = self.plan.value(n);
             let record = ProducerRecord {
                 topic: &topic,
                 key: key.as_deref().map(str::as_bytes),

@@ -259,14 +259,16 @@ impl Plan {
             }
             let mut summaries: BTreeMap<(&str, i32), Vec<i64>> = BTreeMap::new();
             for records in &polled {
-                let (topic, partition) = (records.topic.as_str(), records.partition);
+                let topic = records.topic.as_str();
+                let partition = records.partition;
                 let mut printed = Ok(());
                 records.for_each(|delivery| {
                     let record = delivery.record;
                     summaries.entry((topic, partition)).or_default().push(record.offset.0);
                     if self.verbose {
                         let text = |bytes: Option<&[u8]>| bytes.map(|b| String::from_utf8_lossy(b).into_owned());
-                        let (key, value) = (text(record.key), text(record.value));
+                        let key = text(record.key);
+                        let value = text(record.value);
                         let data = RecordData { key, value, topic, partition, offset: record.offset.0 };
                         printed = emit(streams, "record_data", data);
                     }

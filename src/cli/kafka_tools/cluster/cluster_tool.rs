@@ -151,7 +151,8 @@ pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
 }
 
 fn connect(line: &Line, out: &mut dyn Write) -> Result<AdminTarget, Stop> {
-    let (old, new) = (line.own.value("--config"), line.own.value("--command-config"));
+    let old = line.own.value("--config");
+    let new = line.own.value("--command-config");
     if old.is_some() && new.is_some() {
         return Err(Stop::Failure("--config and --command-config cannot be specified together.".to_owned()));
     }

@@ -309,8 +309,8 @@ fn update(line: &Line, streams: &mut Streams<'_>) -> Result<(), Stop> {
     let failed = outcomes.iter().filter(|outcome| outcome.result.is_err()).count();
     for outcome in &outcomes {
         let level = levels.get(&outcome.name).copied().unwrap_or_default();
-        let (name, to) =
-            (&outcome.name, if line.command == "disable" { String::new() } else { format!(" to {level}") });
+        let name = &outcome.name;
+        let to = if line.command == "disable" { String::new() } else { format!(" to {level}") };
         let past = match line.command {
             "upgrade" => "upgraded",
             "downgrade" => "downgraded",

@@ -149,7 +149,8 @@ pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
 
 fn describe(target: &AdminTarget, options: &Namespace, out: &mut dyn Write) -> Result<(), Stop> {
     let failed = |text: &str| Err(Stop::Failure(text.to_owned()));
-    let (status, replication) = (options.has("--status"), options.has("--replication"));
+    let status = options.has("--status");
+    let replication = options.has("--replication");
     match (status, replication) {
         (true, true) => {
             return failed("Only one of --status or --replication should be specified with describe sub-command");
@@ -275,7 +276,8 @@ fn remove(target: &AdminTarget, options: &Namespace, out: &mut dyn Write) -> Res
             text.len() * 6 / 8
         ))
     })?;
-    let (dry_run, unregister) = (options.has("--dry-run"), options.has("--unregister"));
+    let dry_run = options.has("--dry-run");
+    let unregister = options.has("--unregister");
     if !dry_run {
         block_on(async { Ok(quorum::remove_voter(&target.cluster, target.side, id, directory_id).await) })?
             .map_err(|error| removal_error(&error, id, unregister))?;

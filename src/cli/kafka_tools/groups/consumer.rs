@@ -289,7 +289,8 @@ async fn list_groups(
 }
 
 async fn list(cluster: &Cluster, options: &Options, out: &mut dyn Write) -> Result<(), ActionError> {
-    let (with_type, with_state) = (options.has("type"), options.has("state"));
+    let with_type = options.has("type");
+    let with_state = options.has("state");
     let states = match options.value("state")? {
         Some(words) if !words.is_empty() => text::parse_states(words).map_err(usage_error)?,
         _ => Vec::new(),
@@ -375,7 +376,8 @@ fn with_not_found_message(error: ClientError, group: &str) -> OpsError {
 
 async fn delete(cluster: &Cluster, options: &Options, out: &mut dyn Write) -> Result<(), ActionError> {
     let names = selected_groups(cluster, options).await?;
-    let (mut deleted, mut failed) = (Vec::new(), Vec::new());
+    let mut deleted = Vec::new();
+    let mut failed = Vec::new();
     match groups::delete(cluster, &names).await {
         Ok(outcomes) => {
             for outcome in outcomes {

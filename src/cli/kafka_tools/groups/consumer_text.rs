@@ -130,7 +130,10 @@ pub(crate) fn print_offsets(
         })
         .collect();
     let column = |at: usize| widest(15, cells.iter().map(|row| row[at].as_str()));
-    let (group_width, topic_width, id_width, host_width) = (column(0), column(1), column(7), column(8));
+    let group_width = column(0);
+    let topic_width = column(1);
+    let id_width = column(7);
+    let host_width = column(8);
     let out = &mut *streams.out;
     let mut line = |row: &[String; 10]| {
         let [group, topic, partition, epoch, committed, end, lag, id, host, client] = row;
@@ -192,7 +195,9 @@ pub(crate) fn print_members(group: &DescribedGroup, verbose: bool, streams: &mut
     let members: &[Member] = &group.members;
     let column_of = |min: usize, part: fn(&Member) -> &str| widest(min, members.iter().filter(|_| has_rows).map(part));
     let group_width = if has_rows { widest(15, std::iter::once(group.group.as_str())) } else { 15 };
-    let (id, host, client) = (column_of(15, |m| &m.id), column_of(15, |m| &m.host), column_of(15, |m| &m.client_id));
+    let id = column_of(15, |m| &m.id);
+    let host = column_of(15, |m| &m.host);
+    let client = column_of(15, |m| &m.client_id);
     let instance = column_of(17, |m| m.instance_id.as_deref().unwrap_or_default());
     let with_instance = members.iter().any(|m| m.instance_id.as_deref().is_some_and(|id| !id.is_empty()));
     let assignments: Vec<(String, String)> =
@@ -246,10 +251,12 @@ pub(crate) fn print_state(group: &DescribedGroup, verbose: bool, streams: &mut S
         return Ok(());
     }
     let coordinator = format!("{}  ({})", group.coordinator_address, group.coordinator);
-    let (group_width, width) = (widest(15, std::iter::once(group.group.as_str())), coordinator.chars().count().max(25));
+    let group_width = widest(15, std::iter::once(group.group.as_str()));
+    let width = coordinator.chars().count().max(25);
     let assignor = if group.assignor.is_empty() { MISSING } else { &group.assignor };
     let epoch = |epoch: Option<i32>| epoch.map_or_else(|| MISSING.to_owned(), |epoch| epoch.to_string());
-    let (group_epoch, target_epoch) = (epoch(group.group_epoch), epoch(group.assignment_epoch));
+    let group_epoch = epoch(group.group_epoch);
+    let target_epoch = epoch(group.assignment_epoch);
     let members = group.members.len().to_string();
     let rows = [
         [
@@ -350,7 +357,8 @@ mod tests {
     }
 
     fn printed(print: impl FnOnce(&mut Streams<'_>) -> io::Result<()>) -> (String, String) {
-        let (mut out, mut err) = (Vec::new(), Vec::new());
+        let mut out = Vec::new();
+        let mut err = Vec::new();
         print(&mut Streams { out: &mut out, err: &mut err }).unwrap();
         (String::from_utf8(out).unwrap(), String::from_utf8(err).unwrap())
     }

@@ -41,7 +41,8 @@ pub(crate) fn parse_topic_args(words: &[&str]) -> Result<Vec<TopicArg>, String> 
 
 /// Expands topic arguments to partitions. Topics that cannot be described are returned as failed results.
 pub(crate) async fn partitions(cluster: &Cluster, words: Vec<TopicArg>) -> (Vec<At>, DeletionResults) {
-    let (mut wanted, mut results) = (Vec::new(), DeletionResults::new());
+    let mut wanted = Vec::new();
+    let mut results = DeletionResults::new();
     for (topic, partitions) in words {
         match partitions {
             Some(partitions) => wanted.extend(partitions.into_iter().map(|p| (topic.clone(), p))),

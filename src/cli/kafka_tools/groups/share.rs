@@ -291,7 +291,8 @@ async fn delete(cluster: &Cluster, options: &Options, out: &mut dyn Write) -> Re
         false => options.values("group").into_iter().map(str::to_owned).collect(),
     };
     let mut seen = BTreeSet::new();
-    let (mut failed, mut deletable) = (Vec::new(), Vec::new());
+    let mut failed = Vec::new();
+    let mut deletable = Vec::new();
     for name in wanted.into_iter().filter(|name| seen.insert(name.clone())) {
         match deletion_error(&name, existing.iter().find(|group| group.group == name)) {
             Some(failure) => failed.push((name, failure)),

@@ -86,9 +86,11 @@ pub(crate) fn print_offsets(group: &str, rows: &[StartOffset], verbose: bool, ou
 pub(crate) fn print_state(group: &DescribedGroup, verbose: bool, streams: &mut Streams<'_>) -> io::Result<()> {
     print_state_warning(group, streams)?;
     let coordinator = format!("{}  ({})", group.coordinator_address, group.coordinator);
-    let (group_width, width) = (name_width(&group.group), widest(25, std::iter::once(coordinator.as_str())));
+    let group_width = name_width(&group.group);
+    let width = widest(25, std::iter::once(coordinator.as_str()));
     let number = |number: Option<i32>| number.unwrap_or(-1).to_string();
-    let (group_epoch, assignment_epoch) = (number(group.group_epoch), number(group.assignment_epoch));
+    let group_epoch = number(group.group_epoch);
+    let assignment_epoch = number(group.assignment_epoch);
     let members = group.members.len().to_string();
     for [name, place, state, epoch, target, count] in [
         ["GROUP", "COORDINATOR (ID)", "STATE", "GROUP-EPOCH", "ASSIGNMENT-EPOCH", "#MEMBERS"],
@@ -127,7 +129,9 @@ pub(crate) fn print_members(group: &DescribedGroup, verbose: bool, streams: &mut
     }
     let group_width = name_width(&group.group);
     let width_of = |part: fn(&Member) -> &str| widest(15, group.members.iter().map(part));
-    let (id, host, client) = (width_of(|m| &m.id), width_of(|m| &m.host), width_of(|m| &m.client_id));
+    let id = width_of(|m| &m.id);
+    let host = width_of(|m| &m.host);
+    let client = width_of(|m| &m.client_id);
     let out = &mut *streams.out;
     let mut line = |[name, member, address, client_id, partitions, epoch, share]: [&str; 7]| {
         write!(out, "\n{name:group_width$} {member:id$} {address:host$} {client_id:client$} {partitions:<12} ")?;
@@ -200,7 +204,8 @@ mod tests {
     }
 
     fn printed(print: impl FnOnce(&mut Streams<'_>) -> io::Result<()>) -> (String, String) {
-        let (mut out, mut err) = (Vec::new(), Vec::new());
+        let mut out = Vec::new();
+        let mut err = Vec::new();
         print(&mut Streams { out: &mut out, err: &mut err }).unwrap();
         (String::from_utf8(out).unwrap(), String::from_utf8(err).unwrap())
     }

@@ -204,7 +204,8 @@ impl Reset<'_> {
     }
 
     async fn delete_internal_topics(&self, all: &[String], streams: &mut Streams<'_>) -> Result<(), ActionError> {
-        let (input, intermediate) = (self.list("input-topics"), self.list("intermediate-topics"));
+        let input = self.list("input-topics");
+        let intermediate = self.list("intermediate-topics");
         let is_internal = |topic: &&String| {
             !input.contains(topic) && !intermediate.contains(topic) && is_internal_topic(topic, self.application)
         };

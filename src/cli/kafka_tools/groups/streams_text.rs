@@ -85,7 +85,8 @@ fn tasks(kind: &str, tasks: &[TaskIds]) -> String {
 }
 
 fn assignment(member: &StreamsMember, with_target: bool) -> String {
-    let (now, target) = (&member.assignment, &member.target);
+    let now = &member.assignment;
+    let target = &member.target;
     let mut all = vec![tasks("ACTIVE", &now.active), tasks("STANDBY", &now.standby), tasks("WARMUP", &now.warmup)];
     if with_target {
         all.push(tasks("TARGET-ACTIVE", &target.active));
@@ -102,9 +103,12 @@ pub(crate) fn print_members(group: &StreamsGroup, verbose: bool, out: &mut dyn W
     }
     print_state_warning(group, out)?;
     let width_of = |part: fn(&StreamsMember) -> &str| widest(15, group.members.iter().map(part));
-    let (name, id) = (widest(15, [group.group.as_str()]), width_of(|m| &m.id));
-    let (process, client) = (width_of(|m| &m.process_id), width_of(|m| &m.client_id));
-    let (target_epoch, topology_epoch) = (group.assignment_epoch.to_string(), group.topology_epoch.to_string());
+    let name = widest(15, [group.group.as_str()]);
+    let id = width_of(|m| &m.id);
+    let process = width_of(|m| &m.process_id);
+    let client = width_of(|m| &m.client_id);
+    let target_epoch = group.assignment_epoch.to_string();
+    let topology_epoch = group.topology_epoch.to_string();
     let mut line = |row: [&str; 9]| {
         let [own, target, topology, member, protocol, epoch, process_id, client_id, tasks] = row;
         write!(out, "{own:name$} ")?;
@@ -146,8 +150,10 @@ pub(crate) fn print_members(group: &StreamsGroup, verbose: bool, out: &mut dyn W
 pub(crate) fn print_state(group: &StreamsGroup, verbose: bool, out: &mut dyn Write) -> io::Result<()> {
     print_state_warning(group, out)?;
     let coordinator = format!("{} ({})", group.coordinator_address, group.coordinator);
-    let (name, at) = (widest(15, [group.group.as_str()]), widest(25, [coordinator.as_str()]));
-    let (epoch, target) = (group.group_epoch.to_string(), group.assignment_epoch.to_string());
+    let name = widest(15, [group.group.as_str()]);
+    let at = widest(25, [coordinator.as_str()]);
+    let epoch = group.group_epoch.to_string();
+    let target = group.assignment_epoch.to_string();
     let members = group.members.len().to_string();
     let by = widest(15, [group.assignor.as_str()]);
     for [own, coordinator, assignor, state, epoch, target, members] in [

@@ -28,7 +28,8 @@ pub(crate) fn text(topology: &TopologyDescription) -> String {
 fn node(node: &TopologyDescriptionNode, all: &[&TopologyDescriptionNode]) -> String {
     let name = &node.name;
     let predecessors = all.iter().filter(|other| other.successors.contains(name)).map(|other| &other.name);
-    let (predecessors, successors) = (names(predecessors), names(&node.successors));
+    let predecessors = names(predecessors);
+    let successors = names(&node.successors);
     match node.node_type {
         SOURCE => format!("    Source: {name} (topics: {})\n      --> {successors}\n", list(&node.source_topics)),
         SINK => {

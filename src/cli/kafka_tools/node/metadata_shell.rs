@@ -86,7 +86,8 @@ pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
 
 /// Returns the snapshot file and the positional arguments.
 fn parse(args: &[String]) -> Result<(String, Vec<String>), ParseError> {
-    let (mut options, mut command) = (Vec::new(), Vec::new());
+    let mut options = Vec::new();
+    let mut command = Vec::new();
     let mut words = args.iter();
     while let Some(word) = words.next() {
         if !word.starts_with('-') {

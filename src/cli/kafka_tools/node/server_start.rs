@@ -150,7 +150,8 @@ mod tests {
 
     fn read(line: &str) -> Result<StartArgs, String> {
         let words: Vec<String> = line.split_whitespace().map(str::to_owned).collect();
-        let (mut out, mut err) = (Vec::new(), Vec::new());
+        let mut out = Vec::new();
+        let mut err = Vec::new();
         let read = StartArgs::read(&words, &mut Streams { out: &mut out, err: &mut err });
         read.map_err(|stop| match stop {
             Stop::Usage(text) => text,

@@ -37,7 +37,9 @@ pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
     let Some(signal) = local_brokers::signal(&name) else {
         return Err(Stop::Failure(format!("kill: {name}: invalid signal specification")));
     };
-    let (mut matched, mut failed, mut unknown) = (false, false, false);
+    let mut matched = false;
+    let mut failed = false;
+    let mut unknown = false;
     for broker in &running {
         match filter.matches(broker) {
             Some(true) => matched = true,
@@ -121,7 +123,8 @@ mod tests {
 
     #[test]
     fn node_id_takes_precedence_over_role() {
-        let (one, two) = (broker("1", "broker,controller"), broker("2", "controller"));
+        let one = broker("1", "broker,controller");
+        let two = broker("2", "controller");
         let means = |line: &str| [&one, &two].map(|broker| filter_of(line).matches(broker).unwrap());
         assert_eq!(means(""), [true, true]);
         assert_eq!(means("--node-id=2"), [false, true]);

@@ -282,7 +282,8 @@ mod tests {
 
     fn run_line(line: &str) -> (Result<(), Stop>, String) {
         let words: Vec<String> = line.split_whitespace().map(str::to_owned).collect();
-        let (mut out, mut err) = (Vec::new(), Vec::new());
+        let mut out = Vec::new();
+        let mut err = Vec::new();
         let result = run(&words, &mut Streams { out: &mut out, err: &mut err });
         (result, String::from_utf8(out).unwrap())
     }

@@ -31,7 +31,8 @@ pub(crate) fn run(config: &BrokerConfig, options: &Namespace, out: &mut dyn Writ
         Some(release) => metadata_version_level(release)
             .ok_or_else(|| Stop::Failure(unknown_metadata_version(release, LATEST_METADATA_VERSION)))?,
     };
-    let (standalone, initial) = (options.has("--standalone"), options.value("--initial-controllers"));
+    let standalone = options.has("--standalone");
+    let initial = options.value("--initial-controllers");
     let is_static = !config.controller_quorum_voters().is_empty();
     if is_static && (standalone || initial.is_some()) {
         return failed(
@@ -68,7 +69,8 @@ pub(crate) fn run(config: &BrokerConfig, options: &Namespace, out: &mut dyn Writ
     }
     let values: Vec<bytes::Bytes> = records.iter().map(|record| record.to_value(0)).collect();
     let standalone_endpoints = standalone.then(|| endpoints(config));
-    let (log_dirs, metadata_dir) = (config.log_dirs(), config.metadata_log_dir());
+    let log_dirs = config.log_dirs();
+    let metadata_dir = config.metadata_log_dir();
     let request = FormatRequest {
         cluster_id: options.value("--cluster-id").unwrap_or_default(),
         node_id: config.node_id(),

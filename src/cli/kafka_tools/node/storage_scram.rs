@@ -44,7 +44,8 @@ fn credential(mechanism: ScramMechanism, mut parts: BTreeMap<&str, &str>) -> Res
     let iterations = parts.remove("iterations").map_or(Ok(ScramMechanism::MIN_ITERATIONS), |text| {
         text.parse().map_err(|_| format!("Failed to parse iterations count: {text}"))
     })?;
-    let (password, salted) = (parts.remove("password"), parts.remove("saltedpassword"));
+    let password = parts.remove("password");
+    let salted = parts.remove("saltedpassword");
     let given = match (password, salted) {
         (Some(_), _) => None,
         (None, None) => return Err("You must supply one of 'password' or 'saltedpassword' to add-scram".to_owned()),

@@ -108,7 +108,8 @@ fn parse_offsets(text: &str) -> Result<BTreeMap<At, i64>, String> {
     for entry in list {
         let entry = entry.as_object().ok_or_else(|| format!("Expected JSON object, received {entry}"))?;
         let field = |name: &str| entry.get(name).ok_or_else(|| format!("No such field exists: `{name}`"));
-        let (topic, partition) = (field("topic")?, field("partition")?);
+        let topic = field("topic")?;
+        let partition = field("partition")?;
         let topic = topic.as_str().ok_or_else(|| type_error("String", topic))?;
         let number =
             partition.as_i64().and_then(|p| i32::try_from(p).ok()).ok_or_else(|| type_error("Integer", partition))?;

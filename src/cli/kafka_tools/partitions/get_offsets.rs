@@ -90,7 +90,8 @@ pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
         report::rows("offsets", found.iter().filter(|row| row.error.is_none() && row.offset.is_some()));
         let mut lines = Vec::new();
         for row in found {
-            let (topic, partition) = (row.topic, row.partition);
+            let topic = row.topic;
+            let partition = row.partition;
             match (row.error, row.offset) {
                 (Some(code), _) => {
                     let failure = Failure::from_code(code, None);

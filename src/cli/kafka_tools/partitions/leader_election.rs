@@ -195,7 +195,8 @@ fn print_results(kind: ElectionType, elections: Vec<Election>, out: &mut dyn Wri
         let matching = elections.iter().filter(|(_, outcome)| outcome == wanted);
         matching.map(|((topic, partition), _)| format!("{topic}-{partition}")).collect::<Vec<_>>().join(", ")
     };
-    let (elected, not_needed) = (named(&ElectionOutcome::Elected), named(&ElectionOutcome::NotNeeded));
+    let elected = named(&ElectionOutcome::Elected);
+    let not_needed = named(&ElectionOutcome::NotNeeded);
     if !elected.is_empty() {
         writeln!(out, "Successfully completed leader election ({kind}) for partitions {elected}")?;
     }

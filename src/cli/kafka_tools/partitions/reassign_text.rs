@@ -72,7 +72,8 @@ pub(crate) fn log_dir_states(wanted: &BTreeMap<(At, i32), String>, found: &BTree
     let mut order: Vec<_> = wanted.iter().collect();
     order.sort_rows_by_key(|((at, id), _)| (*id, at));
     let line = |(key, target): (&(At, i32), &String)| {
-        let (at, id) = (name(&key.0), key.1);
+        let at = name(&key.0);
+        let id = key.1;
         let on = found.get(key).cloned().unwrap_or_default();
         match (on.current, on.future) {
             (None, _) => format!(
@@ -104,7 +105,8 @@ pub(crate) fn reassignment_list(moving: &BTreeMap<At, Moving>) -> String {
         |word: &str, list: &[i32]| if list.is_empty() { String::new() } else { format!(" {word}: {}.", ids(list)) };
     let mut lines = vec!["Current partition reassignments:".to_owned()];
     lines.extend(moving.iter().map(|(at, m)| {
-        let (adding, removing) = (some("adding", &m.adding), some("removing", &m.removing));
+        let adding = some("adding", &m.adding);
+        let removing = some("removing", &m.removing);
         format!("{}: replicas: {}.{adding}{removing}", name(at), ids(&m.replicas))
     }));
     lines.join("\n")

@@ -157,7 +157,8 @@ fn validate_options(options: &Options) -> Result<(), Stop> {
     let has = |name| options.has(name);
     let refuse =
         |is_invalid: bool, message: &str| if is_invalid { Err(Stop::Usage(message.to_owned())) } else { Ok(()) };
-    let (server, controller) = (has("bootstrap-server"), has("bootstrap-controller"));
+    let server = has("bootstrap-server");
+    let controller = has("bootstrap-controller");
     refuse(server && controller, "Only one of --bootstrap-server or --bootstrap-controller must be specified")?;
     refuse(!server && !controller, "One of --bootstrap-server or --bootstrap-controller must be specified")?;
     let actions = ["add", "remove", "list"].iter().filter(|action| has(action)).count();
@@ -306,7 +307,8 @@ async fn remove(cluster: &Cluster, side: Side, options: &Options, out: &mut dyn 
             let question = format!("Are you sure you want to delete all ACLs for resource filter `{filter}`? (y/n)");
             (question, vec![Filter::about(&pattern)])
         } else {
-            let (lines, filter) = (entries_text(&entries), format_pattern(&pattern));
+            let lines = entries_text(&entries);
+            let filter = format_pattern(&pattern);
             let question =
                 format!("Are you sure you want to remove ACLs: \n {lines} from resource filter `{filter}`? (y/n)");
             (question, entries.iter().map(|entry| Filter::exactly(&pattern, entry)).collect())

@@ -203,7 +203,8 @@ fn validate_options(options: &Options) -> Result<(), Stop> {
         return fail("--entity-{type,name,default} should not be used in conjunction with specific entity flags");
     }
     let names = entity_names(options)?;
-    let (has_name, has_default) = (names.iter().any(|n| !n.is_empty()), names.iter().any(String::is_empty));
+    let has_name = names.iter().any(|n| !n.is_empty());
+    let has_default = names.iter().any(String::is_empty);
     if options.has("bootstrap-server") && options.has("bootstrap-controller") {
         return fail("Only one of --bootstrap-server or --bootstrap-controller can be specified");
     }
@@ -258,7 +259,9 @@ fn is_address(name: &str) -> bool {
 
 /// Builds the plan. Called after the client config has been validated.
 pub(crate) fn plan(options: &Options, load: impl FnOnce(&str) -> Result<Properties, Stop>) -> Result<Plan, Stop> {
-    let (types, names, all) = (entity_types(options), entity_names(options)?, options.has("all"));
+    let types = entity_types(options);
+    let names = entity_names(options)?;
+    let all = options.has("all");
     if options.has("describe") {
         return Ok(Plan { types, names, all, changes: None });
     }

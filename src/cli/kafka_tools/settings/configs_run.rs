@@ -106,7 +106,8 @@ impl ConfigsClient<'_> {
     }
 
     async fn alter(&self, plan: &Plan, changes: &Changes, out: &mut dyn Write) -> Result<(), Stop> {
-        let (kind, name) = (plan.types[0].as_str(), plan.names[0].as_str());
+        let kind = plan.types[0].as_str();
+        let name = plan.names[0].as_str();
         match kind {
             "users" | "clients" => self.alter_client(plan, changes).await?,
             "ips" => {
@@ -170,7 +171,8 @@ impl ConfigsClient<'_> {
         let unknown = |key: &str| !is_quota(key) && !is_scram(key);
         let is_client = plan.types[0] == "clients" || plan.types.len() == 2;
         let (kind, and_scram) = if is_client { ("clients", "") } else { ("users", " and SCRAM credential") };
-        let (mut bad_add, mut bad_delete) = (added(&unknown), deleted(&unknown));
+        let mut bad_add = added(&unknown);
+        let mut bad_delete = deleted(&unknown);
         if is_client {
             bad_add.extend(added(&is_scram));
             bad_delete.extend(deleted(&is_scram));

@@ -112,7 +112,8 @@ impl Args {
     fn configure(self) -> Result<(Listen, Option<Listen>, DaemonConfig), CliError> {
         let file = self.config.as_deref().map(Config::load).transpose()?.unwrap_or_default();
         let listen = Listen::resolve(self.listen.or(file.listen).as_deref().unwrap_or(DEFAULT_LISTEN))?;
-        let (external_url, prefix) = (self.external_url.or(file.external_url), self.path_prefix.or(file.path_prefix));
+        let external_url = self.external_url.or(file.external_url);
+        let prefix = self.path_prefix.or(file.path_prefix);
         let public_url = PublicUrl::new(external_url.as_deref(), prefix.as_deref()).map_err(CliError::usage)?;
         let exporters = exporters(self.exporters.or(file.exporters))?;
         let queries = self.queries.resolve(file.queries)?;

@@ -149,7 +149,8 @@ fn with_progress<T>(total: Option<u64>, unit: &str, run: impl FnOnce(Arc<Progres
     bar.set_style(ProgressStyle::with_template(&template).unwrap_or_else(|_| ProgressStyle::default_bar()));
     let (done, finished) = std::sync::mpsc::channel::<()>();
     std::thread::scope(|scope| {
-        let (counter, thread_bar) = (Arc::clone(&progress), bar.clone());
+        let counter = Arc::clone(&progress);
+        let thread_bar = bar.clone();
         scope.spawn(move || {
             // Ten redraws per second are too cheap to affect the measurement.
             while finished.recv_timeout(Duration::from_millis(100)) == Err(std::sync::mpsc::RecvTimeoutError::Timeout) {

@@ -116,7 +116,8 @@ impl Args {
         if self.from_beginning {
             config.reset = Some(StartAt::Earliest);
         }
-        let (query, decoder) = (self.conditions.query(), self.decoding.decoder(&self.connect)?);
+        let query = self.conditions.query();
+        let decoder = self.decoding.decoder(&self.connect)?;
         if !query.is_empty() && config.group.is_none() {
             let from = *self.from.get_or_insert(StartAt::Earliest);
             let waits_for_records = self.idle.is_some() || from == StartAt::Latest;
@@ -132,7 +133,8 @@ impl Args {
         let result = block_on(self.read(Cluster::new(client), config, &query, &decoder, &mut totals))?;
         // Skip the summary if the command failed before reading anything.
         if !self.quiet && (result.is_ok() || totals.records > 0) {
-            let (count, elapsed) = (display::grouped(totals.records as i64), display::duration(started.elapsed()));
+            let count = display::grouped(totals.records as i64);
+            let elapsed = display::duration(started.elapsed());
             if query.is_empty() {
                 note!("read {} ({}) in {elapsed}", plural(count, "record"), display::size(totals.bytes as i64));
             } else {

@@ -104,7 +104,8 @@ impl CopyArgs {
         if let Some(selection) = self.mirror_maker.mirror_maker {
             return mirror_maker::run(&self, selection);
         }
-        let (mut plan, output) = (self.plan()?, &self.common.output);
+        let mut plan = self.plan()?;
+        let output = &self.common.output;
         if self.verify {
             let Job { source, destination, .. } = &plan.template;
             // Within one cluster, a group that reads a topic is not expected to read its copy.
@@ -145,7 +146,8 @@ impl CopyArgs {
     }
 
     fn plan(&self) -> Result<Plan, CliError> {
-        let (route, resume) = (Route::Topic(self.to.clone()), self.common.resume().unwrap_or(Resume::No));
+        let route = Route::Topic(self.to.clone());
+        let resume = self.common.resume().unwrap_or(Resume::No);
         let (job, mut options) = self.common.job(self.from.clone(), route, resume, self.verify)?;
         options.accepts_gaps = self.accept_gaps;
         options.must_be_exact = self.translate_offsets.is_some();
@@ -155,8 +157,11 @@ impl CopyArgs {
             start: self.common.start(),
             ..job
         };
-        let (from, to, groups) = (self.from.clone(), self.to.clone(), self.translate_offsets.clone());
-        let (exclude, create_topics) = (self.exclude.clone(), self.create_topics);
+        let from = self.from.clone();
+        let to = self.to.clone();
+        let groups = self.translate_offsets.clone();
+        let exclude = self.exclude.clone();
+        let create_topics = self.create_topics;
         Ok(Plan { from, to, exclude, template, options, create_topics, groups, overwritten: Vec::new() })
     }
 }

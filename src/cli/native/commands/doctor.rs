@@ -57,7 +57,8 @@ impl Args {
         }
         config.guard.set_notice(None);
         config.request_timeout = config.request_timeout.min(step);
-        let (is_table, mut written) = (self.output.is_table() && !self.output.is_arranged(), Ok(()));
+        let is_table = self.output.is_table() && !self.output.is_arranged();
+        let mut written = Ok(());
         if is_table {
             print_out(&settings.iter().map(settings::Setting::line).collect::<String>())?;
         }

@@ -201,7 +201,8 @@ impl DumpLog {
         let time = |text: &Option<String>| {
             text.as_deref().map(|text| display::parse_time(text, now)).transpose().map_err(CliError::usage)
         };
-        let (from, to) = (time(&self.from_time)?, time(&self.to_time)?);
+        let from = time(&self.from_time)?;
+        let to = time(&self.to_time)?;
         let times = (from.is_some() || to.is_some()).then(|| from.unwrap_or(i64::MIN)..=to.unwrap_or(i64::MAX));
         let exact = self.key.as_ref().map(|key| KeyMatch::Exact(key.clone().into_bytes()));
         let prefix = self.key_prefix.as_ref().map(|start| KeyMatch::Prefix(start.clone().into_bytes()));

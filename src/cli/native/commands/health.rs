@@ -109,7 +109,8 @@ impl Args {
     }
 
     fn report(self, reporter: &mut Reporter) -> Result<(), CliError> {
-        let (limits, sampling) = (self.limits(), Sampling { sample: self.sample, network: self.network });
+        let limits = self.limits();
+        let sampling = Sampling { sample: self.sample, network: self.network };
         let activity = format!("sampling the cluster for {}", display::duration(self.sample));
         // Connect gets the same share of the timeout as a slow broker.
         let connect = self.connect_url.clusters(&self.connect)?.map(|all| all.with_timeout(self.connect.timeout() / 4));

@@ -103,7 +103,8 @@ fn by_cause(found: &[OutOfSync]) -> String {
 }
 
 fn paragraph(replicas: &[&OutOfSync]) -> String {
-    let (style, now) = (Style::Human, TimestampMs::now().0);
+    let style = Style::Human;
+    let now = TimestampMs::now().0;
     let since = replicas.iter().filter_map(|f| f.since_ms).min();
     let time = since.map_or_else(String::new, |since| format!(" for {}", style.millis((now - since).max(0))));
     let mut effects = vec![format!("{} out of sync{time}", plural(replicas.len(), "replica"))];

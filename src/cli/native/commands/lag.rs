@@ -122,13 +122,14 @@ impl Args {
 
     fn report(self, reporter: &mut Reporter) -> Result<(), CliError> {
         let groups = (!self.groups.is_empty()).then(|| self.groups.clone());
-        let (sample, policy) =
-            (self.sample.map_or(Sample::UntilDecided(GROUP_SAMPLE), Sample::Fixed), &self.connect.lag_policy()?);
+        let sample = self.sample.map_or(Sample::UntilDecided(GROUP_SAMPLE), Sample::Fixed);
+        let policy = &self.connect.lag_policy()?;
         let activity = match self.sample {
             Some(time) => format!("measuring consumption for {}", display::duration(time)),
             None => "waiting for commits".to_owned(),
         };
-        let (has_limit, topic) = (self.max.is_some() || self.max_time.is_some(), self.topic.as_deref());
+        let has_limit = self.max.is_some() || self.max_time.is_some();
+        let topic = self.topic.as_deref();
         let operation = |cluster: Cluster| async move {
             if let Some(topic) = topic {
                 check_exists(&cluster, topic).await?;

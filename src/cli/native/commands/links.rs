@@ -74,7 +74,9 @@ fn link_states(folder: &Path, program: &Path) -> Result<Vec<Link>, CliError> {
 impl ChangeArgs {
     fn install(self) -> Result<Exit, CliError> {
         let program = program()?;
-        let (mut created, mut existing, mut foreign) = (0, 0, 0);
+        let mut created = 0;
+        let mut existing = 0;
+        let mut foreign = 0;
         if !self.dry_run {
             fs::create_dir_all(&self.folder).map_err(|error| CliError::file("create", &self.folder, &error))?;
         }

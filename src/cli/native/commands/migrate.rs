@@ -133,7 +133,8 @@ async fn check_nodes(
     to: Software,
     files: &[NodeConfig],
 ) -> Result<Vec<Finding>, OpsError> {
-    let (mut checked, mut storage) = (Vec::new(), Vec::new());
+    let mut checked = Vec::new();
+    let mut storage = Vec::new();
     for file in files {
         if to == Software::Kafka {
             storage.push(file.storage_in_kafka());

@@ -80,7 +80,9 @@ impl GetArgs {
     }
 
     fn report(self, reporter: &mut Reporter) -> Result<(), CliError> {
-        let (topics, partitions, at) = (self.topics, self.partitions, self.at.0);
+        let topics = self.topics;
+        let partitions = self.partitions;
+        let at = self.at.0;
         let isolation = if self.read_committed { Isolation::ReadCommitted } else { Isolation::ReadUncommitted };
         let rows = self.connect.run(|cluster| async move {
             let partitions = (!partitions.is_empty()).then_some(partitions);

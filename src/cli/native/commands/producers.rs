@@ -60,7 +60,9 @@ impl Args {
     }
 
     fn report(self, reporter: &mut Reporter) -> Result<(), CliError> {
-        let (topic, wanted, broker) = (self.topic, self.partitions, self.broker);
+        let topic = self.topic;
+        let wanted = self.partitions;
+        let broker = self.broker;
         let found = self.connect.run(|cluster| async move {
             let all = transactions::partitions_to_search(&cluster, std::slice::from_ref(&topic), broker).await?;
             let requested: Vec<At> = match wanted[..] {

@@ -205,7 +205,8 @@ impl Args {
                 common.run(&ConsumerLag { groups, max, sample, policy, start_with })
             }
             Verb::DiskFull { limit, grow_with, restart_with, allow_downtime, move_replicas, trim, keep, common } => {
-                let (limit, trim) = (limit.into(), trim.zip(keep.map(ago)));
+                let limit = limit.into();
+                let trim = trim.zip(keep.map(ago));
                 common.run(&DiskFull { limit, grow_with, restart_with, allow_downtime, move_replicas, trim })
             }
             Verb::BrokerRestart { id, restart_with, allow_downtime, common } => {

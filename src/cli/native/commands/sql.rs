@@ -203,7 +203,8 @@ impl<'a> Session<'a> {
 
 impl From<SqlError> for CliError {
     fn from(error: SqlError) -> CliError {
-        let (message, hint) = (error.to_string(), error.hint());
+        let message = error.to_string();
+        let hint = error.hint();
         let converted = match error {
             SqlError::Cluster(error) => return error.into(),
             SqlError::Registry(error) => return error.into(),

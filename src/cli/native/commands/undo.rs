@@ -137,7 +137,8 @@ impl Args {
     }
 
     fn table(&self, rows: &[Row<'_>]) -> Table {
-        let (mut table, now) = (Table::new(&[">ID", "WHEN", "UNDO", "CHANGE"]), TimestampMs::now().0);
+        let mut table = Table::new(&[">ID", "WHEN", "UNDO", "CHANGE"]);
+        let now = TimestampMs::now().0;
         let style = if self.output.is_table() { crate::style::Style::Human } else { crate::style::Style::Exact };
         for row in rows {
             table.row([row.id.to_string(), style.ago(row.time_ms, now), row.undo.to_owned(), row.change.to_owned()]);

@@ -164,7 +164,8 @@ impl Args {
     /// Runs the command.
     pub fn run(self) -> Result<Exit, CliError> {
         let condition = parse(&self.until, &self.names)?;
-        let (cluster, policy) = (self.connect.cluster()?, self.connect.lag_policy()?);
+        let cluster = self.connect.cluster()?;
+        let policy = self.connect.lag_policy()?;
         let started = Instant::now();
         let outcome = block_on(self.wait(&cluster, &condition, &policy, started))?;
         let waited = display::duration(started.elapsed());
@@ -252,7 +253,8 @@ impl Args {
         let line = StatusLine(bar);
         let deadline = started + self.connect.timeout();
         let mut last: Option<WaitError> = None;
-        let (mut witness, mut health) = (None, HealthPoller::default());
+        let mut witness = None;
+        let mut health = HealthPoller::default();
         loop {
             // Give the last poll, at the deadline, some time to complete.
             let left = deadline.saturating_duration_since(Instant::now()).max(LAST_POLL_TIMEOUT);

@@ -27,11 +27,14 @@ pub fn search(
 ) -> Vec<Matches> {
     let claimed = AtomicUsize::new(0);
     let work = || {
-        let (mut results, mut buffer) = (Vec::new(), Vec::new());
+        let mut results = Vec::new();
+        let mut buffer = Vec::new();
         while let index = claimed.fetch_add(1, Ordering::Relaxed)
             && let Some(records) = polled.get(index)
         {
-            let (mut found, mut scanned, end) = (Vec::new(), 0, end_of(records));
+            let mut found = Vec::new();
+            let mut scanned = 0;
+            let end = end_of(records);
             let next = records.for_each(|record| {
                 let is_in_range = record.offset.0 < end;
                 scanned += u64::from(is_in_range);

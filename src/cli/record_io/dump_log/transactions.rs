@@ -47,7 +47,8 @@ fn read_once(
     progress: &Progress,
     mut losses: &[Offset],
 ) -> (Activity, Vec<SegmentCheck>) {
-    let (mut activity, mut checks) = (Activity::default(), Vec::new());
+    let mut activity = Activity::default();
+    let mut checks = Vec::new();
     let end = replica.segments.get(segments.end).map_or(i64::MAX, |next| next.base.0 - 1);
     let filter = Filter { offsets: *filter.offsets.start()..=end.min(*filter.offsets.end()), ..filter.clone() };
     for (index, segment) in replica.segments.iter().enumerate().skip(segments.start) {
@@ -91,7 +92,8 @@ impl Outcomes {
 
     /// Reads the transactions that end in one file. Later segments may have the markers of the others.
     pub fn of_file(file: &SegmentFile) -> Outcomes {
-        let (mut activity, filter) = (Activity::default(), Filter::default());
+        let mut activity = Activity::default();
+        let filter = Filter::default();
         // The dump itself reports a failed read.
         let _ = read_segment(file, false, &mut |item| activity.on_item(item, &filter));
         activity.interrupt();
@@ -109,7 +111,8 @@ impl Outcomes {
     /// Returns the outcome of a transactional batch: `committed`, `aborted`, `open` or `unknown`.
     pub fn of(&self, batch: &ValidBatch) -> &'static str {
         let Some(header) = batch.entry.header.filter(|_| batch.is_placed) else { return UNKNOWN };
-        let (producer, offset) = (header.producer_id.0, header.base_offset.0);
+        let producer = header.producer_id.0;
+        let offset = header.base_offset.0;
         let after = self.transactions.partition_point(|txn| (txn.0, txn.1) <= (producer, offset));
         match self.transactions[..after].last() {
             Some(&(id, _, last, outcome)) if id == producer && offset <= last => outcome,

@@ -124,7 +124,8 @@ impl Encoders {
         in_header: bool,
     ) -> Result<Option<Vec<u8>>, ActionError> {
         let is_named = self.is_explicit(part) || self.names_format[part as usize];
-        let (keeps_original, is_text) = (self.keeps_original(part, &data), self.formats[part as usize].is_text());
+        let keeps_original = self.keeps_original(part, &data);
+        let is_text = self.formats[part as usize].is_text();
         let json = match data {
             Data::Null => return Ok(None),
             Data::Bytes(bytes) => return Ok(Some(bytes)),
@@ -144,7 +145,8 @@ impl Encoders {
         decoded: &Decoded<'_>,
         in_header: bool,
     ) -> Result<Vec<u8>, ActionError> {
-        let (json, format) = (decoded.json.as_bytes(), decoded.schema.format().map_err(ActionError::failed)?);
+        let json = decoded.json.as_bytes();
+        let format = decoded.schema.format().map_err(ActionError::failed)?;
         if self.replaces_format(part, decoded) {
             let schema = self.chosen[part as usize].as_ref().map(|chosen| &chosen.encoder);
             return encode_as(part, self.formats[part as usize], json, schema);

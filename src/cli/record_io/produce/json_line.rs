@@ -144,7 +144,8 @@ impl<'a> JsonLine<'a> {
             Part::Key => (self.key, &self.key_hex, self.key_encoding, &self.key_schema),
             Part::Value => (self.value, &self.value_hex, self.value_encoding, &self.value_schema),
         };
-        let (name, json) = (part.name(), json.map_or("null", RawValue::get));
+        let name = part.name();
+        let json = json.map_or("null", RawValue::get);
         let (error, crc, original) = match part {
             Part::Key => (self.key_error, self.key_crc, &self.key_original),
             Part::Value => (self.value_error, self.value_crc, &self.value_original),

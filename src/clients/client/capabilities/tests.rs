@@ -70,7 +70,8 @@ async fn unset_null_and_ignorable_fields_are_left_out() {
 
 #[tokio::test]
 async fn capabilities_follow_from_the_api_versions() {
-    let (old, new) = (kafka_2_8().await, scripted::cluster(|_| None).await);
+    let old = kafka_2_8().await;
+    let new = scripted::cluster(|_| None).await;
     let max_timestamp = Capability::OffsetSpec(OffsetAt::MaxTimestamp);
     for capability in [Capability::KRaft, Capability::CappedMinIsr, Capability::GroupConfigs, max_timestamp] {
         assert!(new.supports(capability).await.unwrap() && !old.supports(capability).await.unwrap(), "{capability:?}");
@@ -96,7 +97,8 @@ async fn with_zookeeper_a_controller_request_goes_to_the_controller() {
     let counter = Arc::clone(&misdirected);
     let other = scripted::cluster(move |request| match request.key {
         ApiKey::Metadata => {
-            let (host, port) = (address.ip().to_string(), i32::from(address.port()));
+            let host = address.ip().to_string();
+            let port = i32::from(address.port());
             let brokers = vec![MetadataResponseBroker { node_id: 7, host, port, ..Default::default() }];
             request.answer(&MetadataResponse { brokers, controller_id: 7, ..Default::default() })
         }

@@ -85,7 +85,8 @@ impl Cluster {
         let timeouts = self.inner.config.socket_timeouts(self.inner.config.patience.or(Some(DEFAULT_RESPONSE_TIMEOUT)));
         let mut attempts = JoinSet::new();
         for broker in brokers.values() {
-            let (route, address) = (self.inner.config.route().clone(), broker.address());
+            let route = self.inner.config.route().clone();
+            let address = broker.address();
             attempts.spawn(async move { route.connect(&address, timeouts).await.is_ok() });
         }
         while let Some(is_open) = attempts.join_next().await {

@@ -68,7 +68,8 @@ impl Cluster {
         if let Ok(finished) = timeout_at(*sent + timeout, response).await {
             // The task is cancelled if its runtime has shut down.
             let result = finished.unwrap_or_else(|error| {
-                let (broker, reason) = (shared.address().to_owned(), error.to_string());
+                let broker = shared.address().to_owned();
+                let reason = error.to_string();
                 Err(ClientError::Disconnected { broker, during: "DescribeConfigs", reason })
             });
             (probe.in_flight, probe.responded_at) = (None, result.is_ok().then(Instant::now));

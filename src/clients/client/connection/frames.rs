@@ -100,7 +100,8 @@ async fn read_frame(
     spare: &mut Option<Spare>,
 ) -> std::io::Result<Bytes> {
     let prefix = read_prefix(socket, spare).await?;
-    let (start, len) = (prefix.to_be_bytes(), prefix as usize);
+    let start = prefix.to_be_bytes();
+    let len = prefix as usize;
     if len > max_frame {
         if is_tls_record(start) {
             return Err(std::io::Error::new(std::io::ErrorKind::InvalidData, UnexpectedTls));
@@ -111,7 +112,8 @@ async fn read_frame(
         };
         return Err(std::io::Error::new(std::io::ErrorKind::InvalidData, text));
     }
-    let (is_large, capacity) = (len >= MIN_REUSED_BYTES, len.min(MAX_PREALLOCATED_BYTES));
+    let is_large = len >= MIN_REUSED_BYTES;
+    let capacity = len.min(MAX_PREALLOCATED_BYTES);
     let reused = spare.take_if(|_| is_large).and_then(|spare| spare.frame.try_into_mut().ok());
     let mut frame =
         reused.filter(|buffer| buffer.capacity() >= capacity).unwrap_or_else(|| BytesMut::with_capacity(capacity));

@@ -114,7 +114,8 @@ impl Consumer {
         let mut partitions = response.responses.iter().flat_map(|topic| &topic.partitions);
         let is_empty =
             response.throttle_time_ms == 0 && partitions.all(|p| p.records.as_ref().is_none_or(|raw| raw.is_empty()));
-        let (mut out_of_range, mut failed) = (Vec::new(), None);
+        let mut out_of_range = Vec::new();
+        let mut failed = None;
         for topic in response.responses {
             for p in topic.partitions {
                 let at = (topic.topic.clone(), p.partition_index);

@@ -136,7 +136,8 @@ impl ConsumerMember {
 
     /// Sends a heartbeat with the owned partitions and applies the assignment in the response.
     pub(super) async fn heartbeat(&mut self) -> Result<()> {
-        let (incremental, full) = (self.incremental_heartbeat(), self.full_heartbeat());
+        let incremental = self.incremental_heartbeat();
+        let full = self.full_heartbeat();
         // A lost response may have carried an assignment, which is resent only after a full heartbeat.
         self.last_heartbeat_succeeded = false;
         if self.epoch == JOIN_EPOCH {

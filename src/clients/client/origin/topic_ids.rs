@@ -15,7 +15,8 @@ const PAUSE: Duration = Duration::from_millis(200);
 pub(super) async fn are_same_cluster(first: &Connection, second: &Connection) -> Result<Option<bool>> {
     for attempt in 0..ATTEMPTS {
         tokio::time::sleep(PAUSE * attempt.min(1)).await;
-        let (first, second) = (topic_ids(first).await?, topic_ids(second).await?);
+        let first = topic_ids(first).await?;
+        let second = topic_ids(second).await?;
         if first.is_empty() && second.is_empty() {
             return Ok(None);
         } else if !first.is_disjoint(&second) {

@@ -49,7 +49,8 @@ impl PartitionQueue {
         let idempotent = options.producer_id.0 >= 0;
         let base_sequence = if idempotent { self.next_sequence } else { Sequence::NONE };
         let capacity = self.last_size;
-        let (epoch_bumps, epoch_bumps_at_open) = (self.epoch_bumps, &mut self.epoch_bumps_at_open);
+        let epoch_bumps = self.epoch_bumps;
+        let epoch_bumps_at_open = &mut self.epoch_bumps_at_open;
         let (builder, _) = self.open.get_or_insert_with(|| {
             *epoch_bumps_at_open = epoch_bumps;
             let producer_epoch = ProducerEpoch(options.producer_epoch.0 + epoch_bumps);
@@ -211,7 +212,9 @@ mod tests {
     #[test]
     fn retries_failed_batches_first_and_in_order() {
         let mut queue = queue_with(4);
-        let (a, b, c) = (queue.take().unwrap(), queue.take().unwrap(), queue.take().unwrap());
+        let a = queue.take().unwrap();
+        let b = queue.take().unwrap();
+        let c = queue.take().unwrap();
         queue.retry(b);
         assert_eq!(queue.sendable(5), None);
         assert!(!queue.is_oldest(&c));
@@ -226,7 +229,8 @@ mod tests {
         let mut queue = queue_with(4);
         let first = queue.take().unwrap();
         queue.done(&first);
-        let (second, third) = (queue.take().unwrap(), queue.take().unwrap());
+        let second = queue.take().unwrap();
+        let third = queue.take().unwrap();
         queue.append(&RecordToWrite { value: Some(b"v"), ..Default::default() }, options(), 1 << 20);
         assert!(queue.request_epoch_bump(ProducerEpoch(0)));
         queue.retry(second);

@@ -33,7 +33,8 @@ async fn without_retries_a_batch_waits_for_its_leader_and_is_sent_once() {
         metadata_requests += usize::from(requested.key == ApiKey::Metadata);
         match requested.key {
             ApiKey::Metadata if metadata_requests <= 5 => {
-                let (node_id, host) = (scripted::NODE, "127.0.0.1".into());
+                let node_id = scripted::NODE;
+                let host = "127.0.0.1".into();
                 let down = MetadataResponseBroker { node_id, host, port: 1, ..Default::default() };
                 let port = i32::from(requested.local_address.port());
                 let up = MetadataResponseBroker { node_id: node_id + 1, port, ..down.clone() };

@@ -53,7 +53,8 @@ pub(super) struct Transaction {
 
 impl Transaction {
     pub(super) fn new(id: String) -> Transaction {
-        let (pending, added) = (BTreeSet::new(), BTreeSet::new());
+        let pending = BTreeSet::new();
+        let added = BTreeSet::new();
         Transaction { id, protocol: Protocol::Explicit, phase: Phase::New, pending, added, has_offsets: false }
     }
 

@@ -106,14 +106,16 @@ impl Producer {
         Box::pin(async move {
             let transaction = self.transaction()?;
             transaction.add_offsets()?;
-            let (id, protocol) = (transaction.id().to_owned(), transaction.protocol());
+            let id = transaction.id().to_owned();
+            let protocol = transaction.protocol();
             let (ProducerId(producer_id), ProducerEpoch(producer_epoch)) =
                 self.identity.unwrap_or((ProducerId::NONE, ProducerEpoch::NONE));
             let subject = || format!("cannot commit the offsets of group {group}");
             let mut cap = MAX_OFFSET_COMMIT_VERSION;
             if protocol == Protocol::Explicit {
                 cap = MAX_EXPLICIT_OFFSET_COMMIT_VERSION;
-                let (transactional_id, group_id) = (id.clone(), group.to_owned());
+                let transactional_id = id.clone();
+                let group_id = group.to_owned();
                 let request = AddOffsetsToTxnRequest { transactional_id, producer_id, producer_epoch, group_id };
                 let response =
                     send_to_coordinator(&self.cluster, Target::Transaction(&id), &request, i16::MAX, |r| r.error_code)

@@ -140,7 +140,8 @@ impl Sasl {
                 .map(str::to_owned)
                 .ok_or_else(|| ClientError::Security(format!("the login module {} has no {key}", module.simple_name())))
         };
-        let (user, password) = (option("username")?, option("password")?);
+        let user = option("username")?;
+        let password = option("password")?;
         Ok(Sasl::new(match scram {
             None => Credentials::Plain { user, password },
             Some(mechanism) => {
@@ -152,7 +153,8 @@ impl Sasl {
 
     /// Creates PLAIN or SCRAM credentials. Returns `None` for any other mechanism.
     pub fn with_password(mechanism: &str, user: &str, password: &str) -> Option<Sasl> {
-        let (user, password) = (user.to_owned(), password.to_owned());
+        let user = user.to_owned();
+        let password = password.to_owned();
         match ScramMechanism::from_name(mechanism) {
             Some(mechanism) => Some(Sasl::new(Credentials::Scram { mechanism, user, password, by_token: false })),
             None => (mechanism == "PLAIN").then_some(Sasl::new(Credentials::Plain { user, password })),

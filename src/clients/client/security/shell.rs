@@ -86,7 +86,8 @@ pub async fn output(command: &str) -> Result<Vec<u8>, String> {
 
 /// Reads until the command exits, and not until its pipes close, because a background process may keep them open.
 async fn finish(child: &mut Child) -> Result<(ExitStatus, Vec<u8>, Vec<u8>), String> {
-    let (mut stdout, mut stderr) = (Vec::new(), Vec::new());
+    let mut stdout = Vec::new();
+    let mut stderr = Vec::new();
     loop {
         let status = child.try_wait().map_err(|error| error.to_string())?;
         read_available(child.stdout.as_mut(), &mut stdout)?;

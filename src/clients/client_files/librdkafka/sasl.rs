@@ -185,7 +185,8 @@ fn unsecured(config: &str) -> Result<Vec<(String, String)>, Problem> {
         let name = pairs.iter().find(|(name, _)| *name == key).map_or(default, |&(_, value)| value);
         if crate::format::is_name(name) { Ok(name.to_owned()) } else { Err(invalid()) }
     };
-    let (principal, scope) = (claim("principalClaimName", "sub")?, claim("scopeClaimName", "scope")?);
+    let principal = claim("principalClaimName", "sub")?;
+    let scope = claim("scopeClaimName", "scope")?;
     let translate = |&(name, value): &(&str, &str)| match name {
         "principal" => Ok(option(&format!("unsecuredLoginStringClaim_{principal}"), value)),
         "scope" => Ok(option(&format!("unsecuredLoginListClaim_{scope}"), format!(",{value}"))),

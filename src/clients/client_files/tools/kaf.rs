@@ -35,7 +35,8 @@ fn clusters(root: &Node) -> Vec<Cluster<'_>> {
 fn read(cluster: &Section<'_>, draft: &mut Draft) -> Result<(), Problem> {
     cluster.warn_about_others(&KEYS, draft)?;
     set_brokers(cluster, draft)?;
-    let (tls, sasl) = (cluster.section("TLS")?, cluster.section("SASL")?);
+    let tls = cluster.section("TLS")?;
+    let sasl = cluster.section("SASL")?;
     let protocol = cluster.text("security-protocol")?.unwrap_or("PLAINTEXT").to_ascii_uppercase();
     if !["PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL"].contains(&protocol.as_str()) {
         return Err(Problem::new("security-protocol is unknown", "use PLAINTEXT, SSL, SASL_PLAINTEXT or SASL_SSL"));

@@ -32,7 +32,8 @@ fn read(profile: &Section<'_>, draft: &mut Draft) -> Result<(), Problem> {
         Some(api) => api.section(key),
         None => profile.section(key),
     };
-    let (tls, sasl) = (section("tls")?, section("sasl")?);
+    let tls = section("tls")?;
+    let sasl = section("sasl")?;
     set_protocol(draft, tls.is_some(), sasl.is_some());
     if let Some(tls) = &tls {
         read_tls(tls, draft, "")?;

@@ -89,8 +89,10 @@ impl SshProcess {
     }
 
     fn wait_for_login(&mut self, timeout: Duration) -> Result<(), String> {
-        let (started, message) = (Instant::now(), Arc::new(Mutex::new(String::new())));
-        let (stderr, last) = (self.supervisor.stderr.take(), Arc::clone(&message));
+        let started = Instant::now();
+        let message = Arc::new(Mutex::new(String::new()));
+        let stderr = self.supervisor.stderr.take();
+        let last = Arc::clone(&message);
         let reader = std::thread::Builder::new().spawn(move || stderr.map(|stderr| keep_last_line(stderr, &last)));
         let reader = reader.map_err(|error| io_error_text(&error))?;
         while UnixStream::connect(self.socket()).is_err() {

@@ -65,7 +65,8 @@ impl Definition {
             formats: self.formats.clone(),
             ..Definition::default()
         };
-        let (names, stored) = (names(statement), self.stored_columns(statement).columns);
+        let names = names(statement);
+        let stored = self.stored_columns(statement).columns;
         let lower_case = lower_case(&names);
         let with_columns = |is_hashed: bool| {
             let mut definition = Definition { statement: Some(statement_hash(statement)), ..bare.clone() };
@@ -142,7 +143,8 @@ impl Definition {
 
 /// Returns everything in a statement that can name a column. Text can: `time => 'created'`.
 fn names(statement: &str) -> BTreeSet<String> {
-    let (mut names, mut bracket) = (BTreeSet::new(), None);
+    let mut names = BTreeSet::new();
+    let mut bracket = None;
     for token in tokenize(statement) {
         if token.kind != Kind::Symbol {
             names.insert(token.unquoted());
@@ -236,7 +238,8 @@ mod tests {
     fn the_stored_form_is_stable() {
         let statement = "SELECT a, value_key, b FROM tumble('t', '1s', time => 'at') WHERE at > ago('1h')";
         let json = r#"{"revision":1,"statement":"iUSpgNGPLgo=","time_column":"at","times":{"ago('1h')":5},"columns":{"REAL":["a"],"TEXT":["value_key"],"TIMESTAMP":["at"]},"fields":{"value_key":"key"}}"#;
-        let (columns, times) = (sample("a:REAL value_key=key:TEXT at:TIMESTAMP"), [("ago('1h')".into(), 5)].into());
+        let columns = sample("a:REAL value_key=key:TEXT at:TIMESTAMP");
+        let times = [("ago('1h')".into(), 5)].into();
         let definition = Definition::default().updated(statement, &columns, Some("At"), &times);
         assert_eq!(serde_json::to_string(&definition).unwrap(), json);
         let hashed: Definition = serde_json::from_str(r#"{"hashed":{"REAL":"jOwBhkpfEBhk"}}"#).unwrap();

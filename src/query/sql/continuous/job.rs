@@ -97,7 +97,8 @@ pub fn require_target(execution: &Execution, target: &str) -> Result<Topic> {
 fn has_records(execution: &Execution, topic: &Topic) -> Result<bool> {
     let partitions = || topic.partitions.iter().map(|partition| partition.index);
     let list = |at| list_offsets(execution, &topic.name, partitions(), at, Isolation::ReadUncommitted);
-    let (starts, ends) = (list(OffsetAt::Earliest)?, list(OffsetAt::Latest)?);
+    let starts = list(OffsetAt::Earliest)?;
+    let ends = list(OffsetAt::Latest)?;
     Ok(starts.into_values().zip(ends.into_values()).any(|range| matches!(range, (Ok(start), Ok(end)) if start < end)))
 }
 
@@ -123,7 +124,8 @@ impl<'a> Job<'a> {
             ));
         }
         let find = |part| TargetEncoding::find(table, target, part);
-        let (key, mut value) = (find(Part::Key)?, find(Part::Value)?);
+        let key = find(Part::Key)?;
+        let mut value = find(Part::Value)?;
         if columns.iter().any(|column| column.name.eq_ignore_ascii_case("key")) {
             key.check(table, target, Part::Key)?;
         }
@@ -197,7 +199,8 @@ impl<'a> Job<'a> {
 
     /// Ends any open transaction of this name, and returns the last committed checkpoint.
     pub fn restore(&mut self) -> Result<Checkpoint> {
-        let (execution, topic) = (&*self.table.execution, &self.table.snapshot.topic);
+        let execution = &*self.table.execution;
+        let topic = &self.table.snapshot.topic;
         let target = require_target(execution, &self.identity.target)?;
         self.check_target(&target)?;
         if self.phase == Phase::New {
@@ -294,7 +297,8 @@ impl<'a> Job<'a> {
             self.target_checked_at = Instant::now();
         }
         self.send()?;
-        let (topic, offsets) = (&self.table.snapshot.topic, checkpoint.to_offsets(&self.identity, &self.definition));
+        let topic = &self.table.snapshot.topic;
+        let offsets = checkpoint.to_offsets(&self.identity, &self.definition);
         let committed = self.table.execution.wait(async {
             self.producer.flush().await?;
             self.producer.send_offsets_to_transaction(&self.group.id, topic, &offsets).await?;

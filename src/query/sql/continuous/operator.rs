@@ -37,7 +37,8 @@ impl<'a> Operator<'a> {
         let mut windows = None;
         if let Some(tumble) = table.tumble() {
             let start = table.columns.iter().position(|column| column.source == Source::WindowStart);
-            let (used, rows) = (table.used().with(start.unwrap_or_default()), rows_table(table));
+            let used = table.used().with(start.unwrap_or_default());
+            let rows = rows_table(table);
             // The statement sees only the oldest window.
             let oldest = format!("window_start = (SELECT min(window_start) FROM {rows})");
             windows = Some((Windows::new(tumble.clone(), i64::MIN), Copy::create(database, table, used, &oldest)?));
@@ -92,8 +93,10 @@ impl<'a> Operator<'a> {
         let Some((windows, copy)) = &mut self.windows else {
             return if has_records { self.statement.for_each_row(emit) } else { Ok(ControlFlow::Continue(())) };
         };
-        let (execution, topic) = (&self.database.execution, &self.table.snapshot.topic);
-        let (mut late, now) = (0, TimestampMs::now().0);
+        let execution = &self.database.execution;
+        let topic = &self.table.snapshot.topic;
+        let mut late = 0;
+        let now = TimestampMs::now().0;
         copy.load_if(&Bounds::ALL, &mut |cursor| {
             let (partition, offset) = cursor.position().unwrap_or_default();
             let is_new = self.read_before.get(&partition).is_none_or(|before| offset >= *before);

@@ -48,14 +48,17 @@ fn with_records(table: &TopicTable, tumble: &Tumble, windows: i64, sql: &str) ->
         format!("({})", table.columns.iter().map(value).collect::<Vec<_>>().join(", "))
     };
     let records = (0..windows).map(record).collect::<Vec<_>>().join(", ");
-    let (name, columns) = (quote_name(&table.name), table.visible_columns());
+    let name = quote_name(&table.name);
+    let columns = table.visible_columns();
     format!("WITH {name}({columns}) AS (VALUES {records}) SELECT count(*) FROM ({sql}\n)")
 }
 
 /// Makes each `WHERE` and `HAVING` true, and gives each `json_each` one item.
 fn without_filters(sql: &str) -> String {
     let tokens = tokenize(sql);
-    let (mut changed, mut copied_to, mut rest) = (String::new(), 0, &tokens[..]);
+    let mut changed = String::new();
+    let mut copied_to = 0;
+    let mut rest = &tokens[..];
     while let [first, after @ ..] = rest {
         let (kept, replacement, after) = match after {
             _ if first.is_any(&["WHERE", "HAVING"]) => (first, " 1 ", after),

@@ -84,7 +84,8 @@ impl<'a> Poller<'a> {
     /// Returns a reader for the new committed records, and a description of an unavailable partition.
     pub fn poll(&mut self) -> Result<(SourceReader, Option<String>)> {
         self.refresh_partitions()?;
-        let (execution, topic) = (&self.table.execution, &self.table.snapshot.topic);
+        let execution = &self.table.execution;
+        let topic = &self.table.snapshot.topic;
         let partitions = || self.positions.keys().copied();
         let stable = list_offsets(execution, topic, partitions(), OffsetAt::Latest, Isolation::ReadCommitted)?;
         let wanted: Vec<_> = partitions().map(|partition| ((topic.clone(), partition), OffsetAt::Latest)).collect();
@@ -95,7 +96,8 @@ impl<'a> Poller<'a> {
         if now - std::mem::replace(&mut self.polled_at, now) > MAX_POLL_GAP {
             self.caught_up_since.clear();
         }
-        let (mut ranges, mut problem) = (Vec::new(), None);
+        let mut ranges = Vec::new();
+        let mut problem = None;
         for (((partition, position), stable), high_watermark) in
             self.positions.iter().zip(stable.into_values()).zip(high_watermarks.into_values())
         {
@@ -119,7 +121,8 @@ impl<'a> Poller<'a> {
     /// Fails if a log has lost records that were read. Otherwise each position moves to the current leader epoch, so
     /// that it is checked once for each election, and so that one without an epoch gets one.
     fn check_logs(&mut self, high_watermarks: &HighWatermarks) -> Result<()> {
-        let (execution, mut changed) = (&self.table.execution, BTreeMap::new());
+        let execution = &self.table.execution;
+        let mut changed = BTreeMap::new();
         let available = || high_watermarks.iter().filter_map(|(at, end)| Some((at, end.as_ref().ok()?)));
         for (at, end) in available() {
             let Some(next) = self.positions.get(&at.1) else { continue };

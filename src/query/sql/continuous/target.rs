@@ -17,7 +17,8 @@ pub struct TargetEncoding {
 impl TargetEncoding {
     /// Finds the format and the latest schema of a part of the target's records.
     pub fn find(source: &TopicTable, target: &str, part: Part) -> Result<TargetEncoding> {
-        let (execution, decoder) = (&source.execution, &source.execution.engine.decoder);
+        let execution = &source.execution;
+        let decoder = &source.execution.engine.decoder;
         let mut encoding = TargetEncoding { format: decoder.format(target, part), ..TargetEncoding::default() };
         if let Some((schema, message)) = decoder.file_schema(part).filter(|_| encoding.format.is_bare()) {
             (encoding.encoder, encoding.data_type) = (decoder.file_encoder(part), Some(schema.data_type(&message)));
@@ -36,7 +37,9 @@ impl TargetEncoding {
 
     /// Fails if the part cannot be written, or would silently lose the source's format.
     pub fn check(&self, source: &TopicTable, target: &str, part: Part) -> Result<()> {
-        let (format, name, topic) = (self.format, part.name(), &source.snapshot.topic);
+        let format = self.format;
+        let name = part.name();
+        let topic = &source.snapshot.topic;
         if format.is_read_only() {
             return Err(unwritable(target, part, &format!("the format {format} can be read, but not written")));
         }

@@ -115,7 +115,8 @@ mod tests {
                 before.add(*partition, offset, *time);
                 before.close(&[0, 1]);
             }
-            let (mut after, first) = (windows(before.closed_until()), before.first_open_offsets());
+            let mut after = windows(before.closed_until());
+            let first = before.first_open_offsets();
             for (offset, (partition, time)) in (0..).zip(&records) {
                 if first.get(partition).is_some_and(|first| offset >= *first) {
                     after.add(*partition, offset, *time);

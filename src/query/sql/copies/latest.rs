@@ -68,7 +68,8 @@ pub fn copy_latest<'a>(database: &'a Database, table: &'a TopicTable) -> Result<
 
 /// Divides partitions into the groups that are read together.
 fn groups(ranges: impl Iterator<Item = (i32, Range<i64>)>) -> Vec<Vec<i32>> {
-    let (mut groups, mut size) = (Vec::<Vec<i32>>::new(), 0_i64);
+    let mut groups = Vec::<Vec<i32>>::new();
+    let mut size = 0_i64;
     for (partition, offsets) in ranges {
         let length = offsets.end - offsets.start;
         size = size.saturating_add(length);
@@ -84,7 +85,8 @@ fn groups(ranges: impl Iterator<Item = (i32, Range<i64>)>) -> Vec<Vec<i32>> {
 }
 
 fn only(partitions: &[i32]) -> Bounds {
-    let (mut bounds, values) = (Bounds::ALL, partitions.iter().map(|partition| Value::Integer((*partition).into())));
+    let mut bounds = Bounds::ALL;
+    let values = partitions.iter().map(|partition| Value::Integer((*partition).into()));
     bounds.narrow(columns::PARTITION, Comparison::Equal, &values.collect::<Vec<_>>());
     bounds
 }
@@ -98,7 +100,8 @@ struct Rows<'a> {
 
 impl Rows<'_> {
     fn append(&mut self, newest: &mut Newest) -> Result<()> {
-        let (mut cursor, mut records) = (Cursor::empty(self.copy.table, self.copy.used), newest.drain());
+        let mut cursor = Cursor::empty(self.copy.table, self.copy.used);
+        let mut records = newest.drain();
         self.copy.insert_each(&mut cursor, &mut |cursor| {
             let Some(record) = records.next() else { return Ok(false) };
             cursor.replay(record.partition, record.header, record.bytes.into());
@@ -110,7 +113,8 @@ impl Rows<'_> {
     /// Deletes the rows that others have replaced. Partitions can be compared only at the end, because a later record
     /// may have an earlier timestamp.
     fn prune(&mut self, is_final: bool) -> Result<()> {
-        let (rows, id) = (rows_table(self.copy.table), self.copy.reader.layout.row_id());
+        let rows = rows_table(self.copy.table);
+        let id = self.copy.reader.layout.row_id();
         self.count -= self.copy.database.trusted(|connection| delete_replaced(connection, &rows, &id, is_final))?;
         self.count_after_pruning = self.count;
         Ok(())
@@ -124,7 +128,8 @@ fn delete_replaced(connection: &Connection, rows: &str, id: &str, is_final: bool
     let key = quote_name(KEY_HASH);
     let mut sorted =
         connection.prepare(&format!("SELECT {key}, partition, {id}, timestamp FROM {rows} ORDER BY 1, 2, 3 DESC"))?;
-    let (mut found, mut contest) = (sorted.raw_query(), Contest::default());
+    let mut found = sorted.raw_query();
+    let mut contest = Contest::default();
     while let Some(row) = found.next()? {
         let version = Version { timestamp: row.get(3)?, partition: row.get(1)?, id: row.get(2)? };
         if let Some(loser) = contest.enter(row.get(0)?, version, is_final) {

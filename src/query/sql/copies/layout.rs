@@ -56,7 +56,8 @@ pub struct Layout {
 impl Layout {
     /// Adds the original of a converted value to the row that was inserted last.
     pub fn keep_original(&self, connection: &Connection, column: usize, value: &Value<'_>) -> rusqlite::Result<()> {
-        let (rows, original) = (&self.rows, self.original(column));
+        let rows = &self.rows;
+        let original = self.original(column);
         if self.with_originals.lock().insert(column) {
             connection.execute_batch(&format!("ALTER TABLE {rows} ADD COLUMN {original}"))?;
         }

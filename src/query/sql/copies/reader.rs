@@ -86,7 +86,8 @@ unsafe impl VTab for VirtualTable {
 
     fn best_index(&self, info: &mut IndexInfo) -> Result<bool> {
         let constraints: Vec<_> = info.constraints().map(|c| (c.column(), c.operator(), c.is_usable())).collect();
-        let (mut keys, mut rows) = (Vec::new(), SCAN_ROWS);
+        let mut keys = Vec::new();
+        let mut rows = SCAN_ROWS;
         for (index, constraint) in constraints.into_iter().enumerate() {
             let key = match constraint {
                 (column @ 0.., SQLITE_INDEX_CONSTRAINT_EQ, true) => (column as usize, "="),
@@ -135,10 +136,12 @@ struct VirtualCursor<'a> {
 
 impl VirtualCursor<'_> {
     fn read_page(&mut self, after: i64) -> Result<()> {
-        let (select, count) = (&mut self.selects[self.current].1, self.table.reader.layout.columns.len());
+        let select = &mut self.selects[self.current].1;
+        let count = self.table.reader.layout.columns.len();
         let last = select.parameter_count();
         select.raw_bind_parameter::<usize, _>(last, after)?;
-        let (mut rows, mut bytes) = (select.raw_query(), 0);
+        let mut rows = select.raw_query();
+        let mut bytes = 0;
         self.page.clear();
         while bytes < PAGE_BYTES
             && let Some(row) = rows.next()?

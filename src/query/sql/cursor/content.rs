@@ -96,7 +96,8 @@ impl<'a> Contents<'a> {
     pub fn check_absent_fields(&mut self, partition: i32, record: &Record<'_>) -> Result<()> {
         let Some(data) = record.value.filter(|_| !self.checks.absent_fields.is_empty()) else { return Ok(()) };
         self.decode(Part::Value, partition, record)?;
-        let (absent, mut found) = (&self.checks.absent_fields, None);
+        let absent = &self.checks.absent_fields;
+        let mut found = None;
         let select = |name: &str| absent.iter().any(|other| other.eq_ignore_ascii_case(name)).then(|| name.to_owned());
         // A value that is not an object has no fields.
         let _ = self.object(data).and_then(|object| json::members(object, select, |name, _| found = Some(name)));
@@ -176,7 +177,8 @@ impl<'a> Contents<'a> {
             return Ok(());
         }
         self.decode(Part::Value, partition, record)?;
-        let (mut fields, base) = (std::mem::take(&mut self.fields), self.value.bytes(data).as_ptr().addr());
+        let mut fields = std::mem::take(&mut self.fields);
+        let base = self.value.bytes(data).as_ptr().addr();
         fields.fill(0..0);
         let found = self.object(data).and_then(|object| {
             json::members(
@@ -201,7 +203,8 @@ impl<'a> Contents<'a> {
             decoded.state = Some(State::Unchanged);
             return Ok(());
         }
-        let (decoder, topic) = (&self.table.execution.engine.decoder, &self.table.snapshot.topic);
+        let decoder = &self.table.execution.engine.decoder;
+        let topic = &self.table.snapshot.topic;
         for attempt in 0.. {
             let content = decoder.decode(topic, part, data, record.headers, &mut decoded.buffer);
             decoded.state = Some(match &content.encoding {

@@ -76,7 +76,8 @@ impl Percentile {
 
 impl Aggregate<Numbers, Option<f64>> for Percentile {
     fn init(&self, context: &mut Context<'_>) -> Result<Numbers> {
-        let (fraction, memory) = (self.fraction(context)?, Reservation::new(self.limits));
+        let fraction = self.fraction(context)?;
+        let memory = Reservation::new(self.limits);
         Ok(Numbers { values: Vec::new(), is_sorted: false, fraction, memory })
     }
 
@@ -101,7 +102,8 @@ impl WindowAggregate<Numbers, Option<f64>> for Percentile {
     fn value(&self, numbers: Option<&mut Numbers>) -> Result<Option<f64>> {
         let Some(numbers) = numbers.filter(|numbers| !numbers.values.is_empty()) else { return Ok(None) };
         let rank = numbers.fraction * (numbers.values.len() - 1) as f64;
-        let (values, weight) = (numbers.sorted(), if self.interpolates { rank.fract() } else { 0.0 });
+        let values = numbers.sorted();
+        let weight = if self.interpolates { rank.fract() } else { 0.0 };
         Ok(Some(values[rank as usize] * (1.0 - weight) + values[rank.ceil() as usize] * weight))
     }
 

@@ -84,7 +84,8 @@ impl<'a> Typer<'a> {
         arguments: &'a [Expr<'a>],
         [order, tail]: &[String; 2],
     ) -> Result<Operand<'a>> {
-        let (mut arguments, lowercase) = (self.expressions(arguments)?, unquote(name).to_ascii_lowercase());
+        let mut arguments = self.expressions(arguments)?;
+        let lowercase = unquote(name).to_ascii_lowercase();
         let combines = matches!(signature(&lowercase), Signature::Extreme | Signature::Choice);
         if matches!(&*lowercase, "epoch_ms" | "iso_time")
             || combines && has_mixed_units(&arguments.iter().collect::<Vec<_>>())
@@ -124,7 +125,8 @@ impl<'a> Typer<'a> {
                 Typing { unit, doubt, ..Typing::certain(if is_time { Kind::Time } else { Kind::Number }) }
             }
             (Signature::Extreme, [_, ..]) => {
-                let (mut typing, mut arguments) = (any_of(&|_| true), arguments.clone());
+                let mut typing = any_of(&|_| true);
+                let mut arguments = arguments.clone();
                 if typing.kind == Kind::Any
                     && let Some((conversion, kind)) = to_numbers(&arguments.iter().collect::<Vec<_>>())
                 {

@@ -265,7 +265,8 @@ impl<'a> Typer<'a> {
             }
             Ok::<_, SqlError>((this.sql.clone(), true))
         };
-        let (mut first, second) = (side(columns[0], columns[1])?, side(columns[1], columns[0])?);
+        let mut first = side(columns[0], columns[1])?;
+        let second = side(columns[1], columns[0])?;
         if has_times && !(is_using && self.collate_at(&columns[0].typing.origins)) {
             first = (Operand::new(first.0, Typing::uncertain(Kind::Text)).collated_as_time(), false);
         }

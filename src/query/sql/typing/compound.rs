@@ -61,7 +61,8 @@ impl<'a> Typer<'a> {
         let count = cores.iter().map(|core| core.known_outputs().len()).max().unwrap_or_default();
         let kinds: Vec<Vec<Kind>> = (0..count).map(kinds_of).collect();
         for core in cores {
-            let (mut columns, mut is_changed) = (Vec::new(), false);
+            let mut columns = Vec::new();
+            let mut is_changed = false;
             for (index, (output, kinds)) in core.known_outputs().iter().zip(&kinds).enumerate() {
                 let column = Operand { sql: numbered_column(index), form: Form::Other, ..output.operand.clone() };
                 let converted = self.distinguishable(&column, kinds)?;
@@ -84,7 +85,9 @@ impl<'a> Typer<'a> {
         is_recursive: bool,
         definitions: &mut Vec<String>,
     ) -> Result<String> {
-        let (outputs, mut plain, mut keys) = (core.known_outputs(), Vec::new(), Vec::new());
+        let outputs = core.known_outputs();
+        let mut plain = Vec::new();
+        let mut keys = Vec::new();
         let mut needs_keys = false;
         for term in terms {
             let (expr, collation) = match &term.expr {

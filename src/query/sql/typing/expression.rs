@@ -55,7 +55,8 @@ impl<'a> Typer<'a> {
                 self.name(expr, Some(&unquote(table.0)), name.0)
             }
             Expr::Parenthesized(items) => {
-                let (is_single, mut items) = (items.len() == 1, self.expressions(items)?);
+                let is_single = items.len() == 1;
+                let mut items = self.expressions(items)?;
                 let sql = row_sql(items.iter().map(|item| item.sql.clone()));
                 match items.pop_if(|_| is_single) {
                     Some(only) => Operand { sql, ..only },
@@ -64,7 +65,8 @@ impl<'a> Typer<'a> {
             }
             Expr::Unary(operator, inner) => self.unary(*operator, inner)?,
             Expr::Binary(left, operator, right) => {
-                let (left, right) = (self.expression(left)?, self.expression(right)?);
+                let left = self.expression(left)?;
+                let right = self.expression(right)?;
                 self.binary(&left, *operator, &right)?
             }
             Expr::Between { lhs, not: is_not, start, end } => {
@@ -100,7 +102,9 @@ impl<'a> Typer<'a> {
             Expr::IsNull(inner) => condition(format!("{} ISNULL", self.sql(inner)?)),
             Expr::NotNull(inner) => condition(format!("{} NOTNULL", self.sql(inner)?)),
             Expr::Like { lhs, not: is_not, op, rhs, escape } => {
-                let (left, right, escape) = (self.expression(lhs)?, self.sql(rhs)?, self.clause("ESCAPE", *escape)?);
+                let left = self.expression(lhs)?;
+                let right = self.sql(rhs)?;
+                let escape = self.clause("ESCAPE", *escape)?;
                 require_text(&left)?;
                 condition(format!("{}{} {} {right}{escape}", left.sql, not(is_not), Plain(op)))
             }
@@ -212,8 +216,8 @@ impl<'a> Typer<'a> {
     }
 
     fn cast(&mut self, inner: &'a Expr<'a>, target: Option<&'a Type<'a>>) -> Result<Operand<'a>> {
-        let (inner, name) =
-            (self.expression(inner)?, target.map_or(String::new(), |target| target.name.to_uppercase()));
+        let inner = self.expression(inner)?;
+        let name = target.map_or(String::new(), |target| target.name.to_uppercase());
         let cast = |sql: &str| format!("CAST({sql} AS{})", optional(target));
         let has = |parts: &[&str]| parts.iter().any(|part| name.contains(part));
         let number = Typing { unit: inner.typing.unit, ..Typing::certain(Kind::Number) };
@@ -274,7 +278,8 @@ impl<'a> Typer<'a> {
             }
         }
         let print = |((operand, row), is_changed): ((&Operand<'a>, Vec<Operand<'a>>), bool)| {
-            let (count, columns) = (row.len(), row.into_iter().map(|column| column.sql));
+            let count = row.len();
+            let columns = row.into_iter().map(|column| column.sql);
             match operand.form {
                 _ if !is_changed => operand.sql.clone(),
                 Form::Row(_) => row_sql(columns),

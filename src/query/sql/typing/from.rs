@@ -116,7 +116,8 @@ impl<'a> Typer<'a> {
         table: &QualifiedName<'_>,
         arguments: Option<&'a [Expr<'a>]>,
     ) -> Result<(String, Relation<'a>)> {
-        let (name, operands) = (unquote(table.name.0), self.expressions(arguments.unwrap_or_default())?);
+        let name = unquote(table.name.0);
+        let operands = self.expressions(arguments.unwrap_or_default())?;
         let list = arguments.map(|_| row_sql(operands.iter().map(|operand| operand.sql.clone())));
         let is = |other: &str| other.eq_ignore_ascii_case(&name);
         let common = self.common_tables.iter().rposition(|(other, _)| is(other) && table.db_name.is_none());

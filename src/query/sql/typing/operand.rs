@@ -85,7 +85,8 @@ impl<'a> Typing<'a> {
     /// Returns the typing of an expression that has the values of either.
     #[must_use]
     pub fn or(&self, other: &Typing<'a>) -> Typing<'a> {
-        let (ours, theirs) = (self.kind, other.kind);
+        let ours = self.kind;
+        let theirs = other.kind;
         let is_alike = ours == Kind::Null || theirs == Kind::Null || ours.is_numeric() == theirs.is_numeric();
         let kind = ours.or(theirs);
         let has_plain_numbers = kind == Kind::Time && [ours, theirs].contains(&Kind::Number);
@@ -229,7 +230,8 @@ impl<'a> Typer<'a> {
     /// for another operand, and if the value is not in scope.
     pub(super) fn with_all_digits(&self, operand: &Operand<'a>) -> Option<Operand<'a>> {
         let &[Origin::Column { table: id, column }] = &operand.typing.origins[..] else { return None };
-        let (table, column) = (&self.tables[id], &self.tables[id].columns[column]);
+        let table = &self.tables[id];
+        let column = &self.tables[id].columns[column];
         let (Source::Field(field), ColumnType::Timestamp) = (&column.source, column.kind) else { return None };
         let from = self.scopes.last()?.tables.iter().find(|from| match operand.form {
             Form::Column(other) => from.id == other,

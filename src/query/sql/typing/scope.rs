@@ -32,8 +32,8 @@ impl<'a> Relation<'a> {
     pub fn of_topic(id: usize, table: &'a TopicTable) -> Relation<'a> {
         let visible = table.columns.iter().enumerate().filter(|(_, column)| !column.is_hidden());
         let columns = visible.map(|(index, column)| {
-            let (origin, has_numeric_affinity) =
-                (Origin::Column { table: id, column: index }, column.kind.is_numeric());
+            let origin = Origin::Column { table: id, column: index };
+            let has_numeric_affinity = column.kind.is_numeric();
             let typing = Typing { origins: vec![origin], has_numeric_affinity, ..topic_typing(table, column) };
             NamedColumn { name: column.name.clone(), typing }
         });
@@ -66,7 +66,8 @@ const fn declared_kind(column: ColumnType) -> Kind {
 }
 
 fn topic_typing<'a>(table: &'a TopicTable, column: &Column) -> Typing<'a> {
-    let (types, declared) = (&table.schema.types, declared_kind(column.kind));
+    let types = &table.schema.types;
+    let declared = declared_kind(column.kind);
     let part = Typing::of_part(match &column.source {
         Source::Key => Some(&types.key),
         Source::Value => Some(&types.value),

@@ -55,7 +55,8 @@ impl<'a> Typer<'a> {
         select: &'a Select<'a>,
         defines: Option<&'a CommonTableExpr<'a>>,
     ) -> Result<(String, Relation<'a>)> {
-        let (scopes, common_tables) = (self.scopes.len(), self.common_tables.len());
+        let scopes = self.scopes.len();
+        let common_tables = self.common_tables.len();
         let result = self.nested(|typer| typer.select_in_scope(select, defines));
         self.scopes.truncate(scopes);
         self.common_tables.truncate(common_tables);
@@ -69,7 +70,8 @@ impl<'a> Typer<'a> {
     ) -> Result<(String, Relation<'a>)> {
         let tables = select.with.iter().flat_map(|with| with.ctes);
         let mut definitions = tables.map(|table| self.common_table(table)).collect::<Result<Vec<_>>>()?;
-        let (first, terms) = (self.core(&select.body.select)?, select.order_by.unwrap_or_default());
+        let first = self.core(&select.body.select)?;
+        let terms = select.order_by.unwrap_or_default();
         let (core, order) = match &select.body.compounds {
             None => {
                 let order = self.order_by(terms, first.known_outputs(), false)?;
@@ -110,7 +112,9 @@ impl<'a> Typer<'a> {
             }
         };
         let from = from.as_ref().map_or(Ok(String::new()), |from| self.join(from).map(|sql| format!(" FROM {sql}")))?;
-        let (mut core, mut printed, mut aliases) = (Core::default(), Vec::new(), Vec::new());
+        let mut core = Core::default();
+        let mut printed = Vec::new();
+        let mut aliases = Vec::new();
         let is_distinct = *distinctness == Some(Distinctness::Distinct);
         for column in *columns {
             let ResultColumn::Expr(expr, alias) = column else {
@@ -145,8 +149,8 @@ impl<'a> Typer<'a> {
             core.outputs.push(Output { name, has_alias: alias.is_some(), operand });
         }
         self.scope().aliases = aliases;
-        let (filter, groups) =
-            (self.condition_clause("WHERE", *filter)?, self.group_by("GROUP BY", *groups, core.known_outputs())?);
+        let filter = self.condition_clause("WHERE", *filter)?;
+        let groups = self.group_by("GROUP BY", *groups, core.known_outputs())?;
         let having = self.condition_clause("HAVING", *having)?;
         core.sql =
             format!("SELECT{} {}{from}{filter}{groups}{having}", optional(distinctness.as_ref()), printed.join(", "));
@@ -158,7 +162,8 @@ impl<'a> Typer<'a> {
     }
 
     fn values(&mut self, rows: Vec<&'a [Expr<'a>]>) -> Result<Core<'a>> {
-        let (mut core, mut printed) = (Core::default(), Vec::new());
+        let mut core = Core::default();
+        let mut printed = Vec::new();
         for row in rows {
             let mut outputs = Vec::new();
             for (number, expr) in (1..).zip(row) {
@@ -202,7 +207,8 @@ impl<'a> Typer<'a> {
 
     /// Returns the columns of `DISTINCT *`, if some need a conversion and all can be named.
     fn distinct_star(&self, outputs: &[Output<'a>]) -> Result<Option<String>> {
-        let (mut columns, mut is_changed) = (Vec::new(), false);
+        let mut columns = Vec::new();
+        let mut is_changed = false;
         for Output { name, operand, .. } in outputs {
             if operand.sql.is_empty() {
                 return Ok(None);

@@ -73,7 +73,8 @@ impl Reader<'_> {
     }
 
     fn guess_confluent(&mut self, source: &Source<'_>, frame: Frame<'_>) -> Attempt {
-        let (part, id) = (source.part, Some(frame.id));
+        let part = source.part;
+        let id = Some(frame.id);
         // Every long from 2^24 to 2^55 looks like a frame.
         let could_be_long = source.data.len() == 8 && source.confluent_id.is_none();
         let is_doubtful = could_be_long && part == Part::Key;
@@ -109,7 +110,8 @@ impl Reader<'_> {
             Ownership::Own => Ok(()),
             Ownership::Possible => {
                 self.decoder.note(part, "possibly long", || {
-                    let (part, topic) = (part.name(), source.topic);
+                    let part = part.name();
+                    let topic = source.topic;
                     format!("a {part} of {topic} was decoded with schema {id}, but its 8 bytes may be a number; {CHOOSE_LONG}")
                 });
                 Ok(())
@@ -126,7 +128,8 @@ impl Reader<'_> {
     /// Small numbers and their windows start like Apicurio's frames, and its IDs need not be those of Confluent's API.
     /// So only a schema of this topic counts.
     fn guess_apicurio(&mut self, source: &Source<'_>, schemas: &Schemas, frame: &ApicurioFrame<'_>) -> Outcome {
-        let (id, part) = (SchemaId::Id(frame.id), source.part);
+        let id = SchemaId::Id(frame.id);
+        let part = source.part;
         let is_own = self.lookup(source, id, Budget::Guesses).and_then(|known| {
             let ownership = schemas.ownership(&known, (source.topic, part), frame.id);
             Ok(matches!(ownership.map_err(|reason| failure(Some(id), reason))?, Ownership::Own))
@@ -135,7 +138,8 @@ impl Reader<'_> {
             Ok(is_own) if is_own || source.is_dead_letter => self.apicurio(source, frame),
             Ok(_) => {
                 self.decoder.note(part, "possibly Apicurio", || {
-                    let (part, topic) = (part.name(), source.topic);
+                    let part = part.name();
+                    let topic = source.topic;
                     format!("a {part} of {topic} may have schema {id} of another topic; to decode it, name the format apicurio")
                 });
                 return Ok(None);
@@ -166,7 +170,8 @@ impl Reader<'_> {
 
     /// Reads data that starts like a frame, as bare Avro also can. The topic's earlier records settle a tie.
     fn framed_or_bare(&mut self, source: &Source<'_>, file: &LocalSchema, frame: Frame<'_>) -> Attempt {
-        let (part, start) = (source.part, self.json.len());
+        let part = source.part;
+        let start = self.json.len();
         let seen = self.topic.framings[part as usize].load(Relaxed);
         if seen == FRAMED || source.confluent_id.is_some() {
             return self.confluent(source, frame).or_else(|failure| {

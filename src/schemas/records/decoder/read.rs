@@ -140,7 +140,8 @@ impl<'a> Reader<'a> {
     }
 
     fn scalar(&mut self, scalar: Scalar, source: &Source<'_>) -> Attempt {
-        let (mask, data) = (&self.decoder.mask, source.data);
+        let mask = &self.decoder.mask;
+        let data = source.data;
         let is_masked = || mask.apply_to_plain(source.part, data).is_some();
         let is_hidden = !mask.is_empty()
             && if scalar == Scalar::Hex {
@@ -168,7 +169,8 @@ impl<'a> Reader<'a> {
 
     /// Runs the conversion of a format that has no schema, within the maximum size.
     fn converted(&mut self, source: &Source<'_>, convert: impl FnOnce(&mut Self) -> Result<(), String>) -> Attempt {
-        let (start, max_bytes) = (self.json.len(), self.decoder.output.max_bytes);
+        let start = self.json.len();
+        let max_bytes = self.decoder.output.max_bytes;
         let converted = if source.data.len() > max_bytes { Ok(()) } else { convert(self) };
         let failure = match converted {
             Ok(()) if source.data.len().max(self.json.len() - start) > max_bytes => self.too_large(None),
@@ -192,7 +194,8 @@ impl<'a> Reader<'a> {
         let Some((data, bounds)) = window.split(source.data) else {
             return labeled(named, Err(failure(None, "it does not end with the times of a window")));
         };
-        let (start, inner) = (self.json.len(), Source { data, ..*source });
+        let start = self.json.len();
+        let inner = Source { data, ..*source };
         self.json.extend_from_slice(window::OPENING.as_bytes());
         let attempt = match self.read(base.alone(), &inner).transpose() {
             Some(attempt) => attempt,
@@ -293,7 +296,8 @@ impl<'a> Reader<'a> {
     }
 
     pub fn glue(&mut self, source: &Source<'_>, frame: &GlueFrame<'_>) -> Attempt {
-        let (id, max_bytes) = (Some(frame.id), self.decoder.output.max_bytes);
+        let id = Some(frame.id);
+        let max_bytes = self.decoder.output.max_bytes;
         let file = self.file(source.part).ok_or_else(|| failure(id, "data from AWS Glue needs a schema file"))?;
         let body = frame.body(max_bytes).map_err(|reason| failure(id, reason))?;
         if body.len() > max_bytes {

@@ -62,7 +62,8 @@ impl Patterns {
 
     /// Returns the progress after one more name, and whether a pattern ends there.
     fn advance(&self, progress: &Progress, name: &str) -> (Progress, bool) {
-        let (mut next, mut is_complete) = (Progress::new(), false);
+        let mut next = Progress::new();
+        let mut is_complete = false;
         for (pattern, at) in (0..self.0.len()).map(|pattern| (pattern, 0)).chain(progress.iter().copied()) {
             let globs = &self.0[pattern];
             if glob_matches(&globs[at], name) {

@@ -50,7 +50,8 @@ fn without_context(subject: &str) -> &str {
 /// Returns whether `topic` is `origin`, or adds words to it as `orders.DLT` and the mirror `eu.orders` do.
 fn derives_from(topic: &str, origin: &str) -> bool {
     topic.match_indices(origin).any(|(at, _)| {
-        let (before, after) = (&topic[..at], &topic[at + origin.len()..]);
+        let before = &topic[..at];
+        let after = &topic[at + origin.len()..];
         (before.is_empty() || before.ends_with(SEPARATORS)) && (after.is_empty() || after.starts_with(SEPARATORS))
     })
 }

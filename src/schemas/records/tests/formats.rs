@@ -111,7 +111,8 @@ fn each_format_decodes_to_json_and_encodes_to_the_same_bytes() {
 
 #[test]
 fn messagepack_keeps_times_bytes_and_integer_keys() {
-    let (decoder, data) = (named(Decoder::default(), "msgpack"), hex("83 a174 d6ff6553f100 01 c402fffe a178 d40507"));
+    let decoder = named(Decoder::default(), "msgpack");
+    let data = hex("83 a174 d6ff6553f100 01 c402fffe a178 d40507");
     let json = r#"{"t":"2023-11-14T22:13:20Z","1":"//4=","x":{"extension":5,"data":"Bw=="}}"#;
     assert_eq!(read(&decoder, Part::Value, &data).as_deref(), Ok(json));
     assert!(finds(&decoder, &data, "field:t=2023-11-14T23:13:20+01:00"));
@@ -191,15 +192,16 @@ fn a_schema_file_decodes_the_framings_of_glue_and_apicurio() {
 
 #[test]
 fn internal_topics_are_decoded_without_an_option() {
-    let (key, value) =
-        (hex("0001 000167 000174 00000003"), hex("0003 0000000000000007 ffffffff 0000 0000000000000009"));
+    let key = hex("0001 000167 000174 00000003");
+    let value = hex("0003 0000000000000007 ffffffff 0000 0000000000000009");
     let read = |part, data, key| read_source(&Decoder::default(), &Source::new("__consumer_offsets", part, data, key));
     assert_eq!(read(Part::Key, &key, None).unwrap(), r#"{"type":1,"data":{"group":"g","topic":"t","partition":3}}"#);
     for key in [Some(&key[..]), None] {
         let json = r#"{"version":3,"data":{"offset":7,"leaderEpoch":-1,"metadata":"","commitTimestamp":9}}"#;
         assert_eq!(read(Part::Value, &value, key).as_deref(), Ok(json));
     }
-    let (group, epoch) = (hex("0003 000167"), hex("0000 00000005 00"));
+    let group = hex("0003 000167");
+    let epoch = hex("0000 00000005 00");
     assert!(read(Part::Value, &epoch, Some(&group)).unwrap().contains(r#""epoch":5"#));
     assert!(read(Part::Value, &epoch, None).unwrap_err().contains("without its key"));
 }

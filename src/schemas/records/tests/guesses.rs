@@ -82,7 +82,8 @@ fn dead_letters_mirrors_and_subjects_named_after_records_are_decoded() {
 
 #[test]
 fn a_windowed_avro_key_is_recognized_and_found() {
-    let (decoder, key) = (decoder("t-key", &json!("string")), hex(&format!("0000000001 0261 {START}")));
+    let decoder = decoder("t-key", &json!("string"));
+    let key = hex(&format!("0000000001 0261 {START}"));
     assert_eq!(read(&decoder, Part::Key, &key).unwrap(), r#"{"key":"a","window_start":"2023-11-14T22:13:20.000Z"}"#);
     assert!(finds(&decoder, &key, "key:a") && decoder.failures() == 0);
     assert!(read(&decoder, Part::Key, &[key, hex(START)].concat()).unwrap().contains("window_end"));
@@ -91,7 +92,8 @@ fn a_windowed_avro_key_is_recognized_and_found() {
 
 #[test]
 fn apicurios_framing_is_recognized_for_a_schema_of_the_topic() {
-    let (own, other) = (decoder("t-value", &json!("string")), decoder("other-value", &json!("string")));
+    let own = decoder("t-value", &json!("string"));
+    let other = decoder("other-value", &json!("string"));
     let data = hex("00 0000000000000001 0261");
     let mut in_header = Source::new("t", Part::Value, &data[9..], None);
     in_header.add_header(b"apicurio.value.globalId", Some(&data[1..9]));

@@ -82,7 +82,8 @@ impl Api<'_> {
                 return vec![format!("{old_name} cannot be parsed ({reason}); delete it, or set the level NONE")];
             }
         };
-        let (new, old) = ((new, "the new schema"), (&*old, old_name.as_str()));
+        let new = (new, "the new schema");
+        let old = (&*old, old_name.as_str());
         let backward = (!level.starts_with("FORWARD")).then_some((new, old));
         let forward = (!level.starts_with("BACKWARD")).then_some((old, new));
         let mut messages = Vec::new();
@@ -101,7 +102,8 @@ fn reserved_field_conflicts(schema: &Schema, content: &Content, previous: Option
         let names = content.property(RESERVED_PROPERTY).unwrap_or_default().split(',');
         names.map(str::trim).filter(|name| !name.is_empty()).to_set()
     }
-    let (names, mut messages) = (reserved(content), Vec::new());
+    let names = reserved(content);
+    let mut messages = Vec::new();
     if let Some(Version { number, content, .. }) = previous {
         messages.extend(reserved(content).difference(&names).map(|name| {
             format!("RESERVED_FIELD_REMOVED: version {number} reserves {name}; keep it in {RESERVED_PROPERTY}")

@@ -162,7 +162,8 @@ impl<'a> Api<'a> {
     }
 
     fn deletion_filter(self) -> impl Fn(&&Version) -> bool {
-        let (with_deleted, deleted_only) = (self.call.flag("deleted"), self.call.flag("deletedOnly"));
+        let with_deleted = self.call.flag("deleted");
+        let deleted_only = self.call.flag("deletedOnly");
         move |version| if version.deleted { with_deleted || deleted_only } else { !deleted_only }
     }
 

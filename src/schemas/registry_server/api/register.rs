@@ -285,7 +285,8 @@ impl<'a> Api<'a> {
             let found = self.find_version(&target, number, with_deleted && number.is_some());
             let found = found.map_err(|_| Error::invalid_schema(parser::missing(name, &target, *version)))?;
             if found.content.kind != content.kind {
-                let (actual, expected) = (found.content.kind, content.kind);
+                let actual = found.content.kind;
+                let expected = content.kind;
                 return Err(Error::invalid_schema(format!("reference '{name}' has type {actual}, not {expected}")));
             }
             *version = found.number;

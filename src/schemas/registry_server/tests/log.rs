@@ -42,7 +42,8 @@ impl Log {
     /// Appends a record as another registry would.
     pub fn push(&mut self, key: &str, value: Option<&str>) {
         let mut builder = BatchBuilder::new(BuilderOptions::default());
-        let (key, value) = (Some(key.as_bytes()), value.map(str::as_bytes));
+        let key = Some(key.as_bytes());
+        let value = value.map(str::as_bytes);
         builder.append(&RecordToWrite { key, value, ..RecordToWrite::default() });
         self.produce(&builder.build().unwrap());
     }

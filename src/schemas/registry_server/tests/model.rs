@@ -83,7 +83,8 @@ impl World {
     /// Checks that an acknowledged version was live at some time during its request, with the schema that was sent.
     fn check_acknowledged(&self, pending: &Pending, subject: &str, body: &[u8]) {
         let response: Value = serde_json::from_slice(body).unwrap();
-        let (version, id) = (response["version"].as_i64().unwrap() as i32, response["id"].as_i64().unwrap() as i32);
+        let version = response["version"].as_i64().unwrap() as i32;
+        let id = response["id"].as_i64().unwrap() as i32;
         let ended = self.lifetimes.get(&(subject.to_owned(), version, id)).expect("the version is not in the log");
         assert!(ended.is_none_or(|ended| ended >= pending.since), "the version was deleted before the request");
         assert_eq!(pending.call.json::<Value>().unwrap()["schema"], self.texts[&(context_of(subject).into(), id)]);
@@ -95,7 +96,8 @@ fn summary(node: &Node) -> Vec<(String, i32, i32, bool)> {
 }
 
 fn random_call(random: &mut Random) -> Call {
-    let (subject, version) = (SUBJECTS[random.below(SUBJECTS.len())], 1 + random.below(3));
+    let subject = SUBJECTS[random.below(SUBJECTS.len())];
+    let version = 1 + random.below(3);
     let (line, body) = match random.below(12) {
         0 | 1 => (format!("DELETE /subjects/{subject}"), Value::Null),
         2..=4 => (format!("DELETE /subjects/{subject}?permanent=true"), Value::Null),
@@ -169,7 +171,8 @@ fn racing_nodes_reuse_no_id_and_lose_no_acknowledged_version() {
 fn a_node_recognizes_its_own_delete_after_a_lost_response() {
     let mut single = super::Single::new();
     single.register("s", &record("R", &[]));
-    let (delete, mut attempts) = (call("DELETE /subjects/s", b"").unwrap(), Attempts::default());
+    let delete = call("DELETE /subjects/s", b"").unwrap();
+    let mut attempts = Attempts::default();
     let mut node = Node::new();
     node.catch_up(&single.log);
     let Step::Append(batch) = node.step(&mut attempts, &delete) else { panic!("nothing to append") };

@@ -65,7 +65,8 @@ fn an_idle_node_notices_a_tombstone_that_compaction_removed() {
 
 #[test]
 fn a_replica_notices_that_the_end_of_the_log_was_replaced() {
-    let (mut r, mut other) = (Single::new(), Single::new());
+    let mut r = Single::new();
+    let mut other = Single::new();
     r.register("s", &record("A", &[]));
     other.register("s", &record("B", &[]));
     let replica = &r.node.replica;

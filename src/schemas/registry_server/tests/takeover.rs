@@ -68,7 +68,8 @@ fn an_inherited_schema_is_usable_although_it_would_be_refused_as_a_new_one() {
             None => (SchemaType::Avro, with_field(json!({ "name": "a", "type": "A" }))),
         };
         assert_eq!(r.register("u", &referring(user, "A")), (9, 1));
-        let (schema, mut json) = (Schema::parse_stored(kind, text, &[]).unwrap(), Vec::new());
+        let schema = Schema::parse_stored(kind, text, &[]).unwrap();
+        let mut json = Vec::new();
         schema.decode(payload, &[0], JsonStyle::Readable, &mut json).unwrap();
         assert_eq!(String::from_utf8(json).unwrap(), decoded);
     }

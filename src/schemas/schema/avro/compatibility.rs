@@ -92,7 +92,8 @@ impl<'a> Checker<'a> {
     }
 
     fn compare(&mut self, (reader_id, writer_id): Pair) -> Result<Comparison<'a>, Incompatibility> {
-        let (reader, writer) = (&self.reader[reader_id], &self.writer[writer_id]);
+        let reader = &self.reader[reader_id];
+        let writer = &self.writer[writer_id];
         let mut found = Comparison::default();
         if let (Some(reader_name), Some(writer_name)) = (&reader.name, &writer.name)
             && reader.kind.keyword() == writer.kind.keyword()
@@ -163,7 +164,10 @@ impl<'a> Checker<'a> {
                 }
                 // Java throws an exception, which a registry reports as an incompatibility.
                 (Some(first), Some(second)) => {
-                    let (name, owner, first, second) = (&field.name, owner.describe(), &first.name, &second.name);
+                    let name = &field.name;
+                    let owner = owner.describe();
+                    let first = &first.name;
+                    let second = &second.name;
                     let message = format!(
                         "the reader's field {name} of {owner} matches both {first} and {second} in the writer; \
                          remove an alias"
@@ -197,7 +201,9 @@ impl<'a> Checker<'a> {
     }
 
     fn explain(&mut self, root: Pair) -> Result<Vec<Incompatibility>, Incompatibility> {
-        let (mut reported, mut seen, mut path) = (Vec::new(), HashSet::new(), Vec::new());
+        let mut reported = Vec::new();
+        let mut seen = HashSet::new();
+        let mut path = Vec::new();
         let mut stack = vec![(0, Segment::Branch, root, false)];
         while let Some((depth, segment, pair, in_union)) = stack.pop() {
             if self.verdicts.get(&pair) != Some(&false) || !seen.insert((pair, in_union)) {
@@ -229,7 +235,8 @@ impl<'a> Checker<'a> {
 
     fn report(&self, problem: &Problem, (reader, writer): Pair, path: &[Segment]) -> (&'static str, String) {
         let mut path = path.to_vec();
-        let (reader, writer) = (self.reader[reader].describe(), self.writer[writer].describe());
+        let reader = self.reader[reader].describe();
+        let writer = self.writer[writer].describe();
         let (kind, reason) = match problem {
             Problem::Type => ("TYPE_MISMATCH", format!("the reader's {reader} cannot read the writer's {writer}")),
             Problem::Name => {

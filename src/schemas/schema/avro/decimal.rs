@@ -15,7 +15,8 @@ pub fn write(unscaled: &[u8], scale: i64, out: &mut Vec<u8>) -> Result<(), Strin
     if unscaled.len() > MAX_BYTES {
         return Err(too_large());
     }
-    let (mut buffer, large) = (itoa::Buffer::new(), (unscaled.len() > 16).then(|| large_digits(unscaled)));
+    let mut buffer = itoa::Buffer::new();
+    let large = (unscaled.len() > 16).then(|| large_digits(unscaled));
     let text = large.as_deref().unwrap_or_else(|| {
         buffer
             .format(unscaled.iter().fold(-i128::from(is_negative(unscaled)), |sum, &byte| sum << 8 | i128::from(byte)))
@@ -97,7 +98,8 @@ impl Decimal {
         if !decimal.digits.is_empty() {
             let length = decimal.digits.len() as i64 + scale as i64 - decimal.scale;
             let error = |limit: usize, side: &str| {
-                let (value, limit) = (describe(value), logbus_model::plural(limit, "digit"));
+                let value = describe(value);
+                let limit = logbus_model::plural(limit, "digit");
                 Err(format!("{value} does not fit decimal({precision}, {scale}), which has {limit} {side} the point"))
             };
             if length < decimal.digits.trim_end_matches('0').len() as i64 {

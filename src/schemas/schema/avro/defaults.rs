@@ -28,7 +28,8 @@ pub fn validate(schema: &Schema) -> Result<(), InvalidSchema> {
                         schema.types[field.type_id].describe()
                     )
                 };
-                let (field, owner) = (&field.name, owner.describe());
+                let field = &field.name;
+                let owner = owner.describe();
                 return Err(InvalidSchema(format!("invalid default for field {field} of {owner}: {reason}")));
             }
         }

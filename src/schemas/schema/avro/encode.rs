@@ -47,7 +47,8 @@ pub struct Defaults {
 
 impl Defaults {
     pub fn encode(&mut self, schema: &Schema, id: TypeId, default: &Value) -> Result<Vec<u8>, DataError> {
-        let (literals, mut payload) = (&Literals::default(), Vec::new());
+        let literals = &Literals::default();
+        let mut payload = Vec::new();
         let mut encoder = Encoder {
             types: &schema.types,
             literals,
@@ -287,7 +288,8 @@ fn bytes(value: &Value, logical: Option<Logical>, notation: Notation) -> Result<
     let (bytes, what) = match logical {
         Some(Logical::Decimal { precision, scale }) => return Decimal::with_scale(value, precision, scale)?.unscaled(),
         Some(Logical::BigDecimal) => {
-            let (decimal, mut bytes) = (Decimal::from_json(value)?, Vec::new());
+            let decimal = Decimal::from_json(value)?;
+            let mut bytes = Vec::new();
             write_bytes(&decimal.unscaled()?, &mut bytes);
             write_long(decimal.scale, &mut bytes);
             return Ok(bytes);

@@ -11,7 +11,8 @@ impl Schema {
         let fields = record.fields.iter().filter(|field| field.default.is_some() || !field.aliases.is_empty());
         let fallbacks = fields.map(|field| {
             let default = field.default.as_ref().and_then(|default| {
-                let (payload, mut json) = (defaults.encode(self, field.type_id, default).ok()?, Vec::new());
+                let payload = defaults.encode(self, field.type_id, default).ok()?;
+                let mut json = Vec::new();
                 decode::decode(self, field.type_id, &payload, Output::default(), &mut json, &mut Tags::default())
                     .ok()?;
                 String::from_utf8(json).ok()

@@ -191,7 +191,8 @@ impl Parser {
     }
 
     fn record(&mut self, object: &Object, owner: &str, namespace: &str, is_error: bool) -> Parsed<Kind> {
-        let (mut fields, mut positions) = (Vec::new(), HashMap::new());
+        let mut fields = Vec::new();
+        let mut positions = HashMap::new();
         for json in required_array(object, "fields", owner)? {
             let Some((object, name)) = json.as_object().and_then(|field| Some((field, field.get("name")?.as_str()?)))
             else {
@@ -238,7 +239,8 @@ impl Parser {
     /// Compares two definitions like Java, which ignores documentation and aliases.
     fn is_same_definition(&self, a: &Type, b: &Type) -> bool {
         let is_same = |a: TypeId, b: TypeId| {
-            let (first, second) = (&self.types[a], &self.types[b]);
+            let first = &self.types[a];
+            let second = &self.types[b];
             a == b || (first.name.is_none() && second.name.is_none() && self.is_same_definition(first, second))
         };
         let is_same_field = |(a, b): (&Field, &Field)| {
@@ -262,7 +264,8 @@ impl Parser {
 }
 
 fn enumeration(object: &Object, owner: &str, strictness: Strictness) -> Parsed<Kind> {
-    let (mut symbols, mut positions) = (Vec::new(), HashMap::new());
+    let mut symbols = Vec::new();
+    let mut positions = HashMap::new();
     for json in required_array(object, "symbols", owner)? {
         let Value::String(symbol) = json else {
             return invalid(format!("the symbols of {owner} must be strings, but one is {}", describe(json)));

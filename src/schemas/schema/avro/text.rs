@@ -23,7 +23,9 @@ pub fn read_json(text: &str) -> Result<Value, String> {
 /// Checks the nesting, and replaces comments with spaces, so that errors keep their line and column.
 fn prepare(text: &[u8]) -> Result<Cow<'_, [u8]>, String> {
     let mut prepared = Cow::Borrowed(text);
-    let (mut at, mut nesting, mut in_string) = (0, 0usize, false);
+    let mut at = 0;
+    let mut nesting = 0usize;
+    let mut in_string = false;
     while let Some(&byte) = text.get(at) {
         match byte {
             b'"' => in_string = !in_string,

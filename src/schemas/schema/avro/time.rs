@@ -87,7 +87,8 @@ impl Temporal {
         let (Temporal::Time(unit) | Temporal::Timestamp(unit) | Temporal::LocalTimestamp(unit)) = self else {
             return Ok(elapsed.as_secs() / SECONDS_PER_DAY);
         };
-        let (nanos, nanos_per_unit) = (elapsed.as_nanos(), i128::from(1_000_000_000 / unit.per_second()));
+        let nanos = elapsed.as_nanos();
+        let nanos_per_unit = i128::from(1_000_000_000 / unit.per_second());
         if nanos % nanos_per_unit != 0 {
             return Err(format!(
                 "{} is too precise: the type has {} digits after the seconds",

@@ -220,7 +220,8 @@ impl<'a> Comparison<'a> {
     }
 
     fn path_to(&self, step: Step) -> String {
-        let (path, dot) = (&self.path, if self.path.is_empty() { "" } else { "." });
+        let path = &self.path;
+        let dot = if self.path.is_empty() { "" } else { "." };
         match step {
             Step::Here => path.clone(),
             _ if path.len() > MAX_PATH_BYTES => format!("{}…", path.trim_end_matches('…')),

@@ -76,7 +76,9 @@ impl Pattern {
 
     /// Returns whether the pattern matches anywhere in the text.
     pub fn is_match(&self, text: &str, budget: &mut Budget) -> Result<bool, MatchError> {
-        let (mut size, mut effort, mut reason) = (0, 0, "");
+        let mut size = 0;
+        let mut effort = 0;
+        let mut reason = "";
         while let (Some(&program_bytes), Some(&backtracks)) = (PROGRAM_BYTES.get(size), BACKTRACKS.get(effort)) {
             let compiled = &self.compiled[size][effort];
             budget.spend_once(compiled, program_bytes / 256 + self.parse_steps)?;

@@ -100,7 +100,8 @@ impl<'a> Index<'a> {
         let mut index = Index { resources: Vec::new(), documents, by_name, by_uri, by_root };
         for (id, Document { name, root }) in documents.iter().enumerate() {
             let (base, draft) = index.resources.first().map_or(("", Draft::V7), |first| (&first.uri, first.draft));
-            let (name, draft) = (uri::split_fragment(name).0, Draft::of(root).unwrap_or(draft));
+            let name = uri::split_fragment(name).0;
+            let draft = Draft::of(root).unwrap_or(draft);
             let location = uri::resolve(base, name);
             let uri = uri::resolve(&location, uri::split_fragment(draft.id(root).unwrap_or("")).0);
             index.add(uri, root, draft, id)?;

@@ -6,7 +6,9 @@ use serde_json::value::RawValue;
 pub fn compact(text: &[u8], max_depth: usize, out: &mut Vec<u8>) -> Result<(), String> {
     let text = text.strip_prefix("\u{feff}".as_bytes()).unwrap_or(text);
     // This pass comes first, because the syntax check allocates for each level of nesting.
-    let (mut at, mut copied, mut depth) = (0, 0, 0_usize);
+    let mut at = 0;
+    let mut copied = 0;
+    let mut depth = 0_usize;
     while let Some(byte) = text.get(at) {
         match byte {
             b'"' => at += string_length(&text[at..]) - 1,

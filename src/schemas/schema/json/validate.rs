@@ -222,7 +222,8 @@ impl Validator<'_> {
     }
 
     fn combined(&mut self, combined: &Combined, value: &Value, evaluated: &mut Evaluated) -> Checked {
-        let (mut matched, mut failures) = (None, Vec::new());
+        let mut matched = None;
+        let mut failures = Vec::new();
         for (index, &member) in combined.members.iter().enumerate() {
             match (self.attempt(member, value, evaluated)?, combined.combinator, matched) {
                 (Some(failure), Combinator::All, _) => return Err(failure),

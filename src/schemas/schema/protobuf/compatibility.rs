@@ -11,7 +11,8 @@ use logbus_model::CollectRows as _;
 pub fn compare(reader: &FileDescriptor, writer: &FileDescriptor) -> Vec<Incompatibility> {
     let mut comparison = Comparison { reader, writer, imported: Vec::new(), seen: HashSet::new(), found: Vec::new() };
     if reader.package_name() != writer.package_name() {
-        let (reader, writer) = (reader.package_name(), writer.package_name());
+        let reader = reader.package_name();
+        let writer = writer.package_name();
         let message = format!("the reader's package is {reader:?}, but the writer's is {writer:?}");
         comparison.report("PACKAGE_CHANGED", message);
     }
@@ -83,7 +84,8 @@ impl Comparison<'_> {
     fn field(&mut self, reader: &FieldDescriptor, writer: &FieldDescriptor) {
         let name = describe(reader);
         if let Some(kind) = self.type_change(reader, writer) {
-            let (reader, writer) = (type_name(reader), type_name(writer));
+            let reader = type_name(reader);
+            let writer = type_name(writer);
             self.report(kind, format!("{name} has type {reader} in the reader, but {writer} in the writer"));
         }
         // Confluent's registry lets a proto3 field without a label become repeated and back, even if it is a number.
@@ -96,7 +98,8 @@ impl Comparison<'_> {
             (Some(_), Some(_)) if is_number(reader) && is_number(writer) => "FIELD_NUMERIC_LABEL_CHANGED",
             _ => return,
         };
-        let (reader, writer) = (label(reader).unwrap_or("optional"), label(writer).unwrap_or("optional"));
+        let reader = label(reader).unwrap_or("optional");
+        let writer = label(writer).unwrap_or("optional");
         self.report(kind, format!("{name} is {reader} in the reader, but {writer} in the writer"));
     }
 
@@ -154,7 +157,8 @@ impl Comparison<'_> {
             let moved: Vec<String> =
                 moved.map(|field| format!("{} = {}", written_name(field.name()), field.number())).collect();
             let kind = if moved.len() > 1 { "MULTIPLE_FIELDS_MOVED_TO_ONEOF" } else { "FIELD_MOVED_TO_EXISTING_ONEOF" };
-            let (name, moved) = (oneof.full_name(), moved.join(", "));
+            let name = oneof.full_name();
+            let moved = moved.join(", ");
             let message =
                 format!("the reader's oneof {name} includes {moved}, which the writer can set with other members");
             self.report(kind, message);

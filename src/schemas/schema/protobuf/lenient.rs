@@ -50,7 +50,9 @@ pub fn written_name(linked: &str) -> &str {
 
 /// Adds a suffix to fields such as `userId` after `user_id`, which the linker rejects because of their JSON names.
 fn rename_similar_fields(message: &mut DescriptorProto) {
-    let (mut names, mut folded_names, mut json_names) = (HashSet::new(), HashSet::new(), HashSet::new());
+    let mut names = HashSet::new();
+    let mut folded_names = HashSet::new();
+    let mut json_names = HashSet::new();
     for field in message.field.iter_mut().filter(|field| names.insert(field.name().to_owned())) {
         let json_name = field.json_name.clone().unwrap_or_else(|| camel_case(field.name(), false));
         let has_new_name = folded_names.insert(field.name().replace('_', "").to_ascii_lowercase());

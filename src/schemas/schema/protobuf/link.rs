@@ -80,7 +80,8 @@ impl<'a> Linker<'a> {
     pub(crate) fn link(&mut self, root: Source, strictness: Strictness) -> Result<Linked, InvalidSchema> {
         // The files that wait for an import, each with the index of the next one.
         let mut importers: Vec<(Source, usize)> = Vec::new();
-        let (mut source, mut next) = (root, 0);
+        let mut source = root;
+        let mut next = 0;
         loop {
             let is_root = importers.is_empty();
             let strictness = if is_root { strictness } else { Strictness::Lenient };

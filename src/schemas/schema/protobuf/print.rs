@@ -325,7 +325,8 @@ impl Printer {
         }
         self.section(ranges, |printer, (numbers, options)| {
             let options = printer.assignments(&options);
-            let (start, end) = (numbers.start(), numbers.end() - 1);
+            let start = numbers.start();
+            let end = numbers.end() - 1;
             // The parser takes options only after a range with `to`.
             let numbers = match start == end && !options.is_empty() {
                 true => format!("{start} to {end}"),
@@ -352,7 +353,8 @@ impl Printer {
             (None, _) => {}
         }
         options.extend(custom_json_name(proto).map(|name| format!("json_name = {}", quoted(name.as_bytes()))));
-        let (name, rest) = (proto.name(), format!("= {}{}", proto.number(), bracketed(&options)));
+        let name = proto.name();
+        let rest = format!("= {}{}", proto.number(), bracketed(&options));
         match scope.inline.get(name) {
             Some((group, message)) if group_name(proto).is_some() => {
                 let header = format!("{label}group {} {rest}", group.name());

@@ -15,9 +15,12 @@ pub fn check(text: &str) -> Result<(), (usize, String)> {
     if let Some((offset, "edition")) = tokens(text).next() {
         return Err((offset, NO_EDITIONS.into()));
     }
-    let (mut depth, mut dots, mut elements) = (0usize, 0, 0);
+    let mut depth = 0usize;
+    let mut dots = 0;
+    let mut elements = 0;
     // The parser copies the options of an `extensions` statement to each of its ranges.
-    let (mut ranges, mut copies) = (0, 0);
+    let mut ranges = 0;
+    let mut copies = 0;
     let mut previous = ";";
     for (offset, token) in tokens(text) {
         match token {

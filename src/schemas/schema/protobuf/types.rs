@@ -252,7 +252,8 @@ impl Indexes {
                 Cardinality::Repeated => Shape::List,
                 _ => Shape::Optional,
             };
-            let (name, kind) = (field.json_name(), self.kind(&field.kind(), field.is_group()));
+            let name = field.json_name();
+            let kind = self.kind(&field.kind(), field.is_group());
             (Field::new(name, name, field.number(), kind, shape), name.to_owned())
         });
         let mut all: Vec<(Field, String)> = declared.chain(extensions).collect();
@@ -300,7 +301,8 @@ impl Indexes {
 impl Field {
     fn new(name: &str, json_name: &str, number: u32, kind: Type, shape: Shape) -> Field {
         let key = |name: &str| format!("{}:", serde_json::Value::from(name));
-        let (readable_key, standard_key) = (key(name), key(json_name));
+        let readable_key = key(name);
+        let standard_key = key(json_name);
         Field { name: name.to_owned(), readable_key, standard_key, number, kind, shape, oneof: None }
     }
 }

@@ -147,7 +147,9 @@ impl IndexCheck {
     }
 
     pub(super) fn on_batch(&mut self, batch: &ValidBatch) {
-        let (first, last, position) = (batch.first_offset, batch.entry.last_offset, batch.entry.position);
+        let first = batch.first_offset;
+        let last = batch.entry.last_offset;
+        let position = batch.entry.position;
         if let Some(entry) = self.offsets.pending.filter(|entry| u64::from(entry.position) <= position) {
             let offset = self.absolute(entry.offset);
             self.has_position |= u64::from(entry.position) == position;

@@ -78,8 +78,8 @@ impl LogDir {
             names.filter(|(_, kind)| matches!(kind, DirKind::Current | DirKind::Future)).map(|(name, _)| name).to_set();
         let [log_starts, recovery_points, ..] = &self.offsets;
         let missing = |(partition, end): (&TopicPartition, &Offset)| {
-            let (dir, start) =
-                (self.path.join(partition.to_string()), log_starts.get(partition).copied().unwrap_or_default());
+            let dir = self.path.join(partition.to_string());
+            let start = log_starts.get(partition).copied().unwrap_or_default();
             let lost = LostOffsets::between(start, Some(*end))
                 .filter(|_| self.was_shut_down && !present.contains(partition))?;
             let detail =

@@ -206,7 +206,9 @@ impl Reader<'_> {
         };
         if let Some(header) = entry.header {
             let records = u64::try_from(header.record_count).unwrap_or_default();
-            let (crc, first_timestamp, codec) = (header.crc, header.base_timestamp, header.codec().ok());
+            let crc = header.crc;
+            let first_timestamp = header.base_timestamp;
+            let codec = header.codec().ok();
             return Ok(ValidBatch { records, crc, first_timestamp, codec, ..batch });
         }
         let Ok(message) = LegacyMessage::parse(load(&mut self.scanner, &mut self.large, &entry, prefix)?) else {
@@ -227,7 +229,8 @@ impl Reader<'_> {
 
     /// Reports a batch with wrong offsets, and yields it with the right ones if its neighbors prove them.
     fn read_misplaced(&mut self, batch: ValidBatch) -> Result<(), LogError> {
-        let (entry, next) = (batch.entry, self.bounds.next);
+        let entry = batch.entry;
+        let next = self.bounds.next;
         let following = match self.scanner.entry_after(&entry)? {
             Some(after) => Some(after.base_offset),
             None => self.segment.next_base.filter(|_| entry.end() == self.check.bytes),

@@ -108,7 +108,8 @@ impl Replica {
     /// Checks the segments with these indexes, and their files. Only all of them together show missing offsets.
     pub fn check_segments(&self, range: Range<usize>, observer: &mut dyn Observer) -> Report {
         let segments = &self.segments[range.clone()];
-        let (first, end) = (segments.first().map(|first| first.base), segments.last().and_then(|last| last.next_base));
+        let first = segments.first().map(|first| first.base);
+        let end = segments.last().and_then(|last| last.next_base);
         let in_range = |offset: &Offset| Some(*offset) >= first && end.is_none_or(|end| *offset <= end);
         let mut pass = Pass {
             replica: self,
@@ -209,7 +210,8 @@ impl Pass<'_> {
 
     fn check_segment(&mut self, index: usize) {
         let segment = &self.replica.segments[index];
-        let (mut indexes, mut aborts) = (IndexCheck::open(segment), TxnIndexCheck::open(segment));
+        let mut indexes = IndexCheck::open(segment);
+        let mut aborts = TxnIndexCheck::open(segment);
         let mut lost_marker = None;
         let read = read_segment(segment, false, &mut |item| match item {
             Item::Batch(batch, bytes) => {
@@ -291,7 +293,8 @@ impl Pass<'_> {
             }
             aborts.on_abort(&ended, oldest_open);
             if let Some(first_offset) = ended.first {
-                let (producer_id, last_offset) = (ended.producer, ended.marker);
+                let producer_id = ended.producer;
+                let last_offset = ended.marker;
                 let last_stable_offset = oldest_open.unwrap_or(last_offset.next());
                 self.observer.on_abort(AbortedTxn { producer_id, first_offset, last_offset, last_stable_offset });
             }
@@ -306,7 +309,8 @@ impl Pass<'_> {
         mut indexes: IndexCheck,
         mut aborts: TxnIndexCheck,
     ) {
-        let (replica, segment) = (self.replica, &self.replica.segments[index]);
+        let replica = self.replica;
+        let segment = &self.replica.segments[index];
         let is_sealed = check.batches > 0 && (segment.next_base.is_some() || replica.was_closed());
         // No retention or lookup by time applies to the metadata log.
         indexes.finish(is_sealed && !replica.is_metadata_log());

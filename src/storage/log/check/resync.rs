@@ -118,7 +118,8 @@ impl Search {
     fn chain_break(&self, scanner: &mut Scanner<'_>, first: &LogEntry, end: u64) -> Result<Option<u64>, LogError> {
         scanner.rewind_to(end.min(self.size));
         let is_end_confirmed = end <= self.size && !matches!(scanner.next()?, Step::Torn(_));
-        let (mut last, mut length) = (*first, 0);
+        let mut last = *first;
+        let mut length = 0;
         while last.end() < end.min(self.size) && (is_end_confirmed || length < TRUSTED_CHAIN) {
             match scanner.entry_after(&last)? {
                 Some(after) => (last, length) = (after, length + 1),
@@ -182,7 +183,9 @@ fn is_plausible(head: &[u8], remaining: u64, bounds: Bounds) -> bool {
         return false;
     }
     if magic == 2 {
-        let (attributes, last_delta, count) = (int_at(head, 21) >> 16, int_at(head, 23), int_at(head, 57));
+        let attributes = int_at(head, 21) >> 16;
+        let last_delta = int_at(head, 23);
+        let count = int_at(head, 57);
         return (0..0x80).contains(&attributes) && last_delta >= 0 && (0..=last_delta + 1).contains(&count);
     }
     let key_length = int_at(head, if magic == 0 { 18 } else { 26 });

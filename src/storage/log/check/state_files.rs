@@ -46,7 +46,8 @@ pub(super) fn ended_in(snapshot: &[SnapshotEntry], open: &OpenTransactions) -> O
 
 /// Verifies a snapshot of the metadata log, which must end with its footer.
 pub(super) fn check_metadata_snapshot(path: &Path) -> Vec<Problem> {
-    let (file, mut has_footer) = (SegmentFile::alone(path, Offset::ZERO), false);
+    let file = SegmentFile::alone(path, Offset::ZERO);
+    let mut has_footer = false;
     let check = read_segment(&file, false, &mut |item| {
         has_footer =
             matches!(item, Item::Batch(batch, _) if batch.entry.header.is_some_and(|header| header.is_control()));
@@ -70,12 +71,14 @@ pub(super) struct EpochCheck<'a> {
 
 impl EpochCheck<'_> {
     pub(super) fn new(replica: &Replica) -> EpochCheck<'_> {
-        let (epochs, problem) = (replica.epochs.as_deref().unwrap_or_default(), replica.epochs.clone().err());
+        let epochs = replica.epochs.as_deref().unwrap_or_default();
+        let problem = replica.epochs.clone().err();
         EpochCheck { replica, epochs, previous: LeaderEpoch::NONE, problem }
     }
 
     pub(super) fn on_batch(&mut self, batch: &BatchHeader) {
-        let (offset, found) = (batch.base_offset, batch.leader_epoch);
+        let offset = batch.base_offset;
+        let found = batch.leader_epoch;
         while let [_, rest @ ..] = self.epochs
             && rest.first().is_some_and(|(_, start)| *start <= offset)
         {

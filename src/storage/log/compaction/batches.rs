@@ -30,7 +30,8 @@ pub(super) fn for_each_batch(
     }
     let file = OPEN_FILES.open_with_retry(|| File::open(path)).at("open", path)?;
     let mut scanner = Scanner::new(&file, path, 0, source.size, SCAN_CHUNK.min(source.size as usize));
-    let (mut large, mut reported) = (Vec::new(), 0);
+    let mut large = Vec::new();
+    let mut reported = 0;
     let mut bounds = Bounds::of_segment(source.base, Some(source.end));
     loop {
         let entry = match scanner.next()? {
@@ -72,7 +73,8 @@ pub(super) fn for_each_batch(
 }
 
 fn corrupt_batch(path: &Path, entry: &LogEntry, reason: &str) -> LogError {
-    let (position, offset) = (entry.position, entry.base_offset);
+    let position = entry.position;
+    let offset = entry.base_offset;
     LogError::corrupt(path, format!("invalid batch at position {position}, offset {offset}: {reason}"))
 }
 

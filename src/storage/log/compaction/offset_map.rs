@@ -62,7 +62,8 @@ impl KeyOffsets {
         let fingerprint = self.fingerprint(key);
         let shard = &mut self.shards[(fingerprint[0] >> 58) as usize];
         if shard.len() == shard.capacity() && !shard.contains_key(&fingerprint) {
-            let (before, after) = (buckets(shard.capacity()), buckets(shard.capacity() + 1));
+            let before = buckets(shard.capacity());
+            let after = buckets(shard.capacity() + 1);
             // The old and the new table both exist during a resize.
             if self.buckets + after > self.max_buckets {
                 return false;

@@ -95,7 +95,8 @@ impl Log {
         self.check_fence()?;
         if self.has_pending_indexes {
             // With incomplete transaction indexes, aborted records would count as committed.
-            let (path, source) = (self.dir.to_path_buf(), std::io::ErrorKind::StorageFull.into());
+            let path = self.dir.to_path_buf();
+            let source = std::io::ErrorKind::StorageFull.into();
             return Err(LogError::Io { action: "write the indexes of", path, source });
         }
         let source = |(i, s): (usize, &Segment)| SourceSegment { base: s.base, end: self.segment_end(i), size: s.size };

@@ -159,7 +159,8 @@ impl Log {
         rewritten: &Rewritten,
         mut apply: impl FnMut(&Rename) -> Result<bool, LogError>,
     ) -> Result<Vec<Rename>, LogError> {
-        let (mut done, mut was_old) = (Vec::new(), false);
+        let mut done = Vec::new();
+        let mut was_old = false;
         for step in rewritten.renames() {
             self.sync_between_phases(&mut was_old, &step)?;
             match apply(&step) {

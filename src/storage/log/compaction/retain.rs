@@ -77,7 +77,9 @@ impl BatchFilter<'_> {
             if header.is_control() { is_orphan_marker && horizon_expired } else { transactions.is_aborted(header) };
 
         kept.clear();
-        let (mut position, mut count, mut has_tombstone) = (0, 0, false);
+        let mut position = 0;
+        let mut count = 0;
+        let mut has_tombstone = false;
         if !discard_records {
             for record in RecordsIter::new(header, body) {
                 let record = record?;

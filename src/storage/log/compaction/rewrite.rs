@@ -118,10 +118,13 @@ impl Compaction {
         if !self.build_offset_map(keys, self.first_dirty, aborted.clone(), pace)? {
             return Ok(None);
         }
-        let (producers, delete_retention_ms) = (&self.producers, rules.delete_retention_ms);
+        let producers = &self.producers;
+        let delete_retention_ms = rules.delete_retention_ms;
         let expired_up_to = now + -self.extra_retention_ms;
         let mut transactions = Transactions::new(aborted.clone());
-        let (mut stats, mut first_dirty, mut next) = (Compacted::default(), self.first_dirty, 0);
+        let mut stats = Compacted::default();
+        let mut first_dirty = self.first_dirty;
+        let mut next = 0;
         while let Some(group) = self.next_group(next, keys.end()) {
             let batch_filter = BatchFilter { keys, producers, now, expired_up_to, delete_retention_ms };
             let transactions_before = transactions.clone();
@@ -261,7 +264,8 @@ impl Compaction {
         for source in sources {
             let path = self.dir.join(segment_file_name(source.base, FileKind::Log));
             modified = modified.max(fs::metadata(&path).and_then(|file| file.modified()).ok());
-            let (mut written, mut dirty_from) = (0, None);
+            let mut written = 0;
+            let mut dirty_from = None;
             let completed = for_each_batch(&path, source, pace, &mut |entry, header, bytes| {
                 let is_converted = entry.header.is_none();
                 if is_converted && header.base_offset < first_dirty {

@@ -90,7 +90,9 @@ pub(super) type ConsumedRecord = (i64, u8, Option<Vec<u8>>);
 pub(super) fn committed(log: &Log) -> Vec<ConsumedRecord> {
     let end = log.last_stable_offset(log.end_offset());
     let mut aborted = log.aborted_transactions(Offset::ZERO, end).unwrap();
-    let (mut seen, mut next, mut open) = (Vec::new(), log.start_offset(), Vec::new());
+    let mut seen = Vec::new();
+    let mut next = log.start_offset();
+    let mut open = Vec::new();
     while let Some(slice) = log.read(next, 1 << 20, end, true).unwrap() {
         let bytes = bytes_of(&slice);
         for batch in batches(&bytes) {
@@ -140,7 +142,9 @@ proptest! {
     fn keeps_the_latest_committed_value_of_each_key(steps in proptest::collection::vec(step(), 1..120)) {
         let dir = tempfile::tempdir().unwrap();
         let mut log = open(dir.path(), config());
-        let (mut now, mut done, mut all) = (NOW, Offset::ZERO, Vec::<ConsumedRecord>::new());
+        let mut now = NOW;
+        let mut done = Offset::ZERO;
+        let mut all = Vec::<ConsumedRecord>::new();
         let mut producers = Producers { open: Default::default(), sequences: [0; 3] };
         for (n, step) in steps.into_iter().enumerate() {
             match step {
@@ -156,7 +160,8 @@ proptest! {
                     let mut builder = BatchBuilder::new(options);
                     let value = format!("written in step {n}").into_bytes();
                     for (key, has_value) in &keys {
-                        let (key, value) = ([*key], has_value.then_some(value.as_slice()));
+                        let key = [*key];
+                        let value = has_value.then_some(value.as_slice());
                         builder.append(&RecordToWrite { timestamp: now, key: Some(&key), value, headers: &[] });
                     }
                     let first = append(&mut log, &builder.build().unwrap()).first_offset.0;
@@ -275,10 +280,12 @@ fn a_full_disk_at_any_step_of_a_swap_leaves_the_log_as_it_was() {
     };
     let mut failures = 0;
     let mut replace = |rewritten: Rewritten| {
-        let (files, records) = (segment_files(), committed(&log));
+        let files = segment_files();
+        let records = committed(&log);
         for failing in rewritten.renames() {
             let result = log.replace_by(&rewritten, NOW, |step| {
-                let (path, source) = (step.from.clone(), std::io::ErrorKind::StorageFull.into());
+                let path = step.from.clone();
+                let source = std::io::ErrorKind::StorageFull.into();
                 let is_failing = (&step.from, &step.to) == (&failing.from, &failing.to);
                 if is_failing { Err(crate::LogError::Io { action: "rename", path, source }) } else { step.apply() }
             });

@@ -121,7 +121,8 @@ mod tests {
     #[test]
     fn concurrent_replacements_touch_no_other_file() {
         let dir = tempfile::tempdir().unwrap();
-        let (path, others) = (&dir.path().join("job.a"), ["job.tmp", "job.a.tmp"].map(|name| dir.path().join(name)));
+        let path = &dir.path().join("job.a");
+        let others = ["job.tmp", "job.a.tmp"].map(|name| dir.path().join(name));
         others.iter().for_each(|other| fs::write(other, "unrelated").unwrap());
         std::thread::scope(|scope| {
             for byte in 0..4 {

@@ -57,7 +57,10 @@ impl MetaProperties {
 
     /// Parses the text of a file.
     pub fn parse(text: &str) -> Result<MetaProperties, String> {
-        let (mut version, mut cluster_id, mut node_id, mut directory_id) = (None, None, None, None);
+        let mut version = None;
+        let mut cluster_id = None;
+        let mut node_id = None;
+        let mut directory_id = None;
         let mut other = Vec::new();
         for (key, value) in pairs(text) {
             match key.as_str() {

@@ -39,7 +39,8 @@ impl<E: Entry> IndexReader<E> {
     fn open(path: &Path) -> Result<Self, LogError> {
         let file = File::open(path).at("open", path)?;
         let bytes = file.metadata().at("stat", path)?.len();
-        let (left, odd_bytes) = (bytes / E::LEN as u64, bytes % E::LEN as u64);
+        let left = bytes / E::LEN as u64;
+        let odd_bytes = bytes % E::LEN as u64;
         Ok(IndexReader {
             reader: BufReader::new(file),
             path: path.to_owned(),

@@ -60,7 +60,8 @@ impl Log {
     }
 
     fn hole_after(&self, i: usize) -> Result<Option<Range<Offset>>, LogError> {
-        let (segment, next_base) = (&self.segments[i], self.segments[i + 1].base);
+        let segment = &self.segments[i];
+        let next_base = self.segments[i + 1].base;
         let end = match segment.next_offset() {
             // A read of the invalid batch reports it.
             Err(LogError::Corrupt { .. }) => return Ok(None),
@@ -84,7 +85,8 @@ impl Log {
 
 /// Returns whether compaction has removed a record before the last batch of a segment, or from it.
 fn skips_offsets(segment: &Segment) -> Result<bool, LogError> {
-    let (file, path) = (segment.file()?, segment.path(FileKind::Log));
+    let file = segment.file()?;
+    let path = segment.path(FileKind::Log);
     let mut scanner = Scanner::new(&file, &path, 0, segment.size, 16 * LOOKUP_CHUNK);
     let mut next = segment.base;
     while let Step::Entry(entry) = scanner.next()? {

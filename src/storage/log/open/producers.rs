@@ -131,7 +131,8 @@ impl Log {
             let segment = &self.segments[i];
             let Some(first) = segment.entry_of(from)? else { continue };
             let rebuild_from = rebuild_txns_from.get(&segment.base).copied();
-            let (file, path) = (segment.file()?, segment.path(FileKind::Log));
+            let file = segment.file()?;
+            let path = segment.path(FileKind::Log);
             let mut scanner = Scanner::new(&file, &path, first.position, segment.size, 16 * LOOKUP_CHUNK);
             loop {
                 let entry = match scanner.next()? {

@@ -30,7 +30,8 @@ pub(super) fn scan_segment(
     report: &mut RecoveryReport,
 ) -> Result<SegmentScan, LogError> {
     segment.reset_indexes(position, config)?;
-    let (file, path) = (segment.file()?, segment.path(FileKind::Log));
+    let file = segment.file()?;
+    let path = segment.path(FileKind::Log);
     let chunk = SCAN_CHUNK.min(segment.size as usize).max(LOOKUP_CHUNK);
     let mut scanner = Scanner::new(&file, &path, position, segment.size, chunk);
     let bounds = Bounds::of_segment(segment.base, next_base);

@@ -49,7 +49,8 @@ impl Log {
                 if let Some(reason) = &scan.torn {
                     self.end_at_invalid_batch(i, &scan, reason, trust, now, report)?;
                 }
-                let (segment, from) = (&mut self.segments[i], from.min(scan.end));
+                let segment = &mut self.segments[i];
+                let from = from.min(scan.end);
                 recovered.from.insert(segment.base, from);
                 segment.has_aborted = truncate_txn_index(&segment.path(FileKind::TxnIndex), from)?;
                 // If the disk is full, the indexes stay in memory.
@@ -80,7 +81,8 @@ impl Log {
         trust: &Trust,
         report: &mut RecoveryReport,
     ) -> Result<Option<Offset>, LogError> {
-        let (base, next_base) = (self.segments[i].base, self.segments.get(i + 1).map(|next| next.base));
+        let base = self.segments[i].base;
+        let next_base = self.segments.get(i + 1).map(|next| next.base);
         let is_missing = |kind: &FileKind| !listing.indexes.contains(&(base.0, *kind));
         let missing = [FileKind::OffsetIndex, FileKind::TimeIndex].into_iter().find(is_missing);
         if self.segments[i].size == 0 {
@@ -137,7 +139,8 @@ impl Log {
         report: &mut RecoveryReport,
     ) -> Result<(), LogError> {
         let (segment, &SegmentScan { valid_bytes, end, .. }) = (&self.segments[i], scan);
-        let (file, path) = (segment.file()?, segment.path(FileKind::Log));
+        let file = segment.file()?;
+        let path = segment.path(FileKind::Log);
         let was_durable = end < trust.durable;
         let has_later = self.segments[i + 1..].iter().any(|later| later.size > 0);
         let follow = match classify_tail(&file, &path, valid_bytes..segment.size, end, was_durable)? {

@@ -25,7 +25,9 @@ pub(super) fn finish_swaps(dir: &Path, found: &[String], report: &mut RecoveryRe
         };
         found.iter().filter(|name| name.ends_with(wanted)).filter_map(parse).collect()
     };
-    let (deleted, cleaned, swaps) = (with_suffix("deleted"), with_suffix("cleaned"), with_suffix("swap"));
+    let deleted = with_suffix("deleted");
+    let cleaned = with_suffix("cleaned");
+    let swaps = with_suffix("swap");
     deleted.iter().try_for_each(|(_, _, path)| delete_file(path, DeleteCause::Retired))?;
     if cleaned.is_empty() && swaps.is_empty() {
         return Ok(!deleted.is_empty());

@@ -21,7 +21,8 @@ pub struct BatchMeta {
 impl BatchMeta {
     /// Returns the sequence of the first record, wrapping below 0 like `DefaultRecordBatch.decrementSequence`.
     pub const fn first_sequence(&self) -> Sequence {
-        let (last, delta) = (self.last_sequence.0, self.offset_delta);
+        let last = self.last_sequence.0;
+        let delta = self.offset_delta;
         if last < delta { Sequence(i32::MAX - (delta - last) + 1) } else { Sequence(last - delta) }
     }
 

@@ -22,7 +22,8 @@ fn batch(offset: i64, id: i64, epoch: i16, sequence: i32, count: i32, transactio
 
 fn end(offset: i64, id: i64, epoch: i16, committed: bool) -> (BatchHeader, EndTxnMarker) {
     let marker = EndTxnMarker { committed, coordinator_epoch: 3 };
-    let (id, epoch) = (ProducerId(id), ProducerEpoch(epoch));
+    let id = ProducerId(id);
+    let epoch = ProducerEpoch(epoch);
     let bytes = end_txn_batch(id, epoch, marker, TimestampMs(2000), Offset(offset), LeaderEpoch(0));
     (BatchHeader::parse(&bytes).unwrap(), marker)
 }

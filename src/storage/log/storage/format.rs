@@ -141,7 +141,8 @@ fn format_directories(
         match MetaProperties::read(dir)? {
             None => fresh.push(dir),
             Some(found) if found.cluster_id != request.cluster_id || found.node_id != request.node_id => {
-                let (node_id, cluster_id) = (found.node_id, found.cluster_id);
+                let node_id = found.node_id;
+                let cluster_id = found.cluster_id;
                 return Err(FormatError::Foreign { dir: dir.to_owned(), node_id, cluster_id });
             }
             Some(_) if request.ignore_formatted => report.already.push(dir.to_owned()),
@@ -215,7 +216,8 @@ pub fn storage_ids(node_id: BrokerId, dirs: &[PathBuf]) -> Result<(Option<String
             continue;
         };
         if found.node_id != node_id || cluster.as_ref().is_some_and(|id| *id != found.cluster_id) {
-            let (node_id, cluster_id) = (found.node_id, found.cluster_id);
+            let node_id = found.node_id;
+            let cluster_id = found.cluster_id;
             return Err(FormatError::Foreign { dir: dir.clone(), node_id, cluster_id });
         }
         cluster = Some(found.cluster_id);
@@ -261,7 +263,8 @@ mod tests {
         assert_eq!(cluster.as_deref(), Some("MkU3OEVBNTcwNTJENDM2Qg"));
         assert_eq!(found, [Some(Uuid(1001)), Some(Uuid(1002))]);
 
-        let (mut kinds, mut seen) = (Vec::new(), Vec::new());
+        let mut kinds = Vec::new();
+        let mut seen = Vec::new();
         let first = dirs[0].join(METADATA_DIR).join("00000000000000000000-0000000000.checkpoint");
         read_checkpoint::<LogError>(&first, |record| {
             match record {

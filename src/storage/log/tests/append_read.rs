@@ -303,7 +303,8 @@ fn a_successful_sync_does_not_hide_a_concurrent_failure() {
     let dir = tempfile::tempdir().unwrap();
     let mut log = open(dir.path(), LogConfig::default());
     append(&mut log, &batch(1, 1));
-    let (first, second) = (log.flush_ticket().unwrap().unwrap(), log.flush_ticket().unwrap().unwrap());
+    let first = log.flush_ticket().unwrap().unwrap();
+    let second = log.flush_ticket().unwrap().unwrap();
     let failure = LogError::Io { action: "sync", path: dir.path().into(), source: std::io::Error::other("lost") };
     assert!(log.flushed(&first, Err(failure), NOW).is_err());
     assert!(matches!(log.flushed(&second, second.sync(), NOW), Err(LogError::Fenced { .. })));
@@ -381,7 +382,8 @@ fn a_range_of_an_old_segment_with_a_gap_in_the_page_cache_is_not_resident() {
     let len = 16 << 20;
     std::os::unix::fs::FileExt::write_all_at(&*file, &vec![7; len], 0).unwrap();
     file.sync_data().unwrap();
-    let (segment_base, upper_bound) = (Offset(0), Offset(1));
+    let segment_base = Offset(0);
+    let upper_bound = Offset(1);
     let old = FileSlice { file, position: 0, len, segment_base, hot: false, upper_bound, unchecked: None };
     let evict = |from: usize, len: usize| {
         logbus_platform::file::evict(&old.file, from as u64, std::num::NonZeroU64::new(len as u64))

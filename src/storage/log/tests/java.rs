@@ -52,7 +52,8 @@ fn files(dir: &Path) -> Vec<(String, Vec<u8>)> {
 }
 
 fn assert_same_files(ours: &Path, kafkas: &Path) {
-    let (ours, kafkas) = (files(ours), files(kafkas));
+    let ours = files(ours);
+    let kafkas = files(kafkas);
     let names = |files: &[(String, Vec<u8>)]| files.iter().map(|(name, _)| name.clone()).collect::<Vec<_>>();
     assert_eq!(names(&ours), names(&kafkas));
     for ((name, ours), (_, kafkas)) in ours.iter().zip(&kafkas) {
@@ -153,12 +154,14 @@ fn records_of_every_magic_and_codec_are_read_as_kafka_reads_them() {
                 let r = record.unwrap();
                 let headers: String =
                     r.headers.map(|h| format!(" {}={}", String::from_utf8_lossy(h.key), digest(h.value))).collect();
-                let (key, value) = (digest(r.key), digest(r.value));
+                let key = digest(r.key);
+                let value = digest(r.value);
                 lines.push(format!("{magic} {codec} {} {} {key} {value}{headers}", r.offset, r.timestamp));
             }
             if let LoadedBatch::Legacy(records) = loaded {
                 for r in records {
-                    let (key, value) = (digest(r.key.as_deref()), digest(r.value.as_deref()));
+                    let key = digest(r.key.as_deref());
+                    let value = digest(r.value.as_deref());
                     lines.push(format!("{magic} {codec} {} {} {key} {value}", r.offset, r.timestamp));
                 }
             }

@@ -77,7 +77,8 @@ fn uses_an_index_with_one_entry_for_each_append_of_an_older_kafka() {
     // An append has ten batches of three records. It is indexed with its last offset, a compacted one, or its first.
     for indexed in [29, 28, 0] {
         let dir = tempfile::tempdir().unwrap();
-        let (mut log, size) = (open(dir.path(), LogConfig::default()), batch(3, 100).len());
+        let mut log = open(dir.path(), LogConfig::default());
+        let size = batch(3, 100).len();
         (0..200).for_each(|_| _ = append(&mut log, &batch(3, 100)));
         log.release_idle().unwrap();
         write_index(dir.path(), (1..20).map(|n| (30 * n + indexed, 10 * n * size)));
@@ -94,7 +95,8 @@ fn uses_an_index_with_one_entry_for_each_append_of_an_older_kafka() {
 #[test]
 fn a_wrong_index_entry_hides_no_batch() {
     let dir = tempfile::tempdir().unwrap();
-    let (mut log, size) = (open(dir.path(), LogConfig::default()), batch(1, 5000).len());
+    let mut log = open(dir.path(), LogConfig::default());
+    let size = batch(1, 5000).len();
     (0..30).for_each(|_| _ = append(&mut log, &batch(1, 5000)));
     for (offset, position) in (10 * size - 70..10 * size + 70).map(|at| (10, at)).chain([(3, 10 * size), (99, size)]) {
         log.release_idle().unwrap();

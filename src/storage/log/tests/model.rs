@@ -48,7 +48,9 @@ fn config() -> LogConfig {
 
 /// Loses up to `lost` bytes of the last segment, but none below the recovery point.
 fn crash(log: Log, dir: &Path, lost: usize) -> (Log, i64) {
-    let (recovery_point, start, active) = (log.recovery_point(), log.start_offset(), log.active_base_offset());
+    let recovery_point = log.recovery_point();
+    let start = log.start_offset();
+    let active = log.active_base_offset();
     let flushed = match log.read(recovery_point, 1, log.end_offset(), true) {
         Ok(Some(slice)) if slice.segment_base == active => slice.position,
         Ok(Some(_)) => 0,

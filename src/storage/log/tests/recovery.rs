@@ -530,7 +530,8 @@ fn producer_state_survives_delete_records() {
     let config = LogConfig { segment_bytes: 1500, ..LogConfig::default() };
     let mut log = open(dir.path(), config.clone());
     (0..12).for_each(|i| assert!(append(&mut log, &producer_batch(1, 0, i * 2, 2, false)).bytes > 0));
-    let (end, next) = (log.end_offset(), log.producer_states().get(ProducerId(1)).unwrap().next_sequence());
+    let end = log.end_offset();
+    let next = log.producer_states().get(ProducerId(1)).unwrap().next_sequence();
     assert!(log.delete_records(end).unwrap());
     drop(log);
     // After a kill the whole last segment is scanned, so replay starts from the snapshot before it.

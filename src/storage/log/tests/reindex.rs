@@ -73,8 +73,8 @@ fn detects_invalid_entries_and_rebuilds_only_those_indexes() {
     let dir = tempfile::tempdir().unwrap();
     write_log(dir.path());
     let before = files(dir.path());
-    let (offsets, times) =
-        (files_ending_in(dir.path(), ".index")[1].clone(), files_ending_in(dir.path(), ".timeindex")[0].clone());
+    let offsets = files_ending_in(dir.path(), ".index")[1].clone();
+    let times = files_ending_in(dir.path(), ".timeindex")[0].clone();
     let mut bytes = fs::read(&offsets).unwrap();
     bytes[7] ^= 1;
     fs::write(&offsets, bytes).unwrap();

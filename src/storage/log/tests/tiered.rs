@@ -95,7 +95,8 @@ fn switching_off_starts_the_log_at_its_first_segment() {
 
 #[test]
 fn a_log_that_starts_after_a_remote_part_indexes_the_abort_of_an_earlier_transaction() {
-    let (source, copy) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+    let source = tempfile::tempdir().unwrap();
+    let copy = tempfile::tempdir().unwrap();
     let (mut log, _) = open_tiered(source.path(), RecoverySpec::default());
     append(&mut log, &batch(4, 1));
     append(&mut log, &producer_batch(9, 0, 0, 6, true));

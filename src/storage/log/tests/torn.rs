@@ -50,7 +50,8 @@ impl IntactLog {
         let dir = tempfile::tempdir().unwrap();
         let mut log = open(dir.path(), config());
         let mut edges = vec![Boundary { position: 0, offset: Offset(0), epoch: LeaderEpoch(-1), sequence: None }];
-        let (mut sequence, mut marked) = (0, None);
+        let mut sequence = 0;
+        let mut marked = None;
         for n in 0.. {
             let last = edges[edges.len() - 1];
             if last.position > 20_000 && marked.is_none() {
@@ -62,7 +63,8 @@ impl IntactLog {
             }
             let epoch = LeaderEpoch(n / 9 * 2);
             // Mixed sizes: some batches end within a page, and some span several.
-            let (count, size) = (1 + n as usize % 4, [10, 90, 700, 40, 2500][n as usize % 5]);
+            let count = 1 + n as usize % 4;
+            let size = [10, 90, 700, 40, 2500][n as usize % 5];
             let own = n % 3 == 0;
             let options = BuilderOptions {
                 producer_id: if own { PRODUCER } else { ProducerId::NONE },
@@ -99,7 +101,8 @@ impl IntactLog {
 
     /// Returns the positions at which to tear the tail.
     fn positions(&self) -> BTreeSet<usize> {
-        let (from, to) = (self.log.len() - TAIL, self.log.len());
+        let from = self.log.len() - TAIL;
+        let to = self.log.len();
         if std::env::var("LOGBUS_TORN_TAILS").is_ok_and(|which| which == "all") {
             return (from..=to).collect();
         }

@@ -124,7 +124,8 @@ impl Log {
     pub fn segment_to_copy(&self, base: Offset, end: Offset) -> Result<Option<SegmentToCopy>, LogError> {
         let found = self.segments.windows(2).find(|pair| (pair[0].base, pair[1].base) == (base, end));
         let Some([segment, _]) = found.filter(|_| !self.has_pending_indexes) else { return Ok(None) };
-        let (dir, has_txn_index) = (Arc::clone(&self.dir), segment.has_aborted);
+        let dir = Arc::clone(&self.dir);
+        let has_txn_index = segment.has_aborted;
         Ok(Some(SegmentToCopy { file: segment.file()?, size: segment.size, has_txn_index, dir, base, end }))
     }
 
@@ -142,7 +143,8 @@ impl Log {
 
     /// Returns the producer state at a segment's base offset, from the nearest snapshot and the batches after it.
     pub(super) fn producers_at(&self, offset: Offset) -> Result<ProducerStates, LogError> {
-        let (mut states, mut first) = (ProducerStates::default(), 0);
+        let mut states = ProducerStates::default();
+        let mut first = 0;
         let last = self.segment_index(offset);
         for (i, segment) in self.segments[..=last].iter().enumerate().rev() {
             // Idle producers expire when the snapshot is loaded into a log.
@@ -153,7 +155,8 @@ impl Log {
             }
         }
         for segment in self.segments[first..last].iter().filter(|segment| segment.size > 0) {
-            let (file, path) = (segment.file()?, segment.path(FileKind::Log));
+            let file = segment.file()?;
+            let path = segment.path(FileKind::Log);
             let mut scanner = Scanner::new(&file, &path, 0, segment.size, 16 * LOOKUP_CHUNK);
             loop {
                 let entry = match scanner.next()? {

@@ -267,7 +267,8 @@ mod tests {
         };
         let mut decoded_count = 0;
         for fixture in &fixtures {
-            let (name, version) = (fixture["name"].as_str().unwrap(), fixture["version"].as_u64().unwrap() as u8);
+            let name = fixture["name"].as_str().unwrap();
+            let version = fixture["version"].as_u64().unwrap() as u8;
             let Some(ty) = fixture["type"].as_u64().map(|ty| ty as u8) else { continue };
             let mut expected = fixture["json"].clone();
             let payload = if let Some(stem) = name.strip_suffix("Value") {
@@ -277,7 +278,8 @@ mod tests {
                     _ => Decoder::Offsets,
                 };
                 let key = fixtures.iter().find(|key| key["name"] == format!("{stem}Key")).unwrap();
-                let (key_bytes, value) = (framed(&[0, ty], key), framed(&[0, version], fixture));
+                let key_bytes = framed(&[0, ty], key);
+                let value = framed(&[0, version], fixture);
                 let decoded = decoder.decode(&record(Some(&key_bytes), Some(&value))).unwrap();
                 assert_eq!(decoded.key, Some(json!({"type": ty.to_string(), "data": key["json"]}).to_string()));
                 decoded.payload

@@ -27,7 +27,8 @@ pub(super) fn format_record(value: &[u8]) -> Result<String, String> {
             "Could not deserialize metadata record due to unknown frame version {frame}(only frame version 1 is supported)"
         ));
     }
-    let (id, version) = (number()?, number()?);
+    let id = number()?;
+    let version = number()?;
     let version = i16::try_from(version).map_err(|_| format!("version {version} is not known"))?;
     match id {
         0 => segment(&read(&mut input, version)?),

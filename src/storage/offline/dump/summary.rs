@@ -100,7 +100,8 @@ impl SegmentSummary {
 impl Fault {
     fn of(problem: &Problem) -> Fault {
         let bytes = problem.bytes.clone().unwrap_or_default();
-        let (offset, position) = (problem.offset.0, bytes.start);
+        let offset = problem.offset.0;
+        let position = bytes.start;
         match problem.kind {
             ProblemKind::TornTail => Fault::TornTail { bytes: bytes.end - bytes.start },
             ProblemKind::BadChecksum => Fault::BadChecksum { offset, position },

@@ -57,7 +57,8 @@ pub fn read_tree(path: &Path, version: &str, commit: &str) -> Result<Node, Histo
 
 /// Calls `visit` for every data batch in order. A batch of a snapshot comes with the snapshot's end offset.
 fn each_batch_of_log(path: &Path, visit: &mut dyn FnMut(&MetadataBatch, Option<i64>)) -> Result<(), HistoryError> {
-    let (files, mut from) = (files(path)?, 0);
+    let files = files(path)?;
+    let mut from = 0;
     for (index, file) in files.iter().enumerate() {
         let is_snapshot = file.extension().is_some_and(|extension| extension == "checkpoint");
         let snapshot_end = is_snapshot.then(|| snapshot_end(file)).flatten();

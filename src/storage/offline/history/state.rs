@@ -133,7 +133,9 @@ impl History {
         why: String,
     ) -> &mut Change {
         let controller_epoch = self.epoch;
-        let (partition_state, broker_state, config) = (None, None, None);
+        let partition_state = None;
+        let broker_state = None;
+        let config = None;
         let change =
             Change { time_ms, offset, controller_epoch, subject, partition_state, broker_state, config, what, why };
         self.changes.push(change);
@@ -222,7 +224,9 @@ impl History {
     }
 
     fn apply_partition_change(&mut self, at: (i64, i64), r: PartitionChangeRecord, causes: &[Cause]) {
-        let (topic_id, partition, is_unclean) = (r.topic_id, r.partition_id, r.leader_recovery_state == 1);
+        let topic_id = r.topic_id;
+        let partition = r.partition_id;
+        let is_unclean = r.leader_recovery_state == 1;
         let state = |image: &Image| image.partition(topic_id, partition).map(Partition::from_record);
         let before = state(&self.image);
         self.image.apply(MetadataRecord::PartitionChangeRecord(r));

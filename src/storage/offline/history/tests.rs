@@ -14,7 +14,9 @@ const CLICKS: Uuid = Uuid(9);
 
 /// Writes each event as a batch, a second after the one before it.
 fn write(path: &Path, first_offset: i64, first_ms: i64, events: Vec<Vec<MetadataRecord>>) {
-    let (mut offset, mut time, mut bytes) = (first_offset, first_ms, Vec::new());
+    let mut offset = first_offset;
+    let mut time = first_ms;
+    let mut bytes = Vec::new();
     for event in events {
         let mut builder = BatchBuilder::new(BuilderOptions {
             base_offset: Offset(offset),
@@ -64,7 +66,8 @@ fn start() -> Vec<Vec<MetadataRecord>> {
 
 fn later_events() -> Vec<Vec<MetadataRecord>> {
     let config = |value: Option<&str>| -> MetadataRecord {
-        let (resource_name, name) = ("clicks".to_owned(), "retention.ms".to_owned());
+        let resource_name = "clicks".to_owned();
+        let name = "retention.ms".to_owned();
         ConfigRecord { resource_type: 2, resource_name, name, value: value.map(str::to_owned) }.into()
     };
     vec![

@@ -175,7 +175,9 @@ impl Shell {
 
     fn ls(&self, args: &[String]) -> String {
         let here = [".".to_owned()];
-        let (mut out, mut files, mut directories) = (String::new(), Vec::new(), Vec::new());
+        let mut out = String::new();
+        let mut files = Vec::new();
+        let mut directories = Vec::new();
         for target in if args.is_empty() { &here } else { args } {
             let found = self.glob(target);
             if found.is_empty() {

@@ -92,7 +92,8 @@ impl<'a> Plugin<'a> {
 
     /// Returns the differences in the objects that logbus reads and writes.
     pub(super) fn format_warnings(&self) -> Vec<String> {
-        let (prefix, mut warnings) = (self.prefix, Vec::new());
+        let prefix = self.prefix;
+        let mut warnings = Vec::new();
         if self.differs("compression.enabled", "false") {
             warnings.push(format!(
                 "{prefix}compression.enabled is set: logbus reads compressed segments, but uploads new ones uncompressed"

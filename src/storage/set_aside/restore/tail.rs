@@ -217,7 +217,8 @@ impl Restore<'_> {
 
     /// Adds the valid batches of a file to the log, as a segment.
     fn add(&self, log: &Path, source: &Source<'_>) -> Result<(), Error> {
-        let (from, to) = (&source.segment.path, log.join(segment_file_name(Offset(source.base()), FileKind::Log)));
+        let from = &source.segment.path;
+        let to = log.join(segment_file_name(Offset(source.base()), FileKind::Log));
         // A link takes no space. Some file systems have none.
         if !source.is_intact() || fs::hard_link(from, &to).is_err() {
             let copy = log.join(COPY_FILE);
@@ -232,7 +233,8 @@ impl Restore<'_> {
 }
 
 fn copy_valid(source: &Source<'_>, path: &Path) -> io::Result<()> {
-    let (mut from, mut to) = (File::open(&source.segment.path)?, File::create_new(path)?);
+    let mut from = File::open(&source.segment.path)?;
+    let mut to = File::create_new(path)?;
     for range in &source.summary.valid {
         from.seek(SeekFrom::Start(range.start))?;
         io::copy(&mut (&from).take(range.end - range.start), &mut to)?;

@@ -7,7 +7,8 @@ use logbus_ops::acls::{Acl, PatternType, ResourceType};
 
 /// Returns a warning for each part of an ACL that nothing can match.
 pub(super) fn find(Acl { pattern, entry }: &Acl) -> impl Iterator<Item = String> {
-    let (name, kind) = (&pattern.name, pattern.kind.spoken());
+    let name = &pattern.name;
+    let kind = pattern.kind.spoken();
     let is_literal = pattern.pattern == PatternType::Literal;
     let is_valid = |name: &str| pattern.kind != ResourceType::Topic || TopicName::new(name).is_ok();
     let resource = match name.strip_suffix('*') {

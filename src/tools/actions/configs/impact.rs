@@ -46,7 +46,8 @@ pub fn inherited_from(change: &ValueChange, value: &Effective) -> Option<&'stati
 }
 
 fn risk_lines(risk: &RecordsAtRisk) -> Vec<String> {
-    let (records, total) = (display::grouped(risk.records), display::grouped(risk.total_records));
+    let records = display::grouped(risk.records);
+    let total = display::grouped(risk.total_records);
     let reason = match risk.cause {
         Cause::RetentionMs(ms) => format!("older than {}", display::millis(ms)),
         Cause::RetentionBytes(bytes) => format!("beyond {} per partition", display::size(bytes)),

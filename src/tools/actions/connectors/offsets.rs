@@ -67,7 +67,8 @@ impl Action for AlterOffsets {
     }
 
     async fn plan(&self, context: &Context, _: Purpose) -> Result<OffsetsChange> {
-        let (client, name) = (client(context, self.connect_cluster.as_deref())?, &self.name);
+        let client = client(context, self.connect_cluster.as_deref())?;
+        let name = &self.name;
         // The state is read first: the offsets of a stopped connector are final, so the undo file is exact.
         let connector = client.connector(name).await?;
         if matches!(self.offsets, NewOffsets::OfSink(_)) && connector.kind != "sink" {
@@ -96,8 +97,9 @@ impl Action for AlterOffsets {
     }
 
     async fn run(&self, context: &Context, plan: &OffsetsChange) -> Result<(Report, OffsetsChange)> {
-        let (client, name, state) =
-            (client(context, self.connect_cluster.as_deref())?, &self.name, &plan.connector.state);
+        let client = client(context, self.connect_cluster.as_deref())?;
+        let name = &self.name;
+        let state = &plan.connector.state;
         if plan.after.offsets.is_empty() {
             return Ok((Report::default(), plan.clone()));
         } else if *state != State::Stopped {

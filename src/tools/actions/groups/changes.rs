@@ -104,7 +104,8 @@ impl OffsetChanges {
 
     /// Describes the effect, as a phrase that follows "would".
     pub fn effect(&self) -> String {
-        let (records, count) = (|n| plural(display::grouped(n), "record"), self.changed().count());
+        let records = |n| plural(display::grouped(n), "record");
+        let count = self.changed().count();
         let effect = match self.skipped_and_replayed() {
             _ if count == 0 => return "change nothing".to_owned(),
             (0, 0) => return format!("set {}", plural(count, "offset")),

@@ -76,7 +76,8 @@ impl Action for DeleteGroup {
     }
 
     async fn run(&self, Context { cluster, .. }: &Context, plan: &Plan) -> Result<(Report, ())> {
-        let (group, mut report) = (&self.0, Report::default());
+        let group = &self.0;
+        let mut report = Report::default();
         let file = plan.backup.write(cluster, group).await?;
         let undo = file.clone().ok().flatten();
         match groups::delete(cluster, std::slice::from_ref(group)).await {

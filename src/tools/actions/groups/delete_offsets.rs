@@ -70,7 +70,8 @@ impl Action for DeleteOffsets {
     }
 
     async fn preview(&self, context @ Context { cluster, .. }: &Context, plan: &Plan) -> Result<(Report, Vec<At>)> {
-        let (mut codes, mut has_members) = (BTreeMap::new(), false);
+        let mut codes = BTreeMap::new();
+        let mut has_members = false;
         // An offset fetch for an unknown group returns no offsets rather than an error.
         for (_, group) in groups::describe_any(cluster, std::slice::from_ref(&self.group)).await? {
             let group = group?;
@@ -145,7 +146,8 @@ impl DeleteOffsets {
         let items: Vec<Item> = codes.iter().map(item).collect();
         let deleted: Vec<At> = codes.into_iter().filter(|(_, code)| code.is_ok()).map(|(at, _)| at).collect();
         let names: Vec<String> = deleted.iter().filter(|at| plan.may_have_offset(at)).map(name).collect();
-        let (group, count) = (&self.group, plural(names.len(), "committed offset"));
+        let group = &self.group;
+        let count = plural(names.len(), "committed offset");
         let report = match names.is_empty() {
             false => Report::new(format!("{verb} {count} of group {group}: {}", list(names))),
             true if deleted.len() < items.len() => Report::default(),

@@ -51,7 +51,8 @@ impl Placement {
         let mut too_large = described.iter().filter(|p| chosen.contains(&p.index) && p.replicas.len() > brokers.len());
         if let (Placement::Onto(_), Some(partition)) = (self, too_large.next()) {
             apply::nothing_moves(cluster).await?;
-            let (replicas, brokers) = (plural(partition.replicas.len(), "replica"), plural(brokers.len(), "broker"));
+            let replicas = plural(partition.replicas.len(), "replica");
+            let brokers = plural(brokers.len(), "broker");
             let message = format!("{topic}-{} has {replicas}, which do not fit on {brokers}", partition.index);
             return Err(ActionError::usage(message)
                 .with_hint("list more brokers, or give the exact replicas to lower the replication factor"));

@@ -89,7 +89,8 @@ impl Action for Reassign {
     }
 
     async fn plan(&self, context: &Context, _: Purpose) -> Result<Planned> {
-        let (mut unusable_topic, mut remaining) = (None, None);
+        let mut unusable_topic = None;
+        let mut remaining = None;
         let start = if let Some(session) = &self.continues {
             Start::NextRound(session.clone())
         } else {
@@ -123,7 +124,8 @@ impl Action for Reassign {
     }
 
     async fn preview(&self, context: &Context, planned: &Planned) -> Result<(Report, Reassignment)> {
-        let (plan, mut output) = (&planned.plan, self.output(planned));
+        let plan = &planned.plan;
+        let mut output = self.output(planned);
         let mut report = self.report(context, planned, &mut output, "").await?;
         report.table = Some(table(plan, Style::Human));
         report.blocked = self.check_start(&context.cluster, planned).await.err();
@@ -178,7 +180,8 @@ impl Action for Reassign {
     }
 
     async fn run(&self, context: &Context, planned: &Planned) -> Result<(Report, Reassignment)> {
-        let (cluster, mut output) = (&context.cluster, self.output(planned));
+        let cluster = &context.cluster;
+        let mut output = self.output(planned);
         let activity = match &self.goal {
             _ if output.is_resumed => "resuming: ".to_owned(),
             Goal::Drain(brokers) => format!("draining {}: ", named(brokers)),

@@ -229,7 +229,8 @@ fn report_rate(plan: &OpenPlan, rate: u64, throttle: Option<&Throttle>, verb: &s
     let mut report =
         Report::new(format!("{verb} the throttle of the plan to {title} to {}/s per broker", rate_argument(rate)));
     report.lines.push("it ends with the plan, and applies to no other replication".to_owned());
-    let (mut limits, mut lower) = (Limits::default(), BTreeMap::new());
+    let mut limits = Limits::default();
+    let mut lower = BTreeMap::new();
     if let Some(Throttle { prior, .. }) = throttle {
         let ours = prior.slowed_by(rate);
         let lowest =

@@ -66,7 +66,8 @@ impl ReassignmentWatcher {
         let (stop, stopped) = oneshot::channel();
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
         let run = async move {
-            let (cluster, mut ignore) = (Cluster::new(config), |_: &_| {});
+            let cluster = Cluster::new(config);
+            let mut ignore = |_: &_| {};
             let title = execution.session().job().title.clone();
             let finished = tokio::select! {
                 result = execution.finish(&cluster, AtEnd::Close, &mut ignore) => Some(result),

@@ -27,7 +27,8 @@ pub(super) fn check_dynamic(quorum: &Quorum, change: &str) -> Result<()> {
 
 /// Checks that a new voter is an observer that is running and has caught up.
 pub(super) async fn check_addition(cluster: &Cluster, side: Side, new: &NewVoter) -> Result<()> {
-    let (before, id) = (quorum::describe(cluster, side).await?, new.id);
+    let before = quorum::describe(cluster, side).await?;
+    let id = new.id;
     check_dynamic(&before, &format!("add controller {id}"))?;
     if before.voters.iter().any(|voter| voter.id == id) {
         return Err(ActionError::failed(format!("controller {id} is already a voter"))

@@ -68,9 +68,11 @@ impl Action for DeleteSchemas {
     }
 
     async fn plan(&self, context: &Context, purpose: Purpose) -> Result<Self::Plan> {
-        let (client, subject) = (client(context)?, &self.subject);
+        let client = client(context)?;
+        let subject = &self.subject;
         check_may_delete(&context.cluster.config().guard, subject)?;
-        let (live, all) = (client.version_numbers(subject, false).await?, client.version_numbers(subject, true).await?);
+        let live = client.version_numbers(subject, false).await?;
+        let all = client.version_numbers(subject, true).await?;
         if all.is_empty() && live.is_empty() {
             let list = with_connection_options(&SuggestedCommand::new("schemas list"), &context.command_options);
             let error = ActionError::failed(format!("subject {subject} does not exist"));
@@ -129,7 +131,9 @@ impl Action for DeleteSchemas {
     }
 
     async fn run(&self, context: &Context, plan: &Self::Plan) -> Result<(Report, ())> {
-        let (client, number, what) = (client(context)?, self.number(plan), self.describe(plan));
+        let client = client(context)?;
+        let number = self.number(plan);
+        let what = self.describe(plan);
         // A registry permanently deletes only what is soft-deleted.
         let has_live = plan.iter().any(|target| !target.is_soft_deleted);
         if has_live {

@@ -69,7 +69,9 @@ impl Action for RegisterSchema {
     }
 
     async fn plan(&self, context: &Context, purpose: Purpose) -> Result<Plan> {
-        let (client, subject, mut definition) = (client(context)?, &self.subject, self.definition.clone());
+        let client = client(context)?;
+        let subject = &self.subject;
+        let mut definition = self.definition.clone();
         definition.pin_references(client).await?;
         let latest = if purpose.is_detailed() { client.latest(subject).await? } else { None };
         let existing = client.lookup(subject, &definition, self.normalize).await?;
@@ -105,7 +107,8 @@ impl Action for RegisterSchema {
         if plan.existing.is_some() {
             return self.preview(context, plan).await;
         }
-        let (client, subject) = (client(context)?, &self.subject);
+        let client = client(context)?;
+        let subject = &self.subject;
         let options = RegisterOptions { normalize: self.normalize, import_as: None };
         let id = client.register(subject, &plan.definition, options).await?;
         let gone = || RegistryError::Invalid(format!("schema {id} was registered, but {subject} no longer has it"));

@@ -81,7 +81,8 @@ impl Action for ChangeSetting {
     }
 
     async fn run(&self, context: &Context, old: &SettingValue) -> Result<(Report, ())> {
-        let (client, subject) = (client(context)?, self.subject.as_deref());
+        let client = client(context)?;
+        let subject = self.subject.as_deref();
         let sent = match &self.value {
             Some(value) => client.set(self.setting, subject, value, self.force).await,
             None if old.is_inherited => Ok(()),
@@ -111,7 +112,8 @@ impl ChangeSetting {
 
     fn report(&self, verb: &str, old: &SettingValue) -> Report {
         let has_changes = self.value.as_ref() != (!old.is_inherited).then_some(&old.value);
-        let (name, new) = (self.name(), self.value.as_deref().unwrap_or("the global one"));
+        let name = self.name();
+        let new = self.value.as_deref().unwrap_or("the global one");
         let line = if has_changes {
             format!("{verb} {name} from {} to {new}", old.value)
         } else {

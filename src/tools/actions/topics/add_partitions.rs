@@ -83,7 +83,8 @@ impl AddPartitions {
     async fn send(&self, cluster: &Cluster, validate_only: bool) -> Result<Report> {
         let AddPartitions { topic, count } = self;
         let wanted = [NewPartitions { topic: topic.clone(), count: *count, assignment: Vec::new() }];
-        let (mut report, verb) = (Report::default(), if validate_only { "would have" } else { "now has" });
+        let mut report = Report::default();
+        let verb = if validate_only { "would have" } else { "now has" };
         for outcome in topics::create_partitions(cluster, &wanted, validate_only).await? {
             let line = outcome.result.map(|()| format!("topic {topic} {verb} {}", plural(count, "partition")));
             report.add(topic, line.map_err(|refusal| refused("alter", topic, &refusal)));

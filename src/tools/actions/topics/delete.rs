@@ -164,7 +164,9 @@ fn records(topic: &Topic, logs: &Logs) -> Option<i64> {
 
 /// Describes what deleting a topic would remove.
 fn would_delete(topic: &Topic, logs: &Logs) -> String {
-    let (name, partitions, size) = (&topic.name, topic.partitions.len(), logs.topic_size(&topic.name));
+    let name = &topic.name;
+    let partitions = topic.partitions.len();
+    let size = logs.topic_size(&topic.name);
     let records = records(topic, logs).map(|records| plural(display::count(records), "record"));
     let records = records.unwrap_or_else(|| "an unknown number of records".to_owned());
     let size = match (size.bytes().map(display::size), size.remote) {

@@ -56,7 +56,8 @@ impl Action for TrimTopic {
     }
 
     async fn preview(&self, context: &Context, plan: &Vec<Trim>) -> Result<(Report, Vec<Trim>)> {
-        let (table, confirm_with) = (Some(table(plan, Style::Human)), Some(self.topic.clone()));
+        let table = Some(table(plan, Style::Human));
+        let confirm_with = Some(self.topic.clone());
         let mut report = Report { table, confirm_with, risk: Risk::DeletesRecords, ..report("would delete", plan) };
         if report.has_changes {
             report.warnings = self.warnings(&context.cluster, plan).await?;

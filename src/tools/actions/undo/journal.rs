@@ -132,7 +132,8 @@ impl Journal {
     fn create(&self, NewEntry { cluster, title, steps, undo_file }: NewEntry, is_undo: bool) -> Result<Entry> {
         fs::create_dir_all(&self.dir).map_err(|error| ActionError::file("create", &self.dir, &error))?;
         let ids = self.ids()?;
-        let (id, time_ms) = (ids.first().map_or(1, |last| last + 1), TimestampMs::now().0);
+        let id = ids.first().map_or(1, |last| last + 1);
+        let time_ms = TimestampMs::now().0;
         let mut entry =
             Entry { version: VERSION, id, time_ms, cluster, title, steps, undone_ms: None, is_undo, undo_file };
         // Another process may take the same number.
@@ -161,7 +162,8 @@ impl Journal {
 
     /// Returns the changes of a cluster, the newest first, and the numbers of those that cannot be read.
     pub fn of_cluster(&self, cluster: &ClusterIdentity) -> Result<(Vec<Entry>, Vec<(u64, ActionError)>)> {
-        let (mut entries, mut errors) = (Vec::new(), Vec::new());
+        let mut entries = Vec::new();
+        let mut errors = Vec::new();
         for id in self.ids()? {
             match self.read(id) {
                 Ok(entry) => entries.extend(entry.cluster.is_same(cluster).then_some(entry)),

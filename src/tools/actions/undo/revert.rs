@@ -58,7 +58,8 @@ type Values<'a, T> = Vec<(String, Option<T>, Option<T>, &'a Step)>;
 pub async fn plan(Context { cluster, .. }: &Context, entry: &Entry, later_changes: LaterChanges) -> Result<Reversal> {
     let topics = Resources::topics(entry.steps.iter().filter_map(Step::topic)).topics;
     let current = TopicIds::read(cluster, &topics).await?.into_text();
-    let (mut reversal, mut steps) = (Reversal { later_changes, ..Reversal::default() }, Vec::new());
+    let mut reversal = Reversal { later_changes, ..Reversal::default() };
+    let mut steps = Vec::new();
     for step in &entry.steps {
         let replaced = step.topic().filter(|topic| current.get(*topic) != entry.cluster.topic_ids.get(*topic));
         match (step, replaced) {
@@ -272,7 +273,8 @@ impl Reversal {
             };
             Vec::from_iter(steps.iter().filter_map(of_step))
         };
-        let (added, removed) = (acls(true), acls(false));
+        let added = acls(true);
+        let removed = acls(false);
         // Add before removing, so that no principal loses access in between.
         if !removed.is_empty() {
             self.add(ChangeAcls(AclChange::Create(removed), Side::Brokers));

@@ -93,7 +93,8 @@ pub struct StoredAcl {
 
 impl Step {
     pub(crate) fn config(resource: &Resource, name: &str, old: Option<String>, new: Option<String>) -> Step {
-        let (resource_type, resource) = (resource.kind as i8, resource.name.clone());
+        let resource_type = resource.kind as i8;
+        let resource = resource.name.clone();
         Step::Config { resource_type, resource, name: name.to_owned(), old, new }
     }
 
@@ -136,7 +137,8 @@ impl Step {
 
 impl StoredAcl {
     pub(super) fn to_acl(&self) -> Acl {
-        let (kind, pattern) = (ResourceType::from_code(self.resource_type), PatternType::from_code(self.pattern_type));
+        let kind = ResourceType::from_code(self.resource_type);
+        let pattern = PatternType::from_code(self.pattern_type);
         let entry = Entry {
             principal: self.principal.clone(),
             host: self.host.clone(),

@@ -110,8 +110,10 @@ fn option_values(text: &str) -> Vec<Range<usize>> {
     let references: Vec<Range<usize>> = INNER_REFERENCE.find_iter(text).map(|found| found.range()).collect();
     let mut found: Vec<Range<usize>> = Vec::new();
     for option in OPTION_NAME.captures_iter(text) {
-        let (whole, has_colon) = (option.get_match(), option.name("bare").is_some());
-        let (before, rest) = (&text[..whole.start()], &text[whole.end()..]);
+        let whole = option.get_match();
+        let has_colon = option.name("bare").is_some();
+        let before = &text[..whole.start()];
+        let rest = &text[whole.end()..];
         let name = option.iter().skip(1).flatten().next().map_or("", |name| name.as_str());
         let is_parameter = before.ends_with(['?', '&']) && SECRET_PARAMETERS.contains(&&*name.to_ascii_lowercase());
         let next_reference = references.get(references.partition_point(|range| range.end <= whole.start()));
@@ -164,7 +166,9 @@ fn header_length(before_name: &str, rest: &str) -> usize {
 
 /// Returns the positions of the values in an object such as `{"name": "Authorization", "value": "…"}`.
 fn entry_values(text: &str, object: Range<usize>) -> Vec<Range<usize>> {
-    let (mut is_secret, mut values, mut at) = (false, Vec::new(), object.start);
+    let mut is_secret = false;
+    let mut values = Vec::new();
+    let mut at = object.start;
     while let Some(option) = OPTION_NAME.captures_at(&text[..object.end], at) {
         let name = option.iter().skip(1).flatten().next().map_or("", |name| name.as_str()).to_ascii_lowercase();
         let start = option.get_match().end();

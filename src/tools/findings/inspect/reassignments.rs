@@ -43,7 +43,8 @@ async fn checks(cluster: &Cluster, facts: &Facts) -> Result<Vec<Check>> {
 }
 
 fn warning(id: CheckId, count: usize, detail: String, next: &str) -> Check {
-    let (value, next) = (Some(count as f64), Some(next.to_owned()));
+    let value = Some(count as f64);
+    let next = Some(next.to_owned());
     Check { check: id.title(), level: Level::Warn, value, limit: 0.0, unit: Unit::Count, detail, next }
 }
 

@@ -15,8 +15,10 @@ struct Outcome {
 
 /// Writes `gb_per_hour(time)`, with noise, to one partition for 12 hours. The disk starts half full.
 fn simulate(seed: u64, configs: &str, gb_per_hour: impl Fn(i64) -> f64) -> Outcome {
-    let (mut random, policy) = (Seeded(seed), RetentionPolicy::of(&format!("{configs} segment.bytes={GB}")));
-    let (mut trend, mut outcome) = (DiskTrend::default(), Outcome::default());
+    let mut random = Seeded(seed);
+    let policy = RetentionPolicy::of(&format!("{configs} segment.bytes={GB}"));
+    let mut trend = DiskTrend::default();
+    let mut outcome = Outcome::default();
     // The time of the last write and the size of each segment.
     let mut segments = VecDeque::from([(0, 0)]);
     let size = |segments: &VecDeque<(i64, i64)>| segments.iter().map(|(_, bytes)| bytes).sum::<i64>();
@@ -65,8 +67,9 @@ fn steady_growth_is_forecast_early_without_gaps_and_close_to_the_truth() {
 fn a_retention_sawtooth_is_not_forecast_even_on_its_first_rise() {
     for seed in 0..SEEDS {
         let mut random = Seeded(seed);
-        let (rate, kept_gb, segment_gb) =
-            (random.between(5.0, 60.0), random.between(1.0, 20.0), random.between(0.1, 15.0));
+        let rate = random.between(5.0, 60.0);
+        let kept_gb = random.between(1.0, 20.0);
+        let segment_gb = random.between(0.1, 15.0);
         let by_time = format!("retention.ms={}", (kept_gb / rate * HOUR_MS as f64) as i64);
         for limit in [by_time, format!("retention.bytes={}", kept_gb as i64 * GB)] {
             let outcome = simulate(seed, &format!("{limit} segment.bytes={}", (segment_gb * 1e9) as i64), |_| rate);

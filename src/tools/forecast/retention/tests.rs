@@ -11,10 +11,12 @@ const LIMITS: [&str; 2] = ["retention.ms=14400000", "retention.bytes=144000000"]
 /// Returns the backlog at each minute of a consumer that starts after `pause` minutes, and then reads a `share` of the
 /// 6,000 records per minute.
 fn simulate(seed: u64, pause: usize, share: f64) -> Vec<Backlog> {
-    let (mut random, mut ends, mut commits) = (Seeded(seed), vec![0], vec![0]);
+    let mut random = Seeded(seed);
+    let mut ends = vec![0];
+    let mut commits = vec![0];
     let backlog = |minute: usize| {
-        let (end, share) =
-            (ends[minute - 1] + random.between(5_400.0, 6_600.0) as i64, if minute > pause { share } else { 0.0 });
+        let end = ends[minute - 1] + random.between(5_400.0, 6_600.0) as i64;
+        let share = if minute > pause { share } else { 0.0 };
         let committed = end.min(commits[minute - 1] + (random.between(5_400.0, 6_600.0) * share) as i64);
         ends.push(end);
         commits.push(committed);
@@ -43,7 +45,8 @@ fn a_stalled_or_slow_group_is_forecast_close_to_the_truth() {
         for (policy, lost) in LIMITS.map(RetentionPolicy::of).into_iter().zip([by_time, by_bytes]) {
             assert!(backlogs[..lost * 4 / 10].iter().all(|backlog| backlog.forecast(&policy).is_none()), "seed {seed}");
             for (minute, backlog) in backlogs.iter().enumerate().take(lost + 1).skip(lost * 6 / 10) {
-                let (forecast, truth) = (backlog.forecast(&policy).unwrap(), (lost - minute) as i64 * MINUTE_MS);
+                let forecast = backlog.forecast(&policy).unwrap();
+                let truth = (lost - minute) as i64 * MINUTE_MS;
                 assert!((forecast.in_ms - truth).abs() <= truth * 3 / 10 + 4 * MINUTE_MS, "seed {seed}: {forecast:?}");
             }
         }

@@ -69,7 +69,8 @@ impl LoadSource {
 /// Returns the bytes that were appended to the logs that `broker` leads, and the bytes that their in-sync followers
 /// fetched. A log that shrank, through retention or compaction, counts as unchanged.
 fn growth(broker: i32, before: &Sizes, after: &Sizes, metadata: &Metadata) -> (i64, i64) {
-    let (mut produced, mut replicated) = (0, 0);
+    let mut produced = 0;
+    let mut replicated = 0;
     for (at @ (topic, index), size) in after {
         let grown = before.get(at).map_or(0, |earlier| size - earlier);
         let partitions = metadata.topics.get(topic).map_or(&[][..], |topic| &topic.partitions);

@@ -28,7 +28,8 @@ impl LoadSource {
         clients: &mut Clients,
     ) -> Result<(), ClientError> {
         let metadata = self.metadata(Topics::All).await?;
-        let (leaders, topic) = (reports.unmeasured(), filter.topic.as_deref());
+        let leaders = reports.unmeasured();
+        let topic = filter.topic.as_deref();
         let (producers, members) = tokio::join!(self.producers(&metadata, &leaders, topic), self.members(&metadata));
         for (what, part) in [("producers", producers), ("group members", members)] {
             match part {
@@ -72,7 +73,8 @@ impl LoadSource {
     async fn producers(&self, metadata: &Metadata, leaders: &[i32], topic: Option<&str>) -> Result<Clients, OpsError> {
         let topics = metadata.topics.values();
         let topics = topics.filter(|each| topic.map_or(!each.internal, |wanted| wanted == each.name));
-        let (mut denied, mut partitions) = (BTreeSet::new(), Vec::new());
+        let mut denied = BTreeSet::new();
+        let mut partitions = Vec::new();
         for topic in topics {
             if self.cluster.was_denied(&Permission::ReadTopic(topic.name.clone())) {
                 denied.insert(topic.name.clone());
@@ -88,7 +90,8 @@ impl LoadSource {
         let after = self.producer_states(&partitions).await?;
         let seconds = started.elapsed().as_secs_f64();
         let clients = active_producers(&before, &after, seconds, TimestampMs::now().get(), metadata);
-        let (mut found, mut errors) = (Clients { clients, ..Clients::default() }, Vec::new());
+        let mut found = Clients { clients, ..Clients::default() };
+        let mut errors = Vec::new();
         for ((topic, _), state) in before.iter().chain(&after) {
             match state {
                 Err(refusal) if refusal.kind() == ErrorKind::Denied => {
@@ -206,7 +209,9 @@ mod tests {
     const NOW: i64 = 1_000_000;
 
     fn producer(producer_id: i64, last_sequence: i32, last_timestamp_ms: i64) -> Producer {
-        let (producer_epoch, coordinator_epoch, transaction_start) = (0, -1, None);
+        let producer_epoch = 0;
+        let coordinator_epoch = -1;
+        let transaction_start = None;
         Producer { producer_id, producer_epoch, coordinator_epoch, last_sequence, last_timestamp_ms, transaction_start }
     }
 

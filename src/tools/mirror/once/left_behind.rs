@@ -90,8 +90,8 @@ async fn deleted(pair: &TopicPair, copied: &Copied, destination: &Extents) -> Re
     let partitions: Vec<At> = trimmed.iter().map(|(index, _)| (pair.from.clone(), *index)).collect();
     let source =
         Extents::take(Leaders::All(&copied.job.source), &partitions, Isolation::ReadUncommitted, Default::default());
-    let (source, unexpired) =
-        (source.await?.require_all()?, pair.unexpired_offsets(&copied.job).await?.unwrap_or_default());
+    let source = source.await?.require_all()?;
+    let unexpired = pair.unexpired_offsets(&copied.job).await?.unwrap_or_default();
     let mut reasons = Vec::new();
     for ((_, extent), (index, start)) in source.known().zip(trimmed) {
         let first = extent.start.max(unexpired.get(&index).copied().unwrap_or(0));
@@ -114,14 +114,16 @@ async fn deleted(pair: &TopicPair, copied: &Copied, destination: &Extents) -> Re
 /// Describes the groups that have consumed more in the destination than in the source.
 async fn groups_ahead(plan: &Plan, translation: &Translation, destination: &Extents) -> Result<Vec<String>> {
     let is_translated = |name: &str| translation.groups.iter().any(|group| group.group == name);
-    let (job, patterns) = (&plan.template, plan.groups.as_deref().unwrap_or_default());
+    let job = &plan.template;
+    let patterns = plan.groups.as_deref().unwrap_or_default();
     let current = SourceOffsets::read(&job.destination, &|group| job.selects_group(patterns, group)).await?;
     let is_ahead = |at: &At, offset: i64, wanted: Option<&i64>| {
         // Without an offset in the source, the group may start at the first record.
         destination.of(at).is_ok_and(|log| offset > *wanted.unwrap_or(&log.start))
     };
     let is_other = |group: &str| current.groups.contains_key(group) && !is_translated(group);
-    let (mut reasons, in_source) = (Vec::new(), SourceOffsets::read(&job.source, &is_other).await?);
+    let mut reasons = Vec::new();
+    let in_source = SourceOffsets::read(&job.source, &is_other).await?;
     for (group, offsets) in current.groups.iter().filter(|(group, _)| is_other(group)) {
         let ahead = offsets.iter().find(|(at, committed)| is_ahead(at, committed.offset, None));
         if let Some(((topic, index), _)) = ahead.filter(|_| in_source.is_gone(group, &current)) {

@@ -111,7 +111,9 @@ impl Syncer<'_> {
     }
 
     async fn sync(&mut self, synced: &mut Option<SyncedOffsets>) -> Result<()> {
-        let (standby, job, now) = (self.standby, &self.standby.plan.template, TimestampMs::now().0);
+        let standby = self.standby;
+        let job = &self.standby.plan.template;
+        let now = TimestampMs::now().0;
         let synced = match synced {
             Some(synced) => synced,
             None => synced.insert(SyncedOffsets::load(&standby.plan)?),
@@ -159,7 +161,8 @@ impl Syncer<'_> {
         let changes = Vec::from_iter(wanted.iter().map(changes));
         // After a kill, the next run must recognize these commits as its own.
         synced.save()?;
-        let (mut commits, mut results) = (JoinSet::new(), Vec::new());
+        let mut commits = JoinSet::new();
+        let mut results = Vec::new();
         for (group, Changes { offsets, saves_undo, reason }) in changes {
             skipped.extend(reason.map(|reason| (group.clone(), reason)));
             if offsets.is_empty() {
@@ -167,7 +170,8 @@ impl Syncer<'_> {
             } else if !standby.may_write().await? {
                 return Ok(());
             }
-            let (cluster, kind) = (job.destination.clone(), source.kind(&group));
+            let cluster = job.destination.clone();
+            let kind = source.kind(&group);
             commits.spawn_local(async move {
                 let mut translation = GroupTranslation::plan(&cluster, group, kind, offsets).await;
                 translation.apply(&cluster, saves_undo).await;

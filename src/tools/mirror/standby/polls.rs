@@ -62,7 +62,8 @@ pub(super) fn publish_lag(standby: &Standby, name: &str, topic: &mut Topic) {
 }
 
 async fn poll(standby: &Standby, partitions: &[At]) -> Result<(), ClientError> {
-    let (source, now) = (&standby.plan.template.source, TimestampMs::now().0);
+    let source = &standby.plan.template.source;
+    let now = TimestampMs::now().0;
     let latest = |partitions: &[At]| partitions.iter().map(|at| (at.clone(), OffsetAt::Latest)).collect::<Vec<_>>();
     let found = source.list_offsets(latest(partitions), Isolation::ReadUncommitted).await?;
     let known_end = |(name, index): &At| standby.topic(name, |topic| topic.ends.get(index).copied());

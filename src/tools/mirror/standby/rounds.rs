@@ -30,7 +30,8 @@ struct Task<'a> {
 }
 
 pub(super) async fn run(standby: &Standby, job: Job, is_purged: bool) -> Result<Outcome> {
-    let (name, started) = (job.from.clone(), Instant::now());
+    let name = job.from.clone();
+    let started = Instant::now();
     let mut options = standby.plan.options.clone();
     options.had_standby = standby.had_standby.contains(&name);
     options.is_purged = is_purged;
@@ -138,7 +139,8 @@ impl Task<'_> {
     }
 
     fn publish(&mut self) {
-        let (standby, remarks) = (self.standby, self.copier.take_remarks());
+        let standby = self.standby;
+        let remarks = self.copier.take_remarks();
         let deleted = remarks.deleted.iter().map(ToString::to_string);
         for warning in remarks.warnings.into_iter().chain(deleted).chain(remarks.gaps.clone()) {
             standby.notify(Notice::Warning(warning));

@@ -42,7 +42,8 @@ fn failed(verb: &str, path: &Path, error: impl std::fmt::Display) -> TransferErr
 
 impl SyncedOffsets {
     pub(super) fn load(plan: &Plan) -> Result<SyncedOffsets> {
-        let (file, mut groups) = (file(plan), Groups::new());
+        let file = file(plan);
+        let mut groups = Groups::new();
         if let Some(path) = &file {
             groups = match std::fs::read(path) {
                 Err(error) if error.kind() == ErrorKind::NotFound => groups,

@@ -62,8 +62,10 @@ impl Follower<'_> {
     }
 
     async fn sync(&mut self) -> Result<()> {
-        let (standby, plan) = (self.standby, &self.standby.plan);
-        let (job, only) = (&plan.template, std::slice::from_ref(&plan.from));
+        let standby = self.standby;
+        let plan = &self.standby.plan;
+        let job = &plan.template;
+        let only = std::slice::from_ref(&plan.from);
         let known: Vec<String> = self.pairs.values().map(|pair| pair.to.clone()).collect();
         let set_outage = |cause| standby.status.lock().destination_outage = cause;
         let on_silence = || set_outage(Some(format!("no response within {}", format::duration(SILENCE))));
@@ -96,10 +98,8 @@ impl Follower<'_> {
         let pairs = copy::describe_pairs(job, &names).await?;
         for pair in pairs {
             let shapes = [shape(&source, &pair.from), shape(&destination, &pair.to)];
-            let (name, has_changed) = (
-                pair.from.clone(),
-                self.shapes.insert(pair.from.clone(), shapes.clone()).is_none_or(|old| old != shapes),
-            );
+            let name = pair.from.clone();
+            let has_changed = self.shapes.insert(pair.from.clone(), shapes.clone()).is_none_or(|old| old != shapes);
             let was_prepared = self.follow(pair).await;
             if has_changed || !matches!(was_prepared, Ok(false)) {
                 standby.topics.borrow_mut().entry(name.clone()).and_modify(|topic| {
@@ -166,7 +166,8 @@ impl Follower<'_> {
 
     /// Prepares a topic if it is new or has changed, and returns whether it did.
     async fn follow(&mut self, pair: TopicPair) -> Result<bool> {
-        let (standby, old) = (self.standby, self.pairs.get(&pair.from).cloned());
+        let standby = self.standby;
+        let old = self.pairs.get(&pair.from).cloned();
         let is_same = |old: &TopicPair| {
             (old.partitions, &old.configs, old.destination_partitions, &old.destination_configs)
                 == (pair.partitions, &pair.configs, pair.destination_partitions, &pair.destination_configs)

@@ -109,7 +109,8 @@ impl Comparison {
     /// Describes how the copy differs.
     pub(super) fn difference(&self) -> Option<String> {
         let count = |count: u64, noun| plural(format::grouped(count), noun);
-        let (source, copy) = (self.records[0], self.records[1].saturating_sub(self.older));
+        let source = self.records[0];
+        let copy = self.records[1].saturating_sub(self.older);
         let [lacking, changed, extra] = self.keys.map(|keys| count(keys, "key"));
         Some(match self.first_difference {
             Some([Some(offset), None]) => {
@@ -156,7 +157,8 @@ mod tests {
             ("a1 b1 c1 c1", Some("the copy has 1 record too many, from its offset 3 on")),
             ("a1 c1 b1", Some("offset 1 differs from offset 1 of the copy, which has 3 records for the source's 3")),
         ] {
-            let (sides, mut comparison) = ([entries("a1 b1 c1"), entries(copy)], Comparison::default());
+            let sides = [entries("a1 b1 c1"), entries(copy)];
+            let mut comparison = Comparison::default();
             (0..4).for_each(|index| comparison.add(sides.each_ref().map(|side| side.get(index).copied())));
             assert_eq!(comparison.difference().as_deref(), expected);
         }

@@ -78,7 +78,8 @@ mod tests {
             pattern(ResourceType::Group, "g"),
             pattern(ResourceType::TransactionalId, "x"),
         ];
-        let (who, anywhere) = (["User:a".to_owned()], ["*".to_owned()]);
+        let who = ["User:a".to_owned()];
+        let anywhere = ["*".to_owned()];
         assert_eq!(
             operations(&producer(&things, true, &who, &anywhere)),
             [

@@ -195,7 +195,8 @@ pub async fn finish(
         Some(_) => with_retries(async || out_of_sync(cluster, &partitions).await).await?,
         None => BTreeSet::new(),
     };
-    let (mut adapted_at, mut before) = (Instant::now(), None::<(Instant, Progress)>);
+    let mut adapted_at = Instant::now();
+    let mut before = None::<(Instant, Progress)>;
     loop {
         let mut progress = with_retries(async || progress::poll(cluster, Some(&partitions)).await).await?;
         if progress.partitions.is_empty() {

@@ -245,7 +245,8 @@ mod tests {
 
     #[test]
     fn a_partition_may_wait_while_its_consumer_drains_others() {
-        let (still, read) = (facts(50_000, 50_000, 0.0, 0), facts(50_000, 47_000, 0.0, 3_000));
+        let still = facts(50_000, 50_000, 0.0, 0);
+        let read = facts(50_000, 47_000, 0.0, 3_000);
         assert_eq!(among(still, &[read]).0, Verdict::OthersFirst { seconds: 10 });
         // The other partitions have no backlog, so this one is stalled.
         let old = Facts { waits_ms: Some(600_000), ..still };

@@ -164,7 +164,8 @@ fn changes_min_isr((_, changes): &Proposal) -> bool {
 
 /// Describes changes that remove records in ways that offsets do not show.
 fn uncountable_removal(change: &ValueChange) -> Option<String> {
-    let (old, new) = (change.old.as_ref().map(|old| old.value.trim()), change.new.as_ref()?.value.trim());
+    let old = change.old.as_ref().map(|old| old.value.trim());
+    let new = change.new.as_ref()?.value.trim();
     let percent = |text: &str| text.parse::<i64>().unwrap_or(100);
     match change.name.as_str() {
         "log.retention.disk.usage.percent" if percent(new) < old.map_or(100, percent) => {
@@ -179,7 +180,8 @@ fn uncountable_removal(change: &ValueChange) -> Option<String> {
 
 /// Explains a limit on a topic's local tier. Kafka applies it only to segments that are in remote storage (KIP-405).
 fn local_retention_note(change: &ValueChange, configs: &Configs, edits: &Edits<'_>) -> Option<String> {
-    let (topic, key) = (change.resource.name.as_str(), change.name.as_str());
+    let topic = change.resource.name.as_str();
+    let key = change.name.as_str();
     let is_limit = change.new.as_ref()?.value.trim().parse::<i64>().is_ok_and(|limit| limit >= 0);
     if change.resource.kind != ResourceType::Topic || !key.starts_with("local.retention.") || !is_limit {
         return None;
@@ -353,7 +355,8 @@ fn exposed_partitions<'a>(
     edits: &Edits<'_>,
 ) -> Result<Vec<(At, Cause)>, &'static str> {
     let brokers: BTreeSet<i32> = topic.partitions.iter().flat_map(|p| p.replicas.iter().copied()).to_set();
-    let (mut causes, mut unknown) = (BTreeMap::new(), None);
+    let mut causes = BTreeMap::new();
+    let mut unknown = None;
     for id in brokers {
         let replica = on_broker(id);
         let read = |edits: &Edits<'_>| Retention::read(|key| replica.value(key, edits).map(|(_, value)| value));
@@ -395,9 +398,11 @@ async fn count(cluster: &Cluster, exposed: &[(At, Cause)], brokers: &[i32], impa
         log_size::measure(cluster, &partitions, if needs_sizes { brokers } else { &[] }),
         cluster.list_offsets(cutoffs.collect::<Vec<_>>(), Isolation::ReadUncommitted),
     );
-    let (logs, first_kept) = (logs?, first_kept?);
+    let logs = logs?;
+    let first_kept = first_kept?;
     let count_one = |at: &At, log: &PartitionLog, cause: Cause| {
-        let (start, total) = (log.start?, log.records()?);
+        let start = log.start?;
+        let total = log.records()?;
         let records = match cause {
             _ if total == 0 => 0,
             Cause::RetentionMs(_) => match first_kept.get(at)?.as_ref().ok()?.offset {

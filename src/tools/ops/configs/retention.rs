@@ -39,7 +39,8 @@ impl Retention {
     /// Reads the topic configs through `value`. Returns the name of the first one that is unknown or not a number.
     pub fn read(value: impl Fn(&'static str) -> Option<String>) -> Result<Retention, &'static str> {
         let policy = value("cleanup.policy").ok_or("cleanup.policy")?;
-        let (delete, compact) = (items(&policy).any(|p| p == "delete"), items(&policy).any(|p| p == "compact"));
+        let delete = items(&policy).any(|p| p == "delete");
+        let compact = items(&policy).any(|p| p == "compact");
         let number = |key, applies: bool| match applies {
             true => value(key).and_then(|text| text.trim().parse::<i64>().ok()).ok_or(key),
             false => Ok(-1),

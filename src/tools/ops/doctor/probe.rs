@@ -60,7 +60,8 @@ async fn topics(cluster: &Cluster) -> Result<Step, ClientError> {
     let permissions: Vec<AuthorizedOperations> =
         topics.iter().filter_map(|t| AuthorizedOperations::from_wire(t.topic_authorized_operations)).collect();
     let with = |operation| permissions.iter().filter(|permissions| permissions.contains(operation)).count();
-    let (read, written) = (with(Operation::Read), with(Operation::Write));
+    let read = with(Operation::Read);
+    let written = with(Operation::Write);
     let visible = plural(count, "topic");
     let detail = match permissions.len() {
         0 => format!("{visible} visible"),
@@ -111,7 +112,8 @@ async fn fetch(cluster: &Cluster, name: &str) -> Result<String, ClientError> {
             Some(Err(code)) => Err(ClientError::refused(format!("cannot read {}-{}", at.0, at.1), *code, None)),
             None => Ok(0),
         };
-        let (start, end) = (offset(&starts)?, offset(&ends)?);
+        let start = offset(&starts)?;
+        let end = offset(&ends)?;
         if end > start {
             filled.push((at.clone(), StartAt::Offset(end - 1)));
         }
@@ -123,7 +125,8 @@ async fn fetch(cluster: &Cluster, name: &str) -> Result<String, ClientError> {
     let config = ConsumerConfig { auto_commit: None, ..ConsumerConfig::default() };
     let non_empty = filled.len();
     let mut consumer = Consumer::assign(cluster.clone(), config, filled).await?;
-    let (mut bytes, deadline) = (0, std::time::Instant::now() + FETCH_TIMEOUT);
+    let mut bytes = 0;
+    let deadline = std::time::Instant::now() + FETCH_TIMEOUT;
     while bytes == 0 && std::time::Instant::now() < deadline {
         bytes =
             consumer.poll(Duration::from_millis(500)).await?.iter().map(|records| records.raw().len()).sum::<usize>();

@@ -40,7 +40,8 @@ pub(super) async fn reach(
     config: &ClientConfig,
     steps: &mut Vec<Step>,
 ) -> Result<Connection, Option<ClientError>> {
-    let (route, timeout) = (config.route(), config.connect_timeout);
+    let route = config.route();
+    let timeout = config.connect_timeout;
     // A tunnel resolves names at its other end.
     if !route.is_tunneled() {
         dns(&route.target(address), timeout, steps).await.ok_or(None)?;
@@ -210,7 +211,8 @@ fn certificate_step(address: &str, shown: &PeerInfo) -> Step {
         leaf.expiry(),
         shown.chain.len()
     );
-    let (now, first) = (certificates::now(), shown.first_to_end().unwrap_or(leaf));
+    let now = certificates::now();
+    let first = shown.first_to_end().unwrap_or(leaf);
     let health = match certificates::level(first, now, health::Limits::default().certificate) {
         Level::Fail => Health::Failed,
         Level::Warn => Health::Warning,

@@ -115,7 +115,8 @@ mod tests {
             offline: Vec::new(),
             error: ErrorCode::None,
         };
-        let (name, id) = ("t".to_owned(), Uuid::ZERO);
+        let name = "t".to_owned();
+        let id = Uuid::ZERO;
         Topic { name, id, internal: false, error: ErrorCode::None, partitions: vec![partition] }
     }
 

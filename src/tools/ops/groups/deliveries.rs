@@ -80,8 +80,8 @@ impl ReportedDeliveries {
         }
         let mut requests = JoinSet::new();
         for (leader, (delivery_groups, led)) in by_leader {
-            let (cluster, request) =
-                (cluster.clone(), DescribeShareDeliveriesRequest { groups: Vec::new(), delivery_groups });
+            let cluster = cluster.clone();
+            let request = DescribeShareDeliveriesRequest { groups: Vec::new(), delivery_groups };
             requests.spawn(tokio::time::timeout(TIMEOUT, async move {
                 let connection = cluster.connection(Target::Broker(leader)).await.ok()?;
                 Some((led, connection.send(&request).await.ok()?.deliveries?))
@@ -91,7 +91,8 @@ impl ReportedDeliveries {
         for (led, shares) in requests.join_all().await.into_iter().flatten().flatten() {
             let mut of_leader: HashMap<At, BTreeMap<_, _>> = led.into_iter().map(|at| (at, BTreeMap::new())).collect();
             for share in shares {
-                let (in_flight, acquired) = (count(share.in_flight), count(share.acquired));
+                let in_flight = count(share.in_flight);
+                let acquired = count(share.acquired);
                 if let Some(groups) = of_leader.get_mut(&(share.topic_name, share.partition_index)) {
                     groups.insert(
                         share.group_id,

@@ -191,7 +191,9 @@ pub async fn describe_listed(
     for ((coordinator, is_consumer), names) in by_coordinator {
         let address = metadata.brokers.get(&coordinator).map(logbus_client::Broker::address).unwrap_or_default();
         for names in names.chunks(MAX_GROUPS_PER_REQUEST) {
-            let (cluster, names, location) = (cluster.clone(), names.to_vec(), (coordinator, address.clone()));
+            let cluster = cluster.clone();
+            let names = names.to_vec();
+            let location = (coordinator, address.clone());
             requests.spawn(async move { describe_batch(&cluster, location, is_consumer, names).await });
         }
     }

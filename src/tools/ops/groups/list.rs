@@ -73,7 +73,8 @@ pub async fn list_unsorted(
     }
     let mut responses: Vec<(i32, Result<ListGroupsResponse, ClientError>)> = requests.join_all().await;
     responses.sort_rows_by_key(|(broker, _)| *broker);
-    let (mut groups, mut failed_brokers) = (Vec::new(), Vec::new());
+    let mut groups = Vec::new();
+    let mut failed_brokers = Vec::new();
     for (broker, response) in responses {
         match response {
             Ok(response) => match Refusal::check(response.error_code, None) {

@@ -116,7 +116,8 @@ pub async fn offsets_of(cluster: &Cluster, groups: &[DescribedGroup]) -> Result<
     let mut requests = JoinSet::new();
     for (coordinator, names) in by_coordinator {
         for names in names.chunks(MAX_GROUPS_PER_REQUEST) {
-            let (cluster, names) = (cluster.clone(), names.to_vec());
+            let cluster = cluster.clone();
+            let names = names.to_vec();
             requests.spawn(async move {
                 let fetched = cluster.committed_by_many(coordinator, &names).await;
                 fetched.unwrap_or_else(|e| names.into_iter().map(|name| (name, Err(e.clone()))).collect())
@@ -198,7 +199,8 @@ async fn share_rows(cluster: &Cluster, group: &DescribedGroup) -> Result<Vec<Par
     let known = starts.iter().map(|row| match (row.error, row.start) {
         (Some(code), _) => (at(row), Err(code)),
         (None, start) => {
-            let (offset, leader_epoch) = (start.unwrap_or(-1), row.leader_epoch.unwrap_or(-1));
+            let offset = start.unwrap_or(-1);
+            let leader_epoch = row.leader_epoch.unwrap_or(-1);
             (at(row), Ok(CommittedOffset { offset, leader_epoch, metadata: String::new() }))
         }
     });
@@ -234,7 +236,8 @@ impl LogBounds {
             cluster.list_offsets(all.iter().map(|p| (p.clone(), at)).collect::<Vec<_>>(), Isolation::ReadUncommitted)
         };
         let (starts, ends) = tokio::join!(list_offsets(OffsetAt::Earliest), list_offsets(OffsetAt::Latest));
-        let (starts, ends) = (starts?, ends?);
+        let starts = starts?;
+        let ends = ends?;
         let failed: BTreeSet<&At> = all.iter().filter(|at| !matches!(ends.get(at), Some(Ok(_)))).to_set();
         let reasons = diagnose_failures(cluster, &failed).await;
         Ok(LogBounds { starts, ends, reasons })
@@ -258,7 +261,8 @@ fn rows(group: &DescribedGroup, committed: &Committed, ends: &LogBounds, all: BT
     };
     let row = |at: At| {
         let commit = committed.get(&at).and_then(|c| c.as_ref().ok()).filter(|c| c.offset >= 0);
-        let (start, end) = (offset_of(starts, &at), offset_of(ends, &at));
+        let start = offset_of(starts, &at);
+        let end = offset_of(ends, &at);
         let error = reasons.get(&at).copied().or(end.err()).or(start.err());
         let mut row = PartitionLag {
             committed: commit.map(|c| c.offset),

@@ -200,7 +200,8 @@ pub(super) async fn moves(
         cluster.list_offsets(partitions.iter().map(|p| (p.clone(), at)).collect::<Vec<_>>(), Isolation::ReadUncommitted)
     };
     let (starts, ends) = tokio::join!(list_offsets(OffsetAt::Earliest), list_offsets(OffsetAt::Latest));
-    let (starts, ends) = (starts?, ends?);
+    let starts = starts?;
+    let ends = ends?;
     let times = match to {
         ResetTo::Time(at) => list_offsets(OffsetAt::Time(*at)).await?,
         _ => BTreeMap::new(),
@@ -365,7 +366,9 @@ pub fn parse_csv_rows(text: &str, group: &str) -> Result<OffsetRows> {
             [_, topic, partition, offset] => (topic, partition, offset),
             _ => return Err(malformed()),
         };
-        let (topic, partition, offset) = (topic.trim(), partition.trim(), offset.trim());
+        let topic = topic.trim();
+        let partition = partition.trim();
+        let offset = offset.trim();
         if at == 0 && [partition, offset].map(str::to_ascii_lowercase) == ["partition", "offset"] {
             continue;
         }
@@ -401,7 +404,8 @@ pub fn to_csv(plan: &ResetPlan) -> String {
 /// exported.
 pub fn to_kafka_csv(group: Option<&str>, offsets: &[(At, i64)]) -> String {
     let line = |((topic, partition), offset): &(At, i64)| {
-        let (partition, offset) = (partition.to_string(), offset.to_string());
+        let partition = partition.to_string();
+        let offset = offset.to_string();
         let fields = group.into_iter().chain([topic.as_str(), &partition, &offset]);
         csv::line(fields, csv::Quotes::Kafka)
     };

@@ -62,7 +62,8 @@ pub struct Restored {
 impl SavedOffsets {
     /// Creates offsets that are not tied to a cluster.
     pub(super) fn new(group: &str, offsets: Vec<SavedOffset>) -> SavedOffsets {
-        let (kind, group) = (KIND.to_owned(), group.to_owned());
+        let kind = KIND.to_owned();
+        let group = group.to_owned();
         SavedOffsets { kind, cluster_id: None, group, taken_ms: TimestampMs::now().0, offsets }
     }
 

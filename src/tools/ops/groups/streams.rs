@@ -318,7 +318,8 @@ pub async fn offsets(cluster: &Cluster, group: &StreamsGroup) -> Result<Vec<Part
         cluster.list_offsets(owners.keys().map(|p| (p.clone(), at)).collect::<Vec<_>>(), Isolation::ReadUncommitted)
     };
     let (starts, ends) = tokio::join!(list_offsets(OffsetAt::Earliest), list_offsets(OffsetAt::Latest));
-    let (starts, ends) = (starts?, ends?);
+    let starts = starts?;
+    let ends = ends?;
     let committed = committed(cluster, group, false).await?;
     let mut rows = Vec::with_capacity(owners.len());
     for (at, member) in owners {
@@ -327,7 +328,8 @@ pub async fn offsets(cluster: &Cluster, group: &StreamsGroup) -> Result<Vec<Part
             Some(Err(code)) => Err(ClientError::refused(format!("{}-{}", at.0, at.1), *code, None)),
             None => Err(ClientError::refused(format!("{}-{}", at.0, at.1), ErrorCode::UnknownServerError, None)),
         };
-        let (start, end) = (known(&starts)?, known(&ends)?);
+        let start = known(&starts)?;
+        let end = known(&ends)?;
         let commit = committed.get(&at);
         rows.push(PartitionLag {
             committed: commit.map(|commit| commit.0),

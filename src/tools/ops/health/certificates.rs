@@ -29,7 +29,8 @@ pub struct Seen {
 
 /// Classifies a certificate at `now`, in seconds since the Unix epoch.
 pub fn level(certificate: &Certificate, now: i64, soon: Duration) -> Level {
-    let (left, lifetime) = (certificate.not_after - now, certificate.not_after - certificate.not_before);
+    let left = certificate.not_after - now;
+    let lifetime = certificate.not_after - certificate.not_before;
     let soon = i64::try_from(soon.as_secs()).unwrap_or(i64::MAX);
     if left <= 0 || left < DAY.min(lifetime / FAIL_LIFETIME_DIVISOR) {
         Level::Fail
@@ -42,7 +43,8 @@ pub fn level(certificate: &Certificate, now: i64, soon: Duration) -> Level {
 
 /// Describes the expiry: `CN=broker expires in 6 days, at 2026-12-29 00:00:00Z`.
 pub fn words(certificate: &Certificate, now: i64) -> String {
-    let (subject, left) = (&certificate.subject, certificate.not_after - now);
+    let subject = &certificate.subject;
+    let left = certificate.not_after - now;
     let at = format_time(certificate.not_after);
     match left {
         ..=0 => format!("{subject} expired at {at}"),
@@ -58,7 +60,8 @@ pub(super) async fn fetch_all(cluster: &Cluster, brokers: impl Iterator<Item = B
     let tls = config.security.tls.as_ref()?;
     let mut handshakes = JoinSet::new();
     for broker in brokers {
-        let (tls, timeout) = (tls.clone(), config.patience.unwrap_or(config.connect_timeout));
+        let tls = tls.clone();
+        let timeout = config.patience.unwrap_or(config.connect_timeout);
         let route = config.route().clone();
         handshakes.spawn(async move {
             let certificate = match tls.inspect_over(&route, &broker.address(), timeout).await {

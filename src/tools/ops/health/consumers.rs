@@ -103,7 +103,8 @@ mod tests {
     #[test]
     fn an_incomplete_lag_can_fail_but_cannot_pass() {
         let qualified = |level| {
-            let (detail, unit) = ("g on t".to_owned(), Unit::Count);
+            let detail = "g on t".to_owned();
+            let unit = Unit::Count;
             let mut check = Check { check: LAG_CHECK, level, value: Some(18.0), limit: 9.0, unit, detail, next: None };
             qualify_lag(&mut check, &LagGaps { incomplete: ["g".to_owned()].into(), ..LagGaps::default() });
             (check.level, check.value)

@@ -192,7 +192,8 @@ pub(super) async fn gather_with_gaps(
 /// Polls all ISRs for the duration of the sample, because an ISR that shrinks and expands again looks unchanged at the
 /// end. Returns the last metadata and every change.
 async fn watch_isrs(cluster: &Cluster, first: &Metadata, time: Duration) -> Result<(Metadata, Vec<At>)> {
-    let (started, mut changes) = (Instant::now(), Vec::new());
+    let started = Instant::now();
+    let mut changes = Vec::new();
     let mut last: Option<Metadata> = None;
     let mut pause = ISR_POLL_INTERVAL;
     loop {
@@ -285,13 +286,16 @@ fn changed_isrs(first: &Metadata, second: &Metadata) -> Vec<At> {
 
 /// Measures the latency of small sequential requests, to all brokers concurrently.
 async fn probe(cluster: &Cluster, brokers: &[i32], sample: Duration) -> BTreeMap<i32, Vec<f64>> {
-    let (mut probes, permits) = (JoinSet::new(), Arc::new(Semaphore::new(MAX_PROBES_IN_FLIGHT)));
+    let mut probes = JoinSet::new();
+    let permits = Arc::new(Semaphore::new(MAX_PROBES_IN_FLIGHT));
     for &id in brokers {
-        let (cluster, permits) = (cluster.clone(), Arc::clone(&permits));
+        let cluster = cluster.clone();
+        let permits = Arc::clone(&permits);
         probes.spawn(async move {
             // Unlike a Metadata response, this one does not grow with the number of brokers.
             let request = api_versions_request();
-            let (started, mut times) = (Instant::now(), Vec::new());
+            let started = Instant::now();
+            let mut times = Vec::new();
             while times.len() < MIN_PROBE_REQUESTS || started.elapsed() < sample {
                 let Ok(connection) = cluster.connection(Target::Broker(id)).await else { break };
                 let permit = permits.acquire().await;
@@ -345,7 +349,8 @@ mod tests {
         };
         let metadata = scripted::cluster(script).await.metadata(Topics::All).await.unwrap();
         let under = |min_isr, rule| {
-            let (min_isrs, mut facts) = (BTreeMap::from([("t".to_owned(), min_isr)]), Facts::default());
+            let min_isrs = BTreeMap::from([("t".to_owned(), min_isr)]);
+            let mut facts = Facts::default();
             classify_partitions(&metadata, Some(&min_isrs), rule, &BTreeMap::new(), &mut facts);
             facts.under_min_isr.map(|under| under.len())
         };

@@ -29,7 +29,8 @@ pub(super) async fn lags(cluster: &Cluster) -> Result<(Vec<GroupLag>, LagGaps)> 
     let mut requests = JoinSet::new();
     for (coordinator, names) in by_coordinator {
         for names in names.chunks(GROUPS_PER_REQUEST) {
-            let (cluster, names) = (cluster.clone(), names.to_vec());
+            let cluster = cluster.clone();
+            let names = names.to_vec();
             requests.spawn(async move { cluster.committed_by_many(coordinator, &names).await });
         }
     }
@@ -95,7 +96,8 @@ async fn lags_of(
     } else {
         tokio::try_join!(list_offsets(OffsetAt::Earliest), list_offsets(OffsetAt::Latest))?
     };
-    let (mut readers, mut rows) = (Vec::new(), Vec::new());
+    let mut readers = Vec::new();
+    let mut rows = Vec::new();
     for (group, offsets) in committed {
         for (at, &offset) in offsets {
             let (Some(Ok(start)), Some(Ok(end))) = (starts.get(at), ends.get(at)) else {

@@ -14,7 +14,9 @@ pub(super) fn evaluate(metadata: &Metadata, moving: &[At]) -> Vec<Check> {
     let rack = |id: &i32| metadata.brokers.get(id).and_then(|broker| broker.rack.as_ref());
     let has_racks = BTreeSet::from_iter(metadata.brokers.keys().filter_map(rack)).len() > 1;
     let moving = BTreeSet::from_iter(moving.iter().map(|(topic, _)| topic));
-    let (mut in_one_rack, mut with_fewer, mut raise) = (Vec::new(), Vec::new(), None);
+    let mut in_one_rack = Vec::new();
+    let mut with_fewer = Vec::new();
+    let mut raise = None;
     for topic in metadata.topics.values().filter(|topic| !moving.contains(&topic.name)) {
         let factor = topic.partitions.iter().map(|partition| partition.replicas.len()).max().unwrap_or(0);
         for partition in &topic.partitions {

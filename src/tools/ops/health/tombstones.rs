@@ -66,7 +66,8 @@ mod tests {
 
     #[test]
     fn only_compacted_partitions_are_listed_and_unreadable_configs_are_unknown() {
-        let (table, events) = (("table".to_owned(), 2), ("events".to_owned(), 0));
+        let table = ("table".to_owned(), 2);
+        let events = ("events".to_owned(), 0);
         let compacted = BTreeSet::from(["table".to_owned()]);
         let check = evaluate(&[&events, &table], Some(&compacted), 0).unwrap();
         assert_eq!((check.level, check.value), (Level::Warn, Some(1.0)));

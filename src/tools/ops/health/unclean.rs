@@ -57,7 +57,9 @@ mod tests {
     use logbus_model::ErrorCode;
 
     fn leaderless(index: i32, replicas: &[i32], isr: &[i32], offline: &[i32]) -> Partition {
-        let (replicas, isr, offline) = (replicas.to_vec(), isr.to_vec(), offline.to_vec());
+        let replicas = replicas.to_vec();
+        let isr = isr.to_vec();
+        let offline = offline.to_vec();
         Partition { index, leader: -1, leader_epoch: 1, replicas, isr, offline, error: ErrorCode::LeaderNotAvailable }
     }
 
@@ -68,7 +70,8 @@ mod tests {
     #[test]
     fn suggests_an_unclean_election_only_for_partitions_that_no_broker_can_restore() {
         let broker_is_down = leaderless(9, &[1, 3], &[], &[3]);
-        let (in_sync, nothing_online) = (leaderless(7, &[1, 2], &[1], &[]), leaderless(8, &[2], &[], &[2]));
+        let in_sync = leaderless(7, &[1, 2], &[1], &[]);
+        let nothing_online = leaderless(8, &[2], &[], &[2]);
         assert_eq!(suggested(&[broker_is_down.clone(), in_sync, nothing_online]), None);
         let mut partitions: Vec<Partition> = (0..6).map(|index| leaderless(index, &[1, 2], &[], &[2])).collect();
         assert_eq!(suggested(&partitions).unwrap(), "logbus partitions elect --all --unclean --dry-run");

@@ -60,7 +60,9 @@ async fn read(
     mut from: i64,
     end: i64,
 ) -> Option<(i64, Vec<(i64, MetadataRecord)>)> {
-    let (mut records, mut next, mut scratch) = (Vec::new(), from, Vec::new());
+    let mut records = Vec::new();
+    let mut next = from;
+    let mut scratch = Vec::new();
     while next < end {
         let data = fetch(connection, quorum, next).await?;
         if data.snapshot_id.end_offset > next {

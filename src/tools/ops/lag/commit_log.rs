@@ -64,7 +64,9 @@ pub(super) async fn read_back(cluster: &Cluster, groups: &[&str], window_ms: i64
 pub async fn timeline(cluster: &Cluster, group: &str, topics: &[String]) -> Option<Timeline> {
     let metadata = cluster.metadata(Topics::Named(topics)).await.ok()?;
     let names = metadata.topics.into_values().map(|topic| (topic.id, topic.name)).collect();
-    let (mut timeline, mut is_decoded, mut complete) = (Timeline::default(), true, HashMap::new());
+    let mut timeline = Timeline::default();
+    let mut is_decoded = true;
+    let mut complete = HashMap::new();
     let mut visit = |time_ms, key: &[u8], value: Option<&[u8]>| {
         is_decoded &= timeline.apply(group, &names, time_ms, key, value).is_some();
     };
@@ -162,7 +164,8 @@ async fn plan(cluster: &Cluster, partitions: Vec<i32>, window_ms: i64) -> Option
     let limit = (MAX_RECORDS / partitions.len().max(1) as i64).min(MAX_RECORDS_PER_PARTITION);
     let scan = |index: &i32| {
         let at = offsets_partition(*index);
-        let (first, end) = (firsts.get(&at)?.ok()?.offset, ends.get(&at)?.ok()?.offset);
+        let first = firsts.get(&at)?.ok()?.offset;
+        let end = ends.get(&at)?.ok()?.offset;
         let first = if first < 0 { end } else { first };
         let from = first.max(end - limit);
         Some((*index, Scan { from, end, covered_from_ms: (from == first).then_some(since.0) }))

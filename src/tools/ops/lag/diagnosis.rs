@@ -48,7 +48,8 @@ fn list(names: impl ExactSizeIterator<Item = String>) -> String {
 
 /// Returns the findings about a group. `timeline` is `None` if the offsets topic could not be read.
 pub fn findings(group: &DescribedGroup, timeline: Option<&Timeline>, lags: &[TopicLag], now_ms: i64) -> Vec<Finding> {
-    let (kind, members) = (group.kind.to_lowercase(), plural(group.members.len(), "member"));
+    let kind = group.kind.to_lowercase();
+    let members = plural(group.members.len(), "member");
     let mut all =
         vec![finding("state", format!("Group {} is {} with {members} ({kind} protocol).", group.group, group.state))];
     all.extend(waiting(group, timeline, now_ms).map(|text| finding("waiting", text)));
@@ -174,7 +175,8 @@ fn departures(timeline: &Timeline) -> Vec<String> {
         let last = all.last()?;
         let times = if all.len() == 1 { "once".to_owned() } else { format!("{} times", all.len()) };
         let setting = |ms: Option<i64>| ms.map(millis).unwrap_or_default();
-        let (inactive, poll) = (setting(last.inactive_ms), setting(last.member.rebalance_timeout_ms));
+        let inactive = setting(last.inactive_ms);
+        let poll = setting(last.member.rebalance_timeout_ms);
         let session = setting(last.member.session_timeout_ms);
         let why = match reason {
             LeaveReason::PollTimeout => format!(

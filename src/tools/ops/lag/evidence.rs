@@ -63,7 +63,8 @@ pub async fn scan_activities(
         histories.extend(commit_log::read_back(cluster, &Vec::from_iter(empty), commit_log::LAST_RUN_MS).await);
     }
     let all: Vec<_> = groups.iter().zip(rows).map(|(group, rows)| (group, rows.as_slice())).collect();
-    let (activities, now_ms) = (summarize(cluster, &histories, &all, policy).await, TimestampMs::now().0);
+    let activities = summarize(cluster, &histories, &all, policy).await;
+    let now_ms = TimestampMs::now().0;
     let scanned = |(&(group, rows), activities): (&(&DescribedGroup, &[PartitionLag]), Vec<Activity>)| {
         let history = histories.get(&group.group).filter(|_| rows.is_empty());
         let topics = history.map(|history| history.uncommitted_topics(!group.members.is_empty(), now_ms));
@@ -82,8 +83,10 @@ pub(super) async fn summarize(
     groups: &[(&DescribedGroup, &[PartitionLag])],
     policy: &Policy,
 ) -> Vec<Vec<Activity>> {
-    let (now_ms, none) = (TimestampMs::now().0, GroupHistory::default());
-    let (mut all, mut lookups) = (Vec::with_capacity(groups.len()), Vec::new());
+    let now_ms = TimestampMs::now().0;
+    let none = GroupHistory::default();
+    let mut all = Vec::with_capacity(groups.len());
+    let mut lookups = Vec::new();
     for (slot, (group, rows)) in groups.iter().enumerate() {
         let limit_ms = policy.expectation(&group.group).limit_ms;
         let summary = histories.get(&group.group).unwrap_or(&none).summary(now_ms, limit_ms);

@@ -73,7 +73,8 @@ impl Measurement {
 
     /// Fetches the deliveries of the share groups.
     pub async fn deliveries(&self, cluster: &Cluster) -> TopicDeliveries {
-        let (rows, mut wanted) = (self.rows.iter().filter(|row| row.is_share), Vec::new());
+        let rows = self.rows.iter().filter(|row| row.is_share);
+        let mut wanted = Vec::new();
         for row in rows.clone() {
             wanted.extend(row.partitions.iter().map(|p| (&*row.group, &*row.topic, p.partition)));
         }
@@ -132,7 +133,8 @@ impl Run<'_> {
     /// Returns the time of the poll.
     async fn first_poll(&mut self) -> Result<Instant> {
         let described = self.describe().await?;
-        let (started, at) = (Instant::now(), TimestampMs::now().0);
+        let started = Instant::now();
+        let at = TimestampMs::now().0;
         let offsets = groups::offsets_of(self.cluster, &described).await?;
         for (group, rows) in described.into_iter().zip(offsets) {
             match rows {
@@ -248,7 +250,9 @@ impl Run<'_> {
         let is_complete =
             self.failures.is_empty() && !self.groups.iter().flat_map(|g| &g.rows).any(PartitionLag::is_unknown);
         let limit = if is_complete { limit } else { limit.min(MAX_DEGRADED_SAMPLE) };
-        let (mut sampled, mut elapsed, mut pause) = (BTreeSet::new(), Duration::ZERO, MIN_PAUSE);
+        let mut sampled = BTreeSet::new();
+        let mut elapsed = Duration::ZERO;
+        let mut pause = MIN_PAUSE;
         while elapsed < limit {
             let is_open = |slot: &usize| match self.query.sample {
                 Sample::Fixed(_) => true,
@@ -264,7 +268,8 @@ impl Run<'_> {
             pause = (elapsed / 2).clamp(MIN_PAUSE, MAX_PAUSE).max((started.elapsed() - elapsed) * IDLE_FACTOR);
             sampled.extend(open);
         }
-        let (sampled, is_stale) = (Vec::from_iter(sampled), elapsed >= MAX_HISTORY_AGE);
+        let sampled = Vec::from_iter(sampled);
+        let is_stale = elapsed >= MAX_HISTORY_AGE;
         if is_stale {
             self.read_histories(&sampled).await;
             self.add_uncommitted(&sampled).await?;

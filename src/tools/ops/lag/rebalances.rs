@@ -89,7 +89,8 @@ pub struct Departure {
 impl Departure {
     fn new(member: StoredMember, time_ms: i64) -> Departure {
         let inactive_ms = member.last_active_ms.map(|active| time_ms - active);
-        let (session, poll) = (member.session_timeout_ms, member.rebalance_timeout_ms);
+        let session = member.session_timeout_ms;
+        let poll = member.rebalance_timeout_ms;
         // Heartbeats may have stopped a little before the last commit.
         let fits =
             |ms: i64, timeout: Option<i64>| timeout.is_some_and(|t| (t * 9 / 10..=t + MAX_DELAY_MS).contains(&ms));
@@ -255,7 +256,8 @@ impl Timeline {
     }
 
     fn finish(&mut self, generation: i32, is_complete: bool, time_ms: i64) {
-        let (joined, left) = (std::mem::take(&mut self.joined), std::mem::take(&mut self.left));
+        let joined = std::mem::take(&mut self.joined);
+        let left = std::mem::take(&mut self.left);
         // A static member that restarts replaces its ID without a new generation. Generation 0 is the empty new group.
         if self.generation.replace(generation) != Some(generation) && generation > 0 {
             self.rebalances.push(Rebalance { time_ms, generation, is_complete, joined, left });

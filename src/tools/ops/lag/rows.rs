@@ -169,7 +169,8 @@ pub(super) struct Measured {
 
 impl Measured {
     fn verdict(&self) -> PartitionVerdict {
-        let (row, waiting_since_ms) = (&self.row, self.next.and_then(Next::written));
+        let row = &self.row;
+        let waiting_since_ms = self.next.and_then(Next::written);
         let has_nothing = self.next == Some(Next::Nothing) || row.lag == Some(0);
         let lost = self.assessment.lost.filter(|_| row.committed.is_none()).unwrap_or(0);
         PartitionVerdict {

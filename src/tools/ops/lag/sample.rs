@@ -61,11 +61,12 @@ impl SampledGroup {
         now: i64,
     ) {
         let evidence = |(index, row): (usize, &PartitionLag)| {
-            let (at, offsets) = (row.at(), (row.committed, row.end));
+            let at = row.at();
+            let offsets = (row.committed, row.end);
             let activity = activities.map_or_else(|| self.activity(row, now), |all| all[index]);
             let resumes_at = row.committed.map(|committed| unread.get(&at).map_or(committed, |unread| unread.offset));
-            let (next, held_by) =
-                (unread.get(&at).and_then(|u| u.next), held.get(&at).and_then(|h| h.keeps(resumes_at)));
+            let next = unread.get(&at).and_then(|u| u.next);
+            let held_by = held.get(&at).and_then(|h| h.keeps(resumes_at));
             (at, Evidence { offsets, at: now, activity, next, held_by })
         };
         self.evidence = self.rows.iter().enumerate().map(evidence).collect();
@@ -92,7 +93,8 @@ impl SampledGroup {
 
     /// Applies the latest offsets and evidence. Applying the same offsets again takes no time off any wait.
     pub(super) fn observe(&mut self, arrival: &BTreeMap<At, f64>) {
-        let (mut state, at) = (std::mem::take(&mut self.state), self.polled_at);
+        let mut state = std::mem::take(&mut self.state);
+        let at = self.polled_at;
         let partition = |row| {
             let known = self.evidence_at(row);
             PartitionPoll {
@@ -110,8 +112,11 @@ impl SampledGroup {
                 logged: self.activity(row, at).into(),
             }
         };
-        let (group, partitions) = (&self.group, self.rows.iter().map(partition).collect());
-        let (members, is_share, expectation) = (group.members.len(), group.is_share(), self.expectation);
+        let group = &self.group;
+        let partitions = self.rows.iter().map(partition).collect();
+        let members = group.members.len();
+        let is_share = group.is_share();
+        let expectation = self.expectation;
         let poll = GroupPoll { at, members, state: &group.state, is_share, expectation, partitions };
         self.verdicts = state.observe(&poll);
         self.state = state;
@@ -140,7 +145,8 @@ impl SampledGroup {
     pub(super) fn into_rows(self, arrival: &BTreeMap<At, f64>, is_fixed: bool) -> Vec<AssessedLag> {
         let measured = |(row, assessment): (&PartitionLag, &Assessment)| {
             let (known, (in_rate, out_rate)) = (self.evidence_at(row), self.rates(row, assessment, arrival, is_fixed));
-            let (next, held_by) = (known.and_then(|known| known.next), known.and_then(|known| known.held_by.clone()));
+            let next = known.and_then(|known| known.next);
+            let held_by = known.and_then(|known| known.held_by.clone());
             Measured { row: row.clone(), assessment: *assessment, next, held_by, in_rate, out_rate }
         };
         let all: Vec<Measured> = self.rows.iter().zip(&self.verdicts).map(measured).collect();
@@ -155,7 +161,8 @@ impl SampledGroup {
         arrival: &BTreeMap<At, f64>,
         is_fixed: bool,
     ) -> (Option<f64>, Option<f64>) {
-        let (sample_ms, estimate) = (self.polled_at - self.first.0, arrival.get(&row.at()).copied());
+        let sample_ms = self.polled_at - self.first.0;
+        let estimate = arrival.get(&row.at()).copied();
         if let Some((produced, consumed)) = verdict.rates {
             return (Some(produced), Some(consumed));
         } else if is_fixed && sample_ms == 0 {

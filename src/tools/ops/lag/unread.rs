@@ -119,7 +119,8 @@ async fn fetch(
     let mut requests = JoinSet::new();
     for (leader, places) in by_leader {
         for places in places.chunks(PARTITIONS_PER_REQUEST) {
-            let (cluster, request) = (cluster.clone(), request(places, bytes));
+            let cluster = cluster.clone();
+            let request = request(places, bytes);
             requests.spawn(timeout_at(deadline, async move {
                 cluster.connection(Target::Broker(leader)).await.ok()?.send(&request).await.ok()
             }));
@@ -166,11 +167,13 @@ mod tests {
 
     /// Builds a log from offset 0 with one batch of producer 7 per letter: `r` is a record and `m` a marker.
     fn log(batches: &str, aborted_from: &[i64], last_stable_offset: i64) -> PartitionData {
-        let (producer_id, producer_epoch) = (ProducerId(7), ProducerEpoch(0));
+        let producer_id = ProducerId(7);
+        let producer_epoch = ProducerEpoch(0);
         let batch = |(offset, kind): (i64, char)| {
             if kind == 'm' {
                 let marker = EndTxnMarker { committed: !aborted_from.contains(&(offset - 1)), coordinator_epoch: 0 };
-                let (time, epoch) = (TimestampMs(0), LeaderEpoch(0));
+                let time = TimestampMs(0);
+                let epoch = LeaderEpoch(0);
                 return end_txn_batch(producer_id, producer_epoch, marker, time, Offset(offset), epoch);
             }
             let mut builder = BatchBuilder::new(BuilderOptions {

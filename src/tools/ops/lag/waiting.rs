@@ -107,7 +107,8 @@ async fn peek(cluster: &Cluster, places: &BTreeMap<LogPosition, i64>) -> BTreeMa
 /// Splits sorted positions into rounds, so that each round contains a partition at most once.
 pub(super) fn rounds<'a>(places: impl Iterator<Item = &'a (At, i64)>) -> Vec<Vec<(At, i64)>> {
     let mut rounds: Vec<Vec<(At, i64)>> = Vec::new();
-    let (mut last, mut round) = (None, 0);
+    let mut last = None;
+    let mut round = 0;
     for place in places {
         round = if last == Some(&place.0) { round + 1 } else { 0 };
         last = Some(&place.0);

@@ -191,7 +191,8 @@ impl DeclaredAcl {
             }));
         }
         if self.cluster {
-            let (kind, pattern) = (ResourceType::Cluster, PatternType::Literal);
+            let kind = ResourceType::Cluster;
+            let pattern = PatternType::Literal;
             found.push(Pattern { kind, name: CLUSTER_NAME.to_owned(), pattern });
         }
         found
@@ -199,7 +200,8 @@ impl DeclaredAcl {
 
     /// Returns the ACLs for each operation or role of the rule.
     fn acls_by_access(&self, principal: &str) -> Vec<(Access, Vec<Acl>)> {
-        let (patterns, principals) = (self.patterns(), [principal.to_owned()]);
+        let patterns = self.patterns();
+        let principals = [principal.to_owned()];
         let anywhere = ["*".to_owned()];
         let hosts = if self.host.is_empty() { &anywhere[..] } else { &self.host.0 };
         let of = |permissions: &AclGrants, permission| -> Vec<(Access, Vec<Acl>)> {

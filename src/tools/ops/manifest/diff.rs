@@ -278,7 +278,8 @@ fn diff_configs(
     let pruned = now.iter().filter(|(key, value)| prune && !belongs_to_reassignment(resource, key, value));
     let keys: BTreeSet<&String> = wanted.keys().chain(pruned.map(|(key, _)| key)).to_set();
     for key in keys {
-        let (value, existing) = (wanted.get(key), now.get(key));
+        let value = wanted.get(key);
+        let existing = now.get(key);
         if value.zip(existing).is_some_and(|(value, existing)| is_same_value(key, &value.0, &existing.0)) {
             continue;
         }
@@ -307,7 +308,8 @@ fn is_same_value(name: &str, wanted: &str, reported: &str) -> bool {
         return wanted.split(',').map(str::trim).to_set() == reported.split(',').map(str::trim).to_set();
     }
     let is_same_item = |(a, b): (&str, &str)| {
-        let (a, b) = (a.trim(), b.trim());
+        let a = a.trim();
+        let b = b.trim();
         let is_same_ratio = b.contains('.') && b.parse::<f64>().is_ok_and(|ratio| a.parse() == Ok(ratio));
         a == b || is_same_ratio || matches!(b, "true" | "false") && a.eq_ignore_ascii_case(b)
     };
@@ -332,13 +334,16 @@ fn diff_quotas(wanted: &Declared, now: &Declared, prune: bool, changes: &mut Vec
         }
         limits
     };
-    let (wanted, now) = (by_entity(wanted), by_entity(now));
+    let wanted = by_entity(wanted);
+    let now = by_entity(now);
     let entities: BTreeSet<&Quota> = wanted.keys().chain(now.keys().filter(|_| prune)).to_set();
     for entity in entities {
-        let (limits, existing) = (wanted.get(entity).unwrap_or(&none), now.get(entity).unwrap_or(&none));
+        let limits = wanted.get(entity).unwrap_or(&none);
+        let existing = now.get(entity).unwrap_or(&none);
         let keys: BTreeSet<&String> = limits.keys().chain(existing.keys().filter(|_| prune)).to_set();
         for key in keys {
-            let (value, current) = (limits.get(key), existing.get(key));
+            let value = limits.get(key);
+            let current = existing.get(key);
             if value == current {
                 continue;
             }
@@ -362,10 +367,12 @@ fn diff_users(wanted: &Declared, now: &Declared, prune: bool, changes: &mut Vec<
     let none = BTreeMap::new();
     let names: BTreeSet<&String> = wanted.keys().chain(now.keys().filter(|_| prune)).to_set();
     for name in names {
-        let (credentials, existing) = (wanted.get(name).unwrap_or(&none), now.get(name).unwrap_or(&none));
+        let credentials = wanted.get(name).unwrap_or(&none);
+        let existing = now.get(name).unwrap_or(&none);
         let mechanisms: BTreeSet<&String> = credentials.keys().chain(existing.keys().filter(|_| prune)).to_set();
         for mechanism in mechanisms {
-            let (value, current) = (credentials.get(mechanism), existing.get(mechanism));
+            let value = credentials.get(mechanism);
+            let current = existing.get(mechanism);
             // Passwords cannot be compared, so a credential with the same iteration count is treated as unchanged.
             if value.map(|v| v.iterations) == current.map(|v| v.iterations) {
                 continue;
@@ -393,7 +400,8 @@ fn diff_users(wanted: &Declared, now: &Declared, prune: bool, changes: &mut Vec<
 /// ACLs are only created or deleted. An ACL that differs in any field is a different ACL.
 fn diff_acls(wanted: &Declared, now: &Declared, prune: bool, changes: &mut Vec<Change>) {
     let (Some(wanted), Some(now)) = (&wanted.acls, &now.acls) else { return };
-    let (wanted, now) = (expand(wanted), expand(now));
+    let wanted = expand(wanted);
+    let now = expand(now);
     let about = |action, acl: &Acl| {
         let Entry { principal, host, operation, .. } = &acl.entry;
         let from = if host == "*" { String::new() } else { format!(" from {host}") };

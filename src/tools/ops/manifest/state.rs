@@ -182,7 +182,8 @@ async fn read_all_configs(
 }
 
 async fn read_topics(cluster: &Cluster, internal: bool, read: &mut Read) -> Result<BTreeMap<String, DeclaredTopic>> {
-    let (mut found, all) = (BTreeMap::new(), topics::describe(cluster, None, PARTITIONS_PER_REQUEST).await?);
+    let mut found = BTreeMap::new();
+    let all = topics::describe(cluster, None, PARTITIONS_PER_REQUEST).await?;
     // A principal that may not list the reassignments sees the replicas as they are.
     let moving = match moving(cluster, None).await {
         Err(error) if matches!(error.kind(), ErrorKind::Denied | ErrorKind::Unsupported) => BTreeMap::new(),

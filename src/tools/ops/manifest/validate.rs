@@ -113,7 +113,8 @@ fn check_locally(cluster: &Cluster, change: &Change) -> Result<(), Failure> {
     let of_caller = |reason: String| Failure { reason, depends_on_caller: true };
     match &change.step {
         Step::User { wanted: Some(user), .. } => {
-            let (min, max) = (ScramMechanism::MIN_ITERATIONS, ScramMechanism::MAX_ITERATIONS);
+            let min = ScramMechanism::MIN_ITERATIONS;
+            let max = ScramMechanism::MAX_ITERATIONS;
             if !(min..=max).contains(&user.iterations) {
                 let reason = format!("iterations must be between {min} and {max}");
                 return Err(Failure { reason, depends_on_caller: false });

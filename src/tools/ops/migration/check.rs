@@ -139,7 +139,8 @@ fn check_nodes(status: &Status) -> Vec<Finding> {
 }
 
 fn check_quorum(status: &Status) -> Finding {
-    let (voters, combined) = (status.voters().count(), status.voters().filter(|node| node.broker).count());
+    let voters = status.voters().count();
+    let combined = status.voters().filter(|node| node.broker).count();
     let layout = format!("{}, {combined} of them on brokers", plural(voters, "voter"));
     if voters % 2 == 0 {
         Finding::new("quorum", Health::Failed, format!("{layout}: halfway, neither software would have a majority"))

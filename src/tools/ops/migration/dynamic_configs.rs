@@ -16,7 +16,8 @@ const CHECK: &str = "stored configs";
 pub(super) async fn check(cluster: &Cluster, status: &Status) -> Vec<Finding> {
     let running = status.nodes.iter().filter(|node| node.broker && node.software.is_some());
     let brokers: Vec<Resource> = running.map(|node| Some(node.id)).chain([None]).map(Resource::broker).collect();
-    let (groups, metrics) = (ResourceType::Group, ResourceType::ClientMetrics);
+    let groups = ResourceType::Group;
+    let metrics = ResourceType::ClientMetrics;
     let described = [
         (ResourceType::Broker, configs::describe(cluster, &brokers, true).await),
         (groups, describe_all(cluster, groups, Capability::ConfigResourceTypes).await),

@@ -40,7 +40,9 @@ pub async fn leaderless_status(
         let address = listed.get(&id).filter(|node| !node.host.is_empty()).map(cluster::Node::address);
         // A node that restarted opens only its controller listener until there is a leader.
         let use_controller_listener = node.controller && controllers.is_some();
-        let (cluster, quorum, controllers) = (cluster.clone(), quorum.clone(), controllers.cloned());
+        let cluster = cluster.clone();
+        let quorum = quorum.clone();
+        let controllers = controllers.cloned();
         let query = async move {
             let found = match address {
                 Some(address) if broker => match Connection::open(&address, cluster.config()).await {
@@ -78,7 +80,8 @@ impl Status {
         let voters: Vec<String> = self.voters().map(describe).collect();
         let majority = voters.len() / 2 + 1;
         let running = |software| self.voters().filter(|node| node.software == Some(software)).count();
-        let (kafka, logbus) = (running(Software::Kafka), running(Software::Logbus));
+        let kafka = running(Software::Kafka);
+        let logbus = running(Software::Logbus);
         let next = if kafka.max(logbus) >= majority {
             "Check the network between them, and their logs"
         } else if kafka + logbus >= majority {

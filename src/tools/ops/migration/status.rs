@@ -81,7 +81,8 @@ pub async fn status(cluster: &Cluster, controllers: Option<&(String, ClientConfi
     }
     let evidence = Evidence::gather(cluster).await?;
     if let Some(missing) = evidence.missing.first().filter(|_| !evidence.has_controller()) {
-        let (code, message) = (logbus_model::ErrorCode::NotController, Some(missing.to_string()));
+        let code = logbus_model::ErrorCode::NotController;
+        let message = Some(missing.to_string());
         return Err(logbus_client::ClientError::refused("cannot describe the nodes", code, message).into());
     }
     if let Some(gap) = cluster.visibility().await?.ignoring_groups().gap() {

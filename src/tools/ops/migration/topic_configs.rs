@@ -47,7 +47,8 @@ pub(super) fn check(topics: &[DescribedTopic]) -> Vec<Finding> {
 /// Returns the cluster's default and that of logbus, if the config has the default and the two differ.
 fn changed_default(config: &ConfigEntry) -> Option<(&str, &'static str)> {
     let setting = table::find(Scope::Topic, &config.name).filter(|setting| !setting.ignored)?;
-    let (now, later) = (config.value.as_deref()?, setting.default?);
+    let now = config.value.as_deref()?;
+    let later = setting.default?;
     (config.source == Source::Default && now != later).then_some((now, later))
 }
 
@@ -64,14 +65,16 @@ mod tests {
             read_only: false,
             synonyms: Vec::new(),
         };
-        let (id, configs) = (logbus_model::Uuid::ZERO, configs.iter().map(entry).collect());
+        let id = logbus_model::Uuid::ZERO;
+        let configs = configs.iter().map(entry).collect();
         let topic = DescribedTopic { name: "t".into(), id, internal: false, partitions: Vec::new(), configs };
         check(&[topic]).into_iter().map(|finding| finding.detail).collect()
     }
 
     #[test]
     fn reports_removed_overrides_and_changed_defaults_of_kafka_3_9() {
-        let (after_max, unlimited) = ("message.timestamp.after.max.ms", "9223372036854775807");
+        let after_max = "message.timestamp.after.max.ms";
+        let unlimited = "9223372036854775807";
         let configs = [
             ("message.downconversion.enable", "false", Source::Topic),
             ("message.format.version", "3.0-IV1", Source::Default),

@@ -56,7 +56,8 @@ pub(super) async fn check_for_logbus(
     topics: &[DescribedTopic],
     max_level: fn(&str) -> i16,
 ) -> Result<Vec<Finding>> {
-    let (mut findings, mut oldest) = (Vec::new(), i16::MAX);
+    let mut findings = Vec::new();
+    let mut oldest = i16::MAX;
     for node in status.nodes.iter().filter(|node| node.broker && node.software == Some(Software::Kafka)) {
         let connection = cluster.connection(Target::Broker(node.id)).await?;
         let supported = &connection.versions().response.supported_features;
@@ -124,8 +125,8 @@ fn check_levels(features: &[Feature], max_level: fn(&str) -> i16) -> Vec<Finding
         Finding::new(CHECK, Health::Failed, format!("{}, which logbus does not support", describe(&feature.name)))
             .with_hint("use a newer release of logbus")
     });
-    let (level, upgrade) =
-        (finalized(features, METADATA_VERSION), "raise it with `logbus features upgrade --release 3.9`");
+    let level = finalized(features, METADATA_VERSION);
+    let upgrade = "raise it with `logbus features upgrade --release 3.9`";
     let own = if level < OLDEST_METADATA_VERSION {
         let detail = format!("{METADATA_VERSION} is older than 3.3-IV3, which logbus needs");
         Some(Finding::new(CHECK, Health::Failed, detail).with_hint(upgrade))

@@ -44,7 +44,8 @@ pub async fn describe_soon(cluster: &Cluster, side: Side) -> Result<Quorum> {
     }
     let mut requests = JoinSet::new();
     for node in &known.nodes {
-        let (node, cluster_id) = (single_node(config, node), known.cluster_id.clone());
+        let node = single_node(config, node);
+        let cluster_id = known.cluster_id.clone();
         requests.spawn(async move { timeout(NODE_TIMEOUT, describe_from_node(node, cluster_id)).await.ok()?.ok() });
     }
     let views = requests.join_all().await.into_iter().flatten();

@@ -88,7 +88,8 @@ pub fn new_voter(properties: &Properties) -> Result<NewVoter, String> {
     let unreadable = || format!("Unable to read meta.properties from {directory}");
     let meta = MetaProperties::read(Path::new(&directory)).ok().flatten().ok_or_else(unreadable)?;
     let directory_id = meta.directory_id.ok_or_else(|| format!("No directory id found in {directory}"))?;
-    let (listeners, advertised) = (list("listeners"), list("advertised.listeners"));
+    let listeners = list("listeners");
+    let advertised = list("advertised.listeners");
     let endpoint = |name: &String| {
         let of = |all: &[String]| all.iter().find(|l| l.split_once("://").is_some_and(|(n, _)| n == name)).cloned();
         let found = of(&advertised).or_else(|| of(&listeners));

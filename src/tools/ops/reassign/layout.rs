@@ -52,8 +52,8 @@ impl Layout {
         let partition = |((topic, partition), placed): (&At, &Placed)| {
             let bytes = Some(placed.bytes.min(1 << 50));
             let replica = |id: &i32| Replica { broker: *id, is_in_sync: placed.isr.contains(id), bytes, disk: 0 };
-            let (replicas, leader) =
-                (placed.replicas.iter().map(replica), placed.leader.filter(|id| placed.replicas.contains(id)));
+            let replicas = placed.replicas.iter().map(replica);
+            let leader = placed.leader.filter(|id| placed.replicas.contains(id));
             Partition {
                 topic: topic.clone(),
                 partition: *partition,

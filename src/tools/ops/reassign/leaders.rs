@@ -10,7 +10,8 @@ use logbus_planner::Goal;
 
 /// Returns `plan` with replicas reordered so that preferred leaders are balanced over the live brokers.
 pub fn even_leaders(layout: &Layout, plan: &Plan) -> Plan {
-    let (mut after, mut wanted) = (layout.clone(), plan.target());
+    let mut after = layout.clone();
+    let mut wanted = plan.target();
     for m in &plan.moves {
         if let Some(placed) = after.partitions.get_mut(&m.at()) {
             placed.isr.extend(m.adding());

@@ -158,7 +158,8 @@ mod tests {
             let of_second = [((at(1), 1), on(500)), ((at(1), 2), on(other))];
             count(&moving, |_| Some(1), &of_first.into_iter().chain(of_second).collect())
         };
-        let (first, second) = (has(100, 0, 0), has(400, 200, 510));
+        let first = has(100, 0, 0);
+        let second = has(400, 200, 510);
         assert_eq!((first.done_bytes(), first.total_bytes()), (100, 2500));
         assert_eq!((second.done_bytes(), second.total_bytes()), (1100, 2500));
         assert!((second.rate_since(&first, Duration::from_secs(2)) - 500.0).abs() < 1e-9);

@@ -194,7 +194,8 @@ pub async fn available_limits(cluster: &Cluster) -> Result<(Limits, Silent)> {
     }
     let mut limits = Limits::default();
     for described in described {
-        let (subject, name) = (described.resource.to_string(), described.resource.name);
+        let subject = described.resource.to_string();
+        let name = described.resource.name;
         let entries = match described.result {
             // The topic was deleted after it was listed.
             Err(refusal) if refusal.kind() == ErrorKind::Absent => continue,
@@ -275,7 +276,8 @@ pub async fn set_throttle(
             Err(error) => return Err(error),
         }
     }
-    let (mut throttled, mut failed) = (BTreeMap::new(), Silent::new());
+    let mut throttled = BTreeMap::new();
+    let mut failed = Silent::new();
     for id in brokers {
         match configs::alter(cluster, &Resource::broker(Some(id)), &rates, dry_run).await {
             Ok(()) => drop(throttled.insert(id, rate)),

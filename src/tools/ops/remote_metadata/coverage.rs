@@ -27,7 +27,8 @@ pub(crate) struct Coverage {
 pub(crate) fn coverage(log: &RemoteLog, start: i64, local_start: i64, end: i64) -> Option<Coverage> {
     let mut sum = Coverage { only_remote: 0, also_local: 0, end: None, max_timestamp_ms: -1 };
     for piece in log.contiguous(ANY_HISTORY, Offset(start)).take_while(|piece| piece.from.0 < end) {
-        let (segment, to) = (piece.segment, piece.to.0.min(end));
+        let segment = piece.segment;
+        let to = piece.to.0.min(end);
         // As on disk, the first segment counts in full even if the log starts inside it.
         let from = if sum.end.is_none() { segment.start.0 } else { piece.from.0 };
         let span = i128::from((segment.end - segment.start).max(1));

@@ -97,11 +97,13 @@ impl Replay {
             return None;
         }
         let history = self.uploads.entry(partition.key()).or_default();
-        let (start, now) = (segment.start.0, segment.changed.0);
+        let start = segment.start.0;
+        let now = segment.changed.0;
         let is_retry = |last: &Attempts| last.start == start || now.saturating_sub(last.last_ms) < MAX_RETRY_GAP_MS;
         let (earlier, first_ms) =
             history.attempts.filter(is_retry).map_or((0, now), |last| (last.count, last.first_ms));
-        let (count, end) = (earlier.saturating_add(1), segment.end.0);
+        let count = earlier.saturating_add(1);
+        let end = segment.end.0;
         history.attempts = Some(Attempts { count, first_ms, last_ms: now, start, end, bytes: segment.size });
         history.open.push_back(segment.id);
         if history.open.len() <= MAX_OPEN_ATTEMPTS {

@@ -95,7 +95,8 @@ async fn broker(events: Vec<Event>) -> (Cluster, Arc<Mutex<Script>>) {
                     BatchHeader::stamp_offset_and_epoch(&mut batch, Offset(wanted.fetch_offset), LeaderEpoch(0));
                     batch.into()
                 });
-                let (partition_index, high_watermark) = (wanted.partition, script.values.len() as i64);
+                let partition_index = wanted.partition;
+                let high_watermark = script.values.len() as i64;
                 PartitionData {
                     partition_index,
                     error_code: script.error,

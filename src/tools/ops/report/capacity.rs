@@ -102,7 +102,8 @@ pub struct Tiering {
 impl Tiering {
     /// Returns the capacity that the brokers need, and the bytes in remote storage, which keeps one copy.
     pub fn needs(&self, load: &Load) -> (Needs, Option<f64>) {
-        let (retention_ms, retention_bytes) = (self.local_retention_ms, self.local_retention_bytes);
+        let retention_ms = self.local_retention_ms;
+        let retention_bytes = self.local_retention_bytes;
         let local = Load { retention_ms, retention_bytes, ..load.clone() };
         (local.needs(), Load { replication_factor: 1, ..load.clone() }.needs().disk)
     }
@@ -146,7 +147,8 @@ pub async fn measure_with_storage(
     names: Option<&[String]>,
     window: Duration,
 ) -> Result<(Measured, BTreeMap<String, Storage>)> {
-    let (mut described, mut omitted) = (Vec::new(), Vec::new());
+    let mut described = Vec::new();
+    let mut omitted = Vec::new();
     for (name, topic) in topics::describe(cluster, names, PARTITIONS_PER_REQUEST).await? {
         match topic {
             Ok(topic) if names.is_some() || !topic.internal => described.push(topic),
@@ -167,11 +169,14 @@ pub async fn measure_with_storage(
         cluster.list_offsets(in_window, Isolation::ReadUncommitted),
         count_readers(cluster, &mut omitted),
     );
-    let (logs, firsts, readers) = (logs?, firsts?, readers?);
+    let logs = logs?;
+    let firsts = firsts?;
+    let readers = readers?;
     let samples = described.iter().filter_map(|topic| sample_position(&logs, &topic.name));
     let sampled = log_size::sample_record_bytes(cluster, samples.collect()).await;
     let sizes = ReplicaSizes::new(&logs.directories);
-    let (mut loads, mut storage) = (Vec::new(), BTreeMap::new());
+    let mut loads = Vec::new();
+    let mut storage = BTreeMap::new();
     for topic in &described {
         let name = &topic.name;
         // Without its config, the topic would appear to have unlimited retention.
@@ -352,7 +357,8 @@ mod tests {
         let both = |other| BTreeMap::from([(1, Ok(vec![dir.clone()])), (2, other)]);
         assert_eq!(disk_space(&both(failed())), (None, None));
         assert_eq!(disk_space(&both(Ok(vec![dir.clone()]))), (Some(200), Some(80)));
-        let (directories, at) = (both(failed()), ("t".to_owned(), 0));
+        let directories = both(failed());
+        let at = ("t".to_owned(), 0);
         let sizes = ReplicaSizes::new(&directories);
         assert_eq!([sizes.get(&at, 1, true), sizes.get(&at, 1, false), sizes.get(&at, 2, true)], [Some(0), None, None]);
     }

@@ -48,7 +48,8 @@ impl Gap {
     /// Returns the part that is still remote, by offsets that were looked up after the metadata was read and after the
     /// probe. A probe of an offset that retention has deleted since proves nothing.
     fn within(self, start: i64, local_start: i64, has_failed_probe: bool) -> Option<Gap> {
-        let (from, to) = (self.from.max(start), self.to.min(local_start));
+        let from = self.from.max(start);
+        let to = self.to.min(local_start);
         let is_confirmed = self.is_confirmed || (has_failed_probe && from == self.from);
         (from < to).then_some(Gap { from, to, is_confirmed, ..self })
     }
@@ -71,7 +72,9 @@ pub(super) async fn recheck(cluster: &Cluster, suspected: &BTreeMap<At, Gap>) ->
 async fn probe(cluster: &Cluster, suspected: &BTreeMap<At, Gap>) -> BTreeSet<At> {
     let mut requests = JoinSet::new();
     for (at, gap) in suspected.iter().filter(|(_, gap)| !gap.is_confirmed).take(MAX_PROBES) {
-        let (cluster, at, from) = (cluster.clone(), at.clone(), gap.from);
+        let cluster = cluster.clone();
+        let at = at.clone();
+        let from = gap.from;
         requests.spawn(async move {
             let code = ErrorCode::from_code(fetch_at(&cluster, &at, from).await?.error_code);
             // The first is the error of logbus, and the second that of Kafka.

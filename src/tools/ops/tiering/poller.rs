@@ -74,7 +74,8 @@ impl Poller {
         // -6 is derived from this offset and the local start offset, and needs a newer broker.
         let last_tiered = offsets(cluster, &partitions, OffsetAt::LatestTiered, Isolation::ReadUncommitted).await?;
         let read = Box::pin(self.cache.metadata.read(cluster, &partitions)).await;
-        let (mut samples, mut suspected) = (Vec::new(), BTreeMap::new());
+        let mut samples = Vec::new();
+        let mut suspected = BTreeMap::new();
         for (topic, at, log) in all() {
             suspected.extend(self.gap(&read, at, log).map(|gap| (at.clone(), gap)));
             let leader = cluster.leader(&at.0, at.1);
@@ -83,7 +84,8 @@ impl Poller {
             samples.extend(sample.map(|sample| (topic, at, sample)));
         }
         Box::pin(complete(cluster, &read, &mut samples)).await?;
-        let (now, before) = (TimestampMs::now().0, std::mem::take(&mut self.backlogs));
+        let now = TimestampMs::now().0;
+        let before = std::mem::take(&mut self.backlogs);
         for (topic, at, sample) in samples {
             let observed = sample.observe(topic, before.get(at).copied(), now);
             self.backlogs.extend(observed.map(|observed| (at.clone(), observed)));
@@ -124,7 +126,8 @@ impl Poller {
         let (Some(start), Some(local_start), Some(end)) = (log.start, log.local_start, log.end) else {
             return (PartitionTiers::default(), None);
         };
-        let (replay, local_bytes) = (&self.cache.metadata.replay, log.size.local_bytes);
+        let replay = &self.cache.metadata.replay;
+        let local_bytes = log.size.local_bytes;
         // The leader's answer comes first, because it leaves out the copies that an unclean election made invalid.
         let leader_end = last_tiered.map(|last| last.saturating_add(1));
         let valid_end = leader_end.unwrap_or(end).max(local_start);

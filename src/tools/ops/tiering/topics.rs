@@ -56,7 +56,8 @@ pub struct Discovery {
 /// # Errors
 /// [`crate::OpsError`] if the cluster is unreachable.
 pub async fn discover(cluster: &Cluster, names: &[&str]) -> Result<Discovery> {
-    let (mut found, mut tiered) = (Discovery::default(), Vec::new());
+    let mut found = Discovery::default();
+    let mut tiered = Vec::new();
     for (name, flag) in configs::topic_values(cluster, names, "remote.storage.enable").await? {
         found.is_incomplete |= flag.is_err();
         tiered.extend(flag.ok().flatten().filter(|flag| is_true(flag)).map(|_| Resource::topic(&name)));

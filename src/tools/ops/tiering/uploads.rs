@@ -155,7 +155,8 @@ pub(super) struct Observed {
 impl Sample {
     /// Returns `None` unless a closed segment is waiting that the topic's copy lag can make due.
     pub(super) fn due(&self, topic: &TieredTopic) -> Option<Due> {
-        let (lag, waiting) = (topic.rules.copy_lag, self.waiting_bytes.filter(|bytes| *bytes > topic.segment_bytes)?);
+        let lag = topic.rules.copy_lag;
+        let waiting = self.waiting_bytes.filter(|bytes| *bytes > topic.segment_bytes)?;
         let lag_bytes = lag.bytes.and_then(|bytes| i64::try_from(bytes).ok());
         let (lag_bytes, lag_ms) = match lag_bytes.filter(|bytes| waiting - topic.segment_bytes >= *bytes) {
             _ if lag == Limits::default() || lag.ms == Some(0) => (0, 0),

@@ -22,9 +22,11 @@ where
     F: Future<Output = Result<Vec<Outcome<R>>>>,
 {
     let mut outcomes = Vec::with_capacity(topics.len());
-    let (mut rest, mut max_topics) = (topics, MAX_TOPICS);
+    let mut rest = topics;
+    let mut max_topics = MAX_TOPICS;
     while !rest.is_empty() {
-        let (mut length, mut sum) = (1, records(&rest[0]));
+        let mut length = 1;
+        let mut sum = records(&rest[0]);
         while length < rest.len().min(max_topics) {
             sum = sum.saturating_add(records(&rest[length]));
             if sum > MAX_RECORDS {

@@ -114,7 +114,8 @@ async fn details(
         log_size::measure(cluster, &all, &brokers),
         cluster.list_offsets(wanted, Isolation::ReadUncommitted)
     );
-    let (logs, newest) = (logs?, newest?);
+    let logs = logs?;
+    let newest = newest?;
     let details = topics().map(|topic| {
         let size = logs.topic_size(&topic.name);
         let records = logs.of_topic(&topic.name).map(|(_, log)| log.records()).sum();

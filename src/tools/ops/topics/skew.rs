@@ -100,8 +100,12 @@ pub async fn skew_with_errors(
         list_offsets(OffsetAt::Latest),
         list_offsets(OffsetAt::Time(since))
     );
-    let (starts, ends, firsts) = (starts?, ends?, firsts?);
-    let (mut shares, mut logs, mut unavailable) = (Vec::new(), Vec::new(), Vec::new());
+    let starts = starts?;
+    let ends = ends?;
+    let firsts = firsts?;
+    let mut shares = Vec::new();
+    let mut logs = Vec::new();
+    let mut unavailable = Vec::new();
     for p in &described.partitions {
         let at = (topic.to_owned(), p.index);
         let offset_in = |map: &BTreeMap<At, std::result::Result<logbus_client::FoundOffset, ErrorCode>>| {
@@ -164,7 +168,8 @@ async fn hot_keys(
     let config = ConsumerConfig { reset: Some(StartAt::Earliest), ..ConsumerConfig::default() };
     let mut consumer = Consumer::assign(cluster.clone(), config, start).await?;
     let mut counts: HashMap<Option<Vec<u8>>, BTreeMap<i32, u64>> = HashMap::new();
-    let (started, mut sampled) = (Instant::now(), 0);
+    let started = Instant::now();
+    let mut sampled = 0;
     while !remaining.is_empty() && started.elapsed() < SAMPLE_TIMEOUT {
         let polled = consumer.poll(Duration::from_secs(1)).await?;
         if polled.is_empty() {

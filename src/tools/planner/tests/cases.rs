@@ -13,8 +13,11 @@ fn cluster(count: i32, topics: &[(&str, u64, Vec<Vec<i32>>)]) -> Snapshot {
     for (topic, bytes, assignment) in topics {
         for (partition, ids) in (0..).zip(assignment) {
             let replica = |id: &i32| Replica { broker: *id, is_in_sync: true, bytes: Some(*bytes), disk: 0 };
-            let (topic, replicas) = (topic.to_string(), ids.iter().map(replica).collect());
-            let (leader, min_isr, bytes_in_per_second) = (Some(ids[0]), Some(ids.len().min(2)), Some(0.0));
+            let topic = topic.to_string();
+            let replicas = ids.iter().map(replica).collect();
+            let leader = Some(ids[0]);
+            let min_isr = Some(ids.len().min(2));
+            let bytes_in_per_second = Some(0.0);
             snapshot.partitions.push(Partition {
                 topic,
                 partition,

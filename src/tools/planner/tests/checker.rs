@@ -193,7 +193,8 @@ fn check_spread(case: &Case, after: &Snapshot, count: Count<'_>) -> Result<(), S
 
 /// Runs the moves in the batches that an execution would start, and lets them finish in a random order.
 pub fn run_in_batches(case: &Case, plan: &Plan, random: &mut Random, count: Count<'_>) -> Result<(), String> {
-    let (mut cluster, mut running) = (case.snapshot.clone(), Vec::<Move>::new());
+    let mut cluster = case.snapshot.clone();
+    let mut running = Vec::<Move>::new();
     let mut pending: Vec<Move> = plan.moves.iter().map(|(m, _)| m.clone()).collect();
     while !pending.is_empty() {
         let batch = next_batch(&cluster, &running, &pending, case.limits.disk_percent, Some(2));

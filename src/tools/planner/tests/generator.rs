@@ -39,19 +39,22 @@ pub struct Case {
 
 /// A small case has one disk per broker and only known figures, which is what the exact solver models.
 pub fn case(random: &mut Random, is_small: bool) -> Case {
-    let (more_brokers, per_broker) = (random.pick(&[4, 4, 9, 9, 30]), random.pick(&[2, 5, 12]));
+    let more_brokers = random.pick(&[4, 4, 9, 9, 30]);
+    let per_broker = random.pick(&[2, 5, 12]);
     let count = 3 + random.below(if is_small { 4 } else { more_brokers });
     let partitions = 4 + random.below(if is_small { 16 } else { count * per_broker });
-    let (racks, used) = (random.pick(&[0, 0, 2, 3, 3, 4]), count - random.pick(&[0, 0, 1, 1, 2]).min(count - 2));
+    let racks = random.pick(&[0, 0, 2, 3, 3, 4]);
+    let used = count - random.pick(&[0, 0, 1, 1, 2]).min(count - 2);
     let mut snapshot = populated(random, count, used, racks, partitions, &[1, 2, 2, 3, 3, 3, 4]);
-    let (fill, sizes) =
-        (random.pick(&[0.1, 0.4, 0.6, 0.75]), random.pick(&[&[1.0][..], &[1.0], &[1.0, 1.0, 2.0, 4.0]]));
+    let fill = random.pick(&[0.1, 0.4, 0.6, 0.75]);
+    let sizes = random.pick(&[&[1.0][..], &[1.0], &[1.0, 1.0, 2.0, 4.0]]);
     add_disks(random, &mut snapshot, fill, sizes, if is_small { &[1] } else { &[1, 1, 1, 1, 2, 3] });
     if !is_small {
         add_trouble(random, &mut snapshot);
     }
     let up: Vec<i32> = snapshot.brokers.iter().filter(|b| b.status == Status::Up).map(|broker| broker.id).collect();
-    let (any, tolerance) = (|random: &mut Random| random.below(count) as i32, random.pick(&[0.1, 0.1, 0.2]));
+    let any = |random: &mut Random| random.below(count) as i32;
+    let tolerance = random.pick(&[0.1, 0.1, 0.2]);
     let goal = match random.below(10) {
         0 | 1 => Goal::Drain([any(random), any(random)].into_iter().take(1 + random.below(2)).collect()),
         2 => Goal::Replace { old: any(random), new: random.pick(&up) },
@@ -89,12 +92,16 @@ fn populated(
 ) -> Snapshot {
     let rack = |id: usize| (racks > 0).then(|| format!("rack-{}", id % racks));
     let brokers: Vec<_> = (0..count).map(|id| Broker { id: id as i32, rack: rack(id), ..Broker::default() }).collect();
-    let (mut all, ignores_racks, skew) = (Vec::new(), random.pick(&[0.0, 0.0, 0.3]), random.pick(&[1.0, 1.0, 2.0]));
+    let mut all = Vec::new();
+    let ignores_racks = random.pick(&[0.0, 0.0, 0.3]);
+    let skew = random.pick(&[1.0, 1.0, 2.0]);
     for topic in 0.. {
-        let (factor, size) =
-            (random.pick(factors).min(used), random.pick(&[1, 3, 6, 12, 50]).min(partitions - all.len()));
-        let (bytes, is_uneven) = (random.heavy() * random.pick(&[0.0, 1e8, 1e9, 1e9]), random.chance(0.5));
-        let (rate, readers) = (bytes / random.pick(&[1e3, 1e3, 1e4, 1e6]), Some(random.below(4) as u32));
+        let factor = random.pick(factors).min(used);
+        let size = random.pick(&[1, 3, 6, 12, 50]).min(partitions - all.len());
+        let bytes = random.heavy() * random.pick(&[0.0, 1e8, 1e9, 1e9]);
+        let is_uneven = random.chance(0.5);
+        let rate = bytes / random.pick(&[1e3, 1e3, 1e4, 1e6]);
+        let readers = Some(random.below(4) as u32);
         let is_rack_aware = racks > 0 && !random.chance(ignores_racks);
         for partition in 0..size as i32 {
             let share = if is_uneven { random.heavy().min(10.0) } else { 0.95 + random.unit() / 10.0 };
@@ -134,7 +141,8 @@ fn add_disks(random: &mut Random, snapshot: &mut Snapshot, fill: f64, sizes: &[f
     let mean = replicas.filter_map(|replica| replica.bytes).sum::<u64>() as f64 / snapshot.brokers.len() as f64;
     let unit = mean.max(1e9) / fill / (sizes.iter().sum::<f64>() / sizes.len() as f64);
     for broker in &mut snapshot.brokers {
-        let (count, size) = (random.pick(counts), random.pick(sizes) * unit);
+        let count = random.pick(counts);
+        let size = random.pick(sizes) * unit;
         let disk = |n| Disk { path: format!("/disk{n}"), total_bytes: size as u64 / count as u64, ..Disk::default() };
         broker.disks = (0..count).map(disk).collect();
     }
@@ -150,7 +158,8 @@ fn add_disks(random: &mut Random, snapshot: &mut Snapshot, fill: f64, sizes: &[f
 }
 
 fn add_trouble(random: &mut Random, snapshot: &mut Snapshot) {
-    let (count, is_old) = (snapshot.brokers.len(), random.chance(0.05));
+    let count = snapshot.brokers.len();
+    let is_old = random.chance(0.05);
     for status in [Status::Down, Status::Down, Status::Cordoned, Status::Unknown] {
         if random.chance(0.12) {
             snapshot.brokers[1 + random.below(count - 1)].status = status;

@@ -176,7 +176,8 @@ mod tests {
 
     #[test]
     fn of_two_writes_after_the_same_read_only_the_first_is_stored() {
-        let (dir, first) = (tempfile::tempdir().unwrap(), stored("plans"));
+        let dir = tempfile::tempdir().unwrap();
+        let first = stored("plans");
         let (_, found) = read(dir.path(), &cluster()).unwrap();
         replace(dir.path(), &found, &first).unwrap();
         replace(dir.path(), &found, &stored("journal")).unwrap();

@@ -57,7 +57,8 @@ pub(crate) async fn has_plan(cluster: &Cluster) -> Result<bool> {
 /// Returns the record, and the end of the log if the topic exists.
 pub(super) async fn read(cluster: &Cluster, known: Option<&Arc<Job>>) -> Result<(Option<Record>, Option<End>)> {
     let Some(leader) = Leader::find(cluster).await? else { return Ok((None, None)) };
-    let (start, offset) = (leader.offset(OffsetAt::Earliest).await?, leader.offset(OffsetAt::Latest).await?);
+    let start = leader.offset(OffsetAt::Earliest).await?;
+    let offset = leader.offset(OffsetAt::Latest).await?;
     if start >= offset {
         let producer_id = ProducerId(FIRST_PRODUCER_ID + offset);
         return Ok((None, Some(End { leader, offset, producer_id, sequence: Sequence(0), job_offset: offset })));
@@ -71,7 +72,8 @@ pub(super) async fn read(cluster: &Cluster, known: Option<&Arc<Job>>) -> Result<
         Some(job) => Arc::clone(job),
         None => Arc::new(value_of(&leader.fetch(job_offset).await?, JOB_KEY)?.1),
     };
-    let (producer_id, sequence) = (header.producer_id, header.last_sequence().advance(1));
+    let producer_id = header.producer_id;
+    let sequence = header.last_sequence().advance(1);
     let record = Record { job, state }.validate().map_err(|reason| invalid(&reason))?;
     Ok((Some(record), Some(End { leader, offset, producer_id, sequence, job_offset })))
 }

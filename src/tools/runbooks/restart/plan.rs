@@ -120,7 +120,8 @@ mod tests {
 
     #[test]
     fn dedicated_controllers_and_decommissioned_brokers_must_be_named() {
-        let (mut nodes, mut warnings) = (nodes(), Vec::new());
+        let mut nodes = nodes();
+        let mut warnings = Vec::new();
         (nodes[0].is_dedicated_controller, nodes[1].is_down, nodes[1].has_replicas) = (true, true, false);
         assert_eq!(ids(&select(&nodes, &[], &mut warnings).unwrap()), [3, 4]);
         assert_eq!(ids(&select(&nodes, &[2, 1, 2], &mut warnings).unwrap()), [2, 1]);

@@ -118,7 +118,8 @@ impl Failure {
 
 impl From<OpsError> for Failure {
     fn from(error: OpsError) -> Failure {
-        let (message, hint) = (error.to_string(), error.hint());
+        let message = error.to_string();
+        let hint = error.hint();
         Failure { cause: Cause::Cluster, message, details: Vec::new(), hint, error: Some(Box::new(error)) }
     }
 }

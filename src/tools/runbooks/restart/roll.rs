@@ -106,7 +106,8 @@ impl<'a> Roll<'a> {
 
     /// Runs the command and observes the node meanwhile, until the command has exited and a new process runs.
     async fn run_hook(&mut self, at: usize, survey: &Survey) -> Result<Witness, Failure> {
-        let (options, step) = (self.options, self.progress.steps[at].clone());
+        let options = self.options;
+        let step = self.progress.steps[at].clone();
         plan::check_host(&step, &options.hook)?;
         self.observe_others(survey, step.id).await;
         let mut witness = Witness::of(self.cluster, plan::find(&survey.nodes, step.id)?, &survey.metadata).await;
@@ -118,7 +119,9 @@ impl<'a> Roll<'a> {
         self.save_observation(&witness)?;
         self.emit(step.id, Event::Running);
 
-        let (id, port, exited) = (step.id.to_string(), step.port.to_string(), Cell::new(None));
+        let id = step.id.to_string();
+        let port = step.port.to_string();
+        let exited = Cell::new(None);
         let hook = async {
             options.hook.run(&[("ID", &id), ("HOST", &step.host), ("PORT", &port)], options.timeout).await?;
             exited.set(Some(Instant::now()));
@@ -146,7 +149,8 @@ impl<'a> Roll<'a> {
         witness: &mut Witness,
         exited: &Cell<Option<Instant>>,
     ) -> Result<(), Failure> {
-        let (id, limit) = (witness.seen.id, format::duration(self.options.timeout));
+        let id = witness.seen.id;
+        let limit = format::duration(self.options.timeout);
         loop {
             let waited = exited.get().map(|at| at.elapsed());
             let status = witness.poll().await;
@@ -178,8 +182,10 @@ impl<'a> Roll<'a> {
     /// Waits until two polls in a row find the node recovered. Just after a fast restart, the ISR and the quorum may
     /// still describe the old process.
     async fn await_recovery(&mut self, witness: &Witness) -> Result<(), Failure> {
-        let (id, started) = (witness.seen.id, Instant::now());
-        let (mut was_recovered, mut first_fetch) = (false, None);
+        let id = witness.seen.id;
+        let started = Instant::now();
+        let mut was_recovered = false;
+        let mut first_fetch = None;
         loop {
             let problems = self.recovery_problems(witness, &mut first_fetch).await;
             let problems = problems.or_else(|error| reason_to_wait(error.into()))?;

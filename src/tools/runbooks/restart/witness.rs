@@ -92,7 +92,8 @@ impl Witness {
 
     /// Sleeps, but wakes when the connection closes, so that the next poll finds the port closed.
     pub async fn pause(&self, time: Duration) {
-        let (was_connected, end) = (self.is_connected(), Instant::now() + time);
+        let was_connected = self.is_connected();
+        let end = Instant::now() + time;
         while Instant::now() < end && self.is_connected() == was_connected {
             sleep(LINK_CHECK_INTERVAL).await;
         }

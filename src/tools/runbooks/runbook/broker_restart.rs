@@ -23,7 +23,8 @@ impl Runbook for BrokerRestart {
     const NAME: &str = "broker-restart";
 
     async fn run(&self, run: &mut Run<'_>) -> Result<Conclusion> {
-        let (id, cluster) = (self.id, run.cluster());
+        let id = self.id;
+        let cluster = run.cluster();
         let report = inspect(&cluster, FULL_PERCENT.into()).await?;
         report.findings.iter().filter(|found| found.id.subject == Subject::Broker(id)).for_each(|f| run.finding(f));
         run.require_full_view().await?;
@@ -54,7 +55,8 @@ impl Runbook for BrokerRestart {
 pub(super) async fn restart(run: &mut Run<'_>, id: i32, hook: &Hook, allow_downtime: bool) -> Result<()> {
     let _lock = lock(run).await?;
     let options = Options { allow_downtime, ..Options::new(vec![id], hook.clone(), run.timeout) };
-    let (cluster, step) = (run.cluster(), format!("restart broker {id}: {}", hook.command()));
+    let cluster = run.cluster();
+    let step = format!("restart broker {id}: {}", hook.command());
     let result = if run.execute {
         let mut on_event = |id: i32, event: &Event| {
             run.changed |= *event == Event::Running;

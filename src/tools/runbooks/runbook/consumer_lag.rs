@@ -70,7 +70,8 @@ impl Runbook for ConsumerLag {
 
 impl ConsumerLag {
     async fn measure(&self, cluster: &Cluster, groups: &[String]) -> Result<Measurement> {
-        let (groups, policy) = ((!groups.is_empty()).then_some(groups), &self.policy);
+        let groups = (!groups.is_empty()).then_some(groups);
+        let policy = &self.policy;
         let sample = |time| lag::measure(cluster, Query { policy, ..Query::of(groups, Sample::Fixed(time)) });
         let now = sample(Duration::ZERO).await?;
         // The advice depends on rates, and a stalled group may have any lag.
@@ -175,7 +176,8 @@ fn unmeasured(lags: &Measurement, named: &[String]) -> Option<String> {
 }
 
 fn describe(row: &AssessedLag) -> String {
-    let (bound, lag) = (if row.lag.is_some() { "" } else { "at least " }, records(row.min_unread().unsigned_abs()));
+    let bound = if row.lag.is_some() { "" } else { "at least " };
+    let lag = records(row.min_unread().unsigned_abs());
     let drains = row.drains_in_s.map(|seconds| format!(", drains in {}", format::millis((seconds * 1e3) as i64)));
     format!("{} lags by {bound}{lag} on {}; {}{}", row.group, row.topic, row.describe(), drains.unwrap_or_default())
 }

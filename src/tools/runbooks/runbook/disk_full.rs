@@ -196,7 +196,8 @@ impl DiskFull {
             return Ok(());
         }
         let trim = TrimTopic { topic: topic.clone(), partitions: Some(partitions), to: TrimTo::Time(*time) };
-        let (preview, time) = (run.preview(trim).await?, rfc3339(time.0));
+        let preview = run.preview(trim).await?;
+        let time = rfc3339(time.0);
         if !preview.report.has_changes {
             run.note(format!("topic {topic} has no records from before {time} on the full disks"));
             return Ok(());

@@ -103,7 +103,8 @@ impl LostController {
             }
             Err(error) => return Err(error.into()),
         };
-        let (mut config, mut down) = (cluster.config().clone(), Vec::new());
+        let mut config = cluster.config().clone();
+        let mut down = Vec::new();
         config.set_timeout(PROBE_TIMEOUT);
         for (id, address) in &voters {
             // A voter that rejects the client's credentials is running.
@@ -121,7 +122,8 @@ fn address(node: &QuorumNode) -> Option<(i32, String)> {
 
 fn report(run: &mut Run<'_>, survey: &Survey) {
     let state = if survey.quorum.is_some() {
-        let (facts, limits) = (Facts { quorum: survey.quorum.clone(), ..Facts::default() }, Limits::default());
+        let facts = Facts { quorum: survey.quorum.clone(), ..Facts::default() };
+        let limits = Limits::default();
         let findings = sampled::evaluate(&facts, &health::evaluate(&facts, &limits), &limits);
         run.findings.extend(findings.into_iter().filter(|finding| finding.id.kind == Kind::QuorumDegraded));
         "does not follow the leader"

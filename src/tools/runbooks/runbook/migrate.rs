@@ -32,7 +32,8 @@ impl<C: Checks> Runbook for Migrate<C> {
     const NAME: &str = "migrate";
 
     async fn run(&self, run: &mut Run<'_>) -> Result<Conclusion> {
-        let (to, status) = (self.to, self.checks.status(&run.cluster()).await?);
+        let to = self.to;
+        let status = self.checks.status(&run.cluster()).await?;
         let blockers = self.checks.blockers(&run.cluster(), &status, to).await?;
         for Finding { check, nodes, detail, hint, .. } in &blockers {
             let nodes = nodes.iter().map(|id| format!("node {id}: ")).collect::<Vec<_>>().concat();
@@ -66,7 +67,8 @@ impl<C: Checks> Runbook for Migrate<C> {
 
 impl<C: Checks> Migrate<C> {
     async fn switch(&self, run: &mut Run<'_>, id: i32) -> Result<()> {
-        let (from, to) = (self.to.other(), self.to);
+        let from = self.to.other();
+        let to = self.to;
         let Some((stop, start)) = &self.hooks else {
             return match run.execute {
                 true => Err(ActionError::usage("a migration needs --stop-with and --start-with").into()),

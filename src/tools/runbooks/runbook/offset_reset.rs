@@ -84,8 +84,8 @@ impl OffsetReset {
             return Ok(Plan { reset: has_changes.then_some(all), past_end: Vec::new() });
         }
         // `ResetTo::Current` would move offsets that are missing or past the end to the end, and so skip records.
-        let (expired, past_end) =
-            (clamped(&all.output, ClampReason::BeforeStart), clamped(&all.output, ClampReason::PastEnd));
+        let expired = clamped(&all.output, ClampReason::BeforeStart);
+        let past_end = clamped(&all.output, ClampReason::PastEnd);
         let reset = if expired.is_empty() { None } else { Some(preview(Scope::Topics(expired)).await?) };
         Ok(Plan { reset, past_end })
     }
@@ -177,7 +177,8 @@ impl OffsetReset {
     }
 
     async fn start_consumers(&self, run: &mut Run<'_>, hook: &Hook) -> Result<()> {
-        let (group, before) = (&self.group, self.committed(&run.cluster()).await?);
+        let group = &self.group;
+        let before = self.committed(&run.cluster()).await?;
         if run.execute {
             // Repeating a relative reset would move the offsets twice.
             run.unfinished =

@@ -55,7 +55,8 @@ pub struct Run<'a> {
 impl<'a> Run<'a> {
     /// Prepares a run, which is a preview unless `execute` is set.
     pub fn new(context: Context, execute: bool, timeout: Duration, on_line: &'a mut dyn FnMut(&Line)) -> Run<'a> {
-        let (findings, lines) = (Vec::new(), Vec::new());
+        let findings = Vec::new();
+        let lines = Vec::new();
         Run { context, execute, timeout, changed: false, unfinished: None, findings, lines, on_line }
     }
 
@@ -224,7 +225,8 @@ impl<'a> Run<'a> {
             self.print(LineKind::Would, format!("wait until {goal}"));
             return Ok(());
         }
-        let (started, limit) = (Instant::now(), format::duration(self.timeout));
+        let started = Instant::now();
+        let limit = format::duration(self.timeout);
         self.print(LineKind::Step, format!("wait until {goal}, for at most {limit}"));
         loop {
             let reason = match Box::pin(obstacle(&self.cluster())).await {

@@ -50,7 +50,8 @@ impl Runbook for SkewedPartitions {
         let beside_plan = self.plan_file.as_ref().map(|path| PathBuf::from(format!("{}.undo.json", path.display())));
         let undo_file = beside_plan.unwrap_or_else(|| undo::file("rebalance"));
         let preview = run.preview(self.action(undo_file.clone())).await?;
-        let (plan, mut notes) = (&preview.output.plan, preview.output.plan.notes.clone());
+        let plan = &preview.output.plan;
+        let mut notes = preview.output.plan.notes.clone();
         let displaced = leaders::displaced(run).await?.len();
         if displaced > 0 {
             run.found(format!("{} not led by the preferred replica", plural(displaced, "partition")));
@@ -139,7 +140,9 @@ impl SkewedPartitions {
 /// Waits for a reassignment. Copying can take hours, so the timeout limits only the time without progress.
 async fn finish(run: &mut Run<'_>, mut execution: Execution) -> Result<()> {
     run.print(LineKind::Step, "wait until the replicas have moved".to_owned());
-    let (cluster, timeout, stalled) = (run.cluster(), run.timeout, Notify::new());
+    let cluster = run.cluster();
+    let timeout = run.timeout;
+    let stalled = Notify::new();
     let mut on_update = |update: &Update| {
         if update.stalled_for > timeout {
             stalled.notify_one();

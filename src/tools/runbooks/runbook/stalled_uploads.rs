@@ -128,7 +128,8 @@ mod tests {
 
     #[test]
     fn only_a_new_finished_copy_proves_a_repair() {
-        let (cause, waiting_bytes) = (Cause::Failing, None);
+        let cause = Cause::Failing;
+        let waiting_bytes = None;
         let delay = Delay { cause, offset: 100, since_ms: 0, waiting_records: 9, waiting_bytes, failed_attempts: 2 };
         let before = tiers(Uploads::Behind(delay), Some(100));
         for now in [tiers(Uploads::Ok, Some(100)), tiers(Uploads::Disabled, None), Tiers::default()] {

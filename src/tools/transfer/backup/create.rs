@@ -251,11 +251,10 @@ impl Transfer {
         let ranges = std::mem::take(&mut self.snapshot.ranges);
         let total: u64 = ranges.iter().map(|(_, offsets)| offsets.end.abs_diff(offsets.start)).sum();
         let ids = self.manifest.topics.iter().filter_map(|(name, topic)| Some((name.clone(), topic.id.clone()?)));
-        let (positions, hint) = (
-            std::mem::take(&mut self.snapshot.positions),
-            "keep this backup, and start a new one in another directory",
-        );
-        let (mut reader, mut done) = (SourceReader::new(cluster, ranges, ids, positions, hint), 0);
+        let positions = std::mem::take(&mut self.snapshot.positions);
+        let hint = "keep this backup, and start a new one in another directory";
+        let mut reader = SourceReader::new(cluster, ranges, ids, positions, hint);
+        let mut done = 0;
         while let Some(chunks) = reader.next().await? {
             for chunk in chunks {
                 loop {
@@ -315,7 +314,8 @@ impl Transfer {
         let before = (partition.records, partition.bytes);
         chunk.batches.iter().for_each(|batch| partition.add(batch));
         (partition.next_offset, partition.position) = (chunk.offsets.end, chunk.end.or(partition.position));
-        let (records, bytes) = (partition.records - before.0, partition.bytes - before.1);
+        let records = partition.records - before.0;
+        let bytes = partition.bytes - before.1;
         topic.records += records;
         topic.bytes += bytes;
         if let Some(run) = self.manifest.runs.last_mut() {

@@ -80,7 +80,8 @@ pub(super) fn write_manifest(out: &mut dyn Write, json: &str) -> io::Result<()> 
 }
 
 fn write_frame(out: &mut dyn Write, body: &[&[u8]]) -> io::Result<(usize, u32)> {
-    let (length, crc) = (body.iter().map(|part| part.len()).sum::<usize>(), crc32c(body));
+    let length = body.iter().map(|part| part.len()).sum::<usize>();
+    let crc = crc32c(body);
     if length > MAX_BODY_BYTES {
         return Err(io::Error::other(format!("a frame of {length} bytes exceeds the format's limit")));
     }
@@ -130,11 +131,13 @@ impl<'a> FrameReader<'a> {
     /// Returns the next frame, or `None` at the end of the input. Of a bad frame, only the first byte is consumed,
     /// because its length may be wrong.
     pub(super) fn next(&mut self) -> Result<Option<Frame>> {
-        let (start, header) = (self.position, self.read_up_to(FRAME_HEADER_BYTES)?);
+        let start = self.position;
+        let header = self.read_up_to(FRAME_HEADER_BYTES)?;
         if header.is_empty() {
             return Ok(None);
         }
-        let (mut fields, mut body) = (&header[..], Bytes::new());
+        let mut fields = &header[..];
+        let mut body = Bytes::new();
         let frame = match (fields.try_get_u32().map(|length| length as usize), fields.try_get_u32()) {
             (Ok(length @ 1..=MAX_BODY_BYTES), Ok(crc)) => {
                 body = self.read_up_to(length)?;

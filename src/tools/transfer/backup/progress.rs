@@ -114,7 +114,8 @@ impl Manifest {
     #[doc(hidden)]
     pub fn status(&self, name: &str, topic: &Topic) -> TopicStatus {
         let progress = self.progress(name, topic);
-        let (complete, behind_ms) = (progress.state == State::Finished, self.behind_ms(&progress));
+        let complete = progress.state == State::Finished;
+        let behind_ms = self.behind_ms(&progress);
         let is_too_old = !progress.is_estimate
             && behind_ms > 0
             && may_have_removed_tombstones(&topic.source_configs().effective(), behind_ms);
@@ -154,7 +155,8 @@ impl Manifest {
     pub fn warnings(&self, is_selected: &dyn Fn(&str) -> bool) -> Vec<String> {
         let (mut stale, mut compacted) = (BTreeMap::<(i64, bool), Vec<&str>>::new(), Vec::new());
         for (name, topic) in self.topics.iter().filter(|(name, _)| is_selected(name)) {
-            let (status, progress) = (self.status(name, topic), self.progress(name, topic));
+            let status = self.status(name, topic);
+            let progress = self.progress(name, topic);
             if status.stale {
                 stale.entry((self.behind_ms(&progress), progress.is_estimate)).or_default().push(name);
             }
@@ -163,7 +165,8 @@ impl Manifest {
             }
         }
         let describe = |((behind_ms, is_estimate), names): ((i64, bool), Vec<&str>)| {
-            let (topics, seconds) = (name_topics(&names), behind_ms.unsigned_abs().div_ceil(1_000));
+            let topics = name_topics(&names);
+            let seconds = behind_ms.unsigned_abs().div_ceil(1_000);
             let age = format::duration(Duration::from_secs(seconds));
             match is_estimate {
                 true => format!("the backup of {topics} may be stale: it is up to {age} older than the last run"),

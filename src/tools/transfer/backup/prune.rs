@@ -124,7 +124,8 @@ fn plan(
 ) -> Result<Vec<Step>> {
     let count = manifest.files.iter().rposition(|file| expiry.may_affect(file)).map_or(0, |last| last + 1);
     let total = manifest.files[..count].iter().map(|file| file.bytes).sum();
-    let (mut steps, mut done) = (Vec::new(), 0);
+    let mut steps = Vec::new();
+    let mut done = 0;
     for (name, file) in manifest.named_files().take(count) {
         let mut reader = DataReader::open(place, &name, file)?;
         let mut step = Step { name, file: file.clone(), expired: BTreeMap::new(), has_other_batches: false };
@@ -158,7 +159,8 @@ fn execute(
         let named = manifest.named_files().map(|(name, file)| FileEntry { name: Some(name), ..file.clone() });
         manifest.files = named.collect();
     }
-    let (total, mut done) = (steps.iter().map(|step| step.file.bytes).sum(), 0);
+    let total = steps.iter().map(|step| step.file.bytes).sum();
+    let mut done = 0;
     for step in steps {
         let mut replacement = None;
         if step.has_other_batches {
@@ -183,7 +185,8 @@ fn execute(
 /// Copies the batches that stay to a new data file.
 fn rewrite(session: &mut Session, step: &Step, stop: &AtomicBool) -> Result<FileEntry> {
     let mut output = session.create_named_file()?;
-    let (mut reader, mut to_skip) = (DataReader::open(&*session.place, &step.name, &step.file)?, step.expired.clone());
+    let mut reader = DataReader::open(&*session.place, &step.name, &step.file)?;
+    let mut to_skip = step.expired.clone();
     while let Some(mut records) = reader.next()? {
         check_not_stopped(stop)?;
         if let Some(expired) = to_skip.get_mut(&records.at) {

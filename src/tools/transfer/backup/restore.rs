@@ -350,7 +350,8 @@ fn survey_records(
     mut used_schemas: Option<&mut UsedSchemas>,
     on_progress: OnProgress<'_>,
 ) -> Result<Damage> {
-    let (mut reader, mut scratch) = (RecordReader::skipping_damage(backup), Vec::new());
+    let mut reader = RecordReader::skipping_damage(backup);
+    let mut scratch = Vec::new();
     while let Some(records) = reader.next(on_progress)? {
         let (name, index) = &records.at;
         let partition = topics.get_mut(name).and_then(|topic| topic.partitions.get_mut(usize::try_from(*index).ok()?));
@@ -381,7 +382,8 @@ fn translate_offsets(
         for (group, kind, offsets) in manifest.topics[from].positions() {
             for (index, partition) in (0..).zip(&topic.partitions) {
                 let Some(stored) = offsets.get(&index) else { continue };
-                let (at, new) = ((topic.name.clone(), index), partition.survey.translate(stored.offset));
+                let at = (topic.name.clone(), index);
+                let new = partition.survey.translate(stored.offset);
                 let look_up = |old| Some(partition.survey.translate(old));
                 let metadata = offset_metadata::translate(stored.offset, &stored.metadata, new, &look_up);
                 let translated = TranslatedOffset::new(at, stored.offset, new, &metadata);

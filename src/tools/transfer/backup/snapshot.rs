@@ -107,7 +107,8 @@ impl Snapshot {
     }
 
     fn add_topic(&mut self, topic: &DescribedTopic, started_ms: i64, manifest: &mut Manifest) {
-        let (name, id) = (&topic.name, id_of(topic));
+        let name = &topic.name;
+        let id = id_of(topic);
         let stored = manifest.topics.entry(name.clone()).or_default();
         let progress = Progress::begin(stored.progress, started_ms);
         self.add_tombstone_deadline(topic, &progress, started_ms);
@@ -276,7 +277,8 @@ async fn find_replaced(
     extents: &Extents,
     manifest: &Manifest,
 ) -> Result<BTreeMap<String, String>> {
-    let (mut replaced, mut positions) = (BTreeMap::new(), BTreeMap::new());
+    let mut replaced = BTreeMap::new();
+    let mut positions = BTreeMap::new();
     for topic in topics {
         let name = &topic.name;
         let Some(stored) = manifest.topics.get(name) else { continue };

@@ -58,7 +58,8 @@ fn add_run(path: &Path, offsets: &[i64], finished_ms: Option<i64>) {
 
 fn read(path: &Path) -> Result<Vec<i64>> {
     let backup = Backup::open(path, None, &mut |_, _| {})?;
-    let (mut reader, mut offsets) = (RecordReader::new(&backup, &[]), Vec::new());
+    let mut reader = RecordReader::new(&backup, &[]);
+    let mut offsets = Vec::new();
     while let Some(records) = reader.next(&mut |_, _| {})? {
         offsets.extend(records.batches.iter().map(|batch| batch.header.base_offset.0));
     }
@@ -82,7 +83,8 @@ fn assert_all_damage_is_detected(backup: &Path, file: &Path) {
 #[test]
 fn every_changed_or_missing_byte_is_detected() {
     let temp = tempfile::tempdir().unwrap();
-    let (directory, stream) = (temp.path().join("directory"), temp.path().join("stream"));
+    let directory = temp.path().join("directory");
+    let stream = temp.path().join("stream");
     add_run(&directory, &[0, 1], Some(1));
     write(Output::Stream(File::create(&stream).unwrap()), Manifest::default(), &[0, 1], Some(1));
     assert_all_damage_is_detected(&directory, &data_path(&directory, 0));

@@ -87,7 +87,9 @@ impl Extents {
     /// Polls the partitions that are held back until none is, or until `wait` is over. Returns whether an end moved.
     /// A poll that fails leaves its partitions held back, so they are still reported.
     pub(crate) async fn wait_for_transactions(&mut self, leaders: Leaders<'_>, wait: Duration) -> bool {
-        let (deadline, mut interval, mut has_moved) = (Instant::now() + wait, MIN_POLL_INTERVAL, false);
+        let deadline = Instant::now() + wait;
+        let mut interval = MIN_POLL_INTERVAL;
+        let mut has_moved = false;
         loop {
             let held: Vec<At> = self.held_back().map(|(at, _)| at.clone()).collect();
             let left = deadline.saturating_duration_since(Instant::now());

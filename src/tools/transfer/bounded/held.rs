@@ -51,7 +51,8 @@ async fn fetch_uncommitted(cluster: &Cluster, (topic, partition): &At, fetch_off
 /// only commits there ran alongside the open one, as those of a job's parallel tasks do.
 fn has_committed_records(bytes: &[u8], end: i64) -> bool {
     // For each producer with an open transaction, whether its first batch is in the sample.
-    let (mut open, mut ended) = (BTreeMap::new(), BTreeSet::new());
+    let mut open = BTreeMap::new();
+    let mut ended = BTreeSet::new();
     batches(bytes).map_while(Result::ok).take_while(|(header, _)| header.base_offset.0 < end).any(|(header, bytes)| {
         let producer = header.producer_id.0;
         if header.is_control() {
@@ -84,12 +85,14 @@ mod tests {
     /// marker and `a!` its abort marker.
     fn log(words: &str) -> Vec<u8> {
         let batch = |(offset, word): (i64, &str)| {
-            let (base_offset, producer_id) = (Offset(offset), ProducerId(word.as_bytes()[0].into()));
+            let base_offset = Offset(offset);
+            let producer_id = ProducerId(word.as_bytes()[0].into());
             if word.ends_with(['+', '!']) {
                 let end = EndTxnMarker { committed: word.ends_with('+'), coordinator_epoch: 0 };
                 return end_txn_batch(producer_id, ProducerEpoch(0), end, TimestampMs(1), base_offset, LeaderEpoch(0));
             }
-            let (transactional, base_sequence) = (word != "-", Sequence(word[1..].parse().unwrap_or(0)));
+            let transactional = word != "-";
+            let base_sequence = Sequence(word[1..].parse().unwrap_or(0));
             let options =
                 BuilderOptions { base_offset, producer_id, base_sequence, transactional, ..Default::default() };
             let mut builder = BatchBuilder::new(options);

@@ -66,7 +66,8 @@ impl Skipped {
 
     fn from_numbers(numbers: &[i64; 7]) -> Option<Skipped> {
         let gap = |numbers: &[i64]| {
-            let (partitions, offsets) = (numbers[1].cast_unsigned(), numbers[2].cast_unsigned());
+            let partitions = numbers[1].cast_unsigned();
+            let offsets = numbers[2].cast_unsigned();
             Some(Gap { first_partition: numbers[0].try_into().ok()?, partitions, offsets })
         };
         Some(Skipped { held_back: gap(numbers)?, deleted: gap(&numbers[3..])?, has_uncompared: numbers[6] != 0 })
@@ -183,7 +184,8 @@ impl fmt::Display for Cursor {
             Start::At(StartAt::BeforeEnd(count)) => (4, count),
             Start::At(StartAt::Time(time)) => (5, time.0),
         };
-        let (partition, count) = (self.partition.map_or(NONE, i64::from), self.positions.len() as i64);
+        let partition = self.partition.map_or(NONE, i64::from);
+        let count = self.positions.len() as i64;
         let mut bytes = Vec::new();
         if self.skipped != Skipped::default() {
             [WITH_SKIPPED]

@@ -87,9 +87,10 @@ impl PageRecord {
                 limits.field_bytes,
             )
         };
-        let (key, value) =
-            (record.key.map(|key| decode(Part::Key, key)), record.value.map(|value| decode(Part::Value, value)));
-        let (mut headers, mut left) = (Vec::new(), limits.field_bytes);
+        let key = record.key.map(|key| decode(Part::Key, key));
+        let value = record.value.map(|value| decode(Part::Value, value));
+        let mut headers = Vec::new();
+        let mut left = limits.field_bytes;
         let mut unread = record.headers;
         for header in unread.by_ref().take(MAX_HEADERS) {
             let value = header.value.map(|value| {
@@ -233,7 +234,8 @@ mod tests {
                 partitions[partition as usize].push_back(record.clone());
                 merge.offer(record);
             }
-            let (all, mut weight) = (k_way_merge(partitions), 0);
+            let all = k_way_merge(partitions);
+            let mut weight = 0;
             let fitting = all.iter().take(records).take_while(|record| {
                 weight += record.weight;
                 weight <= 200

@@ -46,7 +46,8 @@ pub(super) async fn offsets(
     time: Option<TimestampMs>,
 ) -> Result<Reply, ClientError> {
     let connection = cluster.connection(Target::Broker(leader)).await?;
-    let (leader, isolation) = (Leaders::One(&connection), Isolation::ReadCommitted);
+    let leader = Leaders::One(&connection);
+    let isolation = Isolation::ReadCommitted;
     let partitions: Vec<At> = partitions.into_iter().map(|index| (topic.clone(), index)).collect();
     // The page waits for transactions afterwards, so that this leader does not look unresponsive.
     let extents = Extents::take(leader, &partitions, isolation, Duration::ZERO).await?;

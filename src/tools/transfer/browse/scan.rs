@@ -147,8 +147,11 @@ impl Scan {
         aborted: &AbortedTransactions,
         merge: &mut Merge,
     ) -> Result<(), ClientError> {
-        let (from, limits) = (self.fetch_offset(), merge.limits);
-        let (mut last_records, mut weight, mut covered_from) = (VecDeque::new(), 0, from);
+        let from = self.fetch_offset();
+        let limits = merge.limits;
+        let mut last_records = VecDeque::new();
+        let mut weight = 0;
+        let mut covered_from = from;
         let mut buffer = Vec::new();
         let reached = for_each_record(name, bytes, from, aborted, |record| {
             if record.offset.0 < self.position
@@ -223,7 +226,9 @@ mod tests {
     /// Returns the offsets of all pages, and the highest number of fetches for one page.
     fn page_through(log: &[Batch], end: i64, records: usize, is_backward: bool) -> (Vec<i64>, usize) {
         let limits = Limits { records, bytes: 1 << 20, field_bytes: 1 << 18, weigh: <[u8]>::len };
-        let (mut offsets, mut max_fetches, mut position) = (Vec::new(), 0, if is_backward { end } else { 0 });
+        let mut offsets = Vec::new();
+        let mut max_fetches = 0;
+        let mut position = if is_backward { end } else { 0 };
         loop {
             let mut merge = Merge::new(limits, is_backward);
             let mut scan = Scan::new(0, position, &LogOffsets { start: 0, end, at_time: None }, 1, &merge);

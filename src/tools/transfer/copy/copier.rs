@@ -203,7 +203,9 @@ impl Copier {
     pub fn copied(&self) -> Copied {
         let maps = self.partitions.iter().filter_map(|(index, partition)| Some((*index, partition.map.clone()?)));
         let rewrites_ids = self.options.schemas.as_ref().is_some_and(|schemas| schemas.rewrites_ids());
-        let (job, next, foreign) = (Arc::clone(&self.job), self.resume_offsets(), self.state.foreign.clone());
+        let job = Arc::clone(&self.job);
+        let next = self.resume_offsets();
+        let foreign = self.state.foreign.clone();
         let source_id = Some(self.state.id.clone()).filter(|id| !id.is_empty());
         let Checkpoint { has_gap, since, filter, .. } = &self.state;
         let is_whole = !self.has_gap && !has_gap && since.is_none() && filter.is_none();
@@ -265,7 +267,8 @@ impl Copier {
             }
             self.end_recovery().await?;
         }
-        let (started, flow) = (TimestampMs::now().0, self.read_to(ends, ends, stop, &mut on_progress).await?);
+        let started = TimestampMs::now().0;
+        let flow = self.read_to(ends, ends, stop, &mut on_progress).await?;
         if flow == Flow::CaughtUp {
             self.has_warned_about_tombstones = false;
             self.state.caught_up_ms = if self.is_timed_by_caller { self.state.caught_up_ms } else { Some(started) };
@@ -433,7 +436,8 @@ impl Copier {
         let Some(recovery) = self.recovery.take() else { return Ok(()) };
         let is_suspect = recovery.had_election && !self.options.has_failed_over;
         if let (Some(topic), true, count @ 1..) = (self.mirror_topic(), is_suspect, recovery.tail.len()) {
-            let (records, from) = (plural(format::grouped(count as u64), "record"), &self.job.from);
+            let records = plural(format::grouped(count as u64), "record");
+            let from = &self.job.from;
             self.note_gap(format!(
                 "the destination's {topic} has {records} that the source's {from} lacks: an election removed them from \
                  the source, or another producer wrote them"
@@ -452,7 +456,8 @@ impl Copier {
 
 impl Partition {
     fn new(done: CompletedOffsets) -> Partition {
-        let (tracker, unmapped) = (OffsetTracker::new(done), VecDeque::new());
+        let tracker = OffsetTracker::new(done);
+        let unmapped = VecDeque::new();
         Partition { tracker, read: None, new_until: None, timestamp_ms: None, map: None, unmapped }
     }
 

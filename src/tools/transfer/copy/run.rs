@@ -72,7 +72,8 @@ async fn copy_all(
     stop: &AtomicBool,
     mut on_progress: impl FnMut(CopyProgress),
 ) -> Result<Outcome, TransferError> {
-    let (started, is_bounded) = (Instant::now(), job.until == Until::End);
+    let started = Instant::now();
+    let is_bounded = job.until == Until::End;
     let mut copier = Copier::new(job.clone(), options.clone());
     let extents = copier.open(if is_bounded { TRANSACTION_WAIT } else { Duration::ZERO }).await?;
     let mut ends = stable_ends(&extents);
@@ -124,7 +125,8 @@ impl Outcome {
             next: copier.resume_offsets(),
             took_ms: u64::try_from(started.elapsed().as_millis()).unwrap_or(u64::MAX),
         };
-        let (remarks, redriven) = (copier.take_remarks(), copier.redriven().clone());
+        let remarks = copier.take_remarks();
+        let redriven = copier.redriven().clone();
         Outcome { report, held_back: Vec::new(), remarks, copied: copier.copied(), redriven }
     }
 

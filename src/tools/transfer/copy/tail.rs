@@ -30,15 +30,17 @@ impl Tail {
         let ends = fetch::log_offsets(cluster, &starts.keys().cloned().collect::<Vec<_>>(), OffsetAt::Latest).await?;
         let ranges = ends.into_iter().filter_map(|(at, end)| Some((at.clone(), *starts.get(&at)?..end))).collect();
         // The open transaction of another producer must not hide the copies behind it.
-        let (mut fetcher, mut tail, mut scratch) =
-            (Fetcher::new(cluster, ranges).with_uncommitted_records(), Tail::default(), Vec::new());
+        let mut fetcher = Fetcher::new(cluster, ranges).with_uncommitted_records();
+        let mut tail = Tail::default();
+        let mut scratch = Vec::new();
         while let Some(chunks) = fetcher.next().await? {
             for (at, batch) in chunks.iter().flat_map(|chunk| chunk.batches.iter().map(|batch| (&chunk.at, batch))) {
                 if batch.header.is_transactional() {
                     continue;
                 }
                 let invalid = |source| batch_error(at, batch.header.base_offset.0, source);
-                let (with_time, unmatched) = (keeps_timestamps(&at.0), tail.unmatched.entry(at.clone()).or_default());
+                let with_time = keeps_timestamps(&at.0);
+                let unmatched = tail.unmatched.entry(at.clone()).or_default();
                 for record in batch.records(&mut scratch).map_err(invalid)? {
                     let record = record.map_err(invalid)?;
                     unmatched.insert((fingerprint(&record, with_time), record.offset.0));

@@ -75,17 +75,20 @@ pub async fn match_topics(
 /// # Errors
 /// Fails if one does not respond.
 pub async fn is_same_cluster(one: &Cluster, other: &Cluster) -> Result<bool> {
-    let (mine, theirs) = (one.metadata(Topics::None).await?, other.metadata(Topics::None).await?);
+    let mine = one.metadata(Topics::None).await?;
+    let theirs = other.metadata(Topics::None).await?;
     if mine.cluster_id != theirs.cluster_id {
         return Ok(false);
     }
-    let (a, b) = (one.config(), other.config());
+    let a = one.config();
+    let b = other.config();
     if a.route() == b.route() && a.bootstrap.iter().any(|address| b.bootstrap.contains(address)) {
         return Ok(true);
     }
     let ids =
         |metadata: Metadata| metadata.topics.into_values().map(|topic| topic.id).filter(|id| !id.is_zero()).to_set();
-    let (mine, theirs) = (ids(one.metadata(Topics::All).await?), ids(other.metadata(Topics::All).await?));
+    let mine = ids(one.metadata(Topics::All).await?);
+    let theirs = ids(other.metadata(Topics::All).await?);
     Ok(mine.is_empty() && theirs.is_empty() || !mine.is_disjoint(&theirs))
 }
 
@@ -119,7 +122,8 @@ fn describe_pairs_boxed<'f>(job: &'f Job, pairs: &'f [(String, String)]) -> BoxF
         to.iter().try_for_each(|name| protection::check_destination(name))?;
         let (sources, destinations) = tokio::try_join!(describe(&job.source, &from), describe(&job.destination, &to))?;
         let pair = |(from, to): &(String, String)| {
-            let (source, destination) = (sources.get(from)?, destinations.get(to));
+            let source = sources.get(from)?;
+            let destination = destinations.get(to);
             Some(TopicPair {
                 from: from.clone(),
                 to: to.clone(),
@@ -231,7 +235,8 @@ async fn create_topics(job: &Job, pairs: &mut [&mut TopicPair]) -> Result<Vec<St
         unknown.into_iter().for_each(|name| left_out.entry(name).or_default().push(pair.from.clone()));
         pair.destination_partitions = Some(pair.partitions);
         pair.destination_configs = defaults.clone().into_iter().chain(configs.clone()).to_map();
-        let (partitions, configs) = (i32::try_from(pair.partitions).ok(), configs.into_iter().collect());
+        let partitions = i32::try_from(pair.partitions).ok();
+        let configs = configs.into_iter().collect();
         new.push(NewTopic { name: pair.to.clone(), partitions, configs, ..NewTopic::default() });
     }
     for outcome in topics::create(&job.destination, &new, job.dry_run).await? {

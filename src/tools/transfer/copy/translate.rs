@@ -138,10 +138,13 @@ impl Copied {
         offsets: &BTreeSet<i64>,
         candidates: i64,
     ) -> Result<BTreeMap<i64, i64>> {
-        let (job, to, mut found) = (&*self.job, self.destination()?, BTreeMap::new());
+        let job = &*self.job;
+        let to = self.destination()?;
+        let mut found = BTreeMap::new();
         let Some(&copied_to) = self.next.get(&partition).filter(|_| !offsets.is_empty()) else { return Ok(found) };
         let with_time = !preflight::replaces_timestamps(&readable_configs(&job.destination, to).await?);
-        let (from, to) = ((job.from.clone(), partition), (to.to_owned(), partition));
+        let from = (job.from.clone(), partition);
+        let to = (to.to_owned(), partition);
         let pair = Pair { job, from, to, with_time, ignores_ids: self.rewrites_ids, candidates };
         let mut by_known_point: BTreeMap<Option<(i64, i64)>, BTreeSet<i64>> = BTreeMap::new();
         for &offset in offsets {
@@ -224,7 +227,8 @@ fn translate_copied_boxed<'f>(copies: &'f [Copied], patterns: &'f [String]) -> L
         let names = Vec::from_iter(copies.iter().map(|copied| copied.job.from.clone()));
         let metadata = first.source.metadata(Topics::Named(&names)).await?;
         for copied in copies {
-            let (topic, to) = (&copied.job.from, copied.destination()?);
+            let topic = &copied.job.from;
+            let to = copied.destination()?;
             if !copied.has_same_source(&metadata) {
                 result.failures.push(format!("topic {topic} was deleted or recreated after it was copied"));
                 continue;
@@ -271,7 +275,8 @@ fn translate_copied_boxed<'f>(copies: &'f [Copied], patterns: &'f [String]) -> L
         let active: Vec<&str> =
             seen.iter().filter(|group| source.active.contains(**group)).map(|g| g.as_str()).collect();
         if !active.is_empty() {
-            let (groups, names) = (plural(active.len(), "group"), active.join(", "));
+            let groups = plural(active.len(), "group");
+            let names = active.join(", ");
             result.warnings.push(format!("{groups} with members in the source may still move on: {names}"));
         }
         for (group, offsets) in translated {
@@ -349,7 +354,9 @@ impl Pair<'_> {
 
     /// Finds the last source record that was copied, by reading ever larger ranges before the end.
     async fn last_copied(&self, copied: &Range<i64>) -> Result<Option<Landmark>> {
-        let (mut end, mut length, mut last) = (copied.end, 16_i64, None);
+        let mut end = copied.end;
+        let mut length = 16_i64;
+        let mut last = None;
         while last.is_none() && end > copied.start {
             let start = end.saturating_sub(length).max(copied.start);
             fetch::scan(&self.job.source, &self.from, start..end, &mut |_, record| {
@@ -369,7 +376,8 @@ impl Pair<'_> {
     async fn landmarks(&self, offsets: &BTreeSet<i64>, copied: &Range<i64>) -> Result<(Vec<(i64, Landmark)>, i64)> {
         let start = offsets.first().map_or(copied.end, |&lowest| lowest.max(copied.start));
         let mut pending = offsets.iter().peekable();
-        let (mut landmarks, mut count) = (Vec::<(i64, Landmark)>::new(), 0);
+        let mut landmarks = Vec::<(i64, Landmark)>::new();
+        let mut count = 0;
         fetch::scan(&self.job.source, &self.from, start..copied.end, &mut |_, record| {
             if !self.job.filter.matches(record) {
                 return true;

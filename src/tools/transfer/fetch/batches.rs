@@ -63,7 +63,9 @@ impl Batch {
             base_sequence,
             ..Default::default()
         };
-        let (mut builder, mut scratch, mut last_delta) = (BatchBuilder::new(options), Vec::new(), -1);
+        let mut builder = BatchBuilder::new(options);
+        let mut scratch = Vec::new();
+        let mut last_delta = -1;
         for record in self.records(&mut scratch)? {
             let record = record?;
             if record.offset.0 >= start && record.offset_delta > last_delta {
@@ -133,7 +135,8 @@ fn collect(data: &PartitionData, wanted: &Range<i64>, trims: bool, next: &mut i6
             aborting.insert(producer);
             upcoming.pop();
         }
-        let (batch, producer) = (Batch { header, bytes: raw.slice_ref(bytes) }, header.producer_id.0);
+        let batch = Batch { header, bytes: raw.slice_ref(bytes) };
+        let producer = header.producer_id.0;
         if header.is_control() {
             if aborting.contains(&producer) && batch.is_abort_marker()? {
                 aborting.remove(&producer);
@@ -155,7 +158,8 @@ mod tests {
     use logbus_wire::messages::fetch::AbortedTransaction;
 
     fn batch(base: i64, count: usize, producer: i64) -> Vec<u8> {
-        let (base_offset, producer_id) = (Offset(base), ProducerId(producer));
+        let base_offset = Offset(base);
+        let producer_id = ProducerId(producer);
         let options = BuilderOptions { base_offset, producer_id, transactional: producer >= 0, ..Default::default() };
         let mut builder = BatchBuilder::new(options);
         (0..count).for_each(|_| builder.append(&RecordToWrite::default()));
@@ -170,7 +174,8 @@ mod tests {
     fn visible(log: &[Vec<u8>], aborted: &[(i64, i64)], wanted: Range<i64>) -> Result<(Vec<i64>, i64)> {
         let aborted =
             aborted.iter().map(|&(producer_id, first_offset)| AbortedTransaction { producer_id, first_offset });
-        let (records, aborted_transactions) = (Some(log.concat().into()), Some(aborted.collect()));
+        let records = Some(log.concat().into());
+        let aborted_transactions = Some(aborted.collect());
         let data = PartitionData { records, aborted_transactions, ..Default::default() };
         let (found, next) = committed(&("t".to_owned(), 0), &data, &wanted, true)?;
         verify(&("t".to_owned(), 0), &found)?;

@@ -89,7 +89,8 @@ impl OffsetMap {
     /// Drops entries until at most `limit` remain. Recent ones stay, because most groups are near the end.
     pub fn thin(&mut self, limit: usize) {
         while self.runs.len() > limit.max(4) {
-            let (older, mut index) = (self.runs.len() - limit.max(4) / 2, 0);
+            let older = self.runs.len() - limit.max(4) / 2;
+            let mut index = 0;
             self.runs.retain(|_| {
                 index += 1;
                 index > older || index % 2 == 1
@@ -111,7 +112,10 @@ mod tests {
             steps in prop::collection::vec((0..3_i64, 0..2_i64, 1..4_i64), 0..40),
             limit in 4..50_usize,
         ) {
-            let (mut map, mut copied, mut source, mut destination) = (OffsetMap::resumed(0, Some(7)), Vec::new(), 0, 7);
+            let mut map = OffsetMap::resumed(0, Some(7));
+            let mut copied = Vec::new();
+            let mut source = 0;
+            let mut destination = 7;
             for &(gap, foreign, len) in &steps {
                 (source, destination) = (source + gap, destination + foreign);
                 map.push(source, destination, len);

@@ -113,7 +113,8 @@ pub fn describe_truncations(truncations: &BTreeMap<At, i64>) -> String {
 
 /// Returns the offset at which each leader epoch ended, for the leaders that know it.
 async fn epoch_ends(cluster: &Cluster, mut pending: Vec<(At, i32)>) -> Result<BTreeMap<At, i64>> {
-    let (mut ends, mut backoff) = (BTreeMap::new(), Backoff::new(cluster.config()));
+    let mut ends = BTreeMap::new();
+    let mut backoff = Backoff::new(cluster.config());
     while !pending.is_empty() {
         let (by_leader, mut retry) = cluster.by_leader(pending, |((topic, partition), _)| (topic, *partition));
         for (leader, epochs) in by_leader {

@@ -61,7 +61,8 @@ impl SourceConfigs {
     /// Returns the overrides with which a topic keeps the same records on a cluster with these defaults, and the names
     /// that the cluster does not know. Without defaults, it returns the source's overrides.
     pub fn for_destination(&self, defaults: &Configs) -> (Configs, Vec<String>) {
-        let (source, mut configs) = (self.effective(), self.overrides.clone());
+        let source = self.effective();
+        let mut configs = self.overrides.clone();
         let unknown = configs.extract_if(.., |name, _| !defaults.is_empty() && !defaults.contains_key(name));
         let unknown = unknown.map(|(name, _)| name).collect();
         let needed = self.inherited.iter().filter(|(name, _)| keeps_less(name, &source, defaults));

@@ -74,7 +74,8 @@ impl SourceReader {
         if stale.is_empty() {
             return Ok(());
         }
-        let (names, now) = (stale.into_iter().cloned().collect::<Vec<_>>(), Instant::now());
+        let names = stale.into_iter().cloned().collect::<Vec<_>>();
+        let now = Instant::now();
         for (name, topic) in self.cluster.metadata(Topics::Named(&names)).await?.topics {
             let Some((id, confirmed)) = self.ids.get_mut(&name).filter(|_| !topic.id.is_zero()) else { continue };
             if *id != topic.id.to_string() {

@@ -178,7 +178,8 @@ impl SchemaTransfer {
     /// Fails on a conflict, if a registry does, or if the batch is corrupt.
     pub async fn admit(&self, at: &At, batch: &Batch) -> Result<Option<Batch>, TransferError> {
         let invalid = |source| batch_error(at, batch.header.base_offset.0, source);
-        let (mut scratch, mut changes) = (Vec::new(), Vec::new());
+        let mut scratch = Vec::new();
+        let mut changes = Vec::new();
         let has_frame = |record: &Record<'_>| PARTS.iter().any(|part| frame(record, *part).is_some());
         // A topic without schemas must not wait while another one waits for a registry.
         let mut records = batch.records(&mut scratch).map_err(invalid)?.enumerate().peekable();
@@ -288,12 +289,14 @@ struct Change {
 }
 
 fn rewritten(batch: &Batch, changes: &[Change], scratch: &mut Vec<u8>) -> Result<Batch, BatchError> {
-    let (compression, base_offset) = (Compression::of(batch.header.codec()?), batch.header.base_offset);
+    let compression = Compression::of(batch.header.codec()?);
+    let base_offset = batch.header.base_offset;
     let mut builder = BatchBuilder::new(BuilderOptions { compression, base_offset, ..BuilderOptions::default() });
     let mut changes = changes.iter().peekable();
     for (index, record) in batch.records(scratch)?.enumerate() {
         let record = record?;
-        let (mut key, mut value) = (record.key.map(<[u8]>::to_vec), record.value.map(<[u8]>::to_vec));
+        let mut key = record.key.map(<[u8]>::to_vec);
+        let mut value = record.value.map(<[u8]>::to_vec);
         let mut headers: Vec<_> = record.headers.map(|header| (header.key, header.value.map(<[u8]>::to_vec))).collect();
         while let Some(Change { part, is_in_header, old_len, id, .. }) = changes.next_if(|change| change.index == index)
         {
@@ -309,7 +312,9 @@ fn rewritten(batch: &Batch, changes: &[Change], scratch: &mut Vec<u8>) -> Result
             }
         }
         let headers: Vec<_> = headers.iter().map(|(name, value)| (*name, value.as_deref())).collect();
-        let (timestamp, key, value) = (record.timestamp, key.as_deref(), value.as_deref());
+        let timestamp = record.timestamp;
+        let key = key.as_deref();
+        let value = value.as_deref();
         builder.append_at(record.offset_delta, &RecordToWrite { timestamp, key, value, headers: &headers });
     }
     let bytes = Bytes::from(builder.build()?);

@@ -165,7 +165,8 @@ impl Writer {
 
     async fn wait_for(&mut self, max_bytes: usize) -> Result<()> {
         self.close_batches()?;
-        let (mut deadline, mut acks) = (Instant::now() + self.options.patience, self.acks.len());
+        let mut deadline = Instant::now() + self.options.patience;
+        let mut acks = self.acks.len();
         loop {
             while let Some(exchange) = self.requests.try_join_next() {
                 self.complete(exchange);
@@ -231,7 +232,8 @@ impl Writer {
             };
             let response = self.cluster.request(Target::Any, &request).await?;
             ClientError::check(response.error_code, None, || "cannot get a producer id".into())?;
-            let (id, epoch) = (ProducerId(response.producer_id), ProducerEpoch(response.producer_epoch));
+            let id = ProducerId(response.producer_id);
+            let epoch = ProducerEpoch(response.producer_epoch);
             self.producer = Some(ProducerState { id, epoch, next_sequence: Sequence(0) });
         }
         Ok(())
@@ -241,7 +243,8 @@ impl Writer {
     fn send_round(&mut self) -> bool {
         let mut requests: BTreeMap<i32, (usize, Vec<(QueueId, usize, Bytes)>)> = BTreeMap::new();
         let max_in_flight = if self.options.is_idempotent { self.options.max_in_flight } else { 1 };
-        let (now, mut leaderless) = (Instant::now(), None);
+        let now = Instant::now();
+        let mut leaderless = None;
         for &id in &self.active {
             let queue = &mut self.partitions[id.0].1;
             let Some(leader) = self.cluster.leader(&queue.at.0, queue.at.1) else {
@@ -264,7 +267,8 @@ impl Writer {
         }
         requests.retain(|_, (_, batches)| !batches.is_empty());
         for (&leader, (_, batches)) in &requests {
-            let (cluster, request) = (self.cluster.clone(), self.request(batches));
+            let cluster = self.cluster.clone();
+            let request = self.request(batches);
             let sent = batches.iter().map(|(id, index, _)| (*id, *index)).collect();
             *self.requests_by_leader.entry(leader).or_default() += 1;
             self.requests.spawn(async move {
@@ -302,7 +306,8 @@ impl Writer {
         for (id, index) in sent {
             let (packer, queue) = &mut self.partitions[id.0];
             let outcome = response.as_ref().map_err(ClientError::clone).and_then(|found| base_offset(found, &queue.at));
-            let (before, acks) = (queue.bytes, self.acks.len());
+            let before = queue.bytes;
+            let acks = self.acks.len();
             let mut on_ack = |base_offset, records| self.acks.push(Ack { queue: id, base_offset, records });
             let completed = queue.complete(index, outcome, Instant::now(), &mut on_ack);
             self.bytes = self.bytes + queue.bytes - before;

@@ -55,7 +55,8 @@ fn changes(before: &Arc<Configs>, after: &Arc<Configs>) -> Vec<String> {
         return Vec::new();
     }
     let change = |key: &Arc<str>| {
-        let (old, new) = (before.get(key), after.get(key));
+        let old = before.get(key);
+        let new = after.get(key);
         let has = |origin| old.iter().chain(&new).any(|value| value.origin == origin);
         let is_own = has(Origin::Override) || has(Origin::File) && !has(Origin::ClusterDefault);
         (old != new && is_own).then(|| format!("{key} {} → {}", describe(old), describe(new)))
@@ -87,7 +88,8 @@ fn report_acls<'a>(verb: &str, acls: impl Iterator<Item = &'a Acl>, batch: &mut 
         operations.entry(key).or_default().push(entry.operation.word());
     }
     let events = operations.into_iter().map(|((principal, pattern, permission, host), operations)| {
-        let (permission, operations) = (permission.word().to_lowercase(), operations.join(", "));
+        let permission = permission.word().to_lowercase();
+        let operations = operations.join(", ");
         let host = if host == "*" { String::new() } else { format!(" from {host}") };
         (principal.clone(), format!("ACL {verb}: {permission} {principal} {operations} on {pattern}{host}"))
     });

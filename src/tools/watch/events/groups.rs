@@ -27,7 +27,8 @@ struct Group {
 
 impl Groups {
     pub(super) fn update_members(&mut self, groups: &[GroupSample], batch: &mut Batch) {
-        let (mut lost, mut gained) = (Vec::new(), Vec::new());
+        let mut lost = Vec::new();
+        let mut gained = Vec::new();
         for GroupSample { id, members, .. } in groups.iter().filter(|group| group.untold.is_none()) {
             let new = || Group { members: Debounced::new(*members), ..Group::default() };
             let known = self.0.entry(id.clone()).or_insert_with(new);
@@ -44,7 +45,8 @@ impl Groups {
     }
 
     pub(super) fn update_problems(&mut self, verdicts: impl Iterator<Item = GroupVerdict>, batch: &mut Batch) {
-        let (mut started, mut ended) = (Vec::new(), Vec::new());
+        let mut started = Vec::new();
+        let mut ended = Vec::new();
         for verdict in verdicts {
             let Some(Group { problem: known, .. }) = self.0.get_mut(&verdict.group) else { continue };
             let (problem, hold) = match (level_of(verdict.status), known.reported()) {

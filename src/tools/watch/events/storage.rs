@@ -28,7 +28,8 @@ impl Storage {
         let has_filled = |id: &FindingId| {
             id.kind == Kind::DiskFilling && found.contains_key(&FindingId { kind: Kind::DiskFull, ..id.clone() })
         };
-        let (mut started, mut ended) = (Vec::new(), Vec::new());
+        let mut started = Vec::new();
+        let mut ended = Vec::new();
         for (id, (state, _)) in &mut self.0 {
             if let Some(finding) = found.get(id) {
                 let change = state.observe(true, batch.at, Hold::Worse(PROBLEM_HOLD_MS));

@@ -67,7 +67,8 @@ fn broker_events(seconds: &str) -> Vec<String> {
 
 /// Returns the events of a group that has each condition for some seconds.
 fn group_events(conditions: &[(Condition, usize)]) -> Vec<String> {
-    let (mut groups, mut batch) = (groups::Groups::default(), Batch { at: 0, events: Vec::new() });
+    let mut groups = groups::Groups::default();
+    let mut batch = Batch { at: 0, events: Vec::new() };
     groups.update_members(&cluster(None, &[], 1).groups, &mut batch);
     for condition in conditions.iter().flat_map(|(condition, seconds)| vec![*condition; *seconds]) {
         let verdict = GroupVerdict {
@@ -121,7 +122,8 @@ fn brief_and_unknown_verdicts_are_no_events() {
 fn a_group_that_always_reads_too_slowly_is_one_event() {
     for commit_interval in [1, 5, 7, 12] {
         let state = |second: i64| {
-            let (committed, end) = ((second - second % commit_interval) * 40 + 60, second * 60 + 60);
+            let committed = (second - second % commit_interval) * 40 + 60;
+            let end = second * 60 + 60;
             let written = Some(committed * 1_000 / 60 - 1_000);
             let mut state = cluster(Some(1), &[1, 2, 3], 1);
             state.brokers = [1, 2, 3].map(|id| broker(id, BrokerStatus::Serves)).into();
@@ -207,7 +209,8 @@ fn reassigned_replica_is_not_reported_as_out_of_sync() {
         (p.replicas, p.made) = (replicas.to_vec(), made.to_vec());
         s
     };
-    let (before, copying) = (with(&[1, 2, 3], &[1, 2, 3], &[]), with(&[1, 2, 3, 4], &[1, 2, 3], &[4]));
+    let before = with(&[1, 2, 3], &[1, 2, 3], &[]);
+    let copying = with(&[1, 2, 3, 4], &[1, 2, 3], &[4]);
     let after = with(&[1, 2, 4], &[1, 2, 4], &[]);
     assert!(changes(&before, &copying).is_empty());
     let moved = ["replica added on broker 4: clicks-0", "replica removed from broker 3: clicks-0"];

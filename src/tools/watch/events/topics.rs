@@ -33,11 +33,13 @@ impl Topics {
         let creation = if cluster.is_partial_view() { "created or made visible by an ACL" } else { "created" };
         let summary = |t: &TopicSample| Missing { id: t.id, partitions: t.partitions.len(), is_hidden: false };
         for topic in new {
-            let (name, count) = (&topic.name, topic.partitions.len());
+            let name = &topic.name;
+            let count = topic.partitions.len();
             match find_topic(old, name).map(summary).or_else(|| self.missing.remove(name)) {
                 None => created.push((name.clone(), format!("topic {name} {creation}"))),
                 Some(was) if is_other_topic(was.id, topic.id) => {
-                    let (before, after) = (was.partitions, plural(count, "partition"));
+                    let before = was.partitions;
+                    let after = plural(count, "partition");
                     let size = if before == count { after } else { format!("{before} → {after}") };
                     recreated.push((name.clone(), format!("topic {name} deleted and created again ({size})")));
                 }
@@ -67,7 +69,8 @@ impl Topics {
 
     /// Reports the missing topics for which the reason is now known.
     pub(super) fn resolve(&mut self, absence_of: impl Fn(&str) -> Option<Absence>, batch: &mut Batch) {
-        let (mut deleted, mut hidden) = (Vec::new(), Vec::new());
+        let mut deleted = Vec::new();
+        let mut hidden = Vec::new();
         self.missing.retain(|name, missing| {
             let absence = absence_of(name);
             match absence {

@@ -113,7 +113,9 @@ impl Recording {
     /// Adds the intact chapters in `text`, which was decompressed from `frame`. Returns the highest version in their
     /// headers.
     fn add(&mut self, text: &[u8], frame: Option<&[u8]>) -> u32 {
-        let (mut newest, mut started, mut at) = (0, None, 0);
+        let mut newest = 0;
+        let mut started = None;
+        let mut at = 0;
         let mut is_intact = true;
         for line in text.split_inclusive(|byte| *byte == b'\n') {
             let head = serde_json::from_slice::<ChapterHeader>(line).ok().filter(|head| head.recording == NAME);

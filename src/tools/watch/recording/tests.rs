@@ -68,7 +68,8 @@ impl TestCluster {
 
     /// Returns the poll results at second `t`. From second 100 to 160, broker 3 is fenced and group polls fail.
     fn at(&self, t: i64) -> Vec<PollResult> {
-        let (at, is_out) = (START + t * 1000, (100..160).contains(&t));
+        let at = START + t * 1000;
+        let is_out = (100..160).contains(&t);
         let standing = |id| if is_out && id == 3 { BrokerStatus::Fenced } else { BrokerStatus::Serves };
         let node = |id| Node { id, standing: standing(id), why: "no heartbeat".into(), ..Node::default() };
         let brokers = Brokers { controller: Some(1), nodes: [1, 2, 3].map(node).to_vec(), ..Brokers::default() };
@@ -89,7 +90,9 @@ impl TestCluster {
 /// Returns the bytes of a recording, and the cluster state at the end of each second.
 fn recorded(cluster: &TestCluster, seconds: i64) -> (Vec<u8>, Vec<ClusterSnapshot>) {
     let mut recorder = Recorder::new(Duration::from_secs(1)).unwrap();
-    let (mut bytes, mut snapshot, mut seen) = (Vec::new(), ClusterSnapshot::default(), Vec::new());
+    let mut bytes = Vec::new();
+    let mut snapshot = ClusterSnapshot::default();
+    let mut seen = Vec::new();
     for t in 0..seconds {
         for polled in cluster.at(t) {
             bytes.extend(recorder.take(polled.clone()).unwrap());
@@ -135,7 +138,8 @@ fn replays_forward_backward_and_after_a_jump() {
     assert!(recording.chapters.len() > 3 && recording.damage.is_empty(), "{:?}", recording.damage);
     assert_eq!(recording.span(), (START, START + 699_000));
     assert_eq!(recording.events, [START + 100_000, START + 160_000]);
-    let (mut player, mut snapshot) = (Player::new(recording), ClusterSnapshot::default());
+    let mut player = Player::new(recording);
+    let mut snapshot = ClusterSnapshot::default();
     let forward = (0..700).step_by(7);
     for t in forward.chain([650, 649, 99, 100, 101, 0, 699, 420]) {
         player.seek(&mut snapshot, START + t * 1000).unwrap();
@@ -152,7 +156,8 @@ fn replays_the_intact_part_of_a_truncated_file() {
         assert!(until > START && until < START + 199_000);
         assert_eq!(recording.damage.len(), 1, "{:?}", recording.damage);
         assert!(recording.damage[0].contains("is truncated or damaged after 2025-11-22 02:"), "{:?}", recording.damage);
-        let (mut player, mut snapshot) = (Player::new(recording), ClusterSnapshot::default());
+        let mut player = Player::new(recording);
+        let mut snapshot = ClusterSnapshot::default();
         // The last second may be incomplete.
         let t = (until - START) / 1000 - 1;
         player.seek(&mut snapshot, START + t * 1000).unwrap();
@@ -167,7 +172,8 @@ fn damage_in_the_middle_loses_only_one_chapter() {
     bytes[middle..middle + 40].fill(0x55);
     let recording = opened(&bytes).unwrap();
     assert_eq!((recording.span().1, recording.damage.len()), (START + 399_000, 1), "{:?}", recording.damage);
-    let (mut player, mut snapshot) = (Player::new(recording), ClusterSnapshot::default());
+    let mut player = Player::new(recording);
+    let mut snapshot = ClusterSnapshot::default();
     player.seek(&mut snapshot, START + 399_000).unwrap();
     assert_eq!(snapshot.snapshot, seen[399].snapshot);
 }
@@ -179,7 +185,8 @@ fn reads_uncompressed_json_lines() {
     for line in text.split(|byte| *byte == b'\n').filter(|line| !line.is_empty()) {
         serde_json::from_slice::<serde_json::Value>(line).unwrap();
     }
-    let (mut player, mut snapshot) = (Player::new(opened(&text).unwrap()), ClusterSnapshot::default());
+    let mut player = Player::new(opened(&text).unwrap());
+    let mut snapshot = ClusterSnapshot::default();
     player.seek(&mut snapshot, START + 89_000).unwrap();
     assert_same(&snapshot, &seen[89], 89);
 }
@@ -206,7 +213,8 @@ fn reads_recordings_of_earlier_versions() {
         std::fs::write(&path, recorded(&cluster, 110).0).unwrap();
     }
     let (_, seen) = recorded(&cluster, 110);
-    let (mut player, mut snapshot) = (Player::new(Recording::open(&path).unwrap()), ClusterSnapshot::default());
+    let mut player = Player::new(Recording::open(&path).unwrap());
+    let mut snapshot = ClusterSnapshot::default();
     for t in [60, 105] {
         player.seek(&mut snapshot, START + t * 1000).unwrap();
         assert_same(&snapshot, &seen[t as usize], t);

@@ -106,7 +106,8 @@ impl Recorder {
 
     /// Records the result of a poll. Returns the bytes to append to the file.
     pub fn take(&mut self, polled: PollResult) -> io::Result<Vec<u8>> {
-        let (part, succeeded) = (polled.part, polled.answer.is_ok());
+        let part = polled.part;
+        let succeeded = polled.answer.is_ok();
         if succeeded {
             self.updated_parts.insert(part);
         }
@@ -203,7 +204,8 @@ impl Recorder {
 
     /// Adds the changes to the lists that may have tens of thousands of items.
     fn diff_large_fields(&mut self, change: &mut Map<String, Value>) -> io::Result<()> {
-        let (old, new) = (&mut self.written, &self.snapshot.snapshot);
+        let old = &mut self.written;
+        let new = &self.snapshot.snapshot;
         let lists = [
             ("topics", diff_lists(&old.topics, &new.topics)?),
             ("groups", diff_lists(&old.groups, &new.groups)?),
@@ -220,7 +222,8 @@ impl Recorder {
 
     /// Adds the changes to all other fields.
     fn diff_small_fields(&mut self, change: &mut Map<String, Value>) -> io::Result<()> {
-        let (old, new) = (&mut self.written, &self.snapshot.snapshot);
+        let old = &mut self.written;
+        let new = &self.snapshot.snapshot;
         let connect = self.snapshot.connectors().map(ConnectState::summary);
         let tiers = self.snapshot.tiers().cloned();
         let notices = self.snapshot.history.notices.as_deref().cloned();

@@ -24,7 +24,8 @@ impl KafkaUser for SaslUser {
     }
 
     fn connect(&self, cluster: &ClusterConfig) -> ApiResult<Cluster> {
-        let (user, name) = (&self.name, &cluster.name);
+        let user = &self.name;
+        let name = &cluster.name;
         match self.login.clusters.iter().zip(&self.verdicts).find(|((known, _), _)| known == name) {
             Some(((_, config), Verdict::Accepted)) => Ok(Cluster::new(config.clone())),
             Some((_, Verdict::Unknown)) => Err(unavailable(format!(

@@ -51,7 +51,8 @@ impl PendingLogin {
             return None;
         }
         let mut fields = content.split('.');
-        let (state, started) = (fields.next()?.to_owned(), TimestampMs(fields.next()?.parse().ok()?));
+        let state = fields.next()?.to_owned();
+        let started = TimestampMs(fields.next()?.parse().ok()?);
         let next = String::from_utf8(from_base64_url(fields.next()?)?).ok()?;
         (Duration::from_millis((now - started).unsigned_abs()) < LIFETIME).then_some(PendingLogin {
             state,
@@ -67,7 +68,8 @@ mod tests {
 
     #[test]
     fn a_cookie_is_accepted_only_unaltered_and_in_time() {
-        let (key, start) = (SecretKey::generate().unwrap(), TimestampMs(1_000));
+        let key = SecretKey::generate().unwrap();
+        let start = TimestampMs(1_000);
         let login = PendingLogin::new("#/topics/a.b?x=1", start).unwrap();
         let sealed = login.seal(&key);
         assert_eq!(PendingLogin::open(&sealed, &key, TimestampMs(600_999)), Some(login));

@@ -161,7 +161,9 @@ mod tests {
     use super::*;
 
     fn partition(index: i32, leader: i32, replicas: &[i32]) -> Partition {
-        let (replicas, isr, offline) = (replicas.to_vec(), Vec::new(), Vec::new());
+        let replicas = replicas.to_vec();
+        let isr = Vec::new();
+        let offline = Vec::new();
         Partition { index, leader, leader_epoch: 0, replicas, isr, offline, error: ErrorCode::None }
     }
 

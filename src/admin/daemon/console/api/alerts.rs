@@ -147,11 +147,13 @@ struct MuteRequest {
 
 async fn add_mute(Caller(state): Caller, body: Result<Json<MuteRequest>, JsonRejection>) -> ApiResult<Response> {
     let Json(MuteRequest { duration, start, findings, reason }) = body?;
-    let (alerter, now) = (alerter(&state).await?, now_ms());
+    let alerter = alerter(&state).await?;
+    let now = now_ms();
     let duration = parse_duration(duration.trim()).map_err(Problem::bad_request)?;
     let starts_at = if start.is_empty() { now } else { parse_time(&start, now).map_err(Problem::bad_request)? };
     let mute = Mute::new(findings.trim(), starts_at, duration, reason.trim(), now).map_err(Problem::bad_request)?;
-    let (user, only) = (state.identity.user.clone(), own_subjects(&state, &mute)?);
+    let user = state.identity.user.clone();
+    let only = own_subjects(&state, &mute)?;
     let mute = alerter.mute(Mute { user, only, ..mute }).await.map_err(Problem::bad_request)?;
     Ok(audited(format!("add {}", describe(&mute)), (StatusCode::CREATED, Json(mute))))
 }

@@ -66,7 +66,8 @@ pub(super) struct GroupQuery {
 
 pub(super) async fn list_groups(Caller(state): Caller) -> Json<Vec<GroupSummary>> {
     let list = |snapshot: &ClusterSnapshot| {
-        let (mut groups, inactive) = (rows::groups(snapshot), snapshot.inactive_groups());
+        let mut groups = rows::groups(snapshot);
+        let inactive = snapshot.inactive_groups();
         // The console keeps this order among the groups of one level.
         groups.sort_rows_by_key(|group| (snapshot.ignores_group(&group.id), inactive.contains(&*group.id)));
         groups.into_iter().map(GroupSummary::from).collect()

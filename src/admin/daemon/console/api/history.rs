@@ -36,7 +36,8 @@ pub(super) async fn get_history(
     let subject = broker.map(Subject::Broker).or(topic.map(Subject::Topic)).or(group.map(Subject::Group));
     let subject = subject.unwrap_or(Subject::Cluster);
     authorize(&state, &subject).await?;
-    let (recorder, now) = (&state.managed.recorder, now_ms());
+    let recorder = &state.managed.recorder;
+    let now = now_ms();
     if reads_hidden_topic(&state, &subject) {
         let warning =
             "The history of this group is not shown, because it includes topics that your grants do not cover.";

@@ -29,7 +29,8 @@ pub(super) async fn get_overview(Caller(state): Caller) -> Json<Value> {
             checks.sort_rows_by_key(|check| check.level);
             json!({"at": report.at, "checks": checks, "error": report.checks.as_ref().err()})
         });
-        let (mut groups, inactive) = (rows::groups(snapshot), snapshot.inactive_groups());
+        let mut groups = rows::groups(snapshot);
+        let inactive = snapshot.inactive_groups();
         groups.retain(|group| !snapshot.ignores_group(&group.id) && !inactive.contains(&*group.id));
         groups.sort_rows_by_key(|group| Reverse((group.verdict.is_problem().then(|| group.health()), group.lag)));
         let mut topics = TopicSummary::all(snapshot);

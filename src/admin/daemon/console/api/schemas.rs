@@ -38,7 +38,8 @@ pub(super) async fn list_subject_names(Caller(state): Caller) -> ApiResult<Json<
 /// Lists the subjects of which all versions are soft-deleted.
 pub(super) async fn list_deleted_subjects(Caller(state): Caller) -> ApiResult<Json<Vec<String>>> {
     let registry = registry(&state).await?;
-    let (mut all, live) = (registry.subjects(true).await?, registry.subjects(false).await?);
+    let mut all = registry.subjects(true).await?;
+    let live = registry.subjects(false).await?;
     all.retain(|subject| live.binary_search(subject).is_err());
     Ok(Json(all))
 }
@@ -50,7 +51,8 @@ pub(super) async fn check_schema(caller: ApiResult<Caller>, body: Result<Json<Ne
 }
 
 async fn check(registry: &RegistryClient, new: &NewSchema) -> ApiResult<Value> {
-    let (subject, mut definition) = (&new.subject, new.definition());
+    let subject = &new.subject;
+    let mut definition = new.definition();
     definition.pin_references(registry).await?;
     let existing = registry.lookup(subject, &definition, new.normalize).await?;
     let reasons = if existing.is_some() { None } else { rejections(registry, subject, &definition, None).await? };
@@ -92,7 +94,8 @@ pub(super) async fn get_subject(
     query: Result<Query<SubjectQuery>, QueryRejection>,
 ) -> ApiResult<Json<Value>> {
     let (Query(SubjectQuery { name, version, against }), registry) = (query?, registry(&state).await?);
-    let (shown, versions) = (registry.version(&name, version).await?, registry.version_numbers(&name, false).await?);
+    let shown = registry.version(&name, version).await?;
+    let versions = registry.version_numbers(&name, false).await?;
     let against = against.or_else(|| versions.iter().copied().filter(|number| *number < shown.version).max());
     let comparison = match against {
         Some(number) => {

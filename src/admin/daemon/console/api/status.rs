@@ -69,7 +69,8 @@ pub(super) struct Status {
 
 impl Status {
     fn evaluate(snapshot: &ClusterSnapshot, report: Option<&HealthReport>) -> Status {
-        let (topics, groups) = (rows::topics(snapshot), rows::groups(snapshot));
+        let topics = rows::topics(snapshot);
+        let groups = rows::groups(snapshot);
         let totals = rows::totals(snapshot, &topics, &groups);
         let problems = problems(findings(snapshot, &groups, report));
 
@@ -125,8 +126,10 @@ fn problems(mut found: Vec<Finding>) -> Vec<ClusterProblem> {
     };
     let folded = Vec::from_iter(problems.extract_if(.., is_folded));
     if let Some(worst) = folded.first() {
-        let (level, count) = (worst.level, folded.len());
-        let (cause, next) = (format!("{} of groups", plural(count, "more problem")), "logbus lag".to_owned());
+        let level = worst.level;
+        let count = folded.len();
+        let cause = format!("{} of groups", plural(count, "more problem"));
+        let next = "logbus lag".to_owned();
         problems.push(ClusterProblem { id: None, level, cause, effects: Vec::new(), next, group: None, count });
     }
     problems

@@ -76,8 +76,8 @@ impl PartitionSummary {
         partition: &PartitionSample,
         trust: &Trust,
     ) -> PartitionSummary {
-        let (out, state) =
-            (trust.out(partition), trust.state_needing(partition, snapshot.needed_in_sync(topic, partition)));
+        let out = trust.out(partition);
+        let state = trust.state_needing(partition, snapshot.needed_in_sync(topic, partition));
         let row = PartitionRow { topic: topic.name.clone(), sample: partition.clone(), out, state };
         PartitionSummary {
             level: row.health().into(),
@@ -131,7 +131,8 @@ fn topic_details(snapshot: &ClusterSnapshot, name: &str) -> ApiResult<TopicDetai
     let topics = &snapshot.snapshot.topics;
     let at = topics.iter().position(|topic| topic.name == name);
     let at = at.ok_or_else(|| not_in_snapshot(snapshot, Part::Partitions, &format!("topic {name}")))?;
-    let (topic, trust) = (&topics[at], Trust::of(snapshot));
+    let topic = &topics[at];
+    let trust = Trust::of(snapshot);
     let groups = snapshot.snapshot.groups.iter().zip(rows::groups(snapshot));
     let consumers = groups.filter(|(_, row)| row.topics.iter().any(|topic| topic == name)).map(|(group, row)| {
         let offsets = group.offsets.iter().filter(|offset| offset.topic == name);

@@ -58,7 +58,8 @@ pub(super) const FAMILIES: &[Family] = &[
 
 fn forecasts(view: &View<'_>, out: &mut Samples<'_>) {
     for finding in view.cluster.forecasts().filter(|_| view.is_up) {
-        let (id, subject) = (finding.id.to_string(), finding.id.subject.to_string());
+        let id = finding.id.to_string();
+        let subject = finding.id.subject.to_string();
         let labels = [("id", &*id), ("kind", finding.id.kind.name()), ("subject", &subject)];
         out.add_known(&labels, finding.forecast_ms().map(|ms| ms as f64 / 1000.0));
     }
@@ -74,7 +75,8 @@ fn findings(view: &View<'_>, out: &mut Samples<'_>) {
             _ => view.is_up || id.kind == Kind::ClusterUnreachable,
         };
         if is_current {
-            let (subject, level) = (id.subject.to_string(), name(severity.level()));
+            let subject = id.subject.to_string();
+            let level = name(severity.level());
             out.add(&[("id", &id.to_string()), ("kind", id.kind.name()), ("subject", &subject), ("level", level)], 1.0);
         }
     }

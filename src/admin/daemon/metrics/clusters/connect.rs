@@ -51,7 +51,8 @@ fn states(view: &View<'_>, out: &mut Samples<'_>) {
 fn tasks(view: &View<'_>, out: &mut Samples<'_>) {
     for connector in view.cluster.current_connectors() {
         for task in &connector.tasks {
-            let (id, cause) = (task.id.to_string(), task.cause.as_deref().unwrap_or_default());
+            let id = task.id.to_string();
+            let cause = task.cause.as_deref().unwrap_or_default();
             let labels =
                 [("connector", &*connector.name), ("task", &id), ("state", task.state.name()), ("cause", cause)];
             add(out, connector.connect_cluster, &labels, 1.0);

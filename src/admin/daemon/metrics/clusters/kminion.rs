@@ -107,7 +107,8 @@ fn add_broker(out: &mut Samples<'_>, broker: &BrokerSample, more: &[(&str, &str)
 
 fn topic_info(_: &View<'_>, topic: &TopicSample, out: &mut Samples<'_>) {
     let Some(first) = topic.partitions.first() else { return };
-    let (partitions, replicas) = (topic.partitions.len().to_string(), first.replicas.len().to_string());
+    let partitions = topic.partitions.len().to_string();
+    let replicas = first.replicas.len().to_string();
     out.add(&[("topic_name", &topic.name), ("partition_count", &partitions), ("replication_factor", &replicas)], 1.0);
 }
 

@@ -133,7 +133,8 @@ fn states(view: &View<'_>, out: &mut Samples<'_>) {
 }
 
 fn under_min_isr(view: &View<'_>, broker: &BrokerSample) -> Option<f64> {
-    let (mut count, mut is_complete) = (0, true);
+    let mut count = 0;
+    let mut is_complete = true;
     for topic in view.topics() {
         for partition in topic.partitions.iter().filter(|p| p.leader == Some(broker.id)) {
             // A partition with a full ISR is safe whatever its config is.

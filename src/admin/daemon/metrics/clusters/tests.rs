@@ -72,7 +72,8 @@ fn a_lag_that_is_not_fully_known_is_counted_instead_of_reported() {
 
 #[test]
 fn a_cluster_that_fails_or_hangs_has_no_values_from_before() {
-    let (mut failed, mut hung) = (healthy(), healthy());
+    let mut failed = healthy();
+    let mut hung = healthy();
     apply(&mut failed, Part::Brokers, Err("connection refused".into()));
     hung.now += 60_000;
     let unreachable = r#"{id="cluster-unreachable",kind="cluster-unreachable",subject="",level="fail"} 1"#;
@@ -111,7 +112,10 @@ fn without_a_controller_problems_are_reported_but_their_absence_is_not() {
 #[test]
 fn a_poll_between_two_chunks_neither_repeats_nor_skips_a_topic() {
     let family = all_families().into_iter().find(|family| family.metric.name == "kafka_topic_partitions").unwrap();
-    let (mut cluster, mut lines, mut after, mut first) = (healthy(), Vec::new(), None, 500);
+    let mut cluster = healthy();
+    let mut lines = Vec::new();
+    let mut after = None;
+    let mut first = 500;
     loop {
         // Topics are created in front of the place to resume.
         first -= 10;

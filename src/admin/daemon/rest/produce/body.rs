@@ -35,8 +35,10 @@ pub(super) async fn receive(request: Request) -> ApiResult<Received> {
         return Ok(Received::Whole(Bytes::from_request(request, &()).await.map_err(JsonRejection::from)?));
     }
     request.extensions().get::<BodyStatus>().into_iter().for_each(BodyStatus::remove_deadline);
-    let (mut chunks, deadline) = (request.into_body().into_data_stream().fuse(), Instant::now() + OPEN_AFTER);
-    let (mut start, mut error) = (Vec::new(), None);
+    let mut chunks = request.into_body().into_data_stream().fuse();
+    let deadline = Instant::now() + OPEN_AFTER;
+    let mut start = Vec::new();
+    let mut error = None;
     while start.len() <= BODY_LIMIT && error.is_none() {
         match timeout_at(deadline, chunks.next()).await {
             Ok(Some(Ok(chunk))) => start.extend_from_slice(&chunk),

@@ -72,7 +72,8 @@ impl Splitter {
         if self.depth > 0 {
             return None;
         }
-        let (text, size) = (std::mem::take(&mut self.text), std::mem::take(&mut self.size));
+        let text = std::mem::take(&mut self.text);
+        let size = std::mem::take(&mut self.size);
         Some(if size <= self.max_bytes { Piece::Value(text) } else { Piece::TooLarge(self.too_large()) })
     }
 
@@ -88,7 +89,8 @@ mod tests {
 
     /// Returns the values and the statuses of the errors, up to the first unreadable piece.
     fn split(text: &str, chunk_size: usize) -> Vec<String> {
-        let (mut splitter, mut pieces) = (Splitter::new(24), Vec::new());
+        let mut splitter = Splitter::new(24);
+        let mut pieces = Vec::new();
         for mut chunk in text.as_bytes().chunks(chunk_size) {
             while let Some(piece) = splitter.next(&mut chunk) {
                 match piece {

@@ -119,7 +119,8 @@ fn rejects_tokens_without_a_valid_signature() {
 #[test]
 fn rejects_a_token_with_a_changed_removed_or_added_character() {
     let claims = r#"{"sub":"a","aud":"kafka","iss":"https://idp","iat":1,"exp":2000000}"#;
-    let (rules, keys) = (strict(), keys());
+    let rules = strict();
+    let keys = keys();
     let good = signed(r#"{"alg":"HS256","kid":"k"}"#, claims);
     assert!(rules.check(&good, &keys, NOW).is_ok());
     // The last character has unused bits.
@@ -174,7 +175,8 @@ fn an_assertion_verifies_with_its_public_key() {
     let pkcs8 = signature::EcdsaKeyPair::generate_pkcs8(algorithm, &random).unwrap();
     let pair = signature::EcdsaKeyPair::from_pkcs8(algorithm, pkcs8.as_ref(), &random).unwrap();
     let point = signature::KeyPair::public_key(&pair).as_ref().to_vec();
-    let (x, y) = (base64_url(&point[1..33]), base64_url(&point[33..]));
+    let x = base64_url(&point[1..33]);
+    let y = base64_url(&point[33..]);
     let ec_key = format!(r#"{{"kty":"EC","crv":"P-256","x":"{x}","y":"{y}"}}"#);
     let ec = logbus_model::base64_encode(pkcs8.as_ref());
 

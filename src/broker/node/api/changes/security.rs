@@ -61,7 +61,8 @@ impl Audited for DeleteAclsRequest {
     fn changes(&self, response: &DeleteAclsResponse) -> Vec<Change> {
         let filter_changes = |result: &logbus_wire::messages::delete_acls::DeleteAclsFilterResult| {
             if result.error_code != 0 {
-                let (kind, name) = (ResourceType::Cluster.name(), logbus_state::access::CLUSTER);
+                let kind = ResourceType::Cluster.name();
+                let name = logbus_state::access::CLUSTER;
                 return vec![change(Operation::Delete, kind, name, result.error_code, Value::Null)];
             }
             let deleted = result.matching_acls.iter();
@@ -98,7 +99,8 @@ macro_rules! of_tokens {
     ($($request:ident -> $response:ident: $operation:ident;)*) => {$(
         impl Audited for $request {
             fn changes(&self, answer: &$response) -> Vec<Change> {
-                let (error, changes) = (ErrorCode::from_code(answer.error_code), Map::new());
+                let error = ErrorCode::from_code(answer.error_code);
+                let changes = Map::new();
                 let mut done = Change { operation: Operation::$operation, kind: TOKEN, name: None, error, changes };
                 done.changes.insert("expires_ms".to_owned(), answer.expiry_timestamp_ms.into());
                 vec![done]

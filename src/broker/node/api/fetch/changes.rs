@@ -26,7 +26,8 @@ impl Fetch {
     ) -> Reply {
         let index_by_slot = self.targets.iter().enumerate().map(|(at, target)| (target.slot, at));
         let mut index_by_slot: HashMap<usize, usize, RandomState> = index_by_slot.collect();
-        let (mut end, mut was_throttled) = (deadline, self.targets.iter().any(|target| target.throttled));
+        let mut end = deadline;
+        let mut was_throttled = self.targets.iter().any(|target| target.throttled);
         if !self.broker.settings.rack_aware {
             session_changes.defer_high_watermarks();
         }
@@ -62,7 +63,8 @@ impl Fetch {
         self.follower?;
         let mut delay = None;
         for (target, read) in self.targets.iter().zip(reads).filter(|(_, read)| read.data.error_code == 0) {
-            let (sent, is_rack_aware) = (target.sent_high_watermark.get(), self.broker.settings.rack_aware);
+            let sent = target.sent_high_watermark.get();
+            let is_rack_aware = self.broker.settings.rack_aware;
             if read.data.high_watermark > sent
                 && (is_rack_aware || target.partition.as_ref().is_ok_and(|p| p.needs_every_isr_member()))
             {

@@ -42,7 +42,8 @@ impl Fetch {
         }
         match (remote.loading, &self.session_changes) {
             (Some(loading), Some(changes)) => {
-                let (changes, slot) = (Arc::clone(changes), target.slot);
+                let changes = Arc::clone(changes);
+                let slot = target.slot;
                 loading.then(move || changes.put(slot));
             }
             (loading, _) => read.loading = loading,

@@ -48,7 +48,8 @@ impl Fetch {
             for (target, read) in self.targets.iter().zip(reads) {
                 let must_send = read.has_records() || read.has_urgent_fields();
                 let code = ErrorCode::from_code(read.data.error_code);
-                let (hw, start) = (read.data.high_watermark, read.data.log_start_offset);
+                let hw = read.data.high_watermark;
+                let start = read.data.log_start_offset;
                 if let (true, Some(slice)) = (target.throttled, &read.records) {
                     let throttle = &self.broker.replication.throttles().leader;
                     throttle.lock().record(slice.len as u64, TimestampMs::steady());
@@ -69,7 +70,8 @@ impl Fetch {
         for topic in kept.chunk_by(same) {
             let key = &topic[0].0.key;
             encoder.begin_topic(&key.topic, key.topic_id, topic.len());
-            let (mut bytes, mut hosted) = (0, None);
+            let mut bytes = 0;
+            let mut hosted = None;
             for (target, read) in topic {
                 let partition = target.partition.as_ref().ok();
                 match partition

@@ -49,7 +49,8 @@ impl Session {
     }
 
     fn throttle(&self, request: CompletedRequest, reply: &mut Reply) -> u32 {
-        let (quotas, origin) = (&self.service.broker.quotas, &self.origin);
+        let quotas = &self.service.broker.quotas;
+        let origin = &self.origin;
         let (response, bytes_ms) = match reply {
             Reply::Send(response) => (response, 0),
             Reply::Held(Some(response), ms) => (response, *ms),
@@ -87,7 +88,8 @@ impl Session {
         if !self.service.broker.quotas.hold(Resource::Request) {
             return future;
         }
-        let (broker, origin) = (Arc::clone(&self.service.broker), Arc::clone(&self.origin));
+        let broker = Arc::clone(&self.service.broker);
+        let origin = Arc::clone(&self.origin);
         Box::pin(poll_fn(move |cx| {
             let since = Instant::now();
             let reply = future.as_mut().poll(cx);

@@ -151,7 +151,8 @@ fn find<'a>(
     name: &str,
     make_fake: impl FnOnce(Option<(&[u8], i32)>) -> ScramCredential,
 ) -> CredentialLookup {
-    let (mut template, mut found) = (None, None);
+    let mut template = None;
+    let mut found = None;
     for credential in credentials {
         template = template.or(Some(credential));
         if credential.name == name {
@@ -175,7 +176,8 @@ fn find<'a>(
 
 /// Finds the credential of a delegation token, which authenticates as its owner until it expires.
 fn token(broker: &Broker, mechanism: ScramMechanism, id: &str) -> CredentialLookup {
-    let (image, now) = (broker.metadata.image(), TimestampMs::now().0);
+    let image = broker.metadata.image();
+    let now = TimestampMs::now().0;
     let token = image.delegation_tokens().find(|token| token.token_id == id);
     // Kafka accepts an expired token until it is removed, and then closes the connection on the next request.
     let token = token.filter(|token| token.expiration_timestamp > now && token.max_timestamp > now);
@@ -230,7 +232,8 @@ mod tests {
         };
         let known = [record("alice", b"one"), record("bob", b"two")];
         for (name, salt) in [("alice", Some(&b"one"[..])), ("bob", Some(b"two")), ("eve", None)] {
-            let (mut looked_at, mut made) = (0, Vec::new());
+            let mut looked_at = 0;
+            let mut made = Vec::new();
             let found = find(known.iter().inspect(|_| looked_at += 1), name, |template| {
                 made.push(template.map(|(salt, iterations)| (salt.to_vec(), iterations)));
                 ScramCredential { salt: Vec::new(), stored_key: Vec::new(), server_key: Vec::new(), iterations: 0 }

@@ -74,7 +74,8 @@ fn by_topic(results: &Results) -> Vec<(Uuid, Vec<(i32, &PartitionResult)>)> {
 }
 
 pub(super) fn fetch_error(call: &Call, error: ShareError) -> Reply {
-    let (error_code, error_message) = (error.code.code(), Some(error.message.to_owned()));
+    let error_code = error.code.code();
+    let error_message = Some(error.message.to_owned());
     let response = ShareFetchResponse { error_code, error_message, ..Default::default() };
     Reply::Send(Response::encode(&response, call.key, call.version, call.correlation_id))
 }
@@ -100,8 +101,10 @@ fn encode_fetch(version: i16, correlation_id: i32, results: &Results, lock_ms: i
         out.put(&error.map_or(0, |error| error.code.code()).to_be_bytes());
         out.put_text(error.map(|error| error.message), true);
     };
-    let (ctx, topics) = (ShareFetchResponse::ctx(version), by_topic(results));
-    let (mut head, mut chunks) = (None, Vec::new());
+    let ctx = ShareFetchResponse::ctx(version);
+    let topics = by_topic(results);
+    let mut head = None;
+    let mut chunks = Vec::new();
     let mut out = Response::begin(ApiKey::ShareFetch, version, correlation_id);
     out.put(&0i32.to_be_bytes());
     put_error(&mut out, None);
@@ -143,7 +146,8 @@ fn encode_fetch(version: i16, correlation_id: i32, results: &Results, lock_ms: i
 }
 
 pub(super) fn acknowledge_error(error: ShareError) -> ShareAcknowledgeResponse {
-    let (error_code, error_message) = (error.code.code(), Some(error.message.to_owned()));
+    let error_code = error.code.code();
+    let error_message = Some(error.message.to_owned());
     ShareAcknowledgeResponse { error_code, error_message, ..Default::default() }
 }
 
@@ -194,7 +198,9 @@ mod tests {
     fn encodes_a_fetch_response_as_the_schema_does() {
         let mut file = tempfile::tempfile().unwrap();
         file.write_all(b"0123456789").unwrap();
-        let (file, segment_base, upper_bound) = (Arc::new(file), Offset::ZERO, Offset::ZERO);
+        let file = Arc::new(file);
+        let segment_base = Offset::ZERO;
+        let upper_bound = Offset::ZERO;
         let all = FileSlice { file, position: 0, len: 10, segment_base, hot: true, upper_bound, unchecked: None };
         let acquired = vec![AcquiredRecords { first_offset: 3, last_offset: 4, delivery_count: 2 }];
         let with_records = || {

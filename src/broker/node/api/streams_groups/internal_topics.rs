@@ -45,7 +45,8 @@ pub(super) fn create(
         (first, more) => explain(response, &format!("Creation failed: {} and {} more", first.join(", "), more.len())),
     }
     let timeout_ms = response.heartbeat_interval_ms.saturating_mul(2);
-    let (now, backoff) = (Instant::now(), Duration::from_millis(timeout_ms.unsigned_abs().into()));
+    let now = Instant::now();
+    let backoff = Duration::from_millis(timeout_ms.unsigned_abs().into());
     topics.retain(|topic| attempts.try_start(&topic.name, now, backoff));
     if !topics.is_empty() {
         let request = CreateTopicsRequest { topics, timeout_ms, validate_only: false };

@@ -49,10 +49,12 @@ async fn pair<T: TestTransport>() -> Option<(T, Client)> {
     trust.set("ssl.truststore.type", "PEM");
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let socket = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
-    let (tls, accepted) = (Tls::from_properties(&trust).unwrap(), listener.accept().await.unwrap().0);
+    let tls = Tls::from_properties(&trust).unwrap();
+    let accepted = listener.accept().await.unwrap().0;
     let (server, client) =
         tokio::join!(TlsConnection::accept(accepted, config, true), tls.connect("localhost:1", socket));
-    let (server, mut client) = (server.unwrap(), client.unwrap());
+    let server = server.unwrap();
+    let mut client = client.unwrap();
     // Client data may arrive together with the end of the handshake.
     let server = T::from_connection(server);
     if server.is_none() {

@@ -72,8 +72,8 @@ pub(crate) fn effective_config(
     image: &MetadataImage,
     node: BrokerId,
 ) -> (BrokerConfig, Vec<Dropped>) {
-    let (all, own) =
-        (dynamic_configs(image, &ConfigResource::all_brokers()), dynamic_configs(image, &ConfigResource::broker(node)));
+    let all = dynamic_configs(image, &ConfigResource::all_brokers());
+    let own = dynamic_configs(image, &ConfigResource::broker(node));
     if all.is_empty() && own.is_empty() {
         return (config.clone(), Vec::new());
     }
@@ -342,7 +342,8 @@ mod tests {
     #[test]
     fn stored_configs_of_other_releases_block_no_change_but_cannot_be_set() {
         let rules = TableRules::new(BrokerConfig::standalone());
-        let (topic, group) = (ConfigResource::topic("t"), ConfigResource::new(ConfigKind::Group, "g"));
+        let topic = ConfigResource::topic("t");
+        let group = ConfigResource::new(ConfigKind::Group, "g");
         let retention = ("retention.ms", "5");
         for (resource, old, new) in [
             (&topic, ("message.downconversion.enable", "false"), retention),
@@ -408,7 +409,8 @@ mod tests {
             ("config.providers", "dir"),
             ("config.providers.dir.class", "org.apache.kafka.common.config.provider.DirectoryConfigProvider"),
         ];
-        let (all, empty) = (ConfigResource::all_brokers(), MetadataImage::default());
+        let all = ConfigResource::all_brokers();
+        let empty = MetadataImage::default();
         let rules = TableRules::new(BrokerConfig::standalone());
         assert_eq!(rules.validate(&empty, &all, &settings(&set)), Ok(()));
         let mut stored = set.map(|(name, value)| (all.clone(), name, value)).to_vec();

@@ -226,8 +226,9 @@ impl Controller {
         request: HeartbeatWithLogInfo,
     ) -> Result<HeartbeatReply, Refusal> {
         let (request, log_infos) = request.split();
-        let (id, epoch, broker_offset) =
-            (BrokerId(request.broker_id), request.broker_epoch, request.current_metadata_offset);
+        let id = BrokerId(request.broker_id);
+        let epoch = request.broker_epoch;
+        let broker_offset = request.current_metadata_offset;
         let pending = self.execute(move |active, now| {
             active.recovery.report(&active.tip, id, epoch, log_infos, now);
             let end = active.tip.offset().next();

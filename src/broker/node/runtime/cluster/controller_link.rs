@@ -122,7 +122,8 @@ impl ControllerLink {
             security: outbound.security.clone(),
             ..ClientConfig::new(Vec::new())
         };
-        let (connection, absence) = (tokio::sync::Mutex::new(None), Mutex::default());
+        let connection = tokio::sync::Mutex::new(None);
+        let absence = Mutex::default();
         let heartbeat_connection = tokio::sync::Mutex::new(None);
         ControllerLink {
             inner: Arc::new(Inner {

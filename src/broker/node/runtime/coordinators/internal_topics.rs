@@ -93,7 +93,8 @@ pub(crate) fn request_creation(broker: &Arc<Broker>, topic: &str) {
         is_own: true,
         api: None,
     };
-    let (broker, topic) = (Arc::clone(broker), topic.to_owned());
+    let broker = Arc::clone(broker);
+    let topic = topic.to_owned();
     logbus_tasks::spawn(async move {
         let request = CreateTopicsRequest { topics: vec![spec], timeout_ms: CREATE_TIMEOUT_MS, ..Default::default() };
         let result = broker.controller.forward(&origin, request).await;

@@ -82,11 +82,13 @@ pub(crate) async fn run(metrics: Weak<Metrics>) {
     loop {
         ticks.tick().await;
         let Some(metrics) = metrics.upgrade() else { return };
-        let (clients, now) = (&metrics.clients, Instant::now());
+        let clients = &metrics.clients;
+        let now = Instant::now();
         let elapsed: Duration = now - std::mem::replace(&mut started, now);
         clients.sample().await;
         clients.table.lock().end_tick(elapsed);
-        let (produce, fetch) = (metrics.times(ApiKey::Produce).total, metrics.times(ApiKey::Fetch).local);
+        let produce = metrics.times(ApiKey::Produce).total;
+        let fetch = metrics.times(ApiKey::Fetch).local;
         clients.latencies.lock().push(produce, fetch);
     }
 }

@@ -233,7 +233,8 @@ mod tests {
 
     #[test]
     fn snapshot_sums_the_counters_of_all_threads() {
-        let (metrics, listener) = (Metrics::default(), Arc::from("PLAINTEXT"));
+        let metrics = Metrics::default();
+        let listener = Arc::from("PLAINTEXT");
         std::thread::scope(|scope| {
             for _ in 0..20 {
                 scope.spawn(|| {

@@ -118,7 +118,8 @@ impl Replicas {
             let maintenance = Arc::new(PendingMaintenance::new(Weak::clone(weak_self)));
             let proposals = Arc::new(IsrProposals::default());
             let home = |dir: &LogDir| {
-                let (replicas, path) = (Weak::clone(weak_self), dir.shared_path());
+                let replicas = Weak::clone(weak_self);
+                let path = dir.shared_path();
                 let writeback = Writeback::new(move |failure| {
                     if let Some(replicas) = replicas.upgrade() {
                         // Unlike a rejected append, this loses data even if the cause is a full disk.
@@ -127,7 +128,8 @@ impl Replicas {
                 });
                 let flusher = Flusher::new(SYNCS_AT_ONCE, |_| {});
                 let flusher = Arc::new(if is_paced { flusher.with_writeback(writeback) } else { flusher });
-                let (room, syncs) = (Arc::clone(dir.disk_space()), Arc::clone(dir.syncs()));
+                let room = Arc::clone(dir.disk_space());
+                let syncs = Arc::clone(dir.syncs());
                 (
                     dir.path().to_owned(),
                     Arc::new(LogDirContext {
@@ -286,7 +288,8 @@ impl Replicas {
         };
         let is_just_created = assignment.leader_epoch.0 == 0 && self.has_started.load(Ordering::Acquire);
         let state = PartitionState::new(self.broker_id, assignment, Offset::ZERO);
-        let (home, background) = (Arc::clone(&self.dir_contexts[dir.path()]), Arc::clone(&self.background));
+        let home = Arc::clone(&self.dir_contexts[dir.path()]);
+        let background = Arc::clone(&self.background);
         let partition = Partition::new(name, topic_id, presence, state, config, home, background);
         let partition = Arc::new(partition);
         if is_on_disk && dir.may_be_older_copy(spec) {

@@ -363,7 +363,8 @@ mod tests {
 
     #[test]
     fn consumer_session_is_notified_once_of_what_it_can_read() {
-        let (mut waiters, session_changes) = (Waiters::default(), Arc::new(SessionChanges::default()));
+        let mut waiters = Waiters::default();
+        let session_changes = Arc::new(SessionChanges::default());
         let changes: [fn(&mut Waiters); 3] = [
             |waiters| waiters.readable(1),
             Waiters::wake_fetches,
@@ -382,7 +383,8 @@ mod tests {
 
     #[test]
     fn deferred_high_watermark_is_recorded_without_waking_the_follower() {
-        let (mut waiters, session_changes) = (Waiters::default(), Arc::new(SessionChanges::default()));
+        let mut waiters = Waiters::default();
+        let session_changes = Arc::new(SessionChanges::default());
         let is_woken = || futures_util::FutureExt::now_or_never(session_changes.wait()).is_some();
         session_changes.defer_high_watermarks();
         waiters.watch(&session_changes, 3);
@@ -398,7 +400,8 @@ mod tests {
     #[tokio::test]
     async fn high_watermark_completes_only_the_appends_it_reached() {
         let mut waiters = Waiters::default();
-        let (first, second) = (waiters.add_commit(Offset(5)), waiters.add_commit(Offset(9)));
+        let first = waiters.add_commit(Offset(5));
+        let second = waiters.add_commit(Offset(9));
         waiters.committed(Offset(5), Ok(()));
         assert_eq!(first.await, Ok(Ok(())));
         waiters.fail(ErrorCode::NotLeaderOrFollower);
@@ -408,7 +411,8 @@ mod tests {
     #[tokio::test]
     async fn sync_completes_only_the_appends_it_covered() {
         let mut waiters = Waiters::default();
-        let (first, second) = (waiters.add_sync(Offset(5)), waiters.add_sync(Offset(9)));
+        let first = waiters.add_sync(Offset(5));
+        let second = waiters.add_sync(Offset(9));
         waiters.durable(Offset(8)).complete();
         assert_eq!(first.await, Ok(Ok(())));
         waiters.fail(ErrorCode::KafkaStorageError);

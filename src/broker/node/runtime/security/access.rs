@@ -325,7 +325,8 @@ mod tests {
 
     #[test]
     fn only_internal_requests_and_super_users_are_allowed_before_metadata_is_loaded() {
-        let (image, someone) = (Arc::<MetadataImage>::default(), Arc::new(Origin::anonymous()));
+        let image = Arc::<MetadataImage>::default();
+        let someone = Arc::new(Origin::anonymous());
         let may =
             |access: &Access, origin: &Arc<Origin>| access.permissions(&image, origin).allow_cluster(Operation::Alter);
         assert!(!may(&access("User:admin", true), &someone));

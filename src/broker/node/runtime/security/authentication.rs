@@ -121,7 +121,8 @@ impl Authenticator {
     /// Like [`Authenticator::begin`], but does not check the keytabs.
     pub(crate) async fn from_config(config: &BrokerConfig) -> Result<Authenticator, String> {
         let uses_sasl = |protocol| matches!(protocol, SecurityProtocol::SaslPlaintext | SecurityProtocol::SaslSsl);
-        let (mut checkers, mut rules) = (HashMap::new(), BTreeMap::new());
+        let mut checkers = HashMap::new();
+        let mut rules = BTreeMap::new();
         let listeners = config.listeners().iter().chain(config.admin_own_listener());
         for name in listeners.filter(|listener| uses_sasl(listener.protocol)).map(|listener| &listener.name) {
             let checker = token_checker(config, name).await?;

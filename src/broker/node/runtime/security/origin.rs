@@ -74,8 +74,10 @@ impl Requester {
 impl Origin {
     /// Returns an anonymous client.
     pub(crate) fn anonymous() -> Origin {
-        let (principal, peer) = (Principal::anonymous(), ([127, 0, 0, 1], 9).into());
-        let (listener, role) = ("PLAINTEXT".into(), ListenerRole::Broker);
+        let principal = Principal::anonymous();
+        let peer = ([127, 0, 0, 1], 9).into();
+        let listener = "PLAINTEXT".into();
+        let role = ListenerRole::Broker;
         Origin { principal, client_id: None, peer, listener, face: role, is_own: false, api: None }
     }
 }

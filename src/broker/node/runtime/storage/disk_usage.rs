@@ -21,7 +21,8 @@ pub(in crate::runtime) fn enforce_disk_usage_limit(broker: &Broker, config: &Bro
     };
     for dir in broker.replicas.dirs().iter().filter(|dir| !dir.is_offline()) {
         let Ok(usage) = DiskUsage::of(dir.path()) else { continue };
-        let (mut excess, used) = (usage.bytes_above(limit), usage.percent());
+        let mut excess = usage.bytes_above(limit);
+        let used = usage.percent();
         if excess == 0 {
             continue;
         }

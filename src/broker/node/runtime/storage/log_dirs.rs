@@ -145,8 +145,10 @@ impl LogDir {
         let was_started = clean_epoch.is_some() && mark_starting(path);
         let checkpoints = OffsetCheckpoints::open(path);
         let mut missing: HashSet<_> = checkpoints.high_watermarks.partitions().cloned().collect();
-        let (mut unclaimed, mut futures) = (HashSet::new(), HashMap::new());
-        let (mut leftovers, mut strays) = (Vec::new(), Vec::new());
+        let mut unclaimed = HashSet::new();
+        let mut futures = HashMap::new();
+        let mut leftovers = Vec::new();
+        let mut strays = Vec::new();
         for log in scan_log_dir(path)? {
             if log.kind != DirKind::Stray {
                 missing.remove(&log.partition);
@@ -395,7 +397,8 @@ impl LogDirs {
         node: BrokerId,
         cluster_id: &str,
     ) -> Result<LogDirs, LogDirError> {
-        let (mut dirs, mut left_out) = (Vec::with_capacity(paths.len()), Vec::new());
+        let mut dirs = Vec::with_capacity(paths.len());
+        let mut left_out = Vec::new();
         for path in paths {
             match Self::open_one(path) {
                 Ok((dir, meta)) => {
@@ -468,7 +471,8 @@ impl LogDirs {
         if found == expected {
             return Ok(());
         }
-        let (found, expected) = (found.to_owned(), expected.to_owned());
+        let found = found.to_owned();
+        let expected = expected.to_owned();
         Err(LogDirError::Mismatch { path: path.to_owned(), what, found, expected })
     }
 

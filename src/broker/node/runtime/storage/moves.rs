@@ -57,7 +57,9 @@ struct MoveState {
 impl FutureReplica {
     fn new(partition: Arc<Partition>, home: Arc<LogDirContext>, to: Uuid, path: PathBuf) -> FutureReplica {
         let work = Mutex::new(MoveState { moving: Move::new(to), log: None, truncations: None, done: false });
-        let (over, end, size) = (AtomicBool::new(false), AtomicI64::new(0), AtomicU64::new(0));
+        let over = AtomicBool::new(false);
+        let end = AtomicI64::new(0);
+        let size = AtomicU64::new(0);
         FutureReplica { partition, home, to, path, finished: over, end, size, work }
     }
 

@@ -113,8 +113,8 @@ struct CachedRanges {
 
 impl CachedRanges {
     fn new(bytes: u64) -> CachedRanges {
-        let (for_readers, evicting_bytes) =
-            (bytes / READ_SHARE_DIVISOR, (bytes / EVICTING_SHARE_DIVISOR).max(MIN_EVICTING_BYTES).min(bytes / 2));
+        let for_readers = bytes / READ_SHARE_DIVISOR;
+        let evicting_bytes = (bytes / EVICTING_SHARE_DIVISOR).max(MIN_EVICTING_BYTES).min(bytes / 2);
         CachedRanges {
             read: Fifo::new(for_readers),
             written: Fifo::new(bytes - for_readers - evicting_bytes),
@@ -165,7 +165,8 @@ mod tests {
     use logbus_model::Offset;
 
     fn slice(file: &Arc<std::fs::File>, position: u64, len: usize) -> FileSlice {
-        let (segment_base, upper_bound) = (Offset(0), Offset(1));
+        let segment_base = Offset(0);
+        let upper_bound = Offset(1);
         FileSlice { file: Arc::clone(file), position, len, segment_base, hot: false, upper_bound, unchecked: None }
     }
 

@@ -29,7 +29,8 @@ const STOP_POLL: Duration = Duration::from_millis(50);
 
 /// Runs one retention check. It waits for other brokers, so it needs a thread of its own.
 pub(in crate::runtime) fn apply_orders(broker: &Broker, runtime: &Handle) {
-    let (image, replicas) = (broker.metadata.image(), &broker.replicas);
+    let image = broker.metadata.image();
+    let replicas = &broker.replicas;
     let mut by_partition: BTreeMap<PartitionKey, Vec<Arc<Entry>>> = BTreeMap::new();
     for entry in replicas.set_aside_entries().into_iter().filter(|entry| entry.manifest.is_some()) {
         // A topic that is merely absent has no retention.

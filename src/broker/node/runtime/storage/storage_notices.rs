@@ -48,7 +48,8 @@ fn of_corruption(partition: &Partition) -> Option<StorageNotice> {
 }
 
 fn of_set_aside(entry: &Entry, retention_ms: i64) -> Option<StorageNotice> {
-    let (lost, bytes) = (entry.lost(), entry.bytes());
+    let lost = entry.lost();
+    let bytes = entry.bytes();
     let kind = match lost {
         Some(_) => LOST,
         None if bytes == 0 => return None,

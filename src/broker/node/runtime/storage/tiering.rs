@@ -155,7 +155,8 @@ impl Tiering {
         let store = SegmentStore::new(bucket, &storage.name_prefix).with_other_prefixes(&storage.options);
         let store = store.map_err(|error| error.to_string())?;
         let size = |name| usize::try_from(number(config, name)).unwrap_or(usize::MAX);
-        let (memory, requests) = (size("logbus.remote.storage.cache.bytes"), size("remote.log.reader.threads"));
+        let memory = size("logbus.remote.storage.cache.bytes");
+        let requests = size("remote.log.reader.threads");
         let uploads = number(config, "remote.log.manager.copier.thread.pool.size").clamp(1, MAX_UPLOADS);
         Ok(Some(Arc::new(Tiering {
             broker: OnceLock::new(),

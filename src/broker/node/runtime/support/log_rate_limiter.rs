@@ -62,7 +62,8 @@ mod tests {
 
     #[test]
     fn logs_the_first_events_and_counts_the_suppressed_ones() {
-        let (mut limiter, start) = (LogRateLimiter::new(20, PERIOD), Instant::now());
+        let mut limiter = LogRateLimiter::new(20, PERIOD);
+        let start = Instant::now();
         let written = (0..1000).filter(|_| limiter.try_log(start).is_some()).count();
         assert_eq!(written, 20);
         assert_eq!(limiter.try_log(start + PERIOD), Some(980));
@@ -71,7 +72,8 @@ mod tests {
 
     #[test]
     fn reports_the_suppressed_count_after_the_period() {
-        let (mut limiter, start) = (LogRateLimiter::new(1, PERIOD), Instant::now());
+        let mut limiter = LogRateLimiter::new(1, PERIOD);
+        let start = Instant::now();
         assert_eq!([(); 3].map(|()| limiter.try_log(start)), [Some(0), None, None]);
         assert_eq!(
             (

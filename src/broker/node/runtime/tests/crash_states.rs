@@ -65,7 +65,8 @@ impl History<'_> {
             for _ in 0..STATES_PER_CRASH {
                 let (step, at, crash) = pick(&mut self.rng);
                 let allowed = if at == ends[step] { &steps[step].after } else { &steps[step].during };
-                let (state, allowed) = (disk.after(crash, at, &mut self.rng), allowed.after(crash));
+                let state = disk.after(crash, at, &mut self.rng);
+                let allowed = allowed.after(crash);
                 let story = format!("{}; {crash:?} after {}", story(&steps[..=step]), disk.describe(at));
                 if let Err(failure) = self.check(&state, &allowed, crash, step) {
                     self.log.push(story);
@@ -114,13 +115,16 @@ fn every_crash_state_recovers_without_loss_holes_or_resurrected_records() {
     }
     // Recovery syncs often, which costs nothing on tmpfs.
     let root = tempfile::tempdir_in("/dev/shm").or_else(|_| tempfile::tempdir()).unwrap();
-    let (live, scratch) = (root.path().join("live"), root.path().join("scratch"));
+    let live = root.path().join("live");
+    let scratch = root.path().join("scratch");
     let histories = setting("CRASH_STATES", 2_400).div_ceil(CRASHES_PER_HISTORY * STATES_PER_CRASH);
-    let (mut counts, mut failures) = (Counts::new(), Vec::new());
+    let mut counts = Counts::new();
+    let mut failures = Vec::new();
     let rare = RARE_SEEDS.into_iter().filter(|seed| *seed >= histories && std::env::var_os("CRASH_SEED").is_none());
     for seed in (setting("CRASH_SEED", 0)..).take(histories).chain(rare) {
         let policy = Policy::ALL[seed % Policy::ALL.len()];
-        let (rng, dirs) = (Rng::new(seed as u64), [&*live, &*scratch]);
+        let rng = Rng::new(seed as u64);
+        let dirs = [&*live, &*scratch];
         let mut history = History { rng, policy, dirs, counts: &mut counts, log: Vec::new() };
         if let Err(failure) = history.run() {
             println!("CRASH_SEED={seed} ({policy:?}): {failure}\n  {}\n", history.log.join("\n  "));

@@ -42,7 +42,8 @@ fn unregistering_a_controller_requires_4_4() {
     let decision = unregister(&cluster, 2).unwrap();
     cluster.commit(&decision.records);
     assert!(cluster.image.controller(BrokerId(2)).is_none());
-    let (name, feature_level) = (METADATA_VERSION_FEATURE.to_owned(), 32);
+    let name = METADATA_VERSION_FEATURE.to_owned();
+    let feature_level = 32;
     cluster.commit(&[logbus_wire::records::metadata::FeatureLevelRecord { name, feature_level }.into()]);
     assert_eq!(unregister(&cluster, 2).unwrap_err().code, ErrorCode::UnsupportedVersion);
 }

@@ -18,7 +18,8 @@ use logbus_model::{CollectRows as _, ErrorCode};
 impl Shard {
     /// Handles a JoinGroup for a modern group that cannot become a classic group. Only a consumer group accepts it.
     pub(in crate::groups) fn join_consumer_group(&mut self, join: Join, now: Now) -> JoinResult {
-        let (group_id, member_id) = (join.group.clone(), Arc::from(join.member_id.as_str()));
+        let group_id = join.group.clone();
+        let member_id = Arc::from(join.member_id.as_str());
         let joined = self.with_modern_group(&group_id, now, |group: &mut ConsumerGroup, cx| group.join(join, cx));
         self.downgrade_after_departure(&group_id, now);
         joined.unwrap_or(Err(ErrorCode::InconsistentGroupProtocol)).unwrap_or_else(|e| JoinResult::error(e, member_id))
@@ -46,7 +47,8 @@ impl Shard {
     /// the group is not a consumer group.
     pub(in crate::groups) fn leave_consumer_group(&mut self, leave: &Leave, now: Now) -> Option<LeaveResult> {
         let members = self.with_modern_group(&leave.group, now, |group: &mut ConsumerGroup, cx| {
-            let (mut codes, mut leaving) = (Vec::new(), Vec::new());
+            let mut codes = Vec::new();
+            let mut leaving = Vec::new();
             for member in &leave.members {
                 let instance_id = member.instance_id.as_deref();
                 let holder =
@@ -65,7 +67,8 @@ impl Shard {
 
 impl ConsumerGroup {
     fn join(&mut self, join: Join, cx: &mut Context<'_>) -> Result<JoinResult, ErrorCode> {
-        let (config, instance_id) = (&cx.config.consumer, join.instance_id.as_deref());
+        let config = &cx.config.consumer;
+        let instance_id = join.instance_id.as_deref();
         let is_new = join.member_id.is_empty();
         let id: Arc<str> = if is_new { join.fresh_id.as_str() } else { join.member_id.as_str() }.into();
         // Unlike a classic group, a consumer group accepts a member ID that the client has chosen.

@@ -161,7 +161,8 @@ impl ConsumerGroup {
 
     /// Checks that a member may join. Returns the ID of the static member whose place it takes.
     fn admit(&self, request: &Request, cx: &Context<'_>) -> Result<Option<Arc<str>>, GroupError> {
-        let (id, instance_id) = (request.member_id.as_str(), request.instance_id.as_deref());
+        let id = request.member_id.as_str();
+        let instance_id = request.instance_id.as_deref();
         self.check_capacity(id, instance_id, cx.config.consumer.max_size)?;
         let Some(old_id) = instance_id.and_then(|instance_id| self.static_members.get(instance_id)).cloned() else {
             return Ok(None);

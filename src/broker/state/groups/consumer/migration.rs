@@ -129,7 +129,8 @@ impl ConsumerGroup {
     fn to_classic(&self, departed: Arc<str>, cx: &mut Context<'_>) -> Option<(Group, bool)> {
         let mut classic = Group::new(Arc::clone(&cx.group_id), cx.now.wall);
         for (id, member) in &self.members {
-            let (metadata, joined) = (&member.metadata, member.metadata.classic.as_ref()?);
+            let metadata = &member.metadata;
+            let joined = member.metadata.classic.as_ref()?;
             classic.insert(ClassicMember {
                 id: Arc::clone(id),
                 instance_id: metadata.instance_id.clone(),

@@ -21,10 +21,12 @@ impl ConsumerGroup {
         if member.is_reconciled_to(self.target.epoch) && !is_resubscribed {
             return false;
         }
-        let (next, current) = (self.next_assignment(member, reported, cx.image), &member.current);
+        let next = self.next_assignment(member, reported, cx.image);
+        let current = &member.current;
         let has_changed = !next.assigned.keys().eq(current.assigned.keys());
         let is_same = !has_changed && (next.epoch, next.state) == (current.epoch, current.state);
-        let (is_classic, is_revoking) = (member.is_classic(), next.state == MemberState::UnrevokedPartitions);
+        let is_classic = member.is_classic();
+        let is_revoking = next.state == MemberState::UnrevokedPartitions;
         if !is_same || next.revoking != current.revoking {
             self.set_current(id, next, cx);
             self.await_step(id, None, cx);

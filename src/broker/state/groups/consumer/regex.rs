@@ -129,7 +129,8 @@ impl Regexes {
 
     /// Starts a job that resolves all patterns, if one is new, the topics changed, or the refresh interval has passed.
     pub(super) fn refresh(&mut self, may_describe: TopicFilter, cx: &mut Context<'_>) {
-        let (now, version) = (cx.now.monotonic, cx.image.offset().get());
+        let now = cx.now.monotonic;
+        let version = cx.image.offset().get();
         let interval_ms = Millis::try_from(cx.config.consumer.regex_refresh_interval_ms).unwrap_or(0);
         if self.patterns.is_empty() || self.is_resolving {
             return;
@@ -144,7 +145,8 @@ impl Regexes {
         (self.is_resolving, self.refreshed) =
             (true, Some(Refresh { at: now, topics_hash: topics_hash(cx.image), version }));
         let texts: Vec<Arc<str>> = self.patterns.keys().cloned().collect();
-        let (group_id, image) = (Arc::clone(&cx.group_id), Arc::clone(cx.image));
+        let group_id = Arc::clone(&cx.group_id);
+        let image = Arc::clone(cx.image);
         cx.journal.jobs.push(Box::new(move || {
             let resolve = |text: Arc<str>| {
                 // A pattern that Kafka stored and that does not compile here keeps the topics that Kafka resolved.

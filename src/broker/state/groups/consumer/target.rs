@@ -59,14 +59,17 @@ impl ConsumerGroup {
                 previous: member.target.clone(),
             })
             .collect();
-        let (epoch, assignor) = (self.epoch, self.assignor(&cx.config.consumer.assignors));
+        let epoch = self.epoch;
+        let assignor = self.assignor(&cx.config.consumer.assignors);
         let subscriptions: usize = subscribers.iter().flat_map(|s| &s.topics).map(|topics| topics.len()).sum();
         let topics = self.subscribed_topics().filter_map(|name| cx.image.topic(name));
         if subscriptions + topics.map(|topic| topic.partitions.len()).sum::<usize>() <= MAX_INLINE_SIZE {
             let targets = assignor.assign(&subscribers, cx.image);
             return self.install_target(epoch, assignor, subscribers, targets, cx);
         }
-        let (job, group_id, image) = (Arc::new(()), Arc::clone(&cx.group_id), Arc::clone(cx.image));
+        let job = Arc::new(());
+        let group_id = Arc::clone(&cx.group_id);
+        let image = Arc::clone(cx.image);
         self.target.job = Some(Arc::clone(&job));
         cx.journal.jobs.push(Box::new(move || {
             let targets = assignor.assign(&subscribers, &image);

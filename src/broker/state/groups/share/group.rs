@@ -142,7 +142,8 @@ impl ShareGroup {
             }
         }
         self.write_assignment_epoch(cx);
-        let (epoch, name) = (self.epoch, assignor::NAME);
+        let epoch = self.epoch;
+        let name = assignor::NAME;
         cx.log(epoch, None, &format!("Computed a new target assignment for epoch {epoch} with '{name}' assignor."));
     }
 

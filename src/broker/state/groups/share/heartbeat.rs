@@ -212,7 +212,8 @@ impl ShareGroup {
 
 impl Member {
     fn validate_epoch(&self, epoch: i32) -> Result<(), GroupError> {
-        let (known, previous) = (self.epoch, self.previous_epoch);
+        let known = self.epoch;
+        let previous = self.previous_epoch;
         let (relation, detail) = match epoch {
             _ if epoch > known => ("greater", String::new()),
             _ if epoch == known || epoch == previous => return Ok(()),

@@ -81,7 +81,8 @@ impl Simulation {
     }
 
     fn step(&mut self) -> Check {
-        let (client, pick) = (usize::from(self.random.below(4)), usize::from(self.random.below(u8::MAX)));
+        let client = usize::from(self.random.below(4));
+        let pick = usize::from(self.random.below(u8::MAX));
         match self.random.below(32) {
             0..=13 => return self.heartbeat(client, pick % 6 == 0),
             14 => (self.clients[client].subscription, self.clients[client].is_in_sync) = (pick % 3, false),
@@ -159,7 +160,8 @@ impl Simulation {
         let Some(topic) = self.image.topic_by_id(partition.0) else { return Ok(()) };
         ensure(subscription.contains(&topic.name.as_str()), "a member got a topic that it does not subscribe to")?;
         let summary = self.state.summarize(&key(partition)).unwrap();
-        let (state_epoch, start_offset) = (summary.state_epoch, summary.start_offset + 10);
+        let state_epoch = summary.state_epoch;
+        let start_offset = summary.start_offset + 10;
         let data = write::PartitionData { state_epoch, start_offset, ..Default::default() };
         ensure(self.state.write(&key(partition), &data, at(0)).is_ok(), "an assigned partition has no state")?;
         self.progress.insert(partition, start_offset);
@@ -205,7 +207,8 @@ impl Simulation {
     /// Stops the members, and then alters offsets, deletes offsets, or deletes the group.
     fn administer(&mut self, action: usize) {
         (0..MEMBERS.len()).for_each(|index| self.leave(index));
-        let (topic, now) = (self.topics[0].1, at(self.now));
+        let topic = self.topics[0].1;
+        let now = at(self.now);
         let change = match action {
             0 | 1 => self.groups.alter_share_offsets("g", BTreeMap::from([(topic, BTreeMap::from([(1, 3)]))]), now),
             2 => self.groups.delete_share_offsets("g", Some(&[topic]), now),

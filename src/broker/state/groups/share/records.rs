@@ -79,7 +79,8 @@ impl ShareGroup {
     }
 
     pub(super) fn write_assignment_epoch(&self, cx: &mut Context<'_>) {
-        let (assignment_epoch, assignment_timestamp) = (self.assignment_epoch, self.assigned_at);
+        let assignment_epoch = self.assignment_epoch;
+        let assignment_timestamp = self.assigned_at;
         cx.write(TARGET_METADATA, &TargetAssignmentMetadataValue { assignment_epoch, assignment_timestamp });
     }
 

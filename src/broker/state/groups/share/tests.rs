@@ -136,7 +136,8 @@ fn a_state_epoch_is_not_repeated_after_a_reset_or_a_deletion() {
         change.unwrap().action
     };
     let mut shard = shard();
-    let (first, second) = (reset(&mut shard), reset(&mut shard));
+    let first = reset(&mut shard);
+    let second = reset(&mut shard);
     shard.remove_group("g", at(0));
     let third = reset(&mut shard);
     shard.remove_group("g", at(0));
@@ -188,8 +189,10 @@ fn assignments_are_balanced_and_sticky_as_a_group_grows_and_shrinks() {
 
 #[test]
 fn a_member_never_gets_a_partition_twice() {
-    let (first, second) = ((TOPIC, 0), (TOPIC, 1));
-    let (third, none) = ((TOPIC, 2), Vec::new());
+    let first = (TOPIC, 0);
+    let second = (TOPIC, 1);
+    let third = (TOPIC, 2);
+    let none = Vec::new();
     let next = assign_all(3, &[vec![first, second], vec![third], vec![first], vec![second]]);
     assert!(next.iter().all(|own| own.is_sorted_by(|a, b| a < b)), "{next:?}");
     assert_eq!(next.concat().len(), 6);

@@ -131,7 +131,8 @@ impl Assignor {
     }
 
     fn assign_active(&mut self) {
-        let (base, extra) = (self.tasks.len() / self.load.len(), self.tasks.len() % self.load.len());
+        let base = self.tasks.len() / self.load.len();
+        let extra = self.tasks.len() % self.load.len();
         let by_priority = self.members_by_priority(base);
         let mut quota = vec![base; self.load.len()];
         by_priority[..extra].iter().for_each(|member| quota[*member] += 1);

@@ -225,7 +225,8 @@ impl ModernGroup for StreamsGroup {
             GroupTimer::Rebalance(id) => {
                 let Some(member) = self.members.get_mut(id) else { return };
                 if cx.has_expired(&mut member.revocation, at, &timer) {
-                    let (epoch, ms) = (member.current.epoch, member.metadata.rebalance_timeout_ms);
+                    let epoch = member.current.epoch;
+                    let ms = member.metadata.rebalance_timeout_ms;
                     let what = format!("was fenced because it failed to transition from epoch {epoch} within {ms}ms");
                     self.remove_member(id, &what, cx);
                 }

@@ -114,7 +114,8 @@ impl Harness {
     pub(super) fn try_send(&mut self, request: Request) -> Result<HeartbeatResult, GroupError> {
         topics_of(&request)?;
         let request = Heartbeat::new(request, 1, "client".into(), "/127.0.0.1".into())?;
-        let (written, result) = (self.log.len(), self.shard.streams_heartbeat(request, self.now));
+        let written = self.log.len();
+        let result = self.shard.streams_heartbeat(request, self.now);
         self.drain();
         assert!(result.is_ok() || self.log.len() == written, "a rejected heartbeat wrote records");
         result
@@ -186,7 +187,8 @@ pub(super) fn heartbeat(member_id: &str, member_epoch: i32, owned: Option<&Tasks
     let entry = |subtopology_id, partitions| TaskIds { subtopology_id, partitions };
     let [active_tasks, standby_tasks, warmup_tasks] =
         owned.map_or([None, None, None], |owned| tasks::to_lists(owned, entry).map(Some));
-    let (group_id, member_id) = (GROUP.into(), member_id.into());
+    let group_id = GROUP.into();
+    let member_id = member_id.into();
     Request { group_id, member_id, member_epoch, active_tasks, standby_tasks, warmup_tasks, ..Request::default() }
 }
 

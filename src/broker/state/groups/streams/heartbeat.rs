@@ -36,7 +36,9 @@ impl Shard {
     /// # Errors
     /// The error of the response. The group is unchanged.
     pub fn streams_heartbeat(&mut self, request: Heartbeat, now: Now) -> Result<HeartbeatResult, GroupError> {
-        let (id, is_join, is_leave) = (request.group_id(), request.is_join(), request.member_epoch < JOIN_EPOCH);
+        let id = request.group_id();
+        let is_join = request.is_join();
+        let is_leave = request.member_epoch < JOIN_EPOCH;
         let handle = |group: &mut StreamsGroup, cx: &mut Context<'_>| {
             if is_leave { group.leave(&request, cx) } else { group.heartbeat(request, cx) }
         };
@@ -93,7 +95,8 @@ impl StreamsGroup {
     }
 
     fn leave(&mut self, request: &Heartbeat, cx: &mut Context<'_>) -> Result<HeartbeatResult, GroupError> {
-        let (member_id, current) = (&request.member_id, self.find_member(request)?.current.clone());
+        let member_id = &request.member_id;
+        let current = self.find_member(request)?.current.clone();
         self.note_shutdown_request(request, cx);
         if request.member_epoch == STATIC_LEAVE_EPOCH {
             // The member keeps its tasks until its session expires. Its successor starts again from epoch 0.
@@ -136,7 +139,8 @@ impl StreamsGroup {
 
     /// Validates a join. Returns the ID of the static member whose place the new one takes.
     fn validate_join(&self, request: &Heartbeat, config: &StreamsGroupConfig) -> Result<Option<Arc<str>>, GroupError> {
-        let (member_id, max_size) = (&request.member_id, config.max_size);
+        let member_id = &request.member_id;
+        let max_size = config.max_size;
         let is_member = self.members.contains_key(member_id);
         let owner = request.instance_id.as_deref().and_then(|id| Some((id, self.static_member(id)?)));
         let replaced = match owner {

@@ -63,7 +63,8 @@ impl CurrentAssignment {
         if epoch == JOIN_EPOCH || epoch == self.epoch || (epoch < self.epoch && is_retry()) {
             return Ok(());
         }
-        let (relation, known) = (if epoch > self.epoch { "greater" } else { "smaller" }, self.epoch);
+        let relation = if epoch > self.epoch { "greater" } else { "smaller" };
+        let known = self.epoch;
         Err(GroupError::new(
             ErrorCode::FencedMemberEpoch,
             format!(

@@ -154,10 +154,8 @@ impl Model {
                     let running = thread.running.entry(task.clone()).or_insert(*role);
                     if *role == Role::Active {
                         *running = Role::Active;
-                        let (runs, run) = (
-                            self.history.entry(task.clone()).or_default(),
-                            (at, thread.member_id.clone(), thread.epoch),
-                        );
+                        let runs = self.history.entry(task.clone()).or_default();
+                        let run = (at, thread.member_id.clone(), thread.epoch);
                         runs.extend(Some(run).filter(|run| runs.last() != Some(run)));
                     }
                 }
@@ -255,7 +253,8 @@ impl Model {
 
 /// Runs the same histories every time, and returns the first violation.
 fn run(histories: usize, bug: Option<Bug>) -> Result<(), String> {
-    let (mut runner, steps) = (TestRunner::deterministic(), prop::collection::vec(step(), 100));
+    let mut runner = TestRunner::deterministic();
+    let steps = prop::collection::vec(step(), 100);
     (0..histories).try_for_each(|nth| {
         let mut model = Model::new(bug);
         let result = steps.new_tree(&mut runner).unwrap().current().into_iter().try_for_each(|step| model.apply(step));

@@ -61,8 +61,10 @@ impl StreamsGroup {
     }
 
     fn next_assignment(&self, member_id: &str, member: &Member, owned: Option<&Tasks>) -> CurrentAssignment {
-        let (current, target_epoch) = (&member.current, self.assignment.assignment_epoch);
-        let (mut assigned, mut revoking) = (Grants::new(), Grants::new());
+        let current = &member.current;
+        let target_epoch = self.assignment.assignment_epoch;
+        let mut assigned = Grants::new();
+        let mut revoking = Grants::new();
         for (task, grant) in &current.assigned {
             let target = member.target.get(task).copied();
             if target.is_none() || (grant.role == Role::Active && target != Some(Role::Active)) {

@@ -26,7 +26,8 @@ impl StreamsGroup {
         if self.initial_delay.is_some() {
             return delayed("initial rebalance delay");
         }
-        let (epoch, config) = (self.metadata.epoch, &cx.config.streams);
+        let epoch = self.metadata.epoch;
+        let config = &cx.config.streams;
         if self.assignment.assignment_epoch >= epoch || self.running_job.is_some() {
             return None;
         }
@@ -37,7 +38,8 @@ impl StreamsGroup {
         }
 
         // While the topology is not ready, there are no tasks and every member gets an empty assignment.
-        let (tasks, standbys) = (self.tasks().cloned().unwrap_or_default(), config.num_standby_replicas);
+        let tasks = self.tasks().cloned().unwrap_or_default();
+        let standbys = config.num_standby_replicas;
         let member_ids: Vec<Arc<str>> = self.members.keys().cloned().collect();
         let candidates = self.members.values().map(|member| Candidate {
             process_id: member.metadata.process_id.clone(),
@@ -52,7 +54,8 @@ impl StreamsGroup {
             return None;
         }
 
-        let (group_id, job) = (Arc::clone(&self.id), Arc::clone(self.running_job.insert(Arc::new(()))));
+        let group_id = Arc::clone(&self.id);
+        let job = Arc::clone(self.running_job.insert(Arc::new(())));
         cx.journal.jobs.push(Box::new(move || {
             let targets = compute();
             Box::new(move |shard: &mut Shard, now| {

@@ -337,7 +337,8 @@ fn history() -> impl Strategy<Value = (MemLog, MemLog)> {
         let mut logs = [MemLog::default(), MemLog::default()];
         let mut name = 0;
         for (epoch, (leader, records, silent)) in turns.into_iter().enumerate() {
-            let (epoch, log) = (epoch as i32, &mut logs[leader]);
+            let epoch = epoch as i32;
+            let log = &mut logs[leader];
             if silent {
                 log.assign_epoch(epoch, log.end_offset());
             }

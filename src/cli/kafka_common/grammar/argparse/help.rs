@@ -203,7 +203,8 @@ fn justified(line: &str, column: usize) -> String {
         return trimmed.to_owned();
     }
     let missing = WIDTH.saturating_sub(column);
-    let (each, rest) = (missing / gaps, missing % gaps);
+    let each = missing / gaps;
+    let rest = missing % gaps;
     let wider = (gaps - rest).div_ceil(2);
     let mut out = words[0].to_owned();
     for (gap, word) in words[1..].iter().enumerate() {

@@ -3,7 +3,8 @@ use logbus_model::ErrorCode;
 
 fn run_captured(line: &str) -> (u8, String, String) {
     let args: Vec<String> = line.split_whitespace().map(str::to_owned).collect();
-    let (mut out, mut err) = (Vec::new(), Vec::new());
+    let mut out = Vec::new();
+    let mut err = Vec::new();
     let mut streams = Streams { out: &mut out, err: &mut err };
     let code = run(&args, &mut streams).map_or_else(|stop| stop.finish(&[], &mut streams), |()| 0);
     (code, String::from_utf8(out).unwrap(), String::from_utf8(err).unwrap())
@@ -38,7 +39,9 @@ fn help_and_usage_errors_match_kafka() {
 #[test]
 fn event_field_order_matches_kafka() {
     let answer = |error| Acknowledged { topic: "t".into(), partition: 1, offsets: vec![4, 5], error };
-    let (mut out, mut err, mut total) = (Vec::new(), Vec::new(), 0);
+    let mut out = Vec::new();
+    let mut err = Vec::new();
+    let mut total = 0;
     let mut streams = Streams { out: &mut out, err: &mut err };
     let refused = answer(Some((ErrorCode::InvalidRecordState, None)));
     report_acknowledgements(&[answer(None), refused], &[], &mut total, &mut streams).unwrap();

@@ -270,7 +270,8 @@ mod tests {
     fn clamped(requested: &[(i32, i64)]) -> Result<(Vec<i64>, String), String> {
         let at = |partition| ("t".to_owned(), partition);
         let ends: Ends = [(at(0), (2, 9)), (at(1), (0, 4))].into();
-        let (mut out, mut err) = (Vec::new(), Vec::new());
+        let mut out = Vec::new();
+        let mut err = Vec::new();
         let requested = requested.iter().map(|(partition, offset)| (at(*partition), *offset)).collect();
         let done = clamp_offsets(requested, &[at(0), at(1)], &ends, &mut Streams { out: &mut out, err: &mut err });
         match done {

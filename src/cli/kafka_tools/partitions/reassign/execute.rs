@@ -36,7 +36,8 @@ pub(super) async fn execute(
     let timeout: i64 = options.number("timeout")?.unwrap_or(10_000);
     let entries = file::parse(&json).and_then(|entries| file::check(&entries).map(|()| entries));
     let entries = entries.map_err(|error| text::plan_failure(&error))?;
-    let (wanted, dirs) = (file::replicas(&entries), file::log_dirs(&entries));
+    let wanted = file::replicas(&entries);
+    let dirs = file::log_dirs(&entries);
     let moving = requests::moving(cluster, None).await.map_err(execution_error("listPartitionReassignments"))?;
     if !options.has("additional") && !moving.is_empty() {
         return Err(ReassignError::Terse(text::REASSIGNMENT_IN_PROGRESS.to_owned()));
@@ -126,7 +127,8 @@ async fn move_dirs(
         started.sort_rows_by_key(|(at, id)| (*id, at.clone()));
         for replica in &started {
             let dir = pending.remove(replica).unwrap_or_default();
-            let (at, id) = (name(&replica.0), replica.1);
+            let at = name(&replica.0);
+            let id = replica.1;
             report::action_done("move", "replica", format!("{at}-{id}"));
             writeln!(
                 streams.out,
@@ -177,7 +179,8 @@ pub(super) async fn cancel(
             return Err(ReassignError::Terse(format!("Error cancelling partition reassignment{suffix} for:{lines}")));
         }
         active.keys().for_each(|at| report::action_done("cancel", "partition", name(at)));
-        let (suffix, names) = (text::plural(active.len()), text::names(active.keys()));
+        let suffix = text::plural(active.len());
+        let names = text::names(active.keys());
         writeln!(streams.out, "Successfully cancelled partition reassignment{suffix} for: {names}")?;
     }
     let dirs = file::log_dirs(&entries);

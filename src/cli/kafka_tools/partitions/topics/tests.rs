@@ -2,7 +2,8 @@ use super::*;
 
 fn checked(line: &str) -> Result<(), Stop> {
     let args: Vec<String> = line.split_whitespace().map(str::to_owned).collect();
-    let (mut out, mut err) = (Vec::new(), Vec::new());
+    let mut out = Vec::new();
+    let mut err = Vec::new();
     validate_options(&parse(OPTIONS, &args).unwrap(), &mut Streams { out: &mut out, err: &mut err })
 }
 

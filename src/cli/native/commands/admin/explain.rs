@@ -101,7 +101,8 @@ impl Args {
         let file = Config::load(&self.config)?;
         let names: Vec<&str> = file.clusters.iter().map(|cluster| cluster.name.as_str()).collect();
         let table = grants::table(&file.access, (!names.is_empty()).then_some(&names))?;
-        let (cluster, resource) = (self.cluster(&names)?, self.resource.resource());
+        let cluster = self.cluster(&names)?;
+        let resource = self.resource.resource();
         let (privilege, verb) = self.to.privilege();
         if matches!(self.to, Wanted::Read | Wanted::Produce)
             && !matches!(resource, Resource::Topic(_) | Resource::Cluster)

@@ -63,7 +63,8 @@ pub struct Args {
 impl Args {
     pub(super) fn run(self) -> Result<Exit, CliError> {
         self.output.validate(&(), |_, style| table(&CreateReport::default(), style))?;
-        let (cluster, target) = (self.connect.cluster()?, self.target()?);
+        let cluster = self.connect.cluster()?;
+        let target = self.target()?;
         let options = CreateOptions {
             topics: self.contents.selection(),
             groups: !self.contents.no_groups,
@@ -73,7 +74,8 @@ impl Args {
             bytes_per_second: self.byte_rate,
         };
         let backup = async {
-            let (stop, bar) = (stop_on_interrupt(), PercentBar::new("backing up"));
+            let stop = stop_on_interrupt();
+            let bar = PercentBar::new("backing up");
             let on_progress = &mut |done, total| bar.show(done, total);
             backup::create_at(&cluster, target, &options, &self.groups, &stop, on_progress).await
         };

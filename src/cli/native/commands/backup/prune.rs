@@ -74,7 +74,8 @@ impl Args {
             execute: self.execute,
         };
         let report = with_io_thread(|runtime| {
-            let (stop, bar) = (runtime.block_on(async { stop_on_interrupt() }), PercentBar::new("pruning"));
+            let stop = runtime.block_on(async { stop_on_interrupt() });
+            let bar = PercentBar::new("pruning");
             backup::prune(&location, &options, &stop, &mut |done, total| bar.show(done, total))
         })?
         .map_err(failure)?;

@@ -99,7 +99,8 @@ impl Args {
             if !self.execute {
                 return Ok(restore.report().clone());
             }
-            let (stop, bar) = (stop_on_interrupt(), PercentBar::new("restoring"));
+            let stop = stop_on_interrupt();
+            let bar = PercentBar::new("restoring");
             restore.execute(&stop, &mut |done, total| bar.show(done, total)).await
         })??;
         self.show(&cluster, &report)
@@ -134,8 +135,8 @@ impl Args {
         }
         if self.output.is_table() && !self.output.is_arranged() {
             let groups = translated::render(&report.groups, self.output.is_wide());
-            let (acls, registry) =
-                (acl_lines(report, self.output.is_wide()), registry_lines(report, self.output.is_wide()));
+            let acls = acl_lines(report, self.output.is_wide());
+            let registry = registry_lines(report, self.output.is_wide());
             print_out(&format!("{groups}{acls}{registry}{}", summary(report)))?;
         }
         let exit = reporter.finish()?;
@@ -166,7 +167,8 @@ fn acl_lines(report: &RestoreReport, wide: bool) -> String {
     }
     let mut table = Table::new(&["RESOURCE", "PRINCIPAL", "HOST", "OPERATION", "PERMISSION"]);
     for acl in &report.acls {
-        let (principal, host) = (acl.entry.principal.clone(), acl.entry.host.clone());
+        let principal = acl.entry.principal.clone();
+        let host = acl.entry.host.clone();
         table.row([
             acl.pattern.to_string(),
             principal,

@@ -92,7 +92,8 @@ fn table(verdict: &Verdict) -> Table {
 /// Prints a line for each cause, or with `wide` for each partition.
 fn text(verdict: &Verdict, blockers: &[Blocker], wide: bool) -> String {
     let Verdict { broker, replicas, leads, reasons, untold: unreported, .. } = verdict;
-    let (replicas, leads) = (plural(*replicas, "replica"), plural(*leads, "leader"));
+    let replicas = plural(*replicas, "replica");
+    let leads = plural(*leads, "leader");
     let head = if verdict.can_restart {
         format!("yes: broker {broker} can be restarted   {replicas}, {leads} will move\n")
     } else if reasons.is_empty() {

@@ -111,7 +111,8 @@ impl CommonArgs {
             return Ok(Exit::ConditionFails);
         } else if state.quorum.is_none() {
             // ZooKeeper forgets a stopped broker, so a mistyped ID looks the same.
-            let (gone, live) = (named(brokers), named(&state.live));
+            let gone = named(brokers);
+            let live = named(&state.live);
             return actions.print(&format!("the cluster has no {gone}; it still has {live}")).map(|()| Exit::Done);
         }
         let (report, ()) = self.connect.act(UnregisterBrokers(brokers.to_vec()), false)?;
@@ -147,14 +148,16 @@ impl State {
                 });
             }
         }
-        let (mut to_cordon, mut too_old) = (Vec::new(), Vec::new());
+        let mut to_cordon = Vec::new();
+        let mut too_old = Vec::new();
         for &id in &running {
             match log_dirs::cordon(cluster, id).await? {
                 Some(cordon) => to_cordon.extend((!cordon.is_whole).then_some(id)),
                 None => too_old.push(id),
             }
         }
-        let (live, quorum) = (metadata.brokers.into_keys().collect(), restart::confirmed_quorum(cluster).await?);
+        let live = metadata.brokers.into_keys().collect();
+        let quorum = restart::confirmed_quorum(cluster).await?;
         Ok(State { running, live, to_drain, to_cordon, too_old, quorum })
     }
 

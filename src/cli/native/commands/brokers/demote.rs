@@ -32,8 +32,8 @@ pub struct Args {
 
 impl Args {
     pub(super) fn run(self) -> Result<Exit, CliError> {
-        let (args, goal) =
-            (ExecuteArgs::new(None, LimitArgs::excluding(self.excluded)), Goal::Demote(distinct(self.brokers)));
+        let args = ExecuteArgs::new(None, LimitArgs::excluding(self.excluded));
+        let goal = Goal::Demote(distinct(self.brokers));
         match self.execute {
             true => leaders::elect(&self.connect, &args.execute(&self.connect, &self.output, goal)?, &self.output),
             false => leaders::preview(&args.preview(&self.connect, &self.output, goal)?, "demote", &self.output),

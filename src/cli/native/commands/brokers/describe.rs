@@ -45,7 +45,8 @@ impl Args {
     }
 
     fn report(self, reporter: &mut Reporter) -> Result<(), CliError> {
-        let (id, timeout) = (self.broker, self.connect.timeout());
+        let id = self.broker;
+        let timeout = self.connect.timeout();
         let (described, loads, visibility) = self.connect.run(|cluster| async move {
             let mut described = describe(&cluster, id).await?;
             let loads = if described.broker.fenced {

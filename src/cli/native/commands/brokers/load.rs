@@ -66,7 +66,8 @@ impl Args {
 
     fn report(self, reporter: &mut Reporter) -> Result<(), CliError> {
         let (loads, evidence) = self.connect.run_with_evidence("querying all brokers", |cluster| {
-            let (source, only) = (self.sample.source(&cluster, &self.connect), self.broker);
+            let source = self.sample.source(&cluster, &self.connect);
+            let only = self.broker;
             async move { source.brokers(only).await }
         })?;
         let names = || loads.brokers.iter().map(|load| load.broker_id.to_string()).collect();

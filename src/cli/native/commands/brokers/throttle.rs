@@ -70,7 +70,8 @@ impl Args {
         let (shown, unreachable) = self.connect.run(|cluster| async move {
             let (limits, unreachable) = throttle::available_limits(&cluster).await?;
             let inherited = inherited_rates::read(&cluster, &unreachable).await?;
-            let (open, moving) = (Plans::read(&cluster, Plans::BRIEF_WAIT).await?.open, Progress::default());
+            let open = Plans::read(&cluster, Plans::BRIEF_WAIT).await?.open;
+            let moving = Progress::default();
             let moving = if open.is_empty() { moving } else { progress::poll(&cluster, None).await? };
             let plans = open.iter().map(|plan| plan.progress(&moving)).filter(|plan| plan.throttle.is_some()).collect();
             Ok::<_, logbus_ops::OpsError>((Throttles { limits, inherited, plans }, unreachable))

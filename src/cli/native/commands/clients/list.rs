@@ -55,7 +55,8 @@ impl Args {
         let Args { topic, client_id, user, address, broker, replication, limit, sample, connect, output } = self;
         let filter = Filter { client_id, user, address, topic, broker, replication };
         let ((mut found, view), evidence) = connect.run_with_evidence("querying all brokers", |cluster| {
-            let (source, filter) = (sample.source(&cluster, &connect), &filter);
+            let source = sample.source(&cluster, &connect);
+            let filter = &filter;
             async move {
                 // Otherwise a misspelled or hidden topic would appear to have no clients.
                 if let Some(topic) = &filter.topic {

@@ -33,7 +33,8 @@ pub(super) fn table(found: &Clients, wide: bool, style: Style) -> Table {
 }
 
 fn columns(found: &Clients, wide: bool, style: Style) -> Vec<Column> {
-    let (clients, now) = (&found.clients, TimestampMs::now().get());
+    let clients = &found.clients;
+    let now = TimestampMs::now().get();
     let column = |header, is_shown: bool, cell: &dyn Fn(&Client) -> Option<String>| {
         let cells = || clients.iter().map(|client| cell(client).unwrap_or_default()).collect();
         is_shown.then(|| Column { header, cells: cells() })
@@ -111,7 +112,8 @@ fn fit(columns: &mut Vec<Column>) {
             columns.retain(|column| column.name() != name);
         }
     }
-    let (min_widths, mut widths) = (min_widths(columns), columns.iter().map(Column::width).collect::<Vec<_>>());
+    let min_widths = min_widths(columns);
+    let mut widths = columns.iter().map(Column::width).collect::<Vec<_>>();
     while total(&widths) > MAX_WIDTH {
         let shortenable = (0..widths.len()).filter(|at| widths[*at] > min_widths[*at]);
         let Some(widest) = shortenable.max_by_key(|at| widths[*at] - min_widths[*at]) else { break };
@@ -132,7 +134,8 @@ fn shorten(text: &str, max_width: usize, tail: usize) -> String {
     if width(text) <= max_width {
         return text.to_owned();
     }
-    let (head, tail) = (take(text.chars(), max_width - 1 - tail), take(text.chars().rev(), tail));
+    let head = take(text.chars(), max_width - 1 - tail);
+    let tail = take(text.chars().rev(), tail);
     head.into_iter().chain(['…']).chain(tail.into_iter().rev()).collect()
 }
 

@@ -73,7 +73,9 @@ impl Args {
         let time = |text: &Option<String>| {
             text.as_deref().map(|text| display::parse_time(text, now)).transpose().map_err(CliError::usage)
         };
-        let (at, from_ms, to_ms) = (time(&self.at)?, time(&self.from)?, time(&self.to)?);
+        let at = time(&self.at)?;
+        let from_ms = time(&self.from)?;
+        let to_ms = time(&self.to)?;
         let mut history = read(&self.metadata_dir).map_err(|error| {
             let hint = match error {
                 HistoryError::File { .. } => "`logbus dump-log` shows the readable part of the file",
@@ -174,7 +176,8 @@ impl Args {
             let Subject::Broker { broker } = change.subject else { continue };
             match change.broker_state {
                 Some(state) => {
-                    let (what, why) = (change.what.clone(), change.why.clone());
+                    let what = change.what.clone();
+                    let why = change.why.clone();
                     brokers.insert(broker, BrokerAtTime { broker, state, since_ms: change.time_ms, what, why });
                 }
                 None => drop(brokers.remove(&broker)),

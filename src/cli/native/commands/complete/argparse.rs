@@ -13,7 +13,8 @@ pub(super) fn parse_context(
     words: &[String],
 ) -> CompletionContext {
     let word = words.last().cloned().unwrap_or_default();
-    let (mut given, mut pending) = (Vec::new(), None);
+    let mut given = Vec::new();
+    let mut pending = None;
     for word in &words[1..words.len() - 1] {
         if word.starts_with('-') {
             let (flag, value) = word.split_once('=').map_or((word.as_str(), None), |(flag, value)| (flag, Some(value)));

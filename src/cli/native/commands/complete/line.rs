@@ -59,8 +59,11 @@ const RECORDED_OPTIONS: &[&str] = &[
 
 /// Splits a partial line as a shell does. The last word may be empty.
 pub(super) fn split(line: &str) -> Vec<String> {
-    let (mut words, mut word, mut in_word) = (Vec::new(), String::new(), false);
-    let (mut quote, mut escaped) = (None, false);
+    let mut words = Vec::new();
+    let mut word = String::new();
+    let mut in_word = false;
+    let mut quote = None;
+    let mut escaped = false;
     for c in line.chars() {
         match (quote, c) {
             _ if escaped => {
@@ -96,7 +99,8 @@ pub(super) fn split(line: &str) -> Vec<String> {
 pub(super) fn parse_context(root: &Command, words: &[String]) -> CompletionContext {
     let mut root = root.clone();
     root.build();
-    let (word, before) = (words.last().cloned().unwrap_or_default(), &words[1..words.len() - 1]);
+    let word = words.last().cloned().unwrap_or_default();
+    let before = &words[1..words.len() - 1];
     let mut parser =
         LineParser { command: &root, path: Vec::new(), positionals: 0, pending: None, only_positionals: false };
     let mut given = Vec::new();

@@ -9,7 +9,8 @@ use logbus_model::SortRows as _;
 pub(super) fn parse_context(options: &[Opt], words: &[String]) -> CompletionContext {
     let word = words.last().cloned().unwrap_or_default();
     let takes = |name: &str| options.iter().any(|opt| opt.name == name && matches!(opt.arg, Arg::Required(..)));
-    let (mut given, mut pending) = (Vec::new(), None);
+    let mut given = Vec::new();
+    let mut pending = None;
     for word in &words[1..words.len() - 1] {
         if let Some(name) = pending.take() {
             given.push((name, word.clone()));

@@ -98,7 +98,8 @@ impl Options {
     }
 
     fn page(&self, plan: &Plan, connector: &Connector, workers: &Workers) -> String {
-        let (name, partitions) = (cell(plan.connector), plural(plan.after.offsets.len(), "partition"));
+        let name = cell(plan.connector);
+        let partitions = plural(plan.after.offsets.len(), "partition");
         if plan.after.offsets.is_empty() {
             return format!("connector {name} has no offsets to reset\n");
         }

@@ -142,7 +142,8 @@ impl UpdateArgs {
             );
         }
         let (context, connect_cluster) = self.workers.context()?;
-        let (set, replaces_all) = (definition.config, self.input.file.is_some());
+        let set = definition.config;
+        let replaces_all = self.input.file.is_some();
         let action = UpdateConnector { name: name.clone(), connect_cluster, set, unset: self.unset, replaces_all };
         let (report, UpdateResult { changes, unknown_keys }) = wait_for(ensure(&context, action, !self.execute))?;
         unknown_keys.iter().for_each(|key| note!("warning: {key} is not set"));

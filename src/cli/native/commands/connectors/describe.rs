@@ -28,7 +28,8 @@ pub struct Args {
 
 impl Args {
     pub(super) fn run(self) -> Result<Exit, CliError> {
-        let (client, has_masks) = (self.workers.client()?, self.workers.has_masks()?);
+        let client = self.workers.client()?;
+        let has_masks = self.workers.has_masks()?;
         let connector = match has_masks {
             true => wait_for(client.connector(&self.name))?,
             false => wait_for(client.connector_with_traces(&self.name))?,

@@ -65,7 +65,8 @@ impl Targets {
         let mut actions = Actions::new(&self.output, change.words()[0], "connector", dry_run)?;
         let (context, connect_cluster) = self.workers.context()?;
         for (index, name) in self.names.iter().enumerate() {
-            let (connect_cluster, timeout) = (connect_cluster.clone(), self.workers.timeout);
+            let connect_cluster = connect_cluster.clone();
+            let timeout = self.workers.timeout;
             let action = ChangeConnector { name: name.clone(), connect_cluster, change, timeout };
             let result = wait_for(preview_or_run(&context, action, dry_run)).and_then(|(mut report, ())| {
                 let denied = report.denied.take_if(|_| matches!(change, ConnectorChange::Delete));

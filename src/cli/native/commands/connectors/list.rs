@@ -26,8 +26,10 @@ pub struct Args {
 
 impl Args {
     pub(super) fn run(self) -> Result<Exit, CliError> {
-        let (clusters, has_masks) = (self.workers.clusters()?, self.workers.has_masks()?);
-        let (mut all, mut errors) = (Vec::new(), Vec::new());
+        let clusters = self.workers.clusters()?;
+        let has_masks = self.workers.has_masks()?;
+        let mut all = Vec::new();
+        let mut errors = Vec::new();
         for client in clusters.clients() {
             let listed =
                 if has_masks { wait_for(client.connectors()) } else { wait_for(client.connectors_with_traces()) };

@@ -94,7 +94,8 @@ impl Workers {
     pub fn context(&self) -> Result<(Context, Option<String>), CliError> {
         let (connection, ConnectUrl { connect_url, connect_cluster }) = (self.connection(), &self.url);
         let settings = connection.resolve_connect(connect_cluster.as_deref(), connect_url.as_deref())?;
-        let (context, client) = (connection.service_context(Service::Connect, &settings)?, self.client()?);
+        let context = connection.service_context(Service::Connect, &settings)?;
+        let client = self.client()?;
         let url: String =
             self.url.connect_url.iter().map(|url| format!(" --connect-url {}", shell_word(url))).collect();
         let cluster = client.cluster().map(str::to_owned);

@@ -55,7 +55,8 @@ pub(super) async fn resolve(
 fn warn_of_later_starts(wanted: i64, later: &[(At, i64)]) {
     let place = |((topic, index), start): &(At, i64)| format!("{topic}-{index} at {}", display::grouped(*start));
     if !later.is_empty() {
-        let (wanted, places) = (display::grouped(wanted), logbus_actions::list(later.iter().map(place)));
+        let wanted = display::grouped(wanted);
+        let places = logbus_actions::list(later.iter().map(place));
         note::warn(&[format!("offset {wanted} was deleted, so the read starts later: {places}")]);
     }
 }

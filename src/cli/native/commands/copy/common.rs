@@ -154,7 +154,8 @@ impl Common {
     fn options(&self, job: &Job, destination: &Properties, is_read_only: bool) -> Result<Options, CliError> {
         let mut options = Options::default();
         options.on_warning = Some(|warning| note::warn(&[warning.to_owned()]));
-        let (regex, headers) = (self.key_regex.as_ref().map(|(text, _)| text), BTreeSet::from_iter(&self.headers));
+        let regex = self.key_regex.as_ref().map(|(text, _)| text);
+        let headers = BTreeSet::from_iter(&self.headers);
         options.filter = serde_json::json!([self.key, regex, headers, self.before]).to_string();
         options.since = self.since.as_ref().map(|since| since.text.clone());
         options.keeps_codec = self.compression.is_none() && destination.get("compression.type").is_none();

@@ -69,7 +69,8 @@ fn table(result: &Failover, is_wide: bool, style: Style) -> Table {
     for topic in &result.topics {
         let time = |ms: Option<i64>| ms.map(|ms| style.time(ms));
         let behind = topic.lag_records.map(|count| style.grouped(i64::try_from(count).unwrap_or(i64::MAX)));
-        let (complete, synced) = (time(topic.complete_until_ms), time(topic.groups_synced_ms));
+        let complete = time(topic.complete_until_ms);
+        let synced = time(topic.groups_synced_ms);
         let cells = [
             Some(topic.topic.clone()),
             complete,

@@ -44,7 +44,8 @@ pub(super) fn serve(listener: TcpListener, status: Arc<Mutex<Status>>) {
 }
 
 fn page(status: &Status, now_ms: i64) -> String {
-    let (mut page, age) = (Page::default(), |ms: i64| (now_ms - ms).max(0) as f64 / 1_000.0);
+    let mut page = Page::default();
+    let age = |ms: i64| (now_ms - ms).max(0) as f64 / 1_000.0;
     for (name, topic) in status.live_topics() {
         let values = [
             (&RECORDS, Some(topic.counts.copied as f64)),

@@ -139,7 +139,8 @@ fn refuse_unsupported(args: &CopyArgs, selection: Selection) -> Result<(), CliEr
 }
 
 fn endpoint(id: Option<String>, cluster: &Cluster, properties: &Properties) -> Result<Endpoint, CliError> {
-    let (route, servers) = (cluster.config().route(), &cluster.config().bootstrap);
+    let route = cluster.config().route();
+    let servers = &cluster.config().bootstrap;
     if route.is_tunneled() || servers.iter().any(|server| route.is_mapped(server)) {
         note::warn(&[format!(
             "Connect uses no tunnel or mapping: check where {} leads from its workers",
@@ -163,7 +164,8 @@ fn connect_client(args: &CopyArgs, plan: &Plan, destination: &Properties) -> Res
             "the destination's profile protects names, and MirrorMaker 2 could change their configs or offsets";
         return Err(CliError::failed(message).with_hint("remove --execute to print and review the connectors"));
     }
-    let (name, url) = (args.mirror_maker.connect_cluster.as_deref(), args.mirror_maker.connect_url.as_deref());
+    let name = args.mirror_maker.connect_cluster.as_deref();
+    let url = args.mirror_maker.connect_url.as_deref();
     let clusters = match logbus_connect::is_configured(destination) {
         true => ConnectClusters::select(name, url, destination)?,
         false => args.common.connect.connect_clusters(name, url)?,
@@ -201,7 +203,8 @@ enum Submission {
 
 impl Submission {
     async fn new(context: &Context, client: &ConnectClient, connector: &Connector) -> Result<Submission, CliError> {
-        let (name, config) = (connector.name.clone(), connector.config.clone());
+        let name = connector.name.clone();
+        let config = connector.config.clone();
         let connect_cluster = client.cluster().map(str::to_owned);
         Ok(match client.connector(&name).await {
             Err(ConnectError::UnknownConnector(_)) => {

@@ -49,7 +49,8 @@ impl RecoverArgs {
     pub fn run(mut self) -> Result<Exit, CliError> {
         self.common.dry_run = !self.execute;
         report::validate(&self.common.output)?;
-        let (plan, output) = (self.plan()?, &self.common.output);
+        let plan = self.plan()?;
+        let output = &self.common.output;
         let _lock = self.common.lock(plan.has_pattern())?;
         let (preflight, finished) = block_on(async {
             let preflight = plan.preflight().await?;
@@ -72,7 +73,8 @@ impl RecoverArgs {
             CliError::usage("pass the standby's --state or --group, which says what it had copied")
                 .with_hint("if that is lost, copy the topics to other names with `logbus copy --since TIME`")
         })?;
-        let (from, to) = (self.from.clone(), self.to.clone().unwrap_or_else(|| self.from.clone()));
+        let from = self.from.clone();
+        let to = self.to.clone().unwrap_or_else(|| self.from.clone());
         let (job, mut options) = self.common.job(from.clone(), Route::Topic(to.clone()), resume, false)?;
         (options.accepts_gaps, options.has_failed_over) = (self.accept_gaps, true);
         Ok(Plan {

@@ -63,7 +63,8 @@ pub(super) fn show_one(reporter: &mut Reporter, job: &Job, outcome: &Outcome) ->
 }
 
 fn show_many(reporter: &mut Reporter, plan: &Plan, preflight: &Preflight, finished: &Finished) -> Result<(), CliError> {
-    let (is_dry_run, untranslated) = (plan.template.dry_run, Translation::default());
+    let is_dry_run = plan.template.dry_run;
+    let untranslated = Translation::default();
     let copies = Copies {
         topics: finished.outcomes.iter().map(Shown::new).collect(),
         created: &preflight.created,

@@ -51,7 +51,9 @@ fn print_notices(status: &Mutex<Status>) {
 
 /// Prints events as they happen, and a summary at each interval unless the standby is idle and caught up.
 async fn narrate(status: &Mutex<Status>, interval: Duration) -> Infallible {
-    let (mut next_summary, mut last_quiet, mut outage_start) = (Instant::now() + FIRST_SUMMARY, None, None);
+    let mut next_summary = Instant::now() + FIRST_SUMMARY;
+    let mut last_quiet = None;
+    let mut outage_start = None;
     loop {
         tokio::time::sleep(TICK).await;
         print_notices(status);

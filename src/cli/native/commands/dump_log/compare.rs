@@ -99,8 +99,10 @@ fn open(dirs: &[PathBuf]) -> Result<Vec<Replica>, ShowError> {
     if dirs.len() < 2 {
         return Err(CliError::usage("--compare needs at least two directories").with_hint(HINT).into());
     }
-    let (mut replicas, mut seen, mut partitions, mut topic_ids) =
-        (Vec::new(), HashSet::new(), HashSet::new(), HashSet::new());
+    let mut replicas = Vec::new();
+    let mut seen = HashSet::new();
+    let mut partitions = HashSet::new();
+    let mut topic_ids = HashSet::new();
     for dir in dirs {
         let refuse = |what: &str| CliError::failed(format!("{} {what}", dir.display())).with_hint(HINT);
         let replica = list_with_checkpoints(dir)

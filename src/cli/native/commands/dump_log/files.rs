@@ -50,7 +50,9 @@ impl Job<'_> {
 impl Run<'_> {
     /// Dumps files in parallel and prints their output in the original order.
     pub(super) fn dump_files(&mut self, targets: &[Target]) -> Result<(), ShowError> {
-        let (args, filter, progress) = (self.args, self.filter, self.progress);
+        let args = self.args;
+        let filter = self.filter;
+        let progress = self.progress;
         args.output.check_stream()?;
         self.out.write_all(args.header()?.as_bytes())?;
         let outcomes: Vec<_> = targets.iter().map(|_| OnceLock::new()).collect();
@@ -69,12 +71,14 @@ impl Run<'_> {
         let log_starts =
             of_log_dirs.filter(|problem| args.wants_contents() && problem.file.ends_with(LOG_START_OFFSET_CHECKPOINT));
         self.damage.report(log_starts, true, self.out, self.err)?;
-        let (mut result, mut checks) = (Ok(()), Vec::new());
+        let mut result = Ok(());
+        let mut checks = Vec::new();
         in_order(
             &jobs,
             cores(),
             |job, emit| {
-                let (mut file_progress, mut done) = (progress.file(bytes_to_read(job.path())), None);
+                let mut file_progress = progress.file(bytes_to_read(job.path()));
+                let mut done = None;
                 let is_read = in_chunks(&mut |chunk| emit(Piece::Output(chunk)), &mut |out, err| {
                     done = Some(args.run_job(job, filter, &mut file_progress, out, err));
                 });
@@ -201,7 +205,8 @@ impl DumpLog {
         if !matches!(path.extension().and_then(|extension| extension.to_str()), Some("log" | "checkpoint")) {
             return self.dump_entries(path, out, err).map(|()| SegmentCheck::default());
         }
-        let (segment, outcomes) = (segment_of(path), OnceLock::new());
+        let segment = segment_of(path);
+        let outcomes = OnceLock::new();
         let outcomes = || outcomes.get_or_init(|| Outcomes::of_file(&segment));
         let read = |visit: Visitor<'_>| read_segment(&segment, true, visit).map_err(DumpError::from);
         self.dump_batches(&Source { path, replica: None, outcomes: &outcomes, read: &read }, filter, progress, out, err)
@@ -215,7 +220,8 @@ impl DumpLog {
         out: &mut dyn Write,
         err: &mut dyn Write,
     ) -> Result<SegmentCheck, ShowError> {
-        let (path, decode) = (source.path, self.decode(source.path));
+        let path = source.path;
+        let decode = self.decode(source.path);
         let schemas = self.schemas(decode);
         if self.output.is_table() {
             let mut printer =
@@ -245,7 +251,8 @@ impl DumpLog {
         let mut writer = SegmentWriter::new(path, options);
         let check = source.visit(progress, &mut |item| Ok(writer.write(item, out)?))?;
         if writer.lossy_records > 0 {
-            let (count, name) = (plural(writer.lossy_records, "record"), path.display());
+            let count = plural(writer.lossy_records, "record");
+            let name = path.display();
             writeln!(err, "warning: {name}: CSV replaces the bytes that are not UTF-8 in {count}; -o json keeps them")?;
         }
         Ok(check)
@@ -254,7 +261,8 @@ impl DumpLog {
     fn dump_entries(&self, path: &Path, out: &mut dyn Write, err: &mut dyn Write) -> Result<(), ShowError> {
         let unknown = || ShowError::Message("not a log segment, index or snapshot".to_owned());
         if self.output.is_table() {
-            let (file, options) = (path.to_string_lossy(), self.kafka_options(Decode::Text)?);
+            let file = path.to_string_lossy();
+            let options = self.kafka_options(Decode::Text)?;
             let streams = &mut Streams { out, err };
             return Ok(dump_files(std::iter::once(&*file), &options, &Filter::default(), &mut |_| (), streams)?);
         }
@@ -333,7 +341,8 @@ fn print_text(printer: &mut BatchPrinter<'_>, path: &Path, item: Item<'_>, out: 
     };
     let range = problem.bytes.clone().unwrap_or_default();
     bytes.map_or(Ok(()), |bytes| printer.print_header(range.start, bytes, out))?;
-    let (count, name) = (range.end - range.start, path.file_name().unwrap_or_default().display());
+    let count = range.end - range.start;
+    let name = path.file_name().unwrap_or_default().display();
     match problem.kind {
         ProblemKind::TornTail => writeln!(out, "Found {count} invalid bytes at the end of {name}")?,
         _ if problem.lost.is_some() => {

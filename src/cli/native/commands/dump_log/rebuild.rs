@@ -18,7 +18,8 @@ use logbus_offline::reindex::{Index, ReindexError, lock, repair};
 impl Run<'_> {
     /// Verifies the indexes of these segments, and rebuilds missing or incorrect ones unless this is a dry run.
     pub(super) fn rebuild(&mut self, all: &[Segments]) -> Result<(), ShowError> {
-        let (args, progress) = (self.args, self.progress);
+        let args = self.args;
+        let progress = self.progress;
         let dirs: Vec<PathBuf> = all.iter().map(|segments| segments.replica.dir.clone()).collect();
         let _locks = lock(&dirs).map_err(|error| {
             CliError::failed(error.to_string()).with_hint(match error {
@@ -28,7 +29,10 @@ impl Run<'_> {
                 }
             })
         })?;
-        let (mut rows, mut problems, mut set_aside, mut failures) = (Vec::new(), Vec::new(), Vec::new(), Vec::new());
+        let mut rows = Vec::new();
+        let mut problems = Vec::new();
+        let mut set_aside = Vec::new();
+        let mut failures = Vec::new();
         in_order(
             all,
             cores(),

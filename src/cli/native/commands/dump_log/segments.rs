@@ -34,7 +34,8 @@ struct Row {
 impl Run<'_> {
     /// Checks all files of these replicas, and prints one row for each segment.
     pub(super) fn check(&mut self, all: &[Segments]) -> Result<(), ShowError> {
-        let (progress, mut checked) = (self.progress, Vec::new());
+        let progress = self.progress;
+        let mut checked = Vec::new();
         in_order(
             all,
             cores(),
@@ -86,7 +87,9 @@ fn check_until_settled(replica: &Arc<Replica>, progress: &Progress) -> (Arc<Repl
 }
 
 fn check(replica: &Replica, progress: &Progress) -> Report {
-    let (mut bar, mut segment, mut before) = (progress.file(bytes_of(replica)), 0, 0);
+    let mut bar = progress.file(bytes_of(replica));
+    let mut segment = 0;
+    let mut before = 0;
     replica.check(&mut |index, batch: &ValidBatch| {
         if index > segment {
             before += replica.segments[segment..index].iter().map(|done| bytes_to_read(&done.path)).sum::<u64>();

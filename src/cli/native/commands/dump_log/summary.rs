@@ -49,8 +49,10 @@ impl Serialize for Transaction {
 impl Run<'_> {
     /// Prints a summary of each run of segments.
     pub(super) fn summarize(&mut self, summary: Summary, all: &[Segments]) -> Result<(), ShowError> {
-        let (filter, progress) = (self.filter, self.progress);
-        let (mut read, mut problems) = (Vec::new(), Vec::new());
+        let filter = self.filter;
+        let progress = self.progress;
+        let mut read = Vec::new();
+        let mut problems = Vec::new();
         in_order(
             all,
             cores(),

@@ -10,7 +10,8 @@ struct Cli {
 fn run_dump(args: &[&str]) -> (Exit, String, String) {
     let args = std::iter::once("dump-log").chain(args.iter().copied());
     let cli = Cli::try_parse_from(args).unwrap();
-    let (mut out, mut err) = (Vec::new(), Vec::new());
+    let mut out = Vec::new();
+    let mut err = Vec::new();
     let filter = cli.dump.filter().unwrap();
     let code = cli.dump.dump(&cli.dump.paths, &filter, &Progress::none(), &mut out, &mut err).unwrap();
     (code, String::from_utf8(out).unwrap(), String::from_utf8(err).unwrap())

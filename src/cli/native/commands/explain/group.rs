@@ -71,7 +71,8 @@ impl Args {
         }
         let next = explanation.next.as_ref().map(|next| with_connection_options(next, &self.connect.typed_options()));
         let document = Document { explanation: &explanation, next };
-        let (names, page) = (|| vec![self.group.clone()], |wide| page(&document, wide));
+        let names = || vec![self.group.clone()];
+        let page = |wide| page(&document, wide);
         reporter.show_pages("group_explanation", &document, names, page, |_, _| table(&explanation))
     }
 }

@@ -94,7 +94,8 @@ fn parse_target(target: &str) -> (String, Option<i32>) {
 fn table(rows: &[Row<'_>], now: i64, style: Style) -> Table {
     let mut table = Table::new(&["TOPIC", ">P", ">LSO", ">BEHIND", "TRANSACTION", "STATE", ">OPEN FOR", "ENDS"]);
     for &Row { held, owner_unknown } in rows {
-        let (transaction, producer) = (held.transaction.as_ref(), held.producer.as_ref());
+        let transaction = held.transaction.as_ref();
+        let producer = held.producer.as_ref();
         let producer_label = || producer.map(|p| format!("producer {}", p.producer_id));
         table.row([
             held.topic.clone(),

@@ -50,7 +50,8 @@ impl Args {
         let user = self.user.strip_prefix("User:").unwrap_or(&self.user).to_owned();
         let client = self.client.clone();
         let found = self.connect.run({
-            let (user, client) = (user.clone(), client.clone());
+            let user = user.clone();
+            let client = client.clone();
             move |cluster| async move { throttle::explain(&cluster, &user, &client).await }
         })?;
         let explanation = Explanation { client_id: &client, user: &user, quotas: &found };

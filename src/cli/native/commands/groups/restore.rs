@@ -85,7 +85,8 @@ impl Common {
         let names = || moves.iter().map(|row| format!("{}-{}", row.topic, row.partition)).collect();
         let shown = json!({ "group": changes.group, "moves": moves });
         self.output.show("restored-offsets", &shown, names, |_, style| changes.table(style))?;
-        let (exit, summary) = (print_notes(&report), report.lines.concat());
+        let exit = print_notes(&report);
+        let summary = report.lines.concat();
         if self.output.is_table() {
             print_out(&match (report.has_changes, self.execute) {
                 (false, _) => format!("{summary}.\n"),

@@ -50,7 +50,8 @@ pub fn report_problems(destination: &Cluster, groups: &[GroupTranslation]) -> Re
     }
     for group in groups {
         if let count @ 1.. = group.ahead().count() {
-            let (name, partitions) = (line_for_err(&group.group), plural(count, "partition"));
+            let name = line_for_err(&group.group);
+            let partitions = plural(count, "partition");
             note!("warning: group {name} already has later offsets in {partitions}, and keeps them");
         }
     }

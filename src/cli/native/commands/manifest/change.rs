@@ -320,7 +320,8 @@ impl ApplyArgs {
 
     fn report(&self, report: &Report, applied: Applied) -> Result<Exit, CliError> {
         let Applied { differences, failures, subject_failures, .. } = applied;
-        let (count, total) = (failures.len() + subject_failures.len(), differences.count());
+        let count = failures.len() + subject_failures.len();
+        let total = differences.count();
         let hint = format!("`{}` shows the remaining changes", self.file.command("plan"));
         let exit = print_notes(report);
         print_failures(failures.iter().map(|failed| (&failed.change, failed.reason.as_str())).collect(), &hint);

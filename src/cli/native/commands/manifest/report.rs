@@ -90,7 +90,8 @@ pub(super) fn show(
     output.show("changes", &all, names, |wide, _| {
         let mut table = table(&rows, output.is_table());
         for row in subjects {
-            let (now, wanted) = (row.now.as_deref().unwrap_or_default(), row.wanted.as_deref().unwrap_or_default());
+            let now = row.now.as_deref().unwrap_or_default();
+            let wanted = row.wanted.as_deref().unwrap_or_default();
             table.row([action(row.action), "subject", row.name, row.what, now, wanted, ""].map(str::to_owned));
         }
         if !wide && !output.is_arranged() && terminal::can_draw() { fit_to_terminal(table, changes) } else { table }
@@ -98,7 +99,9 @@ pub(super) fn show(
     let actions = changes.iter().map(|change| change.action).chain(subjects.iter().map(|row| row.action));
     let count = |action| actions.clone().filter(|each| *each == action).count();
     if output.is_table() {
-        let (new, other, gone) = (count(Action::Create), count(Action::Change), count(Action::Delete));
+        let new = count(Action::Create);
+        let other = count(Action::Change);
+        let gone = count(Action::Delete);
         print_out(&format!("{new} to create, {other} to change, {gone} to delete\n"))?;
     }
     Ok(())

@@ -51,7 +51,9 @@ impl Args {
                         let entry = entries.iter().find(|entry| entry.name == key);
                         entry.and_then(|entry| entry.value.clone()).filter(|value| !value.is_empty())
                     };
-                    let (metrics, interval_ms, matches) = (value("metrics"), value("interval.ms"), value("match"));
+                    let metrics = value("metrics");
+                    let interval_ms = value("interval.ms");
+                    let matches = value("match");
                     rows.push(Row { name, metrics, interval_ms, matches });
                 }
                 Err(refusal) => reporter.add_error(Part::Configs, refusal.about(name)),

@@ -27,7 +27,8 @@ pub struct Args {
 impl Args {
     pub(super) fn run(self) -> Result<Exit, CliError> {
         let mut previous: BTreeMap<String, f64> = BTreeMap::new();
-        let (mut polls, mut last) = (0, Instant::now());
+        let mut polls = 0;
+        let mut last = Instant::now();
         loop {
             let seconds = last.elapsed().as_secs_f64();
             last = Instant::now();

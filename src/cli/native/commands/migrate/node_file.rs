@@ -62,7 +62,8 @@ impl NodeConfig {
 
     /// Returns the static voters, or else this node if it is a controller.
     pub(super) fn voters(&self) -> Vec<QuorumNode> {
-        let (config, listener) = (&self.config, PeerKind::Controllers.listener(&self.config));
+        let config = &self.config;
+        let listener = PeerKind::Controllers.listener(&self.config);
         let node = |id, address: &str| QuorumNode { id, endpoints: vec![format!("{listener}://{address}")] };
         if config.controller_quorum_voters().is_empty() {
             let own = config.advertised_listeners().iter().chain(config.listeners()).find(|at| at.name == listener);

@@ -35,7 +35,8 @@ fn describe_effect(effect: QuorumEffect, to: Software) -> String {
 }
 
 fn text(Report { plan: Plan { to, steps, .. }, blockers }: &Report<'_>) -> String {
-    let (from, mut text) = (to.other(), String::new());
+    let from = to.other();
+    let mut text = String::new();
     if !blockers.is_empty() {
         let _ = writeln!(text, "Fix this first:\n{}", check::text(blockers.iter().copied()));
     }

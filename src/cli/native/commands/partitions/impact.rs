@@ -43,7 +43,8 @@ impl<'a> MoveOutput<'a> {
 /// Prints a plan. A table lists the moves only if it is wide, or if options select its rows.
 pub fn show(plan: &Plan, throttle: Option<u64>, output: &Output) -> Result<(), CliError> {
     let (rate, Plan { brokers, notes, left_out, .. }) = (throttle.unwrap_or(DEFAULT_THROTTLE), plan);
-    let (time, bytes) = (plan.duration(rate), plan.bytes());
+    let time = plan.duration(rate);
+    let bytes = plan.bytes();
     let moves = by_name(plan).into_iter().map(MoveOutput::of).collect();
     let shown =
         PlanOutput { moves, replicas: plan.replicas(), bytes, seconds: time.as_secs(), brokers, notes, left_out };
@@ -63,7 +64,8 @@ pub fn show(plan: &Plan, throttle: Option<u64>, output: &Output) -> Result<(), C
     } else {
         print_out(&format!("{}{}\n", summary(plan), if output.is_wide() { "" } else { "; -o wide lists the moves" }))?;
         if bytes > 0 && !brokers.is_empty() {
-            let (time, rate) = (display::duration(time), format::byte_rate(rate as f64));
+            let time = display::duration(time);
+            let rate = format::byte_rate(rate as f64);
             print_out(&format!("Copying takes about {time} at {rate} per broker.\n"))?;
         }
         if !brokers.is_empty() {

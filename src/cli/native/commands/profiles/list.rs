@@ -44,7 +44,8 @@ impl Row {
 impl Args {
     pub(super) fn run(self) -> Result<Exit, CliError> {
         let profiles = Profiles::of_user()?;
-        let (current, in_effect) = (profiles.current()?, super::in_effect(&profiles)?);
+        let current = profiles.current()?;
+        let in_effect = super::in_effect(&profiles)?;
         let mut rows = Vec::new();
         for name in profiles.names()? {
             let properties = profiles.load(&name)?;

@@ -87,7 +87,8 @@ impl SaveOptions {
 
     /// Adds the options to the settings that were read from `source`, validates the result, and saves the profile.
     pub(super) fn save(&self, name: &str, source: &str, draft: Draft, bootstrap: Option<&str>) -> Result<(), CliError> {
-        let (mut privileged, mut typed) = (draft.privileged(), self.fields.typed(bootstrap)?);
+        let mut privileged = draft.privileged();
+        let mut typed = self.fields.typed(bootstrap)?;
         let mut properties = self.fields.translate(draft, source, bootstrap)?;
         self.fields.route.apply(&mut typed)?;
         // A setting that an option has replaced or removed is no longer the file's.

@@ -29,7 +29,8 @@ pub struct Args {
 
 impl Args {
     pub(super) fn run(self) -> Result<Exit, CliError> {
-        let (name, profiles) = (&self.name, Profiles::of_user()?);
+        let name = &self.name;
+        let profiles = Profiles::of_user()?;
         let old = profiles.load(name)?;
         let mut kept = old.clone();
         for key in &self.unset {

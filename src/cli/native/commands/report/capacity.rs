@@ -231,7 +231,8 @@ fn total_line(report: &CapacityReport) -> String {
         }
         _ => String::new(),
     };
-    let (into, out) = (bytes(report.total.network_in, Style::Human), bytes(report.total.network_out, Style::Human));
+    let into = bytes(report.total.network_in, Style::Human);
+    let out = bytes(report.total.network_out, Style::Human);
     let network =
         if report.total.network_in.is_nan() { "unknown".to_owned() } else { format!("{into}/s in, {out}/s out") };
     let is_unknown = |row: &Row| row.needs.disk.is_none() && row.load.disk_now.is_none();

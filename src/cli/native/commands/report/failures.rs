@@ -82,7 +82,8 @@ impl Args {
         })?;
         let row = |domain| Row::of(domain, &snapshot, quorum.as_ref(), &constraints.limits);
         let losses = failures::domains(&snapshot).into_iter().map(row).collect::<Result<Vec<Row>, _>>()?;
-        let (unknown, needed) = (unknown(&snapshot, &losses), failures::brokers_needed(&snapshot, &constraints.limits));
+        let unknown = unknown(&snapshot, &losses);
+        let needed = failures::brokers_needed(&snapshot, &constraints.limits);
         let report = Report { losses, brokers_needed: needed, unknown };
         let names = || report.losses.iter().filter(|row| row.is_outage()).map(Row::name).collect();
         reporter.show("failures", &report, names, |wide, _| table(&report.losses, wide))?;

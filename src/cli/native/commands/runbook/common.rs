@@ -65,7 +65,8 @@ impl Common {
     }
 
     fn finish(&self, report: Report) -> Result<Exit, CliError> {
-        let (outcome, summary) = (report.conclusion.outcome, &report.conclusion.summary);
+        let outcome = report.conclusion.outcome;
+        let summary = &report.conclusion.summary;
         if !self.prints_lines() {
             let ids = || report.findings.iter().map(|finding| finding.id.to_string()).collect();
             self.output.show("runbook", &report, ids, |_, _| table(&report))?;

@@ -75,7 +75,8 @@ async fn subjects(client: &RegistryClient, with_deleted: bool) -> logbus_registr
 }
 
 async fn versions(client: &RegistryClient, subject: &str, with_deleted: bool) -> logbus_registry::Result<Vec<Row>> {
-    let (all, live) = (client.versions(subject, with_deleted).await?, client.version_numbers(subject, false).await?);
+    let all = client.versions(subject, with_deleted).await?;
+    let live = client.version_numbers(subject, false).await?;
     Ok(all
         .into_iter()
         .map(|each| (!live.contains(&each.version), each))

@@ -74,7 +74,8 @@ impl RegisterArgs {
         let Candidate { subject, file, options, registry, output } = &self.candidate;
         let mut actions = Actions::new(output, "register", "subject", self.dry_run)?;
         let context = registry.context()?;
-        let (definition, file) = (options.definition(file)?, file.display().to_string());
+        let definition = options.definition(file)?;
+        let file = file.display().to_string();
         let action = RegisterSchema { subject: subject.clone(), definition, file, normalize: self.normalize };
         let (report, found) =
             wait_for(ensure(&context, action, self.dry_run)).map_err(|error| self.candidate.explain(error))?;
@@ -95,7 +96,8 @@ impl CheckArgs {
         let against = self.version.map(|version| wait_for(client.version(subject, version.0))).transpose()?;
         let checked = wait_for(rejections(&client, subject, &definition, against.map(|found| found.version)))
             .map_err(|error| self.candidate.explain(error))?;
-        let (exists, reasons) = (checked.is_some(), checked.unwrap_or_default());
+        let exists = checked.is_some();
+        let reasons = checked.unwrap_or_default();
         let document =
             json!({"subject": subject, "exists": exists, "is_compatible": reasons.is_empty(), "messages": reasons});
         let page = |_| match (exists, reasons.is_empty()) {

@@ -128,8 +128,9 @@ impl Totals {
 /// Formats the report of a seed that violated an invariant.
 pub(super) fn failure(report: &SeedReport) -> String {
     let combined = if report.combined { "combined mode" } else { "dedicated controllers" };
-    let (seed, brokers, partitions) =
-        (report.seed, plural(report.brokers, "broker"), plural(report.partitions, "partition"));
+    let seed = report.seed;
+    let brokers = plural(report.brokers, "broker");
+    let partitions = plural(report.partitions, "partition");
     let mut text = format!("seed {seed}: {brokers}, {combined}, {partitions}\n");
     for violation in &report.broken {
         let _ = writeln!(text, "  {}: {}", violation.rule, violation.what);

@@ -57,7 +57,8 @@ impl Args {
         }
         let layout = layout_with_new_brokers(&cluster);
         drop(cluster);
-        let (started, mut cost) = (Instant::now(), Cost::default());
+        let started = Instant::now();
+        let mut cost = Cost::default();
         let plan = leaders::even_leaders(&layout, &balance::rebalance(&layout, TOLERANCE));
         (cost.requests, cost.records, cost.seconds) = (1, plan.moves.len() as u64, started.elapsed().as_secs_f64());
         cost.max_seconds = cost.seconds;

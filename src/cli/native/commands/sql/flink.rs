@@ -65,7 +65,8 @@ pub fn run(args: &Args, runtime: &Handle) -> Result<Exit, CliError> {
     if options.jobs || options.cancel.is_some() {
         return manage_jobs(args, &engine, &gateway);
     }
-    let (text, catalog) = (script_text(args)?, catalog(args, &engine)?);
+    let text = script_text(args)?;
+    let catalog = catalog(args, &engine)?;
     let script = parse(&text)?;
     script.check(&args.connect.settings()?.0.guard)?;
     if gateway.is_exposed() && catalog.connection.has_secrets() {
@@ -123,7 +124,8 @@ fn catalog<'a>(args: &Args, engine: &'a Engine) -> Result<Catalog<'a>, CliError>
 }
 
 fn print_ddl(args: &Args, engine: &Engine) -> Result<Exit, CliError> {
-    let (text, catalog) = (script_text(args)?, catalog(args, engine)?);
+    let text = script_text(args)?;
+    let catalog = catalog(args, engine)?;
     let definitions = catalog.definitions(&parse(&text)?, args.flink.show_secrets)?;
     if definitions.statements.is_empty() {
         return Err(CliError::failed("the statements name no topic of this cluster")
@@ -195,7 +197,8 @@ fn failure(error: FlinkError, statement: &Statement<'_>, gateway: &Gateway) -> C
 
 impl From<FlinkError> for CliError {
     fn from(error: FlinkError) -> CliError {
-        let (failed, hint) = (CliError::failed(error.to_string()), error.hint());
+        let failed = CliError::failed(error.to_string());
+        let hint = error.hint();
         let converted = match error {
             FlinkError::Sql(error) => return error.into(),
             FlinkError::Rejected { details, .. } => failed.with_details(details),

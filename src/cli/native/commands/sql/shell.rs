@@ -192,7 +192,8 @@ mod tests {
 
     #[test]
     fn completes_topics_after_from_and_columns_elsewhere() {
-        let (topics, columns) = (["orders.v1", "other"].map(String::from), ["offset", "order id"].map(String::from));
+        let topics = ["orders.v1", "other"].map(String::from);
+        let columns = ["offset", "order id"].map(String::from);
         let complete = |typed| candidates(typed, &topics, &columns);
         assert_eq!(complete("SELECT * FROM or"), (14, vec!["\"orders.v1\"".to_owned()]));
         assert_eq!(complete("SELECT * FROM latest('ot"), (21, vec!["'other'".to_owned()]));

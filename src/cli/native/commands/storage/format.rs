@@ -53,7 +53,8 @@ impl Args {
         if let Some(id) = &self.cluster_id {
             id.parse::<Uuid>().map_err(|e| CliError::usage(e.to_string()))?;
         }
-        let (log_dirs, metadata_dir) = (config.log_dirs(), config.metadata_log_dir());
+        let log_dirs = config.log_dirs();
+        let metadata_dir = config.metadata_log_dir();
         let metadata_cluster = find_cluster_id(std::slice::from_ref(&metadata_dir))?;
         let is_new_node = metadata_cluster.is_none();
         // An already formatted directory determines the cluster ID for the others.

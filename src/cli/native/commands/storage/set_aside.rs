@@ -133,7 +133,8 @@ impl Args {
         match (found.next(), found.next()) {
             (Some(entry), None) => Ok(entry),
             (Some(first), Some(second)) => {
-                let (first, second) = (first.path.display(), second.path.display());
+                let first = first.path.display();
+                let second = second.path.display();
                 Err(CliError::failed(format!("both {first} and {second} have the ID {id}"))
                     .with_hint("move one of them away"))
             }
@@ -143,7 +144,8 @@ impl Args {
     }
 
     fn render(&self, entries: &[&Entry]) -> Result<String, CliError> {
-        let (rows, now) = (Vec::from_iter(entries.iter().copied().map(Row::of)), TimestampMs::now().0);
+        let rows = Vec::from_iter(entries.iter().copied().map(Row::of));
+        let now = TimestampMs::now().0;
         let names = || rows.iter().map(|row| row.id.to_owned()).collect();
         self.output.render("set-aside", &rows, names, |wide, style| {
             let columns = ["ID", "PARTITION", "REASON", "SET ASIDE", ">SIZE", "LOST OFFSETS", "KIND", ">FROM", "PATH"];
@@ -204,7 +206,8 @@ impl Args {
             _ => to_cli(error).with_hint("fix the cause, and run the same command again before you start the broker"),
         })?;
         let Restored { path, offsets, gap, invalid_bytes, replaced, replaced_bytes } = &restored;
-        let (id, partition) = (&entry.id, &entry.partition);
+        let id = &entry.id;
+        let partition = &entry.partition;
         let records = format!("offsets {} to {} of {partition}", offsets.start, offsets.end - 1);
         if self.output.is_table() && self.dry_run {
             print_out(&format!("Would restore {records}\n"))?;

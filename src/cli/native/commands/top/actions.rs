@@ -88,8 +88,8 @@ impl Operator for Dialogs {
         let mut says = dialog.report.lines.clone();
         says.extend(dialog.obstacles().flat_map(lines));
         says.extend(dialog.report.warnings.iter().map(|text| format!("warning: {text}")));
-        let (sheet, plan) =
-            (dialog.report.table.map(sheet).unwrap_or_default(), dialog.confirm.is_some().then_some(Plan::AsOrdered));
+        let sheet = dialog.report.table.map(sheet).unwrap_or_default();
+        let plan = dialog.confirm.is_some().then_some(Plan::AsOrdered);
         let preview = Preview { act, says, sheet, command: dialog.command, plan };
         if let Some(confirm) = dialog.confirm {
             let mut pending = self.pending.lock();

@@ -54,7 +54,8 @@ impl Args {
             );
         }
         let mut actions = Actions::new(&self.output, "alter", "topic", self.dry_run)?;
-        let (resource, yes) = (Resource::topic(&self.topic), self.confirmation.yes);
+        let resource = Resource::topic(&self.topic);
+        let yes = self.confirmation.yes;
         let changes = Vec::from_iter(self.configs.iter().cloned().map(set::parse_change));
         // The partitions come first, because they always need a question, and `undo last` can revert only the configs.
         if let Some(count) = self.partitions {

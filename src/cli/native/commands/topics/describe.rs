@@ -229,7 +229,9 @@ async fn fetch_topics(
             Tiers { topics: all_tiers.topics.remove_entry(&topic.name).into_iter().to_map(), ..Tiers::default() };
         let extents = topic.partitions.iter().map(|p| {
             let log = logs.partitions.get(&(topic.name.clone(), p.partition)).copied().unwrap_or_default();
-            let (start, end, size) = (log.start, log.end, log.size);
+            let start = log.start;
+            let end = log.end;
+            let size = log.size;
             let (tiers, uploads) =
                 tiering.partition(&topic.name, p.partition).map(|p| (p.size, p.uploads.clone())).unzip();
             Extent {
@@ -328,7 +330,8 @@ fn tiers(total: TierSize, tiering: &Tiers) -> String {
         let uploaded = display::or_empty(*uploaded_end, display::grouped);
         table.row([index.to_string(), local(size), size.format(size.remote_bytes), uploaded, state.to_owned()]);
     }
-    let (remote, whole) = (total.format(total.remote_bytes), total.format(total.total_bytes));
+    let remote = total.format(total.remote_bytes);
+    let whole = total.format(total.total_bytes);
     let mut text = format!("\ntiered: {} local, {remote} remote, {whole} in total\n{}", local(&total), table.render());
     if total.is_estimate {
         text.push_str("~ marks an estimate from offsets\n");
@@ -376,7 +379,8 @@ fn under_replicated(topic: &DescribedTopic) -> String {
 /// Returns the number of replicas, or its range if the partitions differ.
 fn replication_factor(topic: &DescribedTopic) -> String {
     let counts = || topic.partitions.iter().map(|partition| partition.replicas.len());
-    let (min, max) = (counts().min().unwrap_or(0), counts().max().unwrap_or(0));
+    let min = counts().min().unwrap_or(0);
+    let max = counts().max().unwrap_or(0);
     if min == max { min.to_string() } else { format!("{min}-{max}") }
 }
 

@@ -49,8 +49,10 @@ impl Args {
     }
 
     fn report(self, reporter: &mut Reporter) -> Result<(), CliError> {
-        let (topic, window) = (self.topic.clone(), self.window);
-        let (sample, keys) = (self.sample, self.keys);
+        let topic = self.topic.clone();
+        let window = self.window;
+        let sample = self.sample;
+        let keys = self.keys;
         let (skew, errors) = self
             .connect
             .run(|cluster| async move { skew_with_errors(&cluster, &topic, window, sample, keys).await })?;

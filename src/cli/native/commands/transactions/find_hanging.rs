@@ -37,7 +37,8 @@ impl Args {
     }
 
     fn report(self, reporter: &mut Reporter) -> Result<(), CliError> {
-        let (topics, broker) = (self.topics, self.broker);
+        let topics = self.topics;
+        let broker = self.broker;
         let max_age_ms = i64::try_from(self.older_than.as_millis()).unwrap_or(i64::MAX);
         let now = TimestampMs::now().0;
         let lists_younger = self.output.is_table() && max_age_ms > 0;
@@ -50,7 +51,8 @@ impl Args {
         })?;
         let Search { found, untold: unreported } = found;
         if let Some(((topic, partition), refusal)) = unreported.first() {
-            let (searched, failed) = (plural(searched - unreported.len(), "partition"), unreported.len());
+            let searched = plural(searched - unreported.len(), "partition");
+            let failed = unreported.len();
             let context = format!("searched {searched}, but could not search {failed}, including {topic}-{partition}");
             reporter.add_error(Part::Partitions, refusal.clone().about(context));
         }
@@ -90,8 +92,8 @@ fn describe_younger(report: logbus_ops::Result<HeldBackReport>, found: &[Hanging
     };
     let is_listed = |held: &HeldBack| found.iter().any(|h| h.topic == held.topic && h.partition == held.partition);
     let line = |held: &HeldBack| {
-        let (producer, age) =
-            (held.producer.as_ref()?.producer_id, Style::Human.millis((now - held.began_ms()?).max(0)));
+        let producer = held.producer.as_ref()?.producer_id;
+        let age = Style::Human.millis((now - held.began_ms()?).max(0));
         Some(format!("  {}-{}: producer {producer}, last record {age} ago\n", held.topic, held.partition))
     };
     let lines: String = report.held_back.iter().filter(|h| h.is_hanging() && !is_listed(h)).filter_map(line).collect();

@@ -70,7 +70,8 @@ impl SetArgs {
         let actions = Actions::new(&self.output, "set", "credential", self.dry_run)?;
         let (SetArgs { user, iterations, dry_run, connect, .. }, yes) = (&self, self.confirmation.yes);
         super::warn_about_principal(user);
-        let (user, iterations) = (user.clone(), *iterations);
+        let user = user.clone();
+        let iterations = *iterations;
         let (report, ()) = match self.mechanism.map(Into::into) {
             Some(mechanism) => connect.act_or_ask(
                 AlterCredential(user, Change::Set { mechanism, iterations, password }),
@@ -109,7 +110,9 @@ impl SetArgs {
 impl DeleteArgs {
     pub(super) fn run(self) -> Result<Exit, CliError> {
         let actions = Actions::new(&self.output, "delete", "credential", self.dry_run)?;
-        let (user, dry_run, yes) = (self.user.clone(), self.dry_run, self.confirmation.yes);
+        let user = self.user.clone();
+        let dry_run = self.dry_run;
+        let yes = self.confirmation.yes;
         let (report, ()) = match self.mechanism {
             Some(one) => self.connect.act_or_ask(AlterCredential(user, Change::Delete(one.into())), dry_run, yes)?,
             None => self.connect.act_or_ask(DeleteUser(user), dry_run, yes)?,

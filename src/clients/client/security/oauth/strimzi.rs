@@ -84,7 +84,8 @@ impl Options {
         let url = self.get("token.endpoint.uri");
         let url = url.ok_or_else(|| missing("oauth.token.endpoint.uri, oauth.access.token or its location"))?;
         check_url_if_restricted(TOKEN_URI, url)?;
-        let (connect, read) = (self.seconds("connect.timeout.seconds")?, self.seconds("read.timeout.seconds")?);
+        let connect = self.seconds("connect.timeout.seconds")?;
+        let read = self.seconds("read.timeout.seconds")?;
         let get = |name: &str| {
             let seconds = match name {
                 "sasl.login.connect.timeout.ms" => connect,

@@ -120,7 +120,8 @@ async fn concurrent_callers_share_one_token_request() {
 
 #[tokio::test]
 async fn refreshes_a_token_before_it_expires() {
-    let (old, new) = (token("a", 3600), token("b", 3600));
+    let old = token("a", 3600);
+    let new = token("b", 3600);
     let (port, requests) = provider(vec![token_response(&old), token_response(&new)]);
     // Make the token due for refresh immediately.
     let at_once = [
@@ -270,7 +271,8 @@ async fn a_listener_fetches_keys_at_startup_and_for_unknown_key_ids() {
     let set = |secret: &str, id: &str| {
         (200, format!(r#"{{"keys":[{{"kty":"oct","kid":"{id}","k":"{}"}}]}}"#, base64_url(secret.as_bytes())))
     };
-    let (old, new) = ("thirty-two letters are a secret!", "and so are these thirty-two ones");
+    let old = "thirty-two letters are a secret!";
+    let new = "and so are these thirty-two ones";
     let (port, requests) = provider(vec![(503, String::new()), set(old, "1"), set(new, "2")]);
     let get = |name: &str| match name {
         "sasl.oauthbearer.expected.audience" => Some("kafka".to_owned()),

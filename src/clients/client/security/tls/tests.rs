@@ -128,7 +128,8 @@ fn no_byte_of_a_certificate_can_be_changed() {
         let verify = |chain: &[CertificateDer<'_>]| trust.verify(&chain[0], &chain[1..], Role::Server, UnixTime::now());
         assert_eq!(verify(&chain), Ok(()), "{file}");
         for at in 0..chain[index].len() {
-            let (mut changed, mut der) = (chain.clone(), chain[index].to_vec());
+            let mut changed = chain.clone();
+            let mut der = chain[index].to_vec();
             der[at] ^= 1;
             changed[index] = der.into();
             assert!(verify(&changed).is_err(), "{file}: byte {at} of certificate {index}");
@@ -155,7 +156,8 @@ fn a_certificate_without_its_private_key_fails_the_handshake() {
         properties.set("ssl.enabled.protocols", version);
         let server = ListenerTls::new(properties.raw()).unwrap().config;
         let client = client_config(&properties, Roots::TrustStore).unwrap();
-        let (mut wrong_server, mut wrong_client) = (rustls::ServerConfig::clone(&server), client.clone());
+        let mut wrong_server = rustls::ServerConfig::clone(&server);
+        let mut wrong_client = client.clone();
         wrong_server.cert_resolver = mismatched.clone();
         wrong_client.client_auth_cert_resolver = mismatched.clone();
         for (server, client) in [(Arc::new(wrong_server), client), (server, wrong_client)] {

@@ -29,7 +29,8 @@ fn verdicts_and_kinds_are_those_of_java() {
     let fixed = |name: &str, rest: &str| format!("{{'type':'fixed','name':'{name}','size':{rest}}}");
     let decimal = |scale| format!("{{'type':'bytes','logicalType':'decimal','precision':9,'scale':{scale}}}");
     let list = |kind| record("R", &format!("{{'name':'next','type':['null','R']}},{{'name':'a','type':'{kind}'}}"));
-    let (empty, int) = (record("R", ""), field("'int'"));
+    let empty = record("R", "");
+    let int = field("'int'");
     let both = record("R", "{'name':'a','type':'int'},{'name':'b','type':'int'}");
     let cases: &[(&str, &str, &[&str])] = &[
         (&empty, &int, &[]),

@@ -146,7 +146,8 @@ impl Generator {
     }
 
     fn enumeration(&mut self, namespace: &str) -> Value {
-        let (mut enumeration, count) = (self.named("enum", namespace).0, 1 + self.below(4));
+        let mut enumeration = self.named("enum", namespace).0;
+        let count = 1 + self.below(4);
         enumeration["symbols"] = self.distinct(SYMBOLS, count).into();
         if self.one_in(3) {
             enumeration["default"] = enumeration["symbols"][0].clone();

@@ -87,7 +87,8 @@ fn any_json_gives_a_valid_payload_or_an_error() {
 fn a_corrupted_schema_gives_a_usable_schema_or_an_error() {
     let mut accepted = 0;
     for_schemas(150, |generator, original, text| {
-        let (mut bytes, mut json) = (text.as_bytes().to_vec(), serde_json::from_str(text).unwrap());
+        let mut bytes = text.as_bytes().to_vec();
+        let mut json = serde_json::from_str(text).unwrap();
         generator.corrupt(&mut bytes);
         generator.corrupt_json(&mut json);
         for text in [String::from_utf8_lossy(&bytes).into_owned(), json.to_string()] {

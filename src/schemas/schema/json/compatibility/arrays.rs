@@ -55,7 +55,8 @@ impl<'a> Comparison<'a> {
         let reader = self.content_model(pair.reader, rest.reader)?;
         for index in 0..rules.writer.tuple.len().max(rules.reader.tuple.len()) {
             self.budget.spend(1)?;
-            let (step, item) = (Step::Item(index), rules.map(|rules| rules.tuple.get(index).copied()));
+            let step = Step::Item(index);
+            let item = rules.map(|rules| rules.tuple.get(index).copied());
             match (item.writer, item.reader, writer, reader) {
                 (Some(written), Some(read), ..) => self.require(step, pair.nodes(written, read))?,
                 (None, Some(read), ContentModel::Open, _)

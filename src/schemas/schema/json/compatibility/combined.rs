@@ -44,7 +44,8 @@ impl<'a> Comparison<'a> {
             || (count.reader == 1 && writer == Combinator::All);
         if writer != reader && !is_widened {
             self.report("COMBINED_TYPE_CHANGED", Step::Here, || {
-                let (reader, writer) = (reader.keyword(), writer.keyword());
+                let reader = reader.keyword();
+                let writer = writer.keyword();
                 format!("{} ({reader} instead of {writer})", expectations(pair))
             });
             return Ok(());
@@ -149,7 +150,8 @@ impl<'a, 'm> Matching<'a, 'm> {
     }
 
     fn pair(&self, member: usize, other: usize) -> Pair<'a> {
-        let (member, other) = (self.shorter[member], self.longer[other]);
+        let member = self.shorter[member];
+        let other = self.longer[other];
         if self.is_writer_shorter {
             Both { writer: member, reader: other }
         } else {

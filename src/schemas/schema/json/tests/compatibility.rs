@@ -59,7 +59,8 @@ fn a_reader_may_widen_types_and_values() {
 
 #[test]
 fn adding_and_removing_properties_depends_on_the_content_model() {
-    let (open, closed) = ("{'type':'object'}", "{'additionalProperties':false}");
+    let open = "{'type':'object'}";
+    let closed = "{'additionalProperties':false}";
     let partial = "{'additionalProperties':{'type':'integer'}}";
     let removed = "PROPERTY_REMOVED_FROM_CLOSED_CONTENT_MODEL";
     check(&[

@@ -58,7 +58,8 @@ fn cycles_that_consume_no_input_are_errors() {
 #[test]
 fn exponential_references_end_validation_but_can_be_compared() {
     let with = |last| chain(60, "{'anyOf':[NEXT,{'allOf':[NEXT]}]}", last);
-    let (integer, number) = (with("{'type':'integer'}"), with("{'type':'number'}"));
+    let integer = with("{'type':'integer'}");
+    let number = with("{'type':'number'}");
     assert!(encode(&integer, "'a'").unwrap_err().starts_with("validation takes too many steps"));
     assert_eq!(kinds(&integer, &number), "");
     assert!(kinds(&number, &integer).starts_with("COMBINED_TYPE_SUBSCHEMAS_CHANGED"));

@@ -55,9 +55,11 @@ fn the_official_suite_has_only_the_known_failures() {
     let mut failures = Vec::new();
     for (draft, uri) in DRAFTS {
         let remotes = remotes(&root.join("remotes"), "http://localhost:1234", draft, uri);
-        let (mut passed, mut total) = (0, 0);
+        let mut passed = 0;
+        let mut total = 0;
         for path in entries(&root.join("tests").join(draft)).iter().filter(|path| path.is_file()) {
-            let (file, mut failed) = (format!("{draft}/{}", path.file_name().unwrap().display()), 0);
+            let file = format!("{draft}/{}", path.file_name().unwrap().display());
+            let mut failed = 0;
             for group in read(path).as_array().unwrap() {
                 let schema = Schema::parse(&with_draft(group["schema"].clone(), uri), &remotes);
                 for test in group["tests"].as_array().unwrap() {

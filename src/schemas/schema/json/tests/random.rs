@@ -96,7 +96,8 @@ impl Random {
     fn damage(&mut self, text: &str) -> Vec<u8> {
         let mut bytes = text.as_bytes().to_vec();
         for _ in 0..self.below(3) {
-            let (at, alphabet) = (self.below(bytes.len()), b" \n\"\\{}[],:-.0e\xff");
+            let at = self.below(bytes.len());
+            let alphabet = b" \n\"\\{}[],:-.0e\xff";
             bytes.splice(at..at + self.below(2), [alphabet[self.below(alphabet.len())]]);
         }
         bytes
@@ -108,7 +109,8 @@ fn decoding_agrees_with_a_full_parser() {
     let schema = super::schema("{}");
     for_each_seed(3000, |random| {
         let text = format!("{:#}", random.value(3));
-        let (payload, mut json) = (random.damage(&text), Vec::new());
+        let payload = random.damage(&text);
+        let mut json = Vec::new();
         match (schema.decode(&payload, crate::MAX_JSON_BYTES, &mut json), serde_json::from_slice::<Value>(&payload)) {
             (Ok(()), Ok(value)) => {
                 assert!(!json.contains(&b'\n'));
@@ -154,7 +156,8 @@ fn a_compatible_reader_accepts_what_the_writer_accepts() {
         });
         for ((writer, written), (reader, read)) in schemas.iter().flat_map(|a| schemas.iter().map(move |b| (a, b))) {
             if let Some(lost) = (0..values.len()).find(|&index| written[index] && !read[index]) {
-                let (found, value) = (reader.incompatibilities(writer), &values[lost]);
+                let found = reader.incompatibilities(writer);
+                let value = &values[lost];
                 assert!(!found.is_empty(), "{} reads {}, but not {value}", reader.canonical(), writer.canonical());
             }
         }

@@ -48,7 +48,8 @@ impl Decoder<'_> {
     }
 
     fn any(&mut self, url: &str, value: &[Occurrence<'_>]) -> Result<(), DataError> {
-        let (bytes, start) = (last(value).bytes, self.json.len());
+        let bytes = last(value).bytes;
+        let start = self.json.len();
         self.open(b'{')?;
         if !url.is_empty() || !bytes.is_empty() {
             self.put("\"@type\":");

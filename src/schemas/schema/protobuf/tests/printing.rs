@@ -91,7 +91,8 @@ fn printing_keeps_the_descriptors_of_the_well_known_types() {
             &FileDescriptorSet { file: vec![file.file_descriptor_proto().clone()] }.encode_to_vec(),
         );
         let printed = parse(&original.unwrap().canonical());
-        let (before, after) = (file.file_descriptor_proto(), linked(&printed).file_descriptor_proto());
+        let before = file.file_descriptor_proto();
+        let after = linked(&printed).file_descriptor_proto();
         assert_eq!(before.options, after.options);
         assert_eq!(before.enum_type, after.enum_type);
         assert_eq!(before.message_type.len(), after.message_type.len());

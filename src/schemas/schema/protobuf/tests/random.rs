@@ -41,7 +41,8 @@ fn random_message(rng: &mut TestRng, kind: &MessageDescriptor, depth: usize) -> 
         if !is_needed && !rng.random_bool(0.7 / (1 + depth / 2 * 2) as f64) {
             continue;
         }
-        let (count, kind) = (rng.random_range(0..4), field.kind());
+        let count = rng.random_range(0..4);
+        let kind = field.kind();
         let value = match kind.as_message().filter(|_| field.is_map()) {
             Some(entry) => {
                 let entries = (0..count).map(|_| {

@@ -4,7 +4,9 @@ use super::*;
 use logbus_wire::batch::{BatchHeader, HEADER_LEN, compute_crc};
 
 fn in_transaction(sequence: i32, key: u8, value: &[u8]) -> Vec<u8> {
-    let (producer_id, producer_epoch, base_sequence) = (ProducerId(1), ProducerEpoch(0), Sequence(sequence));
+    let producer_id = ProducerId(1);
+    let producer_epoch = ProducerEpoch(0);
+    let base_sequence = Sequence(sequence);
     let options =
         BuilderOptions { transactional: true, producer_id, producer_epoch, base_sequence, ..Default::default() };
     let mut builder = BatchBuilder::new(options);

@@ -37,7 +37,8 @@ type Found = (Offset, TimestampMs, Vec<u8>, Option<Vec<u8>>);
 
 /// Returns the records of the fixtures among batches of magic 2.
 fn fixture_records(bytes: &[u8]) -> Vec<Found> {
-    let (mut found, mut scratch) = (Vec::new(), Vec::new());
+    let mut found = Vec::new();
+    let mut scratch = Vec::new();
     for (header, batch) in batches(bytes).map(Result::unwrap) {
         for record in RecordsIter::of(&header, batch, &mut scratch, 1 << 20).unwrap().map(Result::unwrap) {
             found.push((record.offset, record.timestamp, record.key.unwrap().to_vec(), record.value.map(Vec::from)));
@@ -52,7 +53,8 @@ fn a_tombstone_removes_a_value_of_any_magic_and_codec() {
     let fixtures = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../tests/data/fixtures/old-formats");
     let files = fs::read_dir(fixtures).unwrap().map(|entry| entry.unwrap().path());
     for file in files.filter(|file| file.extension().is_some_and(|extension| extension == "log")) {
-        let (dir, segment) = (tempfile::tempdir().unwrap(), fs::read(&file).unwrap());
+        let dir = tempfile::tempdir().unwrap();
+        let segment = fs::read(&file).unwrap();
         let mut log = open_segment(dir.path(), &segment);
         delete(&mut log, b"k1");
         fill(&mut log);

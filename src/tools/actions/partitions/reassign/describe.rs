@@ -52,7 +52,8 @@ pub(super) async fn report(cluster: &Cluster, output: &mut Reassignment, activit
 
 /// Warns of brokers whose own rate is lower than a plan's.
 pub(crate) fn lower_rate_warning(rates: &BTreeMap<i32, u64>) -> Option<String> {
-    let (rate, brokers) = (rate_argument(*rates.values().min()?), named(&Vec::from_iter(rates.keys().copied())));
+    let rate = rate_argument(*rates.values().min()?);
+    let brokers = named(&Vec::from_iter(rates.keys().copied()));
     Some(format!(
         "a lower rate of {rate}/s is set on {brokers}, and applies instead; `logbus brokers throttle --clear` removes it"
     ))

@@ -11,7 +11,8 @@ use logbus_reassignment::Job;
 
 /// Writes a job's undo file, with the throttles that it replaces.
 pub(super) fn write_undo_file(job: &Job, prior: Option<&PriorThrottles>) -> Result<()> {
-    let (path, replicas) = (&job.undo_file, job.changes().map(|m| (m.at(), m.from.clone())).collect());
+    let path = &job.undo_file;
+    let replicas = job.changes().map(|m| (m.at(), m.from.clone())).collect();
     let Err(error) = file::save_with_ids(path, &replicas, prior, &job.topic_ids) else { return Ok(()) };
     let hint = match error.kind() {
         std::io::ErrorKind::AlreadyExists => {

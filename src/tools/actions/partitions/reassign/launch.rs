@@ -28,7 +28,8 @@ impl Reassign {
         let mut record = Record::new(self.job(context, planned, output).await?, self.pace);
         let session = match &planned.start {
             Start::NextRound(session) => {
-                let (id, round) = (session.job().id.clone(), session.job().round + 1);
+                let id = session.job().id.clone();
+                let round = session.job().round + 1;
                 record.job = Job { id, round, ..(*record.job).clone() }.into();
                 session.continue_with(cluster, &record).await?
             }
@@ -73,7 +74,8 @@ impl Reassign {
     }
 
     pub(super) async fn resume(&self, context: &Context, plan: &OpenPlan) -> Result<Execution> {
-        let (cluster, runner) = (&context.cluster, context.runner_name());
+        let cluster = &context.cluster;
+        let runner = context.runner_name();
         let mut execution = match self.goal {
             Goal::Resume => Execution::resume(cluster, plan, &runner, self.throttle).await?,
             _ => Execution::repeat(cluster, plan, &runner, self.throttle, self.pace).await?,

@@ -65,13 +65,13 @@ impl Reassign {
         if stopped.is_empty() {
             return Ok((Start::Fresh, None));
         }
-        let (cluster, moving) = (&context.cluster, requests::moving(&context.cluster, None).await?);
+        let cluster = &context.cluster;
+        let moving = requests::moving(&context.cluster, None).await?;
         for plan in &stopped {
-            let (job, unfinished) = (&plan.record.job, plan.record.unfinished(&moving));
-            let (states, is_same) = (
-                plan.states(cluster, &moving).await?,
-                self.is_same_as(job) && self.asks_for_no_more(cluster, job).await?,
-            );
+            let job = &plan.record.job;
+            let unfinished = plan.record.unfinished(&moving);
+            let states = plan.states(cluster, &moving).await?;
+            let is_same = self.is_same_as(job) && self.asks_for_no_more(cluster, job).await?;
             let is_moving = states.contains(&MoveState::Running);
             let remains = |position: &usize| match states[*position] {
                 MoveState::Running => true,

@@ -18,7 +18,8 @@ fn counts(layout: &Layout, now: &BTreeMap<At, Vec<i32>>) -> BTreeMap<i32, i64> {
 
 fn imbalance(counts: &BTreeMap<i32, i64>) -> i64 {
     let total: i64 = counts.values().sum();
-    let (floor, rest) = (total / counts.len() as i64, total % counts.len() as i64);
+    let floor = total / counts.len() as i64;
+    let rest = total % counts.len() as i64;
     let ceiling = floor + i64::from(rest > 0);
     counts.values().map(|count| (floor - count).max(0) + (count - ceiling).max(0)).sum()
 }

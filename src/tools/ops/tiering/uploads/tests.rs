@@ -25,7 +25,8 @@ fn waiting(megabytes: i64, minutes: i64) -> Sample {
 }
 
 fn attempted(count: u32, megabytes: u64, minutes: i64) -> Sample {
-    let (first_ms, bytes) = (NOW - minutes * MINUTE, megabytes * MB as u64);
+    let first_ms = NOW - minutes * MINUTE;
+    let bytes = megabytes * MB as u64;
     let attempts = Some(Attempts { count, first_ms, last_ms: first_ms, start: 1_000, end: 1_010, bytes });
     Sample { recorded: Ok(Recorded { attempts, ..Recorded::default() }), ..waiting(20, 600) }
 }
@@ -47,9 +48,11 @@ fn cause(sample: &Sample) -> Option<Cause> {
 
 /// Returns the state after a poll every minute for an hour.
 fn after_an_hour(sample_at: impl Fn(i64) -> Sample) -> Uploads {
-    let (topic, mut seen) = (topic(""), None);
+    let topic = topic("");
+    let mut seen = None;
     let states = (0..=60).map(|minute| {
-        let (sample, now) = (sample_at(minute), NOW + minute * MINUTE);
+        let sample = sample_at(minute);
+        let now = NOW + minute * MINUTE;
         seen = sample.observe(&topic, seen, now);
         sample.evaluate(&topic, seen, now)
     });
@@ -59,7 +62,8 @@ fn after_an_hour(sample_at: impl Fn(i64) -> Sample) -> Uploads {
 #[test]
 fn repeated_attempts_are_evidence_at_once() {
     assert_eq!([1, 2].map(|count| cause(&attempted(count, 10, 0))), [None, None]);
-    let (waiting_records, waiting_bytes) = (20, Some(20 * MB));
+    let waiting_records = 20;
+    let waiting_bytes = Some(20 * MB);
     let delay = Delay {
         cause: Cause::Failing,
         offset: 1_000,

@@ -49,7 +49,8 @@ fn row(group: &str, partitions: &[(i64, Verdict)]) -> AssessedLag {
         worst: Vec::new(),
         partitions: (0..).zip(partitions).map(partition).collect(),
     };
-    let (condition, assessments) = (condition(&topic_lag.verdict), partitions.iter().map(assess).collect());
+    let condition = condition(&topic_lag.verdict);
+    let assessments = partitions.iter().map(assess).collect();
     AssessedLag { topic_lag, condition, assessments, is_share: false }
 }
 

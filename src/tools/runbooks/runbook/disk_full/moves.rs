@@ -24,13 +24,15 @@ pub(super) struct Plan<'a> {
 pub(super) fn plan<'a>(dirs: &'a [Dir], cordons: &BTreeMap<i32, Cordon>, limit: f64) -> Plan<'a> {
     let mut plan = Plan::default();
     for dirs in dirs.chunk_by(|a, b| a.broker == b.broker) {
-        let (id, dirs) = (dirs[0].broker, Vec::from_iter(dirs.iter().filter(|dir| dir.is_healthy() || dir.is_full())));
+        let id = dirs[0].broker;
+        let dirs = Vec::from_iter(dirs.iter().filter(|dir| dir.is_healthy() || dir.is_full()));
         let disks = dirs.iter().map(|dir| disk(dir, cordons.get(&id))).collect();
         let mut snapshot =
             Snapshot { brokers: vec![Broker { id, disks, ..Broker::default() }], partitions: Vec::new() };
         for (disk, from) in dirs.iter().copied().enumerate().filter(|(_, dir)| dir.is_full()) {
             for replica in from.log_dir.replicas.iter().filter(|replica| !replica.is_future) {
-                let (at, bytes) = ((replica.topic.clone(), replica.partition), replica.size.max(0) as u64);
+                let at = (replica.topic.clone(), replica.partition);
+                let bytes = replica.size.max(0) as u64;
                 let Some(to) = dirs.iter().position(|to| to.is_healthy() && to.holds(&at)) else {
                     let replicas = vec![Replica { broker: id, is_in_sync: true, bytes: Some(bytes), disk }];
                     snapshot.partitions.push(Partition {

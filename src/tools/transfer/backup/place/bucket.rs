@@ -155,7 +155,8 @@ impl Read for Download {
             while self.in_flight.len() < MAX_READS_IN_FLIGHT && !self.unrequested.is_empty() {
                 let range = self.unrequested.start..self.unrequested.end.min(self.unrequested.start + READ_BYTES);
                 self.unrequested.start = range.end;
-                let (bucket, key) = (self.bucket.clone(), self.key.clone());
+                let bucket = self.bucket.clone();
+                let key = self.key.clone();
                 self.in_flight.push_back(logbus_tasks::spawn_on(&self.runtime, async move {
                     bucket.get_range(&key, range).await
                 }));

@@ -97,7 +97,8 @@ mod tests {
     use logbus_ops::acls::{Entry, Operation, Permission};
 
     fn acl(name: &str, pattern: PatternType) -> Acl {
-        let (principal, host) = ("User:ann".to_owned(), "*".to_owned());
+        let principal = "User:ann".to_owned();
+        let host = "*".to_owned();
         Acl {
             pattern: Pattern { kind: ResourceType::Topic, name: name.to_owned(), pattern },
             entry: Entry { principal, host, operation: Operation::DescribeConfigs, permission: Permission::Deny },

@@ -38,7 +38,8 @@ impl Load {
             writer.append_batch(self.queue, batch)?;
         } else {
             let invalid = |source| batch_error(at, batch.header.base_offset.0, source);
-            let (codec, mut scratch) = (batch.header.codec().map_err(invalid)?, Vec::new());
+            let codec = batch.header.codec().map_err(invalid)?;
+            let mut scratch = Vec::new();
             let records = offsets.zip(batch.records(&mut scratch).map_err(invalid)?);
             for (_, record) in records.filter(|(offset, _)| wanted.contains(offset)) {
                 writer.append_record(self.queue, &record.map_err(invalid)?, codec)?;
@@ -61,7 +62,9 @@ pub(super) async fn load(
     let patience = cluster.config().api_timeout;
     let mut writer =
         Writer::new(cluster, WriterOptions { compression: None, is_idempotent: true, max_in_flight: 1, patience });
-    let (mut loads, mut ends, mut written) = (BTreeMap::new(), BTreeMap::new(), BTreeMap::new());
+    let mut loads = BTreeMap::new();
+    let mut ends = BTreeMap::new();
+    let mut written = BTreeMap::new();
     for (from, topic) in topics {
         for (index, partition) in (0..).zip(&topic.partitions).filter(|(_, each)| each.end < each.survey.records) {
             let queue =

@@ -182,7 +182,8 @@ impl TargetTopic {
         stored: &Topic,
         options: &RestoreOptions,
     ) -> Result<TargetTopic> {
-        let (name, needed) = (&topic.name, stored.partitions.len());
+        let name = &topic.name;
+        let needed = stored.partitions.len();
         let Some(extra_partitions) = topic.partitions.len().checked_sub(needed) else {
             let alter = SuggestedCommand::new("topics alter").arg(name).option("--partitions", needed);
             return Err(OpsError::blocked(
@@ -225,7 +226,8 @@ impl TargetTopic {
 
     /// Checks that the last record of each partition is the backup's record for that offset. Call it after the survey.
     pub(super) async fn check_existing_records(&mut self, cluster: &Cluster, options: &RestoreOptions) -> Result<()> {
-        let (name, is_loading) = (&self.name, !self.final_changes.is_empty());
+        let name = &self.name;
+        let is_loading = !self.final_changes.is_empty();
         for (index, partition) in (0..).zip(&mut self.partitions).filter(|(_, partition)| partition.end > 0) {
             let conflict = |problem: &str| {
                 OpsError::blocked(format!("cannot restore to topic {name}: partition {index} {problem}"), CONFLICT_HINT)

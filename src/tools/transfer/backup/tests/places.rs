@@ -60,7 +60,8 @@ fn add_files(location: &Location, files: &[&[(i32, i64)]]) {
 /// Verifies the backup and the counts in its manifest, and returns the timestamps of each partition.
 fn read(location: &Location) -> [Vec<i64>; 2] {
     let backup = Backup::open_at(location).unwrap();
-    let (mut reader, mut times) = (RecordReader::new(&backup, &[]), [Vec::new(), Vec::new()]);
+    let mut reader = RecordReader::new(&backup, &[]);
+    let mut times = [Vec::new(), Vec::new()];
     while let Some(records) = reader.next(&mut |_, _| {}).unwrap() {
         times[records.at.1 as usize].extend(records.batches.iter().map(|batch| batch.header.max_timestamp.0));
     }
@@ -202,7 +203,8 @@ fn pruning_that_is_killed_at_any_step_leaves_an_intact_backup_and_can_be_repeate
 #[test]
 fn a_damaged_file_stops_pruning_before_any_change() {
     let temp = tempfile::tempdir().unwrap();
-    let (location, path) = (Location::directory(temp.path()), temp.path().join("00000002.records"));
+    let location = Location::directory(temp.path());
+    let path = temp.path().join("00000002.records");
     add_files(&location, &FILES);
     let mut bytes = fs::read(&path).unwrap();
     bytes[40] ^= 1;

@@ -141,7 +141,8 @@ impl Copier {
         if !TopicIdentity::look_up(cluster, &identity.topic).await?.0.matches(&identity) {
             return Err(lost(format!("the destination topic {} was deleted and recreated", identity.topic)).into());
         }
-        let (mut truncations, mut before_election) = (BTreeMap::new(), BTreeMap::new());
+        let mut truncations = BTreeMap::new();
+        let mut before_election = BTreeMap::new();
         for (at, end) in &ends {
             truncations.extend((end.offset < self.written[&at.1].offset).then(|| (at.clone(), end.offset)));
             let saved = self.state.written.get(&at.1).filter(|saved| saved.leader_epoch != end.leader_epoch);

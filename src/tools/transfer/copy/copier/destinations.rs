@@ -124,7 +124,8 @@ impl Copier {
 
     fn apply_acks(&mut self) {
         for Ack { queue, base_offset, records } in self.writer.take_acks() {
-            let (at, end) = (self.writer.partition(queue).clone(), base_offset + records);
+            let at = self.writer.partition(queue).clone();
+            let end = base_offset + records;
             if let Some(partition) = self.partitions.get_mut(&at.1)
                 && let Some(map) = &mut partition.map
             {

@@ -140,7 +140,8 @@ impl Copier {
     /// # Errors
     /// Fails if one was deleted, recreated or truncated, or if the destination lacks a partition.
     pub async fn revalidate(&mut self) -> Result<()> {
-        let (job, topic) = (Arc::clone(&self.job), self.confirm_source().await?);
+        let job = Arc::clone(&self.job);
+        let topic = self.confirm_source().await?;
         self.source_configs = None;
         let mut has_grown = false;
         if let Some(destination) = self.state.destination.clone().filter(|_| !job.keeps_rest) {
@@ -315,7 +316,8 @@ impl Copier {
         let job = Arc::clone(&self.job);
         if let Route::Topic(to) = &job.route {
             self.add_destination(to).await?;
-            let (count, highest) = (self.partition_count(to), extents.known().map(|(at, _)| at.1).max());
+            let count = self.partition_count(to);
+            let highest = extents.known().map(|(at, _)| at.1).max();
             if let Some(highest) = highest.filter(|p| job.partitioning == Partitioning::Keep && *p as usize >= count) {
                 return Err(too_few_partitions(&job.from, highest, to, count).into());
             }
@@ -327,7 +329,8 @@ impl Copier {
             _ => BTreeMap::new(),
         };
         for (at, extent) in extents.known() {
-            let (index, saved) = (at.1, self.state.done.get(&at.1).cloned());
+            let index = at.1;
+            let saved = self.state.done.get(&at.1).cloned();
             let next = match job.start {
                 StartAt::Earliest => extent.start,
                 StartAt::Latest => extent.end,
@@ -344,7 +347,8 @@ impl Copier {
                 (Some(_), Some(map)) => map.clone(),
                 (Some(saved), None) => OffsetMap::resumed(saved.next, end),
             });
-            let (read, new_until) = (self.state.read.get(&index).copied(), saved.is_none().then_some(extent.end));
+            let read = self.state.read.get(&index).copied();
+            let new_until = saved.is_none().then_some(extent.end);
             let done = saved.unwrap_or(CompletedOffsets { next, ranges: Vec::new() });
             self.partitions.insert(index, Partition { read, new_until, map, ..Partition::new(done) });
         }

@@ -16,7 +16,8 @@ impl Copier {
     /// Reports a gap if a destination partition has the record that would be sent next.
     pub(super) async fn check_progress_is_latest(&mut self) -> Result<()> {
         let Some(topic) = self.mirror_topic().filter(|_| self.keeps_partitions()) else { return Ok(()) };
-        let (job, with_time) = (&self.job, self.destinations.get(topic).is_none_or(|found| found.keeps_timestamps));
+        let job = &self.job;
+        let with_time = self.destinations.get(topic).is_none_or(|found| found.keeps_timestamps);
         let resumed = self
             .written
             .keys()
@@ -27,8 +28,9 @@ impl Copier {
         let mut fact = None;
         let content = |record: &Record<'_>| fingerprint(&without_schema_ids(record), with_time);
         for (to, end) in ends {
-            let (from, next, start) =
-                (self.at(to.1), self.partitions[&to.1].tracker.position(), self.written[&to.1].offset);
+            let from = self.at(to.1);
+            let next = self.partitions[&to.1].tracker.position();
+            let start = self.written[&to.1].offset;
             let source_end = fetch::log_offset(&job.source, &from, OffsetAt::Latest).await?.min(next + MAX_OFFSETS);
             let selected = |record: &Record<'_>| job.filter.matches(record).then(|| content(record));
             let Some(wanted) = find(&job.source, &from, next..source_end, selected).await? else { continue };

@@ -82,7 +82,9 @@ impl Copier {
             self.note_sent(at.1, offsets, bytes);
             return Ok(None);
         }
-        let (job, codec, mut scratch) = (Arc::clone(&self.job), batch.header.codec().map_err(invalid)?, Vec::new());
+        let job = Arc::clone(&self.job);
+        let codec = batch.header.codec().map_err(invalid)?;
+        let mut scratch = Vec::new();
         for record in batch.records(&mut scratch).map_err(invalid)? {
             let record = record.map_err(invalid)?;
             if record.offset.0 >= end {
@@ -127,7 +129,8 @@ impl Copier {
     /// Returns the destination of a batch and the size of its records, if all of them are sent there at once. A
     /// compressed batch is decoded only for a filter, and otherwise counts with its compressed size.
     fn whole(&self, index: i32, batch: &Batch, end: i64) -> Result<Option<(QueueId, u64)>, BatchError> {
-        let (job, header) = (&self.job, &batch.header);
+        let job = &self.job;
+        let header = &batch.header;
         let queue = self.mirror_topic().filter(|_| self.keeps_partitions()).and_then(|topic| self.queue(topic, index));
         let Some(queue) = queue else { return Ok(None) };
         let is_whole = job.records_per_second.is_none()
@@ -162,7 +165,8 @@ impl Copier {
         codec: Codec,
         stop: &AtomicBool,
     ) -> Result<Option<Flow>> {
-        let (offset, is_wanted) = (record.offset.0, self.job.filter.matches(record));
+        let offset = record.offset.0;
+        let is_wanted = self.job.filter.matches(record);
         // The killed run may have used another filter, and sent a record that this one excludes.
         let may_be_sent =
             |topic: &&str| self.recovery.is_some() && self.job.keeps_rest && self.destinations.contains_key(*topic);

@@ -118,7 +118,8 @@ fn build(builder: BatchBuilder) -> Result<Batch, BatchError> {
 /// Splits a batch of at least two records in the middle.
 pub(super) fn split(batch: &Batch) -> Result<[Batch; 2], BatchError> {
     let compression = Compression::of(batch.header.codec()?);
-    let (mut first, mut second) = (new_builder(compression), new_builder(compression));
+    let mut first = new_builder(compression);
+    let mut second = new_builder(compression);
     for (index, record) in (0..).zip(batch.records(&mut Vec::new())?) {
         let half = if index < batch.record_count() / 2 { &mut first } else { &mut second };
         append_record(half, half.len() as i32, &record?);
@@ -133,7 +134,8 @@ pub(super) mod tests {
 
     /// Returns a batch with records at these offset deltas, whose values do not compress.
     pub fn batch(deltas: &[i32], value_bytes: usize, codec: Codec) -> Batch {
-        let (mut builder, mut state) = (new_builder(Compression::of(codec)), 1_u32);
+        let mut builder = new_builder(Compression::of(codec));
+        let mut state = 1_u32;
         for &delta in deltas {
             let mut next = || {
                 state = state.wrapping_mul(1_664_525).wrapping_add(1_013_904_223);
@@ -158,7 +160,8 @@ pub(super) mod tests {
 
     #[test]
     fn large_and_lone_batches_pass_through_and_small_ones_are_merged() {
-        let (large, small) = (batch(&[0, 1], 3_000, Codec::Zstd), batch(&[0], 10, Codec::Lz4));
+        let large = batch(&[0, 1], 3_000, Codec::Zstd);
+        let small = batch(&[0], 10, Codec::Lz4);
         let out = packed(1 << 20, None, &[&small, &large, &small, &small, &small]);
         assert_eq!(shapes(&out), [(1, Codec::Lz4), (2, Codec::Zstd), (3, Codec::Lz4)]);
         assert_eq!([out[0].bytes.as_ptr(), out[1].bytes.as_ptr()], [small.bytes.as_ptr(), large.bytes.as_ptr()]);
@@ -166,7 +169,8 @@ pub(super) mod tests {
 
     #[test]
     fn a_batch_with_gaps_too_many_bytes_or_another_codec_is_rebuilt() {
-        let (compacted, large) = (batch(&[1, 5], 3_000, Codec::Gzip), batch(&[0, 1], 3_000, Codec::Zstd));
+        let compacted = batch(&[1, 5], 3_000, Codec::Gzip);
+        let large = batch(&[0, 1], 3_000, Codec::Zstd);
         assert_eq!(shapes(&packed(1 << 20, None, &[&compacted])), [(2, Codec::Gzip)]);
         assert_eq!(shapes(&packed(5_000, None, &[&large])), [(1, Codec::Zstd); 2]);
         assert_eq!(shapes(&packed(1 << 20, Some(Codec::None), &[&large])), [(2, Codec::None)]);

@@ -84,7 +84,8 @@ pub(super) struct Queue {
 
 impl Queue {
     pub(super) fn new(at: At, end: i64, producer: Option<ProducerState>) -> Queue {
-        let (batches, outcomes) = (VecDeque::new(), VecDeque::new());
+        let batches = VecDeque::new();
+        let outcomes = VecDeque::new();
         Queue { at, producer, end, batches, outcomes, removed: 0, leader: -1, acknowledged_at: None, bytes: 0 }
     }
 
@@ -145,7 +146,8 @@ impl Queue {
 
     /// Handles the failure of the oldest batch, once no other is in flight.
     fn recover(&mut self, error: ClientError) -> Result<Option<ClientError>> {
-        let (count, was_overtaken) = (self.outcomes.len(), self.outcomes.drain(..).any(|o| matches!(o, Some(Ok(_)))));
+        let count = self.outcomes.len();
+        let was_overtaken = self.outcomes.drain(..).any(|o| matches!(o, Some(Ok(_))));
         self.acknowledged_at = None;
         match (error.code(), self.batches.front()) {
             (Some(ErrorCode::MessageTooLarge | ErrorCode::RecordListTooLarge), Some(batch))

@@ -121,7 +121,8 @@ async fn secrets_are_hidden_even_if_the_broker_returns_them() {
 
 #[tokio::test]
 async fn a_large_cluster_is_read_in_turns_and_equal_configs_are_stored_once() {
-    let (mut fixture, turns) = (Fixture::new(4_000).await, 4_000 / TOPICS_PER_POLL);
+    let mut fixture = Fixture::new(4_000).await;
+    let turns = 4_000 / TOPICS_PER_POLL;
     for _ in 0..turns {
         fixture.poll("1", DEFAULT).await;
     }

@@ -102,7 +102,8 @@ fn expire(entries: &mut VecDeque<Entry>, now: Instant) {
 /// Removes the oldest of the selected entries until one more of `new_bytes` fits.
 fn evict(entries: &mut VecDeque<Entry>, limits: Limits, new_bytes: usize, is_selected: impl Fn(&Entry) -> bool) {
     let sizes = || entries.iter().filter(|entry| is_selected(entry)).map(|entry| entry.pending.bytes);
-    let (mut plans, mut bytes) = (sizes().count() + 1, sizes().sum::<usize>() + new_bytes);
+    let mut plans = sizes().count() + 1;
+    let mut bytes = sizes().sum::<usize>() + new_bytes;
     entries.retain(|entry| {
         let is_evicted = is_selected(entry) && (plans > limits.plans || bytes > limits.bytes);
         if is_evicted {
@@ -136,7 +137,8 @@ mod tests {
 
     #[test]
     fn a_token_works_once_and_only_for_its_user_and_cluster() {
-        let (tokens, now) = (Tokens::default(), Instant::now());
+        let tokens = Tokens::default();
+        let now = Instant::now();
         let token = tokens.issue(owner("prod", "ann"), pending(1), now).unwrap();
         let redeem = |cluster, user| tokens.redeem(&token, &owner(cluster, user), now, |_| Ok(())).is_ok();
         assert!(!redeem("prod", "bob") && !redeem("staging", "ann"));
@@ -147,7 +149,8 @@ mod tests {
 
     #[test]
     fn a_token_expires_after_ten_minutes() {
-        let (tokens, now) = (Tokens::default(), Instant::now());
+        let tokens = Tokens::default();
+        let now = Instant::now();
         let is_valid_after = |seconds| {
             let token = tokens.issue(owner("prod", "ann"), pending(1), now).unwrap();
             tokens.redeem(&token, &owner("prod", "ann"), now + Duration::from_secs(seconds), |_| Ok(())).is_ok()
@@ -158,7 +161,8 @@ mod tests {
 
     #[test]
     fn plans_are_bounded_and_one_user_cannot_evict_another() {
-        let (tokens, now) = (Tokens::default(), Instant::now());
+        let tokens = Tokens::default();
+        let now = Instant::now();
         let issue = |user: &str, bytes| tokens.issue(owner("prod", user), pending(bytes), now);
         let bytes = || tokens.0.lock().iter().map(|entry| entry.pending.bytes).sum::<usize>();
         let token = issue("ann", 1).unwrap();

@@ -96,7 +96,8 @@ pub(super) fn check_topic(
     values: &Settings,
 ) -> Result<(), String> {
     let stored = dynamic_configs(image, resource);
-    let (was_on, is_on) = (is_true(&stored, "remote.storage.enable"), is_true(values, "remote.storage.enable"));
+    let was_on = is_true(&stored, "remote.storage.enable");
+    let is_on = is_true(values, "remote.storage.enable");
     if !was_on && !is_on {
         return Ok(());
     }
@@ -242,7 +243,8 @@ mod tests {
 
     #[test]
     fn a_controller_without_tiered_storage_protects_the_remote_segments_of_other_nodes() {
-        let (image, topic) = (with_metadata_topic(stored("t", ON)), ConfigResource::topic("t"));
+        let image = with_metadata_topic(stored("t", ON));
+        let topic = ConfigResource::topic("t");
         assert_eq!(validate(DISABLED, &image, &topic, "").unwrap_err().text(), WITHOUT_DELETION);
         assert_eq!(validate(DISABLED, &image, &topic, &format!("{ON} ; retention.ms=5")), Ok(()));
     }

@@ -56,7 +56,8 @@ impl EventLoop {
     pub(super) fn check_broker_sessions(&mut self) {
         let Some(active) = &mut self.active else { return };
         let now = TimestampMs::steady();
-        let (expired, late) = (active.sessions.expired(now), active.sessions.take_late(now));
+        let expired = active.sessions.expired(now);
+        let late = active.sessions.take_late(now);
         for id in expired {
             tracing::warn!(broker = id.get(), "broker fenced: its session expired without a heartbeat");
             self.fence(id);

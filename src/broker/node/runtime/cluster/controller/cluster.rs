@@ -113,7 +113,8 @@ impl Controller {
             Ok(done) => Ok(ControllerReply { answer: UnregisterBrokerResponse::default(), offset: done.offset }),
             Err(refusal) if refusal.code == ErrorCode::NotController => Err(refusal),
             Err(refusal) => {
-                let (error_code, error_message) = (refusal.code.code(), Some(refusal.text()));
+                let error_code = refusal.code.code();
+                let error_message = Some(refusal.text());
                 let response =
                     UnregisterBrokerResponse { error_code, error_message, ..UnregisterBrokerResponse::default() };
                 Ok(ControllerReply { answer: response, offset: Offset::NONE })
@@ -129,12 +130,14 @@ impl Controller {
         &self,
         request: UnregisterControllerRequest,
     ) -> Result<ControllerReply<UnregisterControllerResponse>, Refusal> {
-        let (node, id) = (self.node_id, BrokerId(request.controller_id));
+        let node = self.node_id;
+        let id = BrokerId(request.controller_id);
         match self.execute(move |active, _| unregister_controller(&active.ctx(), node, id)).await {
             Ok(done) => Ok(ControllerReply { answer: UnregisterControllerResponse::default(), offset: done.offset }),
             Err(refusal) if refusal.code == ErrorCode::NotController => Err(refusal),
             Err(refusal) => {
-                let (error_code, error_message) = (refusal.code.code(), Some(refusal.text()));
+                let error_code = refusal.code.code();
+                let error_message = Some(refusal.text());
                 let response = UnregisterControllerResponse {
                     error_code,
                     error_message,

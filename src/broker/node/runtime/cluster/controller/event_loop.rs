@@ -168,7 +168,8 @@ impl EventLoop {
                 Ok(committed) => {
                     self.proposals.in_flight.fetch_add(1, Ordering::AcqRel);
                     let proposals = Arc::clone(&self.proposals);
-                    let (times, proposed) = (Arc::clone(&self.times), Instant::now());
+                    let times = Arc::clone(&self.times);
+                    let proposed = Instant::now();
                     let committed: Committed = Box::pin(async move {
                         let offset = committed.await?;
                         times.commit.add(proposed.elapsed());
@@ -271,7 +272,8 @@ impl EventLoop {
         for broker in tip.brokers().filter(|broker| !broker.fenced) {
             sessions.expect(broker.id, broker.fenced, started);
         }
-        let (settings, rules) = (self.settings.clone(), Arc::clone(&self.rules));
+        let settings = self.settings.clone();
+        let rules = Arc::clone(&self.rules);
         let tasks = periodic_tasks::tasks(&*rules, started);
         let mutations = MutationQuotas::new(topics::quota_window(&*rules));
         let recovery = unclean_recovery::manager(&*rules);

@@ -37,7 +37,8 @@ pub fn renewed(
 ) -> Result<ListenerTls, String> {
     let is_allowed =
         |setting| config.listener_value(listener, setting).is_some_and(|text| !is_open || text.trim() == "true");
-    let (dn, san) = (is_allowed("ssl.allow.dn.changes"), is_allowed("ssl.allow.san.changes"));
+    let dn = is_allowed("ssl.allow.dn.changes");
+    let san = is_allowed("ssl.allow.san.changes");
     let new = ListenerTls::new(settings).and_then(|new| new.ensure_compatible(current, dn, san).map(|()| new));
     new.map_err(|error| config.redact("ssl.", error.to_string()))
 }

@@ -234,7 +234,9 @@ impl Supervisor {
     async fn follow_voter_set(&self, current: &dyn Quorum, role: &Role) -> Result<Role, String> {
         let votes = current.votes();
         let is_following_kafka = matches!(role, Role::FollowingKafka(_));
-        let (mut leadership, mut voters, mut summoned) = (current.leadership(), current.voters(), current.summoned());
+        let mut leadership = current.leadership();
+        let mut voters = current.voters();
+        let mut summoned = current.summoned();
         let deadline = Instant::now() + PROMOTION_TIMEOUT;
         // A voter started at the leader's request counts as listed until the timeout.
         let mut was_listed = false;

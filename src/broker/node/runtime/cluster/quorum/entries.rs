@@ -147,7 +147,8 @@ pub(super) fn from_batch(header: &BatchHeader, raw: &[u8], from: Offset, out: &m
         }
         let value = record.value.ok_or_else(|| format!("the record at offset {} has no value", record.offset))?;
         let normal = |is_kraft_version: bool| {
-            let (timestamp, bytes) = (record.timestamp.get(), value.to_vec());
+            let timestamp = record.timestamp.get();
+            let bytes = value.to_vec();
             EntryPayload::Normal(Value { timestamp, bytes, is_kraft_version })
         };
         let payload = if header.is_control() {
@@ -191,7 +192,9 @@ pub(super) fn rebuild_batch(raw: &[u8], offsets: Range<Offset>) -> Result<Vec<u8
     for record in RecordsIter::of(&header, raw, &mut scratch, MAX_DECOMPRESSED)? {
         let record = record?;
         if offsets.contains(&record.offset) {
-            let (timestamp, key, value) = (record.timestamp, record.key, record.value);
+            let timestamp = record.timestamp;
+            let key = record.key;
+            let value = record.value;
             batch.append_at((record.offset - from) as i32, &RecordToWrite { timestamp, key, value, headers: &[] });
         }
     }
@@ -230,7 +233,8 @@ mod tests {
         ];
         let batches = to_batches(&entries, 1, &members, TimestampMs(9)).unwrap();
         for batch in &batches {
-            let (header, mut scratch) = (validate_crc(batch).unwrap(), Vec::new());
+            let header = validate_crc(batch).unwrap();
+            let mut scratch = Vec::new();
             let records = RecordsIter::of(&header, batch, &mut scratch, MAX_DECOMPRESSED).unwrap();
             assert!(
                 records.map(Result::unwrap).all(|record| record.timestamp == header.base_timestamp),

@@ -81,7 +81,9 @@ async fn a_flipped_bit_loses_no_entries_before_the_last_batch() {
         .collect();
     assert!(original.contains_key("quorum-state") && original.len() >= 3, "{:?}", original.keys());
 
-    let (mut refused, mut whole, mut shorter) = (0, 0, 0);
+    let mut refused = 0;
+    let mut whole = 0;
+    let mut shorter = 0;
     let mut rng_state = 0x9e37_79b9_7f4a_7c15u64;
     let mut random_below = |below: usize| {
         rng_state = rng_state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
@@ -89,7 +91,8 @@ async fn a_flipped_bit_loses_no_entries_before_the_last_batch() {
     };
     for _ in 0..FLIPS {
         let (name, bytes) = original.iter().nth(random_below(original.len())).unwrap();
-        let (byte, bit) = (random_below(bytes.len()), random_below(8));
+        let byte = random_below(bytes.len());
+        let bit = random_below(8);
         let case = format!("bit {bit} of byte {byte} of {} in {name}", bytes.len());
         fs::remove_dir_all(&dir).unwrap();
         fs::create_dir(&dir).unwrap();

@@ -221,7 +221,8 @@ impl RaftStateMachine<Types> for StateMachine {
         while let Some(next) = entries.next().await {
             let (entry, responder) = next?;
             let id = entry.log_id();
-            let (offset, epoch) = (offset_of(&id), epoch_of(&id));
+            let offset = offset_of(&id);
+            let epoch = epoch_of(&id);
             match &entry.payload {
                 EntryPayload::Normal(value) if value.is_kraft_version => {
                     self.loader.skip(offset, epoch);
@@ -291,7 +292,8 @@ impl RaftStateMachine<Types> for StateMachine {
         let Some(id) = meta.last_log_id else { return Ok(()) };
         let name = CheckpointName { end: offset_of(&id).next(), epoch: epoch_of(&id) };
         let path = self.dir.join(name.file_name());
-        let (dir, target) = (self.dir.clone(), path.clone());
+        let dir = self.dir.clone();
+        let target = path.clone();
         let install = move || {
             if snapshot.path != target {
                 logbus_removal::replace(&snapshot.path, &target, logbus_removal::DeleteCause::Snapshotted)?;
@@ -353,8 +355,10 @@ impl RaftSnapshotBuilder<Types> for SnapshotBuilder {
         };
         let voters = self.membership.membership();
         let path = loop {
-            let (image, dir, timestamp, voters) =
-                (self.image.clone(), self.dir.clone(), self.timestamp, voters.clone());
+            let image = self.image.clone();
+            let dir = self.dir.clone();
+            let timestamp = self.timestamp;
+            let voters = voters.clone();
             let written = logbus_tasks::spawn_blocking(move || write(&image, &dir, timestamp, &voters)).await;
             match written.map_err(io::Error::other)? {
                 // A failed snapshot stops the Raft engine and with it the node. A full disk is temporary, so retry.

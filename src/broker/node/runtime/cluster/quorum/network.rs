@@ -225,7 +225,8 @@ impl Peer {
         connect_timeout: Duration,
     ) -> Result<PeerResponse, SendFailure> {
         self.connection(connect_timeout).await?;
-        let (peers, target) = (self.peers.clone(), self.target);
+        let peers = self.peers.clone();
+        let target = self.target;
         tokio::select! {
             answer = self.send(request, APPEND_TIMEOUT) => return answer,
             () = peers.unresponsive(target) => {}

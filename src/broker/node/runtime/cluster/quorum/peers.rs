@@ -176,7 +176,9 @@ impl PeerHandler {
                 chunk.position
             )));
         }
-        let (vote, last, dir) = (chunk.vote, chunk.last, self.dir.clone());
+        let vote = chunk.vote;
+        let last = chunk.last;
+        let dir = self.dir.clone();
         let write = move || Ok((IncomingSnapshot::write(&mut incoming, &dir, &chunk)?, incoming));
         let (complete, _until_installed) = self.on_disk(write).await?;
         let Some(path) = complete else { return Ok(PeerResponse::Snapshot(vote)) };

@@ -109,7 +109,8 @@ pub(super) async fn start_in_mode(
         return Err(QuorumError::NotAVoter { node, voters });
     }
     let initial_voters = voters_of(machine.membership());
-    let (image, apply_progress) = (machine.image(), machine.progress());
+    let image = machine.image();
+    let apply_progress = machine.progress();
     let engine_error = |e: &dyn fmt::Display| QuorumError::Engine(e.to_string());
     let timeout = settings.election_timeout_ms.max(200);
     let config = Config {

@@ -128,12 +128,15 @@ fn read_text(input: &mut Reader) -> Result<String, PeerError> {
 }
 
 fn read_vote(input: &mut Reader) -> Result<Vote, PeerError> {
-    let (term, node, committed) = (input.i32()?, input.i32()?, input.i8()?);
+    let term = input.i32()?;
+    let node = input.i32()?;
+    let committed = input.i8()?;
     Ok(if committed == 1 { Vote::new_committed(term, node) } else { Vote::new(term, node) })
 }
 
 fn read_log_id(input: &mut Reader) -> Result<Option<LogId>, PeerError> {
-    let (term, index) = (input.i32()?, read_u64(input)?);
+    let term = input.i32()?;
+    let index = read_u64(input)?;
     let offset = i64::try_from(index).map_err(invalid_message)?;
     Ok((term >= 0).then(|| log_id(LeaderEpoch(term), Offset(offset))))
 }
@@ -243,7 +246,8 @@ impl PeerRequest {
             VOTE => PeerRequest::Vote(read_vote_request(&mut input)?),
             PRE_VOTE => PeerRequest::PreVote(read_vote_request(&mut input)?),
             TRANSFER => {
-                let (from, to) = (read_vote(&mut input)?, input.i32()?);
+                let from = read_vote(&mut input)?;
+                let to = input.i32()?;
                 PeerRequest::TransferLeader(TransferLeaderRequest::new(from, to, read_log_id(&mut input)?))
             }
             SNAPSHOT => PeerRequest::Snapshot(SnapshotChunk {
@@ -313,7 +317,8 @@ impl PeerResponse {
                 kind => return Err(invalid_message(format!("unknown append result {kind}"))),
             }),
             VOTE => {
-                let (vote, granted) = (read_vote(&mut input)?, input.i8()? == 1);
+                let vote = read_vote(&mut input)?;
+                let granted = input.i8()? == 1;
                 PeerResponse::Vote(VoteResponse::new(vote, read_log_id(&mut input)?, granted))
             }
             SNAPSHOT => PeerResponse::Snapshot(read_vote(&mut input)?),

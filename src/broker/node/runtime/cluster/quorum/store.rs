@@ -106,7 +106,8 @@ impl LogStore {
         let mut tail = Tail { entries: VecDeque::new(), end: inner.end(), purged, vote: vote.vote() };
         let loaded = inner.load(start, &mut tail, &mut members);
         loaded.map_err(|e| QuorumError::Record { path: dir.clone(), reason: e.to_string() })?;
-        let (inner, tail) = (Mutex::new(inner), Mutex::new(tail));
+        let inner = Mutex::new(inner);
+        let tail = Mutex::new(tail);
         let shared =
             Arc::new(Shared { inner, tail, closing: AtomicBool::new(false), disk: disk.clone(), dir, node_id });
         let (jobs, queue) = channel();
@@ -147,7 +148,8 @@ impl Shared {
         loop {
             let (from, until) = {
                 let tail = self.tail.lock();
-                let (from, to) = (next.max(tail.log_start()), to.min(tail.end));
+                let from = next.max(tail.log_start());
+                let to = to.min(tail.end);
                 // A concurrent purge must not leave a gap in the result.
                 if from >= to || entries.last().is_some_and(|entry| offset_of(&entry.log_id).next() != from) {
                     return Ok(entries);

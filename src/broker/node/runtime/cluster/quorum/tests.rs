@@ -274,7 +274,8 @@ async fn voter_rejects_a_leader_that_contradicts_its_committed_records() {
     for n in 0..3 {
         node.quorum.propose(node.epoch, vec![topic(n).to_value(0)]).await.unwrap().await.unwrap();
     }
-    let (vote, prev_log_id) = (Vote::new_committed(9, 2), Some(log_id(LeaderEpoch(9), Offset(1))));
+    let vote = Vote::new_committed(9, 2);
+    let prev_log_id = Some(log_id(LeaderEpoch(9), Offset(1)));
     let append = AppendEntriesRequest { vote, prev_log_id, entries: Vec::new(), leader_commit: None };
     let request = PeerRequest::Append(append).write("cluster", 1, DIRECTORY).unwrap();
     let response = PeerResponse::read(node.quorum.answer_peer(request.into()).await).unwrap();
@@ -377,7 +378,8 @@ async fn every_proposal_starts_a_batch_even_within_one_millisecond() {
 #[tokio::test]
 async fn a_failed_write_of_any_file_fails_the_quorum_without_further_traffic() {
     let snapshot = |end| CheckpointName { end: Offset(end), epoch: LeaderEpoch(1) }.file_name();
-    let (vote, last) = (Vote::new_committed(9, 2), log_id(LeaderEpoch(1), Offset(98)));
+    let vote = Vote::new_committed(9, 2);
+    let last = log_id(LeaderEpoch(1), Offset(98));
     let append = AppendEntriesRequest { vote, prev_log_id: None, entries: Vec::new(), leader_commit: None };
     let chunk = SnapshotChunk { vote, last, size: 9, position: 0, bytes: Bytes::from_static(b"x") };
     for (file, request) in [

@@ -84,7 +84,8 @@ pub(super) fn redo(log: &mut Log) -> Result<(), LogError> {
         Err(source) => return Err(LogError::Io { action: "read", path, source }),
     };
     let header = validate_crc(&saved).map_err(|e| corrupt(&path, e))?;
-    let (end, now) = (log.end_offset(), TimestampMs::now());
+    let end = log.end_offset();
+    let now = TimestampMs::now();
     // A longer log was either never truncated or has the records again.
     if (header.base_offset..header.next_offset()).contains(&end) {
         let bytes = starting_at(&saved, end).map_err(|e| corrupt(&path, e))?;

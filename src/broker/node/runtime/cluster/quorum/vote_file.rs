@@ -70,7 +70,8 @@ impl VoteFile {
     }
 
     fn render(&self, vote: &Vote) -> String {
-        let (candidate, epoch) = (vote.leader_id.voted_for, vote.leader_id.term);
+        let candidate = vote.leader_id.voted_for;
+        let epoch = vote.leader_id.term;
         let leader = if vote.committed { candidate } else { -1 };
         let voted = if vote.committed && candidate != self.node_id { -1 } else { candidate };
         let directory = if voted == self.node_id { self.directory_id } else { Uuid::ZERO };
@@ -86,7 +87,9 @@ fn parse(path: &Path, bytes: &[u8], node_id: i32) -> Result<Vote, LogError> {
         let value = json.get(name).and_then(serde_json::Value::as_i64).and_then(|n| i32::try_from(n).ok());
         value.ok_or_else(|| corrupt(path, format!("`{name}` is missing or is not a number")))
     };
-    let (leader, epoch, voted) = (number("leaderId")?, number("leaderEpoch")?, number("votedId")?);
+    let leader = number("leaderId")?;
+    let epoch = number("leaderEpoch")?;
+    let voted = number("votedId")?;
     if epoch < 0 {
         return Err(corrupt(path, format!("leaderEpoch {epoch} is negative")));
     }

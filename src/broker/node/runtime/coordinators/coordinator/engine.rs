@@ -295,7 +295,8 @@ impl<M: Persisted> Inner<M> {
         let took_ms = self.clock.now().monotonic - started.monotonic;
         slot.phase = match loaded {
             Ok(loaded) => {
-                let (topic, records) = (M::TOPIC, loaded.records);
+                let topic = M::TOPIC;
+                let records = loaded.records;
                 // Log empty partitions at debug level, because a new cluster has fifty of them.
                 if records == 0 {
                     tracing::debug!(topic, partition, took_ms, "coordinator finished loading");

@@ -211,7 +211,8 @@ impl<M: Persisted> Packer<M> {
         let Some(builder) = self.builder.take() else { return };
         // This cannot fail: the batch is uncompressed and within `max`, which is far below the format's limit.
         let bytes = builder.build().expect("an uncompressed batch below 2 GiB builds");
-        let (records, replies) = (mem::take(&mut self.records), mem::take(&mut self.replies));
+        let records = mem::take(&mut self.records);
+        let replies = mem::take(&mut self.replies);
         self.batches.push(Batch {
             bytes: bytes.into(),
             completion: Completion::Apply(records, replies, self.transaction),

@@ -53,7 +53,8 @@ impl CoordinatorLog for PartitionLog {
 
     fn read(&self, partition: PartitionId, from: Offset) -> LogFuture<'_, Result<Bytes, ErrorCode>> {
         Box::pin(async move {
-            let (partition, bytes) = (self.partition(partition)?, self.load_bytes);
+            let partition = self.partition(partition)?;
+            let bytes = self.load_bytes;
             // A cold log is read from disk, so keep the read off the runtime workers.
             let read = logbus_tasks::spawn_blocking(move || partition.read_copied(from, bytes)).await;
             read.map_err(|_| ErrorCode::KafkaStorageError)?.map(|(bytes, _)| bytes)

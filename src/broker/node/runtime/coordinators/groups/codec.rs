@@ -42,7 +42,8 @@ impl Persisted for Shard {
 
     fn log_events(&mut self) {
         for event in self.take_events() {
-            let (group, member) = (&*event.group, event.member.as_deref());
+            let group = &*event.group;
+            let member = event.member.as_deref();
             tracing::info!(group, generation = event.generation, member, "{}", event.message);
         }
     }
@@ -85,7 +86,8 @@ fn decode(key: &[u8], value: Option<&[u8]>) -> Result<Option<Record>, DecodeErro
             Some(input) => Some(decode_offset(input)?),
             None => None,
         };
-        let (group, topic) = (key.group.into(), key.topic.into());
+        let group = key.group.into();
+        let topic = key.topic.into();
         Ok(Some(Record::Offset { group, topic, partition: key.partition, value }))
     } else if kind == GROUP_KEY {
         let key = GroupMetadataKey::read(&mut key, 0)?;

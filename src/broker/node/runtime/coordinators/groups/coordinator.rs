@@ -285,7 +285,8 @@ impl GroupCoordinator {
     /// Handles OffsetCommit and returns one error code per offset, in order. The empty group id is allowed for backward
     /// compatibility.
     pub async fn commit(&self, commit: Commit) -> Vec<ErrorCode> {
-        let (group, count) = (commit.group.clone(), commit.offsets.len());
+        let group = commit.group.clone();
+        let count = commit.offsets.len();
         if group.len() > MAX_STRING_BYTES {
             return vec![ErrorCode::InvalidGroupId; count];
         }
@@ -299,7 +300,8 @@ impl GroupCoordinator {
     /// Handles TxnOffsetCommit and returns one error code per offset, in order. The offsets take effect when the
     /// producer's transaction commits.
     pub async fn commit_in(&self, transaction: Transaction, commit: Commit) -> Vec<ErrorCode> {
-        let (group, count) = (commit.group.clone(), commit.offsets.len());
+        let group = commit.group.clone();
+        let count = commit.offsets.len();
         if let Err(error) = validate_group_id(&group) {
             return vec![error; count];
         }

@@ -56,8 +56,10 @@ fn members(coordinator: &GroupCoordinator) -> Vec<String> {
 async fn requests_see_uncommitted_changes_and_wait_for_them() {
     let log = MemoryLog::with_manual_commit();
     let coordinator = start(&log).await;
-    let (first, repeated) = (join(&coordinator, "a").await, join(&coordinator, "a").await);
-    let (second, third) = (join(&coordinator, "b").await, join(&coordinator, "c").await);
+    let first = join(&coordinator, "a").await;
+    let repeated = join(&coordinator, "a").await;
+    let second = join(&coordinator, "b").await;
+    let third = join(&coordinator, "c").await;
     assert_eq!(members(&coordinator), ["a", "b", "c"]);
     assert!(!first.is_finished() && !repeated.is_finished());
     log.commit(1);

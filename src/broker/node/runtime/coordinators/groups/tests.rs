@@ -336,7 +336,8 @@ async fn transactional_offsets_apply_only_after_a_commit_marker() {
         log.put(partition, &batch.build().unwrap());
         if let Some(committed) = committed {
             let marker = EndTxnMarker { committed, coordinator_epoch: 0 };
-            let (id, epoch) = (ProducerId(producer), ProducerEpoch(0));
+            let id = ProducerId(producer);
+            let epoch = ProducerEpoch(0);
             log.put(partition, &end_txn_batch(id, epoch, marker, TimestampMs(0), Offset::ZERO, LeaderEpoch(0)));
         }
     }

@@ -51,7 +51,9 @@ mod tests {
 
     #[test]
     fn a_failed_attempt_is_reported_and_repeated_after_the_backoff() {
-        let (creations, start, backoff) = (TopicCreations::default(), Instant::now(), Duration::from_secs(10));
+        let creations = TopicCreations::default();
+        let start = Instant::now();
+        let backoff = Duration::from_secs(10);
         assert!(creations.try_start("t", start, backoff));
         assert!(!creations.try_start("t", start + backoff / 2, backoff));
         creations.fail("t", "too few brokers".into());

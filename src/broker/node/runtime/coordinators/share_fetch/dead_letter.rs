@@ -140,7 +140,8 @@ impl LiveSharePartition {
     }
 
     fn decode_originals(&self, batches: &Batches) -> Option<Originals> {
-        let (batch, mut scratch) = (batches.read_at(0, batches.len()).ok()?, Vec::new());
+        let batch = batches.read_at(0, batches.len()).ok()?;
+        let mut scratch = Vec::new();
         let batch = upconvert(&batch).map_or(batch, |converted| converted.bytes);
         let header = BatchHeader::parse(&batch).ok()?;
         let limit = self.partition.config().produce.decompressed_limit;
@@ -156,8 +157,10 @@ impl Writer<'_> {
     async fn write(&mut self, letters: &[DeadLetters]) -> Result<(), Failure> {
         let Target { max_batch_bytes: max_bytes, is_compacted, .. } = self.with_retries(None).await?;
         let is_source_compacted = self.share.partition.config().produce.compacted;
-        let (group, source) = (&*self.share.group, self.share.partition.name());
-        let (mut batch, mut originals) = (BatchBuilder::new(BuilderOptions::default()), Originals::default());
+        let group = &*self.share.group;
+        let source = self.share.partition.name();
+        let mut batch = BatchBuilder::new(BuilderOptions::default());
+        let mut originals = Originals::default();
         for letters in letters {
             // Locks cover whole ranges of offsets. A consumer whose locks expire has not reported the gaps in them.
             let may_have_gaps = is_source_compacted && letters.cause == DeadLetterCause::DeliveryCountExceeded;
@@ -173,7 +176,8 @@ impl Writer<'_> {
                 let headers = headers.each_ref().map(|(name, value)| (name.as_bytes(), Some(value.as_bytes())));
                 // A compacted topic rejects a whole batch for one record without a key, and removes one without a value.
                 let own_key = is_compacted.then(|| format!("{group}:{source}:{offset}"));
-                let (key, value) = (own_key.as_deref().map(str::as_bytes), is_compacted.then_some(&b""[..]));
+                let key = own_key.as_deref().map(str::as_bytes);
+                let value = is_compacted.then_some(&b""[..]);
                 let bare = RecordToWrite { timestamp: TimestampMs::now(), key, value, headers: &headers };
                 let copy = originals.records.get(&offset).filter(|_| self.config.copies_records);
                 let copy = copy.map(|(key, value)| RecordToWrite {
@@ -227,7 +231,8 @@ impl Writer<'_> {
     }
 
     async fn target(&self) -> Result<Target, Failure> {
-        let (image, name) = (self.broker.metadata.image(), self.config.topic.as_str());
+        let image = self.broker.metadata.image();
+        let name = self.config.topic.as_str();
         let enable = image.config(&ConfigResource::topic(name)).and_then(|all| all.get(DeadLetterConfig::TOPIC_ENABLE));
         let is_enabled = enable.is_some_and(|value| value.trim().eq_ignore_ascii_case("true"));
         self.config.validate(image.topic(name).map(|_| is_enabled)).map_err(Failure::Permanent)?;
@@ -240,7 +245,8 @@ impl Writer<'_> {
         let partition = self.share.partition.name().partition % count;
         let leader = topic.partition(partition).map(|state| state.leader).filter(|leader| *leader != BrokerId::NONE);
         let config = self.broker.topic_config(&image, name);
-        let (max_batch_bytes, is_compacted) = (config.max_message_bytes as usize, config.cleanup_policy.compact);
+        let max_batch_bytes = config.max_message_bytes as usize;
+        let is_compacted = config.cleanup_policy.compact;
         Ok(Target {
             topic_id,
             partition,
@@ -299,7 +305,8 @@ impl Writer<'_> {
 
     async fn append(&self, target: &Target, batch: Bytes) -> Result<(), ErrorCode> {
         let partition = self.broker.replicas.by_id(target.topic_id, target.partition)?;
-        let (version, bytes) = (*ApiKey::Produce.versions().end(), batch.len());
+        let version = *ApiKey::Produce.versions().end();
+        let bytes = batch.len();
         let appended = match partition.produce(batch, Acks::All, version, TimestampMs::now()) {
             Ok(Produced::Now(appended)) => Ok(appended),
             Ok(Produced::Soon(appending)) => appending.await.map_err(|_| ErrorCode::NotLeaderOrFollower)?,

@@ -42,7 +42,8 @@ struct Pass<'a> {
 impl ShareFetch<'_> {
     /// Resolves when there are records, a partition fails, or the deadline passes.
     pub(crate) async fn run(&self, leader: &ShareLeader) -> Vec<FetchOutcome> {
-        let (mut initial_errors, mut late_passes) = (None, 0);
+        let mut initial_errors = None;
+        let mut late_passes = 0;
         loop {
             let config = leader.config(self.group);
             let is_late = Instant::now() >= self.deadline;
@@ -92,7 +93,9 @@ impl ShareFetch<'_> {
     }
 
     fn acquire(&self, config: &DeliveryConfig) -> Pass<'_> {
-        let (mut pass, mut request, mut max_bytes) = (Pass::default(), self.request.clone(), self.max_bytes);
+        let mut pass = Pass::default();
+        let mut request = self.request.clone();
+        let mut max_bytes = self.max_bytes;
         for share in &self.partitions {
             if request.max_records <= 0 || max_bytes == 0 {
                 break;

@@ -105,7 +105,8 @@ impl LiveSharePartition {
         partition: Arc<Partition>,
         leader_epoch: LeaderEpoch,
     ) -> Arc<LiveSharePartition> {
-        let (leader, broker) = (Arc::downgrade(broker.groups.share_leader()), Arc::downgrade(broker));
+        let leader = Arc::downgrade(broker.groups.share_leader());
+        let broker = Arc::downgrade(broker);
         Arc::new(LiveSharePartition { broker, leader, group, partition, leader_epoch, inner: Mutex::default() })
     }
 
@@ -124,7 +125,8 @@ impl LiveSharePartition {
         let before = state.next_fetch(1, rules);
         let result = change(state);
         let has_other_records = state.next_fetch(1, rules).is_some_and(|after| Some(after) != before);
-        let (needs_write, has_dead_letters) = (state.needs_write(), !state.dead_letters(1).is_empty());
+        let needs_write = state.needs_write();
+        let has_dead_letters = !state.dead_letters(1).is_empty();
         if let Some(deadline) = state.next_lock_deadline()
             && inner.timer.is_none_or(|timer| deadline < timer)
         {

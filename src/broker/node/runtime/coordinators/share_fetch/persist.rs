@@ -97,7 +97,8 @@ impl LiveSharePartition {
     async fn write(self: &Arc<Self>, broker: &Arc<Broker>, data: PartitionData, confirmations: Vec<Confirmation>) {
         let sent_at = TimestampMs::steady();
         let written = persister::write(broker, &self.group, self.partition.topic_id(), data).await;
-        let (result, rules) = (written.map_err(client_error), self.config().rules);
+        let result = written.map_err(client_error);
+        let rules = self.config().rules;
         {
             let inner = &mut self.inner.lock();
             match result.map_err(|error| error.code) {
@@ -112,7 +113,8 @@ impl LiveSharePartition {
         }
         confirm(confirmations, result);
         if let Err(code) = written {
-            let (group, partition) = (&*self.group, self.partition.name());
+            let group = &*self.group;
+            let partition = self.partition.name();
             limited!(warn, group, %partition, %code, "cannot write the state of a share partition");
             tokio::time::sleep(BACKOFF).await;
         }
@@ -141,7 +143,9 @@ impl LiveSharePartition {
     }
 
     async fn load(self: &Arc<Self>, broker: &Arc<Broker>) {
-        let (group, partition, sent_at) = (&*self.group, self.partition.name(), TimestampMs::steady());
+        let group = &*self.group;
+        let partition = self.partition.name();
+        let sent_at = TimestampMs::steady();
         match self.read_state(broker).await {
             Ok(state) => {
                 debug!(group, %partition, start_offset = %state.start_offset(), "loaded share partition");

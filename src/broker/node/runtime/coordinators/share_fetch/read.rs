@@ -113,7 +113,8 @@ impl LiveSharePartition {
             Err(ErrorCode::OffsetOutOfRange) => {
                 // Advancing counts as a wakeup, so the fetch tries again. Above the log's end, it waits for the log.
                 let log = self.partition.lock();
-                let (log_start, readable_end) = (log.log.start_offset(), log.readable_end(config.isolation()));
+                let log_start = log.log.start_offset();
+                let readable_end = log.readable_end(config.isolation());
                 drop(log);
                 self.change(&mut self.inner.lock(), &config.rules, |state| state.advance_to_log_start(log_start));
                 let has_grown = readable_end.get() > offsets.start;
@@ -156,7 +157,9 @@ impl LiveSharePartition {
             let is_corrupt = error.kind() == io::ErrorKind::InvalidData;
             if is_corrupt { ErrorCode::CorruptMessage } else { ErrorCode::KafkaStorageError }
         })?;
-        let (rules, from, now) = (&config.rules, candidates.offsets.start, TimestampMs::steady());
+        let rules = &config.rules;
+        let from = candidates.offsets.start;
+        let now = TimestampMs::steady();
         let mut inner = self.inner.lock();
         // Reading the log may have taken longer than the lease lasts.
         if !self.holds_lease(&mut inner) {
@@ -193,9 +196,13 @@ fn slices_of(acquired: &[AcquiredRecords], batches: &[LogBatch], ends: &[usize],
 
 /// Returns the batches that cover the candidates' offsets, in ascending order, and their end positions in the slice.
 fn scan(Candidates { offsets, slice, aborted, .. }: &Candidates) -> io::Result<(Vec<LogBatch>, Vec<usize>)> {
-    let (mut batches, mut ends) = (Vec::new(), Vec::new());
-    let (mut buffer, mut buffered_from) = (Vec::new(), 0);
-    let (mut position, mut next_offset, mut read_size) = (0, offsets.start, HEADER_LEN);
+    let mut batches = Vec::new();
+    let mut ends = Vec::new();
+    let mut buffer = Vec::new();
+    let mut buffered_from = 0;
+    let mut position = 0;
+    let mut next_offset = offsets.start;
+    let mut read_size = HEADER_LEN;
     while position < slice.len() && next_offset < offsets.end {
         if (position + HEADER_LEN).min(slice.len()) > buffered_from + buffer.len() {
             (buffer, buffered_from) = (slice.read_at(position, read_size)?, position);
@@ -243,7 +250,8 @@ mod tests {
 
     /// Returns a batch of two records, which is transactional if it has a producer.
     fn batch(base: i64, producer: i64, value_len: usize) -> Vec<u8> {
-        let (base_offset, producer_id) = (Offset(base), ProducerId(producer));
+        let base_offset = Offset(base);
+        let producer_id = ProducerId(producer);
         let options = BuilderOptions { base_offset, producer_id, transactional: producer >= 0, ..Default::default() };
         let (mut builder, value) = (BatchBuilder::new(options), vec![7; value_len]);
         let record = RecordToWrite { timestamp: TimestampMs(1), key: None, value: Some(&value), headers: &[] };
@@ -254,10 +262,13 @@ mod tests {
     fn candidates(bytes: &[u8], offsets: Range<i64>) -> Candidates {
         let mut file = tempfile::tempfile().unwrap();
         file.write_all(bytes).unwrap();
-        let (file, segment_base, upper_bound) = (Arc::new(file), Offset::ZERO, Offset(offsets.end));
+        let file = Arc::new(file);
+        let segment_base = Offset::ZERO;
+        let upper_bound = Offset(offsets.end);
         let slice =
             FileSlice { file, position: 0, len: bytes.len(), segment_base, hot: true, upper_bound, unchecked: None };
-        let (first_offset, last_offset) = (Offset(2), Offset(6));
+        let first_offset = Offset(2);
+        let last_offset = Offset(6);
         let aborted =
             vec![AbortedTxn { producer_id: ProducerId(1), first_offset, last_offset, last_stable_offset: last_offset }];
         Candidates { offsets, slice: Batches::File(slice), aborted, is_partial: false }

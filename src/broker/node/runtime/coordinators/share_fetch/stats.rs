@@ -78,7 +78,8 @@ impl ShareStats {
                 redelivered: inner.redelivered,
             })
         });
-        let (counters, read) = (&leader.counters, |counter: &AtomicU64| counter.load(Ordering::Relaxed));
+        let counters = &leader.counters;
+        let read = |counter: &AtomicU64| counter.load(Ordering::Relaxed);
         let names = AcknowledgeType::ALL.iter().map(|kind| kind.name());
         ShareStats {
             sessions,

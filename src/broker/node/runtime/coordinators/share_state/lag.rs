@@ -52,7 +52,8 @@ pub(crate) async fn progress(
     let ends = join_all(by_leader.iter().map(|(leader, led)| end_offsets(broker, *leader, topic, led))).await;
     let ends: BTreeMap<_, _> = ends.into_iter().flatten().to_map();
     let progress = |summary: PartitionResult| {
-        let (start_offset, leader_epoch) = (summary.start_offset, summary.leader_epoch);
+        let start_offset = summary.start_offset;
+        let leader_epoch = summary.leader_epoch;
         if !has_lag(&summary) {
             return Ok(Progress { start_offset, leader_epoch, ..Progress::UNKNOWN });
         }

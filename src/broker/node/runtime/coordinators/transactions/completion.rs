@@ -79,7 +79,8 @@ async fn run(leaders: impl Leaders, shard: Arc<LiveShard<Shard>>) {
         let Ok(found) = found else { return };
         for (id, transaction) in found {
             started.insert(Arc::clone(&id), transaction.producer);
-            let (leaders, shard) = (leaders.clone(), Arc::clone(&shard));
+            let leaders = leaders.clone();
+            let shard = Arc::clone(&shard);
             tasks.spawn(async move {
                 send_markers(&leaders, &id, &transaction, shard.epoch().get()).await.ok()?;
                 complete(&shard, &id, &transaction).await;
@@ -110,7 +111,8 @@ async fn send_markers(
 ) -> Result<(), Abandoned> {
     let mut unsent: Vec<Partition> = transaction.partitions.iter().cloned().collect();
     let mut requests = JoinSet::new();
-    let (mut backoff, mut result) = (INITIAL_BACKOFF, Ok(()));
+    let mut backoff = INITIAL_BACKOFF;
+    let mut result = Ok(());
     loop {
         let mut by_leader: BTreeMap<BrokerId, Vec<Partition>> = BTreeMap::new();
         for partition in mem::take(&mut unsent) {
@@ -122,7 +124,8 @@ async fn send_markers(
             }
         }
         for (leader, partitions) in by_leader {
-            let (leaders, request) = (leaders.clone(), request(transaction, coordinator_epoch, &partitions));
+            let leaders = leaders.clone();
+            let request = request(transaction, coordinator_epoch, &partitions);
             requests.spawn(async move {
                 let response = leaders.send(leader, &partitions, request).await;
                 errors(partitions, response)

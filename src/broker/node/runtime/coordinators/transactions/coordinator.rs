@@ -83,7 +83,8 @@ impl TransactionCoordinator {
 
     /// Verifies that partitions belong to a transaction, and returns one error code per partition, in order.
     pub async fn verify(&self, verify: Verify) -> Vec<ErrorCode> {
-        let (id, count) = (Arc::clone(&verify.id), verify.partitions.len());
+        let id = Arc::clone(&verify.id);
+        let count = verify.partitions.len();
         match self.0.submit(&id, Command::Verify(verify)).await {
             Ok(TxnResponse::Verified(codes)) => codes,
             Ok(_) => vec![ErrorCode::UnknownServerError; count],

@@ -38,8 +38,8 @@ pub async fn verify_transaction(
 ) -> Vec<Result<Option<VerificationGuard>, ErrorCode>> {
     let config = broker.in_force.load_full();
     let ms = |ms: i32| Duration::from_millis(u64::try_from(ms).unwrap_or(0));
-    let (max_backoff, deadline) =
-        (ms(config.add_partitions_retry_ms()), Instant::now() + ms(config.add_partitions_retry_max_ms()));
+    let max_backoff = ms(config.add_partitions_retry_ms());
+    let deadline = Instant::now() + ms(config.add_partitions_retry_max_ms());
     let names: Vec<Partition> =
         partitions.iter().map(|p| (p.name().topic.as_str().into(), p.name().partition)).collect();
     let Producer { id, epoch } = requester.producer;
@@ -78,7 +78,8 @@ async fn send_to_coordinator(
         return for_all(ErrorCode::CoordinatorNotAvailable);
     };
     if leader == broker.id {
-        let (id, partitions) = (Arc::clone(id), partitions.to_vec());
+        let id = Arc::clone(id);
+        let partitions = partitions.to_vec();
         return if *joins {
             let add = AddPartitions { id, producer: *producer, partitions, level: Level(2) };
             for_all(broker.transactions.add_partitions(add).await)

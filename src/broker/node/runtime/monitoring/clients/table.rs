@@ -277,7 +277,8 @@ impl ClientTable {
         let now = self.now;
         let rank = |key: &Arc<ClientKey>, row: &Row| {
             let recent = row.recent.so_far(now);
-            let (bytes, age) = (recent.bytes_in + recent.bytes_out, (now - row.created_at).min(WINDOW_TICKS as u64));
+            let bytes = recent.bytes_in + recent.bytes_out;
+            let age = (now - row.created_at).min(WINDOW_TICKS as u64);
             (Arc::clone(key), bytes, bytes / (age + 1), row.seen_at)
         };
         let mut ranked: Vec<_> = self.rows.iter().map(|(key, row)| rank(key, row)).collect();

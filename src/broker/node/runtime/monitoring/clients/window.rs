@@ -74,7 +74,8 @@ mod tests {
 
     #[test]
     fn merging_keeps_the_age_of_each_value() {
-        let (mut sum, mut other) = (Window::<u64>::default(), Window::<u64>::default());
+        let mut sum = Window::<u64>::default();
+        let mut other = Window::<u64>::default();
         sum.add(3, 1_000);
         [(12, 100), (15, 10), (20, 1)].into_iter().for_each(|(tick, value)| other.add(tick, value));
         sum.merge(23, &other);

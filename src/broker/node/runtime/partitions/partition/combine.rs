@@ -258,7 +258,8 @@ mod tests {
         };
         thread::scope(|scope| {
             for thread_id in 0..THREADS {
-                let (combiner, serve) = (&combiner, &serve);
+                let combiner = &combiner;
+                let serve = &serve;
                 scope.spawn(move || {
                     for item in 0..EACH {
                         match combiner.try_acquire() {

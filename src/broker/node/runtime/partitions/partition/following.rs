@@ -246,7 +246,8 @@ impl Partition {
             inner.log.start_over(first.header.base_offset, now)?;
         }
         let segment_bytes = usize::try_from(inner.log.config().segment_bytes).unwrap_or(usize::MAX);
-        let (mut bytes, mut flush_due) = (0, false);
+        let mut bytes = 0;
+        let mut flush_due = false;
         for part in write_groups(batches, segment_bytes.min(MAX_WRITE_BYTES)) {
             let info = inner.log.append_as_follower(part, now)?;
             bytes += info.bytes;
@@ -325,7 +326,8 @@ impl Partition {
     }
 
     pub(super) fn after_log_truncated(&self, inner: &mut Inner) {
-        let (start, end) = (inner.log.local_start_offset(), inner.log.end_offset());
+        let start = inner.log.local_start_offset();
+        let end = inner.log.end_offset();
         inner.commits.truncated(end);
         inner.state.clamp(start, end);
         inner.waiters.wake_fetches();

@@ -41,7 +41,9 @@ impl Partition {
         if leader != inner.state.assignment().leader || !inner.log.has_left_tiering() {
             return Ok(false);
         }
-        let (start, high_watermark, now) = (inner.log.start_offset(), inner.state.high_watermark(), TimestampMs::now());
+        let start = inner.log.start_offset();
+        let high_watermark = inner.state.high_watermark();
+        let now = TimestampMs::now();
         warn!(partition = %self.name, log_start = %start, "copying the log again, because the leader has earlier records and tiered storage is switched off");
         inner.log.set_aside_from(Offset::ZERO, Manifest::new(SetAsideCause::Stale, start, now), now)?;
         inner.log.start_over(Offset::ZERO, now)?;

@@ -19,7 +19,8 @@ impl Inner {
 
     /// Initializes the partition state from a log that was just opened or created.
     pub(super) fn init_state(&mut self, now: TimestampMs) {
-        let (start, end) = (self.log.local_start_offset(), self.log.end_offset());
+        let start = self.log.local_start_offset();
+        let end = self.log.end_offset();
         self.state.begin(end, now);
         self.state.advance(end, self.config.isr_rules(), now);
         self.state.clamp(start, end);
@@ -41,7 +42,8 @@ impl Inner {
 
     /// Registers an append with the group commit. Returns whether its response must wait for a sync.
     pub(super) fn register_append(&mut self, info: &AppendInfo, bytes: usize) -> bool {
-        let (first, end) = (info.first_offset, info.last_offset.next());
+        let first = info.first_offset;
+        let end = info.last_offset.next();
         if info.duplicate {
             return self.commits.is_waiting(first, end);
         }

@@ -29,7 +29,8 @@ impl Partition {
         if inner.unopened.is_some() || self.is_offline() {
             return;
         }
-        let (end, rules) = (inner.log.end_offset(), inner.config.isr_rules());
+        let end = inner.log.end_offset();
+        let rules = inner.config.isr_rules();
         if let Some(proposal) = inner.state.shrink(end, rules, now) {
             let old_isr = join_ids(inner.state.assignment().isr.iter().copied());
             let new_isr = join_ids(proposal.isr.iter().map(|(id, _)| *id));

@@ -148,7 +148,8 @@ pub(crate) fn set_replica_aside(
     if !set_aside::replica(path, &stray, name, manifest)? {
         return Ok(None);
     }
-    let (dir, reason) = (stray.display(), conclusion.name());
+    let dir = stray.display();
+    let reason = conclusion.name();
     if conclusion == SetAsideCause::NotAssigned {
         info!(partition = %name, %dir, reason, "set the log aside as a stray log");
     } else {

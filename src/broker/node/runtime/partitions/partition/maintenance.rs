@@ -232,7 +232,8 @@ impl Partition {
             let mut inner = self.inner.lock();
             let high_watermark = inner.state.high_watermark();
             let Some(segment) = inner.log.delete_some_old_segments(high_watermark, 1, now)?.pop() else { break };
-            let (start, end) = (inner.log.start_offset(), inner.log.end_offset());
+            let start = inner.log.start_offset();
+            let end = inner.log.end_offset();
             inner.state.clamp(start, end);
             self.mark_active(&mut inner);
             deleted.push(segment);

@@ -145,8 +145,10 @@ impl Partition {
         let high_watermark = inner.state.high_watermark();
         prepare_swap(&inner, log, now).and_then(|()| before_rename(log, high_watermark)).map_err(CopyError::Copy)?;
 
-        let (from, old_dir) = (self.log_dir(), inner.log.path());
-        let (start, keeps_old) = (inner.log.start_offset(), inner.log.made().is_some_and(Log::has_set_aside));
+        let from = self.log_dir();
+        let old_dir = inner.log.path();
+        let start = inner.log.start_offset();
+        let keeps_old = inner.log.made().is_some_and(Log::has_set_aside);
         let deleted_dir = old_dir.with_file_name(delete_dir_name(&self.name));
         // What the old log has set aside must outlive it.
         let renamed = if keeps_old {

@@ -145,7 +145,8 @@ impl Partition {
         request: &ReadRequest,
         is_counted: bool,
     ) -> Result<(ReadResult, u64), ErrorCode> {
-        let (mut request, mut warmed) = (*request, 0);
+        let mut request = *request;
+        let mut warmed = 0;
         loop {
             let source = if warmed < MAX_WARMED_POSITIONS { Source::PageCache } else { Source::Disk };
             match self.look_up(&request, source, is_counted) {
@@ -171,7 +172,9 @@ impl Partition {
         } else {
             inner.state.check_epoch(request.current_epoch)?;
         }
-        let (start, end, truncations) = (inner.log.start_offset(), inner.log.end_offset(), inner.log.cuts());
+        let start = inner.log.start_offset();
+        let end = inner.log.end_offset();
+        let truncations = inner.log.cuts();
         let diverging = inner.diverging(request)?;
         if diverging.is_none() && (request.offset < start || request.offset > end) {
             return Err(ErrorCode::OffsetOutOfRange.into());

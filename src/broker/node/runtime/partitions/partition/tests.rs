@@ -133,7 +133,8 @@ fn state(wait: &mut Option<Settled>) -> Result<Result<(), ErrorCode>, TryRecvErr
 #[test]
 fn append_is_acknowledged_and_visible_once_durable() {
     let t = fixture(1, &[1]);
-    let (mut one, mut all) = (t.produce(Acks::Leader).unwrap(), t.produce(Acks::All).unwrap());
+    let mut one = t.produce(Acks::Leader).unwrap();
+    let mut all = t.produce(Acks::All).unwrap();
     assert_eq!((one.base_offset, all.base_offset), (Offset(0), Offset(1)), "offsets are assigned immediately");
     assert!(one.commit.is_none(), "acks=1 does not wait for other replicas");
     assert_eq!(state(&mut one.durable), Err(TryRecvError::Empty));
@@ -174,7 +175,8 @@ fn appends_that_arrive_during_a_sync_wait_for_the_next() {
 fn failed_sync_fails_all_waiters_and_later_retries() {
     let t = fixture(1, &[1]);
     let record = batch(Some(0));
-    let (mut one, mut all) = (t.send(record.clone(), Acks::Leader).unwrap(), t.produce(Acks::All).unwrap());
+    let mut one = t.send(record.clone(), Acks::Leader).unwrap();
+    let mut all = t.produce(Acks::All).unwrap();
     t.fail_to_sync();
     let error = Ok(Err(ErrorCode::KafkaStorageError));
     assert_eq!(

@@ -48,7 +48,8 @@ impl Replicas {
         self.unindex(&removed);
         let was_opened = !removed.is_unopened();
         let spawn_removal = || {
-            let (replicas, leaves) = (self.weak_self.upgrade()?, Arc::clone(&removed));
+            let replicas = self.weak_self.upgrade()?;
+            let leaves = Arc::clone(&removed);
             let take_down = move || replicas.finish_removal(&leaves, was_opened, removal);
             thread::Builder::new().name("removal".to_owned()).spawn(take_down).ok()
         };
@@ -92,7 +93,8 @@ impl Replicas {
             self.drop_copy(&future);
         }
         let Some(dir) = self.dirs.at(&removed.log_dir()) else { return };
-        let (name, path) = (removed.name(), dir.partition_path(removed.name()));
+        let name = removed.name();
+        let path = dir.partition_path(removed.name());
         let is_open = was_opened && removed.lock().log.made().is_some_and(Log::has_dir);
         // The topic ID of a log that was never opened has not been checked.
         let owns_files = is_open || has_topic_id(&path, removed.topic_id());

@@ -136,7 +136,8 @@ impl Replicas {
         for dir in self.dirs.iter() {
             self.free_where(dir.path(), missing_headroom(dir.path()), was_moved_away);
             let above = |limit: u8| space_to_free(dir.path(), limit.min(max_percent));
-            let (routine, any) = (above(DiskUsage::ROUTINE_LIMIT), above(DiskUsage::SET_ASIDE_LIMIT));
+            let routine = above(DiskUsage::ROUTINE_LIMIT);
+            let any = above(DiskUsage::SET_ASIDE_LIMIT);
             let freed = self.free_where(dir.path(), routine, Entry::is_routine);
             self.free_set_aside(dir.path(), any.saturating_sub(freed));
         }

@@ -422,7 +422,8 @@ fn removes_deleted_directories_left_by_the_previous_run() {
 #[test]
 fn replica_in_a_missing_directory_is_not_recreated_elsewhere() {
     let root = tempfile::tempdir().unwrap();
-    let (a, b) = (Uuid(1001), Uuid(1002));
+    let a = Uuid(1001);
+    let b = Uuid(1002);
     let both = open_two(root.path(), &["a", "b"]);
     assert!(both.dirs().all_online());
     place_in(&both, 1, 0, Some(b)).unwrap().append_internal(batch(10), NOW).unwrap();

@@ -74,7 +74,8 @@ impl PendingCheckpoints {
         }
         if self.writer.is_none() && !self.queued.is_empty() {
             self.writing = std::mem::take(&mut self.queued);
-            let (batch, replicas) = (self.writing.clone(), Arc::clone(replicas));
+            let batch = self.writing.clone();
+            let replicas = Arc::clone(replicas);
             self.writer = Some(spawn_blocking(move || batch.write(&replicas)));
         }
     }

@@ -189,7 +189,8 @@ impl Fetcher {
             if let Ok(ms @ 1..) = i32::try_from(throttled_ms) {
                 request.max_wait_ms = request.max_wait_ms.min(ms);
             }
-            let (mut deferred, mut interrupt_at) = (Vec::new(), None);
+            let mut deferred = Vec::new();
+            let mut interrupt_at = None;
             let outcome = {
                 let mut reply = std::pin::pin!(send_fetch(&connection, &request, self.settings.socket_timeout));
                 loop {
@@ -432,7 +433,8 @@ impl Fetcher {
             // One error is the normal end of a session. Back off if the leader keeps returning errors.
             self.failures = self.failures.saturating_add(1);
             if self.failures > 1 {
-                let (now, pause) = (TimestampMs::steady(), self.settings.backoff_ms);
+                let now = TimestampMs::steady();
+                let pause = self.settings.backoff_ms;
                 self.partitions.values_mut().for_each(|entry| entry.state.delay(now, pause));
                 self.last_full_scan = None;
             }
@@ -472,7 +474,8 @@ impl Fetcher {
             self.leave(&key);
             return;
         }
-        let (sent, now) = (request::position(want), TimestampMs::steady());
+        let sent = request::position(want);
+        let now = TimestampMs::steady();
         let outcome =
             entry.partition.apply_fetch_response(&mut entry.state, &sent, &response, now, self.settings.backoff_ms);
         if let FollowerOutcome::Appended(bytes) = outcome {

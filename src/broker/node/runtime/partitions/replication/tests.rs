@@ -188,8 +188,8 @@ fn batch(value: &[u8]) -> Bytes {
 /// Returns broker 1 as the leader and broker 2 as its follower.
 fn pair(isr: &[i32], min_insync: usize) -> (Node, Node) {
     let first = assignment(1, 0, 0, isr);
-    let (leader, mut follower) =
-        (Node::new(1, first.clone(), config(min_insync, None)), Node::new(2, first.clone(), config(min_insync, None)));
+    let leader = Node::new(1, first.clone(), config(min_insync, None));
+    let mut follower = Node::new(2, first.clone(), config(min_insync, None));
     follower.assign(first);
     (leader, follower)
 }

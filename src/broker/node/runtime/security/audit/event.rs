@@ -167,7 +167,8 @@ impl Event {
 
     /// Appends the event's lines to `out`.
     pub fn write(self, time: TimestampMs, node: i32, out: &mut Vec<u8>) {
-        let (event, origin) = (self.kind().event(), self.origin);
+        let event = self.kind().event();
+        let origin = self.origin;
         let line = || Line {
             event,
             principal: Some(origin.principal.to_string()),
@@ -226,7 +227,8 @@ impl Event {
 
 /// Appends a line that reports the number of dropped events.
 pub fn write_left_out(kind: Kind, count: u64, time: TimestampMs, node: i32, out: &mut Vec<u8>) {
-    let (event, left_out) = (kind.event(), count);
+    let event = kind.event();
+    let left_out = count;
     let reason =
         Some("events exceeded logbus.audit.lines.per.minute, or arrived faster than they could be written".to_owned());
     append_line(out, &Line { event, outcome: "left-out", reason, left_out, ..Line::new(time, node) });

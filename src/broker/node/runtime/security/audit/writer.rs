@@ -71,7 +71,8 @@ pub(super) struct Writer {
 impl Writer {
     /// Writes events until the queue is closed.
     pub(super) fn run(mut self) {
-        let (node, mut lines) = (self.node.get(), Vec::new());
+        let node = self.node.get();
+        let mut lines = Vec::new();
         loop {
             let next = self.queue.recv_timeout(TICK);
             let is_last = matches!(next, Err(RecvTimeoutError::Disconnected));
@@ -125,7 +126,8 @@ mod tests {
     #[test]
     fn reopens_the_file_after_rotation() {
         let home = tempfile::tempdir().unwrap();
-        let (path, moved) = (home.path().join("audit.json"), home.path().join("audit.json.1"));
+        let path = home.path().join("audit.json");
+        let moved = home.path().join("audit.json.1");
         let mut target = Target::open(path.to_str().unwrap()).unwrap();
         let mut put = |line: &str| target.reopen_if_rotated().and_then(|()| target.write(line.as_bytes())).unwrap();
         put("one\n");

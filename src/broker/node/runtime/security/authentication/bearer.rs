@@ -99,7 +99,8 @@ impl Unsecured {
         let [header, claims, signature] = parts[..] else {
             return Err(refused("the token does not have three parts"));
         };
-        let (header, claims) = (decode_part(header)?, decode_part(claims)?);
+        let header = decode_part(header)?;
+        let claims = decode_part(claims)?;
         if header.get("alg").and_then(Value::as_str) != Some("none") || !signature.is_empty() {
             return Err(refused("the token is signed, but no keys are configured to verify it"));
         }
@@ -114,7 +115,8 @@ impl Unsecured {
         let name =
             name.ok_or_else(|| BearerRefusal::new(format!("the token has no {} claim", self.principal_claim)))?;
         let ends = number("exp")?.ok_or_else(|| refused("the token has no exp claim"))?;
-        let (issued, now) = (number("iat")?, now.0 as f64);
+        let issued = number("iat")?;
+        let now = now.0 as f64;
         if issued.is_some_and(|issued| issued * 1000.0 > now + self.skew_ms) {
             return Err(refused("the token was issued in the future"));
         }

@@ -96,7 +96,8 @@ fn credential(
     user: &str,
 ) -> (Option<ScramCredential>, Option<ScramCredential>) {
     let image = broker.metadata.image();
-    let (mut template, mut found) = (None, None);
+    let mut template = None;
+    let mut found = None;
     // Scan all credentials, so that timing does not reveal which users exist.
     for record in image.scram_credentials().filter(|record| record.mechanism == mechanism.code()) {
         template = template.or(Some(record));

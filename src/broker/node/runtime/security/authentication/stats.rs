@@ -122,7 +122,8 @@ mod tests {
 
     #[test]
     fn authentications_are_counted_by_listener() {
-        let (tally, listener) = (AuthenticationStats::default(), Arc::from("SASL_SSL"));
+        let tally = AuthenticationStats::default();
+        let listener = Arc::from("SASL_SSL");
         for outcome in [Outcome::In, Outcome::Refused, Outcome::Refused, Outcome::Renewed, Outcome::Expired] {
             tally.count(&listener, outcome);
         }

@@ -55,7 +55,8 @@ impl Addresses {
 
     /// Applies the quotas of an image. Quotas for host names apply once the names are resolved.
     pub fn update(self: &Arc<Self>, image: &MetadataImage) {
-        let (mut rates, mut hosts) = (Rates::default(), Vec::new());
+        let mut rates = Rates::default();
+        let mut hosts = Vec::new();
         for (entity, values) in image.quotas() {
             let ([(kind, name)], Some(&rate)) = (entity.as_slice(), values.get(KEY)) else { continue };
             match (kind.as_str(), name) {
@@ -122,7 +123,8 @@ mod tests {
 
     #[test]
     fn rejects_connections_until_the_rate_drops() {
-        let (addresses, now) = (Addresses::new(Span::new(11, 1)), TimestampMs(0));
+        let addresses = Addresses::new(Span::new(11, 1));
+        let now = TimestampMs(0);
         let [one, other] = ["10.0.0.1", "10.0.0.2"].map(|text| text.parse::<IpAddr>().unwrap());
         assert!((0..20).all(|_| addresses.count(one, 2.0, now).is_none()));
         assert_eq!(addresses.count(one, 2.0, now), Some(Duration::from_millis(500)));

@@ -50,8 +50,10 @@ fn create_missing_directories(broker: &Broker) {
 
 /// Closes all logs and future logs, and writes the clean shutdown markers with broker epoch `epoch`.
 pub(in crate::runtime) fn close_logs(mover: &Mover, epoch: i64) {
-    let (replicas, now) = (&*mover.replicas, TimestampMs::now());
-    let (partitions, mut unclean) = (replicas.all(), HashSet::new());
+    let replicas = &*mover.replicas;
+    let now = TimestampMs::now();
+    let partitions = replicas.all();
+    let mut unclean = HashSet::new();
     sync_together(replicas, &partitions, now);
     for partition in partitions {
         // An unopened log that was closed cleanly is still clean. A log that failed to open must be recovered at the

@@ -256,7 +256,9 @@ mod tests {
     #[test]
     fn a_compacting_default_prevents_startup_only_if_a_tiered_topic_inherits_it() {
         let refuses = |kind: ConfigKind, resource: &str, name: &str| {
-            let (resource_name, name, value) = (resource.to_owned(), name.to_owned(), Some("delete".to_owned()));
+            let resource_name = resource.to_owned();
+            let name = name.to_owned();
+            let value = Some("delete".to_owned());
             let policy = ConfigRecord { resource_type: kind.code(), resource_name, name, value };
             let dir = directory(&[created(), tiered("true"), MetadataRecord::ConfigRecord(policy)]);
             fs::write(dir.path().join(logbus_tiering::SNAPSHOT_FILE), "").unwrap();

@@ -142,7 +142,8 @@ fn append(partition: &Arc<Partition>, offsets: std::ops::Range<i64>) {
 
 /// Returns the offsets of the partition's batches, after checking each batch's value.
 fn offsets(partition: &Partition) -> Vec<i64> {
-    let (mut found, mut at) = (Vec::new(), partition.log_start());
+    let mut found = Vec::new();
+    let mut at = partition.log_start();
     loop {
         let (bytes, next) = partition.read_copied(at, 1 << 20).unwrap();
         if bytes.is_empty() {

@@ -33,7 +33,8 @@ impl Tiering {
     /// Fails if the bucket has none of the latest segments of the other brokers. This broker's own count only while no
     /// other has uploaded one, because it would find them in any bucket.
     pub(super) async fn verify_bucket(&self, broker: &Broker) -> Result<(), StepError> {
-        let (image, has_own) = (broker.metadata.image(), self.found.own.load(Ordering::Relaxed));
+        let image = broker.metadata.image();
+        let has_own = self.found.own.load(Ordering::Relaxed);
         if self.found.others.load(Ordering::Relaxed) || (has_own && image.brokers().count() < 2) {
             return Ok(());
         }

@@ -104,7 +104,8 @@ impl Tiering {
         let Some(broker) = self.broker().filter(|_| !self.notices.has(Problem::Unreachable, WHOLE_BROKER)) else {
             return false;
         };
-        let (tiering, name) = (Arc::clone(self), remote_name(partition));
+        let tiering = Arc::clone(self);
+        let name = remote_name(partition);
         let (sender, outcome) = mpsc::channel();
         self.tasks.spawn(async move {
             let confirm = async {

@@ -152,7 +152,8 @@ impl<'a> Attempt<'a> {
     }
 
     async fn indexes(&self) -> Result<Indexes, StepError> {
-        let (files, end) = (self.on_disk(SegmentToCopy::read_indexes).await?, self.segment.end);
+        let files = self.on_disk(SegmentToCopy::read_indexes).await?;
+        let end = self.segment.end;
         let producer_snapshot = match files.producer_snapshot {
             Some(snapshot) => snapshot,
             None => run_blocking(|| self.partition.rebuild_snapshot(self.log, end))?.ok_or(StepError::Superseded)?,

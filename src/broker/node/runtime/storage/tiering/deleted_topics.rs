@@ -76,7 +76,8 @@ impl Tiering {
     /// Clears the notices about partitions that this broker is no longer responsible for.
     fn clear_notices(&self, broker: &Broker, names: &[RemotePartition]) {
         let led = names.iter().filter(|name| self.leads_metadata_of(broker, name));
-        let (led, image) = (led.map(RemotePartition::key).collect::<HashSet<_>>(), broker.metadata.image());
+        let led = led.map(RemotePartition::key).collect::<HashSet<_>>();
+        let image = broker.metadata.image();
         self.notices.retain(|problem, key| match problem {
             Problem::Orphaned => led.contains(&key),
             Problem::Overdue => led.contains(&key) || image.topic_by_id(key.0).is_some(),
@@ -91,7 +92,8 @@ impl Tiering {
     }
 
     async fn handle_leftover(&self, broker: &Broker, name: &RemotePartition, leftover: &mut Leftover) {
-        let (leads, image) = (self.leads_metadata_of(broker, name), broker.metadata.image());
+        let leads = self.leads_metadata_of(broker, name);
+        let image = broker.metadata.image();
         let topic = image.topic_by_id(name.topic_id);
         let is_ordered = match topic {
             Some(topic) => self.rules_of(broker, &image, topic).deletes_on_disable,
@@ -183,7 +185,8 @@ impl Tiering {
 
     /// Deletes the objects that no record names, once no upload for a deleted partition can still arrive.
     pub(super) fn sweep_later(&self, name: RemotePartition) {
-        let (store, delay) = (self.store.clone(), self.late_upload_time());
+        let store = self.store.clone();
+        let delay = self.late_upload_time();
         self.tasks.spawn(async move {
             for _ in 0..MAX_SWEEPS {
                 tokio::time::sleep(delay).await;

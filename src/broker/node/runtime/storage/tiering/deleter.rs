@@ -107,7 +107,8 @@ impl Tiering {
     ) -> Result<(), StepError> {
         for ids in ids.chunks(EVENTS_PER_BATCH) {
             let events: Vec<Event> = {
-                let (state, now) = (self.metadata.read(), TimestampMs::now());
+                let state = self.metadata.read();
+                let now = TimestampMs::now();
                 let segments = ids.iter().filter_map(|id| state.catalog.log(name.key()).get(*id));
                 let unmarked = segments.filter(|segment| segment.state < SegmentState::DeleteStarted);
                 unmarked

@@ -102,7 +102,8 @@ impl Tiering {
     /// synced before they count, but a process that was killed in between leaves records that count without a sync.
     pub(super) fn sync_metadata_of(&self, broker: &Broker, key: PartitionKey) -> Result<(), LogError> {
         let state = self.metadata.read();
-        let (topic_id, index) = (state.topic_id, state.index_of(key));
+        let topic_id = state.topic_id;
+        let index = state.index_of(key);
         drop(state);
         let replica = index.and_then(|index| broker.replicas.by_id(topic_id, index).ok());
         let Some(replica) = replica.filter(|replica| replica.check_online().is_ok()) else { return Ok(()) };
@@ -147,8 +148,10 @@ impl Tiering {
 
     pub(super) async fn follow_metadata(self: Arc<Self>) {
         let mut readers: HashMap<BrokerId, JoinHandle<_>> = HashMap::new();
-        let (mut attached, mut requested_at) = (None, None);
-        let (mut saved_at, mut saved_positions) = (Instant::now(), Vec::new());
+        let mut attached = None;
+        let mut requested_at = None;
+        let mut saved_at = Instant::now();
+        let mut saved_positions = Vec::new();
         while let Some(broker) = self.broker() {
             let image = broker.metadata.image();
             if let Some(topic) = image.topic(METADATA_TOPIC) {
@@ -298,7 +301,8 @@ impl Reader<'_> {
     }
 
     fn update(&self, index: PartitionId, change: impl FnOnce(&mut Replayed, usize)) {
-        let (metadata, at) = (&self.tiering.metadata, index as usize);
+        let metadata = &self.tiering.metadata;
+        let at = index as usize;
         let mut state = metadata.state.write();
         if state.topic_id != self.topic_id || at >= state.positions.len() {
             return;
@@ -325,7 +329,9 @@ fn offsets_request(partitions: &[PartitionId], timestamp: i64) -> ListOffsetsReq
 
 /// Returns the events from `position` on, and the offset after them.
 fn decode(records: &[u8], position: Offset) -> Result<(Vec<Event>, Offset), String> {
-    let (mut events, mut next, mut scratch) = (Vec::new(), position, Vec::new());
+    let mut events = Vec::new();
+    let mut next = position;
+    let mut scratch = Vec::new();
     let text = |error: BatchError| error.to_string();
     for batch in batches(records) {
         let (header, bytes) = match batch {

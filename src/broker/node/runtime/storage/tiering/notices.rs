@@ -82,7 +82,8 @@ pub(super) fn about<'a>(
     location: String,
     reason: String,
 ) -> StorageNotice {
-    let (topic, partition) = (name.topic.to_string(), name.partition);
+    let topic = name.topic.to_string();
+    let partition = name.partition;
     let mut notice = StorageNotice { topic, partition, location, reason, bytes: 0, ..StorageNotice::default() };
     for segment in segments {
         if notice.first_offset < 0 || segment.start.get() < notice.first_offset {

@@ -189,7 +189,8 @@ impl Tiering {
     ) -> impl Future<Output = Result<Option<TimestampOffset>, ErrorCode>> + use<> {
         let default = || Some(duration(&self.broker()?.in_force.load(), "remote.list.offsets.request.timeout.ms"));
         let timeout = timeout.or_else(default).unwrap_or(self.request_timeout);
-        let (tiering, partition) = (Arc::clone(self), Arc::clone(partition));
+        let tiering = Arc::clone(self);
+        let partition = Arc::clone(partition);
         let search =
             self.tasks.spawn(async move { tokio::time::timeout(timeout, tiering.search(&partition, timestamp)).await });
         async move {

@@ -90,7 +90,9 @@ impl Tiering {
         self.reader.release_idle();
         let with_segments: HashSet<Uuid> =
             self.metadata.read().catalog.partitions().map(|(name, _)| name.topic_id).collect();
-        let (image, mut rules, mut work_due) = (broker.metadata.image(), HashMap::new(), HashMap::new());
+        let image = broker.metadata.image();
+        let mut rules = HashMap::new();
+        let mut work_due = HashMap::new();
         for partition in broker.replicas.all() {
             if partition.is_resuming() {
                 self.start_task(broker, &partition, Work::Resume);
@@ -104,7 +106,8 @@ impl Tiering {
             let Some(topic) = image.topic_by_id(topic_id) else { continue };
             let rules = *rules.entry(topic_id).or_insert_with(|| self.rules_of(broker, &image, topic));
             let Some(planned) = self.plan_with(broker, &partition, rules) else { continue };
-            let (leads, deletes) = (planned.log.local.leads.is_some(), !planned.plan.delete.is_empty());
+            let leads = planned.log.local.leads.is_some();
+            let deletes = !planned.plan.delete.is_empty();
             work_due.insert(partition.key(), (leads, deletes));
             for (work, is_due) in [
                 (Work::Copy, !planned.plan.copy.is_empty()),
@@ -198,7 +201,9 @@ impl Tiering {
             return;
         }
         task.is_running = true;
-        let (tiering, broker, partition) = (Arc::clone(self), Arc::clone(broker), Arc::clone(partition));
+        let tiering = Arc::clone(self);
+        let broker = Arc::clone(broker);
+        let partition = Arc::clone(partition);
         self.tasks.spawn(async move {
             let result = match work {
                 Work::Copy => tiering.copy_segments(&broker, &partition).await,

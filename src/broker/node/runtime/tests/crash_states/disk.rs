@@ -106,7 +106,8 @@ impl Disk {
     pub(super) fn formatted() -> Disk {
         let mut tree = Tree { data: vec![None], ..Tree::default() };
         for (name, id) in DIRS {
-            let (dir, meta) = (tree.data.len(), format!("version=1\ncluster.id=c\nnode.id=1\ndirectory.id={id}\n"));
+            let dir = tree.data.len();
+            let meta = format!("version=1\ncluster.id=c\nnode.id=1\ndirectory.id={id}\n");
             tree.data.extend([None, Some(meta.into_bytes())]);
             tree.entries.extend([((ROOT, name.to_owned()), dir), ((dir, "meta.properties".to_owned()), dir + 1)]);
         }
@@ -153,7 +154,8 @@ impl Disk {
 
     /// Adds the calls on files below `root`. Returns the point at which each step ends.
     pub(super) fn append(&mut self, root: &Path, calls: &[Call]) -> Vec<usize> {
-        let (mut open, mut ends) = (HashMap::new(), Vec::new());
+        let mut open = HashMap::new();
+        let mut ends = Vec::new();
         for call in calls {
             if call.name == Call::END_OF_STEP {
                 ends.push(self.len());
@@ -212,7 +214,8 @@ impl Disk {
             Some((dir, name.to_owned()))
         };
         let name = resolve(0)?;
-        let (existing, mut text) = (self.visible.entries.get(&name).copied(), format!("{} {}", call.name, name.1));
+        let existing = self.visible.entries.get(&name).copied();
+        let mut text = format!("{} {}", call.name, name.1);
         let change = match call.name.as_str() {
             "openat" => {
                 let flags = &call.arguments[2];
@@ -267,8 +270,11 @@ impl Disk {
     fn after_power_cut(&self, changes: &[(Change, String)], rng: &mut Rng) -> Tree {
         // Of ten unsynced entries, attributes or files, this many are kept.
         let [entries, attributes, files] = [0; 3].map(|_| rng.pick(&[0, 5, 5, 8, 9, 10]));
-        let (mut synced, mut fully_synced, mut needed) = (BTreeSet::new(), BTreeSet::new(), BTreeSet::new());
-        let (mut kept, mut unsynced) = (Vec::new(), Vec::new());
+        let mut synced = BTreeSet::new();
+        let mut fully_synced = BTreeSet::new();
+        let mut needed = BTreeSet::new();
+        let mut kept = Vec::new();
+        let mut unsynced = Vec::new();
         for (change, _) in changes.iter().rev() {
             match change {
                 Change::Sync { inode, with_attributes } => {

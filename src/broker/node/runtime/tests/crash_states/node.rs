@@ -82,7 +82,8 @@ pub(super) struct Node {
 
 fn assignment(leader: BrokerId, epoch: i32) -> Assignment {
     let replicas = if leader == ME { vec![ME] } else { vec![leader, ME] };
-    let (isr, replicas) = (replicas.clone().into(), replicas.into());
+    let isr = replicas.clone().into();
+    let replicas = replicas.into();
     Assignment { leader, leader_epoch: LeaderEpoch(epoch), partition_epoch: epoch, replicas, isr }
 }
 
@@ -96,7 +97,8 @@ fn encode(records: &[Written], options: BuilderOptions) -> Vec<u8> {
     let mut batch = BatchBuilder::new(options);
     for record in records {
         let Content::Data { key, value: id, .. } = record.content else { panic!("a marker in a batch of data") };
-        let (timestamp, value) = (TimestampMs(record.timestamp), id.map(value));
+        let timestamp = TimestampMs(record.timestamp);
+        let value = id.map(value);
         batch.append(&RecordToWrite { timestamp, key: Some(&[key]), value: value.as_deref(), headers: &[] });
     }
     batch.build().unwrap()
@@ -186,9 +188,11 @@ impl Node {
     }
 
     pub(super) fn produce(&self, records: &[Written], sequence: usize) {
-        let (mut options, mut terms) = (BuilderOptions::default(), TransactionTerms::default());
+        let mut options = BuilderOptions::default();
+        let mut terms = TransactionTerms::default();
         if let Content::Data { producer: Some(id), .. } = records[0].content {
-            let (producer_id, producer_epoch) = (ProducerId(id), ProducerEpoch(0));
+            let producer_id = ProducerId(id);
+            let producer_epoch = ProducerEpoch(0);
             let base_sequence = Sequence(sequence as i32);
             options = BuilderOptions { transactional: true, producer_id, producer_epoch, base_sequence, ..options };
             terms.ticket = self.partition().start_txn_verification(producer_id, producer_epoch).unwrap();
@@ -198,14 +202,16 @@ impl Node {
     }
 
     pub(super) fn end_transaction(&self, producer: i64, committed: bool, now: i64) {
-        let (marker, now) = (EndTxnMarker { committed, coordinator_epoch: 0 }, TimestampMs(now));
+        let marker = EndTxnMarker { committed, coordinator_epoch: 0 };
+        let now = TimestampMs(now);
         let batch = end_txn_batch(ProducerId(producer), ProducerEpoch(0), marker, now, Offset(0), LeaderEpoch(0));
         self.partition().append_internal(batch.into(), now).unwrap();
     }
 
     fn apply(&self, error: ErrorCode, diverging: Option<i64>, high_watermark: i64, records: Vec<u8>) -> FollowerState {
         let outcome = FetchOutcome { error, diverging: diverging.map(|end| (LeaderEpoch::NONE, Offset(end))) };
-        let (high_watermark, records) = (Offset(high_watermark), records.into());
+        let high_watermark = Offset(high_watermark);
+        let records = records.into();
         let response = LeaderResponse { outcome, high_watermark, log_start: Offset::ZERO, records };
         let mut state = self.partition().follow(self.partition().leader().1).unwrap();
         let position = state.position();
@@ -326,7 +332,8 @@ impl Node {
 
     /// Returns what a `read_committed` consumer gets from the first offset on disk.
     pub(super) fn consume(&self) -> Result<Vec<Consumed>, String> {
-        let (mut consumed, mut position) = (Vec::new(), Offset(self.starts().1));
+        let mut consumed = Vec::new();
+        let mut position = Offset(self.starts().1);
         loop {
             let request = ReadRequest {
                 offset: position,

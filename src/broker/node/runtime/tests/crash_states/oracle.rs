@@ -162,7 +162,8 @@ pub(super) fn check(node: &Node, allowed: &Allowed) -> Result<(), String> {
     {
         return Err(format!("wrong epoch in the remote part: {} for {record:?}", node.epoch_at(record.offset)));
     }
-    let (expected, consumed) = (truth.committed(local_start.min(deletable)), node.consume()?);
+    let expected = truth.committed(local_start.min(deletable));
+    let consumed = node.consume()?;
     let wrong_epoch = |record: &&Written| record.offset >= local_start.max(deletable) && has_wrong_epoch(record);
     if let Some(record) =
         truth.records.iter().filter(|r| consumed.iter().any(|c| c.offset == r.offset)).find(wrong_epoch)

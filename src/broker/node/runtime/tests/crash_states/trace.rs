@@ -76,7 +76,8 @@ pub(super) fn record(work: impl FnOnce() -> Result<(), String>) -> Result<Vec<Ca
     strace.args(["-xx", "-s", "1000000", "-e", CALLS, "-o"]).arg(output.path());
     strace.arg("-p").arg(thread.file_name().unwrap()).stdin(Stdio::null()).stderr(Stdio::piped());
     let mut strace = Attached(strace.spawn().map_err(|_| "no strace")?);
-    let (mut messages, mut first) = (BufReader::new(strace.0.stderr.take().unwrap()), String::new());
+    let mut messages = BufReader::new(strace.0.stderr.take().unwrap());
+    let mut first = String::new();
     messages.read_line(&mut first).unwrap();
     let result =
         if first.contains("attached") { work() } else { Err(format!("strace cannot trace a process: {first}")) };

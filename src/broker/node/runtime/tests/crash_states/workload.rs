@@ -120,7 +120,8 @@ impl Workload {
         // Histories differ in what they leave out, so that some go for long without a sync or a checkpoint.
         let steps: Vec<_> = STEPS.iter().copied().filter(|step| *step == Step::Produce || !rng.one_in(4)).collect();
         for _ in 0..5 + rng.below(35) {
-            let (step, before) = (rng.pick(&steps), self.truth.clone());
+            let step = rng.pick(&steps);
+            let before = self.truth.clone();
             let has_effect = self.step(step, &mut node, rng)?;
             trace::end_step();
             let mut during = before.until(&self.truth);
@@ -148,7 +149,9 @@ impl Workload {
 
     /// Runs a step. Returns whether it had an effect.
     fn step(&mut self, step: Step, node: &mut Node, rng: &mut Rng) -> Result<bool, String> {
-        let (end, now, open) = (self.truth.end, self.truth.now, self.truth.open_transactions());
+        let end = self.truth.end;
+        let now = self.truth.now;
+        let open = self.truth.open_transactions();
         let size = node.size();
         if matches!(step, Step::Produce | Step::ProduceInTransaction | Step::Commit | Step::Abort) && !node.is_leader()
         {
@@ -170,7 +173,8 @@ impl Workload {
                 node.produce(&self.batch(Some(producer), 0, rng), sequence);
             }
             Step::Commit | Step::Abort if !open.is_empty() => {
-                let (producer, commits) = (rng.pick(&open), step == Step::Commit);
+                let producer = rng.pick(&open);
+                let commits = step == Step::Commit;
                 node.end_transaction(producer, commits, now);
                 self.write(0, [Content::Marker { producer, commits }]);
             }
@@ -269,7 +273,9 @@ impl Workload {
     }
 
     fn write(&mut self, gap: i64, contents: impl IntoIterator<Item = Content>) -> Vec<Written> {
-        let (first, timestamp, epoch) = (self.truth.end + gap, self.truth.now, self.epoch);
+        let first = self.truth.end + gap;
+        let timestamp = self.truth.now;
+        let epoch = self.epoch;
         let written = |(offset, content)| Written { offset, starts_batch: offset == first, timestamp, epoch, content };
         let batch: Vec<_> = (first..).zip(contents).map(written).collect();
         self.truth.records.extend(&batch);

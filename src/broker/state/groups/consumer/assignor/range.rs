@@ -15,7 +15,8 @@ pub(super) fn assign(problem: &Problem) -> Vec<(Partition, usize)> {
             copartitioned.entry(topic.racks.len()).or_default().push(topic);
         }
         for (count, topics) in copartitioned {
-            let (quota, extra) = (count / pool.members.len(), count % pool.members.len());
+            let quota = count / pool.members.len();
+            let extra = count % pool.members.len();
             let ranges = pool.members.iter().enumerate();
             let mut owners: Vec<usize> = ranges
                 .flat_map(|(rank, member)| std::iter::repeat_n(*member, quota + usize::from(rank < extra)))

@@ -70,7 +70,8 @@ proptest! {
         is_uniform: bool,
     ) {
         let topics = [("t", counts[0]), ("u", counts[0]), ("v", counts[1])];
-        let (image, assignor) = (image(&topics), if is_uniform { Assignor::Uniform } else { Assignor::Range });
+        let image = image(&topics);
+        let assignor = if is_uniform { Assignor::Uniform } else { Assignor::Range };
         let mut subscribers = Vec::new();
         for (number, (names, rack)) in members.iter().enumerate() {
             let rack = ["a", "b", "c"].get(*rack).map(|rack| Arc::from(*rack));

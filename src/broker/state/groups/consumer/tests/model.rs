@@ -136,7 +136,8 @@ impl Client {
                 return self.awaited = Some(coordinator.send(Command::Join(join)));
             }
             None => {
-                let (generation, member_id) = (self.epoch, self.id.clone());
+                let generation = self.epoch;
+                let member_id = self.id.clone();
                 coordinator.call(Command::Heartbeat(Heartbeat {
                     group: GROUP.into(),
                     generation,

@@ -312,7 +312,8 @@ fn a_rejected_upgrade_changes_nothing() {
 fn a_member_that_is_too_large_to_store_does_not_replace_its_static_predecessor() {
     let mut group = Coordinator::new(&[("t", 4)]);
     group.configure(|config| config.max_batch_bytes = 1_000);
-    let (instance_id, large) = (Some("i".to_owned()), "x".repeat(1_000));
+    let instance_id = Some("i".to_owned());
+    let large = "x".repeat(1_000);
     let of_instance = |id, epoch| Request { instance_id: instance_id.clone(), ..request(id, epoch, &of_t([])) };
     group.heartbeat(of_instance("a", 0)).unwrap();
     group.heartbeat(of_instance("a", -2)).unwrap();

@@ -140,7 +140,8 @@ mod tests {
 
     #[test]
     fn a_dynamic_quorum_is_formatted_only_if_the_node_is_its_only_controller() {
-        let (node, several) = (Node::new(), "controller.quorum.bootstrap.servers=a:9093,b:9093");
+        let node = Node::new();
+        let several = "controller.quorum.bootstrap.servers=a:9093,b:9093";
         assert!(node.start(&["a"], several, "").unwrap_err().contains("kafka-storage.sh format"));
         assert_eq!(node.meta("a"), None);
         node.start(&["a"], "controller.quorum.bootstrap.servers=localhost:9093", "").unwrap();

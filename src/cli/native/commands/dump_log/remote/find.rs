@@ -142,7 +142,8 @@ async fn directory(url: &str) -> Result<Vec<Segment>, CliError> {
             ListedState::Unreadable(error) => Some(Err(error)),
             ListedState::NoManifest => None,
         };
-        let (manifest, warnings) = (Value::Null, Vec::new());
+        let manifest = Value::Null;
+        let warnings = Vec::new();
         segments.push(Segment { name, stem_url, object: None, objects, manifest, overlaps: false, warnings });
     }
     segments.sort_rows_by_key(Segment::order);
@@ -157,7 +158,8 @@ fn add_warnings(segments: &mut [Segment]) {
     // The offset up to which the earlier segments reach. It is unknown after an unreadable one.
     let mut covered: Option<i64> = None;
     for segment in segments {
-        let (offsets, partition) = (segment.offsets(), &segment.name.partition);
+        let offsets = segment.offsets();
+        let partition = &segment.name.partition;
         if segment.objects.is_none() {
             let is_incomplete = !known.iter().any(|other| other.contains(&offsets.start));
             let cause = match is_incomplete {
@@ -176,7 +178,8 @@ fn add_warnings(segments: &mut [Segment]) {
             }
             Some(end) if end > offsets.start && has_end => {
                 let shared = offsets.start..end.min(offsets.end);
-                let (first, last) = (shared.start, shared.end - 1);
+                let first = shared.start;
+                let last = shared.end - 1;
                 let text = format!(
                     "several segments of {partition} have the offsets {first} to {last}; after an unclean election, \
                      their records may differ"

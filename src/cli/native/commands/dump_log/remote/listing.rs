@@ -35,7 +35,8 @@ struct Row {
 
 impl Row {
     fn of(segment: &Segment) -> Row {
-        let (objects, description) = (segment.objects(), segment.description());
+        let objects = segment.objects();
+        let description = segment.description();
         let error = segment.objects.as_ref().and_then(|objects| objects.as_ref().err());
         Row {
             partition: segment.name.partition.to_string(),

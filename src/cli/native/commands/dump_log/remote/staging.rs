@@ -31,7 +31,8 @@ impl Staging {
         let root = std::path::absolute(std::env::temp_dir())?.join(format!("logbus-dump-{}", Uuid::random()));
         let _entered = runtime.enter();
         for kind in [SignalKind::interrupt(), SignalKind::terminate(), SignalKind::hangup()] {
-            let (mut signals, root) = (signal(kind)?, root.clone());
+            let mut signals = signal(kind)?;
+            let root = root.clone();
             logbus_tasks::spawn_on(runtime, async move {
                 if signals.recv().await.is_some() {
                     let _ = fs::remove_dir_all(&root);

@@ -107,7 +107,8 @@ impl Args {
             let goal = partitions::Goal::File(path.clone());
             return Ok(self.connect.run(async |cluster| goal.plan(&cluster, &constraints).await)?.1);
         }
-        let (goal, topics) = (self.goal()?, Some(self.topics.clone()).filter(|topics| !topics.is_empty()));
+        let goal = self.goal()?;
+        let topics = Some(self.topics.clone()).filter(|topics| !topics.is_empty());
         let snapshot = match &self.snapshot {
             Some(path) => read_snapshot(path, &self.topics)?,
             None => self.connect.run(async |cluster| {

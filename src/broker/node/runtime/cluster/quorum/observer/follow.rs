@@ -180,7 +180,8 @@ impl Follower {
         &self,
         work: impl FnOnce(&mut LocalLog) -> Result<T, LogError> + Send + 'static,
     ) -> Result<T, FollowError> {
-        let (local_log, high_watermark) = (Arc::clone(&self.local_log), self.high_watermark.clone());
+        let local_log = Arc::clone(&self.local_log);
+        let high_watermark = self.high_watermark.clone();
         let done = logbus_tasks::spawn_blocking(move || {
             let mut local_log = local_log.lock();
             if local_log.is_closed() {
@@ -330,7 +331,8 @@ impl Follower {
         if let Some((epoch, end)) = divergence(data) {
             return self.with_local_log(move |local_log| local_log.truncate(epoch, end)).await;
         }
-        let (records, high_watermark) = (data.records.clone(), Offset(data.high_watermark));
+        let records = data.records.clone();
+        let high_watermark = Offset(data.high_watermark);
         let must_sync = self.kind == ObserverKind::Controller;
         self.with_local_log(move |local_log| {
             if let Some(records) = &records {

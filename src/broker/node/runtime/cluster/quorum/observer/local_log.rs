@@ -80,7 +80,8 @@ impl LocalLog {
         let newest = checkpoints_in(&dir)?.pop().filter(|(name, _)| name.end > Offset::ZERO);
         let mut loader = MetadataLoader::default();
         let static_voters = membership_of(&settings.static_voters);
-        let (mut members, mut last_timestamp) = (static_voters.clone(), TimestampMs::NONE);
+        let mut members = static_voters.clone();
+        let mut last_timestamp = TimestampMs::NONE;
         let mut snapshot_check = SnapshotCheck::written(Offset::ZERO, &Membership::default());
         if let Some((name, path)) = &newest {
             let loaded = load(path, Some(*name))?;
@@ -267,7 +268,8 @@ impl LocalLog {
         let mut entries = Vec::new();
         from_batch(header, bytes, self.applied, &mut entries).map_err(|e| corrupt(&self.dir, e))?;
         for entry in entries {
-            let (offset, epoch) = (offset_of(&entry.log_id), epoch_of(&entry.log_id));
+            let offset = offset_of(&entry.log_id);
+            let epoch = epoch_of(&entry.log_id);
             match entry.payload {
                 EntryPayload::Normal(value) if value.is_kraft_version => {
                     self.loader.skip(offset, epoch);

@@ -75,7 +75,8 @@ fn wide_entry(entry: Entry) -> EntryOf<Wide> {
 }
 
 fn wide_snapshot(ours: SnapshotOf<Types, CheckpointFile>) -> SnapshotOf<Wide, CheckpointFile> {
-    let (last_log_id, last_membership) = (ours.meta.last_log_id.map(wide_id), wide_stored(&ours.meta.last_membership));
+    let last_log_id = ours.meta.last_log_id.map(wide_id);
+    let last_membership = wide_stored(&ours.meta.last_membership);
     SnapshotOf::<Wide, CheckpointFile> {
         meta: SnapshotMetaOf::<Wide> { last_log_id, last_membership },
         snapshot: ours.snapshot,

@@ -70,7 +70,8 @@ impl RaftLogReader<Types> for Reader {
         // Returns the last id of each leader (`LogIdList::get_key_log_ids`), despite what the trait's documentation
         // says.
         let inner = self.shared.inner.lock();
-        let (first, last) = (*range.start(), *range.end());
+        let first = *range.start();
+        let last = *range.end();
         let terms = inner.log.leader_epochs().windows(2);
         let ends = terms.map(|term| log_id(term[0].0, term[1].1 + -1));
         let mut ids: Vec<LogId> = ends.filter(|id| id.index >= first.index && id.index < last.index).collect();

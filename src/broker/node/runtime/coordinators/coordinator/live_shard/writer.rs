@@ -35,7 +35,8 @@ impl<M: Persisted> LiveShard<M> {
                 (mem::take(&mut state.queue), encode, state.max_batch)
             };
             let mut batches = VecDeque::from(pack::<M>(writes, encode, max_batch, self.clock.now().wall));
-            let (mut failed, mut unwritten) = (None, Vec::new());
+            let mut failed = None;
+            let mut unwritten = Vec::new();
             while let Some(mut batch) = batches.pop_front() {
                 if let Some(bytes) = batch.oversized {
                     self.reject(batch, bytes, max_batch);
@@ -49,7 +50,9 @@ impl<M: Persisted> LiveShard<M> {
                 // Later writes do not depend on the transactional offsets of a producer.
                 if let (None, Err(error)) = (batch.transaction(), result) {
                     if failed.replace(error).is_none() && !is_retry {
-                        let (topic, partition, error) = (M::TOPIC, self.partition, error.name());
+                        let topic = M::TOPIC;
+                        let partition = self.partition;
+                        let error = error.name();
                         tracing::warn!(topic, partition, error, "coordinator failed to write to its partition");
                     }
                     unwritten.append(&mut batch.journal);
@@ -141,7 +144,8 @@ impl<M: Persisted> LiveShard<M> {
 
     /// Fails `batches` and the queue, none of which is in the log. Returns the number of writes.
     fn fail_unwritten(self: &Arc<Self>, batches: VecDeque<Batch<M>>) -> u64 {
-        let (mut failed, mut journal) = (Vec::new(), Vec::new());
+        let mut failed = Vec::new();
+        let mut journal = Vec::new();
         for batch in batches {
             failed.push((batch.completion, batch.write_count));
             journal.extend(batch.journal.into_iter().map(Write::Journal));

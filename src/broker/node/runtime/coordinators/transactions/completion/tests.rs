@@ -63,7 +63,8 @@ impl Committing {
         let Ok(TxnResponse::Producer(Ok(producer))) = shard.submit(Command::Init(init)).await else {
             panic!("no producer")
         };
-        let (partitions, level) = (vec![("t".into(), 0), ("t".into(), 1)], Level(1));
+        let partitions = vec![("t".into(), 0), ("t".into(), 1)];
+        let level = Level(1);
         let add = AddPartitions { id: ID.into(), producer, partitions, level };
         shard.submit(Command::AddPartitions(add)).await.unwrap();
         let end = End { id: ID.into(), producer, ending: Ending::Commit, level, unused: None };

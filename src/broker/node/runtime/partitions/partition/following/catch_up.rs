@@ -64,7 +64,8 @@ impl Partition {
             return Ok(false);
         }
         self.ensure_topic_id(inner)?;
-        let (now, epoch) = (TimestampMs::now(), inner.state.assignment().leader_epoch);
+        let now = TimestampMs::now();
+        let epoch = inner.state.assignment().leader_epoch;
         let mut state = inner.log.catch_up()?.map_or(CatchUp::Copying(now, epoch), |state| state.fetching_in(epoch));
         if let Some(rules) = inner.config.compaction.filter(|_| std::mem::take(&mut inner.may_be_older_copy)) {
             state = state.without_waiting(rules.delete_retention_ms);

@@ -305,7 +305,8 @@ fn acks_all_waits_for_the_followers_of_each() {
             log_start: Offset(0),
             knows_epoch: true,
         };
-        let (log, rules) = (LogEnds { end: Offset(3), counted: Offset(3) }, inner.config.isr_rules());
+        let log = LogEnds { end: Offset(3), counted: Offset(3) };
+        let rules = inner.config.isr_rules();
         inner.state.follower_fetched(&fetch, Default::default(), log, rules, NOW).unwrap();
         let high_watermark = inner.state.high_watermark();
         inner.waiters.committed(high_watermark, Ok(()));
@@ -389,7 +390,8 @@ fn check(t: &Fixture, written: &[Written]) {
             assert_eq!(place.replace((producer as i64, sequence)), None, "offset {offset} was assigned once");
         }
     }
-    let (mut offset, mut found) = (Offset(0), Vec::new());
+    let mut offset = Offset(0);
+    let mut found = Vec::new();
     while offset < Offset(expected.len() as i64) {
         let (bytes, next) = t.partition.read_copied(offset, 1 << 20).unwrap();
         for (header, bytes) in batches(&bytes).map(Result::unwrap) {
@@ -453,7 +455,8 @@ fn concurrent_appends_reads_and_syncs_lose_nothing() {
         let t = Arc::new(fixture(10, &[1]));
         let written = runtime.block_on(async {
             let done = Arc::new(AtomicBool::new(false));
-            let (reading, until) = (Arc::clone(&t), Arc::clone(&done));
+            let reading = Arc::clone(&t);
+            let until = Arc::clone(&done);
             // Takes the lock as fetches and the flusher do.
             let reader = thread::spawn(move || {
                 while !until.load(Ordering::Acquire) {

@@ -243,7 +243,8 @@ impl Pair {
             (inner.log.end_offset(), inner.state.high_watermark())
         };
         for _ in 0..POLLS {
-            let (leader, follower) = (ends(&self.node.partition), ends(&self.follower));
+            let leader = ends(&self.node.partition);
+            let follower = ends(&self.follower);
             if leader == follower && leader.0 == leader.1 {
                 return;
             }

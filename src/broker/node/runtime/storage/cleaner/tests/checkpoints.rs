@@ -70,7 +70,9 @@ fn a_pass_over_a_deleted_topic_leaves_no_checkpoint_for_its_successor() {
     for at in 0..12 {
         let mut node = Node::new(1, assignment(1, 0, &[1], &[1]));
         (1..10).for_each(|key| node.send(None, &[(key, true)]));
-        let (replicas, partition, mut calls) = (Arc::clone(node.replicas()), Arc::clone(node.partition()), 0..);
+        let replicas = Arc::clone(node.replicas());
+        let partition = Arc::clone(node.partition());
+        let mut calls = 0..;
         clean(&replicas, &partition, NOW, LARGE_KEY_TABLE, &mut || {
             if calls.next() == Some(at) {
                 node.recreate_topic(Recreated::WhileRunning);
@@ -85,7 +87,8 @@ fn a_pass_over_a_deleted_topic_leaves_no_checkpoint_for_its_successor() {
 fn a_truncation_during_a_pass_is_not_a_disk_failure_and_leaves_no_checkpoint() {
     let mut node = Node::new(1, assignment(1, 0, &[1], &[1]));
     (0..3).for_each(|_| node.fill_segment());
-    let (replicas, partition) = (Arc::clone(node.replicas()), Arc::clone(node.partition()));
+    let replicas = Arc::clone(node.replicas());
+    let partition = Arc::clone(node.partition());
     clean(&replicas, &partition, NOW, LARGE_KEY_TABLE, &mut || {
         node.truncate(Offset(7));
         true

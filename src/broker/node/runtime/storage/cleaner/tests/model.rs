@@ -205,7 +205,8 @@ impl World {
             }
             Step::Clean { key_table_bytes, at, mut meanwhile, continues } => {
                 self.now = self.now + DELETE_RETENTION_MS;
-                let (replicas, partition) = (Arc::clone(self.node.replicas()), Arc::clone(self.node.partition()));
+                let replicas = Arc::clone(self.node.replicas());
+                let partition = Arc::clone(self.node.partition());
                 let mut calls = 0..;
                 clean(&replicas, &partition, self.now, key_table_bytes, &mut || {
                     if calls.next() != Some(at) {
@@ -247,7 +248,9 @@ impl World {
 
     fn check(&self) {
         let result = self.node.read(Offset(self.start), Isolation::ReadCommitted, None);
-        let (start, stable, high_watermark) = (result.log_start.0, result.last_stable.0, result.high_watermark.0);
+        let start = result.log_start.0;
+        let stable = result.last_stable.0;
+        let high_watermark = result.high_watermark.0;
         assert_eq!((start, high_watermark, self.node.end().0), (self.start, self.high_watermark, self.end()));
         assert!(start <= stable && stable <= high_watermark, "{start} <= {stable} <= {high_watermark}");
 
@@ -270,7 +273,8 @@ impl World {
         assert_eq!(latest_values(&seen), latest_values(&expected));
 
         // An older record that the cleaner overlooked would come back when its tombstone expires.
-        let (compacted_up_to, mut keys) = (self.node.cleaner_checkpoint(), std::collections::HashSet::new());
+        let compacted_up_to = self.node.cleaner_checkpoint();
+        let mut keys = std::collections::HashSet::new();
         let mut compacted = seen.iter().take_while(|(offset, ..)| *offset < compacted_up_to.0);
         assert_eq!(
             compacted.find(|(_, key, _)| !keys.insert(*key)),

@@ -45,7 +45,8 @@ pub(super) type Record = (i64, u8, bool);
 
 pub(super) fn assignment(leader: i32, epoch: i32, replicas: &[i32], isr: &[i32]) -> Assignment {
     let ids = |ids: &[i32]| ids.iter().copied().map(BrokerId).collect();
-    let (leader, leader_epoch) = (BrokerId(leader), LeaderEpoch(epoch));
+    let leader = BrokerId(leader);
+    let leader_epoch = LeaderEpoch(epoch);
     Assignment { leader, leader_epoch, partition_epoch: epoch, replicas: ids(replicas), isr: ids(isr) }
 }
 
@@ -136,7 +137,8 @@ impl Node {
             producer_id_expiration_ms: i64::MAX,
             ..LogConfig::default()
         });
-        let (name, assignment) = (TopicPartition::new(TopicName::new("t").unwrap(), 0), self.assignment.clone());
+        let name = TopicPartition::new(TopicName::new("t").unwrap(), 0);
+        let assignment = self.assignment.clone();
         let config = Arc::new(config);
         replicas.place(Placement { name, topic_id, assignment, directory: None, is_given_up: false, config });
         replicas.by_id(topic_id, 0).unwrap()
@@ -169,9 +171,11 @@ impl Node {
 
     /// Appends a batch of keys, each with a value or a tombstone, to a producer's transaction or outside any.
     pub(super) fn send(&self, producer: Option<i64>, records: &[(u8, bool)]) {
-        let (mut options, mut terms) = (BuilderOptions::default(), TransactionTerms::default());
+        let mut options = BuilderOptions::default();
+        let mut terms = TransactionTerms::default();
         if let Some(id) = producer.map(ProducerId) {
-            let (producer_epoch, base_sequence) = (ProducerEpoch(0), Sequence(0));
+            let producer_epoch = ProducerEpoch(0);
+            let base_sequence = Sequence(0);
             options = BuilderOptions { transactional: true, producer_id: id, producer_epoch, base_sequence, ..options };
             terms.ticket = self.partition().start_txn_verification(id, producer_epoch).unwrap();
         }
@@ -250,7 +254,8 @@ impl Node {
 
     /// Follows another broker for one leader epoch, whose log diverges at `offset`, and then leads again.
     pub(super) fn truncate(&mut self, offset: Offset) {
-        let (epoch, before) = (self.epoch(), self.assignment.clone());
+        let epoch = self.epoch();
+        let before = self.assignment.clone();
         let in_epoch = |leader, epoch| Assignment {
             leader,
             leader_epoch: LeaderEpoch(epoch),
@@ -294,7 +299,8 @@ impl Node {
     pub(super) fn fetch_once(&self, leader: &Node) {
         let read = leader.serve(self.id.0, self.end());
         let outcome = FetchOutcome { error: ErrorCode::None, diverging: None };
-        let (high_watermark, log_start) = (read.high_watermark, read.log_start);
+        let high_watermark = read.high_watermark;
+        let log_start = read.log_start;
         self.apply_response(&LeaderResponse { outcome, high_watermark, log_start, records: bytes_of(&read).into() });
     }
 
@@ -325,10 +331,13 @@ impl Node {
 
     /// Returns what a `read_committed` consumer gets from the log start offset on.
     pub(super) fn consume(&self) -> Vec<Record> {
-        let (mut seen, mut position) = (Vec::new(), self.partition().log_start());
+        let mut seen = Vec::new();
+        let mut position = self.partition().log_start();
         loop {
             let result = self.read(position, Isolation::ReadCommitted, None);
-            let (bytes, mut listed, mut aborted) = (bytes_of(&result), result.aborted.unwrap(), Vec::new());
+            let bytes = bytes_of(&result);
+            let mut listed = result.aborted.unwrap();
+            let mut aborted = Vec::new();
             if bytes.is_empty() {
                 return seen;
             }

@@ -48,7 +48,8 @@ fn batch(epoch: i32, offsets: std::ops::Range<i64>) -> Bytes {
 
 #[tokio::test]
 async fn no_record_is_skipped_when_a_new_leader_batches_differently() {
-    let (home, own) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+    let home = tempfile::tempdir().unwrap();
+    let own = tempfile::tempdir().unwrap();
     let (mut leader, closer) =
         LogStore::open(&settings(home.path()), &MetadataDisk::default(), Membership::default()).unwrap();
     leader.append(topics(1, 0..10), IOFlushed::noop()).await.unwrap();
