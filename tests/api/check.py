@@ -55,7 +55,8 @@ def compare(released: set[Fact], current: Listing) -> list[Difference]:
     for fact in sorted(current.facts - released):
         path, text = fact
         owner = current.owners.get(fact)
-        if owner and path not in released_paths and (owner, EXHAUSTIVE) in released:
+        # A program lists the members of a type in a literal or a pattern, and both need the type's path.
+        if owner and owner[0] != "(" and path not in released_paths and (owner, EXHAUSTIVE) in released:
             found.append(Difference("break", path, f"is new, and programs list all members of {owner}"))
         elif fact not in current.hidden and (path[0] != "(" or path in lost):
             gained[path].append(text)

@@ -33,6 +33,11 @@ CASES = [
         "mod m { pub struct Leaked { pub x: i8 } } pub fn leak(_: m::Leaked) {}",
         ["break (inner)::Leaked.x"],
     ),
+    (
+        "mod n { pub enum Unnamed { A } } pub fn unnamed(_: n::Unnamed) {}",
+        "mod n { pub enum Unnamed { A, B } } pub fn unnamed(_: n::Unnamed) {}",
+        [],
+    ),
     ("", "pub mod fresh { pub struct S { pub x: u8 } }", ["new fresh"]),
     ("pub struct Shown;", "#[derive(Debug)] pub struct Shown;", ["new Shown"]),
     ("#[non_exhaustive] pub enum Grows { A }", "#[non_exhaustive] pub enum Grows { A, B }", ["new Grows::B"]),

@@ -133,12 +133,13 @@ impl Decoding {
 
 /// Prints the causes of decoding failures that have not been printed yet.
 pub fn print_warnings(decoder: &Decoder) {
-    for warning in decoder.take_warnings() {
-        note!("warning: {}", line_for_err(&warning));
-        if warning.contains("name the format") || warning.contains("name its format") {
-            note!("hint: add --key-format FORMAT or --value-format FORMAT; --help lists the formats");
-        } else if !decoder.has_schemas() && warning.to_lowercase().contains("schema") {
-            note!("hint: add --schema-registry URL or --schema-file FILE, or --raw for plain bytes");
-        }
+    let warnings = decoder.take_warnings();
+    warnings.iter().for_each(|warning| note!("warning: {}", line_for_err(warning)));
+    if warnings.is_empty() || decoder.registry_error().is_some() {
+        return;
     }
+    if !decoder.has_schemas() {
+        note!("hint: for data with a schema, add --schema-registry URL or --schema-file FILE");
+    }
+    note!("hint: --key-format and --value-format name a format, and --raw shows plain bytes");
 }

@@ -8,7 +8,7 @@ use logbus_model::CollectRows;
 use logbus_wire::codec::{DecodeError, Put as _, Reader, Writer};
 
 /// A topic name and a partition index.
-pub type At = (String, i32);
+pub type At = crate::At;
 
 /// A partition assignment strategy.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

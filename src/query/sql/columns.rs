@@ -75,10 +75,7 @@ impl ColumnType {
     }
 
     fn of(data_type: &DataType) -> ColumnType {
-        if let Some(branches) = data_type.branches() {
-            let is_integer = branches.iter().all(|branch| matches!(branch.data_type, DataType::Int | DataType::Long));
-            return if is_integer { ColumnType::Integer } else { ColumnType::Any };
-        }
+        let is_integer = |branch: &logbus_schema::Field| matches!(branch.data_type, DataType::Int | DataType::Long);
         match data_type {
             DataType::Boolean => ColumnType::Boolean,
             DataType::Int | DataType::Long => ColumnType::Integer,
@@ -87,7 +84,8 @@ impl ColumnType {
             DataType::String | DataType::Bytes | DataType::Date | DataType::Time => ColumnType::Text,
             DataType::Timestamp | DataType::LocalTimestamp => ColumnType::Timestamp,
             DataType::Array(_) | DataType::Map(..) | DataType::Record(_) => ColumnType::Json,
-            DataType::Any => ColumnType::Any,
+            DataType::Union(branches) if branches.iter().all(is_integer) => ColumnType::Integer,
+            DataType::Union(_) | DataType::Any => ColumnType::Any,
         }
     }
 }

@@ -19,15 +19,15 @@ pub struct SeenSchemas {
 
 impl SeenSchemas {
     pub fn add(&self, data_type: &DataType) {
-        if let Some(branches) = data_type.branches() {
-            self.has_unions.store(true, Relaxed);
-            self.branches.write().extend(branches.iter().map(|branch| branch.name.clone()));
-            return branches.iter().for_each(|branch| self.add(&branch.data_type));
-        }
         match data_type {
             DataType::Decimal(_) => self.has_decimals.store(true, Relaxed),
             DataType::Array(items) | DataType::Map(_, items) => self.add(items),
             DataType::Record(fields) => fields.iter().for_each(|field| self.add(&field.data_type)),
+            DataType::Union(branches) => {
+                self.has_unions.store(true, Relaxed);
+                self.branches.write().extend(branches.iter().map(|branch| branch.name.clone()));
+                branches.iter().for_each(|branch| self.add(&branch.data_type));
+            }
             _ => {}
         }
     }

@@ -169,9 +169,9 @@ fn declared_schema(execution: &Execution, topic: &str, part: Part) -> Result<Opt
 /// Returns the fields of all records among `types`. The first type of a name wins.
 fn merge_fields(types: impl Iterator<Item = DataType>) -> Vec<Field> {
     let mut merged: Vec<Field> = Vec::new();
-    let branches = |data_type: DataType| match data_type.branches() {
-        Some(branches) => branches.iter().map(|branch| branch.data_type.clone()).collect(),
-        None => vec![data_type],
+    let branches = |data_type: DataType| match data_type {
+        DataType::Union(branches) => branches.into_iter().map(|branch| branch.data_type).collect(),
+        single => vec![single],
     };
     for data_type in types.flat_map(branches) {
         let DataType::Record(fields) = data_type else { continue };

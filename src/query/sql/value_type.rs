@@ -99,9 +99,6 @@ impl ValueType {
 
     /// Widens the type to the values of a schema.
     pub fn add_declared(&mut self, data_type: &DataType) {
-        if let Some(branches) = data_type.branches() {
-            return branches.iter().for_each(|branch| self.add_declared(&branch.data_type));
-        }
         let kind = match data_type {
             DataType::Boolean => Kind::Boolean,
             DataType::Int | DataType::Long | DataType::Float | DataType::Double => Kind::Number,
@@ -110,6 +107,9 @@ impl ValueType {
             DataType::Date => Kind::IsoText,
             DataType::Timestamp | DataType::LocalTimestamp => Kind::Instant,
             DataType::Any => Kind::Any,
+            DataType::Union(branches) => {
+                return branches.iter().for_each(|branch| self.add_declared(&branch.data_type));
+            }
             DataType::Array(items) | DataType::Map(_, items) => {
                 self.items.get_or_insert_default().add_declared(items);
                 Kind::Json

@@ -169,7 +169,7 @@ impl Decoder {
 
     /// Returns the schema that `decode` reported as `info`, and the path to its Protobuf message.
     pub fn schema(&self, topic: &str, part: Part, info: &SchemaInfo) -> Option<(Arc<Schema>, Vec<u32>)> {
-        if info.format().is_some_and(|format| !format.has_type_of_schema()) {
+        if info.format.is_some_and(|format| !format.has_type_of_schema()) {
             return None;
         }
         let schema = match &self.files[part as usize] {
@@ -180,7 +180,7 @@ impl Decoder {
                 Arc::clone(&known.ok()?.schema)
             }
         };
-        let message = info.message_name().and_then(|name| schema.find_message(name));
+        let message = info.message.as_deref().and_then(|name| schema.find_message(name));
         Some((schema, message.unwrap_or(vec![0])))
     }
 
@@ -324,7 +324,7 @@ impl Decoder {
         let (encoding, fidelity) = match outcome {
             Ok(None) => (Encoding::Plain, Fidelity::Complete),
             Ok(Some(Parsed { id, kind, message, format, fidelity })) => {
-                (Encoding::Decoded(SchemaInfo::new(id, Some(kind), message, format)), fidelity)
+                (Encoding::Decoded(SchemaInfo { id, kind: Some(kind), message, format }), fidelity)
             }
             Err(failure) => (self.fail(part, *failure), Fidelity::Complete),
         };
@@ -357,7 +357,7 @@ impl Decoder {
 
     /// Reports a failure, with one warning for each cause.
     fn fail(&self, part: Part, Failure { id, format, reason, cause, .. }: Failure) -> Encoding {
-        let info = SchemaInfo::new(id, None, None, format);
+        let info = SchemaInfo { id, kind: None, message: None, format };
         let message = || format!("cannot decode a {} ({info}): {reason}", part.name());
         self.warn(part, cause.as_deref().unwrap_or(&reason), message);
         Encoding::Undecodable(info, reason)

@@ -13,47 +13,17 @@ pub struct SchemaInfo {
     pub id: Option<SchemaId>,
     /// The language, if the payload was decoded. It is JSON for a format that no schema describes, such as `long`.
     pub kind: Option<SchemaType>,
-    /// The name of the Protobuf message. A format other than Confluent's precedes it in parentheses, as in `(long)`.
+    /// The name of the Protobuf message.
     pub message: Option<String>,
+    /// The format, unless it is Confluent's framing or a bare payload of a schema file.
+    pub format: Option<Format>,
 }
 
 impl SchemaInfo {
-    /// Creates the description. The released struct cannot grow, so the format shares a field.
-    pub(crate) fn new(
-        id: Option<SchemaId>,
-        kind: Option<SchemaType>,
-        message: Option<String>,
-        format: Option<Format>,
-    ) -> SchemaInfo {
-        let message = match format {
-            Some(format) => Some(format!("({format}){}", message.unwrap_or_default())),
-            None => message,
-        };
-        SchemaInfo { id, kind, message }
-    }
-
-    fn split(&self) -> (Option<&str>, Option<&str>) {
-        let message = self.message.as_deref();
-        match message.and_then(|text| text.strip_prefix('(')?.split_once(')')) {
-            Some((format, message)) => (Some(format), Some(message).filter(|name| !name.is_empty())),
-            None => (None, message),
-        }
-    }
-
-    /// Returns the format, unless it is Confluent's framing or a bare payload of a schema file.
-    #[doc(hidden)]
-    pub fn format(&self) -> Option<Format> {
-        self.split().0?.parse().ok()
-    }
-
     /// Returns the language of the schema that describes the decoded JSON, if one does.
     #[doc(hidden)]
     pub fn schema_type(&self) -> Option<SchemaType> {
-        self.kind.filter(|_| self.format().is_none_or(Format::has_type_of_schema))
-    }
-
-    pub(crate) fn message_name(&self) -> Option<&str> {
-        self.split().1
+        self.kind.filter(|_| self.format.is_none_or(Format::has_type_of_schema))
     }
 }
 
@@ -68,19 +38,19 @@ impl Serialize for SchemaInfo {
             #[serde(skip_serializing_if = "Option::is_none")]
             message: Option<&'a str>,
             #[serde(skip_serializing_if = "Option::is_none")]
-            format: Option<&'a str>,
+            format: Option<String>,
         }
-        let (format, message) = self.split();
+        let message = self.message.as_deref();
+        let format = self.format.map(|format| format.to_string());
         Fields { id: self.id, kind: self.schema_type(), message, format }.serialize(serializer)
     }
 }
 
 impl std::fmt::Display for SchemaInfo {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let format = self.split().0;
         let kind = self.schema_type();
-        match format {
-            Some(format) if kind.is_none() && self.id.is_none() => return f.write_str(format),
+        match self.format {
+            Some(format) if kind.is_none() && self.id.is_none() => return write!(f, "{format}"),
             Some(format) => write!(f, "{format}, ")?,
             None => {}
         }

@@ -170,7 +170,7 @@ fn is_key(decoder: &Decoder, wanted: &Literal, key: &Content<'_>, tags: &Tags) -
         Encoding::Decoded(info) => str::from_utf8(data).is_ok_and(|json| {
             let whole = TypedValue::new(json, tags);
             let mut best = wanted.compare(whole);
-            if info.format().is_some_and(|format| format.window.is_some()) {
+            if info.format.is_some_and(|format| format.window.is_some()) {
                 let compare = |(), inner| best = best.max(wanted.compare(whole.child(inner)));
                 find_members(json, |name| (name == "key").then_some(()), compare);
             }

@@ -25,7 +25,7 @@ impl Original {
     /// every record, so a replay detects its other differences, such as the order of fields, by a checksum.
     pub fn if_needed(data: &[u8], json: &[u8], info: &SchemaInfo, fidelity: Fidelity) -> Option<Original> {
         let differs = |format: Format| !format.allows_schema() && format.encode(json, None).as_deref() != Ok(data);
-        (fidelity == Fidelity::Lossy || info.format().is_some_and(differs)).then(|| {
+        (fidelity == Fidelity::Lossy || info.format.is_some_and(differs)).then(|| {
             let mut hex = Vec::new();
             write_hex(data, &mut hex);
             Original { hex: String::from_utf8(hex).unwrap_or_default(), json_crc: checksum(json) }

@@ -38,22 +38,10 @@ pub enum DataType {
     Map(Box<DataType>, Box<DataType>),
     /// A record, message or object with known fields.
     Record(Vec<Field>),
-    /// A union, a recursive type, or a type that the schema leaves open.
+    /// An Avro union of several types. Only [`crate::Schema::data_type_with_unions`] returns it.
+    Union(Vec<Field>),
+    /// Any other union, a recursive type, or a type that the schema leaves open.
     Any,
-}
-
-#[doc(hidden)]
-impl DataType {
-    /// Returns a union of these branches. The variants are a released API, so it is a map that no schema can declare.
-    pub fn union(branches: Vec<Field>) -> DataType {
-        DataType::Map(DataType::Any.into(), DataType::Record(branches).into())
-    }
-
-    /// Returns the branches of a [`DataType::union`].
-    pub fn branches(&self) -> Option<&[Field]> {
-        let DataType::Map(key, value) = self else { return None };
-        if let (DataType::Any, DataType::Record(branches)) = (&**key, &**value) { Some(branches) } else { None }
-    }
 }
 
 /// A field of a record.
@@ -83,7 +71,7 @@ pub struct Fallback {
 pub(crate) struct Expansion {
     path: Vec<usize>,
     count: usize,
-    /// Whether a union of several types becomes a [`DataType::union`] instead of `Any`.
+    /// Whether a union of several types becomes a [`DataType::Union`] instead of `Any`.
     pub keeps_unions: bool,
 }
 

@@ -1,4 +1,4 @@
-//! Samples a cluster once and applies the rules. This is the only module that sends requests.
+//! Samples a cluster once and applies the rules.
 
 mod reassignments;
 mod retention;

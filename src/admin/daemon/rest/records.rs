@@ -175,7 +175,7 @@ impl Content {
             Some(SchemaId::Id(id)) => content.schema_id = Some(id),
             guid => content.schema_guid = guid.map(|guid| guid.to_string()),
         }
-        let format = schema.format().map(|format| format.to_string());
+        let format = schema.format.map(|format| format.to_string());
         Some(Content { schema_type: schema.schema_type().map(SchemaType::name), format, ..content })
     }
 

@@ -151,7 +151,7 @@ fn write_field(
         let Some(source) = Source::of(topic, part, record) else { return Ok(()) };
         let content = decoder.show(&source, scratch);
         out.write_all(match (&content.encoding, content.bytes) {
-            (Encoding::Decoded(info), [b'"', text @ .., b'"']) if info.format().is_some_and(Format::is_string) => text,
+            (Encoding::Decoded(info), [b'"', text @ .., b'"']) if info.format.is_some_and(Format::is_string) => text,
             (_, bytes) => bytes,
         })
     };

@@ -48,7 +48,7 @@ impl Schema {
                             data_type: self.convert(*id, expansion),
                             is_nullable: true,
                         };
-                        DataType::union(several.iter().map(branch).collect())
+                        DataType::Union(several.iter().map(branch).collect())
                     }
                 }
             }

@@ -154,7 +154,11 @@ pub(super) async fn set_configs<'a>(
 ) -> Result<()> {
     let (members, proposals) = config_proposals(changes);
     for (members, result) in members.into_iter().zip(configs::alter_many(cluster, &proposals, validate_only).await?) {
-        let result = classify_result(result)?;
+        let result = match result {
+            // The change names its resource itself.
+            Err(OpsError::Client(ClientError::Refused { code, message, .. })) => Err(Refusal { code, message }.into()),
+            other => classify_result(other)?,
+        };
         results.0.extend(members.into_iter().map(|change| (change, result.clone())));
     }
     Ok(())

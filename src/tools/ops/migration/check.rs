@@ -142,7 +142,7 @@ fn check_quorum(status: &Status) -> Finding {
     let voters = status.voters().count();
     let combined = status.voters().filter(|node| node.broker).count();
     let layout = format!("{}, {combined} of them on brokers", plural(voters, "voter"));
-    if voters % 2 == 0 {
+    if voters.is_multiple_of(2) {
         Finding::new("quorum", Health::Failed, format!("{layout}: halfway, neither software would have a majority"))
             .with_hint("add or remove a voter, or stop the whole cluster for the migration")
     } else if voters == 1 {

@@ -162,16 +162,16 @@ fn an_import_takes_what_another_registry_accepted_and_lists_what_cannot_be_parse
 }
 
 #[test]
-fn a_first_version_is_validated_and_only_a_missing_type_suggests_a_reference() {
+fn a_first_version_is_validated_and_its_error_names_the_file() {
     let sandbox = Sandbox::new();
-    for (field, reason, suggests_reference) in [
-        (r#""type":"string","default":null"#, "invalid default", false),
-        (r#""type":"Other""#, "is not defined", true),
-        ("", "invalid AVRO schema", false),
+    for (field, reason) in [
+        (r#""type":"string","default":null"#, "invalid default"),
+        (r#""type":"Other""#, "is not defined; define it, or add a reference"),
+        ("", "invalid AVRO schema"),
     ] {
         sandbox.write("r.avsc", &format!(r#"{{"type":"record","name":"R","fields":[{{"name":"a",{field}}}]}}"#));
         let error = sandbox.exits(1, "schemas check s -f r.avsc").err;
-        assert!(error.contains(reason) && error.contains("--reference") == suggests_reference, "{error}");
+        assert!(error.contains(reason) && error.contains("r.avsc"), "{error}");
     }
 }
 

@@ -119,9 +119,7 @@ pub(super) fn failure_lines<'a>(failures: impl IntoIterator<Item = (&'a Change, 
     let keys = failures.iter().map(|(change, reason)| (change.kind, change.name.as_str(), *reason));
     let line = |key: (Kind, &str, &str)| {
         let what = properties.get(&key).map_or("", String::as_str);
-        // The line already names the resource.
-        let reason = key.2.strip_prefix("cannot alter the configs of ").and_then(|rest| rest.split_once(": "));
-        format!("{} {}{what}: {}", kind(key.0), key.1, reason.map_or(key.2, |(_, reason)| reason))
+        format!("{} {}{what}: {}", kind(key.0), key.1, key.2)
     };
     keys.filter(|key| seen.insert(*key)).map(line).collect()
 }

@@ -55,17 +55,9 @@ pub struct CheckArgs {
 }
 
 impl Candidate {
-    /// Names the file in an error about its content, and suggests a reference for an unknown type.
+    /// Names the file in a refusal. The errors that concern the connection have a hint.
     fn explain(&self, error: CliError) -> CliError {
-        let message = error.to_string();
-        if error.has_hint() || !message.starts_with("invalid ") {
-            return error;
-        }
-        let error = error.about(&self.file.display().to_string());
-        match message.contains("add a reference") {
-            true => error.with_hint("for a type from another subject, add --reference NAME=SUBJECT"),
-            false => error,
-        }
+        if error.has_hint() { error } else { error.about(&self.file.display().to_string()) }
     }
 }
 
