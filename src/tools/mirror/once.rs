@@ -57,10 +57,12 @@ pub fn copy_once<'f>(
         let is_dry_run = plan.template.dry_run;
         let started_ms = TimestampMs::now().0;
         let mut finished = Finished { left_behind: preflight.shortfalls(), ..Finished::default() };
-        let is_unprepared =
-            |to: &String| preflight.created.contains(to) || preflight.grown.iter().any(|(name, _)| name == to);
-        for pair in preflight.pairs.iter().filter(|pair| !(is_dry_run && is_unprepared(&pair.to))) {
-            let job = plan.job(&pair.from, &pair.to);
+        for pair in preflight.pairs.iter().filter(|pair| !(is_dry_run && preflight.created.contains(&pair.to))) {
+            let mut job = plan.job(&pair.from, &pair.to);
+            if is_dry_run && preflight.grown.iter().any(|(name, _)| *name == pair.to) {
+                // The preview has not added the partitions. It sends nothing, so those that exist will do.
+                job.partitioning = copy::Partitioning::ByKey;
+            }
             let mut options = plan.options.clone();
             options.has_failed_over = preflight.failed_over.contains(&pair.to);
             options.is_purged = purged::is_purged(pair);

@@ -271,6 +271,9 @@ class Walk:
         others = effects.unannounced(changes, preview.text + " ".join(case.words))
         require(not others, f"its preview does not name: {describe(others)}")
         differing = effects.warnings(preview.text) ^ effects.warnings(result.text)
+        if "--translate-offsets" in case.words:
+            # As docs/tools/copy.md says, a preview does not translate offsets.
+            differing = {line for line in differing if not re.search("no group that|not know of thi run", line)}
         require(not differing, f"only the preview or only the run warns: {differing}")
         require(not lost or LOSS_WARNING.search(result.text), f"it lost {lost} without a warning")
         require(not (case.is_protected and lost & {"records", "offsets", "compaction"}), f"it lost protected {lost}")
