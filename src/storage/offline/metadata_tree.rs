@@ -71,6 +71,10 @@ impl MetadataBatch {
         for record in RecordsIter::of(&header, bytes, scratch, DECOMPRESSED_LIMIT).map_err(&on_error)? {
             let record = record.map_err(&on_error)?;
             let value = Bytes::copy_from_slice(record.value.unwrap_or_default());
+            // A new type describes something that these tools do not show. A new version of a known type is an error.
+            if MetadataRecord::has_unknown_type(value.clone()) {
+                continue;
+            }
             let offset = record.offset.get();
             let time = record.timestamp.0;
             let (record, _) =

@@ -8,7 +8,7 @@ use logbus_client::Cluster;
 use logbus_model::{CollectRows as _, SuggestedCommand};
 use logbus_ops::Outcome;
 use logbus_ops::cluster::Side;
-use logbus_ops::features::{self, KRAFT_VERSION, METADATA_VERSION, UpgradeType, level_text};
+use logbus_ops::features::{self, KRAFT_VERSION, LATEST_METADATA_VERSION, METADATA_VERSION, UpgradeType, level_text};
 
 /// Sets the finalized levels of features.
 pub struct UpdateFeatures {
@@ -123,7 +123,7 @@ impl UpdateFeatures {
         Ok((Report { has_changes, ..report }, changes))
     }
 
-    /// Returns a warning if the controller would refuse to revert a change.
+    /// Returns a warning if the controller may refuse to revert a change.
     fn irreversible_effect(&self, name: &str, old: i16, new: i16) -> Option<String> {
         let effect = match name {
             KRAFT_VERSION if old == 0 && new > 0 => {
@@ -131,6 +131,9 @@ impl UpdateFeatures {
             }
             METADATA_VERSION if (self.changes_metadata_format)(old, new) => {
                 "it changes the metadata format, so releases without this version can no longer run the cluster"
+            }
+            METADATA_VERSION if new > old.max(LATEST_METADATA_VERSION) => {
+                return Some(format!("logbus does not know {name} {new}, so the upgrade may not be reversible"));
             }
             _ => return None,
         };

@@ -69,6 +69,36 @@ pub async fn levels_of_release(cluster: &Cluster, side: Side, metadata_version: 
     Ok(levels.chain([(METADATA_VERSION, metadata_version)]).map(|(name, level)| (name.to_owned(), level)).to_map())
 }
 
+/// The upgrade to the newest release that a cluster supports.
+#[doc(hidden)]
+#[derive(Debug, Default, PartialEq, Eq)]
+pub struct LatestRelease {
+    /// The highest `metadata.version`, and the features that are below their known level in that release.
+    pub levels: BTreeMap<String, i16>,
+    /// The highest levels of the features that can go higher still. Only Kafka knows whether they are ready for production.
+    pub undecided: BTreeMap<String, i16>,
+}
+
+impl Features {
+    /// Returns the upgrade to the newest release, which may be one that logbus does not know.
+    #[doc(hidden)]
+    pub fn latest_release(&self) -> Option<LatestRelease> {
+        let metadata_version = self.features.iter().find(|feature| feature.name == METADATA_VERSION)?.max;
+        let defaults = levels_of(metadata_version).chain([(METADATA_VERSION, metadata_version)]).to_map();
+        let mut latest = LatestRelease::default();
+        for Feature { name, max, finalized, .. } in &self.features {
+            let level = defaults.get(name.as_str()).map_or(0, |level| *level.min(max));
+            if level > *finalized || name == METADATA_VERSION {
+                latest.levels.insert(name.clone(), level);
+            }
+            if *max > level.max(*finalized) {
+                latest.undecided.insert(name.clone(), *max);
+            }
+        }
+        Some(latest)
+    }
+}
+
 /// The allowed direction of a change (`UpgradeType`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "kebab-case")]

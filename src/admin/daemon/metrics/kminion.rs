@@ -78,12 +78,14 @@ fn broker(metadata: &Metadata, local_id: i32, size: Option<i64>, page: &mut Page
     page.add(&KMINION_BROKER_INFO, &[&labels[..], &[("is_controller", is_controller)]].concat(), 1.0);
 }
 
-/// Returns the release of the cluster's `metadata.version`, such as `v4.1`.
+/// Returns the release of the cluster's `metadata.version`, such as `v4.1`. A `+` marks a level that is newer than
+/// the newest known one.
 async fn version(cluster: &Cluster) -> Option<String> {
     let described = features::describe(cluster, Side::Brokers).await.ok()?;
     let level = described.features.iter().find(|feature| feature.name == features::METADATA_VERSION)?.finalized;
-    let name = features::metadata_version_name(level)?;
-    Some(format!("v{}", name.split('-').next()?))
+    let name = features::metadata_version_name(level.min(features::NEWEST_METADATA_VERSION))?;
+    let later = if level > features::NEWEST_METADATA_VERSION { "+" } else { "" };
+    Some(format!("v{}{later}", name.split('-').next()?))
 }
 
 /// Returns the total size of a broker's replicas in bytes.

@@ -97,6 +97,14 @@ macro_rules! metadata_records {
                 match self { $(MetadataRecord::$variant(record) => record.write(out, version)),* }
             }
 
+            /// Returns whether a value of the metadata log has a type that a later release of Kafka has added.
+            #[doc(hidden)]
+            pub fn has_unknown_type(value: Bytes) -> bool {
+                let mut input = Reader::new(value);
+                let is_record = input.uvarint().is_ok_and(|frame| frame == FRAME_VERSION);
+                is_record && input.uvarint().is_ok_and(|ty| ![$($ty),*].contains(&ty))
+            }
+
             fn read_body(ty: u32, version: i16, input: &mut Reader) -> Result<MetadataRecord, DecodeError> {
                 match ty {
                     $($ty => $variant::read(input, version).map(MetadataRecord::$variant),)*

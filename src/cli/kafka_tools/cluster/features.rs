@@ -295,7 +295,20 @@ fn requested_levels(command: &str, options: &Namespace, out: &mut dyn Write) -> 
     Ok(levels)
 }
 
+/// Returns whether a release, such as `4.5` or `5.0-IV1`, is later than the last that has known levels.
+fn is_later_release(release: &str) -> bool {
+    let numbers = |text: &str| {
+        let mut numbers = text.split(['.', '-']).map(str::parse::<u32>);
+        Some((numbers.next()?.ok()?, numbers.next()?.ok()?))
+    };
+    numbers(release) > features::metadata_version_name(LATEST_METADATA_VERSION).and_then(numbers)
+}
+
 fn update(line: &Line, streams: &mut Streams<'_>) -> Result<(), Stop> {
+    if line.command == "upgrade" && line.own.value("--release-version").is_some_and(is_later_release) {
+        let hint = "use `logbus features upgrade --release latest`, or --feature metadata.version=NUMBER";
+        writeln!(streams.err, "hint: for a release that is newer than logbus, {hint}")?;
+    }
     let levels = requested_levels(line.command, &line.own, streams.out)?;
     let dry_run = line.own.has("--dry-run");
     let kind = match line.command {

@@ -19,7 +19,8 @@ struct UpdateArgs {
     /// Features and their new levels; level 0 disables a feature
     #[arg(value_name = "FEATURE=LEVEL", required_unless_present = "release", conflicts_with = "release")]
     features: Vec<String>,
-    /// Set all features to the levels of this Apache Kafka release, such as 4.0 or 4.0-IV1
+    /// Set all features to the levels of this Apache Kafka release, such as 4.0 or 4.0-IV1; `latest` is the newest that
+    /// the cluster supports
     #[arg(long, value_name = "RELEASE")]
     release: Option<String>,
     /// Apply the change; without this flag, only validate and show it
@@ -67,11 +68,20 @@ impl DowngradeArgs {
 
 impl UpdateArgs {
     fn levels(&self, cluster: &Cluster, side: Side) -> Result<BTreeMap<String, i16>, CliError> {
+        if self.release.as_deref() == Some("latest") {
+            let latest = block_on(features::describe(cluster, side))??.latest_release();
+            let latest = latest.ok_or_else(|| CliError::failed(format!("the cluster has no {METADATA_VERSION}")))?;
+            for (name, level) in latest.undecided {
+                note!("note: {name}={level} is supported too; set it if Kafka's upgrade notes recommend it");
+            }
+            return Ok(latest.levels);
+        }
         if let Some(release) = &self.release {
             let level = features::metadata_version_level(release).ok_or_else(|| {
                 CliError::usage(format!(
                     "unknown release `{release}`: expected 3.3 to 4.4, or a metadata version such as 4.0-IV1"
                 ))
+                .with_hint("for a later release, use --release latest, or numbers such as metadata.version=34")
             })?;
             return Ok(block_on(features::levels_of_release(cluster, side, level))??);
         }
