@@ -1,8 +1,7 @@
-#!/usr/bin/env python3
-"""Runs the example of README as it stands there, and writes down what it says and what `logbus top` shows.
+"""Runs the incident of the README, and writes the output of its commands there, and a picture of `logbus top`.
 
-    scripts/pictures.py target/release/logbus          rewrite README.md from a real run
-    scripts/pictures.py target/quick/logbus --check    only run it: red when a command fails
+    scripts/python scripts/pictures.py target/release/logbus          rewrite both from a real run
+    scripts/python scripts/pictures.py target/quick/logbus --check    only run it, and fail if a command does
 
 It needs ports of its own, for which it takes a network namespace, and tmux for the picture.
 """
@@ -20,20 +19,19 @@ import tempfile
 import time
 from pathlib import Path
 
+from scripts import terminal_svg
+
 README = Path(__file__).resolve().parent.parent / "README.md"
+PICTURE = README.parent / "docs/images/top.svg"
 INSIDE = "LOGBUS_PICTURES_INSIDE"
 CANNOT = 77
 PATIENCE_SECONDS = 300
-WIDTH, HEIGHT = 112, 24
-# What the picture shows: readers of two topics, one that keeps up and one that does not.
-LOAD = [
-    "logbus topics create orders --partitions 12",
-    "while sleep 0.05; do seq 100; done | logbus produce orders >/dev/null 2>&1 &",
-    "while sleep 0.05; do seq 450; done | logbus produce clicks >/dev/null 2>&1 &",
-    "logbus consume orders --group audit >/dev/null 2>&1 &",
-    "logbus consume clicks --group click-analytics >/dev/null 2>&1 &",
-]
-SHOWN_AFTER_SECONDS = 60
+WIDTH, HEIGHT = 112, 17
+TOP = "logbus top"
+# What `top` shows once the controller has noticed the killed broker.
+INCIDENT = "broker 3 is fenced"
+# Rates need a few polls.
+SHOWN_AFTER_SECONDS = 3
 
 
 def isolate() -> None:
@@ -61,41 +59,34 @@ class Shell:
         self.env = {**kept, "PATH": f"{home}:{os.environ['PATH']}", "HOME": home}
 
     def run(self, line: str) -> str:
-        """What a line says. One that goes on in the background is waited for until it has said something."""
+        """Returns the output of a line."""
+        if exported := re.fullmatch(r"export (\w+)=(\S+)", line):
+            self.env[exported[1]] = exported[2]
+            return ""
         out = os.path.join(self.home, "said")
-        # A file, not a pipe: what goes on in the background would hold a pipe open.
+        # A file, not a pipe: the brokers would hold a pipe open.
         with open(out, "w+", encoding="utf-8") as said:
             command = ["bash", "-o", "pipefail", "-c", line]
             code = subprocess.run(command, cwd=self.home, env=self.env, stdout=said, stderr=said, check=False).returncode
-            until = time.monotonic() + PATIENCE_SECONDS
-            while line.endswith("&") and not Path(out).read_text() and time.monotonic() < until:
-                time.sleep(0.05)
         text = Path(out).read_text().strip("\n")
-        if code != 0 or (line.endswith("&") and not text):
+        if code != 0:
             raise SystemExit(f"README's example fails: `{line}` ended with {code}:\n{text}")
         return text
 
 
-def blocks(text: str) -> tuple[re.Match[str], re.Match[str]]:
-    """Returns the demo's block, and the picture's block above it."""
-    above, _, below = text.partition("## What it looks like")
-    example = re.search(r"```\n(.*?)```", below, re.DOTALL)
-    top = re.search(r"```\n( logbus top .*?)```", above, re.DOTALL)
-    if not example or not top:
-        raise SystemExit("README.md needs a picture above `What it looks like` and a demo below it")
-    return example, top
-
-
-def picture(shell: Shell) -> str:
-    for line in LOAD:
-        subprocess.run(["bash", "-c", line], cwd=shell.home, env=shell.env, check=True, stdout=subprocess.DEVNULL)
-    tmux = ["tmux", "-S", os.path.join(shell.home, "tmux")]
+def picture(shell: Shell, pause: float) -> str:
+    """Opens `top`, waits until it shows the incident, and returns its screen."""
+    tmux = ["tmux", "-u", "-f", "/dev/null", "-S", os.path.join(shell.home, "tmux")]
     size = ["-x", str(WIDTH), "-y", str(HEIGHT)]
-    subprocess.run([*tmux, "new-session", "-d", *size, "logbus top"], env=shell.env, check=True)
-    time.sleep(SHOWN_AFTER_SECONDS)
-    shown = subprocess.check_output([*tmux, "capture-pane", "-p"], env=shell.env, text=True)
-    lines = "\n".join(line.rstrip() for line in shown.rstrip().splitlines())
-    return re.sub(r"\n{3,}", "\n\n", lines)
+    env = {name: value for name, value in shell.env.items() if name != "NO_COLOR"}
+    subprocess.run([*tmux, "new-session", "-d", *size, TOP], env=env, check=True)
+    until = time.monotonic() + PATIENCE_SECONDS
+    while INCIDENT not in (shown := subprocess.check_output([*tmux, "capture-pane", "-p"], text=True)):
+        if time.monotonic() > until:
+            raise SystemExit(f"README's example fails: `{TOP}` does not show `{INCIDENT}`:\n{shown}")
+        time.sleep(0.2)
+    time.sleep(pause)
+    return subprocess.check_output([*tmux, "capture-pane", "-p", "-e", "-N"], text=True)
 
 
 def end_all() -> None:
@@ -116,19 +107,26 @@ def main() -> None:
     given = parser.parse_args()
     isolate()
     text = README.read_text()
-    example, top = blocks(text)
-    lines = [line[2:] for line in example.group(1).splitlines() if line.startswith("$ ")]
+    count = 0
     with tempfile.TemporaryDirectory(prefix="logbus-pictures-") as home:
         shell = Shell(given.logbus.resolve(), home)
-        told = [f"$ {line}\n{shell.run(line)}".strip() + "\n" for line in lines]
-        shown = "" if given.check else picture(shell)
+        for block in re.findall(r"```console\n(.*?)```", text, re.DOTALL):
+            transcript = ""
+            for line in re.findall(r"^\$ (.*)", block, re.MULTILINE):
+                if line == TOP:
+                    screen = picture(shell, 0 if given.check else SHOWN_AFTER_SECONDS)
+                output = "" if line == TOP else shell.run(line).replace(f"{home}/", "")
+                transcript += f"$ {line}\n{output}".strip() + "\n"
+                count += 1
+            text = text.replace(block, transcript)
         end_all()
+    if not count:
+        raise SystemExit("README.md has no `console` block with commands")
     if given.check:
-        print(f"{len(lines)} commands of README.md ran as they stand there")
+        print(f"{count} commands of README.md ran as written")
         return
-    for old, new in ((example, "\n".join(told)), (top, shown + "\n")):
-        text = text.replace(old.group(0), f"```\n{new}```")
     README.write_text(text)
+    PICTURE.write_text(terminal_svg.draw(screen, WIDTH))
 
 
 if __name__ == "__main__":

@@ -95,7 +95,12 @@ fn every_page_that_a_message_or_comment_names_exists() {
 #[test]
 fn readme_example_runs_as_written() {
     let script = repository().join("scripts/pictures.py");
-    let ran = Command::new(script).arg(logbus_bin()).arg("--check").output().unwrap();
+    let ran = Command::new(repository().join("scripts/python"))
+        .arg(script)
+        .arg(logbus_bin())
+        .arg("--check")
+        .output()
+        .unwrap();
     if ran.status.code() == Some(77) {
         return skip_privileged("the example of the README", "cannot create namespaces");
     }
