@@ -29,7 +29,7 @@ pub enum Dialog {
         /// The text typed so far.
         text: String,
     },
-    /// A prompt for the offset to read records from.
+    /// A prompt for the offset or the time to read records from.
     Offset {
         /// The topic or partition to read.
         reading: Reading,
@@ -80,16 +80,16 @@ pub(super) fn press(dialog: Dialog, key: Key) -> Transition {
             edit(&mut text, key);
             (Some(Dialog::Time { group, text }), None)
         }
-        (Dialog::Offset { reading, text }, Key::Enter) if let Ok(from) = text.parse() => {
+        (Dialog::Offset { reading, text }, Key::Enter) if let Ok(from @ 0..) = text.trim().parse() => {
             (None, Some(Effect::Inquire(DetailsRequest::Records(Reading { from: Some(from), ..reading }))))
         }
+        (Dialog::Offset { text, .. } | Dialog::Moment { text }, Key::Enter) if !text.trim().is_empty() => {
+            (None, Some(Effect::Go(text)))
+        }
         (Dialog::Offset { reading, mut text }, key) => {
-            if !matches!(key, Key::Char(c) if !c.is_ascii_digit()) {
-                edit(&mut text, key);
-            }
+            edit(&mut text, key);
             (Some(Dialog::Offset { reading, text }), None)
         }
-        (Dialog::Moment { text }, Key::Enter) if !text.trim().is_empty() => (None, Some(Effect::Go(text))),
         (Dialog::Moment { mut text }, key) => {
             edit(&mut text, key);
             (Some(Dialog::Moment { text }), None)

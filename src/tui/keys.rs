@@ -24,6 +24,9 @@ pub(super) enum Action {
     Records,
     FromOffset,
     Search,
+    Follow,
+    Copy,
+    Save,
     EditFilter,
     NextSort,
     ReverseSort,
@@ -92,19 +95,15 @@ pub(super) const BINDINGS: &[Binding] = &[
     Binding {
         mode: Mode::Always,
         label: "↑ ↓ j k",
-        description: "move up or down one row",
+        description: "move up or down one row; PgUp and PgDn move one page",
         keys: &[
             (Key::Up, Action::Up),
             (Key::Char('k'), Action::Up),
             (Key::Down, Action::Down),
             (Key::Char('j'), Action::Down),
+            (Key::PageUp, Action::PageUp),
+            (Key::PageDown, Action::PageDown),
         ],
-    },
-    Binding {
-        mode: Mode::Always,
-        label: "PgUp PgDn",
-        description: "move up or down one page",
-        keys: &[(Key::PageUp, Action::PageUp), (Key::PageDown, Action::PageDown)],
     },
     Binding {
         mode: Mode::Always,
@@ -131,13 +130,20 @@ pub(super) const BINDINGS: &[Binding] = &[
     },
     Binding {
         mode: Mode::Live,
-        label: "m o F",
-        description: "messages: show the latest; read from an offset; find in the topic",
+        label: "m o F t",
+        description: "messages: the latest; go to an offset or a time; find; follow",
         keys: &[
             (Key::Char('m'), Action::Records),
             (Key::Char('o'), Action::FromOffset),
             (Key::Char('F'), Action::Search),
+            (Key::Char('t'), Action::Follow),
         ],
+    },
+    Binding {
+        mode: Mode::Live,
+        label: "C w",
+        description: "copy the record or the suggested command; save the record",
+        keys: &[(Key::Char('C'), Action::Copy), (Key::Char('w'), Action::Save)],
     },
     Binding {
         mode: Mode::Always,

@@ -10,6 +10,7 @@
 
 mod compat;
 mod dialog;
+mod export;
 mod keys;
 mod load;
 mod menu;

@@ -95,7 +95,7 @@ fn first_unread(model: &Model, key: &str) -> Option<i64> {
     }
 }
 
-/// Prompts for the offset to read records from.
+/// Prompts for the offset or the time to read records from.
 pub(super) fn prompt_offset(model: &mut Model) {
     if let Some(Open::Records(reading)) = &model.ui.open {
         model.dialog = Some(Dialog::Offset { reading: reading.clone(), text: String::new() });
@@ -108,6 +108,9 @@ pub(super) fn read(model: &mut Model, reading: Reading) {
     // Records read from an offset are shown in log order.
     model.ui.sort[at] = Sort { column: usize::from(reading.from.is_some()), reversed: false };
     model.ui.cursor[at] = Cursor::default();
+    if super::search::is_search(model) {
+        model.ui.filter.clear();
+    }
     model.ui.open = Some(Open::Records(reading));
     request_details(model);
 }
@@ -205,7 +208,7 @@ fn format_record(record: &ReadRecord) -> Vec<String> {
     texts.push(format!("value ({}):", format::bytes(record.value_bytes as u64)));
     texts.extend(value.lines().map(str::to_owned));
     if value.len() >= MAX_VALUE_BYTES && (value.len() > MAX_VALUE_BYTES || record.value_bytes > MAX_VALUE_BYTES) {
-        texts.push(format!("… truncated to the first {}", format::bytes(value.len() as u64)));
+        texts.push(format!("… truncated to the first {}; w saves all of it", format::bytes(value.len() as u64)));
     }
     texts.iter().flat_map(|text| wrap_line(text)).collect()
 }
@@ -309,10 +312,20 @@ mod tests {
 
     #[test]
     fn reads_records_from_the_typed_offset() {
-        let model = press(cluster(), "2mo4x2\n");
+        let model = press(cluster(), "2mo42\n");
         assert_eq!(model.ui.open, Some(Open::Records(reading(None, Some(42)))));
         let wanted = DetailsRequest::Records(reading(None, Some(42)));
         assert!(matches!(model.effects.last(), Some(Effect::Inquire(question)) if *question == wanted));
+    }
+
+    #[test]
+    fn a_typed_time_is_a_search_from_that_time_and_t_follows() {
+        let model = press(cluster(), "2moyesterday 14:00Z\n");
+        assert_eq!(model.ui.filter, r#"find: from:"yesterday 14:00Z""#);
+        assert_eq!(press(model.clone(), "o7\n").ui.filter, "");
+        assert_eq!(press(model, "t").ui.filter, "follow: ");
+        assert_eq!(press(cluster(), "2t/key:7\n").ui.filter, "follow: key:7");
+        assert_eq!(press(cluster(), "2tt").ui.filter, "");
     }
 
     #[test]

@@ -119,6 +119,35 @@ pub trait Operator: Send + Sync + 'static {
         None
     }
 
+    /// Returns the color of that profile.
+    #[doc(hidden)]
+    fn color(&self) -> Option<logbus_settings::Color> {
+        None
+    }
+
+    /// Returns whether every operation is refused.
+    #[doc(hidden)]
+    fn is_read_only(&self) -> bool {
+        false
+    }
+
+    /// Adds the options that select this cluster to a suggested command.
+    #[doc(hidden)]
+    fn with_connection_options(&self, command: &str) -> String {
+        command.to_owned()
+    }
+
+    /// Reads a whole record, and returns it as one line of JSON.
+    #[doc(hidden)]
+    fn record_as_json(
+        &self,
+        _topic: &str,
+        _partition: i32,
+        _offset: i64,
+    ) -> impl Future<Output = Result<String, String>> + Send {
+        async { Err("whole records cannot be read here".to_owned()) }
+    }
+
     /// Arranges for `top` to start again on the next profile after it has quit, or returns why it cannot.
     #[doc(hidden)]
     fn select_next_profile(&self) -> Result<(), String> {

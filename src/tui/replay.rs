@@ -57,7 +57,14 @@ pub(super) fn handle_action(model: &mut Model, action: Action) -> bool {
             replay.speed = speed.clamp(1, MAX_SPEED);
             return true;
         }
-        Action::OpenMenu | Action::Records | Action::FromOffset | Action::Search | Action::NextProfile => {
+        Action::OpenMenu
+        | Action::Records
+        | Action::FromOffset
+        | Action::Search
+        | Action::Follow
+        | Action::Copy
+        | Action::Save
+        | Action::NextProfile => {
             reject_live_action(model);
             return true;
         }

@@ -41,6 +41,14 @@ pub(super) fn keys(model: &Model) -> Vec<String> {
     }
 }
 
+/// Returns the key of the row under the cursor.
+pub(super) fn selected_key(model: &Model) -> Option<String> {
+    let mut keys = keys(model);
+    let cursor = &model.ui.cursor[model.ui.screen.index()];
+    let index = keys.iter().position(|key| Some(key) == cursor.key.as_ref()).unwrap_or(cursor.index);
+    Some(keys.swap_remove(index.min(keys.len().checked_sub(1)?)))
+}
+
 /// Returns the key of a row.
 pub(super) fn key_of(row: &impl Row) -> String {
     row.key()

@@ -11,6 +11,7 @@ use ratatui::DefaultTerminal;
 use tokio::sync::{mpsc, watch};
 use tokio::time::{Instant, sleep_until};
 
+use super::export::{self, Export, Exported};
 use super::load::{self, LoadPoller};
 use super::model::{Model, Screen, Ui};
 use super::operations::Operator;
@@ -18,7 +19,7 @@ use super::record::{self, RecordingWriter};
 use super::search::Searcher;
 use super::terminal::{self, TerminalGuard, read_keys, stop_signal};
 use super::update::{Effect, Event, update};
-use super::view::{Theme, draw};
+use super::view::{Live, Theme, draw_live};
 use super::{navigation, once};
 use logbus_tasks::JoinSet;
 use logbus_watch::ClusterSnapshot;
@@ -249,7 +250,14 @@ async fn run_live(
     std::thread::spawn(move || read_keys(&keys));
     let mut stop = std::pin::pin!(stop_signal());
     let operator = Arc::clone(&tasks.operator);
+    let (requested, mut export_requests) = mpsc::unbounded_channel();
+    let mut exports = JoinSet::new();
     let handle = |model: Model, event: Option<Event>| {
+        if let Some(Event::Key(key)) = event
+            && let Some(request) = export::requested(&model, key)
+        {
+            let _ = requested.send(request);
+        }
         tape.iter().zip(&event).for_each(|(tape, event)| tape.record(event));
         let is_next = |key| crate::keys::action(key, false) == Some(crate::keys::Action::NextProfile);
         let may_switch = !model.quit && matches!(event, Some(Event::Key(key)) if is_next(key));
@@ -273,7 +281,9 @@ async fn run_live(
         load_poller.sync(&model);
         if is_urgent || is_stale && Instant::now() >= next {
             let mut rows = 0;
-            terminal.draw(|frame| rows = draw(&model, &theme, frame.area(), frame.buffer_mut()))?;
+            let live =
+                Live { color: operator.color(), is_read_only: operator.is_read_only(), search: searcher.progress() };
+            terminal.draw(|frame| rows = draw_live(&model, live, &theme, frame.area(), frame.buffer_mut()))?;
             model = update(model, Event::Drawn(rows));
             (next, is_urgent, is_stale) = (Instant::now() + REDRAW_INTERVAL, false, false);
         }
@@ -303,6 +313,14 @@ async fn run_live(
             Some((result, at)) = load_poller.next() => {
                 load::apply(&mut model, result, at);
                 is_stale = true;
+            }
+            Some(request) = export_requests.recv() => {
+                let operator = Arc::clone(&operator);
+                exports.spawn(async move { Export::run(request?, &*operator).await });
+            }
+            Some(Ok(outcome)) = exports.join_next() => {
+                show_export(&mut model, outcome)?;
+                is_urgent = true;
             }
             () = searcher.progressed() => is_stale = true,
             _ = clock.tick() => {
@@ -334,6 +352,15 @@ async fn run_live(
             tape.iter().for_each(|tape| tape.set_interval(interval));
         }
     }
+    Ok(())
+}
+
+/// Sets the clipboard between two frames, and reports the outcome in the footer.
+fn show_export(model: &mut Model, outcome: Result<Exported, String>) -> io::Result<()> {
+    let is_bad = outcome.is_err();
+    let Exported { message, clipboard } = outcome.unwrap_or_else(|message| Exported { message, clipboard: None });
+    clipboard.as_deref().map(export::set_clipboard).transpose()?;
+    crate::replay::notify(model, message, is_bad);
     Ok(())
 }
 

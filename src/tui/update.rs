@@ -95,6 +95,7 @@ pub fn update(mut model: Model, event: Event) -> Model {
             (model.dialog, effect) = model.dialog.take().map_or((None, None), |dialog| dialog::press(dialog, key));
             match effect {
                 Some(Effect::Inquire(DetailsRequest::Records(reading))) => navigation::read(&mut model, reading),
+                Some(Effect::Go(time)) if model.replay.is_none() => search::start_at_time(&mut model, &time),
                 Some(Effect::Go(text)) => replay::seek_to_text(&mut model, &text),
                 effect => model.effects.extend(effect),
             }
@@ -180,9 +181,13 @@ fn handle_action(model: &mut Model, action: Action) {
         Action::Records => navigation::records(model),
         Action::FromOffset => navigation::prompt_offset(model),
         Action::Search => search::prompt(model),
+        Action::Follow => search::toggle_follow(model),
+        // The event loop runs these, because they leave the model as it is.
+        Action::Copy | Action::Save => {}
         Action::OpenMenu => {
             move_cursor(model, |index, _| index);
             let choices = menu::choices(model);
+            model.notice = None;
             model.dialog = (!choices.is_empty()).then_some(Dialog::Choose { choices, at: 0 });
         }
         Action::EditFilter => ui.editing_filter = true,

@@ -33,23 +33,39 @@ use ratatui::layout::Rect;
 use super::load::CLIENTS;
 use super::model::{Model, Open, Screen};
 use super::rows::FrameRows;
+use logbus_settings::Color;
 use logbus_watch::rows::totals;
+use logbus_watch::search::Progress;
 
 pub use theme::Theme;
+
+/// What a live screen shows in addition to the model.
+#[derive(Clone, Copy, Default)]
+pub(super) struct Live<'a> {
+    /// The color of the profile.
+    pub(super) color: Option<Color>,
+    pub(super) is_read_only: bool,
+    /// The search whose records are listed.
+    pub(super) search: Option<&'a Progress>,
+}
 
 /// Draws the whole screen and returns how many rows fit in its main table. Works at any size: content that does not fit
 /// is omitted.
 pub fn draw(model: &Model, theme: &Theme, area: Rect, buf: &mut Buffer) -> usize {
+    draw_live(model, Live::default(), theme, area, buf)
+}
+
+pub(super) fn draw_live(model: &Model, live: Live<'_>, theme: &Theme, area: Rect, buf: &mut Buffer) -> usize {
     let area = area.intersection(buf.area);
     let shown = FrameRows::new(model);
     let totals = totals(&model.picture, &shown.topics, &shown.groups);
-    let body = header::draw(model, &totals, theme, area, buf);
+    let body = header::draw(model, live, &totals, theme, area, buf);
     if model.ui.help {
         help::draw(model.replay.is_some(), theme, body, buf);
         return usize::from(body.height);
     }
     let body = match &model.dialog {
-        Some(dialog) => dialog::draw(dialog, theme, body, buf),
+        Some(dialog) => dialog::draw(model, live, dialog, theme, footer::draw_notice(model, theme, body, buf), buf),
         None => footer::draw(model, theme, body, buf),
     };
     let snapshot = &model.picture.snapshot;
@@ -61,7 +77,7 @@ pub fn draw(model: &Model, theme: &Theme, area: Rect, buf: &mut Buffer) -> usize
     match &model.ui.open {
         Some(CLIENTS) => return clients::draw(model, theme, body, buf),
         Some(Open::Broker(id)) => return broker::draw(model, *id, theme, body, buf),
-        Some(Open::Records(reading)) => return records::draw(model, reading, theme, body, buf),
+        Some(Open::Records(reading)) => return records::draw(model, reading, live.search, theme, body, buf),
         Some(Open::Record(reading, key)) => return records::draw_one(model, &reading.topic, key, theme, body, buf),
         Some(Open::Group(_) | Open::Topic(_)) | None => {}
     }

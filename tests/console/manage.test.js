@@ -123,6 +123,31 @@ describe("topics", () => {
     await omits("topics list", /scratch/);
   });
 
+  test("a record is sent again, and only its edited parts change", async (sandbox) => {
+    const { run, go } = await sharedCluster(sandbox, ["--color", "red"]);
+    await run("topics create retries");
+    const record = { key_hex: "ff00", value: "one\r\ntwo", headers: [{ name: "try", value: "1" }] };
+    await run("produce retries --input-format json", JSON.stringify(record));
+    await go("/topics/retries/records");
+    await page.locator("button.record").click();
+    await press("Send again…");
+    await see("Sent unchanged (null, binary or truncated): key.", dialog());
+    await assertSound("resend-form");
+    await preview({}, /exact copy of offset 0.*logbus consume retries .* \| logbus produce retries/s);
+    assert.equal(await dialog().locator("[data-color=red]").innerText(), "shop");
+    assert.equal(await page.locator(".topbar [data-color=red]").innerText(), "shop");
+    await assertSound("resend-preview");
+    await confirm();
+    await done();
+    await act("Send again…", { headers: "try=2" }, /with your headers/);
+    await done();
+    const lines = (await run("consume retries --from-beginning --until end -o json")).trim().split("\n");
+    const parts = lines
+      .map((line) => JSON.parse(line))
+      .map(({ key_hex, value, headers }) => ({ key_hex, value, headers }));
+    assert.deepEqual(parts, [record, record, { ...record, headers: [{ name: "try", value: "2" }] }]);
+  });
+
   test("the record browser follows the live end", async (sandbox) => {
     const { run, go, createTopic } = await sharedCluster(sandbox);
     await createTopic("live");

@@ -3,7 +3,7 @@
 mod action;
 pub(crate) mod editors;
 mod input;
-mod maintenance;
+pub(crate) mod maintenance;
 pub(crate) mod render;
 pub(crate) mod request;
 mod users;

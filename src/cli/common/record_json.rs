@@ -84,7 +84,8 @@ pub fn write(
             write_bytes("name", Some(header.key), out)?;
             out.write_all(b",")?;
         }
-        write_bytes("value", header.value, out)?;
+        let value = header.value.map(|value| decoder.mask().apply_to_header(header.key, value));
+        write_bytes("value", value.as_deref(), out)?;
         out.write_all(b"}")?;
     }
     out.write_all(b"]}")

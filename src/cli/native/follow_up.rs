@@ -38,9 +38,10 @@ const DESTINATION_OPTIONS: [(&str, &str); 3] =
 /// The commands in which these options do not select the one cluster to work on.
 const EXEMPT: [&str; 2] = ["profiles", "admin"];
 
+const NEXT_LABEL: &str = "next: ";
 const UNDO_LABEL: &str = "to undo: ";
 /// The starts of the lines that suggest commands.
-const LABELS: [&str; 3] = ["hint: ", "next: ", UNDO_LABEL];
+const LABELS: [&str; 3] = ["hint: ", NEXT_LABEL, UNDO_LABEL];
 
 static CURRENT: Mutex<Option<Arc<CommandLine>>> = Mutex::new(None);
 
@@ -64,6 +65,11 @@ pub(crate) fn complete(text: &str) -> String {
     let current = CURRENT.lock().clone();
     let Some(current) = current else { return text.to_owned() };
     text.split_inclusive('\n').map(|line| current.complete(line)).collect()
+}
+
+/// Completes a text that starts with a command.
+pub(crate) fn complete_command(command: &str) -> String {
+    complete(&format!("{NEXT_LABEL}{command}"))[NEXT_LABEL.len()..].to_owned()
 }
 
 /// Completes the commands in messages that are about the destination of a copy.

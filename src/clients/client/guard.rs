@@ -102,6 +102,13 @@ impl Guard {
         Guard { grants: Some(Arc::new(grants)), ..self }
     }
 
+    /// Refuses every change, for the given reason.
+    #[doc(hidden)]
+    pub fn refuse_changes(&mut self, reason: &str) {
+        self.read_only = true;
+        self.refusal = Some(reason.to_owned());
+    }
+
     /// Sets the text that names the cluster to the user before the first change.
     #[doc(hidden)]
     pub fn set_notice(&mut self, notice: Option<String>) {

@@ -52,7 +52,7 @@ const JAVA_CONFIGS: &[&str] = &[
 ];
 
 /// Configs that only logbus has.
-const LOGBUS_CONFIGS: [&str; 14] = [
+const LOGBUS_CONFIGS: [&str; 15] = [
     logbus_route::PROXY_CONFIG,
     logbus_route::SSH_CONFIG,
     logbus_route::ADDRESS_MAP_CONFIG,
@@ -60,6 +60,7 @@ const LOGBUS_CONFIGS: [&str; 14] = [
     Guard::READ_ONLY,
     Guard::PROTECT,
     "logbus.oauth.token.command",
+    "logbus.color",
     "logbus.mask.fields",
     "logbus.groups.ignore",
     "logbus.groups.services",

@@ -1,6 +1,10 @@
 //! Produces one record.
 
+mod resend;
+
 use std::time::Duration;
+
+pub use self::resend::{Edit, ResendRecord};
 
 use crate::command::Optional as _;
 use crate::{Action, ActionError, Context, Purpose, Report, Resources, Result, Risk, Role, topics};
@@ -28,10 +32,18 @@ pub struct ProduceRecord {
     pub headers: Vec<(String, Option<String>)>,
 }
 
-/// The encoded key and value, and their schemas.
+/// The bytes of a record.
+#[derive(Default)]
+pub struct Encoded {
+    /// The key and the value.
+    data: [Option<Vec<u8>>; 2],
+    headers: Vec<(Vec<u8>, Option<Vec<u8>>)>,
+}
+
+/// The record, and the schemas of its key and its value.
 #[derive(Default)]
 pub struct Plan {
-    data: [Option<Vec<u8>>; 2],
+    record: Encoded,
     schemas: [Option<Registered>; 2],
 }
 
@@ -71,11 +83,12 @@ impl Action for ProduceRecord {
             return Err(ActionError::failed(message).with_code(ErrorCode::UnknownTopicOrPartition));
         }
         let mut plan = Plan::default();
+        plan.record.set_headers(&self.headers);
         for (part, text) in [(Part::Key, &self.key), (Part::Value, &self.value)] {
             let Some(text) = text else { continue };
             let (schema, bytes) = encode(context, &self.topic, part, text).await?.unzip();
             plan.schemas[part as usize] = schema;
-            plan.data[part as usize] = bytes.or_else(|| Some(text.clone().into_bytes()));
+            plan.record.data[part as usize] = bytes.or_else(|| Some(text.clone().into_bytes()));
         }
         Ok(plan)
     }
@@ -85,21 +98,16 @@ impl Action for ProduceRecord {
     }
 
     async fn preview(&self, _: &Context, plan: &Plan) -> Result<(Report, ())> {
-        let mut report = Report::new(summary(self));
+        let mut report = plan.record.preview(&self.topic, self.partition);
         for part in [Part::Key, Part::Value] {
             let Some(Registered { version, subject, .. }) = &plan.schemas[part as usize] else { continue };
             report.lines.push(format!("the {} is encoded with version {version} of {subject}", part.name()));
-        }
-        if self.key.is_some() && self.value.is_none() {
-            let warning =
-                "a null value is a tombstone: if the topic is compacted, earlier records with this key are deleted";
-            (report.risk, report.warnings) = (Risk::Destructive, vec![warning.to_owned()]);
         }
         Ok((report, ()))
     }
 
     async fn run(&self, context: &Context, plan: &Plan) -> Result<(Report, ())> {
-        Ok((send(context, self, &plan.data).await?, ()))
+        Ok((send(context, &self.topic, self.partition, &plan.record).await?, ()))
     }
 
     async fn verify(&self, _: &Context, _: &Plan, (): &()) -> Result<bool> {
@@ -121,21 +129,34 @@ async fn encode(context: &Context, topic: &str, part: Part, text: &str) -> Resul
     Ok(Some((schema, bytes)))
 }
 
-fn summary(record: &ProduceRecord) -> String {
-    let describe = |part: &str, text: &Option<String>| match text {
-        Some(text) => format!("a {part} of {}", display::size(text.len() as i64)),
-        None => format!("a null {part}"),
-    };
-    let place = match record.partition {
-        Some(partition) => format!("{}-{partition}", record.topic),
-        None => format!("topic {}", record.topic),
-    };
-    let key = describe("key", &record.key);
-    let value = describe("value", &record.value);
-    format!("would produce 1 record to {place}, with {key}, {value} and {}", plural(record.headers.len(), "header"))
+impl Encoded {
+    fn set_headers(&mut self, headers: &[(String, Option<String>)]) {
+        let bytes = |text: &String| text.clone().into_bytes();
+        self.headers = headers.iter().map(|(name, value)| (bytes(name), value.as_ref().map(bytes))).collect();
+    }
+
+    fn preview(&self, topic: &str, partition: Option<i32>) -> Report {
+        let describe = |part: Part| match &self.data[part as usize] {
+            Some(bytes) => format!("a {} of {}", part.name(), display::size(bytes.len() as i64)),
+            None => format!("a null {}", part.name()),
+        };
+        let place = partition.map_or_else(|| format!("topic {topic}"), |partition| format!("{topic}-{partition}"));
+        let key = describe(Part::Key);
+        let value = describe(Part::Value);
+        let headers = plural(self.headers.len(), "header");
+        let mut report = Report::new(format!("would produce 1 record to {place}, with {key}, {value} and {headers}"));
+        if let [Some(_), None] = self.data {
+            let warning =
+                "a null value is a tombstone: if the topic is compacted, earlier records with this key are deleted";
+            report.risk = Risk::Destructive;
+            report.warnings = vec![warning.to_owned()];
+        }
+        report
+    }
 }
 
-async fn send(context: &Context, record: &ProduceRecord, [key, value]: &[Option<Vec<u8>>; 2]) -> Result<Report> {
+async fn send(context: &Context, topic: &str, partition: Option<i32>, record: &Encoded) -> Result<Report> {
+    let [key, value] = &record.data;
     let config = ProducerConfig {
         linger: Duration::ZERO,
         delivery_timeout: DELIVERY_TIMEOUT,
@@ -143,11 +164,10 @@ async fn send(context: &Context, record: &ProduceRecord, [key, value]: &[Option<
         ..ProducerConfig::default()
     };
     let mut producer = Producer::new(context.cluster.clone(), config);
-    let headers: Vec<(&[u8], Option<&[u8]>)> =
-        record.headers.iter().map(|h| (h.0.as_bytes(), h.1.as_deref().map(str::as_bytes))).collect();
+    let headers: Vec<(&[u8], Option<&[u8]>)> = record.headers.iter().map(|h| (&h.0[..], h.1.as_deref())).collect();
     let sent = ProducerRecord {
-        topic: &record.topic,
-        partition: record.partition,
+        topic,
+        partition,
         timestamp: None,
         key: key.as_deref(),
         value: value.as_deref(),
@@ -159,5 +179,5 @@ async fn send(context: &Context, record: &ProduceRecord, [key, value]: &[Option<
     let delivery = delivery
         .ok_or_else(|| ActionError::failed("the leader did not acknowledge the record; it may have been written"))?;
     let offset = delivery.result?;
-    Ok(Report::new(format!("produced 1 record to {}-{} at offset {offset}", record.topic, delivery.partition)))
+    Ok(Report::new(format!("produced 1 record to {topic}-{} at offset {offset}", delivery.partition)))
 }

@@ -4,11 +4,13 @@
 //! docs/tools/clusters.md states its rules.
 
 mod addresses;
+mod color;
 mod guards;
 mod resolve;
 mod service;
 mod source;
 
+pub use color::Color;
 pub use guards::add_guards;
 pub use resolve::{Inputs, Layer, Settings, belongs_to_cluster};
 pub use service::{Service, ServiceInput};

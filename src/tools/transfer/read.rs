@@ -5,9 +5,11 @@ use std::time::{Duration, Instant};
 use logbus_client::{At, BoxFuture, ClientError, Cluster, Consumer, ConsumerConfig, Isolation, OffsetAt, StartAt};
 use logbus_model::{ErrorCode, SuggestedCommand, TimestampMs, format};
 use logbus_ops::{OpsError, Result, times};
+use logbus_wire::batch::Record;
 
 /// The memory that a header takes in addition to its bytes, in the result and in a response made from it.
 const HEADER_OVERHEAD_BYTES: usize = 256;
+const ONE_RECORD_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Parses a start position: `earliest`, `latest`, an offset, `-N` for the last N records, or a time.
 ///
@@ -85,6 +87,31 @@ fn read_within_boxed<'f>(
     bounds: Bounds,
 ) -> BoxFuture<'f, Result<Read>> {
     Box::pin(async move { read_records(cluster, at, from, bounds, true).await })
+}
+
+/// Reads the record at an offset, and returns what `convert` makes of it.
+///
+/// # Errors
+/// Fails if the partition cannot be read, or no longer has that record.
+#[doc(hidden)]
+pub async fn one<T>(cluster: &Cluster, at: &At, offset: i64, convert: &(dyn Fn(&Record<'_>) -> T + Sync)) -> Result<T> {
+    let config = ConsumerConfig { reset: None, auto_commit: None, ..ConsumerConfig::default() };
+    let mut consumer = Consumer::assign(cluster.clone(), config, vec![(at.clone(), StartAt::Offset(offset))]).await?;
+    let (topic, partition) = at;
+    let deadline = Instant::now() + ONE_RECORD_TIMEOUT;
+    while let Some(left) = deadline.checked_duration_since(Instant::now()) {
+        if let Some(batch) = consumer.poll(left).await?.first() {
+            let mut found = None;
+            batch.for_each(|record| {
+                found = (record.offset.0 == offset).then(|| convert(record));
+                false
+            })?;
+            let gone = || OpsError::Invalid(format!("{topic}-{partition} has no record at offset {offset}"));
+            return found.ok_or_else(gone);
+        }
+    }
+    let no_record = || OpsError::Invalid(format!("{topic}-{partition} returned no record at offset {offset}"));
+    Err(consumer.stall().map_or_else(no_record, |stall| stall.error.clone().into()))
 }
 
 fn too_large((topic, partition): &At, offset: i64, max_bytes: usize) -> OpsError {

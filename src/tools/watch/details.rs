@@ -210,7 +210,10 @@ pub(super) fn shown(bytes: &[u8], encoding: &Encoding, max_bytes: usize) -> Stri
 
 fn truncate_record(decoder: &Decoder, (topic, partition): &At, record: &logbus_wire::batch::Record<'_>) -> ReadRecord {
     let name = |bytes: &[u8]| shown(bytes, &Encoding::Plain, MAX_KEY_BYTES);
-    let header_value = |key, value| header_number(key, value).map_or_else(|| name(value), |number| number.to_string());
+    let header_value = |key: &[u8], value: &[u8]| {
+        let value = decoder.mask().apply_to_header(key, value);
+        header_number(key, &value).map_or_else(|| name(&value), |number| number.to_string())
+    };
     let decode = |part, data: &[u8], max_bytes| {
         let mut buffer = Vec::new();
         let content =

@@ -13,6 +13,7 @@ pub mod details;
 pub mod document;
 pub mod events;
 pub mod findings;
+mod follow;
 mod forecasts;
 pub mod format;
 mod group_listing;

@@ -48,6 +48,16 @@ pub trait Source: Send + Sync + 'static {
         async move { drop(updates.send(Progress::failed("this source cannot search records".to_owned())).await) }
     }
 
+    /// Sends the latest of the new records that match a search, until the receiver is dropped.
+    #[doc(hidden)]
+    fn follow(
+        &self,
+        _request: SearchRequest,
+        updates: tokio::sync::mpsc::Sender<Progress>,
+    ) -> impl Future<Output = ()> + Send {
+        async move { drop(updates.send(Progress::failed("this source cannot follow a topic".to_owned())).await) }
+    }
+
     /// Returns the groups to ignore, and the limits of the others.
     #[doc(hidden)]
     fn lag_policy(&self) -> logbus_lag::Policy {

@@ -10,10 +10,10 @@ use crate::poller::now_ms;
 use logbus_client::{Cluster, StartAt};
 use logbus_model::format::grouped;
 use logbus_records::Decoder;
-use logbus_transfer::browse::{self, Field, Limits, PageRecord, Position, Start, View};
+use logbus_transfer::browse::{self, Field, Limits, Page, PageRecord, Position, Start, View};
 
-/// The number of matches after which a search stops.
-const MAX_MATCHES: usize = 500;
+/// The number of matches after which a search stops, and the number that a followed topic keeps.
+pub(super) const MAX_RECORDS: usize = 500;
 
 /// A search in a topic or partition.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -31,71 +31,104 @@ pub struct Progress {
     pub records: Vec<ReadRecord>,
     /// The reason why the search failed or is incomplete.
     pub problem: Option<String>,
-    scanned: u64,
-    remaining: u64,
-    is_over: bool,
+    pub(super) scanned: u64,
+    pub(super) stage: Stage,
+}
+
+/// How far a search has come. Both counts are offsets.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) enum Stage {
+    #[default]
+    Starting,
+    Searching {
+        remaining: u64,
+    },
+    Following {
+        skipped: u64,
+    },
+    Over,
 }
 
 impl Progress {
     /// Returns the state of a search that could not start.
     pub fn failed(problem: String) -> Progress {
-        Progress { problem: Some(problem), is_over: true, ..Progress::default() }
+        Progress { problem: Some(problem), stage: Stage::Over, ..Progress::default() }
     }
 }
 
 impl fmt::Display for Progress {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let found = format!("{} found in {} records", grouped(self.records.len() as u64), grouped(self.scanned));
-        match &self.problem {
-            Some(problem) if self.scanned == 0 => f.write_str(problem),
-            Some(problem) => write!(f, "{found}, but {problem}"),
-            None if !self.is_over => {
-                let percent = self.scanned * 100 / (self.scanned + self.remaining).max(1);
+        let count = grouped(self.records.len() as u64);
+        let scanned = grouped(self.scanned);
+        let found = format!("{count} found in {scanned} records");
+        match (self.stage, &self.problem) {
+            (_, Some(problem)) if self.scanned == 0 => f.write_str(problem),
+            (Stage::Following { skipped }, problem) => {
+                write!(f, "read {scanned} new records")?;
+                if skipped > 0 {
+                    write!(f, ", and skipped {} to keep up", grouped(skipped))?;
+                }
+                problem.iter().try_for_each(|problem| write!(f, "; {problem}"))
+            }
+            (_, Some(problem)) => write!(f, "{found}, but {problem}"),
+            (Stage::Starting, None) => f.write_str("starting; Esc cancels"),
+            (Stage::Searching { remaining }, None) => {
+                let percent = self.scanned * 100 / (self.scanned + remaining).max(1);
                 write!(f, "searching, {percent}%: {found}; Esc cancels")
             }
-            None if self.records.len() >= MAX_MATCHES => write!(f, "{found}; stopped at the limit"),
-            None => f.write_str(&found),
+            (Stage::Over, None) if self.records.len() >= MAX_RECORDS => write!(f, "{found}; stopped at the limit"),
+            (Stage::Over, None) => f.write_str(&found),
+        }
+    }
+}
+
+/// Returns the records that a search selects, or reports its mistake.
+pub(super) async fn view_of(decoder: Arc<Decoder>, text: &str, updates: &mpsc::Sender<Progress>) -> Option<View> {
+    match View::new(decoder, text, now_ms()) {
+        Ok(view) => Some(view),
+        Err(problem) => {
+            let _ = updates.send(Progress::failed(problem)).await;
+            None
         }
     }
 }
 
 /// Runs a search until it ends or the receiver is dropped.
-pub(super) async fn run(
-    cluster: &Cluster,
-    decoder: Arc<Decoder>,
-    request: SearchRequest,
-    updates: mpsc::Sender<Progress>,
-) {
-    let view = match View::new(decoder, &request.text, now_ms()) {
-        Ok(view) => view,
-        Err(problem) => return drop(updates.send(Progress::failed(problem)).await),
-    };
-    let Reading { topic, partition, from } = request.reading;
+pub(super) async fn run(cluster: &Cluster, reading: Reading, view: &View, updates: mpsc::Sender<Progress>) {
+    let Reading { topic, partition, from } = reading;
     let start = from.map_or(Start::Newest, |offset| Start::At(StartAt::Offset(offset)));
     let mut position = Some(Position::First { partition, start });
     let mut progress = Progress::default();
     while let Some(current) = position.take() {
-        let records = MAX_MATCHES - progress.records.len();
-        let limits = Limits { records, bytes: 8 << 20, field_bytes: MAX_VALUE_BYTES, weigh: <[u8]>::len };
-        match browse::page(cluster, &topic, current, limits, &view).await {
+        progress.stage = Stage::Over;
+        match browse::page(cluster, &topic, current, limits(MAX_RECORDS - progress.records.len()), view).await {
             Ok(page) => {
+                progress.problem = problem_of(&page).or(progress.problem.take());
                 progress.records.extend(page.records.into_iter().map(to_row));
-                (progress.scanned, progress.remaining) = (progress.scanned + page.scanned, page.remaining);
-                let missing = Some(page.missing.join("; ")).filter(|missing| !missing.is_empty());
-                progress.problem = missing.or(page.warnings.into_iter().next()).or(progress.problem.take());
-                let goes_on = page.has_more && progress.records.len() < MAX_MATCHES;
-                position = page.cursor.filter(|_| goes_on).map(Position::After);
+                progress.scanned += page.scanned;
+                if let Some(cursor) = page.cursor.filter(|_| page.has_more && progress.records.len() < MAX_RECORDS) {
+                    position = Some(Position::After(cursor));
+                    progress.stage = Stage::Searching { remaining: page.remaining };
+                }
             }
             Err(error) => progress.problem = Some(error.to_string()),
         }
-        progress.is_over = position.is_none();
         if updates.send(progress.clone()).await.is_err() {
             return;
         }
     }
 }
 
-fn to_row(record: PageRecord) -> ReadRecord {
+pub(super) const fn limits(records: usize) -> Limits {
+    Limits { records, bytes: 8 << 20, field_bytes: MAX_VALUE_BYTES, weigh: <[u8]>::len }
+}
+
+/// Returns what a page lacks, or else its first warning.
+pub(super) fn problem_of(page: &Page) -> Option<String> {
+    Some(page.missing.join("; ")).filter(|missing| !missing.is_empty()).or_else(|| page.warnings.first().cloned())
+}
+
+pub(super) fn to_row(record: PageRecord) -> ReadRecord {
     let text = |field: &Field| shown(&field.bytes, &field.encoding, MAX_VALUE_BYTES);
     let header = |(name, value): &(String, Option<Field>)| (name.clone(), value.as_ref().map(text).unwrap_or_default());
     ReadRecord {

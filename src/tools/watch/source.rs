@@ -531,6 +531,10 @@ impl Source for ClusterSource {
     async fn search(&self, request: SearchRequest, updates: tokio::sync::mpsc::Sender<Progress>) {
         self.search_boxed(request, updates).await
     }
+
+    async fn follow(&self, request: SearchRequest, updates: tokio::sync::mpsc::Sender<Progress>) {
+        self.follow_boxed(request, updates).await
+    }
 }
 
 /// The polls are boxed, so that they are compiled here and not in each frontend.
@@ -602,10 +606,27 @@ impl ClusterSource {
 
     fn search_boxed(&self, request: SearchRequest, updates: tokio::sync::mpsc::Sender<Progress>) -> BoxFuture<'_, ()> {
         Box::pin(async move {
-            search::run(&self.cluster, Arc::clone(&self.decoder), request, updates).await;
+            if let Some(view) = search::view_of(Arc::clone(&self.decoder), &request.text, &updates).await {
+                search::run(&self.cluster, request.reading, &view, updates).await;
+            }
         })
     }
+
+    fn follow_boxed(&self, request: SearchRequest, updates: tokio::sync::mpsc::Sender<Progress>) -> BoxFuture<'_, ()> {
+        Box::pin(async move {
+            if let Some(view) = search::view_of(Arc::clone(&self.decoder), &request.text, &updates).await {
+                crate::follow::run(&self.cluster, request.reading, &view, updates).await;
+            }
+        })
+    }
+
+    /// Returns the decoder of the records.
+    #[doc(hidden)]
+    pub fn decoder(&self) -> Arc<Decoder> {
+        Arc::clone(&self.decoder)
+    }
 }
+
 #[cfg(test)]
 mod tests {
     use super::*;

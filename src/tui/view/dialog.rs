@@ -5,9 +5,11 @@ use ratatui::layout::{Constraint, Layout, Rect};
 use ratatui::style::Style;
 
 use super::super::dialog::Dialog;
+use super::super::model::Model;
 use super::super::operations::{Preview, Sheet};
 use super::super::text::{width, wrap};
-use super::header::section;
+use super::Live;
+use super::header::{profile_label, section};
 use super::table::{Cell, Column, Table};
 use super::theme::Theme;
 use logbus_watch::rows::Health;
@@ -25,9 +27,21 @@ struct Page<'a> {
 }
 
 /// Draws the dialog at the bottom of the area and returns the area above it.
-pub(super) fn draw(dialog: &Dialog, theme: &Theme, area: Rect, buf: &mut Buffer) -> Rect {
+pub(super) fn draw(
+    model: &Model,
+    live: Live<'_>,
+    dialog: &Dialog,
+    theme: &Theme,
+    area: Rect,
+    buf: &mut Buffer,
+) -> Rect {
     let max_width = usize::from(area.width).saturating_sub(1);
-    let page = page(dialog, theme, max_width);
+    let mut page = page(dialog, theme, max_width);
+    if let Dialog::Confirm { foreseen: preview, typed, .. } = dialog {
+        page.below
+            .extend(profile_label(model, live, theme).map(|(name, style)| (format!("profile {}", name.trim()), style)));
+        page.below.extend(question(preview, typed, theme, max_width));
+    }
     let lines = page.above.len() + page.below.len() + 1;
     let rows = page.sheet.map_or(0, |(sheet, _)| sheet.rows.len() + 1);
     let max_height = usize::from(area.height) * 2 / 3;
@@ -103,9 +117,10 @@ fn page<'a>(dialog: &'a Dialog, theme: &Theme, max_width: usize) -> Page<'a> {
             ..plain
         },
         Dialog::Offset { reading, text } => Page {
-            title: format!("Read {} from an offset", reading.topic),
+            title: format!("Read {} from an offset or a time", reading.topic),
             keys: "Enter read  Esc close",
-            below: vec![(format!("offset: {text}▏"), Style::new())],
+            above: lines(&["examples: 81422, 2026-11-22 14:00Z, yesterday 14:00Z, -2h".to_owned()], theme.dim()),
+            below: vec![(format!("from: {text}▏"), Style::new())],
             ..plain
         },
         Dialog::Moment { text } => Page {
@@ -120,12 +135,11 @@ fn page<'a>(dialog: &'a Dialog, theme: &Theme, max_width: usize) -> Page<'a> {
             above: lines(&["loading preview …".to_owned()], theme.dim()),
             ..plain
         },
-        Dialog::Confirm { foreseen: preview, typed, at } => {
-            let mut below = lines(&[format!("command: {}", preview.command)], theme.dim());
-            below.extend(question(preview, typed, theme, max_width));
+        Dialog::Confirm { foreseen: preview, at, .. } => {
+            let below = lines(&[format!("command: {}", preview.command)], theme.dim());
             Page {
                 title: format!("{}{}", capitalize(&preview.act.text()), if preview.plan.is_some() { "?" } else { "" }),
-                keys: "Esc cancel",
+                keys: if preview.act.name_to_type().is_none() { "C copy  Esc cancel" } else { "Esc cancel" },
                 above: lines(&preview.says, Style::new()),
                 sheet: Some((&preview.sheet, *at)).filter(|(sheet, _)| !sheet.rows.is_empty()),
                 below,

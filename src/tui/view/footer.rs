@@ -2,13 +2,16 @@
 
 use ratatui::buffer::Buffer;
 use ratatui::layout::Rect;
+use ratatui::style::Style;
 
+use super::super::dialog::Dialog;
 use super::super::load::CLIENTS;
 use super::super::model::{Model, Open, Screen};
-use super::super::search;
+use super::super::search::{self, Scope};
 use super::super::text::{shorten, width};
 use super::header::WIDE;
 use super::theme::Theme;
+use logbus_model::visible_line;
 use logbus_watch::rows::Health;
 
 /// Minimum height for a footer. Shorter screens need every line for rows.
@@ -25,19 +28,34 @@ pub(super) fn draw(model: &Model, theme: &Theme, area: Rect, buf: &mut Buffer) -
     if area.height < MIN_HEIGHT || area.width < 2 {
         return area;
     }
-    let recent = model.notice.as_ref().filter(|notice| model.picture.now - notice.at < NOTICE_MS);
     let max_width = usize::from(area.width) - 1;
     let height = area.height - 1;
-    let is_search = search::is_search(model);
-    let (text, style) = match recent {
-        _ if is_search && model.ui.editing_filter => (search::SYNTAX.to_owned(), theme.dim()),
-        Some(notice) if notice.is_bad => (format!("⚠ {}", notice.text), theme.health(Health::Broken)),
-        Some(notice) if is_search => (notice.text.clone(), theme.heading()),
-        Some(notice) => (format!("✓ {}", notice.text), theme.heading()),
-        None => (key_hints(model, area.width), theme.dim()),
+    let (text, style) = if search::is_search(model) && model.ui.editing_filter {
+        (search::SYNTAX.to_owned(), theme.dim())
+    } else {
+        notice(model, theme).unwrap_or_else(|| (key_hints(model, area.width), theme.dim()))
     };
     buf.set_stringn(area.x + 1, area.y + height, shorten(&text, max_width), max_width, style);
     Rect { height, ..area }
+}
+
+/// Draws the footer below a dialog, which is only there for a recent outcome. Returns the area above it.
+pub(super) fn draw_notice(model: &Model, theme: &Theme, area: Rect, buf: &mut Buffer) -> Rect {
+    match model.dialog {
+        Some(Dialog::Confirm { .. }) if notice(model, theme).is_some() => draw(model, theme, area, buf),
+        _ => area,
+    }
+}
+
+/// Returns the outcome of the last operation, if it is recent.
+fn notice(model: &Model, theme: &Theme) -> Option<(String, Style)> {
+    let notice = model.notice.as_ref().filter(|notice| model.picture.now - notice.at < NOTICE_MS)?;
+    let text = visible_line(&notice.text);
+    Some(if notice.is_bad {
+        (format!("⚠ {text}"), theme.health(Health::Broken))
+    } else {
+        (format!("✓ {text}"), theme.heading())
+    })
 }
 
 /// Returns as many key hints as fit. On a narrow screen, the last one is the help key.
@@ -59,18 +77,23 @@ fn keys(model: &Model) -> &'static str {
     match &model.ui.open {
         Some(CLIENTS) => return "Esc back  / filter  s sort  ! with errors or throttled",
         Some(Open::Broker(_)) => return "Esc back  a drain, remove throttles  / filter  s sort",
-        Some(Open::Records(_)) => return "Enter details  F find  o go to offset  / filter  s sort  Esc back",
-        Some(Open::Record(..)) => return "↑ ↓ scroll  Esc back",
+        Some(Open::Records(_)) if search::scope(model) == Some(Scope::New) => {
+            return "Space pause  / filter  Enter details  C copy  w save  Esc stop";
+        }
+        Some(Open::Records(_)) => return "Enter details  t follow  F find  o go to  C copy  w save  Esc back  / filter",
+        Some(Open::Record(..)) => return "↑ ↓ scroll  C copy  w save  Esc back",
         Some(Open::Topic(_)) => return "Esc back  Enter messages  a elect leader, cancel move, delete topic  / filter",
         Some(Open::Group(_)) | None => {}
     }
     match model.ui.screen {
-        Screen::Overview => "Enter partitions  c clients  a reset offsets, delete group  / filter  s sort",
+        Screen::Overview => {
+            "Enter partitions  c clients  a reset offsets, delete group  C copy command  / filter  s sort"
+        }
         Screen::Groups if model.ui.group().is_some() => {
             "Esc back  m next messages  a reset offsets, delete group  / filter  s sort"
         }
         Screen::Groups => "Enter partitions  a reset offsets, delete group  / filter  s sort",
-        Screen::Topics => "Enter partitions  m messages  a elect leaders, delete topic  / filter",
+        Screen::Topics => "Enter partitions  m messages  t follow  a elect leaders, delete topic  / filter",
         Screen::Partitions => "Enter messages  a elect leader, cancel move, delete topic  / filter  s sort",
         Screen::Brokers => "Enter details  c clients  a drain, remove throttles  / filter  s sort",
         Screen::Moves => "a cancel moves, remove throttles  / filter  s sort",

@@ -9,6 +9,7 @@ use ratatui::style::Style;
 use super::super::model::{Model, Screen};
 use super::super::sort_keys;
 use super::super::text::{shorten, width};
+use super::Live;
 use super::theme::Theme;
 use logbus_watch::findings::{findings, named, no_controller, part_warnings, poll_warnings};
 use logbus_watch::format;
@@ -24,11 +25,18 @@ pub(super) const WIDE: u16 = 100;
 struct Segment(u8, String, Style);
 
 /// Draws the header and returns the area below it.
-pub(super) fn draw(model: &Model, totals: &Totals, theme: &Theme, area: Rect, buf: &mut Buffer) -> Rect {
+pub(super) fn draw(
+    model: &Model,
+    live: Live<'_>,
+    totals: &Totals,
+    theme: &Theme,
+    area: Rect,
+    buf: &mut Buffer,
+) -> Rect {
     let (left, mut right) = status_line(model, theme, totals);
     // On a narrow screen, the footer shows the help key.
     right.retain(|_| area.width >= WIDE);
-    let lines = [summary_line(model, theme, totals), (left, right)];
+    let lines = [summary_line(model, live, theme, totals), (left, right)];
     let mut rest = area;
     for (left, right) in lines {
         if rest.height == 0 {
@@ -44,10 +52,20 @@ pub(super) fn draw(model: &Model, totals: &Totals, theme: &Theme, area: Rect, bu
     Rect { y: rest.y + 1, height: rest.height - 1, ..rest }
 }
 
-fn summary_line(model: &Model, theme: &Theme, totals: &Totals) -> (Vec<Segment>, Vec<Segment>) {
+/// Returns the name of the profile, in its color if it has one.
+pub(super) fn profile_label(model: &Model, live: Live<'_>, theme: &Theme) -> Option<(String, Style)> {
+    let name = model.picture.profile()?;
+    Some(match live.color {
+        Some(color) => (format!(" {name} "), theme.profile(color)),
+        None => (name.to_owned(), theme.heading()),
+    })
+}
+
+fn summary_line(model: &Model, live: Live<'_>, theme: &Theme, totals: &Totals) -> (Vec<Segment>, Vec<Segment>) {
     let s = &model.picture.snapshot;
     let mut left = vec![Segment(0, "logbus top".to_owned(), theme.heading())];
-    left.extend(model.picture.profile().map(|name| Segment(0, name.to_owned(), theme.heading())));
+    left.extend(profile_label(model, live, theme).map(|(name, style)| Segment(0, name, style)));
+    left.extend(live.is_read_only.then(|| Segment(0, "read-only".to_owned(), theme.heading())));
     let mut right = Vec::new();
     if !s.brokers.is_empty() {
         let mut brokers = format::plural(s.brokers.len(), "broker", "brokers");

@@ -4,13 +4,18 @@ use ratatui::buffer::Buffer;
 use ratatui::layout::Rect;
 
 use super::super::model::Model;
-use super::super::{navigation, rows, search};
+use super::super::search::{self, Scope};
+use super::super::text::shorten;
+use super::super::{navigation, rows};
 use super::groups::selected;
 use super::header::{controls, section};
 use super::table::{Cell, Column, Table};
 use super::theme::Theme;
+use logbus_model::visible_line;
 use logbus_watch::details::{ReadRecord, Reading};
 use logbus_watch::format;
+use logbus_watch::rows::Health;
+use logbus_watch::search::Progress;
 
 const COLUMNS: &[Column] = &[
     Column::number("P", 1),
@@ -24,7 +29,16 @@ const COLUMNS: &[Column] = &[
 /// Maximum number of characters of a value that the widest screen can show.
 const MAX_PREVIEW_CHARS: usize = 500;
 
-pub(super) fn draw(model: &Model, reading: &Reading, theme: &Theme, area: Rect, buf: &mut Buffer) -> usize {
+pub(super) fn draw(
+    model: &Model,
+    reading: &Reading,
+    progress: Option<&Progress>,
+    theme: &Theme,
+    area: Rect,
+    buf: &mut Buffer,
+) -> usize {
+    let area = progress.map_or(area, |progress| draw_progress(progress, theme, area, buf));
+    let scope = search::scope(model).filter(|_| progress.is_some());
     let rows = rows::records(model);
     let short = |text: &Option<String>| match text {
         Some(text) => text.chars().take(MAX_PREVIEW_CHARS).collect::<String>(),
@@ -42,19 +56,39 @@ pub(super) fn draw(model: &Model, reading: &Reading, theme: &Theme, area: Rect, 
         ]
     };
     let place = reading.partition.map_or_else(|| reading.topic.clone(), |p| format!("{}-{p}", reading.topic));
-    let from = reading.from.map_or_else(|| "latest".to_owned(), |from| format!("from offset {from}"));
-    let from = if search::is_search(model) && !model.ui.editing_filter { "matches".to_owned() } else { from };
+    let from = match (scope, reading.from) {
+        (Some(Scope::New), _) => if model.ui.frozen { "paused" } else { "live" }.to_owned(),
+        (Some(Scope::Existing), _) => "matches".to_owned(),
+        (None, Some(offset)) => format!("from offset {offset}"),
+        (None, None) => "latest".to_owned(),
+    };
     let title = format!("Messages of {place}, {from} ({})", rows.len());
     let body = section(&title, &controls(model), theme, area, buf);
     let empty = match model.details.as_ref().and_then(|details| details.answer.as_ref()) {
         None => "reading …".to_owned(),
         Some(Err(why)) => format!("cannot read: {why}"),
+        Some(Ok(_)) if scope == Some(Scope::New) => "waiting for new messages".to_owned(),
         Some(Ok(_)) if search::is_search(model) => "no matches".to_owned(),
         Some(Ok(_)) if !model.ui.filter.is_empty() => "no fetched messages match the filter".to_owned(),
         Some(Ok(_)) => "no messages".to_owned(),
     };
     Table { columns: COLUMNS, rows: &rows, cells: &cells, selected: selected(model, &rows), empty: &empty }
         .draw(theme, body, buf)
+}
+
+/// Draws the state of a search at the bottom, and returns the area above it.
+fn draw_progress(progress: &Progress, theme: &Theme, area: Rect, buf: &mut Buffer) -> Rect {
+    if area.height < 2 || area.width < 2 {
+        return area;
+    }
+    let max_width = usize::from(area.width) - 1;
+    let height = area.height - 1;
+    let (text, style) = match progress.problem {
+        Some(_) => (format!("⚠ {progress}"), theme.health(Health::Broken)),
+        None => (progress.to_string(), theme.heading()),
+    };
+    buf.set_stringn(area.x + 1, area.y + height, shorten(&visible_line(&text), max_width), max_width, style);
+    Rect { height, ..area }
 }
 
 /// Draws one record in full.

@@ -1,4 +1,4 @@
-//! Styles. Colour shows only state: red is broken, yellow is at risk and dim is unimportant. Every state also has a
+//! Styles. Apart from a profile's own, colour shows only state: red is broken, yellow is at risk and dim is unimportant. Every state also has a
 //! word or a symbol.
 
 use ratatui::style::{Color, Modifier, Style};
@@ -44,6 +44,20 @@ impl Theme {
     /// Returns the style of the selected row.
     pub(super) fn selected(&self) -> Style {
         Style::new().add_modifier(Modifier::REVERSED)
+    }
+
+    /// Returns the style of a profile's name.
+    pub(super) fn profile(&self, color: logbus_settings::Color) -> Style {
+        use logbus_settings::Color as Named;
+        let (text, background) = match color {
+            Named::Red => (Color::White, Color::Red),
+            Named::Yellow => (Color::Black, Color::Yellow),
+            Named::Green => (Color::Black, Color::Green),
+            Named::Cyan => (Color::Black, Color::Cyan),
+            Named::Blue => (Color::White, Color::Blue),
+            Named::Magenta => (Color::White, Color::Magenta),
+        };
+        if self.colour { self.heading().fg(text).bg(background) } else { self.heading().patch(self.selected()) }
     }
 
     fn in_colour(&self, colour: Color) -> Style {

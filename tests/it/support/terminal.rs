@@ -23,6 +23,8 @@ impl Terminal {
         let mut tmux = terminal.tmux();
         // Keep the pane after the command exits, so that its last output can be read.
         tmux.args(["start-server", ";", "set-option", "-g", "remain-on-exit", "on", ";"]);
+        tmux.args(["set-option", "-g", "set-clipboard", "on", ";"]);
+        tmux.current_dir(command.get_current_dir().unwrap_or(Path::new(".")));
         tmux.args(["new-session", "-d", "-s", "it", "-x", "120", "-y", "40"]).arg(command.get_program());
         tmux.args(command.get_args());
         for (name, value) in command.get_envs() {
@@ -67,6 +69,18 @@ impl Terminal {
     pub fn text(&self) -> String {
         let shown = self.tmux().args(["capture-pane", "-p", "-t", "it"]).output().expect("tmux is installed");
         String::from_utf8_lossy(&shown.stdout).into_owned()
+    }
+
+    /// Returns the text on the screen, with the escape sequences of its colors.
+    pub fn styled_text(&self) -> String {
+        let shown = self.tmux().args(["capture-pane", "-e", "-p", "-t", "it"]).output().expect("tmux is installed");
+        String::from_utf8_lossy(&shown.stdout).into_owned()
+    }
+
+    /// Returns the text that the command last put on the clipboard.
+    pub fn clipboard(&self) -> String {
+        String::from_utf8_lossy(&self.tmux().arg("show-buffer").output().expect("tmux is installed").stdout)
+            .into_owned()
     }
 
     /// Waits until the screen contains a string, and returns the whole screen.

@@ -1,4 +1,4 @@
-//! The console's requests to delete records and offsets, to reassign partitions, and to manage users.
+//! The console's requests to resend or delete records, to delete offsets, to reassign partitions, and to manage users.
 
 use std::path::PathBuf;
 
@@ -8,15 +8,16 @@ use super::input::{chosen, reassign};
 use super::render::capitalize;
 use super::request::Request;
 use super::users::{self, Password};
-use super::{Action, Scalar};
+use super::{Action, Header, Scalar};
 use crate::access::Role;
 use crate::clusters::undo_files::{Subject, UndoFiles};
 use logbus_actions::credentials::DeleteUser;
 use logbus_actions::groups::DeleteOffsets;
 use logbus_actions::partitions::{BALANCE_TOLERANCE_PERCENT, Goal, Placement};
+use logbus_actions::produce::{Edit, ResendRecord};
 use logbus_actions::topics::TrimTopic;
 use logbus_actions::{ActionError, AnyAction, Result, Undo};
-use logbus_model::TimestampMs;
+use logbus_model::{SuggestedCommand, TimestampMs};
 use logbus_ops::records::TrimTo;
 use logbus_ops::times::parse_time;
 
@@ -32,6 +33,15 @@ pub(crate) enum Maintenance {
         time: Option<String>,
         #[serde(default)]
         all: bool,
+    },
+    /// Produces a record again. The parts that are absent stay as they are.
+    ResendRecord {
+        topic: String,
+        partition: i32,
+        offset: i64,
+        key: Option<EditedPart>,
+        value: Option<EditedPart>,
+        headers: Option<Vec<Header>>,
     },
     /// Deletes a group's committed offsets for one topic.
     DeleteOffsets { group: String, topic: String },
@@ -57,10 +67,19 @@ pub(crate) enum Maintenance {
     DeleteUser { user: String, mechanism: Option<String> },
 }
 
+/// The new key or value of a record that is sent again, with the Protobuf message of the old one.
+#[derive(Clone, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct EditedPart {
+    text: String,
+    message: Option<String>,
+}
+
 impl Maintenance {
     /// The values of the field `type`.
     pub(super) const TYPES: &[&str] = &[
         "delete_records",
+        "resend_record",
         "delete_offsets",
         "set_replication_factor",
         "reassign_partitions",
@@ -83,6 +102,9 @@ impl Maintenance {
     pub(super) fn names(&self) -> Vec<&String> {
         match self {
             Maintenance::DeleteOffsets { group, topic } => vec![group, topic],
+            Maintenance::ResendRecord { topic, headers, .. } => {
+                headers.iter().flatten().map(|header| &header.name).chain([topic]).collect()
+            }
             Maintenance::DeleteRecords { topic, .. }
             | Maintenance::SetReplicationFactor { topic, .. }
             | Maintenance::ReassignPartitions { topic, .. }
@@ -97,6 +119,15 @@ impl Maintenance {
         Ok(match self {
             Maintenance::DeleteRecords { topic, partitions, offset, time, all } => {
                 Box::new(TrimTopic { topic, partitions: chosen(partitions)?, to: trim_target(offset, time, all)? })
+            }
+            Maintenance::ResendRecord { offset: ..0, .. } => {
+                return Err(ActionError::usage("the offset must not be negative"));
+            }
+            Maintenance::ResendRecord { topic, partition, offset, key, value, headers } => {
+                let [key, value] =
+                    [key, value].map(|part| part.map(|EditedPart { text, message }| Edit { text, message }));
+                let headers = headers.map(|all| all.into_iter().map(|header| (header.name, header.value)).collect());
+                Box::new(ResendRecord { topic, partition, offset, key, value, headers })
             }
             Maintenance::DeleteOffsets { group, topic } => {
                 Box::new(DeleteOffsets { group, topics: vec![(topic, None)] })
@@ -140,8 +171,20 @@ impl Maintenance {
                 Some(crate::clusters::undo_files::command_note())
             }
             Maintenance::SetPassword { .. } => Some("the command reads the password from stdin".to_owned()),
+            Maintenance::ResendRecord { .. } if self.command_input().is_none() => {
+                Some("the command reads the record from stdin, in the form of `logbus consume -o json`".to_owned())
+            }
             _ => None,
         }
+    }
+
+    /// Returns the command whose output the equivalent command reads, if there is one.
+    pub(super) fn command_input(&self) -> Option<SuggestedCommand> {
+        let Maintenance::ResendRecord { topic, partition, offset, key: None, value: None, headers: None } = self else {
+            return None;
+        };
+        let consume = SuggestedCommand::new("consume").arg(topic).option("-p", partition).option("--from", offset);
+        Some(consume.option("-n", 1).option("-o", "json"))
     }
 
     pub(super) fn undo(self, undo: Undo, files: &UndoFiles) -> Option<Request> {

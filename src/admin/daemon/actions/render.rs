@@ -2,13 +2,14 @@
 
 use std::sync::Arc;
 
+use super::maintenance::Maintenance;
 use super::request::{Request, Run, RunResponse};
 use super::{Action, ActionContext, Column, NewRecord, Preview, Table, editors, users};
 use crate::ApiResult;
 use crate::clusters::ClusterContext;
 use crate::clusters::undo_files::{self, ON_DAEMON_HOST};
 use crate::error::one_line;
-use logbus_actions::{ActionError, Confirm, Context, Risk, Undo};
+use logbus_actions::{ActionError, Confirm, Context, Risk, Undo, with_connection_options};
 use logbus_model::{SuggestedCommand, shell_word};
 use logbus_planner::BrokerImpact;
 use logbus_text::table::{self, Side};
@@ -42,6 +43,11 @@ pub(crate) async fn preview(
     let mut report = dialog.report;
     let mut command = dialog.command;
     let mut audit_command = None;
+    if let Request::Maintenance(request) = request
+        && let Some(input) = request.command_input()
+    {
+        command = format!("{} | {command}", with_connection_options(&input, &context.command_options));
+    }
     match content {
         Some(Some((options, input))) => {
             let complete = format!("{} <<< {input}", command.replacen("logbus produce", &options, 1));
@@ -74,7 +80,8 @@ fn context(caller: &ClusterContext, request: &Request) -> ApiResult<Context> {
     let mut context = caller.action_context();
     let config = &caller.managed.config;
     match request {
-        Request::Public(Action::Produce(record)) if !record.raw => {
+        Request::Public(Action::Produce(NewRecord { raw: false, .. }))
+        | Request::Maintenance(Maintenance::ResendRecord { .. }) => {
             context.registry = caller.registry()?;
             context.command_options += &config.registry_options;
         }

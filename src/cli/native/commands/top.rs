@@ -2,6 +2,7 @@
 
 mod actions;
 mod profiles;
+mod records;
 
 use std::io::{ErrorKind, IsTerminal as _};
 use std::path::{Path, PathBuf};
@@ -30,6 +31,8 @@ use logbus_ops::quorum::Quorum;
 use logbus_ops::reassign::progress::PartitionProgress;
 use logbus_ops::transactions::Described;
 use logbus_reassignment::PlanProgress;
+use logbus_records::Mask;
+use logbus_settings::Color;
 use logbus_tui::{self as tui, Options, Screen, TopError};
 use logbus_watch::findings::MissingData;
 use logbus_watch::recording::{Player, Recording};
@@ -38,7 +41,7 @@ use logbus_watch::{ClusterSnapshot, ClusterSource, Document};
 /// Show a live dashboard of the cluster
 ///
 /// The dashboard shows topics, partitions at risk, and consumer groups with their lag. Press `c` for the busiest
-/// clients, and `a` for actions on the selected row.
+/// clients, `m` for the records of a topic, `t` to follow it, and `a` for actions on the selected row.
 #[derive(Debug, clap::Args)]
 pub struct Args {
     #[command(flatten)]
@@ -72,6 +75,9 @@ pub struct Args {
     /// --once]
     #[arg(long, value_name = "TIME", requires = "replay", allow_hyphen_values = true)]
     at: Option<String>,
+    /// Refuse every change, on each profile that you switch to
+    #[arg(long)]
+    read_only: bool,
     /// Replication throttle per broker, in bytes per second, for a drain that is started from top
     #[arg(long, value_name = "RATE", default_value = "50MB", value_parser = execute::parse_rate)]
     throttle: u64,
@@ -180,7 +186,10 @@ impl Args {
             }
             return replay(path, self.at.as_deref(), self.output, options);
         }
-        let (config, _) = self.connect.settings()?;
+        let (mut config, properties) = self.connect.settings()?;
+        if self.read_only {
+            config.guard.refuse_changes("top was started with --read-only");
+        }
         options.bootstrap = config.bootstrap.join(",");
         // Use two threads, so that a slow cluster does not delay key presses.
         let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build()?;
@@ -188,15 +197,19 @@ impl Args {
         let drains = Arc::<ReassignmentWatcher>::default();
         let context =
             Context { watcher: Some(Arc::clone(&drains)), cluster: cluster.clone(), ..self.connect.context()? };
-        let switch =
-            Arc::new(profiles::ProfileSwitch::new(self.connect.effective_profile()?, options.record.is_some()));
-        let kept = [format!("--interval={}ms", options.interval.as_millis()), format!("--throttle={}", self.throttle)];
-        let runner = actions::Dialogs::new(context, self.throttle, Arc::clone(&switch));
+        let color = Color::from_properties(&properties).map_err(CliError::usage)?;
+        let profile = self.connect.effective_profile()?;
+        let switch = Arc::new(profiles::ProfileSwitch::new(profile, color, options.record.is_some()));
+        let mut kept =
+            vec![format!("--interval={}ms", options.interval.as_millis()), format!("--throttle={}", self.throttle)];
+        kept.extend(self.read_only.then(|| "--read-only".to_owned()));
         let connect = self.connect_url.clusters(&self.connect)?.map(|all| all.clients().to_vec());
         let source = if self.once { ClusterSource::for_one_frame(&cluster) } else { ClusterSource::new(&cluster) };
         let source = source.with_connect_clients(connect.unwrap_or_default());
-        let source =
-            source.with_decoder(self.decoding.decoder(&self.connect)?).with_lag_policy(self.connect.lag_policy()?);
+        let mask = Mask::try_from_properties(&properties).map_err(CliError::usage)?;
+        let source = source.with_decoder(self.decoding.decoder(&self.connect)?.with_mask(mask));
+        let source = source.with_lag_policy(self.connect.lag_policy()?);
+        let runner = actions::Dialogs::new(context, self.throttle, Arc::clone(&switch), source.decoder());
         let result = match self.output {
             OutputFormat::Table => crate::note::with_client_warnings_deferred(|| {
                 runtime.block_on(tui::run_view(source, runner, options, opens_clients))

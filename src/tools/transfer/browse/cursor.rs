@@ -103,6 +103,13 @@ impl Cursor {
         self.partition
     }
 
+    /// Returns the number of offsets from an earlier cursor of the same partitions to this one.
+    #[doc(hidden)]
+    pub fn offsets_since(&self, earlier: &Cursor) -> u64 {
+        let pairs = self.positions.iter().zip(&earlier.positions);
+        pairs.filter_map(|(now, then)| u64::try_from((*now)? - (*then)?).ok()).sum()
+    }
+
     /// Checks that the cursor belongs to the topic, and adds the partitions that were created since.
     pub(super) fn resume(mut self, topic: &Topic) -> Result<Cursor, String> {
         if self.topic != checksum(topic) {

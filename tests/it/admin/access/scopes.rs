@@ -145,6 +145,7 @@ fn bodies(method: &str, route: &str, [topic, group, subject, connector]: [&str; 
             json!({"type": "register_schema", "subject": subject, "schema_type": "AVRO", "schema": "\"string\""}),
             json!({"type": "delete_schemas", "subject": subject}),
             json!({"type": "delete_records", "topic": topic, "all": true}),
+            json!({"type": "resend_record", "topic": topic, "partition": 0, "offset": 0}),
             json!({"type": "delete_offsets", "group": group, "topic": topic}),
             json!({"type": "reassign_partitions", "topic": topic, "replicas": [1]}),
             json!({"type": "set_password", "user": "ann", "mechanism": "SCRAM-SHA-256", "password": "secret"}),

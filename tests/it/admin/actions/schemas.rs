@@ -78,6 +78,26 @@ fn a_subject_evolves_in_an_external_registry() {
 }
 
 #[test]
+fn an_edited_record_is_sent_again_with_its_own_schema() {
+    let broker = Broker::start();
+    let console = Console::new(broker.admin().trim_start_matches("http://"), "local");
+    let resend = |offset: i64, value: Value| json!({"type": "resend_record", "topic": "orders", "partition": 0, "offset": offset, "value": value});
+    console.apply(&json!({"type": "create_topic", "topic": "orders", "partitions": 1}));
+    console.apply(&register(TOTAL));
+    console.apply(&json!({"type": "produce", "topic": "orders", "value": r#"{"total": 1}"#}));
+    console.apply(&register(&format!("{TOTAL}, {NOTE}")));
+
+    console.apply(&resend(0, Value::Null));
+    console.apply(&resend(0, json!({"text": r#"{"total": 2}"#})));
+    assert!(console.refusal(&resend(0, json!({"text": "2"})), 400).contains("does not fit schema 1"));
+    assert!(console.refusal(&resend(9, Value::Null), 400).contains("offset"));
+    let page = get(&broker, "/api/clusters/local/topics/orders/records?from=earliest").json();
+    let value = |record: &Value| (record["value"]["data"].clone(), record["value"]["schema"]["id"].clone());
+    let expected = [1, 1, 2].map(|total| (json!(format!(r#"{{"total":{total}}}"#)), json!(1)));
+    assert_eq!(Vec::from_iter(page["records"].as_array().unwrap().iter().map(value)), expected);
+}
+
+#[test]
 fn a_protected_subject_is_not_deleted() {
     let (broker, home) = (Broker::start(), tempfile::tempdir().unwrap());
     let file = home.path().join("client.properties");

@@ -15,6 +15,7 @@ use serde::{Deserialize, Serialize};
 use self::tokens::{Owner, Pending, Tokens};
 use crate::access::audit::AuditNote;
 use crate::access::{ClientChange, Role};
+use crate::actions::maintenance::Maintenance;
 use crate::actions::request::{Request, RunResponse, run_of};
 use crate::actions::{Action, ActionContext, Column, Table, render};
 use crate::clusters::{Caller, ClusterContext};
@@ -96,6 +97,7 @@ async fn preview(
     action.check_limits().map_err(Problem::bad_request)?;
     let client_change = match action {
         Request::Editor(action) => Some(action.client_change()),
+        Request::Maintenance(Maintenance::ResendRecord { topic, .. }) => Some(ClientChange::Records(topic.clone())),
         _ => action.public().and_then(client_change),
     };
     authorize_service(caller, client_change.as_ref()).await?;

@@ -16,6 +16,8 @@ use crate::{Daemon, Polling};
 use logbus_findings::{Evidence, Finding, FindingId};
 use logbus_grants::{Grants, Privilege, Resource, Role};
 use logbus_model::{SortRows as _, plural};
+use logbus_records::Mask;
+use logbus_settings::Color;
 use logbus_watch::ClusterSnapshot;
 use logbus_watch::document::{Level, Totals};
 use logbus_watch::findings::{health_of, poll_warnings};
@@ -173,6 +175,9 @@ pub(super) async fn list_clusters(
             "command_options": managed.config.command_options,
             "registry_options": managed.config.registry_options,
             "is_read_only": !daemon.config().offers_actions || managed.config.is_read_only(),
+            "color": Color::from_properties(&managed.config.properties).ok().flatten().map(Color::name),
+            "has_mask": !Mask::from_properties(&managed.config.properties).is_empty(),
+            "has_read_only_profile": managed.config.is_read_only(),
             "access": access(&state.grants),
             "connect_options": state.connect_options(),
             "has_connect": state.visible_connect().is_some(),

@@ -252,6 +252,7 @@ fn cluster_config(
     names_registry: bool,
 ) -> Result<ClusterConfig, CliError> {
     logbus_records::Mask::try_from_properties(&properties).map_err(CliError::usage)?;
+    logbus_settings::Color::from_properties(&properties).map_err(CliError::usage)?;
     logbus_records::FormatRules::both_from_properties(&properties).map_err(CliError::usage)?;
     let registry_url = properties.get(registry::URL_CONFIG).filter(|_| names_registry).map(str::to_owned);
     client.security.sasl = client.security.sasl.map(|sasl| Arc::new(sasl.renewable()));

@@ -11,7 +11,7 @@ use logbus_lag::Policy;
 use logbus_machine::profiles::Profiles;
 use logbus_records::{FORMAT_CONFIGS, FormatRules, MASK_CONFIG};
 use logbus_registry::RegistryClient;
-use logbus_settings::add_guards;
+use logbus_settings::{Color, add_guards};
 
 /// The options of `create` and `import`.
 #[derive(Debug, clap::Args)]
@@ -41,7 +41,7 @@ pub struct Fields {
     /// URLs of the Schema Registry, separated by commas
     #[arg(long, value_name = "URL,…")]
     schema_registry: Option<String>,
-    /// Hide these fields of records in the web console, such as card.number or '*password*'
+    /// Hide these fields of records in `top` and the web console, such as card.number or '*password*'
     #[arg(long, value_name = "FIELD,…", value_delimiter = ',')]
     mask: Vec<String>,
     /// Formats of keys by topic pattern, such as 'counts-*=long'; `logbus consume --help` lists the formats
@@ -62,6 +62,9 @@ pub struct Fields {
     /// How long a group's records may wait, such as 10m or 'billing-*=1m' [default: 15m]
     #[arg(long, value_name = "[GLOB=]TIME,…", value_delimiter = ',')]
     max_lag_time: Vec<String>,
+    /// Color that marks the profile in `top` and the web console: red, yellow, green, cyan, blue or magenta
+    #[arg(long, value_name = "COLOR")]
+    color: Option<Color>,
     /// Reject all commands that change the cluster
     #[arg(long)]
     read_only: bool,
@@ -183,6 +186,9 @@ impl Fields {
                 properties.set(config, rules.join(","));
             }
         }
+        if let Some(color) = self.color {
+            properties.set(Color::CONFIG, color.name());
+        }
         let read_only = if self.read_only { "true" } else { "" }.to_owned();
         let guards = [
             (Guard::READ_ONLY, read_only),
@@ -213,6 +219,7 @@ pub(super) fn validate(properties: &Properties) -> Result<(), CliError> {
     ConnectClusters::from_properties(properties)?;
     logbus_records::Mask::try_from_properties(properties).map_err(CliError::usage)?;
     FormatRules::both_from_properties(properties).map_err(CliError::usage)?;
+    Color::from_properties(properties).map_err(CliError::usage)?;
     Ok(())
 }
 

@@ -15,6 +15,8 @@ use logbus_actions::{ActionError, AnyAction, Confirm, Context};
 use logbus_model::TimestampMs;
 use logbus_ops::elections::ElectionType;
 use logbus_ops::groups::reset::{self, Scope};
+use logbus_records::Decoder;
+use logbus_settings::Color;
 use logbus_tui::operations::{Operation, OperationResult, Operator, Plan, Preview, ResetTo, Sheet};
 
 /// Maximum number of previews that are kept. The preview of a closed dialog may arrive after that of the open one.
@@ -28,11 +30,12 @@ pub(super) struct Dialogs {
     /// The latest previews, newest first.
     pending: Mutex<Vec<(Preview, Confirm)>>,
     profiles: Arc<ProfileSwitch>,
+    decoder: Arc<Decoder>,
 }
 
 impl Dialogs {
-    pub(super) fn new(context: Context, throttle: u64, profiles: Arc<ProfileSwitch>) -> Dialogs {
-        Dialogs { context, throttle, pending: Mutex::default(), profiles }
+    pub(super) fn new(context: Context, throttle: u64, profiles: Arc<ProfileSwitch>, decoder: Arc<Decoder>) -> Dialogs {
+        Dialogs { context, throttle, pending: Mutex::default(), profiles, decoder }
     }
 
     fn action(&self, operation: Operation) -> Result<Box<dyn AnyAction>, String> {
@@ -73,6 +76,23 @@ impl Dialogs {
 impl Operator for Dialogs {
     fn profile(&self) -> Option<String> {
         self.profiles.current.clone()
+    }
+
+    fn color(&self) -> Option<Color> {
+        self.profiles.color
+    }
+
+    fn is_read_only(&self) -> bool {
+        self.context.cluster.config().guard.is_read_only()
+    }
+
+    fn with_connection_options(&self, command: &str) -> String {
+        crate::follow_up::complete_command(command)
+    }
+
+    async fn record_as_json(&self, topic: &str, partition: i32, offset: i64) -> Result<String, String> {
+        let at = (topic.to_owned(), partition);
+        super::records::as_json(self.context.cluster.clone(), Arc::clone(&self.decoder), at, offset).await
     }
 
     fn select_next_profile(&self) -> Result<(), String> {

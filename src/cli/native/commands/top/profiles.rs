@@ -6,6 +6,7 @@ use std::sync::OnceLock;
 
 use crate::error::CliError;
 use logbus_machine::profiles::Profiles;
+use logbus_settings::Color;
 
 /// The variables that name a service of the first cluster.
 const SERVICE_VARIABLES: [&str; 2] = ["LOGBUS_CONNECT_URL", "LOGBUS_SCHEMA_REGISTRY"];
@@ -14,13 +15,14 @@ const SERVICE_VARIABLES: [&str; 2] = ["LOGBUS_CONNECT_URL", "LOGBUS_SCHEMA_REGIS
 #[derive(Default)]
 pub(super) struct ProfileSwitch {
     pub(super) current: Option<String>,
+    pub(super) color: Option<Color>,
     is_recording: bool,
     next: OnceLock<String>,
 }
 
 impl ProfileSwitch {
-    pub(super) fn new(current: Option<String>, is_recording: bool) -> ProfileSwitch {
-        ProfileSwitch { current, is_recording, next: OnceLock::new() }
+    pub(super) fn new(current: Option<String>, color: Option<Color>, is_recording: bool) -> ProfileSwitch {
+        ProfileSwitch { current, color, is_recording, next: OnceLock::new() }
     }
 
     /// Selects the next profile in alphabetical order, or returns why there is none.

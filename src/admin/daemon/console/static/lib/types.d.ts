@@ -81,6 +81,10 @@ export interface Cluster {
   command_options?: string;
   registry_options?: string;
   is_read_only?: boolean;
+  has_read_only_profile?: boolean;
+  color?: string | null;
+  /** Whether fields of records are hidden. */
+  has_mask?: boolean;
   access?: Access;
   has_connect?: boolean;
   /** The options that select each Connect cluster in a command. The only one has an empty name. */

@@ -5,7 +5,7 @@ import { h, onSubmit, onValue, patch } from "../lib/dom.js";
 import { capitalized, plural, words } from "../lib/format.js";
 import { icon } from "./icons.js";
 import { impactTable } from "./impact.js";
-import { button, command, notice, skeleton } from "./parts.js";
+import { button, clusterName, command, notice, skeleton } from "./parts.js";
 import { plainTable } from "./table.js";
 
 /** @import { ApiError } from "../lib/api.js" */
@@ -30,6 +30,7 @@ import { plainTable } from "./table.js";
  * @property {string} [actionType] The type of its action, if that needs more than a role on one resource.
  * @property {string} title
  * @property {Field[]} fields
+ * @property {string} [note] A sentence above the fields.
  * @property {(values: Record<string, string>) => Action} toAction Throws an error if the input is invalid.
  */
 
@@ -80,7 +81,7 @@ class ActionDialog {
         { "data-key": step, onsubmit: onSubmit(submit) },
         h("div.dialog-header", null, heading, h("button.icon-button", close, icon("close"))),
         h("div.dialog-body", { tabindex: 0, role: "group", "aria-label": "Details" }, body),
-        h("div.dialog-footer", null, buttons),
+        h("div.dialog-footer", null, clusterName(this.context.cluster), h("span.spacer"), buttons),
       ),
     );
     // The focus never starts on the button that makes the change.
@@ -107,7 +108,11 @@ class ActionDialog {
     };
     const slot = (/** @type {Field} */ each) =>
       h("div.slot", null, (each.isShown?.(values) ?? true) && field(each, values, change));
-    const body = [form.fields.map(slot), error && h("div", { role: "alert" }, notice("fail", capitalized(error)))];
+    const body = [
+      form.note && h("p", null, form.note),
+      form.fields.map(slot),
+      error && h("div", { role: "alert" }, notice("fail", capitalized(error))),
+    ];
     this.show("form", {
       title: form.title,
       body,
@@ -297,7 +302,7 @@ const CLUSTER_ACTIONS = [
  */
 function isOffered(context, what) {
   const type = "type" in what ? what.type : (what.actionType ?? "");
-  if (type === "produce") return context.access.can_produce && !context.cluster.is_read_only;
+  if (["produce", "resend_record"].includes(type)) return context.access.can_produce && !context.cluster.is_read_only;
   const isOnCluster = CLUSTER_ACTIONS.includes(type) || (type === "elect_leaders" && !("topic" in what));
   return isOnCluster ? context.canChangeCluster : context.canChange;
 }

@@ -2,7 +2,7 @@
 
 import { words } from "../lib/format.js";
 
-/** @import { Config, Partition, Topic, User } from "../lib/types" */
+/** @import { Config, Content, KafkaRecord, Partition, Topic, User } from "../lib/types" */
 /** @import { Field, Form } from "./dialog.js" */
 
 const optionalNumber = (text = "") => (text.trim() ? Number(text) : undefined);
@@ -230,6 +230,71 @@ export function produce(topic) {
       value: values.tombstone ? null : values.value,
       headers: pairs("Headers", values.headers).map(([name, value]) => ({ name, value })),
     }),
+  };
+}
+
+/**
+ * Returns whether the page has all of a key or a value, in a form that can be encoded again.
+ * @param {Content | null} content
+ */
+function isEditable(content) {
+  if (content === null || content.type !== "STRING" || content.is_truncated || content.error) return false;
+  return !content.schema || (content.schema.id !== undefined && !content.schema.format);
+}
+
+/**
+ * Returns the headers as lines of `NAME=VALUE`, unless that would change one of them.
+ * @param {KafkaRecord["headers"]} headers
+ */
+function headerLines(headers) {
+  const isPlain = (text = "") => text === text.trim() && !/\p{Cc}/u.test(text);
+  const fits = (/** @type {KafkaRecord["headers"][number]} */ { name, value }) =>
+    /^[^=…]+$/.test(name) && isPlain(name) && isEditable(value) && isPlain(value?.data);
+  return headers.every(fits) ? headers.map(({ name, value }) => `${name}=${value?.data}`).join("\n") : undefined;
+}
+
+/**
+ * The daemon copies the bytes of each part that the user does not change.
+ * @param {string} topic
+ * @param {KafkaRecord} record
+ * @param {boolean} isMasked Whether the page shows placeholders instead of some fields.
+ * @returns {Form}
+ */
+export function resend(topic, record, isMasked) {
+  const { partition, offset } = record;
+  const textOf = (/** @type {Content | null} */ content) => (isEditable(content) ? content?.data : undefined);
+  /** @type {Record<string, string | undefined>} */
+  const shown = isMasked
+    ? {}
+    : { key: textOf(record.key), value: textOf(record.value), headers: headerLines(record.headers) };
+  /** @type {Field[]} */
+  const fields = [
+    { name: "key", label: "Key", type: shown.key?.includes("\n") ? "lines" : "text", value: shown.key },
+    { name: "value", label: "Value", type: "lines", value: shown.value },
+    { name: "headers", label: "Headers", type: "lines", value: shown.headers, help: "One NAME=VALUE per line." },
+  ];
+  const fixed = fields.filter((field) => field.value === undefined).map((field) => field.name);
+  const reason = isMasked ? "fields are masked" : "null, binary or truncated";
+  return {
+    actionType: "resend_record",
+    title: `Send offset ${offset} of ${topic}-${partition} again`,
+    note: fixed.length ? `Sent unchanged (${reason}): ${fixed.join(", ")}.` : undefined,
+    fields: fields.filter((field) => field.value !== undefined),
+    toAction: (values) => {
+      const isEdited = (/** @type {string} */ name) => values[name] !== shown[name];
+      const edit = (/** @type {"key" | "value"} */ part) =>
+        isEdited(part) ? { text: values[part], message: record[part]?.schema?.message } : undefined;
+      const headers = () => pairs("Headers", values.headers).map(([name, value]) => ({ name, value }));
+      return {
+        type: "resend_record",
+        topic,
+        partition,
+        offset,
+        key: edit("key"),
+        value: edit("value"),
+        headers: isEdited("headers") ? headers() : undefined,
+      };
+    },
   };
 }
 

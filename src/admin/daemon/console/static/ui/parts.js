@@ -219,3 +219,16 @@ export function when({ data, error, at }, render) {
     render(data),
   ];
 }
+
+/**
+ * Returns the name of a cluster, in the color of its profile, and a mark if that is read-only.
+ * @param {import("../lib/types").Cluster} cluster
+ */
+export function clusterName({ name, color, has_read_only_profile: isReadOnly }) {
+  return h(
+    "span.cluster",
+    null,
+    h("span.cluster-name", { "data-color": color }, name),
+    isReadOnly && h("span.tag", null, "read-only"),
+  );
+}

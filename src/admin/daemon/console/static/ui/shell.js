@@ -5,7 +5,7 @@ import { clusterLink, redraw } from "../lib/context.js";
 import { h } from "../lib/dom.js";
 import { capitalized, count } from "../lib/format.js";
 import { icon } from "./icons.js";
-import { button, segments, shortcut, status } from "./parts.js";
+import { button, clusterName, segments, shortcut, status } from "./parts.js";
 import { openSearch } from "./search.js";
 import { summary } from "./verdict.js";
 
@@ -101,8 +101,9 @@ function userMenu({ user, role, can_read_records: canRead, can_sign_out: canSign
  * @param {Context} context
  */
 function clusterMenu(clusters, { cluster: current, parts: [section] }) {
-  if (clusters.length < 2) return h("span.cluster-name", null, current.name);
-  const item = ({ name, status: data, error } = current) => {
+  if (clusters.length < 2) return clusterName(current);
+  const item = (cluster = current) => {
+    const { name, status: data, error } = cluster;
     const { level, label } = !error
       ? summary({ data })
       : /** @type {const} */ ({ level: "not_known", label: "No access" });
@@ -110,19 +111,14 @@ function clusterMenu(clusters, { cluster: current, parts: [section] }) {
     return h(
       "a.menu-item",
       { href, "aria-current": name === current.name && "true" },
-      h("span", null, name),
+      clusterName(cluster),
       status(level, label),
     );
   };
   return h(
     "details.menu",
     null,
-    h(
-      "summary",
-      { "aria-label": `Cluster ${current.name}` },
-      h("span.cluster-name", null, current.name),
-      icon("chevron"),
-    ),
+    h("summary", { "aria-label": `Cluster ${current.name}` }, clusterName(current), icon("chevron")),
     h("div.menu-panel.menu-list", null, clusters.map(item), h("a.menu-item", { href: "#/" }, "All clusters")),
   );
 }
@@ -167,7 +163,7 @@ export function shell(session, clusters, selected, content) {
     { class: selected ? "" : "no-sidebar" },
     h(
       "header.topbar",
-      null,
+      { "data-color": selected?.context.cluster.color },
       h(
         "a.brand",
         { href: "#/", "aria-label": "logbus" },

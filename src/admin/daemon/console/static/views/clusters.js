@@ -4,7 +4,7 @@ import { clusterLink } from "../lib/context.js";
 import { h } from "../lib/dom.js";
 import { count, NONE, plural, rate } from "../lib/format.js";
 import { sparkline } from "../ui/chart.js";
-import { muted, notice, pageHeader, status } from "../ui/parts.js";
+import { clusterName, muted, notice, pageHeader, status } from "../ui/parts.js";
 import { sentence, summary } from "../ui/verdict.js";
 
 /** @import { Resource } from "../lib/api.js" */
@@ -16,7 +16,8 @@ const MAX_PROBLEMS = 3;
  * @param {Cluster} cluster
  * @param {Resource<unknown>} list
  */
-function clusterCard({ name, status: data, error, history }, list) {
+function clusterCard(cluster, list) {
+  const { name, status: data, error, history } = cluster;
   const { level, text, label } = data
     ? summary({ ...list, data })
     : { ...summary({}), text: error, label: "No access" };
@@ -36,7 +37,12 @@ function clusterCard({ name, status: data, error, history }, list) {
   return h(
     "a.card.cluster-card",
     { href: clusterLink(name), class: level },
-    h("div.card-header", null, h("h2", null, name), h("span.pill", { class: level }, status(level, label))),
+    h(
+      "div.card-header",
+      null,
+      h("h2", null, clusterName(cluster)),
+      h("span.pill", { class: level }, status(level, label)),
+    ),
     h(
       "ul",
       null,

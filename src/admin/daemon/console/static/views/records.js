@@ -5,6 +5,8 @@ import { h, onSubmit, onValue } from "../lib/dom.js";
 import { download, toCsv, toJsonLines } from "../lib/export.js";
 import { bytes, capitalized, exact, plural, preciseTime } from "../lib/format.js";
 import { Reader } from "../lib/reader.js";
+import { actionButton } from "../ui/dialog.js";
+import { resend } from "../ui/forms.js";
 import { icon } from "../ui/icons.js";
 import { formatJson } from "../ui/json.js";
 import { button, copyButton, empty, failure, meter, muted, notice, segments, skeleton } from "../ui/parts.js";
@@ -90,10 +92,12 @@ function contentBlock(title, content) {
 }
 
 /**
+ * @param {Context} context
+ * @param {string} topic
  * @param {Reader} source
  * @param {KafkaRecord} record
  */
-function row(source, record) {
+function row(context, topic, source, record) {
   const isOpen = source.open.has(record);
   const toggle = () => {
     if (!source.open.delete(record)) source.open.add(record);
@@ -139,6 +143,13 @@ function row(source, record) {
             null,
             h("h3", null, "Headers", !record.headers.length && muted("none")),
             h("dl", null, record.headers.map(header)),
+          ),
+          h(
+            "div.record-actions",
+            null,
+            actionButton(context, "Send again…", resend(topic, record, Boolean(context.cluster.has_mask)), {
+              kind: "small",
+            }),
           ),
         ),
       ),
@@ -359,7 +370,7 @@ export function recordBrowser(context, details) {
       h(
         "ol",
         null,
-        records.map((record) => row(source, record)),
+        records.map((record) => row(context, details.topic.name, source, record)),
       ),
       h("div.pager", null, plural(records.length, "record"), more),
     ],
