@@ -53,6 +53,7 @@ impl GroupState {
             let name = partitions[0].topic;
             let (name, mut topic) =
                 earlier.remove_entry(name).unwrap_or_else(|| (name.to_owned(), TopicState::default()));
+            topic.is_standalone |= self.commits_without_members > 1;
             commits.extend(topic.observe(poll, partitions, membership, overdue_ms));
             self.topics.insert(name, topic);
         }

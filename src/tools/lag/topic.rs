@@ -15,8 +15,8 @@ pub(crate) struct TopicState {
     pub(crate) first_at: Option<i64>,
     /// Whether the last poll saw a member that reads the topic.
     had_member: bool,
-    /// Whether the group has no protocol type, so that its consumers use `assign()`.
-    is_standalone: bool,
+    /// Whether its consumers use `assign()`: the group has no protocol type, or commits without members.
+    pub(crate) is_standalone: bool,
     /// Sorted by index.
     pub(crate) partitions: Vec<(i32, PartitionState)>,
 }
