@@ -163,6 +163,10 @@ fn handle_action(model: &mut Model, action: Action) {
     if replay::handle_action(model, action) {
         return;
     }
+    if matches!(action, Action::Open | Action::Back | Action::Records | Action::Follow | Action::FromOffset) {
+        // The footer shows the keys of the next view.
+        model.notice = None;
+    }
     let ui = &mut model.ui;
     let at = ui.screen.index();
     match action {

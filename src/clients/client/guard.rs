@@ -105,6 +105,8 @@ impl Guard {
     /// Refuses every change, for the given reason.
     #[doc(hidden)]
     pub fn refuse_changes(&mut self, reason: &str) {
+        // No other profile would help.
+        self.profile.clear();
         self.read_only = true;
         self.refusal = Some(reason.to_owned());
     }

@@ -31,6 +31,21 @@ pub(crate) fn find_message(schema: &Schema, name: &str) -> Result<Vec<u32>, Regi
 }
 
 impl Encoder {
+    /// Creates an encoder for the schema and the Protobuf message of `frame`, whose schema has this ID and definition.
+    pub async fn like(
+        registry: &RegistryClient,
+        definition: &Definition,
+        id: i32,
+        frame: &Frame<'_>,
+    ) -> Result<Encoder, RegistryError> {
+        let encoder = Encoder::registered(registry, definition, Some(id), None).await?;
+        if encoder.schema.kind() != SchemaType::Protobuf {
+            return Ok(encoder);
+        }
+        let (_, message) = frame.payload(true).map_err(|reason| RegistryError::Invalid(reason.to_owned()))?;
+        Ok(Encoder { prefix: framing::prefix(id, Some(&message)), message, ..encoder })
+    }
+
     /// Creates an encoder for a schema in the registry. Payloads start with `id`, or are bare without one. `message`
     /// defaults to the first Protobuf message.
     pub async fn registered(

@@ -4,7 +4,7 @@ mod resend;
 
 use std::time::Duration;
 
-pub use self::resend::{Edit, ResendRecord};
+pub use self::resend::ResendRecord;
 
 use crate::command::Optional as _;
 use crate::{Action, ActionError, Context, Purpose, Report, Resources, Result, Risk, Role, topics};

@@ -94,10 +94,17 @@ fn read_within_boxed<'f>(
 /// # Errors
 /// Fails if the partition cannot be read, or no longer has that record.
 #[doc(hidden)]
-pub async fn one<T>(cluster: &Cluster, at: &At, offset: i64, convert: &(dyn Fn(&Record<'_>) -> T + Sync)) -> Result<T> {
-    let config = ConsumerConfig { reset: None, auto_commit: None, ..ConsumerConfig::default() };
+pub async fn one<T>(
+    cluster: &Cluster,
+    at: &At,
+    offset: i64,
+    isolation: Isolation,
+    convert: &(dyn Fn(&Record<'_>) -> T + Sync),
+) -> Result<T> {
+    let config = ConsumerConfig { reset: None, auto_commit: None, isolation, ..ConsumerConfig::default() };
     let mut consumer = Consumer::assign(cluster.clone(), config, vec![(at.clone(), StartAt::Offset(offset))]).await?;
     let (topic, partition) = at;
+    let record = if isolation == Isolation::ReadCommitted { "committed record" } else { "record" };
     let deadline = Instant::now() + ONE_RECORD_TIMEOUT;
     while let Some(left) = deadline.checked_duration_since(Instant::now()) {
         if let Some(batch) = consumer.poll(left).await?.first() {
@@ -106,11 +113,11 @@ pub async fn one<T>(cluster: &Cluster, at: &At, offset: i64, convert: &(dyn Fn(&
                 found = (record.offset.0 == offset).then(|| convert(record));
                 false
             })?;
-            let gone = || OpsError::Invalid(format!("{topic}-{partition} has no record at offset {offset}"));
+            let gone = || OpsError::Invalid(format!("{topic}-{partition} has no {record} at offset {offset}"));
             return found.ok_or_else(gone);
         }
     }
-    let no_record = || OpsError::Invalid(format!("{topic}-{partition} returned no record at offset {offset}"));
+    let no_record = || OpsError::Invalid(format!("{topic}-{partition} returned no {record} at offset {offset}"));
     Err(consumer.stall().map_or_else(no_record, |stall| stall.error.clone().into()))
 }
 

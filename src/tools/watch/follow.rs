@@ -12,7 +12,7 @@ use logbus_transfer::browse::{self, Cursor, Page, Position, Start, View};
 
 /// The pause between two reads of the new records.
 const INTERVAL: Duration = Duration::from_millis(500);
-/// The number of pages after which one read skips to the end.
+/// Maximum number of pages in one read. Before the last one, it skips to the newest records.
 const MAX_PAGES: usize = 4;
 /// Maximum size of the text of the records that are kept.
 const MAX_KEPT_BYTES: usize = 8 << 20;
@@ -22,6 +22,7 @@ const MAX_KEPT_BYTES: usize = 8 << 20;
 struct Window {
     records: VecDeque<ReadRecord>,
     bytes: usize,
+    has_dropped: bool,
 }
 
 impl Window {
@@ -32,6 +33,7 @@ impl Window {
             && let Some(oldest) = self.records.pop_front()
         {
             self.bytes -= size_of_text(&oldest);
+            self.has_dropped = true;
         }
     }
 }
@@ -65,19 +67,21 @@ impl Follower<'_> {
     /// Reads or skips the new records. Returns what the last page lacks.
     async fn catch_up(&mut self) -> Result<Option<String>, String> {
         let mut problem = None;
-        for _ in 0..MAX_PAGES {
+        for number in 1..=MAX_PAGES {
+            if number == MAX_PAGES {
+                let end = self.page(None, &View::default()).await?.cursor;
+                let skip = |(cursor, end): (&mut Cursor, Cursor)| cursor.skip_towards(&end, MAX_RECORDS);
+                self.skipped += self.cursor.as_mut().zip(end).map_or(0, skip);
+            }
             let page = self.page(self.cursor.clone(), self.view).await?;
             problem = problem_of(&page);
             self.scanned += page.scanned;
             page.records.into_iter().for_each(|record| self.window.push(to_row(record)));
             self.cursor = page.cursor;
             if !page.has_more {
-                return Ok(problem);
+                break;
             }
         }
-        let end = self.page(None, &View::default()).await?.cursor;
-        self.skipped += end.as_ref().zip(self.cursor.as_ref()).map_or(0, |(end, read)| end.offsets_since(read));
-        self.cursor = end;
         Ok(problem)
     }
 }
@@ -89,7 +93,7 @@ pub(super) async fn run(cluster: &Cluster, reading: Reading, view: &View, update
     loop {
         let problem = follower.catch_up().await.unwrap_or_else(Some);
         let records = follower.window.records.iter().cloned().collect();
-        let stage = Stage::Following { skipped: follower.skipped };
+        let stage = Stage::Following { skipped: follower.skipped, has_dropped: follower.window.has_dropped };
         if updates.send(Progress { records, problem, scanned: follower.scanned, stage }).await.is_err() {
             return;
         }

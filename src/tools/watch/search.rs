@@ -45,6 +45,8 @@ pub(super) enum Stage {
     },
     Following {
         skipped: u64,
+        /// Whether records that were read have left the list.
+        has_dropped: bool,
     },
     Over,
 }
@@ -63,10 +65,13 @@ impl fmt::Display for Progress {
         let found = format!("{count} found in {scanned} records");
         match (self.stage, &self.problem) {
             (_, Some(problem)) if self.scanned == 0 => f.write_str(problem),
-            (Stage::Following { skipped }, problem) => {
-                write!(f, "read {scanned} new records")?;
+            (Stage::Following { skipped, has_dropped }, problem) => {
+                write!(f, "read {}", logbus_model::plural(scanned, "new record"))?;
                 if skipped > 0 {
                     write!(f, ", and skipped {} to keep up", grouped(skipped))?;
+                }
+                if has_dropped && problem.is_none() {
+                    write!(f, "; last {count} listed")?;
                 }
                 problem.iter().try_for_each(|problem| write!(f, "; {problem}"))
             }

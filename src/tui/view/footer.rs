@@ -78,7 +78,7 @@ fn keys(model: &Model) -> &'static str {
         Some(CLIENTS) => return "Esc back  / filter  s sort  ! with errors or throttled",
         Some(Open::Broker(_)) => return "Esc back  a drain, remove throttles  / filter  s sort",
         Some(Open::Records(_)) if search::scope(model) == Some(Scope::New) => {
-            return "Space pause  / filter  Enter details  C copy  w save  Esc stop";
+            return "Space pause, resume  / filter  Enter details  C copy  w save  Esc stop";
         }
         Some(Open::Records(_)) => return "Enter details  t follow  F find  o go to  C copy  w save  Esc back  / filter",
         Some(Open::Record(..)) => return "↑ ↓ scroll  C copy  w save  Esc back",
@@ -87,7 +87,7 @@ fn keys(model: &Model) -> &'static str {
     }
     match model.ui.screen {
         Screen::Overview => {
-            "Enter partitions  c clients  a reset offsets, delete group  C copy command  / filter  s sort"
+            "Enter partitions  c clients  a reset offsets, delete group  / filter  C copy command  s sort"
         }
         Screen::Groups if model.ui.group().is_some() => {
             "Esc back  m next messages  a reset offsets, delete group  / filter  s sort"

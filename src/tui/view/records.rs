@@ -5,7 +5,7 @@ use ratatui::layout::Rect;
 
 use super::super::model::Model;
 use super::super::search::{self, Scope};
-use super::super::text::shorten;
+use super::super::text::wrap;
 use super::super::{navigation, rows};
 use super::groups::selected;
 use super::header::{controls, section};
@@ -78,16 +78,20 @@ pub(super) fn draw(
 
 /// Draws the state of a search at the bottom, and returns the area above it.
 fn draw_progress(progress: &Progress, theme: &Theme, area: Rect, buf: &mut Buffer) -> Rect {
-    if area.height < 2 || area.width < 2 {
+    let max_width = usize::from(area.width).saturating_sub(1);
+    if max_width < 10 {
         return area;
     }
-    let max_width = usize::from(area.width) - 1;
-    let height = area.height - 1;
     let (text, style) = match progress.problem {
         Some(_) => (format!("⚠ {progress}"), theme.health(Health::Broken)),
         None => (progress.to_string(), theme.heading()),
     };
-    buf.set_stringn(area.x + 1, area.y + height, shorten(&visible_line(&text), max_width), max_width, style);
+    let mut lines = wrap(&[visible_line(&text).into_owned()], max_width);
+    lines.truncate(usize::from(area.height / 3));
+    let height = area.height - lines.len() as u16;
+    for (line, y) in lines.iter().zip(area.y + height..) {
+        buf.set_stringn(area.x + 1, y, line, max_width, style);
+    }
     Rect { height, ..area }
 }
 

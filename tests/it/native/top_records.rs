@@ -57,6 +57,7 @@ fn follows_a_topic_with_a_pause_and_a_filter_and_reports_what_it_skips() {
     produce(&broker, &["--linger", "10s", "--batch-size", "1MB"], &"1\n".repeat(50_000));
     top.wait_for_text("read 2,002 new records, and skipped 48,000 to keep up");
     top.wait_for_text("orders, live (500)");
+    top.wait_for_text("▸0   50001 ");
 
     top.type_text("/wanted");
     top.press("Enter");

@@ -14,7 +14,7 @@ use crate::clusters::undo_files::{Subject, UndoFiles};
 use logbus_actions::credentials::DeleteUser;
 use logbus_actions::groups::DeleteOffsets;
 use logbus_actions::partitions::{BALANCE_TOLERANCE_PERCENT, Goal, Placement};
-use logbus_actions::produce::{Edit, ResendRecord};
+use logbus_actions::produce::ResendRecord;
 use logbus_actions::topics::TrimTopic;
 use logbus_actions::{ActionError, AnyAction, Result, Undo};
 use logbus_model::{SuggestedCommand, TimestampMs};
@@ -39,8 +39,8 @@ pub(crate) enum Maintenance {
         topic: String,
         partition: i32,
         offset: i64,
-        key: Option<EditedPart>,
-        value: Option<EditedPart>,
+        key: Option<String>,
+        value: Option<String>,
         headers: Option<Vec<Header>>,
     },
     /// Deletes a group's committed offsets for one topic.
@@ -65,14 +65,6 @@ pub(crate) enum Maintenance {
     SetPassword { user: String, mechanism: String, iterations: Option<i32>, password: Password },
     /// Deletes a user's credential for one SCRAM mechanism, or for all.
     DeleteUser { user: String, mechanism: Option<String> },
-}
-
-/// The new key or value of a record that is sent again, with the Protobuf message of the old one.
-#[derive(Clone, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub(crate) struct EditedPart {
-    text: String,
-    message: Option<String>,
 }
 
 impl Maintenance {
@@ -124,8 +116,6 @@ impl Maintenance {
                 return Err(ActionError::usage("the offset must not be negative"));
             }
             Maintenance::ResendRecord { topic, partition, offset, key, value, headers } => {
-                let [key, value] =
-                    [key, value].map(|part| part.map(|EditedPart { text, message }| Edit { text, message }));
                 let headers = headers.map(|all| all.into_iter().map(|header| (header.name, header.value)).collect());
                 Box::new(ResendRecord { topic, partition, offset, key, value, headers })
             }
@@ -171,11 +161,19 @@ impl Maintenance {
                 Some(crate::clusters::undo_files::command_note())
             }
             Maintenance::SetPassword { .. } => Some("the command reads the password from stdin".to_owned()),
-            Maintenance::ResendRecord { .. } if self.command_input().is_none() => {
+            Maintenance::ResendRecord { .. } if self.command_input().is_some() => {
+                Some("the command keeps the old timestamp".to_owned())
+            }
+            Maintenance::ResendRecord { .. } => {
                 Some("the command reads the record from stdin, in the form of `logbus consume -o json`".to_owned())
             }
             _ => None,
         }
+    }
+
+    /// Returns whether the request changes a record that it sends again.
+    pub(super) fn edits_record(&self) -> bool {
+        matches!(self, Maintenance::ResendRecord { .. }) && self.command_input().is_none()
     }
 
     /// Returns the command whose output the equivalent command reads, if there is one.

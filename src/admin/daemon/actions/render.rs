@@ -5,13 +5,15 @@ use std::sync::Arc;
 use super::maintenance::Maintenance;
 use super::request::{Request, Run, RunResponse};
 use super::{Action, ActionContext, Column, NewRecord, Preview, Table, editors, users};
-use crate::ApiResult;
 use crate::clusters::ClusterContext;
 use crate::clusters::undo_files::{self, ON_DAEMON_HOST};
 use crate::error::one_line;
+use crate::{ApiResult, Problem};
 use logbus_actions::{ActionError, Confirm, Context, Risk, Undo, with_connection_options};
+use logbus_grants::{Privilege, Resource};
 use logbus_model::{SuggestedCommand, shell_word};
 use logbus_planner::BrokerImpact;
+use logbus_records::Mask;
 use logbus_text::table::{self, Side};
 
 /// Previews the action of a request. The run is returned beside the preview, whose own plan stays empty. So is
@@ -20,6 +22,7 @@ pub(crate) async fn preview(
     caller: &ClusterContext,
     request: &Request,
 ) -> ApiResult<(Preview, Option<Run>, Vec<BrokerImpact>)> {
+    check_resend(caller, request)?;
     let action = request.clone().parse(&caller.managed.undo_files)?;
     let context = context(caller, request)?;
     // The command for the audit log lacks the record. The one in the dialog has its key and headers among the options.
@@ -73,6 +76,17 @@ pub(crate) async fn preview(
         plan: None,
     };
     Ok((preview, dialog.confirm.map(|confirm| plan(caller, context, request.clone(), confirm)), report.brokers))
+}
+
+/// Checks that the caller may see the record, if the request sends one again.
+fn check_resend(caller: &ClusterContext, request: &Request) -> ApiResult<()> {
+    let Request::Maintenance(resend @ Maintenance::ResendRecord { topic, .. }) = request else { return Ok(()) };
+    caller.grants.check(Privilege::ReadRecords, Resource::Topic(topic)).map_err(Problem::forbidden)?;
+    // Another header could make the mask miss a field of the copy.
+    if resend.edits_record() && !Mask::from_properties(&caller.managed.config.properties).is_empty() {
+        return Err(Problem::forbidden("fields are masked, so a record can only be sent again unchanged"));
+    }
+    Ok(())
 }
 
 /// Adds the services that a request needs. An invalid config of another service does not matter to it.

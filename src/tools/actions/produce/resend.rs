@@ -2,20 +2,15 @@
 
 use super::{Encoded, send};
 use crate::{Action, ActionError, Context, Purpose, Report, Resources, Result, Role};
+use logbus_client::Isolation;
 use logbus_grants::{Privilege, Resource};
 use logbus_model::SuggestedCommand;
+use logbus_ops::configs;
 use logbus_records::framing::{Frame, is_id_header};
 use logbus_records::{Encoder, Part};
 use logbus_registry::SchemaId;
+use logbus_transfer::read;
 use logbus_wire::batch::Record;
-
-/// The new content of a key or a value.
-pub struct Edit {
-    /// JSON if the original has a schema, and otherwise text.
-    pub text: String,
-    /// The Protobuf message of the original.
-    pub message: Option<String>,
-}
 
 /// Produces a record again, to the same partition.
 pub struct ResendRecord {
@@ -25,10 +20,10 @@ pub struct ResendRecord {
     pub partition: i32,
     /// The offset of the original.
     pub offset: i64,
-    /// The new key, if it was edited.
-    pub key: Option<Edit>,
-    /// The new value, if it was edited.
-    pub value: Option<Edit>,
+    /// The new key, if it was edited: JSON if the original has a schema, and otherwise text.
+    pub key: Option<String>,
+    /// The new value, likewise.
+    pub value: Option<String>,
     /// The new headers, if they were edited.
     pub headers: Option<Vec<(String, Option<String>)>>,
 }
@@ -39,8 +34,15 @@ impl ResendRecord {
         parts.into_iter().filter(|(_, is_edited)| *is_edited).map(|(name, _)| name).collect()
     }
 
+    async fn may_be_compacted(&self, context: &Context) -> bool {
+        let described = configs::describe(&context.cluster, &[configs::Resource::topic(&self.topic)], false).await;
+        let mut entries = described.into_iter().flatten().flat_map(|topic| topic.result).flatten();
+        let policy = entries.find(|entry| entry.name == "cleanup.policy").and_then(|entry| entry.value);
+        policy.is_none_or(|policy| policy.contains("compact"))
+    }
+
     /// Encodes an edit as the original was encoded: with the same schema, or as text.
-    async fn encode(&self, context: &Context, part: Part, edit: &Edit, original: &Encoded) -> Result<Vec<u8>> {
+    async fn encode(&self, context: &Context, part: Part, edit: &str, original: &Encoded) -> Result<Vec<u8>> {
         let refusal = |reason: &str| {
             ActionError::usage(format!("the {} cannot be edited, because {reason}", part.name()))
                 .with_hint("send it unchanged, or use `logbus produce --input-format json`")
@@ -49,16 +51,16 @@ impl ResendRecord {
             return Err(refusal("its schema ID is in a header"));
         }
         let data = original.data[part as usize].as_deref().unwrap_or_default();
-        let id = match Frame::find(data, None).map(|frame| frame.id) {
-            Some(SchemaId::Id(id)) => id,
-            None if str::from_utf8(data).is_ok() => return Ok(edit.text.clone().into_bytes()),
+        let (id, frame) = match Frame::find(data, None) {
+            Some(frame @ Frame { id: SchemaId::Id(id), .. }) => (id, frame),
+            None if str::from_utf8(data).is_ok() => return Ok(edit.into()),
             _ => return Err(refusal("it is binary")),
         };
         let registry = context.registry.as_ref().ok_or_else(|| refusal("no Schema Registry is configured"))?;
         let definition = registry.by_id(SchemaId::Id(id), Some(&part.subject(&self.topic))).await?;
         let definition = definition.ok_or_else(|| refusal(&format!("the registry has no schema {id}")))?;
-        let encoder = Encoder::registered(registry, &definition, Some(id), edit.message.as_deref()).await?;
-        let text = edit.text.as_bytes();
+        let encoder = Encoder::like(registry, &definition, id, &frame).await?;
+        let text = edit.as_bytes();
         let encoded = if part == Part::Key { encoder.encode_key(text) } else { encoder.encode(text) };
         encoded.map_err(|error| ActionError::usage(format!("the {} does not fit schema {id}: {error}", part.name())))
     }
@@ -96,7 +98,7 @@ impl Action for ResendRecord {
 
     async fn plan(&self, context: &Context, _: Purpose) -> Result<Encoded> {
         let at = (self.topic.clone(), self.partition);
-        let mut record = logbus_transfer::read::one(&context.cluster, &at, self.offset, &copy_of).await?;
+        let mut record = read::one(&context.cluster, &at, self.offset, Isolation::ReadCommitted, &copy_of).await?;
         for (part, edit) in [(Part::Key, &self.key), (Part::Value, &self.value)] {
             if let Some(edit) = edit {
                 record.data[part as usize] = Some(self.encode(context, part, edit, &record).await?);
@@ -112,14 +114,14 @@ impl Action for ResendRecord {
         Resources::topics([&self.topic])
     }
 
-    async fn preview(&self, _: &Context, record: &Encoded) -> Result<(Report, ())> {
+    async fn preview(&self, context: &Context, record: &Encoded) -> Result<(Report, ())> {
         let mut report = record.preview(&self.topic, Some(self.partition));
         report.lines.push(match &self.edited_parts()[..] {
             [] => format!("it is an exact copy of offset {}, with a new timestamp", self.offset),
             parts => format!("it is a copy of offset {}, with your {}", self.offset, parts.join(" and ")),
         });
-        if let [Some(_), Some(_)] = record.data {
-            report.lines.push("if the topic is compacted, it replaces newer records with its key".to_owned());
+        if record.data.iter().all(Option::is_some) && self.may_be_compacted(context).await {
+            report.warnings.push("in a compacted topic, it replaces any newer record with its key".to_owned());
         }
         Ok((report, ()))
     }

@@ -103,11 +103,19 @@ impl Cursor {
         self.partition
     }
 
-    /// Returns the number of offsets from an earlier cursor of the same partitions to this one.
+    /// Moves a forward read on, until about `left` offsets remain before `end`. Returns the number that it has skipped.
     #[doc(hidden)]
-    pub fn offsets_since(&self, earlier: &Cursor) -> u64 {
-        let pairs = self.positions.iter().zip(&earlier.positions);
-        pairs.filter_map(|(now, then)| u64::try_from((*now)? - (*then)?).ok()).sum()
+    pub fn skip_towards(&mut self, end: &Cursor, left: usize) -> u64 {
+        let pairs = self.positions.iter_mut().zip(&end.positions);
+        let pairs = pairs.filter_map(|(position, end)| Some((position.as_mut()?, (*end)?)));
+        let behind = Vec::from_iter(pairs.filter(|(position, end)| **position < *end));
+        let share = i64::try_from(left / behind.len().max(1)).unwrap_or(i64::MAX).max(1);
+        let skip = |(position, end): (&mut i64, i64)| {
+            let skipped = (end - *position - share).max(0);
+            *position += skipped;
+            skipped.unsigned_abs()
+        };
+        behind.into_iter().map(skip).sum()
     }
 
     /// Checks that the cursor belongs to the topic, and adds the partitions that were created since.

@@ -1,8 +1,9 @@
-//! Deleting records.
+//! Deleting records, and sending them again.
 
 use serde_json::{Value, json};
 
-use super::{Setup, assert_says, paste};
+use super::{Console, Setup, assert_says, paste};
+use crate::support::admin_daemon::AdminDaemon;
 
 fn delete(fields: Value) -> Value {
     let mut action = json!({"type": "delete_records", "topic": "orders"});
@@ -81,4 +82,24 @@ fn a_compacted_topic_and_invalid_input_delete_no_records() {
     setup.tool("configs set --topic orders cleanup.policy=compact,delete --yes");
     assert_says(&console.preview(&all), "warnings", "a key whose latest record is deleted is lost");
     assert_eq!(starts(&setup), ["0", "0"]);
+}
+
+#[test]
+fn a_record_is_sent_again_only_by_a_reader_and_only_unchanged_under_a_mask() {
+    let setup = Setup::start(&[]).with_orders();
+    let resend = json!({"type": "resend_record", "topic": "orders", "partition": 0, "offset": 0});
+    let mut edited = resend.clone();
+    edited["headers"] = json!([]);
+    let directory = setup.daemon.directory();
+    let bootstrap = setup.broker.bootstrap();
+
+    let file = directory.join("masked.properties");
+    std::fs::write(&file, "logbus.mask.fields=pin").unwrap();
+    let daemon = AdminDaemon::start(&["--name", "prod", "-b", &bootstrap, "--command-config", file.to_str().unwrap()]);
+    let console = Console::new(daemon.authority(), "prod");
+    assert!(console.refusal(&edited, 403).contains("masked"));
+    assert_says(&console.apply(&resend), "lines", "Produced 1 record");
+
+    let daemon = AdminDaemon::start(&["--name", "prod", "-b", &bootstrap, "--anonymous-role", "operator"]);
+    assert!(Console::new(daemon.authority(), "prod").refusal(&resend, 403).contains("read"));
 }

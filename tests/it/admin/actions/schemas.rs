@@ -88,8 +88,8 @@ fn an_edited_record_is_sent_again_with_its_own_schema() {
     console.apply(&register(&format!("{TOTAL}, {NOTE}")));
 
     console.apply(&resend(0, Value::Null));
-    console.apply(&resend(0, json!({"text": r#"{"total": 2}"#})));
-    assert!(console.refusal(&resend(0, json!({"text": "2"})), 400).contains("does not fit schema 1"));
+    console.apply(&resend(0, json!(r#"{"total": 2}"#)));
+    assert!(console.refusal(&resend(0, json!("2")), 400).contains("does not fit schema 1"));
     assert!(console.refusal(&resend(9, Value::Null), 400).contains("offset"));
     let page = get(&broker, "/api/clusters/local/topics/orders/records?from=earliest").json();
     let value = |record: &Value| (record["value"]["data"].clone(), record["value"]["schema"]["id"].clone());

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use logbus_cli_common::record_json;
-use logbus_client::{At, Cluster};
+use logbus_client::{At, Cluster, Isolation};
 use logbus_records::Decoder;
 use logbus_wire::batch::Record;
 
@@ -16,7 +16,7 @@ pub(super) async fn as_json(cluster: Cluster, decoder: Arc<Decoder>, at: At, off
             let mut json = Vec::new();
             record_json::write(&at.0, at.1, record, &decoder, &mut Vec::new(), &mut json).map(|()| json)
         };
-        runtime.block_on(logbus_transfer::read::one(&cluster, &at, offset, &to_json))
+        runtime.block_on(logbus_transfer::read::one(&cluster, &at, offset, Isolation::ReadUncommitted, &to_json))
     });
     let written = read.await.map_err(|error| error.to_string())?.map_err(|error| error.to_string())?;
     String::from_utf8(written.map_err(|error| error.to_string())?).map_err(|error| error.to_string())

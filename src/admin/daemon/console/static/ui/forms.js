@@ -282,8 +282,7 @@ export function resend(topic, record, isMasked) {
     fields: fields.filter((field) => field.value !== undefined),
     toAction: (values) => {
       const isEdited = (/** @type {string} */ name) => values[name] !== shown[name];
-      const edit = (/** @type {"key" | "value"} */ part) =>
-        isEdited(part) ? { text: values[part], message: record[part]?.schema?.message } : undefined;
+      const edit = (/** @type {string} */ part) => (isEdited(part) ? values[part] : undefined);
       const headers = () => pairs("Headers", values.headers).map(([name, value]) => ({ name, value }));
       return {
         type: "resend_record",
