@@ -12,7 +12,6 @@ BENCHMARKS = {
     "releases": ("releases", "Two logbus binaries: the broker, the tools and the admin daemon"),
     "smoke": ("smoke", "The regression check: ratios to the null broker, and `instructions`"),
     "instructions": ("instructions", "Instructions per request, against the committed counts"),
-    "train": ("train", "The loads from which `make dist` takes its profile"),
     "admin": ("scenarios.admin", "CPU time, memory and response times of `logbus admin`"),
     "backup": ("scenarios.backup", "Backups to a stream, a directory and a bucket"),
     "compaction": ("scenarios.compaction", "The log cleaner, beside Apache Kafka's"),

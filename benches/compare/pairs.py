@@ -128,12 +128,6 @@ def running(deployment: Deployment, names: list[str], tools: brokers.Tools) -> I
         yield sides
 
 
-def new_clients(tools: brokers.Tools, *, is_rehearsal: bool) -> Clients:
-    meter = clients.Meter()
-    light, librdkafka = clients.Light(tools, meter), clients.Librdkafka(tools, meter)
-    return Clients(light, librdkafka, clients.Java(tools, meter), JavaClient(tools), is_rehearsal)
-
-
 def parse_options() -> tuple[argparse.Namespace, list[Row]]:
     """Returns the options, and the rows that they select."""
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
@@ -175,8 +169,9 @@ def measure_rows(
     """Yields the rows that succeed. After a failure, the remaining rows get new brokers and clients."""
     left = list(rows)
     while left:
-        deployment = left[0].deployment
-        by = new_clients(tools, is_rehearsal=given.rehearse)
+        deployment, meter = left[0].deployment, clients.Meter()
+        light, librdkafka = clients.Light(tools, meter), clients.Librdkafka(tools, meter)
+        by = Clients(light, librdkafka, clients.Java(tools, meter), JavaClient(tools), given.rehearse)
         with contextlib.closing(by.java), running(deployment, given.contestants, tools) as sides:
             while left and left[0].deployment is deployment:
                 row = left.pop(0)
