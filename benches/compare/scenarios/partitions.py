@@ -11,6 +11,7 @@ cluster. Nothing else should run meanwhile.
 import argparse
 import os
 import signal
+import subprocess
 import time
 from collections import defaultdict
 from collections.abc import Callable
@@ -21,7 +22,7 @@ from benches.compare.support import brokers, machine, paired
 from benches.compare.support.cost import cost_of
 from benches.compare.support.progress import say
 from benches.compare.support.wide_cluster import produce_to
-from tests.harness import Cluster, run, wait_until, wire
+from tests.harness import Cluster, wait_until, wire
 from tests.harness.node import Node
 
 PARTITIONS_PER_TOPIC = 100
@@ -73,7 +74,11 @@ class Drill:
     def create_topics(self) -> None:
         options = ["-p", str(PARTITIONS_PER_TOPIC), "--timeout", "5m", "-b", self.cluster.bootstrap]
         for first in range(0, len(self.topics), TOPICS_PER_REQUEST):
-            run(self.tool, "topics", "create", *self.topics[first : first + TOPICS_PER_REQUEST], *options)
+            command = [self.tool, "topics", "create", *self.topics[first : first + TOPICS_PER_REQUEST], *options]
+            created = subprocess.run(command, capture_output=True, text=True, check=False)
+            # Kafka's brokers take longer to learn the topics than the command waits, which then exits with 4.
+            if created.returncode not in (0, 4):
+                raise RuntimeError(f"cannot create the topics: {created.stderr}")
         self.wait_until_in_sync()
 
     def write_to(self, topic: str) -> None:
