@@ -158,8 +158,7 @@ def produce(number, options, recorder, tally, stop):
         tally.flushed += 1
 
 
-def consume(number, options, recorder, tally, end):
-    name = f"rdkafka-c{number}"
+def consumer_at(positions, name, options, tally):
     consumer = Consumer({
         "bootstrap.servers": options["bootstrap"],
         "group.id": name,
@@ -172,10 +171,16 @@ def consume(number, options, recorder, tally, end):
         **talk(),
         "error_cb": lambda error: count_error(tally, error),
     })
+    consumer.assign([TopicPartition(*key, offset) for key, offset in positions.items()])
+    return consumer
+
+
+def consume(number, options, recorder, tally, end):
+    name = f"rdkafka-c{number}"
     for topic, partition in options["partitions"]:
         recorder.note("assigned", consumer=name, topic=topic, partition=partition)
     positions = {key: OFFSET_BEGINNING for key in options["partitions"]}
-    consumer.assign([TopicPartition(*key, offset) for key, offset in positions.items()])
+    consumer = consumer_at(positions, name, options, tally)
     while not end.is_set():
         found, lost = {}, set()
         messages = consumer.consume(500, timeout=0.2)
@@ -198,8 +203,10 @@ def consume(number, options, recorder, tally, end):
             for topic, partition in sorted(lost):
                 recorder.note("assigned", consumer=name, topic=topic, partition=partition)
                 positions[topic, partition] = OFFSET_BEGINNING
-            # A partition whose position is out of range cannot be sought in, only be assigned anew with all others.
-            consumer.assign([TopicPartition(*key, offset) for key, offset in positions.items()])
+            # librdkafka cannot seek in a partition whose position is out of range. Assigning again is no solution either:
+            # it repeats a lookup of the beginning that was in flight, and then rewinds the partition without an error.
+            consumer.close()
+            consumer = consumer_at(positions, name, options, tally)
         if found:
             end.wait(options["pause"])
     consumer.close()
