@@ -5,8 +5,8 @@ use std::time::Duration;
 use crate::support::harness::test_timeout;
 use bytes::Bytes;
 use logbus::client::{
-    ClientConfig, Cluster, Connection, Consumer, ConsumerConfig, Producer, ProducerConfig, ProducerRecord, StartAt,
-    Target,
+    ClientConfig, ClientError, Cluster, Connection, Consumer, ConsumerConfig, Producer, ProducerConfig, ProducerRecord,
+    StartAt, Target,
 };
 use logbus::model::{ErrorCode, TimestampMs};
 use logbus::wire::batch::{BatchBuilder, BuilderOptions, RecordToWrite};
@@ -127,9 +127,16 @@ impl TestClient {
     pub fn read(&self, topic: &str, partition: i32, count: usize) -> Vec<Vec<u8>> {
         let at = vec![((topic.to_owned(), partition), StartAt::Earliest)];
         self.runtime.block_on(async {
-            let mut consumer = Consumer::assign(self.cluster.clone(), ConsumerConfig::default(), at).await.unwrap();
-            let mut values: Vec<Vec<u8>> = Vec::new();
             let deadline = tokio::time::Instant::now() + crate::support::harness::test_timeout();
+            // A tiered partition is not served until its new leader has loaded the metadata of the remote segments.
+            let mut consumer = loop {
+                match Consumer::assign(self.cluster.clone(), ConsumerConfig::default(), at.clone()).await {
+                    Err(ClientError::Refused { code: ErrorCode::NotLeaderOrFollower, .. })
+                        if tokio::time::Instant::now() < deadline => {}
+                    assigned => break assigned.unwrap(),
+                }
+            };
+            let mut values: Vec<Vec<u8>> = Vec::new();
             while values.len() < count && tokio::time::Instant::now() < deadline {
                 for records in consumer.poll(Duration::from_millis(500)).await.unwrap() {
                     let after = records

@@ -55,7 +55,7 @@ fn undecodable_records_are_shown_as_bytes_and_each_cause_is_reported_once() {
     let failed = |out: &str| lines(out).iter().filter(|record| record.get("value_error").is_some()).count();
 
     let mixed = run(" --schema-registry @R");
-    assert_eq!((failed(&mixed.out), mixed.err.lines().count()), (3, 2), "{}", mixed.err);
+    assert_eq!((failed(&mixed.out), mixed.err.matches("warning: ").count()), (3, 2), "{}", mixed.err);
     assert!(mixed.err.contains("the registry has no schema 99"), "{}", mixed.err);
     let down = run(&format!(" --schema-registry http://127.0.0.1:{}", free_port()));
     assert_eq!((failed(&down.out), down.err.lines().count()), (33, 1), "{}", down.err);
