@@ -8,12 +8,14 @@ import java.util.Properties;
 import java.util.concurrent.Executors;
 import org.apache.kafka.clients.consumer.CommitFailedException;
 import org.apache.kafka.clients.consumer.ConsumerRebalanceListener;
+import org.apache.kafka.clients.consumer.ConsumerRecords;
 import org.apache.kafka.clients.consumer.KafkaConsumer;
 import org.apache.kafka.clients.consumer.OffsetAndMetadata;
 import org.apache.kafka.clients.consumer.SubscriptionPattern;
 import org.apache.kafka.common.TopicPartition;
 import org.apache.kafka.common.errors.RebalanceInProgressException;
 import org.apache.kafka.common.errors.RetriableException;
+import org.apache.kafka.common.errors.UnknownMemberIdException;
 import org.apache.kafka.common.errors.UnreleasedInstanceIdException;
 import org.apache.kafka.common.serialization.StringDeserializer;
 
@@ -56,7 +58,7 @@ public class GroupConsumer implements ConsumerRebalanceListener {
         if (subscription.startsWith("^")) consumer.subscribe(new SubscriptionPattern(subscription), this);
         else consumer.subscribe(List.of(subscription), this);
         while (!stdinClosed.isDone()) {
-            var records = consumer.poll(Duration.ofMillis(200));
+            var records = poll();
             for (var record : records) {
                 emit("read " + record.topic() + " " + record.partition() + " " + record.offset() + " " + record.key());
                 positions.put(new TopicPartition(record.topic(), record.partition()), new OffsetAndMetadata(record.offset() + 1));
@@ -64,6 +66,16 @@ public class GroupConsumer implements ConsumerRebalanceListener {
             if (!records.isEmpty()) commit();
         }
         consumer.close();
+    }
+
+    ConsumerRecords<String, String> poll() {
+        try {
+            return consumer.poll(Duration.ofMillis(200));
+        } catch (UnknownMemberIdException e) {
+            // The session expired before the member had fetched its committed offsets. It joins again by itself.
+            emit("error " + e.getClass().getSimpleName());
+            return ConsumerRecords.empty();
+        }
     }
 
     void commit() {
