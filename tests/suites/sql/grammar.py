@@ -22,13 +22,14 @@ from typing import Literal, NamedTuple
 from tests.harness import run
 from tests.suites.sql import grammar_data, plain_sqlite
 from tests.suites.sql.grammar_data import Topic
-from tests.suites.sql.grammar_queries import FEATURES, REFUSALS, Generator, Query
+from tests.suites.sql.grammar_queries import FEATURES, REFUSALS, SUBQUERY_IN_OUTER_JOIN, Generator, Query
 from tests.suites.sql.messy import DUCKDB
 from tests.suites.sql.testbed import Testbed, argument_parser, start_testbed
 
 # The row that follows each result in the output of a script.
 END = '{"end_of_result":1}'
 END_QUERY = "SELECT 1 AS end_of_result"
+NOT_IN_DUCKDB = "SELECT error('not comparable')"
 MAX_STATEMENTS = 250
 # A continuous query that has lost a row waits for it forever.
 FOLLOW_TIMEOUT_S = 30
@@ -91,7 +92,8 @@ def duckdb_answers(topics: list[Topic], queries: list[Query]) -> list[Answer]:
     script = ".bail off\nSET autoinstall_known_extensions = false; SET threads = 1;\n"
     script += "SET default_null_order = 'nulls_first_on_asc_last_on_desc';\n"
     script += "".join(grammar_data.reference_tables(topic, "duckdb") for topic in topics) + ".mode jsonlines\n"
-    return run_statements([str(DUCKDB), "-no-init"], script, [query.duckdb for query in queries])
+    statements = [NOT_IN_DUCKDB if SUBQUERY_IN_OUTER_JOIN in query.features else query.duckdb for query in queries]
+    return run_statements([str(DUCKDB), "-no-init"], script, statements)
 
 
 def difference(found: Rows, expected: Rows, oracle: str) -> str:

@@ -22,6 +22,8 @@ REFUSALS = {
     "date in another format": "is not a time in ISO 8601",
 }
 # Every run must have a right answer with rows for each of these.
+# DuckDB 2.0.1 can return wrong rows for these, so only SQLite checks them.
+SUBQUERY_IN_OUTER_JOIN = "subquery in an outer join"
 FEATURES = (
     *JOINS,
     *("CROSS JOIN", "comma join", "USING", "NATURAL", "nested join", "json_each", "LEFT JOIN json_each"),
@@ -29,6 +31,7 @@ FEATURES = (
     *("EXISTS", "IN subquery", "scalar subquery", "WHERE", "ON", "HAVING", "FILTER", "CASE", "iif", "OVER"),
     *("position", "time", "converted time", "date function", "text as condition", "IS TRUE"),
     "position of an earlier table in an outer join",
+    SUBQUERY_IN_OUTER_JOIN,
 )
 
 
@@ -272,6 +275,8 @@ class Generator:
             parts.append(self.uses("position of an earlier table in an outer join", self.position(left)))
         if not parts or self.chance.random() < 0.5:
             parts.append(self.condition([*left, *right]))
+        if join != "JOIN" and "SELECT" in parts[-1]:
+            self.features.add(SUBQUERY_IN_OUTER_JOIN)
         return self.uses("ON", f" ON {' AND '.join(parts)}")
 
     def items(self, scope: list[str]) -> str:
