@@ -150,6 +150,9 @@ def expect(case: Case) -> Expected:
     if tunnel := next((source for source in routes if source.has_tunnel), None):
         expected.cluster = "far"
         expected.outcomes.add("ambiguous" if naming and tunnel.name == "exported" else "tunneled")
+    # The client's file does not apply to the registry, so it does not replace the profile's tunnel there.
+    if "avro" in case.command and any(source.name == "exported" and source.has_tunnel for source in routes):
+        expected.outcomes.add("may refuse")
     if any(source.read_only for source in guards):
         expected.outcomes.add("read-only")
     if COMMANDS[case.command] == DELETE_TOPICS and any(source.protect == "keep*" for source in guards):
