@@ -8,6 +8,7 @@ use logbus_model::plural;
 use logbus_ops::OpsError;
 use logbus_ops::configs::{self, Change, Resource};
 use logbus_ops::topic_patterns::{Rename, is_pattern};
+use logbus_ops::topics::{self, NewTopic};
 use logbus_shortfall::{Part, Shortfall, facts};
 use logbus_transfer::copy::{self, Job, Options, Resume, Route, TopicPair, Until};
 use logbus_transfer::transfer::{TopicIdentity, hidden};
@@ -274,7 +275,7 @@ impl Plan {
             }
         }
         preflight.warnings.extend(uncompared(&pairs));
-        preflight.warnings.extend(self.less_durable(&pairs).await?);
+        preflight.warnings.extend(self.less_durable(&pairs, &preflight.created).await?);
         Ok(Preflight { pairs, ..preflight })
     }
 
@@ -299,15 +300,16 @@ impl Plan {
     }
 
     /// Returns the warning about destinations that have fewer replicas than their sources, or need fewer for a write.
-    async fn less_durable(&self, pairs: &[TopicPair]) -> Result<Option<String>> {
+    async fn less_durable(&self, pairs: &[TopicPair], created: &[String]) -> Result<Option<String>> {
         let (from, to): (Vec<String>, Vec<String>) = pairs.iter().map(|p| (p.from.clone(), p.to.clone())).unzip();
         let source = self.template.source.metadata(Topics::Named(&from)).await?;
         let destination = self.template.destination.metadata(Topics::Named(&to)).await?;
+        let previewed = self.previewed_replication_factor(created).await?;
         // A partition that is being reassigned has extra replicas.
         let replicas = |topic: &logbus_client::Topic| topic.partitions.iter().map(|each| each.replicas.len()).min();
         let difference = |pair: &TopicPair| {
             let before = replicas(source.topics.get(&pair.from)?)?;
-            let now = replicas(destination.topics.get(&pair.to)?)?;
+            let now = destination.topics.get(&pair.to).and_then(replicas).or(previewed)?;
             if now < before {
                 return Some(format!("{} has a replication factor of {now} instead of {before}", pair.to));
             }
@@ -323,6 +325,14 @@ impl Plan {
                 plural(count, "other topic")
             ),
         }))
+    }
+
+    /// Returns the replication factor of the topics that a preview would create, which is the destination's default.
+    async fn previewed_replication_factor(&self, created: &[String]) -> Result<Option<usize>> {
+        let Some(name) = created.first().filter(|_| self.template.dry_run) else { return Ok(None) };
+        let topic = [NewTopic { name: name.clone(), partitions: Some(1), ..NewTopic::default() }];
+        let validated = topics::create(&self.template.destination, &topic, true).await?;
+        Ok(validated.into_iter().find_map(|outcome| usize::try_from(outcome.result.ok()?.replication_factor).ok()))
     }
 }
 

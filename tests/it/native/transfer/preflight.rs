@@ -4,6 +4,7 @@ use logbus::model::TimestampMs;
 use logbus::wire::batch::batches;
 
 use super::{Codec, sites, values};
+use crate::support::local_cluster::LocalCluster;
 use crate::support::test_client::batch_of;
 
 #[test]
@@ -22,6 +23,16 @@ fn a_new_topic_gets_the_effective_configs_of_its_source() {
             ["retention.ms", "cleanup.policy"].map(|name| destination.config(topic, name)),
             ["-1", "compact,delete"]
         );
+    }
+}
+
+#[test]
+fn the_preview_and_the_copy_warn_about_a_new_topic_with_fewer_replicas() {
+    let cluster = LocalCluster::start(2, &["default.replication.factor=1"]);
+    cluster.tool("topics create t --replication-factor 2");
+    for option in ["--dry-run", ""] {
+        let warnings = cluster.tool(&format!("copy t copied --create-topics {option}")).err;
+        assert!(warnings.contains("copied has a replication factor of 1 instead of 2"), "{option}: {warnings}");
     }
 }
 
