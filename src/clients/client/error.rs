@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::read_error::{READ_HINT, needs_read_hint};
+use super::read_error::{READ_HINT, is_unreadable_log};
 use super::security::{SaslFailure, TlsFailure};
 use super::{ErrorKind, capabilities, error_text};
 use logbus_credentials::store::StoreError;
@@ -138,9 +138,6 @@ impl From<StoreError> for ClientError {
     }
 }
 
-/// Ends the reason of a disconnect after a response in another protocol. The released variant has only a string.
-pub(crate) const NOT_KAFKA: &str = "not a Kafka listener?";
-
 /// Marks the reason of a failure that lies in the way from this machine. The released variants have only strings.
 pub(crate) const FROM_HERE: &str = "from this machine";
 
@@ -161,8 +158,6 @@ pub fn is_unreachable_from_here(why: &str) -> bool {
 impl ClientError {
     /// The detail of [`ClientError::Unsupported`] when the broker supports no version of the request.
     pub const REQUEST_UNKNOWN: &str = "the API is unknown to the broker";
-    /// The text that marks a record as too large for the client's own limit, as opposed to a broker's.
-    pub(super) const OWN_LIMIT: &str = "is larger than this client's max.request.size";
 
     /// Creates a [`ClientError::Refused`]. An empty message counts as none.
     pub fn refused(subject: impl Into<String>, code: ErrorCode, message: Option<String>) -> ClientError {
@@ -231,28 +226,19 @@ impl ClientError {
     pub fn hint(&self) -> Option<String> {
         Some(match self {
             _ if self.is_unreachable_from_here() => ROUTE_HINT.into(),
-            ClientError::Unreachable { tried } if tried.iter().any(|(_, why)| logbus_route::is_about_route(why)) => {
-                "check the tunnel or the mapped address, and that the broker is running; `logbus doctor` tries each step"
-                    .into()
-            }
             ClientError::Unreachable { .. } => {
-                "check that the broker is running and the address is right: set -b HOST:PORT or \
+                "check that the broker and any tunnel to it are running, and the address is right: set -b HOST:PORT or \
                  LOGBUS_BOOTSTRAP_SERVER, or start a local broker with `logbus broker`"
                     .into()
             }
-            ClientError::Disconnected { reason, .. } if reason.ends_with(NOT_KAFKA) => {
-                "another program seems to be listening on this port; check the port number".into()
-            }
             ClientError::Disconnected { .. } => {
-                "this can happen when a client without SASL connects to a SASL listener; check the listener and the \
-                 broker's log"
+                "check the broker's log and the port: its listener may require SASL, or another program may be using it"
                     .into()
             }
             ClientError::TimedOut { .. } => "increase --timeout, or check the broker's load".into(),
             ClientError::NoController { .. } => {
                 "a majority of the voters must be up; `logbus quorum describe` lists them".into()
             }
-            ClientError::Refused { subject, code, .. } if needs_read_hint(subject, *code) => READ_HINT.into(),
             ClientError::Refused { code, message, .. } => match code {
                 ErrorCode::UnknownTopicOrPartition => "`logbus topics list` shows the existing topics".into(),
                 ErrorCode::BrokerIdNotRegistered => "`logbus brokers list` shows the registered brokers".into(),
@@ -265,15 +251,12 @@ impl ClientError {
                      affected partitions"
                         .into()
                 }
-                // The client's own limit: nothing was sent.
-                ErrorCode::MessageTooLarge if self.to_string().contains(ClientError::OWN_LIMIT) => {
-                    "raise the limit, with `-X max.request.size=BYTES` for `logbus produce`; the topic's \
-                     max.message.bytes must also allow the record"
+                ErrorCode::MessageTooLarge => {
+                    "send smaller records or batches, or raise the limits: the topic's max.message.bytes, and `-X \
+                     max.request.size=BYTES` for `logbus produce`"
                         .into()
                 }
-                ErrorCode::MessageTooLarge => {
-                    "raise the topic's max.message.bytes, or send smaller records or batches".into()
-                }
+                code if is_unreadable_log(*code) => READ_HINT.into(),
                 ErrorCode::DelegationTokenRequestNotAllowed => {
                     "authenticate with a password or a certificate instead of a delegation token; pass them with \
                      --command-config"

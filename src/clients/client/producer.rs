@@ -202,7 +202,8 @@ impl Producer {
         };
         let size = logbus_wire::batch::BatchBuilder::record_size_bound(&to_write);
         if size > self.config.max_request_size {
-            let text = format!("a record of {size} bytes {}={}", ClientError::OWN_LIMIT, self.config.max_request_size);
+            let limit = self.config.max_request_size;
+            let text = format!("a record of {size} bytes is larger than this client's max.request.size={limit}");
             return Err(ClientError::refused(record.topic, ErrorCode::MessageTooLarge, Some(text)));
         }
         let options = self.builder_options();

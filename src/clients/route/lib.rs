@@ -169,11 +169,6 @@ impl fmt::Display for Route {
     }
 }
 
-/// Returns whether the reason of a [`ConnectError`] names a proxy, `ssh` or a mapped address.
-pub fn is_about_route(reason: &str) -> bool {
-    ["mapped to ", "through ", "proxy ", "ssh "].iter().any(|start| reason.starts_with(start))
-}
-
 /// Splits `HOST:PORT`, and removes the brackets of an IPv6 address.
 fn split_address(address: &str) -> Option<(&str, u16)> {
     let (host, port) = address.rsplit_once(':')?;

@@ -5,7 +5,7 @@ use std::process::{Command, Stdio};
 use super::*;
 use crate::support::harness::{CommandResult, collect, signal_term, wait_for_output};
 
-const HINT: &str = "hint: the log of the partition's leader has the cause";
+const HINT: &str = "hint: the broker's log has the cause";
 /// A time between the second and the third record.
 const REMOTE_TIME: &str = "2020-09-13T12:26:41.500Z";
 

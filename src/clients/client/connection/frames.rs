@@ -10,7 +10,6 @@ use tokio::sync::mpsc;
 use tokio::time::{Instant, timeout_at};
 
 use super::{Frame, ReaderTask, Shared};
-use crate::error::NOT_KAFKA;
 use crate::security::is_tls_record;
 
 /// Size from which a frame's buffer is reused. The allocator returns such blocks to the kernel, so a new one would cause
@@ -107,8 +106,8 @@ async fn read_frame(
             return Err(std::io::Error::new(std::io::ErrorKind::InvalidData, UnexpectedTls));
         }
         let text = match &start {
-            b"HTTP" => format!("the server responded with HTTP: {NOT_KAFKA}"),
-            _ => format!("a response of {len} bytes exceeds the limit of {max_frame}: {NOT_KAFKA}"),
+            b"HTTP" => "the server responded with HTTP: not a Kafka listener?".to_owned(),
+            _ => format!("a response of {len} bytes exceeds the limit of {max_frame}: not a Kafka listener?"),
         };
         return Err(std::io::Error::new(std::io::ErrorKind::InvalidData, text));
     }
