@@ -57,6 +57,11 @@ class Fixtures:
         self._add_missing(self.inspector.state() if topics else state)
         return self.inspector.state()
 
+    def add_credential(self, user: str, mechanism: int) -> None:
+        credential = ca.ScramCredentialInfo(ca.ScramMechanism(mechanism), ITERATIONS)
+        change = ca.UserScramCredentialUpsertion(user, credential, b"old")
+        results(self._oracle.admin.alter_user_scram_credentials([change]))
+
     def add_topics(self, names: list[str]) -> None:
         """Creates topics with a record from an hour ago."""
         for name in names:
@@ -88,8 +93,7 @@ class Fixtures:
                 self._oracle.commit(group, topic, offsets)
         for mechanism in (ca.ScramMechanism.SCRAM_SHA_256, ca.ScramMechanism.SCRAM_SHA_512):
             if state.get(Key("credential", "carol", mechanism.value)) != ITERATIONS:
-                change = ca.UserScramCredentialUpsertion("carol", ca.ScramCredentialInfo(mechanism, ITERATIONS), b"old")
-                results(admin.alter_user_scram_credentials([change]))
+                self.add_credential("carol", mechanism.value)
         if not any(key.kind == "acl" and key.name == "User:carol" for key in state):
             self._oracle.allow("carol", "TOPIC", "orders", "READ")
         if not state:

@@ -41,7 +41,7 @@ CASES = (
     Case(
         "logbus users set-scram carol --mechanism sha-256 --password-file password", Key("credential", "carol", SHA_256)
     ),
-    Case("logbus users delete-scram carol --mechanism sha-512", Key("credential", "carol", SHA_512)),
+    Case("logbus users delete-scram erin --mechanism sha-512", Key("credential", "erin", SHA_512)),
     Case("logbus apply --file grow.json", Key("partitions", "grown")),
     Case("echo record | logbus produce missing", Key("partitions", "missing")),
     Case("logbus configs set --topic set retention.ms=1000", Key("config", "set", (TOPIC, "retention.ms")), False),
@@ -81,6 +81,7 @@ def main() -> int:
         isolate(cluster.home)
         fixtures = Fixtures(cluster)
         fixtures.add_topics(["grown", "set", "altered", "applied"])
+        fixtures.add_credential("erin", SHA_512)
         for name, text in FILES.items():
             (cluster.home / name).write_text(text)
         variables = {"BINARY": str(options.logbus), "SERVERS": cluster.bootstrap, "FILE": str(cluster.client_file())}

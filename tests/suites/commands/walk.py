@@ -344,6 +344,18 @@ def play(options: argparse.Namespace, command: Command, counts: Counter[str]) ->
             print(f"the scene of {command.name} changed nothing:", *setup[-2:], *walker.history[-1:], "", sep="\n")
 
 
+def play_stale_answer(options: argparse.Namespace, commands: list[Command], counts: Counter[str]) -> None:
+    """Changes a config that the second user changes too. Generated arguments rarely lead to that question."""
+    command = next((command for command in commands if command.name == "configs set"), None)
+    if command is None:
+        return
+    words = ["configs", "set", "--topic", "orders", "retention.ms=3600000"]
+    second = Random(options.seed)
+    case = Case(command, words, has_empty_name=False, has_terminal=True, is_protected=False, colleague=second)
+    with new_cluster(options) as cluster:
+        Walk(cluster, options.logbus, counts).attempt(case, options.seed)
+
+
 def walk(options: argparse.Namespace, pending: Iterator[tuple[Command, Names, Random]], counts: Counter[str]) -> bool:
     """Runs cases on a new cluster. Returns false if the remaining ones need another."""
     with new_cluster(options) as cluster:
@@ -397,6 +409,8 @@ def main() -> int:
     for command in commands:
         if options.complete and command.name in scenes.SCENES and not counts[command.name]:
             play(options, command, counts)
+    if options.complete and options.colleague:
+        play_stale_answer(options, commands, counts)
     late = sorted({*CHECKS_WITH_COLLEAGUE, *(check for check in counts if " before an " in check)})
     checks = ", ".join(f"{counts[check]} {check}" for check in (*CHECKS, *late))
     print(f"seed {options.seed}: {counts['cases']} cases of {len(commands)} commands; checks: {checks}")
