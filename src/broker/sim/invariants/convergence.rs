@@ -16,14 +16,20 @@ use super::tiers::pending_work;
 pub(in super::super) fn converges(world: &mut World) -> bool {
     let healed = world.now;
     heal(world);
-    let deadline = healed + RECOVERY_TIMEOUT;
+    let mut deadline = healed + RECOVERY_TIMEOUT;
     let mut stage = Stage::Producing;
+    let mut fewest_remote_segments = world.remote.bucket.len();
     while world.now < deadline {
         if !world.run(world.now + 250 * MS) {
             return false;
         }
         if world.oracle.elections.unclean > 0 {
             return false;
+        }
+        // A leader deletes one remote segment at a time, and the backlog has no limit.
+        if world.remote.bucket.len() < fewest_remote_segments {
+            fewest_remote_segments = world.remote.bucket.len();
+            deadline += 250 * MS;
         }
         stage = match stage {
             Stage::Producing if world.producers.iter().all(|producer| producer.made_progress_since(healed)) => {
@@ -40,13 +46,13 @@ pub(in super::super) fn converges(world: &mut World) -> bool {
     }
     let open = match stage {
         Stage::Producing => "a producer makes no progress in some partition".to_owned(),
-        Stage::Settling => "producers are still waiting for responses".to_owned(),
+        Stage::Settling => "the cluster is not idle".to_owned(),
         Stage::Reading => "the partitions cannot be read to their ends".to_owned(),
     };
     let open = unsettled_reason(world).map_or(open.clone(), |what| format!("{open}, and {what}"));
     world.oracle.report_violation(
         "the cluster is whole again in time",
-        format!("{} s after all faults ended, {open}", RECOVERY_TIMEOUT / SECOND),
+        format!("{} s after all faults ended, {open}", (deadline - healed) / SECOND),
     );
     false
 }
