@@ -77,6 +77,10 @@ impl Markers {
         Markers(names.iter().filter(|name| name.starts_with("logbus-")).filter_map(parse).collect())
     }
 
+    pub(crate) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
     /// Returns a marker's offset. If a crash left the old file beside the new one, the more cautious one counts.
     #[inline]
     pub(crate) fn get(&self, marker: Marker) -> Option<Offset> {

@@ -24,7 +24,7 @@ use super::catch_up::{CATCH_UP_FILE, CatchUp};
 use super::config::LogConfig;
 use super::epochs::LeaderEpochs;
 use super::error::{IoContext, LogError, ignore_disk_full};
-use super::files::FileKind;
+use super::files::{FileKind, sync_dir};
 use super::handle::Log;
 use super::markers::{Marker, Markers};
 use super::producers::ProducerStates;
@@ -130,6 +130,10 @@ impl Log {
         }
         let catch_up = if found.iter().any(|name| name == CATCH_UP_FILE) { CatchUp::read(&dir)? } else { None };
         let markers = Markers::among(&found);
+        if !spec.clean_shutdown && !markers.is_empty() {
+            // The last run may have been killed before it synced a marker on which this one relies.
+            ignore_disk_full(sync_dir(&dir))?;
+        }
         let has_set_aside = found.iter().any(|name| name.starts_with(TAIL_PREFIX));
         let spec = spec.corrected_by(&markers);
         let trust = Trust::new(spec, topic, &markers);
