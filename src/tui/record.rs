@@ -43,10 +43,10 @@ pub(super) struct RecordingWriter {
 
 impl RecordingWriter {
     /// Creates the file. Never overwrites an existing one, which may be the only record of an earlier incident.
-    pub(super) fn create(path: &Path, interval: Duration) -> Result<RecordingWriter, TopError> {
+    pub(super) fn create(path: &Path, interval: Duration, source: &impl Source) -> Result<RecordingWriter, TopError> {
         let failed = |source| TopError::Unrecorded { path: path.to_owned(), source };
         let file = File::create_new(path).map_err(failed)?;
-        let recorder = Recorder::new(interval).map_err(failed)?;
+        let recorder = Recorder::new(interval).map_err(failed)?.with_lag_policy(source.lag_policy());
         let (entries, inbox) = sync_channel(QUEUE_CAPACITY);
         let thread = std::thread::spawn(move || write(file, recorder, &inbox));
         Ok(RecordingWriter { path: path.to_owned(), started: Instant::now(), entries, thread })

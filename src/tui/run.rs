@@ -119,7 +119,7 @@ pub async fn run_view(
     if options.once {
         return once::print(&source, model, &options).await;
     }
-    let begin = |path: &PathBuf| RecordingWriter::create(path, options.interval);
+    let begin = |path: &PathBuf| RecordingWriter::create(path, options.interval, &*source);
     if let Some(path) = options.record.as_ref().filter(|_| !terminal::is_interactive()) {
         record::run_headless(&source, begin(path)?, options.interval).await?;
         return Ok(Vec::new());

@@ -1,5 +1,7 @@
 //! An operator's choices about groups, from a profile or the admin daemon's config.
 
+use serde::{Deserialize, Serialize};
+
 use logbus_grants::glob_matches;
 use logbus_text::times::parse_duration;
 
@@ -7,7 +9,8 @@ use logbus_text::times::parse_duration;
 const DEFAULT_LIMIT_MS: i64 = 15 * 60_000;
 
 /// What an operator has declared a group to be.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
 pub enum Role {
     /// It need not run, however long its runs are.
     Job,
@@ -38,7 +41,8 @@ impl Expectation {
 }
 
 /// The groups to ignore, the services and jobs, and the lag limits. The default names no group.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
 pub struct Policy {
     ignored: Vec<String>,
     roles: Vec<(String, Role)>,

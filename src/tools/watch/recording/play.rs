@@ -77,7 +77,8 @@ impl Player {
         (self.lines, self.read, self.next, self.chapter) = (found.lines(), 0, None, chapter);
         (snapshot.snapshot, snapshot.seen) = (Snapshot::default(), PollStatus::default());
         snapshot.incidents.clear();
-        (snapshot.history.connect, snapshot.history.forecasts, snapshot.history.tiers) = Default::default();
+        let history = &mut snapshot.history;
+        (history.connect, history.forecasts, history.tiers, history.notices, history.lag_policy) = Default::default();
         snapshot.interval = found.interval.max(Duration::from_millis(1));
     }
 
@@ -112,6 +113,7 @@ fn apply_line(snapshot: &mut ClusterSnapshot, line: Line) -> serde_json::Result<
             "seen" => change(&mut snapshot.seen, patch)?,
             "connect" => change(&mut snapshot.history.connect, patch)?,
             "forecasts" => change(&mut snapshot.history.forecasts, patch)?,
+            "lag_policy" => change(&mut snapshot.history.lag_policy, patch)?,
             "tiers" => {
                 let mut tiers = snapshot.history.tiers.as_deref().cloned();
                 change(&mut tiers, patch)?;

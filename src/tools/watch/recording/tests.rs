@@ -9,6 +9,7 @@ use crate::ClusterSnapshot;
 use crate::parts::{Brokers, ByPartition, Groups, Node, PartData, PollResult};
 use crate::rows;
 use crate::samples::{BrokerStatus, GroupOffset, GroupSample, PartitionSample, TopicSample};
+use logbus_lag::Policy;
 
 const START: i64 = 1_763_777_347_000;
 
@@ -144,6 +145,27 @@ fn replays_forward_backward_and_after_a_jump() {
     for t in forward.chain([650, 649, 99, 100, 101, 0, 699, 420]) {
         player.seek(&mut snapshot, START + t * 1000).unwrap();
         assert_same(&snapshot, &seen[t as usize], t);
+    }
+}
+
+#[test]
+fn every_chapter_replays_with_the_limits_of_the_live_session() {
+    let configs = HashMap::from([
+        (Policy::MAX_TIME_CONFIG, "10s,group-0001=1h"),
+        (Policy::SERVICES_CONFIG, "billing"),
+        (Policy::JOBS_CONFIG, "group-0000"),
+        (Policy::IGNORE_CONFIG, "test-*"),
+    ]);
+    let policy = Policy::read(|key| configs.get(key).copied()).unwrap();
+    let mut recorder = Recorder::new(Duration::from_secs(1)).unwrap().with_lag_policy(policy.clone());
+    let polls = (0..700).flat_map(|t| SMALL.at(t));
+    let mut bytes: Vec<u8> = polls.flat_map(|polled| recorder.take(polled).unwrap()).collect();
+    bytes.extend(recorder.finish().unwrap());
+    let mut player = Player::new(opened(&bytes).unwrap());
+    let mut snapshot = ClusterSnapshot::default();
+    for t in [699, 0, 300] {
+        player.seek(&mut snapshot, START + t * 1000).unwrap();
+        assert_eq!(snapshot.lag_policy(), &policy, "second {t}");
     }
 }
 

@@ -18,6 +18,7 @@ use crate::inventory::Inventory;
 use crate::parts::{Part, PollResult, PollStatus};
 use crate::samples::Snapshot;
 use logbus_findings::notices::Notices;
+use logbus_lag::Policy;
 use logbus_ops::tiering::Tiers;
 
 /// Minimum duration of a chapter, because each chapter repeats the full state.
@@ -65,6 +66,7 @@ pub struct Recorder {
     forecasts: Forecasts,
     tiers: Option<Tiers>,
     notices: Option<Notices>,
+    lag_policy: Policy,
     /// Parts polled successfully since offsets were last written.
     updated_parts: BTreeSet<Part>,
     encoder: Encoder<'static, Vec<u8>>,
@@ -96,12 +98,21 @@ impl Recorder {
             forecasts: Forecasts::default(),
             tiers: None,
             notices: None,
+            lag_policy: Policy::default(),
             updated_parts: BTreeSet::new(),
             encoder: encoder()?,
             chapter: None,
             flushed_at: 0,
             budget: Budget { left: Budget::MAX_BURST, at: 0 },
         })
+    }
+
+    /// Records the limits of groups too, so that a replay gives the verdicts of the live session.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_lag_policy(mut self, policy: Policy) -> Recorder {
+        self.snapshot.set_lag_policy(policy);
+        self
     }
 
     /// Records the result of a poll. Returns the bytes to append to the file.
@@ -232,6 +243,7 @@ impl Recorder {
             ("forecasts", changed(&self.forecasts, &self.snapshot.history.forecasts)?),
             ("tiers", changed(&self.tiers, &tiers)?),
             ("notices", changed(&self.notices, &notices)?),
+            ("lag_policy", changed(&self.lag_policy, self.snapshot.lag_policy())?),
             ("cluster_id", changed(&old.cluster_id, &new.cluster_id)?),
             ("controller", changed(&old.controller, &new.controller)?),
             ("leaderless", changed(&old.leaderless, &new.leaderless)?),
@@ -252,6 +264,7 @@ impl Recorder {
         self.seen.clone_from(&self.snapshot.seen);
         (self.connect, self.tiers, self.notices) = (connect, tiers, notices);
         self.forecasts.clone_from(&self.snapshot.history.forecasts);
+        self.lag_policy.clone_from(self.snapshot.lag_policy());
         Ok(())
     }
 
@@ -271,7 +284,7 @@ impl Recorder {
         let ended = std::mem::replace(&mut self.encoder, encoder()?).finish()?;
         *self.encoder.get_mut() = ended;
         (self.written, self.seen, self.flushed_at) = (Snapshot::default(), PollStatus::default(), 0);
-        (self.connect, self.forecasts, self.tiers, self.notices) = Default::default();
+        (self.connect, self.forecasts, self.tiers, self.notices, self.lag_policy) = Default::default();
         Ok(())
     }
 }
