@@ -11,8 +11,8 @@ use crate::support::test_client::{TestClient, batch_of};
 use logbus::model::TimestampMs;
 
 /// Returns all output of a command.
-fn run(broker: &Broker, line: &str) -> String {
-    let done = run_with_stdin(logbus(line.split(' ')).args(["-b", &broker.bootstrap()]), "");
+fn run(connection: &[&str], line: &str) -> String {
+    let done = run_with_stdin(logbus(line.split(' ')).args(connection), "");
     done.out + &done.err
 }
 
@@ -29,6 +29,10 @@ fn seconds_left(daemon: &AdminDaemon, id: &str) -> Option<f64> {
 #[ignore = "slow: make test-full"]
 fn every_frontend_forecasts_that_retention_deletes_unread_records() {
     let broker = Broker::with(&["group.initial.rebalance.delay.ms=0"]);
+    // Only a group that should be running gets a forecast.
+    let (bootstrap, client_file) = (broker.bootstrap(), tempfile::NamedTempFile::new().unwrap());
+    std::fs::write(client_file.path(), "logbus.groups.services=*").unwrap();
+    let connection = ["-b", &bootstrap, "--command-config", client_file.path().to_str().unwrap()];
     let (client, started) = (TestClient::connect(&broker.bootstrap()), Instant::now());
     for (name, config) in
         [("old", "retention.ms=14400000"), ("big", "retention.bytes=5000"), ("safe", "retention.ms=-1")]
@@ -37,11 +41,11 @@ fn every_frontend_forecasts_that_retention_deletes_unread_records() {
         for _ in 0..10 {
             client.produce(name, 0, batch_of(&[b'x'; 1_000], TimestampMs::now() + -3 * 3_600_000));
         }
-        assert!(run(&broker, &format!("consume {name} --group {name} --from-beginning -n 1")).starts_with("xxx"));
+        assert!(run(&connection, &format!("consume {name} --group {name} --from-beginning -n 1")).starts_with("xxx"));
     }
-    let daemon = AdminDaemon::start(&["-b", &broker.bootstrap(), "--name", "main"]);
+    let daemon = AdminDaemon::start(&[&connection[..], &["--name", "main"]].concat());
     let recording = daemon.directory().join("recording");
-    let mut top = logbus(["top", "-b", &broker.bootstrap(), "--record"]);
+    let mut top = logbus(["top"].into_iter().chain(connection).chain(["--record"]));
     let mut top = top.arg(&recording).stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap();
     let replay = || run_with_stdin(logbus(["top", "--once", "-o", "json", "--replay"]).arg(&recording), "").out;
     let has_both = |text: String| {
@@ -54,17 +58,17 @@ fn every_frontend_forecasts_that_retention_deletes_unread_records() {
     assert!(is_recorded, "{}", replay());
 
     for command in ["lag -o json", "health --sample 1s -o json", "top --once -o json"] {
-        assert!(wait_until(|| has_both(run(&broker, command))), "{}", run(&broker, command));
+        assert!(wait_until(|| has_both(run(&connection, command))), "{}", run(&connection, command));
     }
-    assert!(run(&broker, "lag").contains("warning: group big can lose unread records at any time"));
+    assert!(run(&connection, "lag").contains("warning: group big can lose unread records at any time"));
     assert!(wait_until(|| seconds_left(&daemon, "unread-expiring:big") == Some(0.0)));
     let is_right = |left: f64| (3_599.0 - started.elapsed().as_secs_f64()..=3_600.0).contains(&left);
     assert!(wait_until(|| seconds_left(&daemon, "unread-expiring:old").is_some_and(is_right)));
     assert!(wait_until(|| daemon.get("/api/clusters/main/events").body.contains("group old can lose unread records")));
 
-    run(&broker, "configs set --topic old retention.ms=604800000");
+    run(&connection, "configs set --topic old retention.ms=604800000");
     assert!(wait_until(|| seconds_left(&daemon, "unread-expiring:old").is_none()));
-    assert!(!run(&broker, "lag -o json").contains("unread-expiring:old"));
+    assert!(!run(&connection, "lag -o json").contains("unread-expiring:old"));
 }
 
 #[test]

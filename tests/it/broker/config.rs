@@ -50,7 +50,7 @@ fn configs_are_described_and_validated_as_in_apache_kafka() {
     assert!(differences.is_empty(), "{} differ:\n{}", differences.len(), differences.join("\n"));
     let only_ours = ours.into_keys().map(|(_, name)| name);
     let without_prefix: Vec<_> = only_ours.filter(|name| !name.starts_with("logbus.")).collect();
-    assert_eq!(without_prefix, ["log.cache.bytes", "log.retention.disk.usage.percent"]);
+    assert_eq!(without_prefix, ["log.cache.bytes", "log.retention.disk.usage.percent", "unclean.recovery.timeout.ms"]);
 
     let refusals: Vec<String> = [
         validate_topic_config("retention.ms", "x"),

@@ -126,6 +126,11 @@ fn prepare(cluster: LocalCluster) -> LocalCluster {
     cluster
 }
 
+/// Returns a node that is neither the active controller nor broker 1, whose restart `can-restart 1` allows if it hangs.
+fn victim(cluster: &LocalCluster) -> i32 {
+    if cluster.controller() == 2 { 3 } else { 2 }
+}
+
 /// Runs all command lines and returns their results.
 fn run_all(lines: Vec<String>, run: impl Fn(&str) -> CommandResult + Sync) -> Vec<(String, CommandResult)> {
     let (waiting, done) = (Mutex::new(lines), Mutex::new(Vec::new()));
@@ -207,7 +212,7 @@ fn every_command_reports_a_lost_controller_while_brokers_serve() {
 fn every_command_names_a_hanging_node() {
     // The node must not be fenced during the test, or the cluster itself would report it.
     let cluster = prepared_cluster(&["broker.session.timeout.ms=600000"]);
-    let hanging = (1..=3).find(|id| *id != cluster.controller()).unwrap();
+    let hanging = victim(&cluster);
     let address = cluster.bootstrap().split(',').nth(hanging as usize - 1).unwrap().to_owned();
     cluster.run_ok(&format!("pause {hanging}"));
     assert_none_succeeds(&cluster, &[&format!("broker {hanging}"), &format!("controller {hanging}"), &address]);
@@ -243,7 +248,7 @@ fn forward_slowly(mut from: TcpStream, mut to: TcpStream, delay: Duration) {
 #[ignore = "slow: make test-full"]
 fn every_command_names_a_slow_broker() {
     let cluster = prepared_cluster(&["broker.session.timeout.ms=600000"]);
-    let slow = (1..=3).find(|id| *id != cluster.controller()).unwrap();
+    let slow = victim(&cluster);
     let direct = cluster.bootstrap().split(',').nth(slow as usize - 1).unwrap().to_owned();
     let proxy = slow_proxy(direct.clone(), Duration::from_secs(3));
     let file = cluster.node(slow).join("server.properties");

@@ -88,9 +88,10 @@ fn health_wait_reset_copy_and_reports_work_on_apache_kafka() {
     let health = run(&kafka, "health --disk 100 -o json");
     let checks = json(&health);
     let lag = checks.as_array().unwrap().iter().find(|check| check["check"] == "consumer lag").unwrap();
-    assert_eq!((health.code, &lag["level"], &lag["value"]), (0, &"warn".into(), &2000.0.into()), "{}", health.err);
+    // A group that has no consumer and is no service may have any lag.
+    assert_eq!((health.code, &lag["level"], &lag["value"]), (0, &"ok".into(), &2000.0.into()), "{}", health.err);
     let unknown = checks.as_array().unwrap().iter().filter(|check| check["level"] == "unknown").count();
-    assert_eq!(unknown, 2, "only the network capacity and the new group's progress are unknown: {checks}");
+    assert_eq!(unknown, 1, "only the network capacity is unknown: {checks}");
     done(&kafka, &line);
     assert_eq!(run(&kafka, "wait --until lag-below=0 g --timeout 5s").code, 0);
     assert_eq!(json(&done(&kafka, "groups clone g h --execute -o json"))["moves"].as_array().unwrap().len(), 3);

@@ -40,6 +40,11 @@ impl Operator {
         Operator { bootstrap: bootstrap.to_owned(), dir }
     }
 
+    /// Returns the directory that scripts and commands share, so that a command can undo a script's change.
+    fn state(&self) -> PathBuf {
+        self.dir.path().join("state")
+    }
+
     /// Runs a script.
     fn run(&self, script: &str, words: &[&str]) -> CommandResult {
         self.program(repository().join(format!("docs/runbooks/{script}.sh")), words)
@@ -54,6 +59,7 @@ impl Operator {
         command
             .env_remove("LOGBUS_PROFILE")
             .env_remove("LOGBUS")
+            .env("XDG_STATE_HOME", self.state())
             .env("XDG_CONFIG_HOME", self.dir.path().join("config"));
         command_result(command.stdin(Stdio::null()).output().unwrap())
     }
@@ -74,6 +80,7 @@ impl Operator {
     /// Runs a native command that must succeed, and returns its stdout.
     fn logbus(&self, words: &str) -> String {
         let mut command = logbus(words.split_whitespace());
+        command.env("XDG_STATE_HOME", self.state());
         let ran = command_result(command.args(["-b", &self.bootstrap, "--timeout", "90s"]).output().unwrap());
         // Exit code 4 reports a broker that has just died and is not fenced yet.
         assert!(matches!(ran.code, 0 | 4), "{words}\n{}{}", ran.out, ran.err);
@@ -237,7 +244,8 @@ fn skewed_partitions(operator: &Operator) {
     operator.produce("keyed", &lines(90));
     operator.logbus("wait --until in-sync");
     let before = operator.snapshot("billing");
-    let run = operator.expect("skewed-partitions", &["--topic", "keyed"], 5, "broken");
+    // A real run would move other leaders away from the hot partition's broker.
+    let run = operator.expect("skewed-partitions", &["--topic", "keyed", "--dry-run"], 5, "broken");
     assert!(run.out.contains("% of the sampled records have the key one"), "{}", run.out);
     assert_eq!(operator.snapshot("billing"), before);
     operator.logbus("topics delete hot keyed --yes");

@@ -83,7 +83,7 @@ pub(super) const ROWS: &[Row] = &[
     },
     Row {
         cli: "groups reset-offsets g --all-topics --to-latest --execute",
-        top: "groups g e",
+        top: "groups g l",
         rest: r#"POST consumer-groups/g/offsets:reset {"topic": "t", "to_latest": true, "validate_only": false}"#,
         console: r#"{"type": "reset_offsets", "group": "g", "to": "latest"}"#,
         effect: "g committed 10",
