@@ -280,7 +280,9 @@ def check_health(world: World, log_sizes: dict[int, int]) -> None:
         with world.unless_ignored():
             if not finding["id"].startswith(FINDING):
                 newest = (finding["evidence"]["topic"], finding["evidence"]["partition"])
-                if not world.has_damaged_files and newest not in doubtful:
+                # A snapshot does not show whether the elections before it were clean.
+                has_skipped = "fetching a metadata snapshot" in world.node(int(finding["id"].split(":")[1])).log_since(0)
+                if not world.has_damaged_files and newest not in doubtful and not has_skipped:
                     raise Violation("needless-warning", json.dumps(finding))
             elif finding["id"] not in allowed:
                 raise Violation("false-alarm", json.dumps(finding))

@@ -74,11 +74,11 @@ def replace_node(world: World) -> None:
         return
     node = world.dice.choice(candidates)
     is_dynamic_voter = world.has_dynamic_quorum and node.id in world.voters
-    causes = {"metadata": 1, "flipped bit": 2, "disks": 2 if node.id in world.voters else 6}
+    causes = {"metadata": 8, "disks": 2 if node.id in world.voters else 6}
     cause = world.choose({**causes, "wrong format": 8 * is_dynamic_voter})
     take_down(world, node)
     online.meanwhile(world, 0, 1)
-    if cause == "flipped bit":
+    if world.dice.random() < 0.5:
         _start_with_flipped_bit(world, node)
     if cause in ("disks", "wrong format") and incidents.can_lose(world, node, node.disks):
         incidents.wipe(world, node, node.disks)
