@@ -168,6 +168,8 @@ pub struct Inner {
     log_start_advanced: bool,
     /// Whether the high watermark is still the checkpoint from before a crash, above which records may be committed.
     has_stale_high_watermark: bool,
+    /// Whether the last fetch response was followed by a truncation of corrupt records that the leader has.
+    awaits_repair: bool,
     /// The leader epoch of the latest unclean election that this broker has seen.
     unclean_election: LeaderEpoch,
     /// Whether the log may have been restored from a copy, so that the other replicas did not keep tombstones for it.
@@ -236,6 +238,7 @@ impl Partition {
             unopened,
             log_start_advanced: false,
             has_stale_high_watermark: unopened_after_crash,
+            awaits_repair: false,
             unclean_election: LeaderEpoch::NONE,
             may_be_older_copy: false,
             more_complete_leader: BrokerId::NONE,

@@ -104,7 +104,9 @@ impl Partition {
             if !inner.follows_in(sent.leader_epoch) || self.is_offline() {
                 return FollowerOutcome::Gone;
             }
-            if let Some(cut) = self.truncate_corruption(&mut inner, state, now) {
+            let cut = self.truncate_corruption(&mut inner, state, now);
+            inner.awaits_repair = cut.is_some() && inner.log.end_offset() < response.high_watermark;
+            if let Some(cut) = cut {
                 return cut;
             }
             let action = state.on_response(sent, &response.outcome, &inner.log, now, backoff_ms);

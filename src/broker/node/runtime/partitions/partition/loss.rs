@@ -30,6 +30,10 @@ impl Partition {
         if !follows || inner.unopened.is_some() || self.is_offline() {
             return Ok(());
         }
+        // The fetch that let it join came before the truncation.
+        if inner.awaits_repair {
+            return Ok(());
+        }
         self.settle_missing_records(inner, SetAsideCause::Missing)
     }
 

@@ -273,6 +273,25 @@ fn corruption_during_truncation_breaks_only_that_log_until_reopened() {
 }
 
 #[test]
+fn a_repair_that_overtakes_the_isr_change_is_no_loss() {
+    let (leader, mut follower) = pair(&[1], 1);
+    for value in [b"a", b"b"] {
+        leader.produce(value, Acks::Leader).unwrap();
+    }
+    follower.fetch(&leader);
+    let path = follower.partition.log_dir().join("t-0/00000000000000000000.log");
+    follower.partition.on_read_error(&logbus_log::LogError::Corrupt { path, reason: "CRC mismatch".to_owned() });
+    assert_eq!(follower.fetch(&leader), FollowerOutcome::Cut);
+    assert!(leader.proposal().is_some(), "that fetch was at the log end offset");
+    follower.assign(assignment(1, 0, 1, &[1, 2]));
+    follower.partition.settle_as_follower().unwrap();
+    let expected = follower.partition.lock().log.made().unwrap().committed_to();
+    assert_eq!(expected, Some(Offset(2)), "the records are still expected");
+    follower.fetch(&leader);
+    assert_eq!(follower.bytes(), leader.bytes());
+}
+
+#[test]
 fn empty_leader_epoch_does_not_stall_the_follower() {
     let (mut one, mut two) = pair(&[1, 2], 1);
     one.produce(b"a", Acks::Leader).unwrap();
