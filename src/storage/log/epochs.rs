@@ -159,6 +159,11 @@ impl LeaderEpochs {
         Ok(())
     }
 
+    /// Makes the file durable if it may not be, unless the disk is full.
+    pub(crate) fn sync(&mut self) -> Result<(), LogError> {
+        if self.file.unsynced().is_some() { ignore_disk_full(self.write_durably()) } else { Ok(()) }
+    }
+
     pub(crate) fn latest(&self) -> Option<LeaderEpoch> {
         self.entries.last().map(|&(epoch, _)| epoch)
     }

@@ -31,8 +31,8 @@ use super::producers::ProducerStates;
 use super::segment::{Disposal, Segment};
 use super::unsynced::Changes;
 use logbus_model::{LeaderEpoch, Offset, TimestampMs};
-use logbus_removal::DeleteCause;
 use logbus_removal::set_aside::TAIL_PREFIX;
+use logbus_removal::{DeleteCause, delete_file};
 
 /// The inputs to log recovery, mostly from the checkpoint files of the log directory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
@@ -124,7 +124,8 @@ impl Log {
         let dir: Arc<Path> = Arc::from(dir);
         let mut report = RecoveryReport::default();
         let mut found = list_file_names(&dir)?;
-        let has_retired = found.iter().any(|name| name.ends_with(".log.deleted"));
+        // Until the first leader epoch has advanced, only a retired segment shows that the log's start moved by order.
+        let retired = found.iter().position(|name| name.ends_with(".log.deleted")).map(|i| dir.join(found.remove(i)));
         if finish_swaps(&dir, &found, &mut report)? {
             found = list_file_names(&dir)?;
         }
@@ -158,12 +159,15 @@ impl Log {
         };
         log.epochs.is_durable = topic.is_tiered;
         let recovered = log.recover_segments(&listing, &trust, now, &mut report)?;
-        // Retention advances the first leader epoch after it renames a segment, and before it removes that file.
         let has_first_epoch =
-            topic.is_replica && !has_retired && !topic.is_tiered && log.markers.get(Marker::TieredFrom).is_none();
+            topic.is_replica && retired.is_none() && !topic.is_tiered && log.markers.get(Marker::TieredFrom).is_none();
         let head = if has_first_epoch { log.keep_log_start(&trust, now)? } else { None };
         log.recover_offsets(spec, &listing.snapshots, now, &mut report)?;
         log.verify_epochs(&mut report)?;
+        if let Some(path) = retired {
+            log.epochs.sync()?;
+            delete_file(&path, DeleteCause::Retired)?;
+        }
         log.recover_producers(listing.snapshots, &recovered, now, &mut report)?;
         log.find_holes(head, &trust, &mut report)?;
         log.finish_recovery(spec, &recovered)?;

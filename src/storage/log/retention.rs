@@ -1,6 +1,6 @@
 //! Retention: selects segments to delete and removes their files.
 
-use super::error::{LogError, ignore_disk_full};
+use super::error::LogError;
 use super::handle::Log;
 use super::segment::Segment;
 use logbus_model::{Offset, TimestampMs};
@@ -192,9 +192,7 @@ impl Log {
     pub(super) fn retire_first(&mut self, order: DeleteCause) -> Result<Vec<std::path::PathBuf>, LogError> {
         if self.is_tiered {
             self.mark_tiered()?;
-            if self.epochs.file.unsynced().is_some() {
-                ignore_disk_full(self.epochs.write_durably())?;
-            }
+            self.epochs.sync()?;
         }
         // Otherwise a power cut could bring back the previous segment without this one, or lose the next.
         if self.has_unsynced_entries() {

@@ -121,6 +121,22 @@ fn a_log_without_its_first_segment_keeps_its_start_and_counts_as_corrupt() {
 }
 
 #[test]
+fn a_segment_that_retention_renamed_is_not_missing_after_an_interrupted_recovery() {
+    let dir = with_gap(2, false);
+    let first = dir.path().join(segment_file_name(Offset(0), FileKind::Log));
+    std::fs::rename(&first, first.with_added_extension("deleted")).unwrap();
+    // Recovery fails when it cannot remove this.
+    let obstacle = dir.path().join("leader-epoch-checkpoint.tmp");
+    std::fs::create_dir(&obstacle).unwrap();
+    assert!(Log::open(dir.path(), LogConfig::default().into(), RecoverySpec::default(), NOW).is_err());
+    std::fs::remove_dir(&obstacle).unwrap();
+
+    let log = recover(dir.path(), 60, Some(0));
+    assert_eq!((log.start_offset(), log.end_offset()), (Offset(20), Offset(60)));
+    assert!(!first.with_added_extension("deleted").exists());
+}
+
+#[test]
 fn a_log_that_was_once_compacted_keeps_its_gaps_without_any_checkpoint() {
     let dir = with_gap(1, false);
     let mut log = recover(dir.path(), 60, None);

@@ -26,7 +26,7 @@ use self::workload::{Done, STEPS, Workload};
 const CRASHES_PER_HISTORY: usize = 4;
 const STATES_PER_CRASH: usize = 20;
 /// Seeds that found a rare fault. They run whenever `CRASH_SEED` is not set.
-const RARE_SEEDS: [usize; 8] = [252, 267, 510, 648, 694, 895, 1092, 1122];
+const RARE_SEEDS: [usize; 10] = [252, 267, 458, 510, 648, 694, 895, 1092, 1122, 1202];
 
 /// How often each kind of step took effect, and each kind of crash was checked.
 type Counts = BTreeMap<String, usize>;
