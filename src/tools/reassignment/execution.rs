@@ -111,7 +111,7 @@ impl Execution {
         let not_started = (0..states.len()).filter(|position| states[*position] == MoveState::NotStarted).to_set();
         let restart = |state: &mut State| {
             state.pending.clone_from(&not_started);
-            state.cancelled.clear();
+            state.cancelled.retain(|position| states.get(*position) == Some(&MoveState::Diverged));
             state.pace = pace;
         };
         Execution::take_over(cluster, plan, runner, rate, &restart).await
@@ -176,7 +176,16 @@ impl Execution {
     /// Starts the first batch. If that fails and nothing has started, the plan ends.
     pub async fn start(&mut self, cluster: &Cluster) -> Result<()> {
         let session = self.session.clone();
-        let result = session.renewing(cluster, Box::pin(self.step(cluster))).await;
+        let first_batch = async {
+            self.step(cluster).await?;
+            // The partitions may have changed since the plan was made.
+            while !self.has_started() && self.queue.is_unclear() {
+                tokio::time::sleep(POLL_INTERVAL.0).await;
+                self.step(cluster).await?;
+            }
+            Ok(())
+        };
+        let result = session.renewing(cluster, Box::pin(first_batch)).await;
         let result = result.and_then(|()| self.queue.failure().filter(|_| self.queue.has_failed()).map_or(Ok(()), Err));
         if result.is_err() && self.lost.is_none() {
             // The reason why nothing has started matters more. `status` reports a plan that remains.
@@ -298,10 +307,11 @@ impl Execution {
         Ok(())
     }
 
-    /// Stores which moves are still pending, and gives up the lock.
+    /// Stores which moves are pending or cancelled, and gives up the lock.
     async fn unlock(&mut self, cluster: &Cluster) -> Result<()> {
         let store = |state: &mut State| {
             if self.session.is_runner(state) {
+                state.cancelled.extend(&self.queue.cancelled);
                 state.pending.retain(|position| self.queue.pending.contains(position));
                 state.pending.extend(self.queue.failed.difference(&state.cancelled));
             }

@@ -24,7 +24,8 @@ pub(crate) struct Queue {
     job: Arc<Job>,
     pub pending: BTreeSet<usize>,
     pub running: BTreeSet<usize>,
-    cancelled: BTreeSet<usize>,
+    /// The moves that a user has cancelled, or has replaced with another. They never start again.
+    pub cancelled: BTreeSet<usize>,
     /// The moves that were tried in vain. The stored plan has them as pending, so that they never count as finished.
     pub failed: BTreeSet<usize>,
     /// The moves whose topic was deleted.
@@ -80,7 +81,7 @@ impl Queue {
     /// Takes over what other processes have cancelled.
     pub fn adopt(&mut self, state: &State) {
         self.pending.retain(|position| state.pending.contains(position));
-        self.cancelled.clone_from(&state.cancelled);
+        self.cancelled.extend(&state.cancelled);
     }
 
     pub fn fail(&mut self, error: OpsError) {
@@ -90,6 +91,11 @@ impl Queue {
     /// Returns whether no move is running, and none will start.
     pub fn is_over(&self) -> bool {
         self.running.is_empty() && (self.pending.is_empty() || self.has_failed())
+    }
+
+    /// Returns whether the cluster reports a move in an unexpected state, which may only be out of date.
+    pub fn is_unclear(&self) -> bool {
+        !self.unclear_since.is_empty()
     }
 
     /// Returns whether moves remain that were neither made nor cancelled.
@@ -104,8 +110,8 @@ impl Queue {
     /// Returns the reason why moves were not made.
     pub fn failure(&self) -> Option<OpsError> {
         let hint = "run the command again to move them";
-        let cancelled =
-            || self.error(self.names(&self.cancelled), "stayed in place, because a user cancelled that", hint);
+        let what = "did not move as planned, because a user cancelled or replaced that";
+        let cancelled = || self.error(self.names(&self.cancelled), what, hint);
         self.failure.clone().or_else(|| (!self.cancelled.is_empty()).then(cancelled))
     }
 
@@ -132,19 +138,28 @@ impl Queue {
                     if pending.contains(&position) { &mut self.pending } else { &mut self.running }.insert(position);
                 }
                 MoveState::Obsolete => _ = self.obsolete.insert(position),
-                MoveState::NotStarted | MoveState::Diverged => diverged.push(position),
+                MoveState::NotStarted => diverged.push(position),
+                MoveState::Diverged => {
+                    self.cancelled.insert(position);
+                    diverged.push(position);
+                }
             }
         }
         if !diverged.is_empty() {
-            let hint = "another tool has cancelled or replaced these moves; `logbus partitions reassign resume` goes on, and `… cancel` gives the plan up";
-            self.fail(self.error(self.names(&diverged), "did not reach the planned assignment", hint));
-            self.failed.extend(diverged);
+            self.failed.extend(&diverged);
+            let next = if self.has_started && self.has_remainder() {
+                "`logbus partitions reassign resume` goes on, and `… cancel` gives the plan up"
+            } else {
+                "run the command again"
+            };
+            let hint = format!("another tool has cancelled or replaced these moves; {next}");
+            self.fail(self.error(self.names(&diverged), "did not reach the planned assignment", &hint));
         }
     }
 
     /// Returns the next batch. While a move may have been cancelled, nothing starts.
     pub fn choose(&mut self, snapshot: &Snapshot, moves_per_broker: Option<u32>) -> Vec<usize> {
-        if !self.unclear_since.is_empty() || self.pending.is_empty() || self.has_failed() {
+        if self.is_unclear() || self.pending.is_empty() || self.has_failed() {
             return Vec::new();
         }
         let obstacle = |position: &usize| obstacle(snapshot, self.job.change(*position), !self.has_started);

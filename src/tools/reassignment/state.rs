@@ -30,7 +30,7 @@ pub struct State {
     /// The positions of the moves that have not started. No other move is ever started.
     #[serde(with = "ranges")]
     pub(crate) pending: BTreeSet<usize>,
-    /// The positions of the moves that a user has cancelled while the others go on.
+    /// The positions of the moves that a user has cancelled or replaced while the others go on.
     #[serde(with = "ranges")]
     pub(crate) cancelled: BTreeSet<usize>,
     /// How many moves run at a time.

@@ -1,11 +1,13 @@
 //! Reassignments on three nodes: balancing, draining and demoting, and what a second terminal can do meanwhile.
 
-use std::process::Stdio;
+use std::io::Write as _;
+use std::process::{Command, Stdio};
 
 use serde_json::Value;
 
-use crate::support::harness::{logbus, run_with_stdin, wait_until};
+use crate::support::harness::{command_result, logbus, run_with_stdin, wait_until};
 use crate::support::local_cluster::LocalCluster;
+use crate::support::syscall_fault::InjectedFault;
 use crate::support::terminal::Terminal;
 
 /// Returns a column of `brokers list`.
@@ -168,6 +170,63 @@ fn a_plan_that_fails_stays_stopped_until_its_moves_are_made_or_cancelled() {
     assert!(cluster.tool("brokers drain 3 --execute --throttle 500MB").err.contains("resuming"));
     assert!(wait_until(|| per_broker(&cluster, "replicas")[2] == 0));
     cluster.tool("wait --until no-moves");
+}
+
+/// Gives a partition of `orders` one replica, as a tool does that knows nothing of plans.
+fn reassign_with_another_tool(cluster: &LocalCluster, partition: u64, broker: i32) {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    let change = serde_json::json!({"topic": "orders", "partition": partition, "replicas": [broker]});
+    std::fs::write(&file, serde_json::json!({"version": 1, "partitions": [change]}).to_string()).unwrap();
+    let words = ["kafka-reassign-partitions", "--execute", "--additional", "--bootstrap-server", cluster.bootstrap()];
+    let ran = run_with_stdin(logbus(words).arg("--reassignment-json-file").arg(file.path()), "");
+    assert_eq!(ran.code, 0, "{}", ran.err);
+}
+
+#[test]
+fn a_resumed_plan_leaves_out_the_move_that_another_tool_has_replaced() {
+    const DRAIN: &str = "brokers drain 3 --exclude-broker 2 --execute";
+    for resume in ["partitions reassign resume", DRAIN] {
+        let (cluster, state) = (with_orders(3, 3), tempfile::tempdir().unwrap());
+        let mut drain = logbus(format!("{DRAIN} --throttle 1kB --moves-per-broker 1").split(' '));
+        let mut drain = drain.args(["-b", cluster.bootstrap()]).env("XDG_STATE_HOME", state.path()).spawn().unwrap();
+        let status = || data(&cluster, "partitions reassign status --sample 0s");
+        assert!(wait_until(|| status()["plans"][0]["moving"] == 1));
+        let partition = status()["partitions"][0]["partition"].as_u64().unwrap();
+        reassign_with_another_tool(&cluster, partition, 2);
+        assert_eq!(drain.wait().unwrap().code(), Some(1));
+        assert!(wait_until(|| moving(&cluster) == 0));
+
+        let resumed = cluster.try_tool(&format!("{resume} --throttle 500MB"));
+        assert!(resumed.code == 1 && resumed.err.contains("1 of 3 partitions did not move as planned"), "{resumed:?}");
+        assert!(wait_until(|| per_broker(&cluster, "replicas") == [2, 1, 0]));
+        cluster.tool("wait --until no-moves");
+    }
+}
+
+#[test]
+fn a_plan_that_is_out_of_date_before_its_first_move_ends() {
+    let (cluster, directory) = (with_orders(3, 2), tempfile::tempdir().unwrap());
+    let undo_file = directory.path().join("undo.json");
+    let mut drain = logbus("brokers drain 3 --exclude-broker 2 --execute --no-wait".split(' '));
+    drain.args(["-b", cluster.bootstrap()]).arg("--undo").arg(&undo_file);
+    // The shell waits until strace is attached.
+    let mut shell = Command::new("sh");
+    shell.args(["-c", "read -r line && exec \"$@\"", "sh"]).arg(drain.get_program()).args(drain.get_args());
+    shell.env_clear().envs(drain.get_envs().filter_map(|(name, value)| Some((name, value?))));
+    let mut drain = shell.stdin(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
+    let Some(fault) = InjectedFault::hang("a plan that is out of date", drain.id(), "fsync", &undo_file) else {
+        return drop(drain.wait());
+    };
+    writeln!(drain.stdin.as_ref().unwrap()).unwrap();
+    assert!(wait_until(|| undo_file.exists()));
+    reassign_with_another_tool(&cluster, 0, 2);
+    assert!(wait_until(|| moving(&cluster) == 0));
+    drop(fault);
+
+    let ended = command_result(drain.wait_with_output().unwrap());
+    assert!(ended.code == 1 && ended.err.contains("replaced these moves; run the command again"), "{ended:?}");
+    assert!(wait_until(|| per_broker(&cluster, "replicas") == [0, 1, 1]));
+    cluster.tool("brokers drain 3 --execute");
 }
 
 #[test]
