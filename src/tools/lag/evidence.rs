@@ -75,8 +75,8 @@ pub(crate) struct Evidence {
     pub(crate) is_wait_known: bool,
     /// How long records have waited without progress, at least.
     pub(crate) idle_ms: i64,
-    /// Whether the time of the last progress is known.
-    pub(crate) is_idle_known: bool,
+    /// The time since the last progress, if that is known.
+    pub(crate) since_progress_ms: Option<i64>,
     /// Whether the group has advanced since its offset was last reset.
     pub(crate) has_advanced: bool,
     pub(crate) interval_ms: i64,
@@ -147,7 +147,7 @@ impl Evidence {
                 None => state.arrivals.max_age_ms(at).or(seen.logged.new_record_ms).is_some(),
             },
             idle_ms,
-            is_idle_known: since_progress_ms.is_some(),
+            since_progress_ms,
             has_advanced: match state.moved_at {
                 Some(_) => state.trend.last_commit.is_some(),
                 None => commits.is_some_and(|commits| commits.has_advanced),

@@ -41,6 +41,7 @@ pub struct GroupState {
 impl GroupState {
     /// Applies a poll. Returns the verdicts after it, as [`GroupState::assess`] does.
     pub fn observe(&mut self, poll: &GroupPoll<'_>) -> Vec<Assessment> {
+        let had_members = self.members.is_some_and(|(count, _)| count > 0);
         self.observe_members(poll);
         // A group without commits shows no topics while it is empty or rebalances.
         if poll.partitions.is_empty() {
@@ -61,7 +62,8 @@ impl GroupState {
             self.rhythm.add(wait_ms);
             self.commits_without_members = self.commits_without_members.saturating_add(1);
         }
-        if poll.members > 0 {
+        // A member commits as it leaves.
+        if poll.members > 0 || had_members {
             self.commits_without_members = 0;
         }
         let verdicts = self.assess(poll);

@@ -69,14 +69,15 @@ pub(crate) enum Readers {
     },
     /// They are gone, and nothing has replaced them.
     Abandoned,
-    /// The group runs without the topic. If that was so at the first poll, the offsets topic may yet show why.
+    /// The group runs without the topic. If that was so at the first poll, the first scan of the offsets topic may yet
+    /// show why. Later scans know less, because they begin later.
     Unsubscribed {
-        was_seen: bool,
+        is_final: bool,
     },
 }
 
 impl Readers {
-    pub(crate) fn after(self, group: Membership, subscription: Subscription, at: i64) -> Readers {
+    pub(crate) fn after(self, group: Membership, subscription: Subscription, has_history: bool, at: i64) -> Readers {
         match (group.reads_topic, self) {
             (None, _) => self,
             (Some(true), _) => {
@@ -86,16 +87,16 @@ impl Readers {
                     if subscription.is_current() { subscription == Subscription::Dedicated } else { was_dedicated };
                 Readers::Present { usual_members: group.usual_members, is_dedicated }
             }
-            (_, Readers::Unseen | Readers::Unsubscribed { was_seen: false }) => match subscription {
+            (_, Readers::Unseen | Readers::Unsubscribed { is_final: false }) => match subscription {
                 Subscription::Abandoned => Readers::Abandoned,
-                _ => Readers::Unsubscribed { was_seen: false },
+                _ => Readers::Unsubscribed { is_final: has_history },
             },
             (_, Readers::Present { is_dedicated: true, .. }) => Readers::Abandoned,
             (_, Readers::Missing { since, .. }) if at - since > DEPLOYMENT_MS => Readers::Abandoned,
             (_, Readers::Present { usual_members, .. } | Readers::Missing { usual_members, .. })
                 if group.members >= usual_members =>
             {
-                Readers::Unsubscribed { was_seen: true }
+                Readers::Unsubscribed { is_final: true }
             }
             (_, Readers::Present { usual_members, .. }) => Readers::Missing { usual_members, since: at },
             (_, Readers::Missing { .. } | Readers::Abandoned | Readers::Unsubscribed { .. }) => self,

@@ -167,7 +167,7 @@ impl Rules<'_> {
         let consumer = self.consumer.trends;
         let grows = |own: Trends| [own.recent, own.lasting, consumer.recent].iter().all(|rates| rates.grows());
         match evidence.trends {
-            _ if !evidence.is_idle_known && evidence.wait_ms >= evidence.overdue_ms => Condition::Pending,
+            _ if evidence.since_progress_ms.is_none() && evidence.wait_ms >= evidence.overdue_ms => Condition::Pending,
             None if self.is_over_limit() && !self.awaits_turn() => Condition::Pending,
             _ if self.is_over_limit() && self.shrinks() => Condition::CatchingUp,
             _ if self.is_over_limit() => Condition::FallingBehind,
@@ -219,13 +219,15 @@ impl Rules<'_> {
     fn is_recovered(&self, condition: Condition) -> bool {
         let evidence = self.evidence;
         let limit_ms = self.group.expectation.limit_ms;
+        // Timestamps that are ahead of the clock make the records of a stuck group look new.
+        let has_progress = evidence.has_advanced && evidence.since_progress_ms.is_some_and(|ms| ms <= limit_ms);
         match condition {
-            Condition::Deleted | Condition::Unsubscribed | Condition::Inactive | Condition::BetweenRuns => true,
+            Condition::Deleted | Condition::Unsubscribed | Condition::Inactive => true,
+            Condition::BetweenRuns => evidence.duty == Duty::Rest || has_progress,
             Condition::Pending => evidence.work == Work::MaybeMarker,
             Condition::Ok if evidence.work == Work::None => true,
             Condition::Ok => {
-                evidence.has_advanced
-                    && evidence.behind_ms() + evidence.interval_ms.min(limit_ms / 2) < limit_ms / 10 * 9
+                has_progress && evidence.behind_ms() + evidence.interval_ms.min(limit_ms / 2) < limit_ms / 10 * 9
             }
             _ => false,
         }
@@ -239,7 +241,7 @@ impl Rules<'_> {
             (Condition::Pending, Work::MaybeMarker) => false,
             (Condition::Pending, Work::MaybeSkipped) => evidence.assigned_ms <= MIN_WINDOW_MS,
             (Condition::Pending, _) => true,
-            (Condition::Stopped, _) => !evidence.is_idle_known,
+            (Condition::Stopped, _) => evidence.since_progress_ms.is_none(),
             (Condition::Ok, _) => !evidence.keeps_up() && evidence.trends.is_none(),
             (Condition::Stalled, _) => {
                 (evidence.is_presumed || has_just_joined) && evidence.watched_ms <= MIN_WINDOW_MS

@@ -217,6 +217,45 @@ fn offset_resets_do_not_show_a_consumer() {
     }
 }
 
+/// Returns the last verdict after polls that cannot read the offsets topic, given as (second, group, committed offset).
+fn without_history(polls: impl IntoIterator<Item = (i64, Group, i64)>) -> Assessment {
+    let mut state = GroupState::default();
+    let observe = |(second, group, committed): (i64, Group, i64)| {
+        let offsets = Offsets { committed: Some(committed), start: 0, end: COMMITTED, lag: COMMITTED - committed };
+        let seen = partition(group, &history([]), 1);
+        let seen = PartitionPoll { offsets: Result::Ok(offsets), logged: Logged::default(), ..seen };
+        state.observe(&poll(second * 1000, vec![seen]))[0]
+    };
+    polls.into_iter().map(observe).collect::<Vec<_>>().pop().unwrap()
+}
+
+#[test]
+fn the_last_commit_of_a_member_and_a_reset_do_not_show_a_consumer_with_assign() {
+    let polls = [(0, Group::Member, 100), (5, Group::Empty, 200), (10, Group::Empty, 300), (15, Group::Empty, 400)];
+    assert!(!without_history(polls.into_iter().take(3)).should_run);
+    assert!(without_history(polls).should_run);
+}
+
+#[test]
+fn the_pause_before_a_run_that_falls_between_two_polls_does_not_count_as_running() {
+    let two_runs = |n: i64| {
+        let (start, offset) = (n * 50, n * 100);
+        [(start, Group::Member, offset), (start + 5, Group::Empty, offset), (start + 30, Group::Empty, offset + 100)]
+    };
+    assert_eq!(without_history((0..40).flat_map(two_runs)).condition, Inactive);
+}
+
+#[test]
+fn timestamps_that_are_ahead_do_not_prove_that_a_stuck_group_has_recovered() {
+    let service = |ago| at_once(Group::Member, &regular(30, ago, 100), 1);
+    assert_eq!([service(1).is_recovered, service(LIMIT + 1).is_recovered], [true, false]);
+    let job = |ago: i64| {
+        let runs = Vec::from_iter((0..50).rev().map(|n| (ago + 60 * n + 19, ago + 60 * n)));
+        at_once(Group::Empty, &with_runs(run(2_940, 60, ago, 100), &runs), 1)
+    };
+    assert_eq!([job(1).is_recovered, job(LIMIT + 1).is_recovered], [true, false]);
+}
+
 #[test]
 fn missing_evidence_is_named_and_never_healthy() {
     let unreadable = GroupHistory::default();
@@ -336,6 +375,20 @@ fn a_topic_without_a_member_was_left_unless_its_member_is_missing() {
     state.observe(&with(2, Some(1)));
     assert_eq!(state.observe(&with(1, None))[1].condition, Stopped);
     assert_eq!(state.observe(&with(2, None))[1].condition, Unsubscribed);
+}
+
+#[test]
+fn only_the_first_scan_of_the_offsets_topic_shows_why_a_topic_has_no_member() {
+    let after = |first: Logged| {
+        let read = partition(Group::Member, &history([]), 1);
+        let unread = PartitionPoll { topic: "u", ..partition(Group::Empty, &regular(5, 900, 100), 900) };
+        let abandoned = Logged { subscription: Subscription::Abandoned, ..unread.logged };
+        let mut state = GroupState::default();
+        state.observe(&poll(0, vec![read, PartitionPoll { logged: first, ..unread }]));
+        state.observe(&poll(5_000, vec![read, PartitionPoll { logged: abandoned, ..unread }]))[1].condition
+    };
+    assert_eq!(after(Logged::default()), Stopped);
+    assert_eq!(after(Logged { covered_ms: Some(HOUR * 1000), ..Logged::default() }), Unsubscribed);
 }
 
 #[test]

@@ -33,7 +33,8 @@ impl TopicState {
         let at = poll.at;
         let limit_ms = poll.expectation.limit_ms;
         self.first_at.get_or_insert(at);
-        self.readers = self.readers.after(group, subscription(partitions), at);
+        let has_history = partitions.iter().any(|seen| seen.logged.covered_ms.is_some());
+        self.readers = self.readers.after(group, subscription(partitions), has_history, at);
         self.align(partitions);
         let has_member = poll.members > 0 && group.reads_topic != Some(false);
         let last_run = self.runs.last(at);
@@ -51,8 +52,7 @@ impl TopicState {
         self.is_standalone = !has_member && (self.is_standalone || partitions.iter().any(|p| p.logged.is_standalone));
         let had_member = std::mem::replace(&mut self.had_member, has_member);
         if has_member || !commits.is_empty() {
-            let is_prompt = last_run.is_some_and(|run| run.seen_ms < overdue_ms);
-            let has_paused = !had_member && !self.is_standalone && (has_member || !is_prompt);
+            let has_paused = !had_member && !self.is_standalone;
             self.runs.add(at, at, has_paused, limit_ms);
         }
         commits
@@ -78,8 +78,8 @@ impl TopicState {
     /// Returns whether the group runs without this topic.
     pub(crate) fn is_unsubscribed(&self, subscription: Subscription) -> bool {
         match self.readers {
-            Readers::Unsubscribed { was_seen } => {
-                subscription == Subscription::None || was_seen && !subscription.is_current()
+            Readers::Unsubscribed { is_final } => {
+                subscription == Subscription::None || is_final && !subscription.is_current()
             }
             _ => false,
         }

@@ -127,7 +127,9 @@ impl Oracle {
         let one_burst = self.setup.batch * needed().count() as i64;
         // A daemon that did not see a record arrive has only its timestamp. So has one whose group went back to it.
         let has_no_arrival = uncommitted_wait > now - self.daemon_started || needed().any(|p| p.replays.is_some());
-        let is_misled = (self.setup.skew < 0 || !self.setup.is_service()) && has_no_arrival;
+        // Without subscriptions, as with a regular expression, nothing shows which topics an empty group had left.
+        let hides_left_topic = world.members == 0 && world.partitions.iter().any(|p| !p.is_subscribed && !p.is_needed);
+        let is_misled = (self.setup.skew < 0 || !self.setup.is_service() || hides_left_topic) && has_no_arrival;
         let may_page =
             (uncommitted_wait > limit || is_misled) && growth(limit / 3).max(growth(limit / 3 * 2)) >= -one_burst;
         let is_dead = standstill > limit + DELAY + self.setup.commit_seconds() + self.slack();

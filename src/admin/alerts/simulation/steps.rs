@@ -42,6 +42,8 @@ const OPENINGS: usize = 4;
 
 /// The default `max.poll.interval.ms`, after which a hung consumer leaves its group.
 const MAX_POLL_INTERVAL: i64 = 300;
+/// The longest time for which a rebalance loop is reported after its last rejoin.
+const REBALANCE_LOOP: i64 = 1_200;
 /// The partition that single faults affect.
 const VICTIM: usize = 2;
 
@@ -67,6 +69,7 @@ impl Day {
                 self.calm();
             }
         }
+        self.run(REBALANCE_LOOP);
     }
 
     fn fits(&self, name: &str) -> bool {
