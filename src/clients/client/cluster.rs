@@ -1,6 +1,7 @@
 //! A handle to a cluster: one connection per broker, request routing and retries.
 
 mod connections;
+mod expiring_map;
 mod reachability;
 mod retries;
 mod zookeeper;
@@ -12,6 +13,7 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 
+use self::expiring_map::ExpiringMap;
 use self::reachability::Advertised;
 use self::retries::{Failure, Retries};
 use self::zookeeper::ZooKeeperProbe;
@@ -58,8 +60,8 @@ type Slot = Arc<tokio::sync::Mutex<Option<Connection>>>;
 struct MetadataCache {
     brokers: BTreeMap<i32, Broker>,
     controller: i32,
-    topics: HashMap<String, Topic>,
-    coordinators: HashMap<CoordinatorKey, i32>,
+    topics: ExpiringMap<String, Topic>,
+    coordinators: ExpiringMap<CoordinatorKey, i32>,
     preferred_address: Option<String>,
     /// Whether a broker has failed to forward a request to the controller.
     must_find_controller: bool,
@@ -375,11 +377,13 @@ impl Cluster {
             denied.into_iter().map(|t| MetadataResponseTopic { name: t.name, error_code, ..Default::default() });
         response.topics.extend(replayed);
         let metadata = Metadata::from_response(response);
+        self.update_brokers(&metadata.brokers);
+
         let mut cache = self.inner.cache.lock();
-        if !metadata.brokers.is_empty() {
-            cache.brokers.clone_from(&metadata.brokers);
-        }
         cache.controller = metadata.controller;
+        if matches!(topics, Topics::All) {
+            cache.topics.retain(|name| metadata.topics.contains_key(name));
+        }
         for (name, topic) in &metadata.topics {
             // Comparing costs far less than copying, which allocates twice per partition.
             if cache.topics.get(name) != Some(topic) {
@@ -387,6 +391,23 @@ impl Cluster {
             }
         }
         Ok(metadata)
+    }
+
+    /// Caches the brokers, and drops the connections to those that have left or moved. Requests in flight keep theirs.
+    fn update_brokers(&self, brokers: &BTreeMap<i32, Broker>) {
+        let mut cache = self.inner.cache.lock();
+        if brokers.is_empty() || cache.brokers == *brokers {
+            return;
+        }
+        cache.brokers.clone_from(brokers);
+
+        let mut in_use = self.inner.config.bootstrap.clone();
+        in_use.extend(brokers.values().map(Broker::address));
+        in_use.extend(cache.preferred_address.clone());
+        drop(cache);
+
+        self.inner.slots.lock().retain(|address, _| in_use.contains(address));
+        self.inner.dedicated.lock().retain(|address, _| in_use.contains(address));
     }
 
     /// Returns a topic's metadata from the cache, or fetches it. `fresh` bypasses the cache.
@@ -517,5 +538,40 @@ mod tests {
         let request = DeleteGroupsRequest { groups_names: vec!["g".into()] };
         let response = cluster.await.request(Target::Group("g"), &request).await.unwrap();
         assert_eq!(response.results.len(), 1);
+    }
+
+    #[tokio::test]
+    async fn a_full_listing_removes_deleted_topics_from_the_cache() {
+        let mut listings = 0;
+        let cluster = scripted::cluster(move |requested| match requested.key {
+            ApiKey::Metadata if requested.read::<MetadataRequest>().topics.is_none() => {
+                listings += 1;
+                requested.metadata(&[scripted::topic(&format!("t{listings}"), &[scripted::NODE])])
+            }
+            _ => None,
+        })
+        .await;
+
+        cluster.metadata(Topics::All).await.unwrap();
+        cluster.metadata(Topics::None).await.unwrap();
+        assert_eq!(cluster.leader("t1", 0), Some(scripted::NODE));
+
+        cluster.metadata(Topics::All).await.unwrap();
+        assert_eq!(cluster.leader("t1", 0), None);
+        assert_eq!(cluster.leader("t2", 0), Some(scripted::NODE));
+    }
+
+    #[tokio::test]
+    async fn drops_the_connections_of_a_broker_that_has_left() {
+        let cluster = scripted::cluster(|_| None).await;
+        let connection = cluster.connection(Target::Any).await.unwrap();
+        cluster.inner.slots.lock().insert("gone:9092".to_owned(), Slot::default());
+        cluster.inner.dedicated.lock().insert("gone:9092".to_owned(), connection);
+
+        cluster.metadata(Topics::None).await.unwrap();
+
+        let addresses: Vec<String> = cluster.inner.slots.lock().keys().cloned().collect();
+        assert_eq!(addresses, cluster.config().bootstrap);
+        assert!(cluster.inner.dedicated.lock().is_empty());
     }
 }

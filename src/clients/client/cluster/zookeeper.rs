@@ -95,7 +95,7 @@ impl Cluster {
         let configuration_keys = Some(vec!["min.insync.replicas".to_owned()]);
         let resources = vec![DescribeConfigsResource { resource_type: TOPIC, resource_name, configuration_keys }];
         let request = DescribeConfigsRequest { resources, ..Default::default() };
-        let turn = Arc::clone(TURNS.lock().entry(address.to_owned()).or_default());
+        let turn = turn_of(address);
         let response = logbus_tasks::spawn(async move {
             let _turn = turn.lock().await;
             connection.send_within(&request, PROBE_TIMEOUT).await.map(drop)
@@ -105,8 +105,16 @@ impl Cluster {
     }
 }
 
+/// Returns the lock for probes to a broker, and forgets the locks that no probe uses.
+fn turn_of(address: &str) -> Arc<tokio::sync::Mutex<()>> {
+    let mut turns = TURNS.lock();
+    turns.retain(|_, turn| Arc::strong_count(turn) > 1);
+    Arc::clone(turns.entry(address.to_owned()).or_default())
+}
+
 #[cfg(test)]
 mod tests {
+    use super::{Arc, TURNS, turn_of};
     use crate::{Cluster, scripted};
     use logbus_wire::api::ApiKey;
     use logbus_wire::messages::describe_configs::DescribeConfigsResponse;
@@ -139,5 +147,13 @@ mod tests {
             runtime.block_on(cluster.has_lost_zookeeper(&["t"])).ok()
         };
         assert_eq!(logbus_tasks::spawn_blocking(move || [probe(), probe()]).await.unwrap(), [Some(false); 2]);
+    }
+
+    #[test]
+    fn only_the_locks_of_running_probes_are_kept() {
+        let running = turn_of("running:9092");
+        drop(turn_of("finished:9092"));
+        assert!(Arc::ptr_eq(&running, &turn_of("running:9092")));
+        assert!(!TURNS.lock().contains_key("finished:9092"));
     }
 }
