@@ -1,7 +1,7 @@
 //! Backpressure on clients that exceed the in-flight limit or do not read responses. Every request eventually gets a
 //! response, and the broker stays within its memory limits.
 
-use std::io::{Read as _, Write as _};
+use std::io::{ErrorKind, Read as _, Write as _};
 use std::net::TcpStream;
 use std::sync::Barrier;
 use std::time::Duration;
@@ -166,4 +166,61 @@ fn concurrent_large_requests_stay_within_queued_max_request_bytes() {
     let grown = memory.peak();
     // A buffer is copied when it grows, and each thread's allocator keeps some freed memory.
     assert!(grown <= 3 * BUDGET, "memory grew by {grown} bytes");
+}
+
+#[test]
+fn a_client_that_stops_reading_is_disconnected() {
+    let broker = Broker::with(&["connections.max.idle.ms=500"]);
+    let mut stream = connect(&broker);
+    let requests = framed(ApiKey::ApiVersions, 0, 0, &[]).repeat(1_000);
+
+    // The responses fill the socket buffers, the broker stops reading, and the write blocks until the reset.
+    let error = loop {
+        if let Err(error) = stream.write_all(&requests) {
+            break error;
+        }
+    };
+    assert!(matches!(error.kind(), ErrorKind::ConnectionReset | ErrorKind::BrokenPipe), "{error}");
+}
+
+#[test]
+fn a_client_that_reads_slowly_stays_connected() {
+    // The responses exceed the socket buffers, and reading them takes longer than the idle timeout.
+    const REQUESTS: i32 = 40_000;
+    let broker = Broker::with(&["connections.max.idle.ms=3000"]);
+    let requests: Vec<u8> = (0..REQUESTS).flat_map(|n| framed(ApiKey::ApiVersions, 0, n, &[])).collect();
+    let mut stream = connect(&broker);
+    let mut writer = stream.try_clone().unwrap();
+    let writing = std::thread::spawn(move || writer.write_all(&requests));
+
+    for n in 0..REQUESTS {
+        assert_eq!(read_correlation_id(&mut stream), n);
+        if n % 400 == 0 {
+            std::thread::sleep(Duration::from_millis(50));
+        }
+    }
+    writing.join().unwrap().unwrap();
+}
+
+#[test]
+fn a_client_that_is_throttled_beyond_the_idle_timeout_stays_connected() {
+    let broker = Broker::with(&["connections.max.idle.ms=1000"]);
+    create(&broker, "t");
+    let altered = logbus(["kafka-configs", "--bootstrap-server", &broker.bootstrap(), "--alter"])
+        .args(["--entity-type", "clients", "--entity-name", "pressure", "--add-config", "producer_byte_rate=40"])
+        .output()
+        .unwrap();
+    assert!(altered.status.success(), "{}", String::from_utf8_lossy(&altered.stderr));
+
+    let mut stream = connect(&broker);
+    let is_throttled = (0..20).any(|n| {
+        stream.write_all(&produce(n, "t", batch())).unwrap();
+        let body = read_response(&mut stream);
+        let response = ProduceResponse::read(&mut Reader::new(body[5..].to_vec().into()), 9).unwrap();
+        response.throttle_time_ms > 1_200
+    });
+    assert!(is_throttled);
+
+    stream.write_all(&produce(20, "t", batch())).unwrap();
+    assert_eq!(read_correlation_id(&mut stream), 20);
 }

@@ -9,6 +9,7 @@
 use std::collections::VecDeque;
 use std::future::{Future, poll_fn};
 use std::io;
+use std::os::fd::AsFd as _;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::Poll;
@@ -27,6 +28,7 @@ use super::transport::Transport;
 use super::unsent_range::UnsentRange;
 use crate::api::call::{Dispatched, Reply};
 use crate::api::pipeline::{CompletedRequest, Session};
+use logbus_platform::socket;
 
 /// Maximum number of in-flight requests per connection.
 const MAX_IN_FLIGHT: usize = 64;
@@ -42,6 +44,8 @@ pub(super) enum CloseReason {
     ByClient,
     #[error("idle for longer than connections.max.idle.ms")]
     Idle,
+    #[error("responses were not read for longer than connections.max.idle.ms")]
+    Stalled,
     #[error("authentication failed or timed out")]
     Unauthenticated,
     #[error("broker is shutting down")]
@@ -144,6 +148,9 @@ impl<T: Transport> Connection<T> {
     /// Serves requests until the client disconnects or violates the protocol, or the broker shuts down.
     pub(super) async fn serve(&mut self, mut stop: watch::Receiver<bool>) -> CloseReason {
         let idle = self.context.limits.max_idle;
+        // The kernel is best placed to detect a client that stops reading. It sees progress that is too small to make
+        // the socket writable, and its timeout also frees the data that remains after the socket is closed.
+        let has_kernel_timeout = socket::set_send_timeout(self.stream.socket().as_fd(), idle).is_ok();
         let mut deadline = Instant::now() + idle;
         // Reads only move the deadline. The timer is reset when it fires, so a busy connection avoids a reset per read.
         let next = |session: &Session, deadline| {
@@ -153,11 +160,17 @@ impl<T: Transport> Connection<T> {
         // One future for the connection's lifetime. Recreating it in each iteration would register the waker again.
         let mut stopping = std::pin::pin!(async move { drop(stop.wait_for(|stop| *stop).await) });
         let mut is_stopping = false;
+        let mut was_blocked = false;
         loop {
             if let Err(reason) = self.process().await {
                 return reason;
             }
             let want_write = !self.outbox.is_empty() || self.stream.has_unsent();
+            if want_write != was_blocked {
+                // A response that was long in coming gets the full time to be read.
+                was_blocked = want_write;
+                deadline = Instant::now() + idle;
+            }
             if self.is_closing && !want_write {
                 return CloseReason::Unauthenticated;
             }
@@ -189,6 +202,7 @@ impl<T: Transport> Connection<T> {
                     if let Err(e) = ready {
                         return e.into();
                     }
+                    deadline = Instant::now() + idle;
                 }
                 ready = self.stream.readable(), if want_read => {
                     if let Err(e) = ready {
@@ -215,7 +229,13 @@ impl<T: Transport> Connection<T> {
                         return CloseReason::Unauthenticated;
                     }
                     if now >= deadline {
-                        if self.is_idle() && !want_write && self.pending_memory.is_none() {
+                        if want_write && !has_kernel_timeout {
+                            // A reset makes the kernel discard the send buffer.
+                            let _ = self.stream.socket().set_zero_linger();
+                            return CloseReason::Stalled;
+                        }
+                        let is_paused = self.pending_memory.is_some() || self.throttled_until.is_some();
+                        if self.is_idle() && !want_write && !is_paused {
                             return CloseReason::Idle;
                         }
                         deadline = now + idle;

@@ -326,6 +326,10 @@ impl TlsStream {
 }
 
 impl Transport for TlsStream {
+    fn socket(&self) -> &TcpStream {
+        &self.0.socket
+    }
+
     fn readable(&self) -> impl Future<Output = io::Result<()>> + Send {
         let has_buffered = self.0.incoming.has_buffered();
         async move { if has_buffered { Ok(()) } else { self.0.socket.readable().await } }

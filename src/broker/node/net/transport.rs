@@ -11,6 +11,9 @@ use super::outbox::{Outbox, Progress};
 
 /// A byte stream to a client. Connections are generic over it, so plaintext connections pay nothing for TLS.
 pub(super) trait Transport: Send + Sync + 'static {
+    /// Returns the underlying socket, for setting its options.
+    fn socket(&self) -> &TcpStream;
+
     /// Resolves when [`Transport::receive`] may succeed.
     fn readable(&self) -> impl Future<Output = io::Result<()>> + Send;
 
@@ -28,6 +31,10 @@ pub(super) trait Transport: Send + Sync + 'static {
 }
 
 impl Transport for TcpStream {
+    fn socket(&self) -> &TcpStream {
+        self
+    }
+
     fn readable(&self) -> impl Future<Output = io::Result<()>> + Send {
         TcpStream::readable(self)
     }

@@ -225,6 +225,10 @@ impl KernelStream {
 }
 
 impl Transport for KernelStream {
+    fn socket(&self) -> &TcpStream {
+        &self.socket
+    }
+
     fn readable(&self) -> impl Future<Output = io::Result<()>> + Send {
         let has_buffered = self.incoming.has_buffered();
         async move { if has_buffered { Ok(()) } else { self.socket.readable().await } }
