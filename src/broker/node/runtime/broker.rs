@@ -442,6 +442,10 @@ impl Broker {
         }
         // Include topics that had no replica here, because groups coordinated here may have consumed them.
         let deleted = update.changes.deleted_topics(&update.old, &update.new);
+        for (name, id) in &deleted {
+            self.metrics.forget_topic(name);
+            self.cleaner.forget_topic(*id);
+        }
         if !deleted.is_empty() {
             self.groups.on_topics_deleted(deleted);
         }

@@ -162,6 +162,11 @@ impl Metrics {
         update(self.refused.lock().entry(topic.clone()).or_default());
     }
 
+    /// Drops the failure counts of a deleted topic.
+    pub(crate) fn forget_topic(&self, topic: &TopicName) {
+        self.refused.lock().remove(topic);
+    }
+
     /// Returns the failure counts by topic.
     pub fn refused(&self) -> BTreeMap<TopicName, FailedRequests> {
         self.refused.lock().clone()
@@ -249,5 +254,17 @@ mod tests {
         assert_eq!(read.connections, [(listener, 1)]);
         assert_eq!((read.connections_total, read.bytes_in, read.records_in), (20, 200, 40));
         assert_eq!(read.requests, [(ApiKey::Fetch, 20)]);
+    }
+
+    #[test]
+    fn forgets_the_failure_counts_of_a_deleted_topic() {
+        let metrics = Metrics::default();
+        let deleted = TopicName::new("deleted").unwrap();
+        let kept = TopicName::new("kept").unwrap();
+        metrics.refused_of(&deleted, |failed| failed.produce += 1);
+        metrics.refused_of(&kept, |failed| failed.fetch += 1);
+
+        metrics.forget_topic(&deleted);
+        assert_eq!(Vec::from_iter(metrics.refused().into_keys()), [kept]);
     }
 }

@@ -22,7 +22,7 @@ use self::throttler::Throttler;
 use super::durations::Durations;
 use super::partition::Partition;
 use super::pending_maintenance::PartitionKey;
-use logbus_model::TopicPartition;
+use logbus_model::{TopicPartition, Uuid};
 
 pub use crate::compat::runtime_cleaner::*;
 
@@ -61,6 +61,11 @@ impl Cleaner {
     pub fn is_uncleanable(&self, partition: &Partition) -> bool {
         let mark = self.uncleanable.lock().get(partition.name()).copied();
         mark.is_some_and(|(key, truncations)| key == partition.key() && truncations == partition.lock().log.cuts())
+    }
+
+    /// Drops the uncleanable marks of a deleted topic.
+    pub(crate) fn forget_topic(&self, topic_id: Uuid) {
+        self.uncleanable.lock().retain(|_, ((marked_id, _), _)| *marked_id != topic_id);
     }
 
     fn mark_uncleanable(&self, partition: &Partition) {
