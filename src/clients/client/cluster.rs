@@ -4,12 +4,13 @@ mod connections;
 mod expiring_map;
 mod reachability;
 mod retries;
+mod round_trip;
 mod zookeeper;
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 
@@ -65,6 +66,7 @@ struct MetadataCache {
     preferred_address: Option<String>,
     /// Whether a broker has failed to forward a request to the controller.
     must_find_controller: bool,
+    min_round_trip: Option<Duration>,
 }
 
 struct Inner {
@@ -182,6 +184,7 @@ impl Cluster {
         let mut response = R::Response::default();
         while let Some(connection) = retries.next_connection().await? {
             let request = if retries.is_retry { retry_request } else { request };
+            let sent_at = Instant::now();
             let frame = connection.exchange_with_probe(request, cap, self.inner.config.request_timeout).await;
             if let Err(error) = connection.read_response(request, frame, &mut response) {
                 retries.record(Failure::Send(error));
@@ -190,6 +193,10 @@ impl Cluster {
             {
                 retries.record(Failure::Response);
             } else {
+                // Controllers do not serve Metadata, which is the other source of samples.
+                if R::KEY == ApiKey::DescribeCluster {
+                    self.record_round_trip(sent_at.elapsed());
+                }
                 self.note_response(R::KEY, &response);
                 break;
             }
@@ -368,7 +375,9 @@ impl Cluster {
             }
             _ => Vec::new(),
         };
+        let sent_at = Instant::now();
         let mut response = connection.send(&request).await?;
+        self.record_round_trip(sent_at.elapsed());
         let error_code = ErrorCode::TopicAuthorizationFailed.code();
         for name in response.topics.iter().filter(|t| t.error_code == error_code).filter_map(|t| t.name.clone()) {
             self.record_denial(Permission::DescribeTopic(name));

@@ -292,8 +292,9 @@ async fn controller(cluster: &Cluster, metadata: &Metadata) -> Result<Option<i32
         }
         sleep(RETRY_DELAY).await;
     }
-    // One broker may have lost the controller while others have not.
-    let until = Instant::now() + RETRY_DELAY.max(round_trip * ROUND_TRIPS / 4).min(MAX_TIMEOUT);
+    // One broker may have lost the controller while others have not. Each lookup opens a connection.
+    let lookup_timeout = cluster.extend_for_latency(RETRY_DELAY).max(round_trip * ROUND_TRIPS / 4);
+    let until = Instant::now() + lookup_timeout.min(MAX_TIMEOUT);
     let mut brokers: Vec<&Broker> = metadata.brokers.values().collect();
     // Scrambling the IDs spreads the sample over the racks, however they are numbered.
     brokers.sort_rows_by_key(|broker| broker.id.unsigned_abs().wrapping_mul(0x9e37_79b9));

@@ -144,7 +144,8 @@ async fn brokers(cluster: &Cluster) -> Result<Brokers> {
     };
     let mut silent = BTreeMap::new();
     // Without an active controller, there is no response.
-    let quorum = timeout(QUORUM_TIMEOUT, quorum::describe(cluster, Side::Brokers)).await.ok().and_then(Result::ok);
+    let limit = cluster.extend_for_latency(QUORUM_TIMEOUT);
+    let quorum = timeout(limit, quorum::describe(cluster, Side::Brokers)).await.ok().and_then(Result::ok);
     if let Some(quorum) = &quorum
         && let Some(now) = quorum.leader().and_then(|leader| leader.last_fetch)
     {
@@ -194,6 +195,12 @@ fn replica_size(dirs: &[LogDirDescription], topic: &str, partition: i32) -> Opti
 #[cfg(test)]
 mod tests {
     use super::*;
+    use logbus_client::scripted;
+    use logbus_wire::api::ApiKey;
+    use logbus_wire::messages::describe_cluster::DescribeClusterResponse;
+    use logbus_wire::messages::describe_quorum::{
+        DescribeQuorumResponse, DescribeQuorumResponsePartitionData, DescribeQuorumResponseTopicData,
+    };
 
     #[test]
     fn reports_the_most_specific_reason() {
@@ -203,5 +210,26 @@ mod tests {
         assert_eq!(classify(&live, &fenced, &[2], 2), OutOfSyncReason::OfflineDir);
         assert_eq!(classify(&live, &fenced, &[3], 3), OutOfSyncReason::Fenced);
         assert_eq!(classify(&live, &fenced, &[4], 4), OutOfSyncReason::NotRegistered);
+    }
+
+    #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+    async fn waits_longer_for_the_quorum_of_a_distant_cluster() {
+        let delay = |time: Duration| tokio::task::block_in_place(|| std::thread::sleep(time));
+        let distant = scripted::cluster(move |requested| {
+            delay(Duration::from_millis(200));
+            match requested.key {
+                ApiKey::DescribeCluster => requested.answer(&DescribeClusterResponse::default()),
+                ApiKey::DescribeQuorum => {
+                    delay(QUORUM_TIMEOUT);
+                    let partitions = vec![DescribeQuorumResponsePartitionData::default()];
+                    let topics = vec![DescribeQuorumResponseTopicData { partitions, ..Default::default() }];
+                    requested.answer(&DescribeQuorumResponse { topics, ..Default::default() })
+                }
+                _ => None,
+            }
+        })
+        .await;
+
+        assert!(brokers(&distant).await.unwrap().quorum.is_some());
     }
 }

@@ -195,10 +195,11 @@ impl Reader<'_> {
     async fn run(&mut self, topic: &Topic) -> Result<()> {
         let started = Instant::now();
         self.request_offsets(topic);
+        let straggler_timeout = self.cluster.extend_for_latency(STRAGGLER_TIMEOUT);
         let mut responded = BTreeSet::new();
         loop {
             let only_stragglers = !responded.is_empty() && self.waiting.keys().all(|id| !responded.contains(id));
-            let deadline = started + if only_stragglers { STRAGGLER_TIMEOUT } else { PAGE_TIMEOUT };
+            let deadline = started + if only_stragglers { straggler_timeout } else { PAGE_TIMEOUT };
             let Ok(Some(Ok((leader, reply)))) = timeout_at(deadline, self.requests.join_next()).await else { break };
             let partitions = self.waiting.remove(&leader).unwrap_or_default();
             let has_records = matches!(reply, Ok(Reply::Records(_)));

@@ -253,9 +253,9 @@ impl ClusterSource {
 
     async fn partitions(&self) -> Result<Vec<TopicSample>> {
         let metadata = self.cluster.metadata(Topics::All).await?;
+        let limit = self.cluster.extend_for_latency(REASSIGNMENTS_TIMEOUT);
         if !self.unreachable_nodes.lock().controller
-            && let Ok(made) =
-                tokio::time::timeout(REASSIGNMENTS_TIMEOUT, in_sync::adding_replicas(&self.cluster, &metadata)).await
+            && let Ok(made) = tokio::time::timeout(limit, in_sync::adding_replicas(&self.cluster, &metadata)).await
         {
             *self.adding_replicas.lock() = made;
         }

@@ -51,7 +51,8 @@ impl Args {
                 true => None,
                 // The replicas matter more than the throttle, so a broker that hangs must not delay them for long.
                 false => {
-                    match tokio::time::timeout(THROTTLE_TIMEOUT, inherited_rates::explain(&cluster, &lagging)).await {
+                    let limit = cluster.extend_for_latency(THROTTLE_TIMEOUT);
+                    match tokio::time::timeout(limit, inherited_rates::explain(&cluster, &lagging)).await {
                         Ok(Ok(sentence)) => sentence,
                         _ => Some("the replication throttles could not be read".to_owned()),
                     }

@@ -68,7 +68,8 @@ impl Action for DeleteTopics {
         let all: Vec<At> = topics.flat_map(|t| t.partitions.iter().map(|p| (t.name.clone(), p.index))).collect();
         let brokers: Vec<i32> = metadata.brokers.keys().copied().filter(|_| purpose.is_detailed()).collect();
         let logs = log_size::measure(cluster, &all, &brokers).await?;
-        let active = timeout(CLIENTS_TIMEOUT, busy(cluster, &self.names)).await.ok().transpose()?;
+        let limit = cluster.extend_for_latency(CLIENTS_TIMEOUT);
+        let active = timeout(limit, busy(cluster, &self.names)).await.ok().transpose()?;
         let is_unused = |name: &&String| {
             logs.of_topic(name).next().is_some() && logs.of_topic(name).all(|(_, log)| log.end == Some(0))
         };

@@ -25,7 +25,7 @@ pub(crate) async fn find(cluster: &Cluster, topics: &[String]) -> (Vec<Reader>, 
 /// Like `find`, with another timeout.
 pub async fn find_within(cluster: &Cluster, topics: &[String], limit: Duration) -> (Vec<Reader>, bool) {
     let found = async { Result::<_>::Ok((search(cluster, topics).await?, cluster.visibility().await?.all_groups)) };
-    timeout(limit, found).await.ok().and_then(Result::ok).unwrap_or_default()
+    timeout(cluster.extend_for_latency(limit), found).await.ok().and_then(Result::ok).unwrap_or_default()
 }
 
 async fn search(cluster: &Cluster, topics: &[String]) -> Result<Vec<Reader>> {

@@ -19,7 +19,7 @@ pub fn reassignment_checks<'a>(cluster: &'a Cluster, facts: &'a Facts) -> BoxFut
         if !facts.evidence.is_complete() {
             return Vec::new();
         }
-        match tokio::time::timeout(TIMEOUT, checks(cluster, facts)).await {
+        match tokio::time::timeout(cluster.extend_for_latency(TIMEOUT), checks(cluster, facts)).await {
             Ok(Ok(checks)) => checks,
             Ok(Err(error)) => vec![Check::unknown(CheckId::StoppedPlan, &error.to_string())],
             Err(_) => vec![Check::unknown(CheckId::StoppedPlan, "the cluster did not respond in time")],

@@ -82,7 +82,7 @@ impl ReportedDeliveries {
         for (leader, (delivery_groups, led)) in by_leader {
             let cluster = cluster.clone();
             let request = DescribeShareDeliveriesRequest { groups: Vec::new(), delivery_groups };
-            requests.spawn(tokio::time::timeout(TIMEOUT, async move {
+            requests.spawn(tokio::time::timeout(cluster.extend_for_latency(TIMEOUT), async move {
                 let connection = cluster.connection(Target::Broker(leader)).await.ok()?;
                 Some((led, connection.send(&request).await.ok()?.deliveries?))
             }));

@@ -32,8 +32,7 @@ pub(super) async fn fill(
     let leader = quorum.nodes.iter().find(|node| node.id == quorum.leader_id)?;
     let (_, address) = leader.endpoints.first()?.split_once("://")?;
     let mut config = cluster.config().clone();
-    config.connect_timeout = config.connect_timeout.min(TIMEOUT);
-    config.set_timeout(TIMEOUT);
+    config.set_timeout(cluster.extend_for_latency(TIMEOUT));
     let connection = Connection::open(address, &config).await.ok()?;
     let at = |f: &OutOfSync| Some((*topics.get(&f.topic)?, f.partition, f.replica));
     let mut search = Search::for_replicas(found.iter().filter_map(at));

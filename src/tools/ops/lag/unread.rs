@@ -49,7 +49,7 @@ pub(super) async fn first_offsets<'a>(
     cluster: &Cluster,
     rows: impl Iterator<Item = &'a PartitionLag>,
 ) -> BTreeMap<LogPosition, i64> {
-    let deadline = Instant::now() + TIMEOUT;
+    let deadline = Instant::now() + cluster.extend_for_latency(TIMEOUT);
     let lagging: BTreeMap<LogPosition, i64> = rows.filter_map(|row| Some((resume_position(row)?, row.end?))).to_map();
     let last: BTreeMap<At, i64> = lagging.iter().map(|((at, _), end)| (at.clone(), end - 1)).to_map();
     let tails = fetch(cluster, last.into_iter().collect(), FETCH_BYTES[0], deadline).await;

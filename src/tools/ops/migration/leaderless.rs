@@ -32,7 +32,7 @@ pub async fn leaderless_status(
     let listed = cluster::nodes(cluster, side, side == Side::Brokers).await?.nodes;
     let listed: BTreeMap<i32, cluster::Node> = listed.into_iter().map(|node| (node.id, node)).to_map();
     let voters: BTreeSet<i32> = quorum.voters.iter().map(|v| v.id).chain(quorum.nodes.iter().map(|v| v.id)).to_set();
-    let timeout = NODE_TIMEOUT.max(cluster.config().patience.unwrap_or_default());
+    let timeout = cluster.extend_for_latency(NODE_TIMEOUT).max(cluster.config().patience.unwrap_or_default());
     let mut queries = JoinSet::new();
     for id in listed.keys().chain(&voters).copied().to_set() {
         let broker = side == Side::Brokers && listed.contains_key(&id);

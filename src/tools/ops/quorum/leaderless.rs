@@ -42,11 +42,12 @@ pub async fn describe_soon(cluster: &Cluster, side: Side) -> Result<Quorum> {
             _ => sleep(RETRY_DELAY).await,
         }
     }
+    let node_timeout = cluster.extend_for_latency(NODE_TIMEOUT);
     let mut requests = JoinSet::new();
     for node in &known.nodes {
-        let node = single_node(config, node);
+        let node = single_node(config, node, node_timeout);
         let cluster_id = known.cluster_id.clone();
-        requests.spawn(async move { timeout(NODE_TIMEOUT, describe_from_node(node, cluster_id)).await.ok()?.ok() });
+        requests.spawn(async move { timeout(node_timeout, describe_from_node(node, cluster_id)).await.ok()?.ok() });
     }
     let views = requests.join_all().await.into_iter().flatten();
     // The node with the latest epoch has the most recent voter set.
@@ -70,9 +71,9 @@ fn is_leaderless(error: &OpsError) -> bool {
 }
 
 /// Returns a client that contacts only `node`.
-fn single_node(config: &ClientConfig, node: &Node) -> Cluster {
+fn single_node(config: &ClientConfig, node: &Node, node_timeout: Duration) -> Cluster {
     let mut config = config.clone();
-    config.set_timeout(NODE_TIMEOUT);
+    config.set_timeout(node_timeout);
     Cluster::of_node(config, node.address())
 }
 
@@ -85,4 +86,27 @@ async fn describe_from_node(node: Cluster, cluster_id: String) -> Result<Quorum>
 
 fn unknown_replica(node: &Node) -> Replica {
     Replica { id: node.id, directory_id: Uuid::ZERO, log_end_offset: -1, last_fetch: None, last_caught_up: None }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use logbus_client::scripted;
+    use logbus_wire::api::ApiKey;
+    use logbus_wire::messages::describe_cluster::DescribeClusterResponse;
+
+    #[tokio::test]
+    async fn listing_the_nodes_of_a_distant_cluster_extends_the_node_timeout() {
+        let distant = scripted::cluster(|requested| match requested.key {
+            ApiKey::DescribeCluster => {
+                std::thread::sleep(Duration::from_millis(150));
+                requested.answer(&DescribeClusterResponse::default())
+            }
+            _ => None,
+        })
+        .await;
+
+        cluster::nodes(&distant, Side::Brokers, false).await.unwrap();
+        assert!(distant.extend_for_latency(NODE_TIMEOUT) >= Duration::from_secs(4));
+    }
 }

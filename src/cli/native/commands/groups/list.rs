@@ -88,5 +88,5 @@ async fn lags(cluster: &Cluster, listed: &[ListedGroup]) -> BTreeMap<String, i64
                 .collect(),
         )
     };
-    tokio::time::timeout(LAG_TIMEOUT, measure).await.ok().flatten().unwrap_or_default()
+    tokio::time::timeout(cluster.extend_for_latency(LAG_TIMEOUT), measure).await.ok().flatten().unwrap_or_default()
 }

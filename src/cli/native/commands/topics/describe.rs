@@ -98,8 +98,12 @@ impl Args {
         let names = (!self.names.is_empty()).then(|| self.names.clone());
         if wanted.is_empty() {
             let shows_groups = self.names.len() == 1 && self.output.is_table();
-            let operation = async |cluster| {
+            let operation = async |cluster: Cluster| {
                 reporter.note_view(view(&cluster, &self.names).await?);
+                if shows_groups {
+                    // Connect and measure the round trip before the timeout for the groups starts.
+                    cluster.metadata(Topics::None).await?;
+                }
                 let readers = async {
                     if shows_groups {
                         readers::find_within(&cluster, &self.names, GROUPS_TIMEOUT).await.0
