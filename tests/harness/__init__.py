@@ -17,7 +17,7 @@ Apache Kafka needs Java and Maven. To try things by hand: `scripts/python -m tes
 
     cluster, configs, node    clusters of logbus or Apache Kafka
     standalone                a logbus broker or admin daemon that runs without a config file
-    isolated/                 nodes in network namespaces, with links and disks that can fail; needs root
+    isolated/                 nodes in network namespaces, with delay, DNS, a firewall and disks that fail; needs root
     connect, seaweedfs        a Kafka Connect worker and an S3 store
     fault_proxy               a TCP proxy that refuses, resets or hangs connections
     clients/                  programs for third-party clients; `programs` and `schema_clients` have their commands

@@ -79,8 +79,7 @@ class Cluster:
         self.home.mkdir(parents=True, exist_ok=True)
         self.processes = Processes()
         self.zookeeper = ZooKeeper(self.release, self.home, self.processes) if zookeeper else None
-        ids = range(1, nodes + controllers + 1)
-        self.nodes = {n: Node(n, self.release, extra_jars, self.home, self.processes) for n in ids}
+        self.nodes = self._create_nodes(nodes + controllers, extra_jars)
         self.brokers = [node for node in self.nodes.values() if node.id <= nodes]
         dedicated = [node for node in self.nodes.values() if node.id > nodes]
         self.controllers = [] if zookeeper else dedicated or self.brokers
@@ -106,6 +105,11 @@ class Cluster:
 
     def start(self) -> None:
         """Starts the cluster for the first time, and waits until it is ready."""
+        self.launch()
+        self.wait_until_ready()
+
+    def launch(self) -> None:
+        """Starts the cluster for the first time. Does not wait for the nodes."""
         if self.zookeeper is not None:
             self.zookeeper.start()
             self.zookeeper.wait_until_ready()
@@ -113,7 +117,6 @@ class Cluster:
             self.format()
         for node in self.nodes.values():
             node.start()
-        self.wait_until_ready()
 
     def format(self, *nodes: Node) -> None:
         """Formats the directories of these nodes, or of all, with the software that each is set to run."""
@@ -216,6 +219,9 @@ class Cluster:
         if check and done.returncode != 0:
             raise LaunchError(f"{name} {' '.join(args)} exited with {done.returncode}:\n{done.stdout}{done.stderr}")
         return done
+
+    def _create_nodes(self, count: int, extra_jars: Sequence[str]) -> dict[int, Node]:
+        return {n: Node(n, self.release, extra_jars, self.home, self.processes) for n in range(1, count + 1)}
 
     def _node_configs(self, node: Node) -> dict[str, str]:
         clients, protocol = f"{self._listener}://{node.address}", self.security.protocol

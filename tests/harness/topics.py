@@ -13,11 +13,18 @@ TIMEOUT_S = 300
 
 
 def create_topic(
-    logbus: str, address: str, topic: str, partitions: int = 1, configs: Mapping[str, object] | None = None
+    logbus: str,
+    address: str,
+    topic: str,
+    partitions: int = 1,
+    configs: Mapping[str, object] | None = None,
+    replicas: int | None = None,
 ) -> None:
     """Creates a topic through the broker at `address`, and waits until all its partitions are served."""
     step = MAX_PARTITIONS_PER_REQUEST
     options = [f"--config={name}={value}" for name, value in (configs or {}).items()]
+    if replicas is not None:
+        options += ["-r", str(replicas)]
     run(logbus, "topics", "create", topic, "-p", str(min(partitions, step)), *options, "-b", address)
     for count in range(2 * step, partitions + step, step):
         run(logbus, "topics", "alter", topic, "-p", str(min(count, partitions)), "-b", address)

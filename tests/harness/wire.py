@@ -3,13 +3,14 @@
 import socket
 import ssl
 import struct
+import time
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from typing import NamedTuple, TypeVar
 
 from .paths import TLS
 
-METADATA, SASL_HANDSHAKE, API_VERSIONS, SASL_AUTHENTICATE = 3, 17, 18, 36
+PRODUCE, METADATA, SASL_HANDSHAKE, API_VERSIONS, SASL_AUTHENTICATE, DESCRIBE_QUORUM = 0, 3, 17, 18, 36, 55
 
 T = TypeVar("T")
 
@@ -126,3 +127,41 @@ def metadata(connection: socket.socket, topics: Sequence[str] | None = None) -> 
     _throttle_ms = response.int32()
     brokers, cluster_id, controller = response.array(broker), response.string(), response.int32()
     return Metadata(frozenset(brokers), cluster_id, controller, dict(response.array(topic)))
+
+
+def quorum_leader(connection: socket.socket) -> int:
+    """Returns the ID of the active controller, or -1 if the broker cannot tell."""
+    topic = b"__cluster_metadata"
+    # In a flexible request, a length is one too high, and empty tags end the header and each struct.
+    body = b"\0\2" + bytes([len(topic) + 1]) + topic + b"\2" + struct.pack(">i", 0) + b"\0\0\0"
+    response = Response(exchange(connection, DESCRIBE_QUORUM, 0, body))
+    _tags = response.take(1)
+    if response.int16() != 0 or response.take(1) != b"\2":
+        return -1
+    _topic_and_partition = response.take(1 + len(topic) + 5)
+    error, leader = response.int16(), response.int32()
+    return -1 if error else leader
+
+
+def produce_empty_record(connection: socket.socket, topic: str, partition: int, timeout_ms: int) -> int:
+    """Writes one record with acks=all, and returns the error code."""
+    # Varints: a length of 6, no attributes or deltas, a null key, an empty value and no headers.
+    record = bytes([12, 0, 0, 0, 1, 0, 0])
+    now = time.time_ns() // 10**6
+    checked = struct.pack(">hiqqqhii", 0, 0, now, now, -1, -1, -1, 1) + record
+    batch = struct.pack(">qiibI", 0, len(checked) + 9, -1, 2, crc32c(checked)) + checked
+
+    body = struct.pack(">hhii", -1, -1, timeout_ms, 1) + string(topic) + struct.pack(">iii", 1, partition, len(batch))
+    response = Response(exchange(connection, PRODUCE, 7, body + batch))
+    _topics, _name, _partitions, _index = response.int32(), response.string(), response.int32(), response.int32()
+    return response.int16()
+
+
+def crc32c(data: bytes) -> int:
+    """Computes the checksum bit by bit, which suits only tiny batches."""
+    crc = 0xFFFFFFFF
+    for byte in data:
+        crc ^= byte
+        for _ in range(8):
+            crc = (crc >> 1) ^ (0x82F63B78 if crc & 1 else 0)
+    return crc ^ 0xFFFFFFFF

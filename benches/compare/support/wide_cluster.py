@@ -55,21 +55,12 @@ def fill(broker: brokers.Broker, partitions: int, groups: int) -> list[str]:
     return wide
 
 
-def crc32c(data: bytes) -> int:
-    crc = 0xFFFFFFFF
-    for byte in data:
-        crc ^= byte
-        for _ in range(8):
-            crc = crc >> 1 ^ (0x82F63B78 if crc & 1 else 0)
-    return crc ^ 0xFFFFFFFF
-
-
 def record_batch() -> bytes:
     """Returns a batch with one record that has no key and a value of 50 bytes."""
     record = bytes([0, 0, 0, 1, 50 * 2]) + b"x" * 50 + b"\0"
     now = int(time.time() * 1000)
     body = struct.pack(">hiqqqhii", 0, 0, now, now, -1, -1, -1, 1) + bytes([len(record) * 2]) + record
-    return struct.pack(">qiibI", 0, len(body) + 9, -1, 2, crc32c(body)) + body
+    return struct.pack(">qiibI", 0, len(body) + 9, -1, 2, wire.crc32c(body)) + body
 
 
 def produce(sock: socket.socket, topics: list[str]) -> None:

@@ -3,6 +3,9 @@
 Each node has a network namespace with one interface on a bridge; the load and this program are on the bridge itself, as
 host 0. Nobody asks for hardware addresses: every host knows those of all others, and a cut from A to B is a wrong one in
 A's table, so that what A sends to B vanishes without a word while B still reaches A.
+
+In a routed network, each host also has a remote address, and packets between those pass through `router.py`. A host has
+a separate gateway address for each other host. All of them stand for the router, so a cut works in the same way.
 """
 
 import ctypes
@@ -19,10 +22,17 @@ LIBC = ctypes.CDLL(None, use_errno=True)
 CLONE_NEWNET = 0x40000000
 PROBE_PORT = 7007
 PROBE_SECONDS = 0.3
+MAX_NODES = 99
+# The host number in the hardware address of the router.
+ROUTER = 253
 
 
 def address(host):
     return f"10.99.0.{host or 254}"
+
+
+def gateway(host: int) -> str:
+    return f"10.99.0.{MAX_NODES + 1 + host}"
 
 
 def hardware(host, lost=False):
@@ -35,7 +45,9 @@ def namespace(node):
 
 
 class Network:
-    def __init__(self, nodes):
+    def __init__(self, nodes, is_routed=False):
+        self.is_routed = is_routed
+        self.address_changes = [0] * (nodes + 1)
         self.hosts = range(nodes + 1)
         self.cuts = set()
         os.makedirs("/run/netns", exist_ok=True)
@@ -44,23 +56,62 @@ class Network:
         run(f"ip link add {BRIDGE} address {hardware(0)} type bridge")
         run(f"ip addr add {address(0)}/24 dev {BRIDGE}")
         run(f"ip link set {BRIDGE} up")
+        self._configure(0)
         for node in self.hosts[1:]:
-            run(f"ip netns add n{node}")
-            run(f"ip link add v{node} type veth peer name eth0 address {hardware(node)} netns n{node}")
-            run(f"ip link set v{node} master {BRIDGE} up")
-            run(f"ip -n n{node} link set lo up")
-            run(f"ip -n n{node} addr add {address(node)}/24 dev eth0")
-            run(f"ip -n n{node} link set eth0 up")
-        for source in self.hosts:
-            for target in self.hosts:
-                if source != target:
-                    self._know(source, target, lost=False)
+            self._add_host(node)
         self.probes = [self._probe(host) for host in self.hosts]
 
+    def remote_address(self, host: int) -> str:
+        return f"10.98.{host}.{1 + self.address_changes[host] % 254}"
+
+    def _add_host(self, node: int) -> None:
+        run(f"ip netns add n{node}")
+        run(f"ip link add v{node} type veth peer name eth0 address {hardware(node)} netns n{node}")
+        run(f"ip -n n{node} link set lo up")
+        run(f"ip -n n{node} addr add {address(node)}/24 dev eth0")
+        run(f"ip -n n{node} link set eth0 up")
+        self._configure(node)
+        run(f"ip link set v{node} master {BRIDGE} up")
+
+    def _configure(self, host: int) -> None:
+        """Gives a host its neighbors, its remote address and its routes."""
+        others = [other for other in self.hosts if other != host]
+        for other in others:
+            self._know(host, other, lost=(host, other) in self.cuts)
+        if not self.is_routed:
+            return
+
+        ip, device = self._interface(host)
+        run(f"{ip} addr add {self.remote_address(host)}/32 dev {device}")
+        # Packets for a former address get no response, even if the namespace has inherited IP forwarding.
+        run(f"{ip} route add blackhole 10.98.{host}.0/24")
+        for other in others:
+            run(f"{ip} route add 10.98.{other}.0/24 via {gateway(other)} src {self.remote_address(host)}")
+
+    @staticmethod
+    def _interface(host: int) -> tuple[str, str]:
+        """Returns the `ip` command for a host, and its device."""
+        return (f"ip -n n{host}", "eth0") if host else ("ip", BRIDGE)
+
     def _know(self, source, target, lost):
-        where = f"ip -n n{source}" if source else "ip"
-        device = "eth0" if source else BRIDGE
+        where, device = self._interface(source)
         run(f"{where} neigh replace {address(target)} lladdr {hardware(target, lost)} dev {device} nud permanent")
+        if self.is_routed:
+            run(f"{where} neigh replace {gateway(target)} lladdr {hardware(ROUTER, lost)} dev {device} nud permanent")
+
+    def unplug(self, node: int) -> None:
+        """Takes a host off the network until `replace_host`. Its peers get neither responses nor errors."""
+        run(f"ip link set v{node} nomaster")
+
+    def replace_host(self, node: int, has_new_address: bool = False) -> None:
+        """Gives a stopped node a new namespace. Like a rebooted host, it knows none of the earlier connections."""
+        self.probes[node].close()
+        run(f"ip link del v{node}")
+        run(f"ip netns del n{node}")
+        if has_new_address:
+            self.address_changes[node] += 1
+        self._add_host(node)
+        self.probes[node] = self._probe(node)
 
     def cut(self, source, target):
         """Drops everything that source sends to target."""
