@@ -195,6 +195,15 @@ impl ClientConfig {
         ClientConfig { patience: None, ..self }
     }
 
+    /// Makes a connection fail once the peer's host has accepted nothing for a few seconds. This does not suit a
+    /// producer, because a broker stops reading from one that exceeds its quota.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn failing_fast(mut self) -> ClientConfig {
+        self.guard.fails_fast = true;
+        self
+    }
+
     /// Like [`ClientConfig::set_timeout`], for a timeout that the user chose. Also gives brokers longer before they
     /// count as unresponsive.
     pub fn wait_for(&mut self, timeout: Duration) {

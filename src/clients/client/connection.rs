@@ -3,6 +3,8 @@
 mod erased;
 mod frames;
 mod node_id;
+mod setup;
+mod steps;
 mod versions;
 
 use std::collections::VecDeque;
@@ -14,22 +16,21 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use parking_lot::Mutex;
-use tokio::io::{BufReader, DuplexStream};
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::{Notify, mpsc, oneshot};
 
 pub(crate) use self::erased::{AnyRequest, AnyResponse};
-use self::frames::{UnexpectedTls, spawn_tasks};
+use self::frames::UnexpectedTls;
+pub use self::steps::{SetupStep, SetupSteps};
 pub use self::versions::BrokerVersions;
 use self::versions::max_version_with_topic_names;
-use super::security::{Carrier, TlsFailure, speaks_plain_over};
+use super::security::{Carrier, TlsFailure};
 use super::{BoxFuture, ClientConfig, ClientError, Guard, Result, capabilities};
-use logbus_model::ErrorCode;
-use logbus_route::{Stream, io_error_text};
+use logbus_route::io_error_text;
 use logbus_wire::api::ApiKey;
 use logbus_wire::codec::Reader;
 use logbus_wire::header::{RequestHeader, read_response_header};
-use logbus_wire::messages::api_versions::{ApiVersionsRequest, ApiVersionsResponse};
-use logbus_wire::schema::{Message, Request};
+use logbus_wire::messages::api_versions::ApiVersionsRequest;
+use logbus_wire::schema::Request;
 
 struct Pending {
     correlation_id: i32,
@@ -69,6 +70,7 @@ struct Queue {
 struct Shared {
     address: String,
     queue: Mutex<Queue>,
+    on_close: Notify,
     correlation: AtomicI32,
     client_id: String,
     request_timeout: Duration,
@@ -98,13 +100,8 @@ impl Shared {
         let mut queue = self.queue.lock();
         queue.closed.get_or_insert_with(|| reason.to_owned());
         queue.pending.clear();
+        self.on_close.notify_waiters();
     }
-}
-
-/// The transport to a broker.
-enum Transport {
-    Socket(Stream),
-    InProcess(DuplexStream),
 }
 
 /// Aborts the reader task when the last handle is dropped.
@@ -121,6 +118,7 @@ impl Drop for ReaderTask {
 pub struct Connection {
     shared: Arc<Shared>,
     versions: Arc<BrokerVersions>,
+    setup_time: Duration,
     _reader: Arc<ReaderTask>,
 }
 
@@ -131,144 +129,6 @@ impl std::fmt::Debug for Connection {
 }
 
 impl Connection {
-    /// Connects to `host:port` and negotiates API versions.
-    ///
-    /// # Errors
-    /// [`ClientError::Unreachable`] if the connection fails, or any error of [`Connection::send`].
-    pub fn open<'a>(address: &'a str, config: &'a ClientConfig) -> BoxFuture<'a, Result<Connection>> {
-        Box::pin(Connection::establish(address, config))
-    }
-
-    async fn establish(address: &str, config: &ClientConfig) -> Result<Connection> {
-        // The timeout of each step except DNS resolution, where the resolver may have to try a second server.
-        let step_timeout =
-            config.patience.map_or(config.connect_timeout, |timeout| timeout.min(config.connect_timeout));
-        let own = config.in_process.as_ref().filter(|own| own.address == address);
-        if let Some(sasl) = config.security.sasl.as_ref().filter(|_| own.is_none()) {
-            sasl.check_not_rejected(address)?;
-            sasl.prepare(address, config.api_timeout).await?;
-        }
-        let connector = config.in_process.as_ref().and_then(|own| own.reach.as_ref());
-        let transport = match (own, connector) {
-            (Some(own), _) => Transport::InProcess((own.connect)()),
-            (None, Some(connector)) => Transport::InProcess(connector(address.to_owned()).await?),
-            (None, None) => {
-                let opened = config.route().connect(address, config.socket_timeouts(config.patience)).await;
-                Transport::Socket(
-                    opened.map_err(|e| ClientError::Unreachable { tried: vec![(address.to_owned(), e.reason)] })?,
-                )
-            }
-        };
-        let (frames, outgoing) = mpsc::unbounded_channel();
-        let queue = Queue { frames, pending: VecDeque::new(), closed: None, tls: None };
-        let shared = Arc::new(Shared {
-            address: address.to_owned(),
-            queue: Mutex::new(queue),
-            correlation: AtomicI32::new(0),
-            client_id: config.client_id.clone(),
-            request_timeout: config.request_timeout,
-            guard: config.guard.clone(),
-            expires: OnceLock::new(),
-            probe_config: config.patience.map(|_| Box::new(config.clone())),
-            unresponsive_since: OnceLock::new(),
-            node_id: OnceLock::new(),
-        });
-        let reader = match (transport, &config.security.tls) {
-            (Transport::InProcess(stream), _) => {
-                let (read, write) = tokio::io::split(stream);
-                spawn_tasks(read, write, outgoing, &shared, config.max_frame)
-            }
-            (Transport::Socket(Stream::Tcp(stream)), None) => {
-                let (read, write) = stream.into_split();
-                spawn_tasks(
-                    BufReader::with_capacity(PLAINTEXT_READ_BYTES, read),
-                    write,
-                    outgoing,
-                    &shared,
-                    config.max_frame,
-                )
-            }
-            (Transport::Socket(Stream::Unix(stream)), None) => {
-                let (read, write) = stream.into_split();
-                spawn_tasks(read, write, outgoing, &shared, config.max_frame)
-            }
-            (Transport::Socket(stream), Some(tls)) => {
-                let stream = BufReader::with_capacity(TLS_READ_BYTES, stream);
-                let handshake = tokio::time::timeout(step_timeout, tls.connect_over(address, stream)).await;
-                let failure = match handshake {
-                    Ok(Ok(stream)) => Ok(stream),
-                    Ok(Err(TlsFailure::Closed)) if speaks_plain_over(config.route(), address, PROBE_TIMEOUT).await => {
-                        Err(TlsFailure::NotTls)
-                    }
-                    Ok(Err(failure)) => Err(failure),
-                    Err(_) => {
-                        let time = humantime::format_duration(step_timeout);
-                        Err(TlsFailure::Other(format!("no response within {time}")))
-                    }
-                };
-                let stream = failure.map_err(|failure| ClientError::Tls { broker: address.to_owned(), failure })?;
-                let (read, write) = tokio::io::split(stream);
-                spawn_tasks(read, write, outgoing, &shared, config.max_frame)
-            }
-        };
-        let mut connection = Connection { shared, versions: Arc::default(), _reader: Arc::new(reader) };
-        let versions = connection.negotiate(step_timeout).await.map_err(|error| connection.with_tls_cause(error))?;
-        connection.versions = Arc::new(BrokerVersions::from_response(versions));
-        if own.is_none()
-            && let Some(sasl) = &config.security.sasl
-            && let Some(lifetime) = sasl.authenticate_within(&connection, config.api_timeout).await?
-        {
-            // Expire a little early, so that no request arrives just after the broker has expired the session.
-            let _ = connection.shared.expires.set(Instant::now() + lifetime * 9 / 10);
-        }
-        if let Some(origin) = config.guard.origin.as_ref().filter(|_| config.in_process.is_none()) {
-            origin.check(&connection, config).await?;
-        }
-        Ok(connection)
-    }
-
-    /// Replaces an error of the first request with the TLS failure that caused it, if there is one.
-    fn with_tls_cause(&self, error: ClientError) -> ClientError {
-        match self.shared.queue.lock().tls.take() {
-            Some(failure) => ClientError::Tls { broker: self.address().to_owned(), failure },
-            None => error,
-        }
-    }
-
-    /// Sends ApiVersions in the client's latest version. A broker that does not support it responds in version 0 with
-    /// its own range (KIP-511).
-    async fn negotiate(&self, within: Duration) -> Result<ApiVersionsResponse> {
-        let within = if self.shared.probe_config.is_some() { within } else { self.shared.request_timeout };
-        let request = api_versions_request();
-        let decode = |frame| {
-            let mut response = ApiVersionsResponse::default();
-            self.decode(ApiKey::ApiVersions, frame, &mut response).map(|()| response)
-        };
-        let mut version = *ApiVersionsRequest::VERSIONS.end();
-        loop {
-            let frame = self.exchange(&request, version, within).await?;
-            let decoded = decode(frame.clone());
-            let unsupported = ErrorCode::UnsupportedVersion.code();
-            match decoded {
-                Ok(response) if response.error_code == 0 => return Ok(response),
-                Ok(response) if response.error_code != unsupported => {
-                    let subject = format!("{} rejected ApiVersions", self.address());
-                    return Err(ClientError::refused(subject, ErrorCode::from_code(response.error_code), None));
-                }
-                _ if version == 0 => {
-                    let subject = format!("{} rejected ApiVersions", self.address());
-                    return Err(ClientError::refused(subject, ErrorCode::UnsupportedVersion, None));
-                }
-                _ => {
-                    let api_key = ApiKey::ApiVersions.code();
-                    let fallback = decode(ResponseFrame { version: 0, ..frame }).ok();
-                    let range = fallback.and_then(|r| r.api_keys.into_iter().find(|a| a.api_key == api_key));
-                    version = range.map_or(0, |r| r.max_version.clamp(0, version - 1));
-                }
-            }
-        }
-    }
-
     /// Returns the `host:port` that was connected to.
     pub fn address(&self) -> &str {
         &self.shared.address
@@ -287,8 +147,51 @@ impl Connection {
         is_expired || queue.closed.is_some() || queue.frames.is_closed()
     }
 
+    /// Closes the connection for all of its handles, and fails the requests in flight.
+    #[doc(hidden)]
+    pub fn close(&self, reason: &str) {
+        self.shared.close(reason);
+    }
+
+    /// Waits until the connection is closed, and returns the reason.
+    #[doc(hidden)]
+    pub async fn closed(&self) -> String {
+        loop {
+            let notified = self.shared.on_close.notified();
+            if let Some(reason) = &self.shared.queue.lock().closed {
+                return reason.clone();
+            }
+            notified.await;
+        }
+    }
+
+    /// Returns the time from which the connection counts as closed, if its SASL session expires.
+    #[doc(hidden)]
+    pub fn expires_at(&self) -> Option<Instant> {
+        self.shared.expires.get().copied()
+    }
+
+    /// Returns how long it took to open the connection.
+    #[doc(hidden)]
+    pub const fn setup_time(&self) -> Duration {
+        self.setup_time
+    }
+
+    /// Returns the correlation ID of the next request, which changes whenever the connection is used.
+    #[doc(hidden)]
+    pub fn next_correlation_id(&self) -> i32 {
+        self.shared.correlation.load(Ordering::Relaxed)
+    }
+
+    /// Returns whether a caller is waiting for a response.
+    #[doc(hidden)]
+    pub fn has_awaited_request(&self) -> bool {
+        self.shared.queue.lock().pending.iter().any(|pending| !pending.reply.is_closed())
+    }
+
     /// Returns whether an abandoned request is still in flight. New requests would queue behind it.
-    pub(super) fn has_abandoned_request(&self) -> bool {
+    #[doc(hidden)]
+    pub fn has_abandoned_request(&self) -> bool {
         self.shared.queue.lock().pending.iter().any(|pending| pending.reply.is_closed())
     }
 
@@ -537,10 +440,3 @@ pub fn api_versions_request() -> ApiVersionsRequest {
         ..ApiVersionsRequest::default()
     }
 }
-
-/// Size of the buffer that lets one system call read a small response with its length. Larger reads bypass it.
-const PLAINTEXT_READ_BYTES: usize = 8 * 1024;
-/// Size of one read from a TLS socket. Without a buffer, rustls makes a system call for every 4 KiB.
-const TLS_READ_BYTES: usize = 128 * 1024;
-/// Timeout for probing the protocol of a listener that closed the connection.
-const PROBE_TIMEOUT: Duration = Duration::from_secs(2);

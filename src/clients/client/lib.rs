@@ -80,6 +80,7 @@ pub use unresponsive::describe_quorum_request;
 pub use {
     capabilities::Capability,
     config::route,
+    connection::{SetupStep, SetupSteps},
     consumer::Stall,
     denials::Permission,
     error::{ROUTE_HINT, is_unreachable_from_here, unreachable_from_here},

@@ -26,6 +26,8 @@ pub(super) const MAX_RESPONSE_TIMEOUT: Duration = Duration::from_secs(5);
 pub(super) const NO_FALLBACK_FACTOR: u32 = 3;
 /// Time for which an unresponsive broker is skipped without another attempt.
 const SKIP_DURATION: Duration = Duration::from_secs(5);
+/// Time after which an unresponsive broker that is no longer tried is forgotten.
+const FORGET_AFTER: Duration = Duration::from_mins(5);
 /// The first probe is sent after the response timeout divided by this.
 const FIRST_PROBE_DIVISOR: u32 = 3;
 
@@ -96,8 +98,9 @@ impl UnresponsiveBrokers {
     /// Records that `address` has been unresponsive from `since` until now.
     pub(super) fn mark_unresponsive(&self, address: &str, since: Instant) {
         let last_checked = Instant::now();
-        self.0.lock().entry(address.to_owned()).or_insert(Unresponsive { since, last_checked }).last_checked =
-            last_checked;
+        let mut known = self.0.lock();
+        known.retain(|_, broker| broker.last_checked.elapsed() < FORGET_AFTER);
+        known.entry(address.to_owned()).or_insert(Unresponsive { since, last_checked }).last_checked = last_checked;
     }
 }
 
@@ -176,20 +179,16 @@ fn probe(
 ) -> Pin<Box<dyn Future<Output = ProbeResult> + Send>> {
     // The address has been checked, and the probe may not be authenticated.
     config.guard.origin = None;
-    config.patience = None;
+    // The timeout applies to each step, because all of them together take many round trips.
+    config.patience = Some(timeout);
+    config.guard.has_setup_timeout = false;
     config.request_timeout = timeout;
-    // The time that a tunnel needs to connect says nothing about the broker.
-    let timeout = if config.route().is_tunneled() { timeout + config.connect_timeout } else { timeout };
-    config.connect_timeout = timeout;
     if !needs_controller {
         // ApiVersions needs no authentication.
         config.security = Security { sasl: None, ..config.security };
     }
     Box::pin(async move {
-        let Ok(opened) = tokio::time::timeout(timeout, Connection::open(&address, &config)).await else {
-            return ProbeResult::Unresponsive;
-        };
-        let connection = match opened {
+        let connection = match Connection::open(&address, &config).await {
             Ok(connection) => connection,
             Err(e) if e.is_unreachable() => return ProbeResult::Unresponsive,
             Err(_) => return ProbeResult::Healthy,
@@ -234,6 +233,33 @@ mod tests {
         let cluster = Cluster::new(config(vec![hanging, healthy], DEFAULT_RESPONSE_TIMEOUT));
         let metadata = cluster.metadata(Topics::None).await.unwrap();
         assert_eq!(metadata.brokers.len(), 1);
+    }
+
+    #[tokio::test]
+    async fn a_broker_that_hangs_in_the_tls_handshake_counts_as_down() {
+        let (_listener, hanging) = hanging().await;
+        let mut properties = crate::Properties::default();
+        properties.set("security.protocol", "SSL");
+        let mut config = config(vec![], Duration::from_millis(50));
+        config.security = Security::from_properties(&properties).unwrap();
+        let error = Connection::open(&hanging, &config).await.unwrap_err();
+        assert!(error.is_outage(), "{error}");
+    }
+
+    #[tokio::test]
+    async fn a_caller_that_gives_up_leaves_the_connection_for_the_next_one() {
+        let (listener, address) = hanging().await;
+        let broker = scripted::cluster(|_| None).await.config().bootstrap[0].clone();
+        let cluster = Cluster::new(ClientConfig::new(vec![address]));
+        let (mut only_socket, _) = tokio::select! {
+            _ = cluster.connection(Target::Any) => panic!("the broker has not responded yet"),
+            accepted = listener.accept() => accepted.unwrap(),
+        };
+        drop(listener);
+
+        let mut upstream = tokio::net::TcpStream::connect(broker).await.unwrap();
+        logbus_tasks::spawn(async move { tokio::io::copy_bidirectional(&mut only_socket, &mut upstream).await });
+        assert!(cluster.connection(Target::Any).await.is_ok());
     }
 
     #[tokio::test]

@@ -7,7 +7,7 @@ use logbus_config::BrokerConfig;
 use logbus_model::address;
 use logbus_wire::messages::describe_cluster::DescribeClusterRequest;
 
-/// How long a controller has to respond.
+/// The timeout of each step of connecting to a controller, and of the request.
 const TIMEOUT: Duration = Duration::from_secs(3);
 /// The endpoint type of controllers in DescribeCluster (KIP-919).
 const CONTROLLERS: i8 = 2;
@@ -41,12 +41,18 @@ pub fn other_controllers(config: &BrokerConfig) -> Vec<String> {
 /// down, or the node's credentials may not be on this machine yet.
 pub async fn running_controllers(config: &BrokerConfig) -> Vec<RunningController> {
     let Ok(security) = Security::from_properties(&crate::to_controllers(config)) else { return Vec::new() };
-    let client = ClientConfig { security, ..ClientConfig::new(Vec::new()) };
+    let client = ClientConfig {
+        security,
+        connect_timeout: TIMEOUT,
+        request_timeout: TIMEOUT,
+        api_timeout: TIMEOUT,
+        ..ClientConfig::new(Vec::new())
+    };
     let mut requests = logbus_tasks::JoinSet::new();
     for address in other_controllers(config) {
-        requests.spawn(tokio::time::timeout(TIMEOUT, describe(address, client.clone())));
+        requests.spawn(describe(address, client.clone()));
     }
-    requests.join_all().await.into_iter().filter_map(|result| result.ok().flatten()).collect()
+    requests.join_all().await.into_iter().flatten().collect()
 }
 
 async fn describe(address: String, client: ClientConfig) -> Option<RunningController> {

@@ -5,6 +5,7 @@
 
 mod address_map;
 mod direct;
+mod keepalive;
 mod socks;
 mod ssh;
 mod stream;
@@ -145,9 +146,19 @@ impl Route {
     /// # Errors
     /// The reason why there is no connection, which names the proxy or the mapped address if there is one.
     pub async fn connect(&self, address: &str, timeouts: Timeouts) -> Result<Stream, ConnectError> {
+        self.connect_in_steps(address, timeouts, &mut || {}).await
+    }
+
+    /// Like [`Route::connect`], and calls `on_resolved` after the DNS lookup. A tunnel has no such step.
+    pub async fn connect_in_steps(
+        &self,
+        address: &str,
+        timeouts: Timeouts,
+        on_resolved: &mut (dyn FnMut() + Send),
+    ) -> Result<Stream, ConnectError> {
         let target = self.target(address);
         let opened = match self.via() {
-            None => direct::connect(&target, timeouts).await.map(Stream::Tcp),
+            None => direct::connect(&target, timeouts, on_resolved).await.map(Stream::Tcp),
             Some(Via::Proxy(proxy)) => Box::pin(proxy.connect(&target, timeouts)).await,
             Some(Via::Ssh(destination)) => Box::pin(destination.connect(&target, timeouts.lookup)).await,
         };

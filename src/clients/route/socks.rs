@@ -39,7 +39,7 @@ impl Proxy {
     }
 
     pub(crate) async fn connect(&self, target: &str, timeouts: Timeouts) -> Result<Stream, ConnectError> {
-        let socket = direct::connect(&self.address, timeouts).await;
+        let socket = direct::connect(&self.address, timeouts, &mut || {}).await;
         let socket = socket.map_err(|error| ConnectError::new(format!("{self} is unreachable: {}", error.reason)))?;
         let opened = request(Stream::Tcp(socket), target, self.login.as_ref(), timeouts.lookup).await;
         opened.map_err(|error| ConnectError { reason: format!("through {self}: {}", error.reason), ..error })

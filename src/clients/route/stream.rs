@@ -25,6 +25,14 @@ impl Stream {
         };
         read.is_err_and(|error| error.kind() == io::ErrorKind::WouldBlock)
     }
+
+    /// Makes the connection fail once the peer's host has accepted nothing for a few seconds. This does not suit a
+    /// producer, because a broker stops reading from one that exceeds its quota.
+    pub fn fail_fast(&self) {
+        if let Stream::Tcp(socket) = self {
+            crate::keepalive::enable_fast(socket);
+        }
+    }
 }
 
 macro_rules! delegate {

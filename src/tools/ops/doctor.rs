@@ -15,6 +15,8 @@ mod probe;
 mod reach;
 mod settings;
 
+use std::time::Duration;
+
 use serde::Serialize;
 
 use super::OpsError;
@@ -56,6 +58,12 @@ impl Step {
 
     fn with_hint(mut self, hint: impl Into<String>) -> Step {
         self.hint = Some(hint.into());
+        self
+    }
+
+    /// Adds the time that the step took to its detail.
+    fn with_time(mut self, time: Duration) -> Step {
+        self.detail = format!("{} ({:.1} ms)", self.detail, time.as_secs_f64() * 1000.0);
         self
     }
 

@@ -44,9 +44,15 @@ impl Cluster {
         if let Some(connection) = known {
             return Ok(connection);
         }
-        let connection = Connection::open(&address, &self.inner.config).await?;
-        self.inner.dedicated.lock().insert(address, connection.clone());
-        Ok(connection)
+
+        let cluster = self.clone();
+        let target = address.clone();
+        let opening = async move {
+            let connection = Connection::open(&target, cluster.config()).await?;
+            cluster.inner.dedicated.lock().insert(target, connection.clone());
+            Ok(connection)
+        };
+        detached(&address, Box::pin(opening)).await
     }
 }
 
@@ -186,12 +192,25 @@ impl Cluster {
 
     async fn open_within(&self, address: &str, response_timeout: Option<Duration>) -> Result<Connection> {
         let slot = Arc::clone(self.inner.slots.lock().entry(address.to_owned()).or_default());
-        let mut slot = slot.lock().await;
+        let mut slot = slot.lock_owned().await;
         if let Some(connection) =
             slot.as_ref().filter(|c| !c.is_closed() && (response_timeout.is_none() || !c.has_abandoned_request()))
         {
             return Ok(connection.clone());
         }
+
+        let cluster = self.clone();
+        let target = address.to_owned();
+        detached(address, Box::pin(async move { cluster.reconnect(&mut slot, &target, response_timeout).await })).await
+    }
+
+    /// Opens a connection and stores it in `slot`, unless the broker was recently found unresponsive.
+    async fn reconnect(
+        &self,
+        slot: &mut Option<Connection>,
+        address: &str,
+        response_timeout: Option<Duration>,
+    ) -> Result<Connection> {
         let Some(response_timeout) = response_timeout else {
             return Ok(slot.insert(Connection::open(address, &self.inner.config).await?).clone());
         };
@@ -207,6 +226,12 @@ impl Cluster {
         self.inner.unresponsive.record_attempt(address, started, response_timeout.min(config.connect_timeout), &opened);
         Ok(slot.insert(opened?).clone())
     }
+}
+
+/// Opens a connection in a task. On a slow link, a caller may give up first, and the next one must not start from scratch.
+async fn detached(address: &str, opening: BoxFuture<'static, Result<Connection>>) -> Result<Connection> {
+    let opened = logbus_tasks::spawn(opening).await;
+    opened.map_err(|error| ClientError::Unreachable { tried: vec![(address.to_owned(), error.to_string())] })?
 }
 
 /// The errors from trying several addresses.

@@ -41,7 +41,7 @@ pub(super) async fn check(broker: &Broker, metadata: &Metadata, config: &ClientC
             Some(Step { health, detail, hint, .. }) => {
                 Step { hint, ..Step::new(STEP, &subject, health, format!("{REACHABLE}: {detail}")) }
             }
-            None => Step::new(STEP, &subject, Health::Ok, REACHABLE),
+            None => Step::new(STEP, &subject, Health::Ok, REACHABLE).with_time(connection.setup_time()),
         };
     }
     let failed = steps.into_iter().find(|step| step.health == Health::Failed);

@@ -1,12 +1,12 @@
 //! Connects to one address step by step: DNS, TCP, TLS, SASL, ApiVersions.
 
 use std::net::SocketAddr;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use super::{Health, Step};
 use crate::health::{self, Level, certificates};
 use logbus_client::security::{PeerInfo, Sasl, SaslFailure, host_of};
-use logbus_client::{ClientConfig, ClientError, Connection, Security};
+use logbus_client::{ClientConfig, ClientError, Connection, Security, SetupStep, SetupSteps};
 use logbus_model::plural;
 use logbus_model::{ErrorCode, TimestampMs};
 use logbus_route::{Route, Stream};
@@ -53,25 +53,30 @@ pub(super) async fn reach(
         // protocol.
         shown = tls.inspect_over(route, address, timeout).await.ok();
     }
-    let opened = Connection::open(address, config).await;
+    let mut setup = SetupSteps::default();
+    let opened = Connection::open_in_steps(address, config, &mut setup).await;
     // A listener that requires a client certificate reports that only after the handshake.
     if !matches!(opened, Err(ClientError::Tls { .. })) {
-        steps.extend(shown.map(|shown| certificate_step(address, &shown)));
+        steps.extend(shown.map(|shown| certificate_step(address, &shown).with_time(setup.time_of(SetupStep::Tls))));
     }
     match opened {
         Ok(connection) => {
             if let Some(sasl) = &config.security.sasl {
-                steps.push(super::authentication::step(address, sasl, config.api_timeout).await);
+                let step = super::authentication::step(address, sasl, config.api_timeout).await;
+                steps.push(step.with_time(setup.time_of(SetupStep::Sasl)));
             }
             let count = connection.versions().ranges.len();
-            steps.push(Step::new("api-versions", address, Health::Ok, format!("{} supported", plural(count, "API"))));
+            let step = Step::new("api-versions", address, Health::Ok, format!("{} supported", plural(count, "API")));
+            steps.push(step.with_time(setup.time_of(SetupStep::ApiVersions)));
             Ok(connection)
         }
         Err(error) => {
-            let step = match &error {
-                ClientError::Tls { .. } => "tls",
-                ClientError::Sasl { .. } | ClientError::Security(_) => "sasl",
-                _ => "api-versions",
+            let step = match setup.failed_step(&error) {
+                SetupStep::Dns => "dns",
+                SetupStep::Tcp => "tcp",
+                SetupStep::Tls => "tls",
+                SetupStep::ApiVersions => "api-versions",
+                SetupStep::Sasl => "sasl",
             };
             let failed = Step::failed(step, address, &error);
             steps.push(match (&error, &config.security.sasl) {
@@ -140,6 +145,7 @@ pub(super) async fn detect_required_sasl(config: &ClientConfig) -> Option<Step> 
 
 async fn dns(address: &str, timeout: Duration, steps: &mut Vec<Step>) -> Option<()> {
     let host = host_of(address);
+    let started = Instant::now();
     let resolved = tokio::time::timeout(timeout, tokio::net::lookup_host(address)).await;
     let found: Result<Vec<SocketAddr>, String> = match resolved {
         Ok(Ok(found)) => Ok(found.collect()),
@@ -151,7 +157,7 @@ async fn dns(address: &str, timeout: Duration, steps: &mut Vec<Step>) -> Option<
     match found {
         Ok(found) if !found.is_empty() => {
             let list: Vec<String> = found.iter().map(|at| at.ip().to_string()).collect();
-            steps.push(Step::new("dns", host, Health::Ok, list.join(", ")));
+            steps.push(Step::new("dns", host, Health::Ok, list.join(", ")).with_time(started.elapsed()));
             Some(())
         }
         other => {
@@ -167,8 +173,10 @@ async fn dns(address: &str, timeout: Duration, steps: &mut Vec<Step>) -> Option<
 }
 
 async fn tcp(address: &str, route: &Route, timeout: Duration, steps: &mut Vec<Step>) -> Option<()> {
-    let started = std::time::Instant::now();
-    let failure = match route.connect(address, timeout.into()).await {
+    let mut started = Instant::now();
+    // The DNS lookup is a step of its own.
+    let connected = route.connect_in_steps(address, timeout.into(), &mut || started = Instant::now()).await;
+    let failure = match connected {
         Ok(stream) => {
             let peer = match stream {
                 Stream::Tcp(socket) if !route.is_tunneled() => {
@@ -176,9 +184,7 @@ async fn tcp(address: &str, route: &Route, timeout: Duration, steps: &mut Vec<St
                 }
                 _ => format!("through {route}"),
             };
-            let micros = started.elapsed().as_micros();
-            let detail = format!("connected {peer} in {}.{:01} ms", micros / 1000, micros % 1000 / 100);
-            steps.push(Step::new("tcp", address, Health::Ok, detail));
+            steps.push(Step::new("tcp", address, Health::Ok, format!("connected {peer}")).with_time(started.elapsed()));
             return Some(());
         }
         Err(failure) => failure,
