@@ -7,6 +7,7 @@ mod dynamic_quorum;
 mod failed_disks;
 mod failover;
 mod full_disks;
+mod networks;
 mod no_controller;
 mod old_formats;
 mod outage_tools;

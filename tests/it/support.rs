@@ -14,6 +14,7 @@ pub mod node;
 pub mod node_cluster;
 pub mod share_member;
 pub mod skips;
+pub mod slow_link;
 pub mod syscall_fault;
 pub mod terminal;
 pub mod test_client;

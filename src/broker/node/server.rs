@@ -50,6 +50,7 @@ use super::runtime::lifecycle::{BrokerState, Lifecycle, LifecycleSettings};
 use super::runtime::log_dirs::LogDirError;
 use super::runtime::quorum::{Quorum, QuorumError};
 use super::runtime::replication::isr;
+use crate::runtime::peers::connector::Connector;
 use crate::runtime::peers::security::PeerKind;
 use logbus_config::{BrokerConfig, Role};
 use logbus_model::{Uuid, address};
@@ -131,7 +132,8 @@ impl Server {
         let config = Arc::new(config);
         let quorum_settings = storage::read_identity(&config)?;
         let certificates = Certificates::open(&config)?;
-        let to_controllers = certificates.outbound(PeerKind::Controllers);
+        let to_controllers =
+            Connector::new(PeerKind::Controllers, &certificates.outbound(PeerKind::Controllers), &config);
         metadata_plane::refuse_kafka_voters(&config, &quorum_settings, &to_controllers).await?;
         let dirs = storage::open(&config, &quorum_settings.cluster_id)?;
         validate_config(&config)?;

@@ -30,7 +30,7 @@ fn a_killed_leader_loses_duplicates_and_reorders_no_record() {
 
 #[test]
 fn an_operators_history_destroys_only_what_was_ordered() {
-    run_script("history", "history.py", &["--seed", "7", "--histories", "2", "--jobs", "2"]);
+    run_script("history", "history.py", &["--seed", "7", "--histories", "2", "--jobs", "2", "--setting", "plain"]);
 }
 
 fn run_chaos(options: &[&str]) {
@@ -38,7 +38,7 @@ fn run_chaos(options: &[&str]) {
     // The load does not back off on a busy machine, so concurrent test runs would starve each other of CPU.
     let lock_file = File::create(concat!(env!("CARGO_TARGET_TMPDIR"), "/chaos.lock")).unwrap();
     lock_file.lock().unwrap();
-    run_script("chaos", "run.py", &[options, &["--rate", "25", "--seed", &seed]].concat());
+    run_script("chaos", "run.py", &[options, &["--rate", "25", "--seed", &seed, "--setting", "plain"]].concat());
 }
 
 fn run_script(name: &str, script: &str, options: &[&str]) {

@@ -21,9 +21,20 @@ impl NodeCluster {
 
     /// Like [`NodeCluster::start`], with extra arguments for the format command.
     pub fn formatted(count: usize, settings: &str, format_args: &[&str]) -> NodeCluster {
+        NodeCluster::routed(count, settings, format_args, str::to_owned)
+    }
+
+    /// Like [`NodeCluster::formatted`]. `route` returns the address at which the nodes reach a controller listener.
+    pub fn routed(
+        count: usize,
+        settings: &str,
+        format_args: &[&str],
+        mut route: impl FnMut(&str) -> String,
+    ) -> NodeCluster {
         let free_addresses = || (0..count).map(|_| format!("127.0.0.1:{}", free_port())).collect::<Vec<_>>();
         let (addresses, controllers) = (free_addresses(), free_addresses());
-        let voters = controllers.iter().enumerate().map(|(id, at)| format!("{id}@{at}")).collect::<Vec<_>>().join(",");
+        let voters =
+            controllers.iter().enumerate().map(|(id, at)| format!("{id}@{}", route(at))).collect::<Vec<_>>().join(",");
         let start = |id: usize| {
             let config = format!(
                 "process.roles=broker,controller\nnode.id={id}\ncontroller.quorum.voters={voters}\n\

@@ -115,6 +115,12 @@ getters! {
     quota_window_size_seconds: i32 = int("quota.window.size.seconds");
     /// Milliseconds after which an idle connection is closed.
     connections_max_idle_ms: i64 = long("connections.max.idle.ms");
+    /// Timeout for connecting to another node, in milliseconds.
+    #[doc(hidden)]
+    connection_setup_timeout_ms: i64 = long("socket.connection.setup.timeout.ms");
+    /// The limit to which that timeout grows, in milliseconds.
+    #[doc(hidden)]
+    connection_setup_timeout_max_ms: i64 = long("socket.connection.setup.timeout.max.ms");
     /// Memory limit for in-flight requests, in bytes; -1 if not set.
     queued_max_request_bytes: i64 = long("queued.max.request.bytes");
     /// Timeout for requests between brokers, in milliseconds.
@@ -255,6 +261,9 @@ getters! {
     controller_quorum_election_timeout_ms: i32 = int("controller.quorum.election.timeout.ms");
     /// Time without fetches from a majority before the leader resigns, in milliseconds.
     controller_quorum_fetch_timeout_ms: i32 = int("controller.quorum.fetch.timeout.ms");
+    /// Timeout for requests between voters, in milliseconds.
+    #[doc(hidden)]
+    controller_quorum_request_timeout_ms: i32 = int("controller.quorum.request.timeout.ms");
     /// Listener names of the controllers.
     controller_listener_names: &[String] = list("controller.listener.names");
     /// Segment size of the metadata log.

@@ -12,7 +12,7 @@ pub(super) const ROWS: &[Setting] = &[
     int("controller.quorum.election.timeout.ms").default("1000").at_least(0).high().doc("Time without contact with the leader before a new election starts, in milliseconds."),
     int("controller.quorum.election.backoff.max.ms").default("1000").at_least(0).high().ignored().doc("Maximum random backoff before an election is retried, in milliseconds."),
     int("controller.quorum.fetch.timeout.ms").default("2000").at_least(0).high().doc("The leader resigns if a majority of voters has not fetched from it for this many milliseconds."),
-    int("controller.quorum.request.timeout.ms").default("2000").at_least(0).ignored().doc("Timeout for quorum requests, in milliseconds."),
+    int("controller.quorum.request.timeout.ms").default("2000").at_least(0).doc("Time without a response after which a voter replaces its connection to another voter, in milliseconds. It is at least the election timeout."),
     int("controller.quorum.retry.backoff.ms").default("20").at_least(0).low().ignored().doc("Backoff before a quorum request is retried, in milliseconds."),
     int("controller.quorum.append.linger.ms").default("25").at_least(0).ignored().doc("How long the leader batches metadata writes before flushing them, in milliseconds."),
     int("controller.quorum.fetch.max.bytes").default("1048576").at_least(1).low().ignored().doc("Maximum amount of the metadata log in one Fetch response, in bytes."),

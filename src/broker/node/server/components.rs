@@ -53,9 +53,10 @@ pub(super) async fn assemble(
     {
         replicas.set_tiering(tiering);
     }
-    let replication = Replication::with_security(
+    let peers = Peers::with_security(config, to_brokers.security, Arc::clone(metadata));
+    let replication = Replication::with_connector(
         ReplicationSettings::from_config(config),
-        to_brokers.security.clone(),
+        peers.connector().clone(),
         Arc::clone(&replicas),
         Arc::clone(metadata),
     );
@@ -91,7 +92,7 @@ pub(super) async fn assemble(
         cleaner: Cleaner::default(),
         groups,
         transactions,
-        peers: Peers::with_security(config, to_brokers.security, Arc::clone(metadata)),
+        peers,
         producer_ids: ProducerIdManager::new(config.node_id()),
         fetch_sessions: Mutex::new(
             FetchSessions::new(slots, FETCH_SESSION_EVICTION_MS, full_scan_ms).with_quiet_scans(quiet_scan_ms),

@@ -11,7 +11,7 @@ use crate::runtime::config_rules::TableRules;
 use crate::runtime::controller::Controller;
 use crate::runtime::controller_link::ControllerLink;
 use crate::runtime::metadata::{MetadataCache, Updates};
-use crate::runtime::peers::security::Outbound;
+use crate::runtime::peers::connector::Connector;
 use crate::runtime::quorum::{self, OnKafkaVoters, Quorum, QuorumSettings};
 use logbus_config::{BrokerConfig, Role};
 use logbus_model::address;
@@ -32,7 +32,7 @@ pub(super) struct MetadataPlane {
 pub(super) async fn refuse_kafka_voters(
     config: &BrokerConfig,
     settings: &QuorumSettings,
-    to_controllers: &Outbound,
+    to_controllers: &Connector,
 ) -> Result<(), StartError> {
     if !config.has_role(Role::Controller) || config.quorum_handover_enable() {
         return Ok(());
@@ -47,7 +47,7 @@ impl MetadataPlane {
     pub(super) async fn start(
         config: &BrokerConfig,
         settings: QuorumSettings,
-        to_controllers: &Outbound,
+        to_controllers: &Connector,
         bound: &[Address],
     ) -> Result<(MetadataPlane, Updates), StartError> {
         let metadata = MetadataCache::new(settings.cluster_id.clone(), MetadataImage::default());
@@ -85,7 +85,8 @@ impl MetadataPlane {
         };
         let (local, registration) = is_controller.then(start_controller).unzip();
         let timeout = Duration::from_millis(u64::try_from(config.broker_session_timeout_ms() / 2).unwrap_or(4500));
-        let controller = ControllerLink::open(local, Arc::clone(&quorum), to_controllers, config.node_id(), timeout);
+        let controller =
+            ControllerLink::with_connector(local, Arc::clone(&quorum), to_controllers, config.node_id(), timeout);
         logbus_tasks::spawn(controller.clone().monitor_outages());
         Ok((MetadataPlane { quorum, metadata, controller, settings, registration }, history))
     }

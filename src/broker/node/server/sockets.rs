@@ -70,10 +70,11 @@ async fn bind_name(address: &str, config: &BrokerConfig) -> io::Result<TcpSocket
     Err(last_error)
 }
 
-/// Accepted sockets inherit the buffer sizes of the listening socket. Unless they are configured, the kernel tunes them
-/// automatically.
+/// Accepted sockets inherit keepalive and the buffer sizes from the listening socket. Unless the sizes are configured,
+/// the kernel tunes them automatically.
 fn bind_at(at: SocketAddr, config: &BrokerConfig) -> io::Result<TcpSocket> {
     let socket = if at.is_ipv4() { TcpSocket::new_v4() } else { TcpSocket::new_v6() }?;
+    socket.set_keepalive(true)?;
     if let Some(bytes) = config.non_default_u32("socket.send.buffer.bytes") {
         socket.set_send_buffer_size(bytes)?;
     }

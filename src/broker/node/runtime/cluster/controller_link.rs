@@ -23,9 +23,11 @@ use tokio::time::Instant;
 
 use super::controller::{Controller, ControllerReply};
 use super::origin::Origin;
+use super::peers::channel::Channel;
+use super::peers::connector::Connector;
 use super::peers::security::Outbound;
 use super::quorum::{Leadership, Quorum};
-use logbus_client::{BoxFuture, ClientConfig, ClientError, Connection};
+use logbus_client::{BoxFuture, ClientError, Connection};
 use logbus_model::{BrokerId, ErrorCode, Offset};
 use logbus_state::controller::{Absence, Refusal};
 use logbus_wire::api::ApiKey;
@@ -65,12 +67,10 @@ pub struct ControllerLink {
 struct Inner {
     local: Option<Controller>,
     quorum: Arc<dyn Quorum>,
-    /// The name of the controller listener.
-    listener: String,
-    client: ClientConfig,
-    connection: tokio::sync::Mutex<Option<Connection>>,
+    connector: Connector,
+    channel: Mutex<Option<Arc<Channel>>>,
     /// Responses keep the order of requests, so heartbeats must not share a connection with requests that await a commit.
-    heartbeat_connection: tokio::sync::Mutex<Option<Connection>>,
+    heartbeat_channel: Mutex<Option<Arc<Channel>>>,
     absence: Mutex<Absence>,
 }
 
@@ -115,27 +115,26 @@ impl ControllerLink {
         node_id: BrokerId,
         timeout: Duration,
     ) -> ControllerLink {
-        let client = ClientConfig {
-            client_id: format!("broker-{node_id}"),
-            connect_timeout: timeout.min(Duration::from_secs(2)),
-            request_timeout: timeout,
-            security: outbound.security.clone(),
-            ..ClientConfig::new(Vec::new())
+        ControllerLink::with_connector(local, quorum, &Connector::with_default_timeouts(outbound), node_id, timeout)
+    }
+
+    /// Like [`ControllerLink::open`], with the node's timeouts for connecting.
+    pub(crate) fn with_connector(
+        local: Option<Controller>,
+        quorum: Arc<dyn Quorum>,
+        connector: &Connector,
+        node_id: BrokerId,
+        timeout: Duration,
+    ) -> ControllerLink {
+        let inner = Inner {
+            local,
+            quorum,
+            connector: connector.for_client(format!("broker-{node_id}"), timeout),
+            channel: Mutex::default(),
+            heartbeat_channel: Mutex::default(),
+            absence: Mutex::default(),
         };
-        let connection = tokio::sync::Mutex::new(None);
-        let absence = Mutex::default();
-        let heartbeat_connection = tokio::sync::Mutex::new(None);
-        ControllerLink {
-            inner: Arc::new(Inner {
-                local,
-                quorum,
-                listener: outbound.listener.clone(),
-                client,
-                connection,
-                heartbeat_connection,
-                absence,
-            }),
-        }
+        ControllerLink { inner: Arc::new(inner) }
     }
 
     /// Returns the controller of this process, if it has that role.
@@ -155,7 +154,7 @@ impl ControllerLink {
 
     fn locate(&self) -> ControllerLocation {
         let now = *self.inner.quorum.leadership().borrow();
-        match (&self.inner.local, self.inner.quorum.leader_endpoint(&self.inner.listener)) {
+        match (&self.inner.local, self.inner.quorum.leader_endpoint(&self.inner.connector.listener)) {
             (Some(local), _) if now.active => ControllerLocation::Local(local.clone()),
             // This node is the quorum leader but is not active yet.
             (Some(local), Some((id, _))) if local.node_id() == id => ControllerLocation::Unknown,
@@ -164,19 +163,17 @@ impl ControllerLink {
         }
     }
 
+    /// Returns the channel for an API, and replaces one that leads to an earlier controller.
+    fn channel(&self, address: &str, api: ApiKey) -> Arc<Channel> {
+        let slot = if api == ApiKey::BrokerHeartbeat { &self.inner.heartbeat_channel } else { &self.inner.channel };
+        let mut slot = slot.lock();
+        slot.take_if(|channel| channel.address() != address);
+        Arc::clone(slot.get_or_insert_with(|| Arc::new(Channel::new(&self.inner.connector, address))))
+    }
+
     fn connection<'a>(&'a self, address: &'a str, api: ApiKey) -> BoxFuture<'a, Result<Connection, Refusal>> {
-        Box::pin(async move {
-            let is_heartbeat = api == ApiKey::BrokerHeartbeat;
-            let slot = if is_heartbeat { &self.inner.heartbeat_connection } else { &self.inner.connection };
-            let mut slot = slot.lock().await;
-            if let Some(connection) = slot.as_ref().filter(|c| !c.is_closed() && c.address() == address) {
-                return Ok(connection.clone());
-            }
-            let opened = Connection::open(address, &self.inner.client).await;
-            let connection = opened.map_err(|error| connection_failed(address, &error))?;
-            *slot = Some(connection.clone());
-            Ok(connection)
-        })
+        let channel = self.channel(address, api);
+        Box::pin(async move { channel.connection().await.map_err(|error| connection_failed(address, &error)) })
     }
 
     /// Sends a request to the active controller, calling `handle_local` if that is in this process. `code` extracts the

@@ -117,6 +117,12 @@ impl MetadataCache {
         let _ = self.served.subscribe().wait_for(|at| *at >= offset).await;
     }
 
+    /// Waits until broker `id` is fenced or unregistered.
+    pub(crate) async fn wait_fenced(&self, id: BrokerId) {
+        let is_fenced = |_: &Offset| self.peek().broker(id).is_none_or(|broker| broker.fenced);
+        let _ = self.published.subscribe().wait_for(is_fenced).await;
+    }
+
     /// Waits until this node has applied the update that unfenced broker `id`, and with it the leaderships it was given.
     /// The heartbeat response that reports the unfencing can arrive earlier.
     pub(crate) async fn wait_unfenced(&self, id: BrokerId) {

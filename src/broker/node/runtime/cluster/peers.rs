@@ -1,6 +1,9 @@
 //! Connections to other brokers, for requests between coordinators and partition leaders, and the TLS state of this
 //! node's listeners.
 
+pub(crate) mod channel;
+pub(crate) mod connector;
+mod failure_log;
 pub mod listeners;
 mod pool;
 pub mod security;
@@ -8,15 +11,16 @@ pub mod security;
 use std::collections::HashMap;
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::sync::{Arc, OnceLock};
-use std::time::Duration;
 
 use arc_swap::ArcSwap;
 use parking_lot::Mutex;
 
-use self::pool::{Lease, Pool};
-
+use self::channel::Channel;
+use self::connector::Connector;
+use self::pool::Pool;
+use self::security::{Outbound, PeerKind};
 use super::metadata::MetadataCache;
-use logbus_client::{ClientConfig, ClientError, Connection, Security};
+use logbus_client::{BoxFuture, ClientError, Connection, Security};
 use logbus_config::BrokerConfig;
 use logbus_credentials::{Certificate, ListenerTls};
 use logbus_model::{BrokerId, address};
@@ -30,26 +34,24 @@ pub type ListenersTls = Vec<(String, Arc<ArcSwap<ListenerTls>>)>;
 #[derive(Debug)]
 pub struct Peers {
     metadata: Arc<MetadataCache>,
-    listener: String,
-    client: ClientConfig,
+    connector: Connector,
     /// By broker and API key, so that stuck markers cannot use up the connections for verifications.
-    connections: Mutex<HashMap<(BrokerId, i16), Pool<Connection>>>,
+    channels: Mutex<HashMap<(BrokerId, i16), Pool<Channel>>>,
     listener_tls: OnceLock<ListenersTls>,
 }
 
 impl Peers {
     /// Creates an instance without any connections.
     pub fn with_security(config: &BrokerConfig, security: Security, metadata: Arc<MetadataCache>) -> Peers {
-        let timeout = Duration::from_millis(u64::try_from(config.request_timeout_ms()).unwrap_or(0));
-        let client = ClientConfig {
-            client_id: format!("broker-{}", config.node_id()),
-            connect_timeout: timeout.min(Duration::from_secs(2)),
-            request_timeout: timeout,
-            security,
-            ..ClientConfig::new(Vec::new())
-        };
-        let listener = config.inter_broker_listener_name();
-        Peers { metadata, listener, client, connections: Mutex::default(), listener_tls: OnceLock::new() }
+        let outbound = Outbound { listener: config.inter_broker_listener_name(), security };
+        let mut connector = Connector::new(PeerKind::Brokers, &outbound, config);
+        connector.client.client_id = format!("broker-{}", config.node_id());
+        Peers { metadata, connector, channels: Mutex::default(), listener_tls: OnceLock::new() }
+    }
+
+    /// Returns the settings for connections to other brokers.
+    pub(crate) const fn connector(&self) -> &Connector {
+        &self.connector
     }
 
     /// Sets the TLS state of this node's listeners. Only the first call takes effect.
@@ -70,7 +72,7 @@ impl Peers {
 
     /// Returns the security settings for connections to other brokers.
     pub fn security(&self) -> Security {
-        self.client.security.clone()
+        self.connector.client.security.clone()
     }
 
     /// Sends a request to a broker.
@@ -91,35 +93,42 @@ impl Peers {
     ) -> Result<R::Response, ClientError> {
         let mut hasher = DefaultHasher::new();
         subject.hash(&mut hasher);
-        let (lease, connection) = self.lease(id, R::KEY, hasher.finish()).await?;
-        let response = connection.send(request).await?;
-        lease.release();
-        Ok(response)
+        let channel = self.lease(id, R::KEY, hasher.finish())?;
+        self.connect(id, &channel).await?.send(request).await
     }
 
-    /// Leases a connection to a broker, and opens it if it is new.
-    async fn lease(
-        &self,
-        id: BrokerId,
-        api: ApiKey,
-        subject: u64,
-    ) -> Result<(Lease<Connection>, Connection), ClientError> {
-        let endpoint = {
-            let image = self.metadata.peek();
-            let endpoint = image.broker(id).and_then(|broker| broker.endpoint(&self.listener));
-            endpoint.map(|endpoint| address(&endpoint.host, endpoint.port))
+    /// Returns a channel to a broker. It counts as busy with `subject` for as long as the caller holds it.
+    fn lease(&self, id: BrokerId, api: ApiKey, subject: u64) -> Result<Arc<Channel>, ClientError> {
+        let image = self.metadata.peek();
+        let Some(endpoint) = image.broker(id).and_then(|broker| broker.endpoint(&self.connector.listener)) else {
+            return Err(unreachable(id, "it has no registered endpoint for the inter-broker listener"));
         };
-        let unknown = || ClientError::Unreachable {
-            tried: vec![(
-                format!("broker {id}"),
-                "it has no registered endpoint for the inter-broker listener".to_owned(),
-            )],
+        let endpoint = address(&endpoint.host, endpoint.port);
+        let is_usable = |channel: &Channel| {
+            let is_blocked = channel.current().is_some_and(|connection| connection.has_abandoned_request());
+            channel.address() == endpoint && !is_blocked
         };
-        let endpoint = endpoint.ok_or_else(unknown)?;
-        let is_usable = |connection: &Connection| !connection.is_closed() && connection.address() == endpoint;
-        let lease = self.connections.lock().entry((id, api.code())).or_default().lease(subject, is_usable);
-        let open = || Connection::open(&endpoint, &self.client);
-        let connection = lease.connection().get_or_try_init(open).await?.clone();
-        Ok((lease, connection))
+
+        let mut channels = self.channels.lock();
+        let key = (id, api.code());
+        if !channels.contains_key(&key) {
+            channels.retain(|(broker, _), _| image.broker(*broker).is_some());
+        }
+        Ok(channels.entry(key).or_default().lease(subject, is_usable, || Channel::new(&self.connector, &endpoint)))
     }
+
+    /// Waits for the channel's connection, but not for a broker that gets fenced. Its partitions have new leaders then.
+    fn connect<'a>(&'a self, id: BrokerId, channel: &'a Channel) -> BoxFuture<'a, Result<Connection, ClientError>> {
+        Box::pin(async move {
+            tokio::select! {
+                biased;
+                connected = channel.connection() => connected,
+                () = self.metadata.wait_fenced(id) => Err(unreachable(id, "it is fenced")),
+            }
+        })
+    }
+}
+
+fn unreachable(id: BrokerId, reason: &str) -> ClientError {
+    ClientError::Unreachable { tried: vec![(format!("broker {id}"), reason.to_owned())] }
 }

@@ -17,6 +17,7 @@ mod machine;
 mod network;
 mod observer;
 mod peers;
+mod pre_votes;
 mod raft;
 mod removal;
 mod retention;
@@ -29,6 +30,7 @@ mod tests;
 mod truncation;
 mod types;
 mod vote_file;
+mod voter_channels;
 mod voters;
 
 use std::future::Future;

@@ -20,6 +20,7 @@
 
 mod checkpoints;
 mod fetcher;
+mod interruptions;
 pub mod isr;
 mod leader;
 mod request;
@@ -39,6 +40,8 @@ pub use self::isr::{AlterPartitions, AlterReply, IsrContext, IsrProposals};
 use super::metadata::MetadataCache;
 use super::partition::Partition;
 use super::replicas::Replicas;
+use crate::runtime::peers::connector::Connector;
+use crate::runtime::peers::security::Outbound;
 use logbus_client::Security;
 use logbus_config::BrokerConfig;
 use logbus_model::{BrokerId, LeaderEpoch, TimestampMs, java_string_hash};
@@ -112,7 +115,7 @@ struct Following {
 #[derive(Debug)]
 pub struct Replication {
     settings: Arc<ReplicationSettings>,
-    security: Security,
+    connector: Connector,
     replicas: Arc<Replicas>,
     metadata: Arc<MetadataCache>,
     registry: Mutex<FetcherRegistry>,
@@ -137,11 +140,23 @@ impl Replication {
         replicas: Arc<Replicas>,
         metadata: Arc<MetadataCache>,
     ) -> Arc<Replication> {
-        let (throttles, task_group) = Default::default();
+        let connector = Connector::with_default_timeouts(&Outbound { listener: settings.listener.clone(), security });
+        Replication::with_connector(settings, connector, replicas, metadata)
+    }
+
+    /// Like [`Replication::with_security`], with the node's timeouts for connecting.
+    pub(crate) fn with_connector(
+        settings: ReplicationSettings,
+        connector: Connector,
+        replicas: Arc<Replicas>,
+        metadata: Arc<MetadataCache>,
+    ) -> Arc<Replication> {
+        let throttles = Arc::default();
+        let task_group = TaskGroup::default();
         let registry =
             Mutex::new(FetcherRegistry { fetchers_per_leader: settings.fetchers, ..FetcherRegistry::default() });
         let settings = Arc::new(settings);
-        Arc::new(Replication { settings, security, replicas, metadata, registry, throttles, task_group })
+        Arc::new(Replication { settings, connector, replicas, metadata, registry, throttles, task_group })
     }
 
     /// Returns the group of the fetchers' tasks, which the connections of clients and followers join.

@@ -10,17 +10,17 @@ use std::future::Future;
 use std::io::ErrorKind;
 use std::time::Duration;
 
+use futures_util::future::join_all;
 use tokio::net::TcpStream;
 use tokio::time::{sleep, timeout};
 
 use super::{Controller, EventLoop, Job};
+use crate::runtime::peers::connector::DEFAULT_SETUP_TIMEOUT;
 use logbus_model::{BrokerId, TimestampMs};
 use logbus_state::controller::fence_broker;
 
 /// Delay before each probe of a broker's ports. An exiting process closes its ports one at a time.
 const PROBE_DELAYS: [Duration; 3] = [Duration::ZERO, Duration::from_millis(50), Duration::from_millis(250)];
-/// Connect timeout of a probe.
-const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// A guard for the connection that carries a broker's heartbeats. When it is dropped, the controller probes whether the
 /// broker is still running.
@@ -111,22 +111,17 @@ async fn is_process_dead<F: Future<Output = bool>>(
 ) -> bool {
     for delay in PROBE_DELAYS {
         sleep(delay).await;
-        let mut refused = 0;
-        for (host, port) in endpoints {
-            if !refuses(host.clone(), *port).await {
-                break;
-            }
-            refused += 1;
-        }
-        if refused == endpoints.len() {
-            return refused > 0;
+        // Each probe takes a DNS lookup and a round trip, while the broker's partitions are unavailable.
+        let refusals = join_all(endpoints.iter().map(|(host, port)| refuses(host.clone(), *port))).await;
+        if !refusals.contains(&false) {
+            return !refusals.is_empty();
         }
     }
     false
 }
 
 async fn refuses_connection(host: String, port: u16) -> bool {
-    let connecting = timeout(PROBE_TIMEOUT, TcpStream::connect((host, port)));
+    let connecting = timeout(DEFAULT_SETUP_TIMEOUT, TcpStream::connect((host, port)));
     matches!(connecting.await, Ok(Err(error)) if error.kind() == ErrorKind::ConnectionRefused)
 }
 

@@ -131,7 +131,7 @@ impl ControllerLink {
     /// connections because a bootstrap server may hang, and the shared connection is for the leader.
     async fn update_voter_via_bootstrap(&self, own: &OwnVote) -> Result<bool, Refusal> {
         for address in &own.bootstrap {
-            let Ok(connection) = Connection::open(address, &self.inner.client).await else { continue };
+            let Ok(connection) = Connection::open(address, &self.inner.connector.client).await else { continue };
             let Ok(response) = connection.send(&describe_quorum_request()).await else { continue };
             let Some(VoterChange::Update(voter)) = own.required_change(&response_voters(&response)) else { continue };
             tracing::info!(%address, "sending this node's new endpoints to the metadata quorum");

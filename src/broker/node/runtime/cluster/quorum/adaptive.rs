@@ -22,6 +22,7 @@ use super::{
     Committed, FollowerFetch, Leadership, MetadataDisk, MetadataFetchResult, ProposeError, Quorum, QuorumError,
     QuorumSettings, QuorumStatus, Voter, VoterChange, VoterRefusal,
 };
+use crate::runtime::peers::connector::Connector;
 use crate::runtime::peers::security::Outbound;
 use logbus_log::LogError;
 use logbus_model::{BrokerId, LeaderEpoch, Offset};
@@ -53,7 +54,7 @@ impl std::fmt::Debug for AdaptiveQuorum {
 struct RoleFactory {
     settings: QuorumSettings,
     disk: MetadataDisk,
-    outbound: Outbound,
+    connector: Connector,
     bootstrap: Vec<String>,
     publish: Publisher,
 }
@@ -82,7 +83,7 @@ impl RoleFactory {
             }
         };
         let publish = Arc::clone(&self.publish);
-        match start_in_mode(&self.settings, &self.disk, &self.outbound, move |update| publish(update), mode).await {
+        match start_in_mode(&self.settings, &self.disk, &self.connector, move |update| publish(update), mode).await {
             Ok((raft, image)) => Ok((raft, image)),
             Err(QuorumError::NotAVoter { .. } | QuorumError::NoVoters(_)) => {
                 let observer = self.start_observer(ObserverKind::Controller, self.bootstrap.clone())?;
@@ -101,7 +102,7 @@ impl RoleFactory {
         let publish = Arc::clone(&self.publish);
         let publish = Box::new(move |update| publish(update));
         let (observer, image) =
-            start_observer_as(kind, &self.settings, &self.disk, &self.outbound, bootstrap, publish)?;
+            start_observer_as(kind, &self.settings, &self.disk, &self.connector, bootstrap, publish)?;
         Ok((observer, image))
     }
 }
@@ -117,11 +118,12 @@ pub async fn start_controller(
     bootstrap: Vec<String>,
     publish: impl Fn(MetadataUpdate) + Send + Sync + 'static,
 ) -> Result<(Arc<AdaptiveQuorum>, MetadataImage), QuorumError> {
+    let connector = Connector::with_default_timeouts(outbound);
     start_controller_with(
         OnKafkaVoters::Exit,
         settings,
         MetadataDisk::default(),
-        outbound,
+        &connector,
         bootstrap,
         Arc::new(publish),
     )
@@ -133,11 +135,11 @@ pub(crate) async fn start_controller_with(
     on_kafka_voters: OnKafkaVoters,
     settings: &QuorumSettings,
     disk: MetadataDisk,
-    outbound: &Outbound,
+    connector: &Connector,
     bootstrap: Vec<String>,
     publish: Publisher,
 ) -> Result<(Arc<AdaptiveQuorum>, MetadataImage), QuorumError> {
-    let factory = RoleFactory { settings: settings.clone(), disk, outbound: outbound.clone(), bootstrap, publish };
+    let factory = RoleFactory { settings: settings.clone(), disk, connector: connector.clone(), bootstrap, publish };
     let (first, image) = factory.start(&Role::ByVoterSet(StartMode::ListedInLog)).await?;
     let role = Arc::new(ArcSwap::from_pointee(first));
     let (leadership_tx, leadership) = watch::channel(Leadership::default());
@@ -191,7 +193,7 @@ impl Supervisor {
 
     /// Resolves with the next role when the quorum passes between Apache Kafka and logbus.
     async fn follow_kafka_voters(&self, current: &dyn Quorum, role: &Role) -> Result<Role, String> {
-        let poll = VoterPoll::new(&self.factory.settings, &self.factory.outbound);
+        let poll = VoterPoll::new(&self.factory.settings, &self.factory.connector);
         match role {
             Role::FollowingKafka(others) => {
                 poll.wait_for_kafka_minority(current, others.clone()).await;
@@ -212,10 +214,10 @@ impl Supervisor {
 
     /// Resolves with the next role when the leader's voter set turns out to lack this node, or that becomes uncertain.
     async fn follow_removal(&self, current: &dyn Quorum, role: &Role) -> Role {
-        let RoleFactory { settings, outbound, .. } = &self.factory;
+        let RoleFactory { settings, connector, .. } = &self.factory;
         match role {
             Role::ByVoterSet(_) if current.votes() => {
-                let others = wait_for_removal(current, settings, outbound).await;
+                let others = wait_for_removal(current, settings, connector).await;
                 tracing::warn!(
                     "the active controller does not list this node's directory as a voter; following the metadata log \
                      as an observer until `logbus quorum add` adds it"

@@ -11,17 +11,15 @@ use super::identity::{Identity, NotVerified, log_outsider, verify_kafka_leader};
 use super::observer::leader_known_to;
 use super::types::Voter;
 use super::{Quorum, QuorumSettings};
-use crate::runtime::peers::security::Outbound;
-use logbus_client::{ClientConfig, Connection};
+use crate::runtime::peers::channel::Channel;
+use crate::runtime::peers::connector::Connector;
+use logbus_client::Connection;
 use logbus_model::SortRows as _;
 use logbus_model::address;
 use logbus_wire::api::ApiKey;
 
 /// The pause between two polls of the other voters.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
-/// The time for all steps of a new connection. TLS and SASL take many round trips, and a busy JVM is slow at each. A voter
-/// that is down fails much sooner, because the first steps have timeouts of their own.
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// What a starting controller does if other voters run Apache Kafka.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -82,24 +80,36 @@ struct Polled {
 /// Polls other controllers, and keeps the connections between polls.
 pub(super) struct VoterPoll {
     own: Arc<Identity>,
-    listener: String,
-    pub(super) client: ClientConfig,
+    connector: Connector,
+    channels: HashMap<String, Arc<Channel>>,
     connections: HashMap<String, Polled>,
 }
 
+/// Returns the channel's connection. A controller that is known to be down must not delay the polls of the others.
+async fn connect(channel: &Channel) -> Option<Connection> {
+    if channel.is_failing() {
+        channel.connect_in_background();
+        return None;
+    }
+    channel.connection().await.ok()
+}
+
 /// Polls one controller. Returns `None` if it does not respond, or is not the voter that it should be.
-async fn poll_one(target: &Target, last: Option<Polled>, own: &Identity, client: &ClientConfig) -> Option<Polled> {
+async fn poll_one(
+    target: &Target,
+    channel: &Channel,
+    last: Option<Polled>,
+    own: &Identity,
+    timeout: Duration,
+) -> Option<Polled> {
     let (connection, is_verified) = match last.filter(|last| !last.connection.is_closed()) {
         Some(last) => (last.connection, last.is_kafka_leader),
-        None => {
-            let opening = Connection::open(&target.address, client);
-            (tokio::time::timeout(CONNECT_TIMEOUT, opening).await.ok()?.ok()?, false)
-        }
+        None => (connect(channel).await?, false),
     };
     if !is_apache_kafka(&connection) {
         return Some(Polled { connection, is_kafka_leader: false });
     }
-    let leader = leader_known_to(&connection, &own.cluster_id, client.request_timeout).await.ok()?;
+    let leader = leader_known_to(&connection, &own.cluster_id, timeout).await.ok()?;
     let Some((voter, (_, epoch))) = target.voter.as_ref().zip(leader).filter(|(voter, (id, _))| voter.id == *id) else {
         return Some(Polled { connection, is_kafka_leader: false });
     };
@@ -107,33 +117,36 @@ async fn poll_one(target: &Target, last: Option<Polled>, own: &Identity, client:
         if let NotVerified::Outsider { .. } = error {
             log_outsider(voter.id, &error);
         }
+        connection.close("it does not lead to the voter");
         return None;
     }
     Some(Polled { connection, is_kafka_leader: true })
 }
 
 impl VoterPoll {
-    pub(super) fn new(settings: &QuorumSettings, outbound: &Outbound) -> VoterPoll {
+    pub(super) fn new(settings: &QuorumSettings, connector: &Connector) -> VoterPoll {
         let timeout = Duration::from_millis(settings.election_timeout_ms.max(1_000));
-        let client = ClientConfig {
-            client_id: format!("voter-{}", settings.node_id),
-            connect_timeout: timeout,
-            request_timeout: timeout,
-            security: outbound.security.clone(),
-            ..ClientConfig::new(Vec::new())
-        };
+        let request_timeout = connector.client.request_timeout.max(timeout);
+        let mut connector = connector.for_client(format!("voter-{}", settings.node_id), request_timeout);
+        // The node's start waits for the first attempt, also to a host that is down. Later attempts get more time.
+        connector.client.connect_timeout = timeout;
         VoterPoll {
             own: Arc::new(Identity::of(settings)),
-            listener: outbound.listener.clone(),
-            client,
+            connector,
+            channels: HashMap::new(),
             connections: HashMap::new(),
         }
+    }
+
+    fn channel(&mut self, target: &Target) -> Arc<Channel> {
+        let create = || Arc::new(Channel::new(&self.connector, &target.address));
+        Arc::clone(self.channels.entry(target.address.clone()).or_insert_with(create))
     }
 
     /// Returns the voters other than this node.
     pub(super) fn targets(&self, voters: &[Voter]) -> Vec<Target> {
         let target = |voter: &Voter| {
-            let at = voter.endpoint(&self.listener)?;
+            let at = voter.endpoint(&self.connector.listener)?;
             Some(Target { voter: Some(voter.clone()), address: address(&at.host, at.port) })
         };
         voters.iter().filter(|voter| voter.id != self.own.node_id).filter_map(target).collect()
@@ -144,9 +157,10 @@ impl VoterPoll {
         for target in targets.iter().cloned() {
             let last = self.connections.remove(&target.address);
             let own = Arc::clone(&self.own);
-            let client = self.client.clone();
+            let channel = self.channel(&target);
+            let timeout = self.connector.client.request_timeout;
             polls.spawn(async move {
-                let polled = poll_one(&target, last, &own, &client).await?;
+                let polled = poll_one(&target, &channel, last, &own, timeout).await?;
                 Some((target.address, polled))
             });
         }
@@ -177,6 +191,7 @@ impl VoterPoll {
             if leadership.borrow().working_leader(self.own.node_id).is_some() {
                 // A node that is serving must not exit because Kafka was started on another one.
                 policy = OnKafkaVoters::HandOver;
+                self.channels.clear();
                 self.connections.clear();
                 if leadership.wait_for(|now| now.working_leader(self.own.node_id).is_none()).await.is_err() {
                     return std::future::pending().await;
@@ -229,10 +244,10 @@ impl OtherVoters {
 /// Returns the message for the operator.
 pub(crate) async fn refuse_kafka_voters(
     settings: &QuorumSettings,
-    outbound: &Outbound,
+    connector: &Connector,
     bootstrap: &[String],
 ) -> Result<(), String> {
-    let mut poll = VoterPoll::new(settings, outbound);
+    let mut poll = VoterPoll::new(settings, connector);
     let mut targets = poll.targets(&settings.static_voters);
     if settings.static_voters.is_empty() {
         targets.extend(bootstrap.iter().map(|address| Target { voter: None, address: address.clone() }));

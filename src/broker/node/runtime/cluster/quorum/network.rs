@@ -1,6 +1,5 @@
 //! Requests to the other voters, sent to their controller listeners.
 
-use std::collections::{BTreeMap, HashMap, HashSet};
 use std::fs::File;
 use std::future::Future;
 use std::os::unix::fs::FileExt as _;
@@ -15,77 +14,36 @@ use openraft::raft::{
     AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, TransferLeaderRequest, TransferLeaderResponse,
     VoteRequest, VoteResponse,
 };
-
-use parking_lot::Mutex;
 use tokio::time::Instant;
 
-use super::identity::{NotVerified, log_outsider, verify};
+use super::kafka_voters::is_apache_kafka;
 use super::machine::CheckpointFile;
+use super::pre_votes::PreVotes;
 use super::rpc::{PEER_API_KEY, PEER_API_VERSION, PeerRequest, PeerResponse, SnapshotChunk};
-use super::types::{Member, Membership, Types, Vote, Voter, voters_of};
+use super::types::{LogId, Member, Types, Vote, Voter};
+use super::voter_channels::{QuorumChannels, VoterChannels};
+use crate::runtime::log_limit::limited;
+use crate::runtime::peers::channel::Mode;
+use logbus_client::Connection;
+use logbus_model::format;
+use logbus_tasks::JoinHandle;
 
-use logbus_client::{ClientConfig, Connection};
-use logbus_model::CollectRows as _;
-
-/// Backoff before retrying an unreachable voter. When it comes back, it must hear from the leader before its election
-/// timer expires.
+/// Backoff before a failed append is sent again. Connecting has its own backoff.
 const RETRY_BACKOFF: Duration = Duration::from_millis(100);
 /// Size of a snapshot chunk.
 const CHUNK_BYTES: usize = 1 << 20;
 /// Timeout for one snapshot chunk. The receiver syncs the last one to disk.
 const CHUNK_TIMEOUT: Duration = Duration::from_secs(30);
-
-/// Maximum wait for an append to be synced by a follower that still responds to heartbeats.
-const APPEND_TIMEOUT: Duration = Duration::from_secs(60);
+/// The limit to which the timeout of appends grows for a voter with a slow disk or link.
+const MAX_APPEND_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The factory of clients for the other voters.
 #[derive(Clone)]
 pub(super) struct Peers {
-    pub(super) cluster_id: Arc<str>,
-    /// The name of the controller listener.
-    pub(super) listener: Arc<str>,
-    pub(super) config: Arc<ClientConfig>,
-    pub(super) addresses: Arc<Addresses>,
-    /// The time of each voter's last heartbeat response.
-    pub(super) last_heartbeats: Arc<Mutex<HashMap<i32, Instant>>>,
-    /// The voters at whose address an outsider was found and logged.
-    pub(super) outsiders: Arc<Mutex<HashSet<i32>>>,
-}
-
-impl Peers {
-    /// Verifies that the node at the voter's endpoint is that voter, with that directory id. The leader pushes the log to
-    /// this endpoint, so a voter with a wrong one would never count towards a majority.
-    pub(super) async fn verify_endpoint(&self, voter: &Voter) -> Result<(), String> {
-        let at = voter.endpoint(&self.listener).ok_or("it has no listener")?;
-        let address = logbus_model::address(&at.host, at.port);
-        let connection = Connection::open(&address, &self.config).await.map_err(|e| e.to_string())?;
-        verify(&connection, &self.cluster_id, voter, self.config.connect_timeout).await.map_err(|e| e.to_string())
-    }
-
-    /// Resolves once `target` has not responded to a heartbeat for an election timeout.
-    async fn unresponsive(&self, target: i32) {
-        let mut since = Instant::now();
-        loop {
-            tokio::time::sleep_until(since + self.config.connect_timeout).await;
-            match self.last_heartbeats.lock().get(&target) {
-                Some(last) if *last > since => since = *last,
-                _ => return,
-            }
-        }
-    }
-}
-
-/// The endpoints and directory ids of the voters. If a voter's endpoint changes, its client uses the new one for the
-/// next connection.
-#[derive(Debug, Default)]
-pub(super) struct Addresses(Mutex<BTreeMap<i32, Voter>>);
-
-impl Addresses {
-    /// Replaces the endpoints with those of a membership.
-    pub(super) fn update(&self, membership: &Membership) {
-        let found = voters_of(membership).into_iter().map(|voter| (voter.id.get(), voter)).to_map();
-        *self.0.lock() = found;
-    }
+    pub(super) channels: Arc<QuorumChannels>,
+    pub(super) pre_votes: Arc<PreVotes>,
+    /// The time after which the response to a vote or a heartbeat is of no use.
+    pub(super) election_timeout: Duration,
 }
 
 impl RaftNetworkFactory<Types> for Peers {
@@ -96,9 +54,10 @@ impl RaftNetworkFactory<Types> for Peers {
             peers: self.clone(),
             target,
             voter: member.voter(target),
-            connection: None,
-            is_verified: false,
+            channels: None,
             is_for_heartbeats: false,
+            heartbeat: None,
+            last_append_time: Duration::ZERO,
         }
     }
 
@@ -107,16 +66,31 @@ impl RaftNetworkFactory<Types> for Peers {
     }
 }
 
-/// The client for one voter. It connects on first use, and reconnects after a failure.
+/// The client for one voter.
 pub(super) struct Peer {
     peers: Peers,
     target: i32,
     /// The voter as of this client's creation.
     voter: Voter,
-    connection: Option<Connection>,
-    /// Whether the voter is at the other end of `connection`.
-    is_verified: bool,
+    /// The channels of the last request.
+    channels: Option<Arc<VoterChannels>>,
     is_for_heartbeats: bool,
+    heartbeat: Option<HeartbeatInFlight>,
+    /// The time until the last append got its response, or failed.
+    last_append_time: Duration,
+}
+
+struct HeartbeatInFlight {
+    sent_at: Instant,
+    prev_log_id: Option<LogId>,
+    response: JoinHandle<Result<PeerResponse, SendFailure>>,
+}
+
+/// An encoded request, and the open connection for it.
+struct Exchange {
+    target: i32,
+    connection: Connection,
+    body: Vec<u8>,
 }
 
 /// The reason that a request to a voter failed.
@@ -145,71 +119,17 @@ impl From<SendFailure> for StreamingError<Types> {
     }
 }
 
-impl Peer {
-    /// Calls `inspect` with the voter's current endpoints and directory id.
-    fn with_voter<T>(&self, inspect: impl FnOnce(&Voter) -> T) -> T {
-        let voters = self.peers.addresses.0.lock();
-        inspect(voters.get(&self.target).unwrap_or(&self.voter))
-    }
+fn network_failure(target: i32, reason: impl std::fmt::Display) -> SendFailure {
+    SendFailure::Network(format!("voter {target}: {reason}"))
+}
 
-    /// Returns a connection to the voter itself. Whatever an outsider at its address responded, the Raft engine would
-    /// take for the voter's epoch, vote or acknowledgement.
-    async fn connection(&mut self, timeout: Duration) -> Result<Connection, SendFailure> {
-        let connection = self.connect(timeout).await?;
-        if self.is_verified {
-            return Ok(connection);
-        }
-        let voter = self.with_voter(Voter::clone);
-        if let Err(error) = verify(&connection, &self.peers.cluster_id, &voter, timeout).await {
-            match &error {
-                NotVerified::Unreachable(_) => self.connection = None,
-                NotVerified::Outsider { .. } if self.peers.outsiders.lock().insert(self.target) => {
-                    log_outsider(voter.id, &error);
-                }
-                NotVerified::Outsider { .. } | NotVerified::ApacheKafka(_) => {}
-            }
-            return Err(SendFailure::Unreachable(format!("voter {}: {error}", self.target)));
-        }
-        self.peers.outsiders.lock().remove(&self.target);
-        self.is_verified = true;
-        Ok(connection)
-    }
-
-    /// Returns a connection to the voter's address.
-    async fn connect(&mut self, timeout: Duration) -> Result<Connection, SendFailure> {
-        if let Some(connection) = self.connection.as_ref().filter(|c| !c.is_closed()) {
-            return Ok(connection.clone());
-        }
-        let address = self
-            .with_voter(|voter| voter.endpoint(&self.peers.listener).map(|at| logbus_model::address(&at.host, at.port)))
-            .ok_or_else(|| SendFailure::Unreachable(format!("voter {} has no controller endpoint", self.target)))?;
-        let opening = Connection::open(&address, &self.peers.config);
-        let connection = tokio::time::timeout(timeout, opening)
-            .await
-            .map_err(|_| {
-                SendFailure::Unreachable(format!("timed out connecting to voter {} at {address}", self.target))
-            })?
-            .map_err(|e| SendFailure::Unreachable(format!("voter {}: {e}", self.target)))?;
-        self.connection = Some(connection.clone());
-        self.is_verified = false;
-        Ok(connection)
-    }
-
-    async fn send(&mut self, request: &PeerRequest, timeout: Duration) -> Result<PeerResponse, SendFailure> {
-        let target = self.target;
-        let network = |e: &dyn std::fmt::Display| SendFailure::Network(format!("voter {target}: {e}"));
-        let directory_id = self.with_voter(|voter| voter.directory_id);
-        let body = request.write(&self.peers.cluster_id, target, directory_id).map_err(|e| network(&e))?;
-        let connection = self.connection(timeout).await?;
+impl Exchange {
+    /// Sends the request and waits for the response. A timeout closes the connection.
+    async fn run(self, timeout: Duration) -> Result<PeerResponse, SendFailure> {
+        let Exchange { target, connection, body } = self;
         let response = connection.exchange_raw(PEER_API_KEY, PEER_API_VERSION, &body, timeout).await;
-        let response = match response {
-            Ok(response) => PeerResponse::read(response).map_err(|e| network(&e)),
-            Err(e) => Err(network(&e)),
-        };
-        if response.is_err() {
-            self.connection = None;
-        }
-        match response? {
+        let response = response.map_err(|error| network_failure(target, error))?;
+        match PeerResponse::read(response).map_err(|error| network_failure(target, error))? {
             // An immediate retry would be rejected too.
             PeerResponse::Rejected(why) => {
                 Err(SendFailure::Unreachable(format!("voter {target} rejected the request: {why}")))
@@ -218,21 +138,108 @@ impl Peer {
         }
     }
 
-    /// Sends an append. Its response waits for the follower's disk, so it times out only when heartbeats fail too.
-    async fn replicate(
-        &mut self,
-        request: &PeerRequest,
-        connect_timeout: Duration,
-    ) -> Result<PeerResponse, SendFailure> {
-        self.connection(connect_timeout).await?;
-        let peers = self.peers.clone();
+    /// Runs a vote or a heartbeat in a task. The Raft engine stops waiting for those before the request timeout, which
+    /// must still close a dead connection.
+    fn spawn(self, peers: &Peers) -> JoinHandle<Result<PeerResponse, SendFailure>> {
         let target = self.target;
-        tokio::select! {
-            answer = self.send(request, APPEND_TIMEOUT) => return answer,
-            () = peers.unresponsive(target) => {}
+        let request_timeout = peers.channels.request_timeout();
+        let election_timeout = peers.election_timeout;
+        logbus_tasks::spawn(async move {
+            let sent_at = Instant::now();
+            let response = self.run(request_timeout).await?;
+            if sent_at.elapsed() > election_timeout {
+                limited!(
+                    warn,
+                    "voter {target} responded after {}, which is too late to elect or keep a leader. If this \
+                     continues, raise controller.quorum.election.timeout.ms on all controllers",
+                    format::duration(sent_at.elapsed())
+                );
+            }
+            Ok(response)
+        })
+    }
+}
+
+impl Peer {
+    /// Returns the channels to the voter's current endpoint. The Raft engine also contacts a node that is just joining or
+    /// leaving the voter set.
+    fn channels(&mut self) -> Option<Arc<VoterChannels>> {
+        let quorum = &self.peers.channels;
+        let known = quorum.get(self.voter.id).or(self.channels.take());
+        self.channels = known.or_else(|| quorum.open(&self.voter, Mode::OnDemand));
+        self.channels.clone()
+    }
+
+    /// Waits for the connection that carries this kind of request, and encodes the request.
+    async fn prepare(&mut self, request: &PeerRequest) -> Result<Exchange, SendFailure> {
+        let target = self.target;
+        let unreachable = |reason: &str| SendFailure::Unreachable(format!("voter {target}: {reason}"));
+
+        let channels = self.channels().ok_or_else(|| unreachable("it has no controller endpoint"))?;
+        let channel = match request {
+            PeerRequest::Heartbeat(_) => &channels.heartbeats,
+            PeerRequest::Append(_) => &channels.appends,
+            PeerRequest::PreVote(_) | PeerRequest::Vote(_) | PeerRequest::TransferLeader(_) => &channels.elections,
+            PeerRequest::Snapshot(_) => &channels.snapshots,
+        };
+        // The voter may get a new endpoint while the attempt at its old one waits for a timeout.
+        let connected = tokio::time::timeout(self.peers.election_timeout, channel.connection()).await;
+        let connection = match connected {
+            Ok(Ok(connection)) if is_apache_kafka(&connection) => return Err(unreachable("it runs Apache Kafka")),
+            Ok(Ok(connection)) => connection,
+            Ok(Err(error)) => return Err(unreachable(&error.to_string())),
+            Err(_) => return Err(unreachable("the connection is not open yet")),
+        };
+
+        let body = request.write(&self.peers.channels.cluster_id, target, channels.directory_id());
+        Ok(Exchange { target, connection, body: body.map_err(|error| network_failure(target, error))? })
+    }
+
+    /// Sends a vote, a pre-vote or a transfer of leadership.
+    async fn send_election_request(&mut self, request: PeerRequest) -> Result<PeerResponse, SendFailure> {
+        let exchange = self.prepare(&request).await?;
+        let _in_flight = match &request {
+            PeerRequest::PreVote(pre_vote) => Some(self.peers.pre_votes.track(self.target, pre_vote)),
+            _ => None,
+        };
+        exchange.spawn(&self.peers).await.map_err(|error| network_failure(self.target, error))?
+    }
+
+    /// Sends a heartbeat, or continues to wait for the last one. The Raft engine cancels each call after one heartbeat
+    /// interval, and a round trip can take longer.
+    async fn send_heartbeat(&mut self, request: AppendEntriesRequest<Types>) -> Result<PeerResponse, SendFailure> {
+        let prev_log_id = request.prev_log_id;
+        // The engine takes the response for that to the current heartbeat, so it must be recent.
+        self.heartbeat.take_if(|heartbeat| heartbeat.sent_at.elapsed() > self.peers.election_timeout);
+        let heartbeat = match &mut self.heartbeat {
+            Some(heartbeat) => heartbeat,
+            None => {
+                let response = self.prepare(&PeerRequest::Heartbeat(request)).await?.spawn(&self.peers);
+                self.heartbeat.insert(HeartbeatInFlight { sent_at: Instant::now(), prev_log_id, response })
+            }
+        };
+
+        let response = (&mut heartbeat.response).await;
+        let has_moved_on = heartbeat.prev_log_id != prev_log_id;
+        self.heartbeat = None;
+        match response.map_err(|error| network_failure(self.target, error))?? {
+            PeerResponse::Append(AppendEntriesResponse::Conflict) if has_moved_on => {
+                Err(network_failure(self.target, "it reported a conflict at an earlier position"))
+            }
+            response => Ok(response),
         }
-        self.connection = None;
-        Err(SendFailure::Network(format!("voter {target} is not responding")))
+    }
+
+    /// Sends an append. A response that waits for a slow disk looks like a dead connection, so the timeout is short, and
+    /// grows while appends are slow. A repeated append is acknowledged as soon as the first one would have been.
+    async fn send_append(&mut self, request: AppendEntriesRequest<Types>) -> Result<PeerResponse, SendFailure> {
+        let exchange = self.prepare(&PeerRequest::Append(request)).await?;
+        let timeout = (self.last_append_time * 2).min(MAX_APPEND_TIMEOUT).max(self.peers.channels.request_timeout());
+
+        let sent_at = Instant::now();
+        let response = exchange.run(timeout).await;
+        self.last_append_time = sent_at.elapsed();
+        response
     }
 
     fn unexpected_response(&self, response: &PeerResponse) -> SendFailure {
@@ -245,7 +252,7 @@ impl Peer {
             let bytes = snapshot.read(position).map_err(|e| SendFailure::Network(e.to_string()))?;
             let end = position + bytes.len() as u64;
             let chunk = SnapshotChunk { vote, last: snapshot.last, size: snapshot.size, position, bytes };
-            match self.send(&PeerRequest::Snapshot(chunk), CHUNK_TIMEOUT).await? {
+            match self.prepare(&PeerRequest::Snapshot(chunk)).await?.run(CHUNK_TIMEOUT).await? {
                 PeerResponse::Snapshot(peer_vote) if peer_vote > vote || end >= snapshot.size => return Ok(peer_vote),
                 PeerResponse::Snapshot(_) => position = end,
                 other => return Err(self.unexpected_response(&other).into()),
@@ -258,7 +265,7 @@ impl Peer {
 struct OutgoingSnapshot {
     file: File,
     size: u64,
-    last: super::types::LogId,
+    last: LogId,
 }
 
 impl OutgoingSnapshot {
@@ -276,14 +283,12 @@ impl RaftNetworkV2<Types> for Peer {
     async fn append_entries(
         &mut self,
         request: AppendEntriesRequest<Types>,
-        option: RPCOption,
+        _: RPCOption,
     ) -> Result<AppendEntriesResponse<Types>, RPCError<Types>> {
         let reply = if self.is_for_heartbeats {
-            let reply = self.send(&PeerRequest::Heartbeat(request), option.soft_ttl()).await?;
-            self.peers.last_heartbeats.lock().insert(self.target, Instant::now());
-            reply
+            self.send_heartbeat(request).await?
         } else {
-            self.replicate(&PeerRequest::Append(request), option.soft_ttl()).await?
+            self.send_append(request).await?
         };
         match reply {
             PeerResponse::Append(response) => Ok(response),
@@ -294,9 +299,9 @@ impl RaftNetworkV2<Types> for Peer {
     async fn vote(
         &mut self,
         request: VoteRequest<Types>,
-        option: RPCOption,
+        _: RPCOption,
     ) -> Result<VoteResponse<Types>, RPCError<Types>> {
-        match self.send(&PeerRequest::Vote(request), option.soft_ttl()).await? {
+        match self.send_election_request(PeerRequest::Vote(request)).await? {
             PeerResponse::Vote(response) => Ok(response),
             other => Err(self.unexpected_response(&other).into()),
         }
@@ -305,9 +310,9 @@ impl RaftNetworkV2<Types> for Peer {
     async fn pre_vote(
         &mut self,
         request: VoteRequest<Types>,
-        option: RPCOption,
+        _: RPCOption,
     ) -> Result<VoteResponse<Types>, RPCError<Types>> {
-        match self.send(&PeerRequest::PreVote(request), option.soft_ttl()).await? {
+        match self.send_election_request(PeerRequest::PreVote(request)).await? {
             PeerResponse::Vote(response) => Ok(response),
             other => Err(self.unexpected_response(&other).into()),
         }
@@ -334,9 +339,9 @@ impl RaftNetworkV2<Types> for Peer {
     async fn transfer_leader(
         &mut self,
         request: TransferLeaderRequest<Types>,
-        option: RPCOption,
+        _: RPCOption,
     ) -> Result<TransferLeaderResponse<Types>, RPCError<Types>> {
-        match self.send(&PeerRequest::TransferLeader(request), option.soft_ttl()).await? {
+        match self.send_election_request(PeerRequest::TransferLeader(request)).await? {
             PeerResponse::TransferLeader(true) => Ok(Ok(())),
             PeerResponse::TransferLeader(false) => {
                 Err(SendFailure::Network(format!("voter {} is not ready to become leader", self.target)).into())

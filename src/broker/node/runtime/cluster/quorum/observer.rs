@@ -3,6 +3,7 @@
 //!
 //! `local_log` has the log, snapshots and image on this node's disk. `follow` sends the requests to the leader.
 
+mod controllers;
 mod follow;
 mod local_log;
 
@@ -24,6 +25,7 @@ use super::{
     Committed, FollowerFetch, Leadership, MetadataDisk, MetadataFetchResult, ProposeError, Quorum, QuorumError,
     QuorumSettings, QuorumStatus, Voter, VoterChange, VoterRefusal,
 };
+use crate::runtime::peers::connector::Connector;
 use crate::runtime::peers::security::Outbound;
 use logbus_log::LogError;
 use logbus_model::{BrokerId, ErrorCode, LeaderEpoch, Offset};
@@ -56,18 +58,19 @@ pub fn start_observer(
     bootstrap: Vec<String>,
     publish: impl Fn(MetadataUpdate) + Send + Sync + 'static,
 ) -> Result<(Arc<ObserverQuorum>, MetadataImage), QuorumError> {
-    start_observer_with(settings, &MetadataDisk::default(), outbound, bootstrap, publish)
+    let connector = Connector::with_default_timeouts(outbound);
+    start_observer_with(settings, &MetadataDisk::default(), &connector, bootstrap, publish)
 }
 
 /// Like [`start_observer`], with the limits of the disk.
 pub(crate) fn start_observer_with(
     settings: &QuorumSettings,
     disk: &MetadataDisk,
-    outbound: &Outbound,
+    connector: &Connector,
     bootstrap: Vec<String>,
     publish: impl Fn(MetadataUpdate) + Send + Sync + 'static,
 ) -> Result<(Arc<ObserverQuorum>, MetadataImage), QuorumError> {
-    start_observer_as(ObserverKind::Broker, settings, disk, outbound, bootstrap, Box::new(publish))
+    start_observer_as(ObserverKind::Broker, settings, disk, connector, bootstrap, Box::new(publish))
 }
 
 /// The kind of node that observes. No leader may count a record towards a commit before that node has synced it.
@@ -85,14 +88,14 @@ pub(super) fn start_observer_as(
     kind: ObserverKind,
     settings: &QuorumSettings,
     disk: &MetadataDisk,
-    outbound: &Outbound,
+    connector: &Connector,
     bootstrap: Vec<String>,
     publish: Publish,
 ) -> Result<(Arc<ObserverQuorum>, MetadataImage), QuorumError> {
     let (local_log, image) = LocalLog::open(settings, disk.retention, publish)?;
     let voters = local_log.voters();
     let local_log = Arc::new(Mutex::new(local_log));
-    let (follower, channels) = Follower::new(kind, settings, disk, outbound, bootstrap, Arc::clone(&local_log))?;
+    let (follower, channels) = Follower::new(kind, settings, disk, connector, bootstrap, Arc::clone(&local_log))?;
     let task = logbus_tasks::spawn(follower.run());
     let quorum = ObserverQuorum {
         controllers: channels.controllers,

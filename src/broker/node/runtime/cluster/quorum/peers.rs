@@ -17,6 +17,7 @@ use tokio::sync::{Mutex, watch};
 use super::identity::{Identity, PROBE_EPOCH};
 use super::leadership::LeaderContact;
 use super::machine::{CheckpointFile, StateMachine, read_checkpoint_voters};
+use super::network::Peers;
 use super::rpc::{PeerRequest, PeerResponse, SnapshotChunk};
 use super::types::{
     LogId, Membership, SnapshotMeta, StoredMembership, Types, Vote, Voter, effective_voters, epoch_of, offset_of,
@@ -33,6 +34,7 @@ const HEARTBEAT_WAIT: Duration = Duration::from_millis(10);
 pub(super) struct PeerHandler {
     pub(super) raft: Raft<Types, StateMachine>,
     pub(super) identity: Identity,
+    pub(super) peers: Peers,
     /// The committed voter set, once the Raft engine has reported it.
     pub(super) voters: watch::Receiver<Option<Vec<Voter>>>,
     /// The committed voter set until then, from the snapshot or the config.
@@ -104,7 +106,13 @@ impl PeerHandler {
             }
             // The Raft engine may be waiting for the disk, which must not delay a connection for heartbeats.
             PeerRequest::PreVote(probe) if probe.vote.leader_id.term == PROBE_EPOCH => {
+                // A voter that has just started should hear from the leader before its election timer expires.
+                self.peers.channels.reset_backoffs();
                 PeerResponse::Vote(VoteResponse::new(probe.vote, None, false))
+            }
+            PeerRequest::PreVote(request) if self.peers.pre_votes.defeats(&request) => {
+                let vote = self.raft.metrics().borrow_watched().vote;
+                PeerResponse::Vote(VoteResponse::new(vote, None, false))
             }
             PeerRequest::PreVote(request) => {
                 self.raft.pre_vote(request).await.map_or_else(|e| refused(&e), PeerResponse::Vote)

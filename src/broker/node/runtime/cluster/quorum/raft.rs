@@ -18,16 +18,17 @@ use tokio::sync::watch;
 use super::identity::{Identity, is_voter};
 use super::leadership::{self, LeaderContact, watch_leadership};
 use super::machine::{ApplyProgress, Publish, StateMachine};
-use super::network::{Addresses, Peers};
+use super::network::Peers;
 use super::peers::PeerHandler;
 use super::store::{Closer, LogStore};
 use super::types::{Types, Value, Voter, is_in_voter_set, kraft_version_of, membership_of, offset_of, voters_of};
+use super::voter_channels::QuorumChannels;
 use super::{
     Committed, FollowerFetch, Leadership, MetadataDisk, MetadataFetchResult, ProposeError, Quorum, QuorumError,
     QuorumSettings, QuorumStatus, ReplicaProgress, VoterChange, VoterRefusal, voters,
 };
+use crate::runtime::peers::connector::Connector;
 use crate::runtime::peers::security::Outbound;
-use logbus_client::ClientConfig;
 use logbus_log::LogError;
 use logbus_log::storage::METADATA_DIR;
 use logbus_model::{BrokerId, ErrorCode, LeaderEpoch, Offset, TimestampMs};
@@ -49,7 +50,7 @@ pub struct RaftQuorum {
     reported_voters: Mutex<BTreeMap<BrokerId, Voter>>,
     leadership: watch::Receiver<Leadership>,
     voters: watch::Receiver<Option<Vec<Voter>>>,
-    peers: Peers,
+    channels: Arc<QuorumChannels>,
     /// The timestamp of the last proposal.
     last_timestamp: AtomicI64,
     closer: Mutex<Option<Closer>>,
@@ -74,7 +75,8 @@ pub async fn start_voter(
     outbound: &Outbound,
     publish: impl Fn(MetadataUpdate) + Send + Sync + 'static,
 ) -> Result<(Arc<RaftQuorum>, MetadataImage), QuorumError> {
-    start_in_mode(settings, &MetadataDisk::default(), outbound, publish, StartMode::ListedInLog).await
+    let connector = Connector::with_default_timeouts(outbound);
+    start_in_mode(settings, &MetadataDisk::default(), &connector, publish, StartMode::ListedInLog).await
 }
 
 /// The reason that a node starts as a voter.
@@ -89,7 +91,7 @@ pub(super) enum StartMode {
 pub(super) async fn start_in_mode(
     settings: &QuorumSettings,
     disk: &MetadataDisk,
-    outbound: &Outbound,
+    connector: &Connector,
     publish: impl Fn(MetadataUpdate) + Send + Sync + 'static,
     mode: StartMode,
 ) -> Result<(Arc<RaftQuorum>, MetadataImage), QuorumError> {
@@ -138,20 +140,14 @@ pub(super) async fn start_in_mode(
         ..Config::default()
     };
     let config = config.validate().map_err(|e| engine_error(&e))?;
-    let client = ClientConfig {
-        client_id: format!("voter-{node}"),
-        connect_timeout: Duration::from_millis(timeout),
-        security: outbound.security.clone(),
-        ..ClientConfig::new(Vec::new())
-    };
-    let addresses = Arc::new(Addresses::default());
+
+    let request_timeout = connector.client.request_timeout.max(Duration::from_millis(timeout));
+    let connector = connector.for_client(format!("voter-{node}"), request_timeout);
+    let channels = Arc::new(QuorumChannels::new(&settings.cluster_id, settings.node_id, connector));
     let peers = Peers {
-        cluster_id: settings.cluster_id.as_str().into(),
-        listener: outbound.listener.as_str().into(),
-        config: Arc::new(client),
-        last_heartbeats: Arc::default(),
-        outsiders: Arc::default(),
-        addresses: Arc::clone(&addresses),
+        channels: Arc::clone(&channels),
+        pre_votes: Arc::default(),
+        election_timeout: Duration::from_millis(config.election_timeout_min),
     };
     let log = store.shared();
     let raft = Raft::new(node, Arc::new(config), peers.clone(), store, machine).await.map_err(|e| engine_error(&e))?;
@@ -171,12 +167,13 @@ pub(super) async fn start_in_mode(
             majority_timeout,
             Arc::clone(&leader_contact),
         )),
-        logbus_tasks::spawn(watch_voters(raft.clone(), voters_tx, addresses)),
+        logbus_tasks::spawn(watch_voters(raft.clone(), voters_tx, Arc::clone(&channels))),
         logbus_tasks::spawn(trigger_snapshots(raft.clone(), Arc::clone(&apply_progress), settings.clone())),
     ];
     let peer_handler = PeerHandler {
         raft: raft.clone(),
         identity: Identity::of(settings),
+        peers,
         voters: voters.clone(),
         initial_voters,
         static_voters: membership_of(&settings.static_voters),
@@ -194,7 +191,7 @@ pub(super) async fn start_in_mode(
         reported_voters: Mutex::default(),
         leadership,
         voters,
-        peers,
+        channels,
         last_timestamp: AtomicI64::new(0),
         closer: Mutex::new(Some(closer)),
         tasks: Mutex::new(tasks),
@@ -241,7 +238,7 @@ impl Observers {
 async fn watch_voters(
     raft: Raft<Types, StateMachine>,
     voters_tx: watch::Sender<Option<Vec<Voter>>>,
-    addresses: Arc<Addresses>,
+    channels: Arc<QuorumChannels>,
 ) {
     let mut metrics = raft.metrics();
     let mut learned = None;
@@ -252,7 +249,7 @@ async fn watch_voters(
         };
         // A voter's endpoints take effect as soon as they are written, like its membership.
         if learned.as_ref() != Some(&effective) {
-            addresses.update(effective.membership());
+            channels.update(&voters_of(effective.membership()));
             learned = Some(effective);
         }
         let voters = voters_of(committed.membership());
@@ -368,7 +365,7 @@ impl Quorum for RaftQuorum {
             let caught_up = self.observers.lock().caught_up(TimestampMs::now());
             let (stored, voters) = voters::validate(&self.raft, &change, &caught_up).await?;
             if let VoterChange::Add(voter) | VoterChange::Update(voter) = change {
-                self.peers.verify_endpoint(&voter).await.map_err(|why| {
+                self.channels.verify_endpoint(&voter).await.map_err(|why| {
                     let text = format!("Voter {} cannot be reached: {why}. Check its controller listener.", voter.id);
                     VoterRefusal::new(ErrorCode::RequestTimedOut, text)
                 })?;
@@ -478,6 +475,7 @@ impl Quorum for RaftQuorum {
                 task.abort();
             }
             let _ = self.raft.shutdown().await;
+            self.channels.update(&[]);
             let closer = self.closer.lock().take();
             if let Some(closer) = closer {
                 closer.close().await;

@@ -10,8 +10,8 @@ use super::kafka_voters::{OtherVoters, VoterPoll, is_apache_kafka};
 use super::observer::leader_known_to;
 use super::types::{Voter, is_in_voter_set};
 use super::{Quorum, QuorumSettings};
-use crate::runtime::peers::security::Outbound;
-use logbus_client::{ClientConfig, Connection, describe_quorum_request};
+use crate::runtime::peers::connector::Connector;
+use logbus_client::{Connection, describe_quorum_request};
 use logbus_model::{BrokerId, ErrorCode};
 
 /// The time without a leader before each check. A leader contacts its voters much sooner.
@@ -21,17 +21,17 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(3);
 pub(super) async fn wait_for_removal(
     voter: &dyn Quorum,
     settings: &QuorumSettings,
-    outbound: &Outbound,
+    connector: &Connector,
 ) -> OtherVoters {
-    let poll = VoterPoll::new(settings, outbound);
+    let poll = VoterPoll::new(settings, connector);
+    let client = connector.for_client(format!("voter-{}", settings.node_id), CHECK_INTERVAL).client;
     loop {
         wait_until_leaderless(voter, settings.node_id).await;
         let known = voter.status().voter_set();
         let targets = poll.targets(&known);
         for target in &targets {
-            let reported =
-                tokio::time::timeout(CHECK_INTERVAL, voters_of_leader(&target.address, &poll.client, settings)).await;
-            if let Ok(Some(reported)) = reported
+            if let Ok(connection) = Connection::open(&target.address, &client).await
+                && let Some(reported) = voters_of_leader(&connection, settings).await
                 && is_same_quorum(&known, &reported)
                 && !is_in_voter_set(&reported, settings)
             {
@@ -73,10 +73,12 @@ async fn wait_until_leaderless(quorum: &dyn Quorum, node: BrokerId) {
 }
 
 /// Returns the voter set of a controller's leader, without endpoints, or `None` if it has no leader in this cluster.
-async fn voters_of_leader(address: &str, client: &ClientConfig, settings: &QuorumSettings) -> Option<Vec<Voter>> {
-    let connection = Connection::open(address, client).await.ok().filter(|connection| !is_apache_kafka(connection))?;
+async fn voters_of_leader(connection: &Connection, settings: &QuorumSettings) -> Option<Vec<Voter>> {
+    if is_apache_kafka(connection) {
+        return None;
+    }
     // DescribeQuorum does not check the cluster ID.
-    leader_known_to(&connection, &settings.cluster_id, client.request_timeout).await.ok()??;
+    leader_known_to(connection, &settings.cluster_id, CHECK_INTERVAL).await.ok()??;
     let response = connection.send(&describe_quorum_request()).await.ok()?;
     let quorum = response.topics.first()?.partitions.first()?;
     let voters = quorum.current_voters.iter().map(|voter| Voter {

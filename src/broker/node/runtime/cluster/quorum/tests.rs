@@ -10,6 +10,7 @@ use super::rpc::{PeerRequest, PeerResponse, SnapshotChunk};
 use super::types::{Vote, log_id};
 use super::*;
 use crate::runtime::metadata::MetadataCache;
+use crate::runtime::peers::connector::Connector;
 use crate::runtime::peers::security::Outbound;
 use logbus_log::storage::{
     CheckpointRecord, FormatRequest, METADATA_DIR, checkpoints_in, format_storage, read_checkpoint,
@@ -68,8 +69,15 @@ impl Node {
         let mut disk = MetadataDisk::default();
         disk.retention.max_bytes = Some(0);
         let publish = move |update| publish.publish(update);
-        let (quorum, _) =
-            start_in_mode(settings, &disk, &Outbound::default(), publish, StartMode::ListedInLog).await.unwrap();
+        let (quorum, _) = start_in_mode(
+            settings,
+            &disk,
+            &Connector::with_default_timeouts(&Outbound::default()),
+            publish,
+            StartMode::ListedInLog,
+        )
+        .await
+        .unwrap();
         let epoch = quorum.leadership().wait_for(|now| now.active).await.unwrap().epoch;
         Node { quorum, cache, epoch }
     }

@@ -12,21 +12,16 @@ use super::super::metadata::MetadataCache;
 use super::super::partition::{FollowerOutcome, Partition};
 use super::super::replicas::Replicas;
 use super::checkpoints::PendingCheckpoints;
+use super::interruptions::Interruptions;
 use super::leader::{FetchFailure, leader_response, list_offset, send_fetch, start_from_tiered_storage};
 use super::{Replication, ReplicationSettings, Throttles, request};
-use logbus_client::{ClientConfig, Connection, Security};
+use crate::runtime::peers::channel::Channel;
+use crate::runtime::peers::connector::Connector;
+use logbus_client::Connection;
 use logbus_model::{BrokerId, ErrorCode, LeaderEpoch, Offset, TimestampMs, TopicPartition, address};
 use logbus_state::replication::{FetcherSession, FollowerState, ReplicaKey, Throttle, Want};
-use logbus_task_group::TaskGroup;
 use logbus_wire::messages::fetch::{FetchResponse, PartitionData};
 
-/// How long a newly added partition waits for the in-flight fetch before the fetcher disconnects and starts a new
-/// session. A fetch to an idle leader would otherwise delay the partition for `replica.fetch.wait.max.ms`, along with
-/// every acks=all produce to its new leader.
-const INTERRUPT_AFTER: Duration = Duration::from_millis(5);
-/// Minimum interval between two such interruptions. A response must also arrive between them: the request after an
-/// interruption does not wait for records, so if it takes long, its response is in transit, possibly over a slow link.
-const MIN_INTERRUPT_INTERVAL: Duration = Duration::from_millis(100);
 /// Initial reconnect backoff. It doubles up to `replica.fetch.backoff.ms`.
 const INITIAL_RECONNECT_BACKOFF_MS: i64 = 50;
 /// Interval for scanning all partitions, to pick up changes that the fetcher is not notified of, such as the log start
@@ -71,13 +66,11 @@ impl FetchedPartition {
 
 pub(super) struct Fetcher {
     leader: BrokerId,
-    id: usize,
     settings: Arc<ReplicationSettings>,
-    security: Security,
+    connector: Connector,
     replicas: Arc<Replicas>,
     metadata: Arc<MetadataCache>,
     throttles: Arc<Throttles>,
-    task_group: TaskGroup,
     commands: mpsc::UnboundedReceiver<Command>,
     partitions: BTreeMap<ReplicaKey, FetchedPartition>,
     /// Partitions whose fetch parameters may differ from the session's. Only a few of thousands change between two
@@ -93,13 +86,12 @@ pub(super) struct Fetcher {
     last_full_scan: Option<TimestampMs>,
     was_throttled: bool,
     session: FetcherSession,
+    channel: Option<Channel>,
+    /// The connection that the session was last used on.
     connection: Option<Connection>,
     /// Number of consecutive failed requests.
     failures: u32,
-    /// Time at which a fetch was last interrupted for a new partition.
-    interrupted_at: Instant,
-    /// Whether a response has arrived since then.
-    may_interrupt: bool,
+    interruptions: Interruptions,
     /// The last partition that returned records. If the leader keeps no session, the next request starts after it.
     last_served: Option<ReplicaKey>,
     checkpoints: PendingCheckpoints,
@@ -113,15 +105,20 @@ impl Fetcher {
         id: usize,
         commands: mpsc::UnboundedReceiver<Command>,
     ) -> Fetcher {
+        let settings = &manager.settings;
+        let client_id = format!("broker-{}-fetcher-{id}", settings.me);
+        let max_response = usize::try_from(settings.response_max_bytes).unwrap_or(0).saturating_add(RESPONSE_OVERHEAD);
+        let mut connector = manager.connector.for_client(client_id, settings.socket_timeout);
+        connector.client.max_frame = connector.client.max_frame.max(max_response);
+        connector.task_group = Some(manager.task_group.clone());
+
         Fetcher {
             leader,
-            id,
             settings: Arc::clone(&manager.settings),
-            security: manager.security.clone(),
+            connector,
             replicas: Arc::clone(&manager.replicas),
             metadata: Arc::clone(&manager.metadata),
             throttles: Arc::clone(&manager.throttles),
-            task_group: manager.task_group.clone(),
             commands,
             partitions: BTreeMap::new(),
             changed: Vec::new(),
@@ -131,10 +128,10 @@ impl Fetcher {
             last_full_scan: None,
             was_throttled: false,
             session: FetcherSession::default(),
+            channel: None,
             connection: None,
             failures: 0,
-            interrupted_at: Instant::now(),
-            may_interrupt: true,
+            interruptions: Interruptions::new(Instant::now()),
             last_served: None,
             checkpoints: PendingCheckpoints::default(),
             dir_failures: manager.replicas.dir_failures(),
@@ -171,7 +168,8 @@ impl Fetcher {
                 continue;
             }
             let connection = match self.connect().await {
-                Ok(connection) => connection,
+                Ok(Some(connection)) => connection,
+                Ok(None) => continue,
                 Err(failure) => {
                     self.handle_failure(&failure);
                     continue;
@@ -180,7 +178,7 @@ impl Fetcher {
             let session_fetch = self.session.next(self.last_served);
             let epoch = self.metadata.peek().broker(self.settings.me).map_or(-1, |registration| registration.epoch);
             let mut request = request::fetch(&session_fetch, epoch, &self.settings);
-            if !self.may_interrupt {
+            if self.interruptions.awaits_response() {
                 request.max_wait_ms = 0;
             } else if !self.checkpoints.is_empty() {
                 request.max_wait_ms = request.max_wait_ms.min(CHECKPOINT_POLL_MS);
@@ -189,6 +187,7 @@ impl Fetcher {
             if let Ok(ms @ 1..) = i32::try_from(throttled_ms) {
                 request.max_wait_ms = request.max_wait_ms.min(ms);
             }
+            let response_due = Instant::now() + Duration::from_millis(u64::try_from(request.max_wait_ms).unwrap_or(0));
             let mut deferred = Vec::new();
             let mut interrupt_at = None;
             let outcome = {
@@ -198,14 +197,15 @@ impl Fetcher {
                         outcome = &mut reply => break Some(outcome),
                         command = self.commands.recv() => match command {
                             Some(command) => {
-                                if self.may_interrupt && matches!(command, Command::Follow(..)) {
-                                    interrupt_at.get_or_insert_with(|| (Instant::now() + INTERRUPT_AFTER).max(self.interrupted_at + MIN_INTERRUPT_INTERVAL));
+                                if interrupt_at.is_none() && matches!(command, Command::Follow(..)) {
+                                    let setup_time = connection.setup_time();
+                                    interrupt_at = self.interruptions.schedule(Instant::now(), response_due, setup_time);
                                 }
                                 deferred.push(command);
                             }
                             None => return,
                         },
-                        () = sleep_until(interrupt_at.unwrap_or(self.interrupted_at)), if interrupt_at.is_some() => break None,
+                        () = sleep_until(interrupt_at.unwrap_or(response_due)), if interrupt_at.is_some() => break None,
                     }
                 }
             };
@@ -216,13 +216,13 @@ impl Fetcher {
             }
             match outcome {
                 Some(Ok(response)) => {
-                    self.may_interrupt = true;
+                    self.interruptions.on_response();
                     self.handle_response(response);
                 }
                 Some(Err(failure)) => self.handle_failure(&failure),
                 None => {
                     self.disconnect();
-                    (self.interrupted_at, self.may_interrupt) = (Instant::now(), false);
+                    self.interruptions.on_interruption(Instant::now());
                 }
             }
         }
@@ -261,6 +261,7 @@ impl Fetcher {
     }
 
     fn disconnect(&mut self) {
+        self.channel = None;
         self.connection = None;
         self.session.failed(None);
     }
@@ -360,7 +361,8 @@ impl Fetcher {
             let Some(name) = self.partitions.get(&key).map(|entry| entry.partition.name().clone()) else { continue };
             let request = request::list_offset(&name, epoch, timestamp, &self.settings);
             let found = match self.connect().await {
-                Ok(connection) => list_offset(&connection, &request, self.settings.socket_timeout).await,
+                Ok(Some(connection)) => list_offset(&connection, &request, self.settings.socket_timeout).await,
+                Ok(None) => return,
                 Err(failure) => Err(failure),
             };
             match found {
@@ -381,9 +383,10 @@ impl Fetcher {
         }
     }
 
-    async fn connect(&mut self) -> Result<Connection, FetchFailure> {
+    /// Returns the connection to the leader, or `None` if a command arrives first and may change what to fetch.
+    async fn connect(&mut self) -> Result<Option<Connection>, FetchFailure> {
         if let Some(connection) = self.connection.as_ref().filter(|connection| !connection.is_closed()) {
-            return Ok(connection.clone());
+            return Ok(Some(connection.clone()));
         }
         let address = {
             let image = self.metadata.peek();
@@ -392,24 +395,30 @@ impl Fetcher {
             endpoint.map(|endpoint| address(&endpoint.host, endpoint.port))
         };
         let address = address.ok_or_else(|| FetchFailure::NoEndpoint(self.settings.listener.clone()))?;
-        let mut config = ClientConfig::new(vec![address.clone()]);
-        config.client_id = format!("broker-{}-fetcher-{}", self.settings.me, self.id);
-        config.request_timeout = self.settings.socket_timeout;
-        config.security = self.security.clone();
-        config.max_frame = config
-            .max_frame
-            .max(usize::try_from(self.settings.response_max_bytes).unwrap_or(0).saturating_add(RESPONSE_OVERHEAD));
+        self.channel.take_if(|channel| channel.address() != address);
+        let channel = self.channel.get_or_insert_with(|| Channel::new(&self.connector, &address));
+        let connection = tokio::select! {
+            connected = channel.connection() => connected?,
+            command = self.commands.recv() => {
+                if let Some(command) = command {
+                    self.handle_command(command);
+                }
+                return Ok(None);
+            }
+        };
+
         // A session outlives its connection, but a response may have been lost with the old connection.
         self.session.failed(None);
-        let connection = self.task_group.scope(Connection::open(&address, &config)).await?;
         debug!(leader = %self.leader, %address, "connected to the leader");
         self.connection = Some(connection.clone());
-        Ok(connection)
+        Ok(Some(connection))
     }
 
     /// Handles a failed request: resets the session and backs off all partitions.
     fn handle_failure(&mut self, failure: &FetchFailure) {
-        self.connection = None;
+        if let Some(connection) = self.connection.take() {
+            connection.close("a fetch failed");
+        }
         self.session.failed(None);
         if self.failures == 0 {
             warn!(leader = %self.leader, partitions = self.partitions.len(), error = %failure, "fetch from the leader failed; retrying");

@@ -11,9 +11,10 @@ use tokio::sync::watch;
 
 use super::super::{Leadership, METADATA_TOPIC, MetadataDisk, QuorumError, QuorumSettings};
 use super::ObserverKind;
+use super::controllers::ControllerChannels;
 use super::local_log::LocalLog;
-use crate::runtime::peers::security::Outbound;
-use logbus_client::{ClientConfig, ClientError, Connection};
+use crate::runtime::peers::connector::Connector;
+use logbus_client::{ClientError, Connection};
 use logbus_log::LogError;
 use logbus_log::storage::{CheckpointName, METADATA_DIR};
 use logbus_model::{BrokerId, CollectRows as _, ErrorCode, LeaderEpoch, Offset, Uuid};
@@ -27,8 +28,8 @@ use logbus_wire::messages::fetch_snapshot::{
 
 /// `MaxFetchWaitMs` of KRaft.
 const MAX_WAIT: Duration = Duration::from_millis(500);
-/// Maximum bytes per fetch. KRaft's `MAX_FETCH_SIZE` is 1 MiB, but batches here are read whole.
-const FETCH_BYTES: i32 = 8 << 20;
+/// Maximum bytes per fetch, unless the first batch is larger. On a slow link, more would not arrive within the timeout.
+const FETCH_BYTES: i32 = 1 << 20;
 /// The first version with the fetcher's high watermark.
 const MAX_FETCH_VERSION: i16 = 18;
 /// Maximum bytes per FetchSnapshot request.
@@ -70,11 +71,9 @@ pub(super) struct Follower {
     replica_id: BrokerId,
     directory_id: Uuid,
     cluster_id: String,
-    bootstrap: Vec<String>,
-    next_bootstrap: usize,
     local_log: Arc<Mutex<LocalLog>>,
-    client: ClientConfig,
-    connection: Option<Connection>,
+    channels: ControllerChannels,
+    fetch_timeout: Duration,
     /// The time of the first rejection since a leader became known or last served a fetch.
     rejected_since: Option<Instant>,
     controllers: watch::Sender<KnownControllers>,
@@ -108,7 +107,7 @@ impl Follower {
         kind: ObserverKind,
         settings: &QuorumSettings,
         disk: &MetadataDisk,
-        outbound: &Outbound,
+        connector: &Connector,
         bootstrap: Vec<String>,
         local_log: Arc<Mutex<LocalLog>>,
     ) -> Result<(Follower, Channels), QuorumError> {
@@ -121,13 +120,8 @@ impl Follower {
         if bootstrap.is_empty() {
             return Err(QuorumError::NoVoters(settings.metadata_dir.join(METADATA_DIR)));
         }
-        let client = ClientConfig {
-            client_id: format!("observer-{}", settings.node_id),
-            connect_timeout: Duration::from_secs(2),
-            request_timeout: Duration::from_millis(settings.fetch_timeout_ms.max(1000)),
-            security: outbound.security.clone(),
-            ..ClientConfig::new(Vec::new())
-        };
+        let fetch_timeout = Duration::from_millis(settings.fetch_timeout_ms.max(1000));
+        let connector = connector.for_client(format!("observer-{}", settings.node_id), fetch_timeout);
         let (known, known_seen) =
             watch::channel(KnownControllers { epoch: LeaderEpoch::NONE, addresses, ..KnownControllers::default() });
         let (leadership, leadership_seen) = watch::channel(Leadership::default());
@@ -138,11 +132,9 @@ impl Follower {
             replica_id: if kind == ObserverKind::WaitingVoter { BrokerId::NONE } else { settings.node_id },
             directory_id: settings.directory_id,
             cluster_id: settings.cluster_id.clone(),
-            bootstrap,
-            next_bootstrap: 0,
             local_log,
-            client,
-            connection: None,
+            channels: ControllerChannels::new(connector, bootstrap),
+            fetch_timeout,
             rejected_since: None,
             controllers: known,
             leadership,
@@ -158,7 +150,12 @@ impl Follower {
     pub(super) async fn run(mut self) {
         let mut logged_errors = Vec::new();
         loop {
-            match self.fetch_once().await {
+            let leader = self.controllers.borrow().leader_endpoint().map(|(_, address)| address);
+            let Some(connection) = self.channels.connect(leader.as_deref(), self.fetch_timeout).await else {
+                self.start_over().await;
+                continue;
+            };
+            match self.fetch_once(&connection).await {
                 Ok(()) => logged_errors.clear(),
                 Err(FollowError::Remote(why)) => {
                     // The controllers are tried in turn, so consecutive errors differ.
@@ -166,13 +163,19 @@ impl Follower {
                         tracing::warn!("failed to fetch the metadata log: {why}");
                         logged_errors.push(why);
                     }
-                    (self.connection, self.rejected_since) = (None, None);
-                    self.forget_leader();
-                    tokio::time::sleep(RETRY_BACKOFF).await;
+                    connection.close("a fetch of the metadata log failed");
+                    self.start_over().await;
                 }
                 Err(FollowError::Local(error)) => return self.disk.fail(&error),
             }
         }
+    }
+
+    /// Forgets the leader and backs off, so that the next fetch goes to another controller.
+    async fn start_over(&mut self) {
+        self.rejected_since = None;
+        self.forget_leader();
+        tokio::time::sleep(RETRY_BACKOFF).await;
     }
 
     /// Runs disk work on a blocking thread, so that a slow sync does not delay this broker's heartbeats.
@@ -249,28 +252,11 @@ impl Follower {
         self.leadership.send_if_modified(|before| std::mem::replace(before, now) != now);
     }
 
-    async fn connection(&mut self) -> Result<Connection, FollowError> {
-        let leader = self.controllers.borrow().leader_endpoint().map(|(_, address)| address);
-        if let Some(connection) = self.connection.as_ref().filter(|c| !c.is_closed())
-            && leader.as_deref().is_none_or(|address| address == connection.address())
-        {
-            return Ok(connection.clone());
-        }
-        let address = leader.unwrap_or_else(|| {
-            self.next_bootstrap += 1;
-            self.bootstrap[self.next_bootstrap % self.bootstrap.len()].clone()
-        });
-        let connection = Connection::open(&address, &self.client).await?;
-        self.connection = Some(connection.clone());
-        Ok(connection)
-    }
-
-    async fn fetch_once(&mut self) -> Result<(), FollowError> {
-        let connection = self.connection().await?;
-        let version = fetch_version(&connection).map_err(FollowError::Remote)?;
+    async fn fetch_once(&mut self, connection: &Connection) -> Result<(), FollowError> {
+        let version = fetch_version(connection).map_err(FollowError::Remote)?;
         let (end, last_epoch) = self.local_log.lock().end();
         let request = self.fetch_request(end, last_epoch);
-        let response = connection.send_in(&request, version, self.client.request_timeout).await?;
+        let response = connection.send_in(&request, version, self.fetch_timeout).await?;
         let refused = |what: &str, code: i16| {
             FollowError::Remote(format!(
                 "{} rejected {what}: {}",
@@ -293,18 +279,18 @@ impl Follower {
             // The response named the current leader, if there is one.
             ErrorCode::NotLeaderOrFollower | ErrorCode::FencedLeaderEpoch => {
                 // A leader that is named but never serves is forgotten, as after Kafka's fetch timeout.
-                if self.rejected_since.get_or_insert_with(Instant::now).elapsed() >= self.client.request_timeout {
+                if self.rejected_since.get_or_insert_with(Instant::now).elapsed() >= self.fetch_timeout {
                     return Err(refused("Fetch of the metadata log", data.error_code));
                 }
                 let leader = self.controllers.borrow().leader_endpoint();
                 match leader {
                     None => {
-                        (self.connection, self.rejected_since) = (None, None);
-                        tokio::time::sleep(RETRY_BACKOFF).await;
+                        self.channels.on_no_leader(connection);
+                        self.start_over().await;
                     }
                     // It names itself if it has resigned, or is not active yet.
                     Some((_, address)) if address == connection.address() => tokio::time::sleep(LEADER_BACKOFF).await,
-                    Some(_) => self.connection = None,
+                    Some(_) => {}
                 }
                 return Ok(());
             }
@@ -313,9 +299,8 @@ impl Follower {
                 if data.current_leader.leader_id >= 0 {
                     self.forget_epoch();
                 }
-                self.connection = None;
-                self.forget_leader();
-                tokio::time::sleep(RETRY_BACKOFF).await;
+                self.channels.on_no_leader(connection);
+                self.start_over().await;
                 return Ok(());
             }
             code => return Err(refused("Fetch of the metadata log", code.code())),
@@ -326,7 +311,7 @@ impl Follower {
         if data.snapshot_id.end_offset >= 0 {
             let name =
                 CheckpointName { end: Offset(data.snapshot_id.end_offset), epoch: LeaderEpoch(data.snapshot_id.epoch) };
-            return self.fetch_snapshot(&connection, name).await;
+            return self.fetch_snapshot(connection, name).await;
         }
         if let Some((epoch, end)) = divergence(data) {
             return self.with_local_log(move |local_log| local_log.truncate(epoch, end)).await;

@@ -1,0 +1,88 @@
+use tokio::io::{AsyncReadExt as _, copy_bidirectional};
+use tokio::net::{TcpListener, TcpStream};
+
+use super::*;
+use crate::runtime::peers::security::Outbound;
+use logbus_client::scripted;
+
+/// A mock broker whose connections the test accepts one at a time.
+struct Peer {
+    listener: TcpListener,
+    broker: String,
+}
+
+impl Peer {
+    async fn start() -> Peer {
+        let broker = scripted::cluster(|_| None).await.config().bootstrap[0].clone();
+        Peer { listener: TcpListener::bind("127.0.0.1:0").await.unwrap(), broker }
+    }
+
+    fn channel(&self, mode: Mode, verifier: Option<Verifier>) -> Channel {
+        let connector = Connector::with_default_timeouts(&Outbound::default());
+        let connector = connector.for_client("test".to_owned(), Duration::from_secs(60));
+        Channel::start(&connector, &self.listener.local_addr().unwrap().to_string(), mode, verifier)
+    }
+
+    async fn accept(&self) -> TcpStream {
+        self.listener.accept().await.unwrap().0
+    }
+
+    /// Serves the socket until `work` is done.
+    async fn serve<T>(&self, socket: &mut TcpStream, work: impl Future<Output = T>) -> T {
+        let mut broker = TcpStream::connect(&self.broker).await.unwrap();
+        let serving = async {
+            let _ = copy_bidirectional(socket, &mut broker).await;
+            std::future::pending().await
+        };
+        tokio::select! {
+            output = work => output,
+            never = serving => never,
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_cancelled_request_leaves_its_attempt_for_the_next_one() {
+    let peer = Peer::start().await;
+    let channel = peer.channel(Mode::OnDemand, None);
+    assert!(channel.connection().now_or_never().is_none());
+
+    let mut only_socket = peer.accept().await;
+    assert!(peer.serve(&mut only_socket, channel.connection()).await.is_ok());
+}
+
+#[tokio::test]
+async fn an_idle_connection_that_stops_responding_is_replaced_without_a_request() {
+    let peer = Peer::start().await;
+    let channel = peer.channel(Mode::Permanent, None);
+    let mut silent = peer.accept().await;
+    let first = peer.serve(&mut silent, channel.connection()).await.unwrap();
+
+    let mut replacement = peer.accept().await;
+    assert_eq!(first.closed().await, "a request timed out");
+    assert!(peer.serve(&mut replacement, channel.connection()).await.is_ok());
+}
+
+#[tokio::test]
+async fn attempts_back_off_while_the_peer_closes_each_connection() {
+    let peer = Peer::start().await;
+    let started = Instant::now();
+    let channel = peer.channel(Mode::Permanent, None);
+    for _ in 0..4 {
+        drop(peer.accept().await);
+    }
+    assert!(started.elapsed() >= Duration::from_millis(50 + 100 + 200));
+    assert!(channel.is_failing());
+}
+
+#[tokio::test]
+async fn a_connection_to_the_wrong_node_is_closed_and_never_used() {
+    let peer = Peer::start().await;
+    let verifier: Verifier = Box::new(|_| Box::pin(async { Err("it is node 9".to_owned()) }));
+    let channel = peer.channel(Mode::Permanent, Some(verifier));
+    let mut socket = peer.accept().await;
+
+    let error = peer.serve(&mut socket, channel.connection()).await.unwrap_err();
+    assert_eq!(error.reason(), "it is node 9");
+    assert_eq!(socket.read(&mut [0]).await.unwrap(), 0);
+}
