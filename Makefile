@@ -163,8 +163,9 @@ chaos-xfs: setup release ## Inject each kind of fault once on XFS, as root; inst
 	scripts/setup/test-env xfs
 	scripts/python tests/suites/chaos/run.py --logbus $(RELEASE) --file-system xfs --minutes $(or $(MINUTES),1) $(if $(SEED),--seed $(SEED)) $(CHAOS)
 
-histories: setup release ## Play 80 histories of an operator's steps, as root (HISTORIES=5 SEED=… for others)
-	scripts/python tests/suites/chaos/history.py --logbus $(RELEASE) --histories $(or $(HISTORIES),80) --seed $(or $(SEED),1) --jobs $$(nproc)
+histories: setup release ## Play 80 histories of an operator's steps, as root (HISTORIES=5 SEED=… JOBS=… for others)
+	scripts/python tests/suites/chaos/history.py --logbus $(RELEASE) --histories $(or $(HISTORIES),80) --seed $(or $(SEED),1) \
+		--jobs $(or $(JOBS),$$((3 * $$(nproc)))) $(ARGS)
 
 power-cuts: setup release ## Cut the power of three nodes 20 times and count the lost records, as root (ARGS=--kafka for Apache Kafka)
 	scripts/python tests/suites/chaos/history.py --logbus $(RELEASE) --only power-cuts --histories 5 --seed $(or $(SEED),1) $(ARGS)

@@ -7,7 +7,8 @@ import subprocess
 from typing import TYPE_CHECKING
 
 from tests.harness.isolated.network import address, namespace
-from tests.harness.isolated.nodes import CONTROLLER, KAFKA, Node
+from tests.harness.isolated.nodes import KAFKA, Node
+from tests.harness.isolated.site import Site
 from tests.harness.paths import KAFKA_JARS
 from tests.suites.chaos.process_faults import kill
 from tests.suites.chaos.protocol import active_controller
@@ -51,17 +52,18 @@ class KafkaNode(Node):
         return 0 if code == 128 + signal.SIGTERM else code
 
 
-def configure_canary(nodes: list[Node]) -> None:
+def configure_canary(nodes: list[Node], site: Site) -> None:
     """Takes the last node out of the quorum. Later lines of a config file win."""
     *voters, canary = nodes
-    quorum = ",".join(f"{node.id}@{address(node.id)}:{CONTROLLER}" for node in voters)
+    quorum = ",".join(f"{node.id}@{site.controller_endpoint(node.id)}" for node in voters)
     for node in nodes:
         with open(node.config, "a") as config:
             config.write(f"controller.quorum.voters={quorum}\nlog.cleaner.dedupe.buffer.size=8388608\n")
             # Kafka keeps the index files of active segments at their full size.
             config.write("log.index.size.max.bytes=65536\n")
             if node is canary:
-                config.write(f"process.roles=broker\nlisteners=PLAINTEXT://{canary.bootstrap}\n")
+                listeners = site.listener_configs(node.id, is_controller=False)["listeners"]
+                config.write(f"process.roles=broker\nlisteners={listeners}\n")
 
 
 def kill_canary(run: Run) -> bool:

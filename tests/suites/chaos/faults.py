@@ -22,6 +22,7 @@ from tests.suites.chaos.process_faults import (
     rolling_restart,
     stop_and_continue,
 )
+from tests.suites.chaos.silent_faults import SILENT_FAULTS
 from tests.suites.chaos.tiered import STORE_FAULTS
 
 KINDS = {
@@ -45,6 +46,7 @@ KINDS = {
     "power cut": power_cut,
     "power cut of all": power_cut_of_all,
     **OPERATOR_FAULTS,
+    **SILENT_FAULTS,
 }
 
 # Not in every run: they take long, need more of the system, or take away what must be elsewhere.

@@ -19,7 +19,9 @@ from pathlib import Path
 
 from tests.harness import ROOT
 from tests.harness.isolated.disks import FILE_SYSTEMS, missing_file_system
-from tests.suites.chaos.run import CANNOT, NAMESPACES, can_isolate
+from tests.harness.isolated.namespaces import DIE_WITH_PARENT, NAMESPACES, can_isolate
+from tests.harness.isolated.setting import SYNTAX, Setting, draw_setting, parse_setting
+from tests.suites.chaos.run import CANNOT
 
 VENV = Path(ROOT, ".cache/venv")
 # Fewer histories than this can miss a kind of step by chance.
@@ -33,6 +35,7 @@ IGNORABLE = (
     "false-alarm",
     "needless-warning",
     "broken-producer",
+    "unavailable",
 )
 
 
@@ -44,6 +47,11 @@ def options() -> argparse.Namespace:
     parser.add_argument("--logbus", default=f"{ROOT}/target/quick/logbus", type=os.path.abspath, help="the binary")
     parser.add_argument("--kafka", action="store_true", help="run the nodes on Apache Kafka instead of that binary")
     parser.add_argument("--seed", type=int, default=int(time.time()), help="the first seed (default: the time)")
+    parser.add_argument(
+        "--setting",
+        type=parse_setting,
+        help=f"the network: {SYNTAX} (default: drawn from each seed, or plain with --only power-cuts)",
+    )
     parser.add_argument("--histories", type=int, default=1, help="the number of consecutive seeds (default: 1)")
     parser.add_argument("--jobs", type=int, default=1, help="the number of histories that run at once (default: 1)")
     parser.add_argument("--outages", type=int, default=4, help="the number of outages in each history (default: 4)")
@@ -51,7 +59,8 @@ def options() -> argparse.Namespace:
         "--only",
         choices=SELECTIONS,
         help="play only these outages. Power cuts then run on three combined nodes that neither sync each write nor "
-        "tier, and a history continues after an avoidable loss, so that the report counts all of them",
+        "tier, and a history continues after an avoidable loss, so that the report counts all of them. Outages "
+        "of the network run on three combined nodes too",
     )
     parser.add_argument("--file-system", choices=FILE_SYSTEMS, default="ext4", help="of the disks (default: ext4)")
     parser.add_argument(
@@ -68,6 +77,10 @@ def options() -> argparse.Namespace:
     return parser.parse_args()
 
 
+def setting_of(given: argparse.Namespace, seed: int) -> Setting:
+    return given.setting or (Setting() if given.only == "power-cuts" else draw_setting(seed))
+
+
 def play_inside(given: argparse.Namespace) -> int:
     """Plays one history in the namespaces that `play_isolated` has created."""
     from tests.suites.chaos.histories.oracle import Violation
@@ -79,7 +92,15 @@ def play_inside(given: argparse.Namespace) -> int:
     ignored = [*given.ignore, "avoidable-loss"] if given.only == "power-cuts" else given.ignore
     world = World(
         Options(
-            given.seed, given.logbus, given.inside, given.file_system, ignored, given.kafka, given.max_wait, given.only
+            seed=given.seed,
+            binary=given.logbus,
+            home=given.inside,
+            file_system=given.file_system,
+            ignored=ignored,
+            on_kafka=given.kafka,
+            max_wait_seconds=given.max_wait,
+            only=given.only,
+            setting=given.setting,
         )
     )
     has_failed = True
@@ -91,6 +112,8 @@ def play_inside(given: argparse.Namespace) -> int:
     except CorruptBatch as error:
         print(f"FAILED: corrupt-record: {error}")
     finally:
+        world.effects.update(f"setting {part}" for part in given.setting.parts())
+        world.effects.update(world.site.counts())
         (given.inside / "effects.json").write_text(json.dumps(world.effects))
         world.close(keep_disks=has_failed)
     return int(has_failed)
@@ -99,12 +122,13 @@ def play_inside(given: argparse.Namespace) -> int:
 def play_isolated(given: argparse.Namespace, seed: int) -> tuple[bool, Counter[str]]:
     """Returns whether a history passed, and what took effect in it."""
     home, began = Path(tempfile.mkdtemp(prefix=f"logbus-history-{seed}-")), time.monotonic()
+    setting = setting_of(given, seed)
     words = ["--logbus", given.logbus, "--seed", str(seed), "--outages", str(given.outages)]
     words += ["--file-system", given.file_system, *(word for kind in given.ignore for word in ("--ignore", kind))]
-    words += ["--max-wait", str(given.max_wait)]
+    words += ["--max-wait", str(given.max_wait), "--setting", str(setting)]
     words += ["--kafka"] if given.kafka else []
     words += ["--only", given.only] if given.only else []
-    command = [*NAMESPACES, sys.executable, os.path.abspath(__file__), *words, "--inside", str(home)]
+    command = [*DIE_WITH_PARENT, *NAMESPACES, sys.executable, os.path.abspath(__file__), *words, "--inside", str(home)]
     environment = {**os.environ, "AWS_EC2_METADATA_DISABLED": "true"}
     with open(home / "history.txt", "w") as output:
         process = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=output, stderr=output, env=environment)
@@ -113,7 +137,7 @@ def play_isolated(given: argparse.Namespace, seed: int) -> tuple[bool, Counter[s
     counted = home / "effects.json"
     effects = Counter[str](json.loads(counted.read_text()) if counted.exists() else {})
     times = f"{time.monotonic() - began:.1f}s, with {usage.ru_utime + usage.ru_stime:.1f}s of CPU time"
-    report = f"seed {seed}: {'FAILED' if code else 'passed'} in {times}\n"
+    report = f"seed {seed} ({setting}): {'FAILED' if code else 'passed'} in {times}\n"
     if code or given.verbose:
         report += (home / "history.txt").read_text()
     if code:
@@ -147,17 +171,19 @@ def main() -> int:
         # Maven cannot fetch the jars from inside the namespaces.
         kafka_class_path()
     seeds = range(given.seed, given.seed + given.histories)
+    # The slowest start first, so that no job is left alone with one of them at the end.
+    order = sorted(seeds, key=lambda seed: setting_of(given, seed).round_trip_ms, reverse=True)
     with ThreadPoolExecutor(given.jobs) as pool:
-        results = list(pool.map(lambda seed: play_isolated(given, seed), seeds))
-    effects = sum((counted for _, counted in results), Counter[str]())
-    is_complete = given.histories >= ENOUGH_FOR_EVERY_STEP and not given.only
+        results = dict(zip(order, pool.map(lambda seed: play_isolated(given, seed), order), strict=True))
+    effects = sum((counted for _, counted in results.values()), Counter[str]())
+    is_complete = given.histories >= ENOUGH_FOR_EVERY_STEP and not given.only and not given.setting
     print("\n| step | took effect |\n|---|---:|")
     print("\n".join(f"| {effect} | {effects[effect]} |" for effect in EFFECTS if effects[effect] or is_complete))
     if cuts := effects["power cut of all"]:
         print(f"\n| {cuts} power cuts on {'Apache Kafka' if given.kafka else 'logbus'} | count |\n|---|---:|")
         print("\n".join(f"| {row} | {effects[row]} |" for row in TALLY))
     problems = []
-    if failed := [str(seed) for seed, (passed, _) in zip(seeds, results, strict=True) if not passed]:
+    if failed := [str(seed) for seed, (passed, _) in sorted(results.items()) if not passed]:
         problems.append(f"failed seeds: {' '.join(failed)}")
     if is_complete:
         problems += [f"`{effect}` never took effect" for effect in EFFECTS if not effects[effect]]

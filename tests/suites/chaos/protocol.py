@@ -2,9 +2,9 @@
 
 import struct
 
-from tests.harness.wire import connect, exchange_frame, string
+from tests.harness.wire import connect, exchange_frame, quorum_leader, string
 
-FETCH, LIST_OFFSETS, DESCRIBE_QUORUM = 1, 2, 55
+FETCH, LIST_OFFSETS = 1, 2
 # Of tools that ask a replica whether it leads or not; and the first offset.
 DEBUGGING_REPLICA, EARLIEST = -2, -2
 MIB = 1 << 20
@@ -12,21 +12,13 @@ MIB = 1 << 20
 
 def active_controller(host, port):
     """DescribeQuorum (version 0); None when nobody answers."""
-    topic = b"__cluster_metadata"
-    # One topic with one partition, number 0; lengths are one more than they are, empty tags end every structure.
-    body = b"\x02" + bytes([len(topic) + 1]) + topic + b"\x02" + struct.pack(">i", 0) + b"\x00\x00\x00"
     try:
-        answer = _ask(host, port, struct.pack(">hhih", DESCRIBE_QUORUM, 0, 7, -1) + b"\x00" + body)
+        with connect(f"{host}:{port}", timeout=2) as connection:
+            connection.settimeout(10)
+            leader = quorum_leader(connection)
     except OSError:
         return None
-    # Correlation id, tags, error code, topics: one, with its name and one partition, its number, error and leader.
-    at = 4 + 1
-    if struct.unpack_from(">h", answer, at)[0] != 0 or answer[at + 2] != 2:
-        return None
-    at += 2 + 1
-    at += answer[at] + 1
-    error, leader = struct.unpack_from(">hi", answer, at + 4)
-    return leader if error == 0 else None
+    return leader if leader >= 0 else None
 
 
 def fetch(host, port, positions):

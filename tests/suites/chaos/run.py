@@ -4,6 +4,7 @@ Every acknowledged record must be there once and in order. The clients' historie
 simulator uses (`logbus sim check`). The run is red as well when a client stands still for a minute after a fault has
 healed, a healthy partition is not served in time, an offline replica is in an ISR,
 a broker ends or panics without being asked to, a replica stays out of sync, or a kind of fault never hit.
+The seed also selects the setting: the delay, security, name lookups and firewall between the nodes.
 
 It takes root: nodes have network namespaces, small disks and a process namespace of their own, and all of that is gone
 when the program ends, however it ends. Exit code: 0 green, 1 red, 77 when it cannot run here.
@@ -20,11 +21,17 @@ import sys
 import tempfile
 import time
 from collections import Counter
+from pathlib import Path
 
 from tests.harness import ROOT
+from tests.harness.isolated.availability import create_probe_topic
 from tests.harness.isolated.disks import FILE_SYSTEMS, missing_file_system
-from tests.harness.isolated.nodes import CONTROLLER, LAYOUTS
+from tests.harness.isolated.namespaces import NAMESPACES, can_isolate
+from tests.harness.isolated.nodes import LAYOUTS
+from tests.harness.isolated.setting import SYNTAX, Setting, draw_setting, parse_setting
+from tests.harness.isolated.site import Site
 from tests.suites.chaos.red import Red
+from tests.suites.chaos.silent_faults import SILENT_FAULTS, unmet_need
 
 INSIDE = "LOGBUS_CHAOS_INSIDE"
 CANNOT = 77
@@ -34,11 +41,6 @@ SYNC_SECONDS = 5
 EMPTIED_SECONDS = 90
 # The only fault that may lose records, and the share of the time that it gets at the end of a run with other faults.
 LOSSY, LOSSY_SHARE = "power cut of all", 0.15
-NAMESPACES = ["unshare", "--net", "--mount", "--pid", "--fork", "--kill-child", "--mount-proc"]
-
-
-def can_isolate():
-    return subprocess.run([*NAMESPACES, "true"], capture_output=True).returncode == 0
 
 
 def isolate():
@@ -55,6 +57,7 @@ def isolate():
 def options():
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--seed", type=int, default=None, help="chooses faults and load (default: the time)")
+    parser.add_argument("--setting", type=parse_setting, help=f"the network: {SYNTAX} (default: drawn from the seed, or plain with --canary)")
     parser.add_argument("--minutes", type=float, default=5, help="time for faults; one round of all kinds always ends")
     parser.add_argument("--logbus", default=os.path.join(ROOT, "target/quick/logbus"), help="the binary")
     parser.add_argument("--nodes", type=int, default=3)
@@ -81,6 +84,7 @@ def options():
         parser.error("--tiered cannot be combined with --canary, because Apache Kafka has no plug-in for the bucket")
     given.partitions = given.partitions or (4 if given.tiered else 50)
     given.seed = int(time.time()) if given.seed is None else given.seed
+    given.setting = given.setting or (Setting() if given.canary else draw_setting(given.seed))
     given.nodes += given.canary
     given.copies = given.rate if given.copies is None else given.copies
     if given.only == [LOSSY] and not given.synced:
@@ -103,7 +107,6 @@ class Run:
         from tests.suites.chaos.canary import KafkaNode, configure_canary
         from tests.suites.chaos.cluster_view import Cluster
         from tests.suites.chaos.events import Recorder
-        from tests.harness.isolated.network import Network, address
         from tests.harness.isolated.nodes import Node
         from tests.suites.chaos.progress import QUIET_PARTITIONS, QUIET_TOPIC, Probe
         from tests.suites.chaos.tiered import Tiered
@@ -117,10 +120,11 @@ class Run:
         self.target = ""
         self.began = time.monotonic()
         # Kafka's own session timeout where there is time for it.
-        session = 9000 if given.minutes >= 5 else 3000
+        session = 9000 if given.minutes >= 5 else given.setting.extend_timeout(3000, default_ms=9000)
         # How long a record may be in memory alone, by the settings below. Their own are a minute, and half of one.
         self.unsynced_seconds = 60 if given.minutes >= 5 else 10
-        controllers = ",".join(f"{address(n)}:{CONTROLLER}" for n in range(1, given.nodes + 1))
+        self.site = Site(given.setting, given.nodes, Path(home))
+        self.network = self.site.network
         self.settings = settings = {
             "broker.session.timeout.ms": session,
             "broker.heartbeat.interval.ms": session // 6,
@@ -129,29 +133,29 @@ class Run:
             "log.cleaner.backoff.ms": 1000,
             "log.flush.offset.checkpoint.interval.ms": 1000 * self.unsynced_seconds,
             "log.initial.task.delay.ms": 500 * self.unsynced_seconds,
-            "replica.lag.time.max.ms": 10000 if given.minutes >= 5 else 4000,
+            "replica.lag.time.max.ms": given.setting.extend_timeout(10000 if given.minutes >= 5 else 4000, default_ms=30000),
             "metadata.log.max.snapshot.interval.ms": 3000,
             "metadata.max.retention.bytes": 1048576,
             **({"log.flush.interval.messages": 1} if given.synced else {}),
-            **({"controller.quorum.bootstrap.servers": controllers} if given.dynamic_quorum else {}),
+            **self.site.quorum_configs(range(1, given.nodes + 1), given.dynamic_quorum),
             **group_load.BROKER_CONFIG,
         }
         images = os.path.join(home, "images")
         os.makedirs(images)
         subprocess.run(["mount", "-t", "tmpfs", "tmpfs", images], check=True)
-        self.network = Network(given.nodes)
         self.tiered = Tiered(self) if given.tiered else None
         if self.tiered:
             settings.update(self.tiered.broker_config(given.nodes))
         self.nodes = [
             (KafkaNode if given.canary and n < given.nodes else Node)(
-                n, given.nodes, os.path.join(home, f"node-{n}"), images, given.logbus, settings, given.mib,
+                n, given.nodes, os.path.join(home, f"node-{n}"), images, given.logbus,
+                settings | self.site.listener_configs(n), given.mib,
                 given.layout[(n - 1) % len(given.layout)], file_system=given.file_system,
             )
             for n in range(1, given.nodes + 1)
         ]
         if given.canary:
-            configure_canary(self.nodes)
+            configure_canary(self.nodes, self.site)
         self.topics = {f"chaos-{t}": given.partitions for t in range(given.topics)}
         copied = dict.fromkeys(copies.TOPICS, copies.PARTITIONS) if given.copies else {}
         probed = {**self.topics, QUIET_TOPIC: QUIET_PARTITIONS}
@@ -166,6 +170,8 @@ class Run:
         # What clients cannot know and their histories must tell: power cuts.
         self.events = Recorder(os.path.join(home, "run.events"))
         self.probe = Probe(self.cluster, probed, self.events)
+        # The time until writes resumed after each silent fault, and its occasion.
+        self.write_pauses = []
         self.may_lose = False
         self.cluster_id = ""
 
@@ -213,7 +219,7 @@ class Run:
             raise Red(f"{len(broken)} damaged partitions of node {node.id} do not heal, such as {some}")
         self.wait_until_in_sync()
 
-    def prepare(self, java):
+    def prepare(self, java, kinds):
         from tests.suites.chaos import brief
         from tests.suites.chaos.clients import Clients
         from tests.suites.chaos.clock import Clock
@@ -235,6 +241,8 @@ class Run:
             for node in self.nodes[1:]:
                 self.add_voter(node)
         self.cluster.create_topics({brief.TOPIC: brief.CONFIG})
+        if any(kind in SILENT_FAULTS for kind in kinds):
+            create_probe_topic(self.given.logbus, self.nodes[0].id)
         # Apache Kafka removes tombstones that an absent replica still needs.
         self.compacted = CompactedTopic(self.cluster, self.given.seed, cleans_tombstones=not self.given.canary)
         self.wait_until_in_sync()
@@ -421,6 +429,12 @@ class Run:
             print(f"| {kind} | {self.injected[kind]} | {self.hit[kind]} |")
             if not self.hit[kind] and not self.reds:
                 self.red(f"`{kind}` never hit")
+        print(f"\nsetting: {self.given.setting}")
+        for what, count in self.site.counts().items():
+            print(f"{what}: {count:,}")
+        if self.write_pauses:
+            seconds, after = max(self.write_pauses)
+            print(f"\nwrites resumed in time in {len(self.write_pauses)} checks; the longest pause was {seconds:.1f}s, after {after}")
         if self.probe.checks:
             seconds, when = max(self.probe.checks)
             print(f"\nevery healthy partition was served in {len(self.probe.checks)} checks; the slowest took {seconds:.1f}s, {when}")
@@ -505,16 +519,21 @@ def main():
         return 2
     if not given.only and "two-dirs" not in given.layout[: given.nodes]:
         kinds = [kind for kind in kinds if kind != "move between disks"]
+    for kind in given.only or []:
+        if need := unmet_need(kind, given.setting, given.nodes):
+            print(f"chaos: the fault `{kind}` needs {need}", file=sys.stderr)
+            return 2
+    kinds = [kind for kind in kinds if not unmet_need(kind, given.setting, given.nodes)]
     unknown = [kind for kind in kinds if kind not in {**KINDS, **MORE_KINDS}]
     if unknown:
         print(f"chaos: no such fault: {unknown[0]}; there are {', '.join({**KINDS, **MORE_KINDS})}", file=sys.stderr)
         return 2
     home = given.keep or tempfile.mkdtemp(prefix="logbus-chaos-")
     os.makedirs(home, exist_ok=True)
-    print(f"chaos: seed {given.seed}, {given.minutes:g} minutes, {given.logbus}, logs in {home}", flush=True)
+    print(f"chaos: seed {given.seed}, setting {given.setting}, {given.minutes:g} minutes, {given.logbus}, logs in {home}", flush=True)
     run = Run(given, home)
     try:
-        run.prepare(java)
+        run.prepare(java, kinds)
         run.faults(kinds)
         if java and not run.tiered and not given.canary:
             run.set_data_aside()
@@ -533,7 +552,7 @@ def main():
         print(f"\nRED: {why}")
     if run.reds:
         again = ["scripts/python", "tests/suites/chaos/run.py", *sys.argv[1:], *([] if "--seed" in sys.argv else ["--seed", str(given.seed)])]
-        print(f"\nchaos: red; the same faults again: {shlex.join(again)}; logs in {home}")
+        print(f"\nchaos: red with the setting {given.setting}; the same faults again: {shlex.join(again)}; logs in {home}")
         return 1
     if not given.keep:
         shutil.rmtree(home, ignore_errors=True)

@@ -334,7 +334,7 @@ def crash_leader(world: World, focus: Expected) -> None:
     paused = followers[:1] if world.dice.random() < 0.2 else [node for node in world.running() if node is not leader]
     for node in paused:
         world.pause(node)
-    time.sleep(FETCH_EXPIRY_SECONDS)
+    time.sleep(FETCH_EXPIRY_SECONDS + world.site.setting.round_trip_ms / 1000)
     with contextlib.ExitStack() as connections:
         if is_coordinator and (commits := focus.commits.get(COLD_GROUP)):
             offset = next(world.numbers)

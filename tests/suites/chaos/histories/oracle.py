@@ -27,6 +27,7 @@ KINDS = {
     "silent-wait": "a partition waits for a replica, and `health` does not name the command that ends the wait",
     "false-alarm": "`health` reports a loss in a partition that has lost nothing",
     "needless-warning": "`health` has a finding that no step explains",
+    "unavailable": "writes do not resume in time after an outage of the network, or a node returns too slowly",
     "stuck": "a request keeps failing, or the cluster does not recover",
     "crash": "a node panics or exits by itself",
 }

@@ -2,7 +2,12 @@
 
 from __future__ import annotations
 
-from . import buckets, checks, incidents, online, outages, power_cuts, replacements, wire
+import random
+
+from tests.harness.isolated.setting import DRAWN_PARTS
+from tests.harness.isolated.site import DROPPED, FORWARDED, QUERIES
+
+from . import buckets, checks, incidents, networks, online, outages, power_cuts, replacements, wire
 from .oracle import Expected
 from .world import OFFSETS, REMOTE_METADATA, TRANSACTIONS, World, disks_with
 
@@ -82,13 +87,22 @@ EFFECTS = (
     "format a voter with --standalone",
     "a node never returns",
     "replace a dead broker",
+    "a host vanishes",
+    "a node gets a new address",
+    "stay idle behind the firewall",
+    "the firewall forgets all connections",
+    *(f"setting {part}" for part in DRAWN_PARTS),
+    FORWARDED,
+    DROPPED,
+    QUERIES,
+    "availability checked",
     "replica checked",
     "retry checked",
     "group offset checked",
     "loss report checked",
 )
 # The steps of each value of `--only`.
-SELECTIONS = {"power-cuts": power_cuts.STEPS, "tiering": buckets.STEPS}
+SELECTIONS = {"power-cuts": power_cuts.STEPS, "tiering": buckets.STEPS, "networks": networks.STEPS}
 DAMAGING_STEPS = {**outages.DAMAGING_STEPS, **replacements.STEPS, **power_cuts.STEPS}
 STEPS = {**outages.HARMLESS_STEPS, **DAMAGING_STEPS, **incidents.STEPS, **buckets.STEPS}
 
@@ -135,28 +149,40 @@ def set_up(world: World) -> None:
                 online.move_to(world, node, partition.key, node.log_disks[0])
 
 
-def play_outage(world: World) -> None:
+def play_outage(world: World, steps: dict[online.Step, int]) -> None:
     before = world.effects.total()
     # A step that does not apply to this cluster does nothing.
     while world.effects.total() == before:
-        step = world.choose(SELECTIONS[world.options.only] if world.options.only else STEPS)
+        step = world.choose(steps)
         with world.own_dice():
             step(world)
     world.has_damaged_files |= step in DAMAGING_STEPS
 
 
+def play_and_check(world: World, title: str, steps: dict[online.Step, int]) -> None:
+    world.settle()
+    log_sizes = {node.id: node.log_size() for node in world.nodes}
+    world.say(f"--- {title}")
+    with world.own_dice():
+        play_outage(world, steps)
+    checks.check_everything(world)
+    checks.check_health(world, log_sizes)
+
+
 def play(world: World, outage_count: int) -> None:
     """Raises `Violation` at the first check that fails."""
+    options = world.options
+    # The network's outage has its own random numbers, so that a seed selects the same other outages in every setting.
+    has_network_outage = not options.setting.is_plain and not options.only
+    network_outage_before = random.Random(f"position {options.seed}").randint(1, max(1, outage_count))
+
     set_up(world)
     for number in range(1, outage_count + 1):
+        if has_network_outage and number == network_outage_before:
+            with world.own_dice(f"network {options.seed}"):
+                play_and_check(world, "outage of the network", networks.STEPS)
         online.meanwhile(world, 0, 2)
-        world.settle()
-        log_sizes = {node.id: node.log_size() for node in world.nodes}
-        world.say(f"--- outage {number}")
-        with world.own_dice():
-            play_outage(world)
-        checks.check_everything(world)
-        checks.check_health(world, log_sizes)
+        play_and_check(world, f"outage {number}", SELECTIONS[options.only] if options.only else STEPS)
     outages.let_every_replica_lead(world)
     checks.check_bucket_is_trimmed(world)
     world.settle()

@@ -234,7 +234,7 @@ def _start_without(world: World, cut: PowerCut, absent: Server) -> None:
     world.say(f"broker {absent.id} stays down, and the wait will end when {ENDINGS[ending]}")
     _read_disks(world, cut, world.nodes if ending == "return" else others)
     if ending == "timeout":
-        world.recovery_timeout_ms = SHORT_RECOVERY_TIMEOUT_MS
+        world.recovery_timeout_ms = SHORT_RECOVERY_TIMEOUT_MS + 6 * world.site.setting.connect_ms
         bring_up(world, *others)
         world.recovery_timeout_ms = None
     else:

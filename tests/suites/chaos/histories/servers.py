@@ -9,6 +9,7 @@ from pathlib import Path
 
 from tests.harness.isolated.network import namespace
 from tests.harness.isolated.nodes import Node
+from tests.harness.isolated.setting import Setting
 from tests.harness.jars import LATEST_RELEASE, Release
 from tests.harness.java import java
 from tests.harness.node import NO_VERIFICATION
@@ -31,10 +32,10 @@ class Server(Node):
     clean_exit_code = 0
 
     @staticmethod
-    def settings(bucket: Path) -> dict[str, object]:
+    def settings(bucket: Path, setting: Setting) -> dict[str, object]:
         """Returns the configs that differ between the two kinds of node."""
         return {
-            "broker.session.timeout.ms": 6000,
+            "broker.session.timeout.ms": setting.extend_timeout(6000, default_ms=9000),
             "logbus.remote.storage.request.timeout.ms": 3000,
             "logbus.remote.storage.url": bucket.as_uri(),
         }
@@ -60,7 +61,7 @@ class KafkaServer(Server):
     _log_start = 0
 
     @staticmethod
-    def settings(bucket: Path) -> dict[str, object]:
+    def settings(bucket: Path, setting: Setting) -> dict[str, object]:
         return {
             # A JVM that is starting needs longer timeouts.
             "broker.session.timeout.ms": 12_000,

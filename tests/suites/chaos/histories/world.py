@@ -15,9 +15,9 @@ from pathlib import Path
 from typing import TypeVar
 
 from tests.harness.isolated.disks import Disk
-from tests.harness.isolated.network import Network, address
-from tests.harness.isolated.nodes import CONTROLLER, KAFKA
+from tests.harness.isolated.setting import Setting
 from tests.harness.isolated.shell import run
+from tests.harness.isolated.site import Site
 from tests.harness.waits import holds_within
 from tests.suites.chaos.probe_requests import Partition, PartitionState, metadata
 
@@ -83,8 +83,9 @@ class Options:
     ignored: Collection[str]
     on_kafka: bool
     max_wait_seconds: int
-    # `power-cuts`, `tiering`, or None for all kinds of outage.
+    # `power-cuts`, `tiering`, `networks`, or None for all kinds of outage.
     only: str | None
+    setting: Setting
 
 
 class World:
@@ -122,12 +123,12 @@ class World:
         self._configs: dict[int, str] = {}
         self._servers: dict[int, Server] = {}
 
-        shape = "cb cb cb" if options.only == "power-cuts" else dice.choice(SHAPES)
+        shape = "cb cb cb" if options.only in ("power-cuts", "networks") else dice.choice(SHAPES)
         roles = dict(enumerate(shape.split(), start=1))
         self.voters = [number for number, role in roles.items() if "c" in role]
         count = sum("b" in role for role in roles.values())
         self.min_isr = min(count, dice.choice((1, 1, 2)))
-        self.has_tiering = dice.random() < {"power-cuts": 0, "tiering": 1, None: 0.5}[options.only]
+        self.has_tiering = dice.random() < {"power-cuts": 0, "tiering": 1, "networks": 0.5, None: 0.5}[options.only]
         self.is_synced = dice.random() < (0 if options.only == "power-cuts" else 0.3)
         self.has_dynamic_quorum = dice.random() < 0.6
         # The probability that more than 1 MiB of metadata follows a step.
@@ -137,16 +138,11 @@ class World:
         (self.home / "images").mkdir()
         run(["mount", "-t", "tmpfs", "tmpfs", self.home / "images"])
         # The last address is for a broker that replaces a dead one.
-        Network(len(roles) + 1)
-        controllers = {number: f"{address(number)}:{CONTROLLER}" for number in self.voters}
-        if self.has_dynamic_quorum:
-            quorum = {"controller.quorum.bootstrap.servers": ",".join(controllers.values())}
-        else:
-            quorum = {"controller.quorum.voters": ",".join(f"{n}@{place}" for n, place in controllers.items())}
+        self.site = Site(options.setting, len(roles) + 1, self.home)
         self._settings = {
             **SETTINGS,
-            **self.server.settings(self.bucket),
-            **quorum,
+            **self.server.settings(self.bucket, options.setting),
+            **self.site.quorum_configs(self.voters, self.has_dynamic_quorum),
             "min.insync.replicas": self.min_isr,
             "offsets.topic.replication.factor": count,
             "transaction.state.log.min.isr": self.min_isr,
@@ -167,14 +163,10 @@ class World:
     def add_node(self, role: str) -> Server:
         """Creates a node with the next ID and empty disks."""
         number = len(self._servers) + 1
-        listeners = {
-            "c": f"CONTROLLER://{address(number)}:{CONTROLLER}",
-            "b": f"PLAINTEXT://{address(number)}:{KAFKA}",
-        }
         settings = {
             **self._settings,
             "process.roles": ",".join("controller" if letter == "c" else "broker" for letter in role),
-            "listeners": ",".join(listeners[letter] for letter in role),
+            **self.site.listener_configs(number, is_broker="b" in role, is_controller="c" in role),
         }
         node = self.server(
             number,
@@ -195,10 +187,10 @@ class World:
         return node
 
     @contextlib.contextmanager
-    def own_dice(self) -> Iterator[None]:
+    def own_dice(self, seed: str | None = None) -> Iterator[None]:
         """Gives a step its own random numbers. How many it draws can depend on timing, and must not affect the next."""
         outer = self.dice
-        self.dice = random.Random(outer.getrandbits(64))
+        self.dice = random.Random(seed or outer.getrandbits(64))
         yield
         self.dice = outer
 
