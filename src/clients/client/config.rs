@@ -195,12 +195,14 @@ impl ClientConfig {
         ClientConfig { patience: None, ..self }
     }
 
-    /// Makes a connection fail once the peer's host has accepted nothing for a few seconds. This does not suit a
-    /// producer, because a broker stops reading from one that exceeds its quota.
+    /// Makes connections depend on progress. One fails if the peer's host accepts nothing for a few seconds, and a
+    /// request does not time out while a response is arriving.
+    ///
+    /// This does not suit a producer, because a broker stops reading from one that exceeds its quota.
     #[doc(hidden)]
     #[must_use]
-    pub fn failing_fast(mut self) -> ClientConfig {
-        self.guard.fails_fast = true;
+    pub fn watching_progress(mut self) -> ClientConfig {
+        self.guard.watches_progress = true;
         self
     }
 

@@ -10,7 +10,7 @@ mod versions;
 use std::collections::VecDeque;
 use std::future::{Future, ready};
 use std::ops::RangeInclusive;
-use std::sync::atomic::{AtomicI32, Ordering};
+use std::sync::atomic::{AtomicI32, AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
@@ -72,6 +72,8 @@ struct Shared {
     queue: Mutex<Queue>,
     on_close: Notify,
     correlation: AtomicI32,
+    /// The number of reads that have left a response incomplete.
+    partial_reads: AtomicUsize,
     client_id: String,
     request_timeout: Duration,
     guard: Guard,
@@ -359,11 +361,20 @@ impl Connection {
         &self,
         what: &'static str,
         version: i16,
-        response: oneshot::Receiver<Bytes>,
+        mut response: oneshot::Receiver<Bytes>,
         timeout: Duration,
     ) -> BoxFuture<'_, Result<ResponseFrame>> {
         Box::pin(async move {
-            match tokio::time::timeout(timeout, response).await {
+            let partial_reads = || self.shared.partial_reads.load(Ordering::Relaxed);
+            let outcome = loop {
+                let reads_before = partial_reads();
+                match tokio::time::timeout(timeout, &mut response).await {
+                    // On a slow link, every retry of a large response would time out too.
+                    Err(_) if self.shared.guard.watches_progress && partial_reads() != reads_before => {}
+                    outcome => break outcome,
+                }
+            };
+            match outcome {
                 Ok(Ok(bytes)) => Ok(ResponseFrame { bytes, version }),
                 Ok(Err(_)) => Err(self.disconnected(what)),
                 Err(_) => {

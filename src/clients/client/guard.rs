@@ -66,7 +66,7 @@ pub struct Guard {
     pub(crate) route: Route,
     pub(crate) origin: Option<Arc<Origin>>,
     pub(crate) has_setup_timeout: bool,
-    pub(crate) fails_fast: bool,
+    pub(crate) watches_progress: bool,
 }
 
 impl Guard {

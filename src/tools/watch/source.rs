@@ -161,7 +161,7 @@ impl ClusterSource {
 
     fn with_config(config: ClientConfig) -> ClusterSource {
         ClusterSource {
-            cluster: Cluster::new(config.failing_fast()).for_polling(),
+            cluster: Cluster::new(config.watching_progress()).for_polling(),
             metadata: Shared::default(),
             plans: Mutex::default(),
             groups: Shared::default(),

@@ -2,6 +2,7 @@
 
 use std::pin::pin;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
@@ -59,7 +60,7 @@ async fn write_frames(mut socket: impl AsyncWrite + Unpin, mut frames: mpsc::Unb
 async fn read_frames(mut socket: impl AsyncRead + Unpin, shared: Arc<Shared>, max_frame: usize) {
     let mut spare = None;
     loop {
-        match read_frame(&mut socket, max_frame, &mut spare).await {
+        match read_frame(&mut socket, max_frame, &mut spare, &shared.partial_reads).await {
             Ok(frame) => {
                 let Some(pending) = shared.queue.lock().pending.pop_front() else {
                     return shared.close("the broker sent an unexpected response");
@@ -97,6 +98,7 @@ async fn read_frame(
     socket: &mut (impl AsyncRead + Unpin),
     max_frame: usize,
     spare: &mut Option<Spare>,
+    partial_reads: &AtomicUsize,
 ) -> std::io::Result<Bytes> {
     let prefix = read_prefix(socket, spare).await?;
     let start = prefix.to_be_bytes();
@@ -125,6 +127,9 @@ async fn read_frame(
         if (&mut *socket).take(missing as u64).read_buf(&mut frame).await? == 0 {
             return Err(std::io::ErrorKind::UnexpectedEof.into());
         }
+        if frame.len() < len {
+            partial_reads.fetch_add(1, Ordering::Relaxed);
+        }
     }
     let frame = frame.freeze();
     if is_large {
@@ -139,7 +144,7 @@ mod tests {
 
     async fn receive(byte: u8, len: usize, spare: &mut Option<Spare>) -> Bytes {
         let sent = [(len as u32).to_be_bytes().to_vec(), vec![byte; len]].concat();
-        let frame = read_frame(&mut &sent[..], usize::MAX, spare).await.unwrap();
+        let frame = read_frame(&mut &sent[..], usize::MAX, spare, &AtomicUsize::new(0)).await.unwrap();
         assert!(frame == sent[4..]);
         frame
     }

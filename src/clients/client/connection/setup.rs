@@ -1,7 +1,7 @@
 //! Opens a connection: DNS, TCP, TLS, ApiVersions and SASL. Each step has its own timeout.
 
 use std::collections::VecDeque;
-use std::sync::atomic::AtomicI32;
+use std::sync::atomic::{AtomicI32, AtomicUsize};
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
@@ -85,6 +85,7 @@ impl Connection {
             queue: Mutex::new(queue),
             on_close: Notify::new(),
             correlation: AtomicI32::new(0),
+            partial_reads: AtomicUsize::new(0),
             client_id: config.client_id.clone(),
             request_timeout: config.request_timeout,
             guard: config.guard.clone(),
@@ -200,7 +201,7 @@ async fn open_socket(address: &str, config: &ClientConfig, steps: &mut SetupStep
     let opened = route.connect_in_steps(address, timeouts, &mut || steps.start(SetupStep::Tcp)).await;
     let stream =
         opened.map_err(|error| ClientError::Unreachable { tried: vec![(address.to_owned(), error.reason)] })?;
-    if config.guard.fails_fast {
+    if config.guard.watches_progress {
         stream.fail_fast();
     }
     Ok(stream)

@@ -68,10 +68,15 @@ struct Inner {
     local: Option<Controller>,
     quorum: Arc<dyn Quorum>,
     connector: Connector,
-    channel: Mutex<Option<Arc<Channel>>>,
-    /// Responses keep the order of requests, so heartbeats must not share a connection with requests that await a commit.
-    heartbeat_channel: Mutex<Option<Arc<Channel>>>,
+    channels: Mutex<Option<Arc<Channels>>>,
     absence: Mutex<Absence>,
+}
+
+/// The connections to a remote controller.
+struct Channels {
+    requests: Channel,
+    /// Responses keep the order of requests, so heartbeats must not share a connection with requests that await a commit.
+    heartbeats: Channel,
 }
 
 impl std::fmt::Debug for ControllerLink {
@@ -130,8 +135,7 @@ impl ControllerLink {
             local,
             quorum,
             connector: connector.for_client(format!("broker-{node_id}"), timeout),
-            channel: Mutex::default(),
-            heartbeat_channel: Mutex::default(),
+            channels: Mutex::default(),
             absence: Mutex::default(),
         };
         ControllerLink { inner: Arc::new(inner) }
@@ -163,17 +167,26 @@ impl ControllerLink {
         }
     }
 
-    /// Returns the channel for an API, and replaces one that leads to an earlier controller.
-    fn channel(&self, address: &str, api: ApiKey) -> Arc<Channel> {
-        let slot = if api == ApiKey::BrokerHeartbeat { &self.inner.heartbeat_channel } else { &self.inner.channel };
-        let mut slot = slot.lock();
-        slot.take_if(|channel| channel.address() != address);
-        Arc::clone(slot.get_or_insert_with(|| Arc::new(Channel::new(&self.inner.connector, address))))
+    /// Returns the channels to a controller, which replace those to an earlier one.
+    fn channels(&self, address: &str) -> Arc<Channels> {
+        let create = || Channel::new(&self.inner.connector, address);
+        let mut channels = self.inner.channels.lock();
+        channels.take_if(|channels| channels.requests.address() != address);
+        Arc::clone(channels.get_or_insert_with(|| Arc::new(Channels { requests: create(), heartbeats: create() })))
     }
 
     fn connection<'a>(&'a self, address: &'a str, api: ApiKey) -> BoxFuture<'a, Result<Connection, Refusal>> {
-        let channel = self.channel(address, api);
-        Box::pin(async move { channel.connection().await.map_err(|error| connection_failed(address, &error)) })
+        Box::pin(async move {
+            let channels = self.channels(address);
+            let channel = if api == ApiKey::BrokerHeartbeat {
+                // The first ISR change or forwarded request after a failover should not have to connect.
+                channels.requests.connect_in_background();
+                &channels.heartbeats
+            } else {
+                &channels.requests
+            };
+            channel.connection().await.map_err(|error| connection_failed(address, &error))
+        })
     }
 
     /// Sends a request to the active controller, calling `handle_local` if that is in this process. `code` extracts the

@@ -187,15 +187,21 @@ impl ChannelTask {
 
     /// Connects once, logs the result, and sets the timeout of the next attempt.
     async fn attempt(&mut self) -> Attempt {
+        let connected = self.connect().await;
+        if let Some(log) = &self.connector.failures {
+            match &connected {
+                Ok(_) => log.connected(&self.shared.address),
+                Err(failure) => log.failed(&self.shared.address, failure),
+            }
+        }
+
         let initial_timeout = self.connector.client.connect_timeout;
-        match self.connect().await {
+        match connected {
             Ok(connection) => {
-                self.connector.failures.connected(&self.shared.address);
                 self.setup_timeout = initial_timeout;
                 Ok(connection)
             }
             Err(failure) => {
-                self.connector.failures.failed(&self.shared.address, &failure);
                 if failure.time >= self.setup_timeout {
                     let max_timeout = self.connector.max_setup_timeout.max(initial_timeout);
                     self.setup_timeout = (self.setup_timeout * 2).min(max_timeout);

@@ -27,7 +27,7 @@ pub(crate) struct Connector {
     /// The group that the tasks of each connection join.
     pub(crate) task_group: Option<TaskGroup>,
     /// Clones share it, so that a node which is down is logged once for all of its connections.
-    pub(super) failures: Arc<FailureLog>,
+    pub(super) failures: Option<Arc<FailureLog>>,
 }
 
 impl Connector {
@@ -52,15 +52,20 @@ impl Connector {
             connect_timeout: DEFAULT_SETUP_TIMEOUT,
             request_timeout: DEFAULT_REQUEST_TIMEOUT,
             security: outbound.security.clone(),
-            ..ClientConfig::new(Vec::new()).failing_fast()
+            ..ClientConfig::new(Vec::new()).watching_progress()
         };
         Connector {
             listener: outbound.listener.clone(),
             client,
             max_setup_timeout: DEFAULT_MAX_SETUP_TIMEOUT,
             task_group: None,
-            failures: Arc::default(),
+            failures: Some(Arc::default()),
         }
+    }
+
+    /// Stops logging failures, for a client whose addresses another one connects to as well.
+    pub(crate) fn without_failure_log(self) -> Connector {
+        Connector { failures: None, ..self }
     }
 
     /// Returns a connector for one of the node's clients.

@@ -127,7 +127,8 @@ impl VoterPoll {
     pub(super) fn new(settings: &QuorumSettings, connector: &Connector) -> VoterPoll {
         let timeout = Duration::from_millis(settings.election_timeout_ms.max(1_000));
         let request_timeout = connector.client.request_timeout.max(timeout);
-        let mut connector = connector.for_client(format!("voter-{}", settings.node_id), request_timeout);
+        let mut connector =
+            connector.for_client(format!("voter-{}", settings.node_id), request_timeout).without_failure_log();
         // The node's start waits for the first attempt, also to a host that is down. Later attempts get more time.
         connector.client.connect_timeout = timeout;
         VoterPoll {

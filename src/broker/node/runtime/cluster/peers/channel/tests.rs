@@ -1,4 +1,4 @@
-use tokio::io::{AsyncReadExt as _, copy_bidirectional};
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, copy_bidirectional};
 use tokio::net::{TcpListener, TcpStream};
 
 use super::*;
@@ -85,4 +85,26 @@ async fn a_connection_to_the_wrong_node_is_closed_and_never_used() {
     let error = peer.serve(&mut socket, channel.connection()).await.unwrap_err();
     assert_eq!(error.reason(), "it is node 9");
     assert_eq!(socket.read(&mut [0]).await.unwrap(), 0);
+}
+
+#[tokio::test]
+async fn a_request_does_not_time_out_while_its_response_is_arriving() {
+    let peer = Peer::start().await;
+    let channel = peer.channel(Mode::Permanent, None);
+    let mut socket = peer.accept().await;
+    let connection = peer.serve(&mut socket, channel.connection()).await.unwrap();
+
+    let timeout = Duration::from_secs(1);
+    let body = [7; 150];
+    let correlation_id = connection.next_correlation_id();
+    let trickle = async {
+        socket.write_i32(4 + body.len() as i32).await.unwrap();
+        socket.write_i32(correlation_id).await.unwrap();
+        for byte in body {
+            sleep(timeout / 100).await;
+            socket.write_u8(byte).await.unwrap();
+        }
+    };
+    let (response, ()) = tokio::join!(connection.exchange_raw(1_000, 0, &[], timeout), trickle);
+    assert_eq!(response.unwrap(), body[..]);
 }

@@ -28,7 +28,7 @@ use logbus_wire::messages::fetch_snapshot::{
 
 /// `MaxFetchWaitMs` of KRaft.
 const MAX_WAIT: Duration = Duration::from_millis(500);
-/// Maximum bytes per fetch, unless the first batch is larger. On a slow link, more would not arrive within the timeout.
+/// Maximum bytes per fetch, unless the first batch is larger. It is KRaft's `MAX_FETCH_SIZE`.
 const FETCH_BYTES: i32 = 1 << 20;
 /// The first version with the fetcher's high watermark.
 const MAX_FETCH_VERSION: i16 = 18;
