@@ -1,6 +1,7 @@
 //! Connections to other brokers, for requests between coordinators and partition leaders, and the TLS state of this
 //! node's listeners.
 
+pub(crate) mod adaptive_timeout;
 pub(crate) mod channel;
 pub(crate) mod connector;
 mod failure_log;

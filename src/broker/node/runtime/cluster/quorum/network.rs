@@ -23,6 +23,7 @@ use super::rpc::{PEER_API_KEY, PEER_API_VERSION, PeerRequest, PeerResponse, Snap
 use super::types::{LogId, Member, Types, Vote, Voter};
 use super::voter_channels::{QuorumChannels, VoterChannels};
 use crate::runtime::log_limit::limited;
+use crate::runtime::peers::adaptive_timeout::AdaptiveTimeout;
 use crate::runtime::peers::channel::Mode;
 use logbus_client::Connection;
 use logbus_model::format;
@@ -50,6 +51,7 @@ impl RaftNetworkFactory<Types> for Peers {
     type Network = Peer;
 
     async fn new_client(&mut self, target: i32, member: &Member) -> Peer {
+        let request_timeout = self.channels.request_timeout();
         Peer {
             peers: self.clone(),
             target,
@@ -57,7 +59,7 @@ impl RaftNetworkFactory<Types> for Peers {
             channels: None,
             is_for_heartbeats: false,
             heartbeat: None,
-            last_append_time: Duration::ZERO,
+            append_timeout: AdaptiveTimeout::new(request_timeout, MAX_APPEND_TIMEOUT.max(request_timeout)),
         }
     }
 
@@ -76,8 +78,7 @@ pub(super) struct Peer {
     channels: Option<Arc<VoterChannels>>,
     is_for_heartbeats: bool,
     heartbeat: Option<HeartbeatInFlight>,
-    /// The time until the last append got its response, or failed.
-    last_append_time: Duration,
+    append_timeout: AdaptiveTimeout,
 }
 
 struct HeartbeatInFlight {
@@ -230,15 +231,12 @@ impl Peer {
         }
     }
 
-    /// Sends an append. A response that waits for a slow disk looks like a dead connection, so the timeout is short, and
-    /// grows while appends are slow. A repeated append is acknowledged as soon as the first one would have been.
+    /// Sends an append. If it is repeated after a timeout, it is acknowledged as soon as the first one would have been.
     async fn send_append(&mut self, request: AppendEntriesRequest<Types>) -> Result<PeerResponse, SendFailure> {
         let exchange = self.prepare(&PeerRequest::Append(request)).await?;
-        let timeout = (self.last_append_time * 2).min(MAX_APPEND_TIMEOUT).max(self.peers.channels.request_timeout());
-
         let sent_at = Instant::now();
-        let response = exchange.run(timeout).await;
-        self.last_append_time = sent_at.elapsed();
+        let response = exchange.run(self.append_timeout.get()).await;
+        self.append_timeout.record(sent_at.elapsed());
         response
     }
 

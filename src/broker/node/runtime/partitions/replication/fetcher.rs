@@ -15,6 +15,7 @@ use super::checkpoints::PendingCheckpoints;
 use super::interruptions::Interruptions;
 use super::leader::{FetchFailure, leader_response, list_offset, send_fetch, start_from_tiered_storage};
 use super::{Replication, ReplicationSettings, Throttles, request};
+use crate::runtime::peers::adaptive_timeout::AdaptiveTimeout;
 use crate::runtime::peers::channel::Channel;
 use crate::runtime::peers::connector::Connector;
 use logbus_client::Connection;
@@ -22,6 +23,8 @@ use logbus_model::{BrokerId, ErrorCode, LeaderEpoch, Offset, TimestampMs, TopicP
 use logbus_state::replication::{FetcherSession, FollowerState, ReplicaKey, Throttle, Want};
 use logbus_wire::messages::fetch::{FetchResponse, PartitionData};
 
+/// How long a response may be overdue at first. This grows up to `replica.socket.timeout.ms` while the leader is slow.
+const INITIAL_RESPONSE_TIMEOUT: Duration = Duration::from_secs(5);
 /// Initial reconnect backoff. It doubles up to `replica.fetch.backoff.ms`.
 const INITIAL_RECONNECT_BACKOFF_MS: i64 = 50;
 /// Interval for scanning all partitions, to pick up changes that the fetcher is not notified of, such as the log start
@@ -91,6 +94,7 @@ pub(super) struct Fetcher {
     connection: Option<Connection>,
     /// Number of consecutive failed requests.
     failures: u32,
+    fetch_timeout: AdaptiveTimeout,
     interruptions: Interruptions,
     /// The last partition that returned records. If the leader keeps no session, the next request starts after it.
     last_served: Option<ReplicaKey>,
@@ -112,6 +116,7 @@ impl Fetcher {
         connector.client.max_frame = connector.client.max_frame.max(max_response);
         connector.task_group = Some(manager.task_group.clone());
 
+        let max_wait = Duration::from_millis(u64::try_from(settings.wait_max_ms).unwrap_or(0));
         Fetcher {
             leader,
             settings: Arc::clone(&manager.settings),
@@ -131,6 +136,7 @@ impl Fetcher {
             channel: None,
             connection: None,
             failures: 0,
+            fetch_timeout: AdaptiveTimeout::new(max_wait + INITIAL_RESPONSE_TIMEOUT, settings.socket_timeout),
             interruptions: Interruptions::new(Instant::now()),
             last_served: None,
             checkpoints: PendingCheckpoints::default(),
@@ -187,11 +193,12 @@ impl Fetcher {
             if let Ok(ms @ 1..) = i32::try_from(throttled_ms) {
                 request.max_wait_ms = request.max_wait_ms.min(ms);
             }
-            let response_due = Instant::now() + Duration::from_millis(u64::try_from(request.max_wait_ms).unwrap_or(0));
+            let sent_at = Instant::now();
+            let response_due = sent_at + Duration::from_millis(u64::try_from(request.max_wait_ms).unwrap_or(0));
             let mut deferred = Vec::new();
             let mut interrupt_at = None;
             let outcome = {
-                let mut reply = std::pin::pin!(send_fetch(&connection, &request, self.settings.socket_timeout));
+                let mut reply = std::pin::pin!(send_fetch(&connection, &request, self.fetch_timeout.get()));
                 loop {
                     tokio::select! {
                         outcome = &mut reply => break Some(outcome),
@@ -209,6 +216,8 @@ impl Fetcher {
                     }
                 }
             };
+            self.fetch_timeout.record(sent_at.elapsed());
+
             // Apply the commands first, so that the response is ignored for partitions that were removed meanwhile.
             for command in deferred {
                 self.handle_command(command);
