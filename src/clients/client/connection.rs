@@ -70,6 +70,7 @@ struct Queue {
 struct Shared {
     address: String,
     queue: Mutex<Queue>,
+    writer: OnceLock<tokio::task::AbortHandle>,
     on_close: Notify,
     correlation: AtomicI32,
     /// The number of reads that have left a response incomplete.
@@ -102,6 +103,12 @@ impl Shared {
         let mut queue = self.queue.lock();
         queue.closed.get_or_insert_with(|| reason.to_owned());
         queue.pending.clear();
+        drop(queue);
+
+        // The rest of a large request would take bandwidth from its own retry.
+        if let Some(writer) = self.writer.get() {
+            writer.abort();
+        }
         self.on_close.notify_waiters();
     }
 }

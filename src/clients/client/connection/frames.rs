@@ -39,7 +39,7 @@ where
     R: AsyncRead + Unpin + Send + 'static,
     W: AsyncWrite + Unpin + Send + 'static,
 {
-    logbus_task_group::spawn(write_frames(write, outgoing));
+    let _ = shared.writer.set(logbus_task_group::spawn(write_frames(write, outgoing)).abort_handle());
     ReaderTask(logbus_task_group::spawn(read_frames(read, Arc::clone(shared), max_frame)).abort_handle())
 }
 

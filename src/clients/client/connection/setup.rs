@@ -83,6 +83,7 @@ impl Connection {
         let shared = Arc::new(Shared {
             address: address.to_owned(),
             queue: Mutex::new(queue),
+            writer: OnceLock::new(),
             on_close: Notify::new(),
             correlation: AtomicI32::new(0),
             partial_reads: AtomicUsize::new(0),

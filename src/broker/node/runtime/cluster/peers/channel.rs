@@ -78,6 +78,7 @@ impl Channel {
             attempts: sender,
             setup_timeout: connector.client.connect_timeout,
             backoff: Duration::ZERO,
+            idle_time: Duration::ZERO,
         };
         Channel { shared, attempts, task: logbus_tasks::spawn(task.run()) }
     }
@@ -151,6 +152,8 @@ struct ChannelTask {
     setup_timeout: Duration,
     /// The pause before the next attempt.
     backoff: Duration,
+    /// The time without requests other than pings. A renewal does not reset it.
+    idle_time: Duration,
 }
 
 impl ChannelTask {
@@ -239,7 +242,7 @@ impl ChannelTask {
     }
 
     /// Keeps the connection in use until it must be replaced, or is no longer needed.
-    async fn maintain(&self, connection: &Connection) {
+    async fn maintain(&mut self, connection: &Connection) {
         tokio::select! {
             reason = connection.closed() => {
                 let client_id = &self.connector.client.client_id;
@@ -247,20 +250,21 @@ impl ChannelTask {
             }
             () = self.ping_while_needed(connection) => {}
             // Requests use the old connection until the new one is open.
-            () = renewal_due(connection) => return,
+            () = renewal_due(connection) => return self.shared.needed.notify_one(),
         }
+        self.idle_time = Duration::ZERO;
         self.attempts.send_replace(None);
     }
 
     /// Sends ApiVersions whenever the connection is idle. Returns once it has been idle for too long.
-    async fn ping_while_needed(&self, connection: &Connection) {
-        let mut last_used = Instant::now();
-        while self.mode == Mode::Permanent || last_used.elapsed() < MAX_IDLE {
+    async fn ping_while_needed(&mut self, connection: &Connection) {
+        while self.mode == Mode::Permanent || self.idle_time < MAX_IDLE {
             let correlation_id = connection.next_correlation_id();
             sleep(PING_INTERVAL).await;
             if connection.next_correlation_id() != correlation_id || connection.has_awaited_request() {
-                last_used = Instant::now();
+                self.idle_time = Duration::ZERO;
             } else {
+                self.idle_time += PING_INTERVAL;
                 // A timeout closes the connection.
                 let _ = connection.send_within(&api_versions_request(), PING_TIMEOUT).await;
             }

@@ -35,8 +35,10 @@ const RETRY_BACKOFF: Duration = Duration::from_millis(100);
 const CHUNK_BYTES: usize = 1 << 20;
 /// Timeout for one snapshot chunk. The receiver syncs the last one to disk.
 const CHUNK_TIMEOUT: Duration = Duration::from_secs(30);
-/// The limit to which the timeout of appends grows for a voter with a slow disk or link.
+/// The limit to which the timeout of appends grows for a voter with a slow disk.
 const MAX_APPEND_TIMEOUT: Duration = Duration::from_secs(60);
+/// An append gets extra time for its upload at this rate, because it can have megabytes for a voter that catches up.
+const MIN_BYTES_PER_SECOND: u64 = 64 << 10;
 
 /// The factory of clients for the other voters.
 #[derive(Clone)]
@@ -234,9 +236,11 @@ impl Peer {
     /// Sends an append. If it is repeated after a timeout, it is acknowledged as soon as the first one would have been.
     async fn send_append(&mut self, request: AppendEntriesRequest<Types>) -> Result<PeerResponse, SendFailure> {
         let exchange = self.prepare(&PeerRequest::Append(request)).await?;
+        let upload_time = Duration::from_secs(exchange.body.len() as u64 / MIN_BYTES_PER_SECOND);
+
         let sent_at = Instant::now();
-        let response = exchange.run(self.append_timeout.get()).await;
-        self.append_timeout.record(sent_at.elapsed());
+        let response = exchange.run(upload_time + self.append_timeout.get()).await;
+        self.append_timeout.record(sent_at.elapsed().saturating_sub(upload_time));
         response
     }
 

@@ -108,3 +108,18 @@ async fn a_request_does_not_time_out_while_its_response_is_arriving() {
     let (response, ()) = tokio::join!(connection.exchange_raw(1_000, 0, &[], timeout), trickle);
     assert_eq!(response.unwrap(), body[..]);
 }
+
+#[tokio::test]
+async fn a_request_that_has_timed_out_is_not_sent_to_its_end() {
+    let peer = Peer::start().await;
+    let channel = peer.channel(Mode::OnDemand, None);
+    channel.connect_in_background();
+    let mut socket = peer.accept().await;
+    let connection = peer.serve(&mut socket, channel.connection()).await.unwrap();
+
+    let body = vec![0; 64 << 20];
+    assert!(connection.exchange_raw(1_000, 0, &body, Duration::from_millis(1)).await.is_err());
+    drop(connection);
+    let received = tokio::io::copy(&mut socket, &mut tokio::io::sink()).await.unwrap();
+    assert!(received < body.len() as u64);
+}

@@ -36,6 +36,9 @@ impl ControllerChannels {
         let addresses = match leader {
             Some(leader) => {
                 self.controllers.retain(|address, _| address == leader || self.bootstrap.contains(address));
+                for controller in self.controllers.values_mut() {
+                    controller.leaderless_since = None;
+                }
                 vec![leader.to_owned()]
             }
             None => {

@@ -34,6 +34,8 @@ enum Behavior {
     Serves,
     /// Closes each connection at its first fetch.
     Disconnects,
+    /// Stops responding on the connection of the next fetch, without closing it.
+    DropsOneConnection,
     /// Delays each fetch response, as a slow link does.
     Slow,
 }
@@ -64,6 +66,10 @@ impl Leader {
             match key {
                 ApiKey::ApiVersions => Self::versions().write(&mut out, version),
                 ApiKey::Fetch if *self.behavior.lock() == Behavior::Disconnects => return,
+                ApiKey::Fetch if *self.behavior.lock() == Behavior::DropsOneConnection => {
+                    *self.behavior.lock() = Behavior::Serves;
+                    std::future::pending().await
+                }
                 ApiKey::Fetch => {
                     let is_slow = *self.behavior.lock() == Behavior::Slow;
                     if is_slow {
@@ -228,7 +234,7 @@ async fn pair_over_a_socket() -> Pair {
         response_max_bytes: 1 << 20,
         partition_max_bytes: 1 << 20,
         backoff_ms: 50,
-        socket_timeout: Duration::from_secs(5),
+        socket_timeout: Duration::from_hours(1),
     };
     let replication = Replication::with_security(settings, Security::default(), Arc::clone(&replicas), metadata);
     replication.follow(&follower, BrokerId(1), LeaderEpoch(0));
@@ -282,6 +288,17 @@ async fn fetcher_reconnects_after_a_disconnect() {
     assert_eq!(pair.follower.lock().log.end_offset(), Offset(0));
     *pair.leader.behavior.lock() = Behavior::Serves;
     pair.wait_in_sync().await;
+    pair.replication.shutdown().await;
+}
+
+#[tokio::test]
+async fn fetcher_replaces_a_silent_connection_long_before_the_socket_timeout() {
+    let pair = pair_over_a_socket().await;
+    *pair.leader.behavior.lock() = Behavior::DropsOneConnection;
+    pair.node.produce(b"a", Acks::All).unwrap();
+    pair.replication.start();
+    pair.wait_in_sync().await;
+    assert_eq!(pair.follower.lock().log.end_offset(), Offset(1));
     pair.replication.shutdown().await;
 }
 
