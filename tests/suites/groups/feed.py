@@ -37,6 +37,8 @@ class Feed:
             {
                 "bootstrap.servers": bootstrap,
                 "enable.idempotence": True,
+                # If a batch fails and the next in flight succeeds, librdkafka reports the first without its offsets.
+                "max.in.flight": 1,
                 "linger.ms": 50,
                 "message.timeout.ms": 0,
                 "reconnect.backoff.max.ms": 1000,
