@@ -81,8 +81,10 @@ class Prompt:
         elif name == "other":
             controller = self._cluster.active_controller()
             self._node = random.choice([node for node in self._cluster.running_nodes() if node is not controller])
-        elif name != "last":
+        elif name.isdecimal() and int(name) in self._cluster.nodes:
             self._node = self._cluster.nodes[int(name)]
+        elif name != "last":
+            raise ValueError(f"there is no node {name}")
 
     def _measure_writes(self) -> None:
         brokers = self._cluster.running_ids()
