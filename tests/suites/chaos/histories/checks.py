@@ -269,6 +269,16 @@ def _lasting_findings(world: World) -> list[dict[str, Any]]:
     return found
 
 
+def _doubts_after_snapshot(node: Server, topic: str, partition: int) -> bool:
+    """Returns whether one run of a broker caught up from a snapshot, and then doubted an election of this partition.
+
+    A snapshot does not show whether the elections before it were clean.
+    """
+    pattern = rf"(fetching|receiving) a metadata snapshot.*unclean election partition={topic}-{partition}\b"
+    runs = node.log_since(0).split("opened log directory")
+    return any(re.search(pattern, run, re.DOTALL) for run in runs)
+
+
 def check_health(world: World, log_sizes: dict[int, int]) -> None:
     """Requires that `health` reports each real loss and nothing else. Apache Kafka has no reports of that kind."""
     if world.options.on_kafka:
@@ -280,8 +290,7 @@ def check_health(world: World, log_sizes: dict[int, int]) -> None:
         with world.unless_ignored():
             if not finding["id"].startswith(FINDING):
                 newest = (finding["evidence"]["topic"], finding["evidence"]["partition"])
-                # A snapshot does not show whether the elections before it were clean.
-                has_skipped = "fetching a metadata snapshot" in world.node(int(finding["id"].split(":")[1])).log_since(0)
+                has_skipped = _doubts_after_snapshot(world.node(int(finding["id"].split(":")[1])), *newest)
                 if not world.has_damaged_files and newest not in doubtful and not has_skipped:
                     raise Violation("needless-warning", json.dumps(finding))
             elif finding["id"] not in allowed:

@@ -144,9 +144,10 @@ def _check_synced_records(world: World, cut: PowerCut, partition: Expected) -> N
 def _read_records(world: World, cut: PowerCut, partition: Expected, returning: list[Server]) -> None:
     """Allows the loss of the records that no returning replica has. Without one, the partition waits for the others."""
     replicas = survivors.replicas_among(world.brokers, partition)
+    absent = [node for node in world.brokers if node not in returning]
     returning = survivors.replicas_among(returning, partition) or replicas
     synced_end = cut.synced_ends[partition]
-    ends = {node.id: max(synced_end, survivors.surviving_end(world, partition, [node])) for node in replicas}
+    ends = {node.id: max(synced_end, survivors.surviving_end(world, partition, [node], absent)) for node in replicas}
     end = max(ends[node.id] for node in returning)
     world.say(f"{partition} was acknowledged up to {_end(partition)}, and ends at {ends}")
     world.effects["replicas keep different tails"] += len(set(ends.values())) > 1

@@ -221,6 +221,7 @@ impl IncomingSnapshot {
 
     fn begin(dir: &Path, chunk: &SnapshotChunk) -> Result<IncomingSnapshot, LogError> {
         let name = CheckpointName { end: offset_of(&chunk.last).next(), epoch: epoch_of(&chunk.last) };
+        tracing::info!(end = name.end.get(), "receiving a metadata snapshot");
         let path = dir.join(format!("{}.incoming.part", name.file_name()));
         let file =
             File::create(&path).map_err(|source| LogError::Io { action: "create", path: path.clone(), source })?;
