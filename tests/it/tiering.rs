@@ -2,6 +2,7 @@
 
 mod evidence;
 mod failures;
+mod full_disks;
 mod lifecycle;
 mod lost_disks;
 mod reads;

@@ -88,7 +88,7 @@ fn finding(backlog: UploadBacklog) -> Finding {
     };
     let attempts = match backlog.failed_attempts {
         0 => String::new(),
-        n => format!(" ({})", count(n as usize, "failed attempt")),
+        n => format!(" (at least {})", count(n as usize, "failed attempt")),
     };
     let offset = format::grouped(*offset);
     let waited = format::millis(*waiting_ms);

@@ -3,8 +3,12 @@
 use std::fs;
 use std::time::{Duration, Instant};
 
-use crate::support::harness::{TinyDisk, asserts_timing, wait_until};
+use logbus::log::files::RESERVE_FILE;
+use logbus::model::{ErrorCode, TimestampMs};
+
+use crate::support::harness::{Broker, TinyDisk, asserts_timing, wait_until};
 use crate::support::local_cluster::LocalCluster;
+use crate::support::test_client::{TestClient, batch_of, code};
 
 /// Starts three nodes, with the partitions of node 3 on `disk`. With this lag time, no wait for a replica ends by itself.
 fn cluster_on(disk: &TinyDisk) -> LocalCluster {
@@ -82,4 +86,19 @@ fn deleting_records_frees_the_disk_of_a_replica_that_has_left_the_isr() {
     assert!(wait_until(|| isr(&cluster) == [1, 2]));
     cluster.tool("topics trim t --offset 10000 --yes");
     cluster.wait_until_in_sync();
+}
+
+#[test]
+fn a_full_disk_stores_the_plan_of_a_reassignment() {
+    let Some(disk) = TinyDisk::mount("a plan on a full disk", 16) else { return };
+    let broker = Broker::with(&[&format!("log.dirs={}", disk.path().display())]);
+    assert!(wait_until(|| disk.path().join(RESERVE_FILE).exists()));
+    assert!(fs::write(disk.path().join("filler"), vec![0; 16 << 20]).is_err());
+    assert!(wait_until(|| !disk.path().join(RESERVE_FILE).exists()));
+
+    let client = TestClient::connect(&broker.bootstrap());
+    for (topic, expected) in [("t", ErrorCode::KafkaStorageError), ("__logbus_reassignment", ErrorCode::None)] {
+        client.create(topic, 1, &[]);
+        assert_eq!(code(&client.produce(topic, 0, batch_of(b"{}", TimestampMs::now()))), expected, "{topic}");
+    }
 }

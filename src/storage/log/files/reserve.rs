@@ -1,6 +1,7 @@
-//! Disk space reserved in the metadata log directory: a preallocated file that is removed when the disk fills up.
+//! Disk space reserved in each log directory and in the metadata directory: a preallocated file that is removed when the
+//! disk fills up.
 //!
-//! A deletion is a metadata record too, so it needs free space before it can free any.
+//! Deletions, uploads and reassignments are recorded first, so they need free space before they can free any.
 
 use std::fs::{self, File};
 use std::path::Path;

@@ -275,14 +275,19 @@ impl<'a> Housekeeper<'a> {
                 dir.disk_space().mark_available(dir.path());
             }
         }
-        // This must follow the check above, so that space released from the reserve is not used for records.
-        maintain_reserve(&broker.config.metadata_log_dir());
+
+        // This must follow the check above, so that space released from a reserve is not used for records.
+        maintain_reserves(broker);
         if !any_full {
             return;
         }
+
         for partition in broker.replicas.all() {
             if broker.replicas.dirs().at(&partition.log_dir()).is_some_and(|dir| dir.disk_space().is_full()) {
                 run_task(broker, &partition, &|partition: &Arc<Partition>| retain(partition, now));
+                if partition.may_use_reserve() {
+                    run_task(broker, &partition, &|partition: &Arc<Partition>| partition.record_pending_losses());
+                }
             }
         }
         broker.replicas.remove_deleted_dirs(TimestampMs(i64::MAX));
@@ -366,13 +371,32 @@ fn run_task(broker: &Broker, partition: &Arc<Partition>, task: &impl Fn(&Arc<Par
     }
 }
 
-/// Maintains the disk space reserved for the metadata log, and releases it when the disk is full.
+/// Maintains the reserves of the metadata directory and of each log directory.
+fn maintain_reserves(broker: &Broker) {
+    maintain_reserve(&broker.config.metadata_log_dir());
+
+    for dir in broker.replicas.dirs().iter().filter(|dir| !dir.is_offline()) {
+        maintain_reserve(dir.path());
+        if !dir.disk_space().is_full() {
+            continue;
+        }
+
+        let is_low = Space::of(dir.path()).is_ok_and(|space| space.is_full(false));
+        dir.disk_space().set_reserve_low(is_low);
+        if !is_low {
+            // The logs that use the reserve could grow past a checkpoint entry that is too high.
+            broker.replicas.write_lowered(dir);
+        }
+    }
+}
+
+/// Reserves disk space for the writes that free space, and releases it when the disk is full.
 fn maintain_reserve(dir: &Path) {
     let Ok(space) = Space::of(dir) else { return };
     if space.is_full(false) {
         spend_reserve(dir);
     } else if let Err(failure) = keep_reserve(dir, space) {
-        warn!(error = %failure, "cannot reserve disk space for the metadata log");
+        warn!(error = %failure, "cannot reserve disk space");
     }
 }
 

@@ -58,6 +58,7 @@ pub enum LogDirError {
 #[derive(Debug, Default)]
 pub struct DiskSpace {
     is_full: AtomicBool,
+    is_reserve_low: AtomicBool,
     /// Time of the last "disk is full" warning, and whether it was logged for the current occurrence.
     last_warning: Mutex<(Option<Instant>, bool)>,
     /// Partitions whose appends were rejected. Another replica may have free space for them.
@@ -71,6 +72,15 @@ impl DiskSpace {
     /// Returns whether the disk is full, so that appends are rejected.
     pub fn is_full(&self) -> bool {
         self.is_full.load(Ordering::Relaxed)
+    }
+
+    /// Returns whether most of the released reserve is used too. The rest is for the writes that free space.
+    pub(crate) fn is_reserve_low(&self) -> bool {
+        self.is_reserve_low.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn set_reserve_low(&self, is_low: bool) {
+        self.is_reserve_low.store(is_low, Ordering::Relaxed);
     }
 
     /// Marks the disk as full.
@@ -98,6 +108,7 @@ impl DiskSpace {
 
     /// Marks the disk as having free space again.
     pub fn mark_available(&self, dir: &Path) {
+        self.set_reserve_low(false);
         if self.is_full.swap(false, Ordering::Relaxed) && std::mem::take(&mut self.last_warning.lock().1) {
             info!(dir = %dir.display(), "the disk has free space again; accepting appends");
         }

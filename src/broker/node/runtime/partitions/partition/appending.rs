@@ -7,12 +7,14 @@ use super::batched_append::{QueuedBatch, to_append};
 use super::combine::{Combiner, CombinerGuard};
 use super::{Appended, Inner, Partition, Produced};
 use bytes::Bytes;
+use logbus_client::PLAN_TOPIC;
 use logbus_log::AppendError;
 use logbus_log::producers::{AppendOrigin, ProducerRefusal};
 use logbus_model::{ErrorCode, LeaderEpoch, TimestampMs};
 use logbus_state::group_commit::Announcement;
 use logbus_state::partition::Acks;
 use logbus_state::produce::{AcceptedBatch, ProduceRefusal, TransactionTerms, validate_with_record_limit};
+use logbus_tiering::METADATA_TOPIC;
 use logbus_wire::batch::BatchHeader;
 use parking_lot::MutexGuard;
 
@@ -118,7 +120,17 @@ impl Partition {
     /// Rejects records while the disk is full. The remaining space is kept for metadata and for operations that free
     /// space.
     pub(super) fn check_free_space(&self) -> Result<(), ProduceRefusal> {
-        if self.home.load().room.is_full() { Err(self.disk_full_error()) } else { Ok(()) }
+        if self.is_disk_full() { Err(self.disk_full_error()) } else { Ok(()) }
+    }
+
+    /// Returns whether the disk has no space for the records of this partition.
+    pub(crate) fn is_disk_full(&self) -> bool {
+        self.home.load().room.is_full() && !self.may_use_reserve()
+    }
+
+    /// Returns whether this topic must be written before space can be freed, by an upload or by a reassignment.
+    pub(crate) fn may_use_reserve(&self) -> bool {
+        [METADATA_TOPIC, PLAN_TOPIC].contains(&self.name().topic.as_str())
     }
 
     #[cold]
@@ -207,6 +219,12 @@ impl Partition {
         self.check_online()?;
         let min_insync = inner.config.min_insync;
         let epoch = inner.state.validate_append(Acks::All, min_insync)?;
+
+        // Offset commits continue on a full disk, but must not use up its reserve. A marker may let uploads continue.
+        if self.home.load().room.is_reserve_low() && !header.is_control() {
+            return Err(self.disk_full_error().code);
+        }
+
         let batch = AcceptedBatch { header, bytes: batch, log_append_time: None, terms };
         inner.check_txn_verified(&batch)?;
         let appended = self

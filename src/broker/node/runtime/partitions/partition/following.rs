@@ -228,11 +228,6 @@ impl Partition {
         FollowerOutcome::Nothing
     }
 
-    /// Returns whether the disk of this replica has no space for records.
-    pub(crate) fn is_disk_full(&self) -> bool {
-        self.home.load().room.is_full()
-    }
-
     fn append_batches(
         &self,
         inner: &mut Inner,

@@ -356,6 +356,17 @@ fn an_idle_partition_takes_few_bytes() {
 }
 
 #[test]
+fn coordinators_write_to_a_full_disk_until_its_reserve_is_low() {
+    let t = fixture(1000, &[1]);
+    let home = t.partition.home.load_full();
+    home.room.mark_full(&home.log_dir);
+    t.partition.append_internal(batch(None), NOW).unwrap();
+
+    home.room.set_reserve_low(true);
+    assert_eq!(t.partition.append_internal(batch(None), NOW).unwrap_err(), ErrorCode::KafkaStorageError);
+}
+
+#[test]
 fn batch_after_a_rejected_batch_gets_the_same_error() {
     let t = fixture(1000, &[1]);
     let send = |sequence| t.send(batch(Some(sequence)), Acks::Leader).map(|appended| appended.base_offset);

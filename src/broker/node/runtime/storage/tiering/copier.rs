@@ -25,6 +25,9 @@ use logbus_tiering::{Event, LocalSegment, RemotePartition, RemoteSegment, Segmen
 const CHUNK_BYTES: u64 = 1 << 20;
 /// The longest sleep for the quota, which may be raised meanwhile.
 const MAX_QUOTA_WAIT_MS: i64 = 200;
+/// A broker records this many attempts to copy a segment, which the tools need to report that uploads are failing. It
+/// then repeats the last one, so that a long outage of the bucket does not use up the reserve of a full disk.
+const MAX_RECORDED_ATTEMPTS: usize = 3;
 
 /// One attempt to copy a segment.
 struct Attempt<'a> {
@@ -34,6 +37,8 @@ struct Attempt<'a> {
     log: &'a PlannedLog,
     name: RemotePartition,
     segment: RemoteSegment,
+    /// Whether the catalog already has `segment`, from an attempt that failed.
+    is_recorded: bool,
     files: Arc<SegmentToCopy>,
 }
 
@@ -68,6 +73,21 @@ impl Tiering {
                 result => result?,
             }
         }
+    }
+
+    /// Returns the last unfinished copy of the same records as `new`, once this broker has recorded enough of them.
+    fn attempt_to_repeat(&self, name: &RemotePartition, new: &RemoteSegment) -> Option<RemoteSegment> {
+        let is_same_copy = |stored: &&RemoteSegment| {
+            stored.start == new.start
+                && **stored == RemoteSegment { id: stored.id, changed: stored.changed, ..new.clone() }
+        };
+        let state = self.metadata.read();
+        let failed: Vec<&RemoteSegment> = state.catalog.log(name.key()).segments().filter(is_same_copy).collect();
+        if failed.len() < MAX_RECORDED_ATTEMPTS {
+            return None;
+        }
+
+        failed.into_iter().max_by_key(|stored| stored.changed).cloned()
     }
 
     /// Records that an upload is complete if the replica's log `is_current`, and otherwise deletes its objects.
@@ -118,12 +138,20 @@ impl<'a> Attempt<'a> {
             broker: broker.id,
             changed: TimestampMs::now(),
         };
-        Ok(Attempt { tiering, broker, partition, log, name: remote_name(partition), segment, files: Arc::new(files) })
+
+        let name = remote_name(partition);
+        let repeated = tiering.attempt_to_repeat(&name, &segment);
+        let is_recorded = repeated.is_some();
+        let segment = repeated.unwrap_or(segment);
+        Ok(Attempt { tiering, broker, partition, log, name, segment, is_recorded, files: Arc::new(files) })
     }
 
     async fn run(&self) -> Result<(), StepError> {
         let Attempt { tiering, broker, name, segment, .. } = self;
-        tiering.publish(broker, &[Event::Added { partition: name.clone(), segment: segment.clone() }]).await?;
+        if !self.is_recorded {
+            tiering.publish(broker, &[Event::Added { partition: name.clone(), segment: segment.clone() }]).await?;
+        }
+
         self.upload().await?;
         tiering.finish_copy(broker, name, segment, self.check_current().is_ok()).await?;
         info!(partition = %name, base_offset = %segment.start, bytes = segment.size, url = tiering.store.url_of(name, segment), "copied segment to tiered storage");

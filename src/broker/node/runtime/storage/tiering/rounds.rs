@@ -17,7 +17,7 @@ use logbus_tiering::{Gap, LocalSegment, Plan, Rules, plan};
 
 /// The least time between two rounds, however often one is requested.
 const MIN_INTERVAL: Duration = Duration::from_millis(50);
-/// The pause after a failure doubles up to this. Each failed copy leaves a record in the metadata topic.
+/// The pause after a failure doubles up to this.
 const MAX_BACKOFF: Duration = Duration::from_secs(5);
 const INITIAL_BACKOFF: Duration = Duration::from_millis(250);
 
