@@ -109,6 +109,7 @@ impl Cluster {
         shell.env("PATH", format!("{}:{}", self.home.path().display(), std::env::var("PATH").unwrap()));
         shell.env("LOGBUS_BOOTSTRAP_SERVER", self.brokers[1..].join(","));
         shell.env("CONFIG", self.nodes[0].config()).env("NODE", "0");
+        shell.env("METADATA", self.nodes[0].path("data/__cluster_metadata-0")).env("KEEP", self.home.path());
         shell.env("XDG_CONFIG_HOME", "/dev/null/config").env("XDG_STATE_HOME", self.home.path());
         let result = command_result(shell.env("LOGBUS_UNDO_DIR", self.home.path()).output().unwrap());
         assert_eq!(result.code, 0, "{script}: {result:?}");
@@ -149,6 +150,10 @@ impl Cluster {
         if self.quorum == Quorum::Dynamic {
             self.follow(&[(section, 1)]);
         }
+        self.verify_controller();
+    }
+
+    fn verify_controller(&mut self) {
         self.follow(&[("Verify", 0)]);
 
         self.nodes[2].stop();
@@ -196,6 +201,43 @@ fn recovers_from_a_power_cut(quorum: Quorum) {
     cluster.follow(&[("After a power cut", 0)]);
     cluster.succeed("wait --until topic-ready orders");
     cluster.replace_controller();
+}
+
+fn replaces_a_corrupt_metadata_log(quorum: Quorum) {
+    const SECTION: &str = "A corrupt metadata log";
+    let mut cluster = Cluster::start(quorum);
+    cluster.nodes[0].stop();
+    let segment = cluster.nodes[0].path("data/__cluster_metadata-0/00000000000000000000.log");
+    let mut bytes = fs::read(&segment).unwrap();
+    bytes[70] ^= 1;
+    fs::write(&segment, bytes).unwrap();
+    cluster.nodes[0].restart();
+    cluster.nodes[0].wait_for_failure(SECTION);
+
+    cluster.wait_for_two_brokers();
+    cluster.follow(&[("Check the cluster", 0)]);
+    if quorum == Quorum::Dynamic {
+        cluster.follow(&[(SECTION, 0)]);
+    }
+    cluster.follow(&[(SECTION, 1)]);
+    cluster.start_and_wait(0);
+    if quorum == Quorum::Dynamic {
+        cluster.follow(&[(SECTION, 2)]);
+    }
+
+    cluster.verify_controller();
+}
+
+#[test]
+#[ignore = "slow: make test-full"]
+fn a_corrupt_metadata_log_is_replaced_in_a_static_quorum() {
+    replaces_a_corrupt_metadata_log(Quorum::Static);
+}
+
+#[test]
+#[ignore = "slow: make test-full"]
+fn a_corrupt_metadata_log_is_replaced_in_a_dynamic_quorum() {
+    replaces_a_corrupt_metadata_log(Quorum::Dynamic);
 }
 
 #[test]

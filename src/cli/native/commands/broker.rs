@@ -21,9 +21,11 @@ use self::container::Variables;
 use self::status_socket::Status;
 use crate::commands::storage::format::{cluster_id_hint, names_other_controllers};
 use crate::error::{CliError, Exit};
+use logbus_broker::runtime::quorum::QuorumError;
 use logbus_broker::server::{Server, StartError, host_name};
 use logbus_config::{BrokerConfig, Role};
 use logbus_embedded_admin::{self as admin, AdminState, AllowedHosts};
+use logbus_log::LogError;
 use logbus_model::address;
 use logbus_tasks::JoinHandle;
 
@@ -292,6 +294,10 @@ async fn start_error(error: StartError, config: &BrokerConfig) -> CliError {
         }
         StartError::NotFormatted(_) => failed.with_hint(
             "format it with `logbus storage format`; `logbus broker` only formats automatically without --config",
+        ),
+        StartError::Quorum(QuorumError::Log(LogError::Corrupt { .. })) => failed.with_hint(
+            "if other controllers have a leader, this node can copy the metadata log from them; before you remove any \
+             file, read \"A corrupt metadata log\" in docs/broker/replace-a-node.md",
         ),
         _ => failed,
     }
