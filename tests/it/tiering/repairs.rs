@@ -104,3 +104,23 @@ fn the_disk_usage_limit_deletes_a_segment_only_while_the_bucket_has_its_copy() {
     assert!(wait_until(|| tiered.local_segments(0) == [20]));
     assert_reads(&tiered.cluster.client(0), 0..23);
 }
+
+#[test]
+fn isr_names_the_lost_remote_segments_that_keep_a_replica_from_joining() {
+    let mut tiered = Tiered::start(3, "");
+    tiered.create("t", "--assignment 0:1 -c local.retention.ms=1");
+    let leader = tiered.cluster.client(0);
+    produce(&leader, 0, 0..5);
+    wait_for_offset(&leader, EARLIEST_LOCAL, 5);
+    tiered.cluster.nodes[1].stop();
+    produce(&leader, 0, 5..10);
+    wait_for_offset(&leader, EARLIEST_LOCAL, 10);
+
+    tiered.empty_bucket();
+    tiered.cluster.nodes[1].restart();
+    let names_cause = || tiered.run("isr t").err.contains("remote segments of t-0 cannot be read");
+    assert!(wait_until(names_cause), "{:?}", tiered.run("isr t"));
+
+    tiered.cluster.tool("topics trim t --offset 10 --yes");
+    tiered.cluster.wait_for_isr("t", &[0, 1]);
+}

@@ -11,12 +11,13 @@ use crate::style::Style;
 use crate::table::Table;
 use logbus_cli_common::terminal::cell;
 use logbus_client::{Cluster, Visibility};
+use logbus_findings::{Kind, fetch_notices};
 use logbus_model::{SortRows as _, TimestampMs, plural};
 use logbus_ops::OpsError;
 use logbus_ops::isr::{self, OutOfSync, OutOfSyncReason};
 use logbus_reassignment::inherited_rates;
 
-const THROTTLE_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(2);
+const NOTE_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(2);
 /// With more replicas than this, the output is grouped by cause.
 const MAX_ROWS: usize = 10;
 /// Maximum number of topics to name for one cause.
@@ -51,16 +52,18 @@ impl Args {
                 true => None,
                 // The replicas matter more than the throttle, so a broker that hangs must not delay them for long.
                 false => {
-                    let limit = cluster.extend_for_latency(THROTTLE_TIMEOUT);
+                    let limit = cluster.extend_for_latency(NOTE_TIMEOUT);
                     match tokio::time::timeout(limit, inherited_rates::explain(&cluster, &lagging)).await {
                         Ok(Ok(sentence)) => sentence,
                         _ => Some("the replication throttles could not be read".to_owned()),
                     }
                 }
             };
-            Ok::<_, OpsError>((found, view, throttle))
+            let unreadable = explain_unreadable_segments(&cluster, &found).await;
+            Ok::<_, OpsError>((found, view, throttle, unreadable))
         };
-        let ((found, view, throttle), evidence) = self.connect.run_with_evidence("querying all brokers", operation)?;
+        let ((found, view, throttle, unreadable), evidence) =
+            self.connect.run_with_evidence("querying all brokers", operation)?;
         reporter.add_evidence(&evidence);
         if found.is_empty() && self.output.is_table() {
             if reporter.is_complete() {
@@ -85,6 +88,7 @@ impl Args {
                 );
             }
             throttle.iter().for_each(|sentence| note!("note: {sentence}; see `logbus brokers throttle`"));
+            unreadable.iter().for_each(|sentence| note!("note: {sentence}; see `logbus health`"));
             if is_grouped && !self.output.is_arranged() {
                 note!("hint: -o wide lists every replica");
             }
@@ -92,6 +96,24 @@ impl Args {
         }
         Ok(())
     }
+}
+
+/// Names a lagging partition whose leader cannot read a remote segment, if there is one.
+async fn explain_unreadable_segments(cluster: &Cluster, found: &[OutOfSync]) -> Option<String> {
+    let lagging = Vec::from_iter(found.iter().filter(|f| f.why == OutOfSyncReason::Lagging));
+    let leaders: BTreeSet<i32> = lagging.iter().filter_map(|f| f.leader).collect();
+    let leaders = Vec::from_iter(leaders);
+    let limit = cluster.extend_for_latency(NOTE_TIMEOUT);
+    let notices = tokio::time::timeout(limit, fetch_notices(cluster, &leaders, BTreeSet::new())).await.ok()?;
+
+    let notice = notices
+        .of_kind(Kind::RemoteSegmentUnreadable.name())
+        .find(|notice| lagging.iter().any(|f| f.topic == notice.topic && f.partition == notice.partition))?;
+    Some(format!(
+        "remote segments of {}-{} cannot be read, and a new replica needs the last one to join the ISR",
+        cell(&notice.topic),
+        notice.partition
+    ))
 }
 
 /// Describes the replicas in one paragraph for each broker and reason.
