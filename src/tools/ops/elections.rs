@@ -10,7 +10,7 @@ use logbus_client::{ClientError, Cluster, Metadata, Partition, Target, Topics};
 use logbus_model::{CollectRows as _, ErrorCode};
 use logbus_wire::messages::describe_load::DescribeLoadRequest;
 use logbus_wire::messages::describe_recoveries::{PartitionRecovery, ReplicaRecovery};
-use logbus_wire::messages::elect_leaders::{ElectLeadersRequest, TopicPartitions};
+use logbus_wire::messages::elect_leaders::{ElectLeadersRequest, TopicPartitions, brokers_down_message};
 
 pub use crate::compat::elections::*;
 
@@ -236,14 +236,50 @@ impl EmptyLeaders {
     fn elect(&self, replicas: &[i32]) -> Result<Candidate, ElectionOutcome> {
         let code = ErrorCode::EligibleLeadersNotAvailable;
         let broker = *replicas.iter().find(|id| self.live.contains(id)).ok_or(refused(code))?;
-        let Some(down) = replicas.iter().find(|id| self.down.contains(id)) else {
+        let down = self.down_among(replicas);
+        if down.is_empty() {
             return Ok(Candidate { broker, starts_empty: true });
-        };
-        let text = format!(
-            "Broker {down} is down and may have the records. Start it, or unregister it if it is gone for good."
-        );
-        Err(ElectionOutcome::Refused(Refusal { code, message: Some(text) }))
+        }
+
+        Err(ElectionOutcome::Refused(Refusal { code, message: Some(brokers_down_message(&down)) }))
     }
+
+    fn down_among(&self, replicas: &[i32]) -> Vec<i32> {
+        replicas.iter().copied().filter(|id| self.down.contains(id)).collect()
+    }
+}
+
+/// Returns, by partition, the brokers that must be unregistered before a refused unclean election can elect an empty log.
+///
+/// # Errors
+/// Returns [`crate::OpsError`] if the cluster is unreachable.
+#[doc(hidden)]
+pub async fn blocking_brokers(cluster: &Cluster, rows: &[ElectionRow]) -> Result<BTreeMap<(String, i32), Vec<i32>>> {
+    let lacks_leader = |election: &&Election| match &election.outcome {
+        ElectionOutcome::Refused(refusal) => refusal.code == ErrorCode::EligibleLeadersNotAvailable,
+        _ => false,
+    };
+    let failed = Vec::from_iter(rows.iter().map(|row| &row.election).filter(lacks_leader));
+    if failed.is_empty() {
+        return Ok(BTreeMap::new());
+    }
+
+    let metadata = cluster.metadata(Topics::All).await?;
+    let topics = &metadata.topics;
+    let find =
+        |election: &Election| topics.get(&election.topic)?.partitions.iter().find(|p| p.index == election.partition);
+    let partitions = Vec::from_iter(failed.iter().copied().filter_map(find));
+    let brokers = EmptyLeaders::read(cluster, &metadata, &partitions).await?;
+
+    let mut blocking = BTreeMap::new();
+    for election in failed {
+        let Some(partition) = find(election) else { continue };
+        let down = brokers.down_among(&partition.replicas);
+        if !down.is_empty() && partition.replicas.iter().any(|id| brokers.live.contains(id)) {
+            blocking.insert((election.topic.clone(), election.partition), down);
+        }
+    }
+    Ok(blocking)
 }
 
 fn row(topic: &str, partition: i32, predicted: Result<Candidate, ElectionOutcome>) -> ElectionRow {
@@ -282,6 +318,13 @@ fn predict(
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_refused_election_names_every_broker_that_may_have_the_records() {
+        let brokers = EmptyLeaders { live: BTreeSet::from([1]), down: BTreeSet::from([2, 3, 4]) };
+        let Err(ElectionOutcome::Refused(refusal)) = brokers.elect(&[1, 2, 3]) else { panic!("not refused") };
+        assert!(refusal.text().starts_with("Brokers 2, 3 are down"), "{refusal:?}");
+    }
 
     fn partition(leader: i32, isr: &[i32], offline: &[i32]) -> Partition {
         Partition {

@@ -34,3 +34,17 @@ message! {
 }
 
 api! { ElectLeaders; ElectLeadersRequest -> ElectLeadersResponse }
+
+/// Returns the error message of an unclean election that is refused because these brokers may return with the records.
+/// The controller and the preview of an election both use it.
+#[doc(hidden)]
+pub fn brokers_down_message(down: &[i32]) -> String {
+    let ids = Vec::from_iter(down.iter().map(i32::to_string)).join(", ");
+    if down.len() == 1 {
+        format!("Broker {ids} is down and may have the records. Start it, or unregister it if it is gone for good.")
+    } else {
+        format!(
+            "Brokers {ids} are down and may have the records. Start them, or unregister those that are gone for good."
+        )
+    }
+}

@@ -11,6 +11,7 @@ use crate::metadata::{MetadataImage, PartitionImage, Replicas, TopicImage};
 use logbus_model::{BrokerId, ErrorCode, PartitionId, SortRows as _, Uuid};
 use logbus_wire::messages::elect_leaders::{
     ElectLeadersRequest, ElectLeadersResponse, PartitionResult, ReplicaElectionResult, TopicPartitions,
+    brokers_down_message,
 };
 use logbus_wire::records::metadata::{MetadataRecord, PartitionChangeRecord};
 
@@ -165,12 +166,13 @@ fn elect_empty_replica(
     let code = ErrorCode::EligibleLeadersNotAvailable;
     let replicas = || partition.replicas.iter().copied();
     let leader = replicas().find(|id| image.is_active(*id)).ok_or(code)?;
-    if let Some(down) = replicas().find(|id| image.broker(*id).is_some_and(|broker| !broker.is_active())) {
-        let text = format!(
-            "Broker {down} is down and may have the records. Start it, or unregister it if it is gone for good."
-        );
-        return Err(Refusal::new(code, text));
+
+    let is_down = |id: &BrokerId| image.broker(*id).is_some_and(|broker| !broker.is_active());
+    let down: Vec<i32> = replicas().filter(is_down).map(BrokerId::get).collect();
+    if !down.is_empty() {
+        return Err(Refusal::new(code, brokers_down_message(&down)));
     }
+
     let acceptable = |_: &PartitionImage, id: BrokerId| id == leader;
     let target = Target {
         isr: Replicas::new(),

@@ -1,5 +1,7 @@
 //! Elects leaders.
 
+use std::collections::BTreeMap;
+
 use super::{Partitions, describe};
 use crate::command::Optional as _;
 use crate::{Action, ActionError, Context, Item, Purpose, Report, Resources, Result, Risk, Role, list};
@@ -48,7 +50,8 @@ impl Action for ElectLeaders {
 
     async fn preview(&self, context: &Context, partitions: &Self::Plan) -> Result<(Report, Vec<ElectionRow>)> {
         let planned = elections::preview_with_candidates(&context.cluster, self.0, partitions.as_deref()).await?;
-        let (mut report, planned) = report("would get", planned);
+        let hints = unregister_hints(context, &planned).await;
+        let (mut report, planned) = report("would get", planned, &hints);
         if self.is_unclean() && report.has_changes {
             report.risk = Risk::DeletesRecords;
             report.warnings.push("the records that the new leaders do not have are lost".to_owned());
@@ -74,7 +77,9 @@ impl Action for ElectLeaders {
         }
         let names = elected(&results).into_iter().map(|(topic, partition)| format!("{topic}-{partition}"));
         (context.audit)(format!("{}: {}", self.title(), list(names)));
-        Ok(report("got", results))
+
+        let hints = unregister_hints(context, &results).await;
+        Ok(report("got", results, &hints))
     }
 
     async fn verify(&self, context: &Context, _: &Self::Plan, results: &Vec<ElectionRow>) -> Result<bool> {
@@ -95,14 +100,33 @@ pub fn elected(elections: &[ElectionRow]) -> Vec<At> {
     elections.iter().map(|row| &row.election).filter(is_elected).map(|e| (e.topic.clone(), e.partition)).collect()
 }
 
-fn report(verb: &str, mut elections: Vec<ElectionRow>) -> (Report, Vec<ElectionRow>) {
+/// Returns a hint for each partition whose election was refused because of brokers that are down.
+async fn unregister_hints(context: &Context, rows: &[ElectionRow]) -> BTreeMap<At, String> {
+    // The results of the elections must be reported even if this request fails.
+    let blocking = elections::blocking_brokers(&context.cluster, rows).await.unwrap_or_default();
+    let bootstrap = context.cluster.config().bootstrap.join(",");
+    let unregister = SuggestedCommand::new("kafka-cluster unregister").option("--bootstrap-server", bootstrap);
+
+    let mut hints = BTreeMap::new();
+    for ((topic, partition), brokers) in blocking {
+        let commands = Vec::from_iter(brokers.iter().map(|id| format!("`{}`", unregister.clone().option("--id", id))));
+        let elect =
+            SuggestedCommand::new("partitions elect").arg(format!("{topic}:{partition}")).flag("--unclean --execute");
+        let hint =
+            format!("to give up all records of the partition, run {}, and then `{elect}`", commands.join(" and "));
+        hints.insert((topic, partition), hint);
+    }
+    hints
+}
+
+fn report(verb: &str, mut elections: Vec<ElectionRow>, hints: &BTreeMap<At, String>) -> (Report, Vec<ElectionRow>) {
     elections
         .sort_rows_by(|a, b| (&a.election.topic, a.election.partition).cmp(&(&b.election.topic, b.election.partition)));
     let report = match elected(&elections).len() {
         0 => Report::unchanged(format!("no partition {verb} a new leader")),
         count => Report::new(format!("{count} of {} {verb} a new leader", plural(elections.len(), "partition"))),
     };
-    let item = |row: &ElectionRow| Item { name: name(&row.election), error: election_error(&row.election) };
+    let item = |row: &ElectionRow| Item { name: name(&row.election), error: election_error(&row.election, hints) };
     (Report { items: elections.iter().map(item).collect(), ..report }, elections)
 }
 
@@ -111,11 +135,12 @@ fn name(election: &Election) -> String {
 }
 
 /// Returns the error for an election that the controller rejected.
-fn election_error(election: &Election) -> Option<ActionError> {
+fn election_error(election: &Election, hints: &BTreeMap<At, String>) -> Option<ActionError> {
     let ElectionOutcome::Refused(refusal) = &election.outcome else { return None };
     let at = format!("{}:{}", election.topic, election.partition);
-    let hint = match refusal.code {
-        ErrorCode::UnknownTopicOrPartition => "`logbus topics list` lists the topics".to_owned(),
+    let hint = match (hints.get(&(election.topic.clone(), election.partition)), refusal.code) {
+        (Some(hint), _) => hint.clone(),
+        (None, ErrorCode::UnknownTopicOrPartition) => "`logbus topics list` lists the topics".to_owned(),
         _ => format!("`{}` shows which replicas are in sync", SuggestedCommand::new("isr").arg(&election.topic)),
     };
     let error = ActionError::failed(format!("leader election failed for {at}: {}", refusal.text()));

@@ -191,6 +191,25 @@ fn a_replica_that_is_behind_gets_only_the_records_that_it_lacks() {
 }
 
 #[test]
+fn a_refused_unclean_election_prints_the_commands_that_end_the_outage() {
+    let mut operator = with_a_corrupt_leader_alone_in_the_isr();
+    operator.succeed("Without a healthy replica", 0);
+    operator.restart();
+    let address = operator.cluster.address(2);
+    let run = |line: &str| command_result(logbus(line.split_whitespace()).output().unwrap());
+
+    let refused = run(&format!("partitions elect orders:0 --unclean --execute -b {address}"));
+    let commands = Vec::from_iter(refused.err.split('`').filter_map(|text| text.strip_prefix("logbus ")));
+    assert_eq!(commands.len(), 2, "{refused:?}");
+    assert_eq!(commands[0], format!("kafka-cluster unregister --bootstrap-server {address} --id 1"));
+
+    for command in commands {
+        let result = run(command);
+        assert_eq!(result.code, 0, "{command}: {result:?}");
+    }
+}
+
+#[test]
 fn a_partition_whose_other_broker_is_gone_continues_from_the_rescued_records() {
     let mut operator = with_a_corrupt_leader_alone_in_the_isr();
     operator.succeed("Without a healthy replica", 0);
