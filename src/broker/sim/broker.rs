@@ -8,11 +8,13 @@
 mod follow;
 mod lifecycle;
 mod log_dirs;
+mod lost_logs;
 mod remote_reads;
 mod replica;
 mod serve;
 mod tiering;
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use super::context::Ctx;
@@ -22,7 +24,7 @@ use super::message::{Addr, FetchPartition, Message, PartIndex, Topology, broker_
 use super::rng::Rng;
 use super::time::{LAG_MAX_MS, Micros};
 use logbus_model::{BrokerId, ErrorCode, Offset};
-use logbus_state::metadata::{MetadataImage, MetadataLoader};
+use logbus_state::metadata::{MetadataChanges, MetadataImage, MetadataLoader};
 use logbus_state::partition::{IsrRules, ReplicaEligibility};
 use logbus_state::replication::AlterQueue;
 pub use remote_reads::LeaderLog;
@@ -42,6 +44,10 @@ pub struct BrokerDisk {
     clean_epoch: Option<i64>,
     /// The partitions whose directory had failed when the broker stopped.
     offline: Vec<PartIndex>,
+    /// The partitions whose log has vanished, although the checkpoint shows committed records.
+    missing_logs: BTreeSet<PartIndex>,
+    /// How often the disk was replaced.
+    generation: u32,
 }
 
 impl BrokerDisk {
@@ -53,6 +59,8 @@ impl BrokerDisk {
             loader: MetadataLoader::default(),
             clean_epoch: None,
             offline: Vec::new(),
+            missing_logs: BTreeSet::new(),
+            generation: 0,
         }
     }
 
@@ -124,6 +132,8 @@ pub struct Broker {
     image: Arc<MetadataImage>,
     /// Whether the broker has seen its own registration and opened its partitions.
     opened: bool,
+    /// The changes that it has replayed until then.
+    replayed: MetadataChanges,
     replicas: Vec<Replica>,
     /// In-flight fetches, by leader index.
     fetching: Vec<Option<InFlight>>,
@@ -131,6 +141,10 @@ pub struct Broker {
     alter_request: Option<InFlight>,
     assign_request: Option<InFlight>,
     failed_dir: Option<log_dirs::FailedDir>,
+    /// The partitions whose log has vanished, although the checkpoint shows committed records.
+    missing_logs: BTreeSet<PartIndex>,
+    /// How often the disk was replaced.
+    disk_generation: u32,
     /// Index of the controller that is assumed to be active.
     controller: usize,
     registration_request: Option<InFlight>,
@@ -164,12 +178,15 @@ impl Broker {
             loader: disk.loader,
             image: Arc::default(),
             opened: false,
+            replayed: MetadataChanges::default(),
             replicas,
             fetching: vec![None; topology.brokers],
             alter: AlterQueue::default(),
             alter_request: None,
             assign_request: None,
             failed_dir: None,
+            missing_logs: disk.missing_logs,
+            disk_generation: disk.generation,
             controller: index % topology.controllers,
             registration_request: None,
             heartbeat_request: None,
@@ -196,6 +213,8 @@ impl Broker {
             logs: self.replicas.into_iter().map(Replica::into_log).collect(),
             high_watermarks: self.checkpoint,
             loader: self.loader,
+            missing_logs: self.missing_logs,
+            generation: self.disk_generation,
             // A shutdown is clean only if every directory records it.
             clean_epoch: (clean && self.failed_dir.is_none()).then_some(self.epoch),
         }

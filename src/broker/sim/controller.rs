@@ -11,7 +11,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use super::context::Ctx;
-use super::message::{Addr, Message, Topology, directory_id};
+use super::message::{Addr, Message, Topology};
 use super::raft::Raft;
 use super::rng::Rng;
 use super::time::{BROKER_SESSION_MS, FETCH_WAIT, Micros};
@@ -130,8 +130,8 @@ impl Controller {
                 }
             }
             Message::MetadataFetch { id, from: at } => self.handle_metadata_fetch(from, id, at, ctx),
-            Message::Register { id, broker, incarnation, previous_epoch } => {
-                let request = registration(broker, incarnation, previous_epoch, self.topology.log_dirs);
+            Message::Register { id, broker, incarnation, previous_epoch, log_dirs } => {
+                let request = registration(broker, incarnation, previous_epoch, log_dirs);
                 let respond = |result| Message::Registered { id, result };
                 self.decide(from, respond, ctx, |active, rules, now| {
                     let next = active.tip.offset().next();
@@ -453,7 +453,7 @@ fn registration(
     broker: BrokerId,
     incarnation: u64,
     previous_broker_epoch: i64,
-    log_dirs: usize,
+    log_dirs: Vec<Uuid>,
 ) -> BrokerRegistrationRequest {
     let features = SUPPORTED_FEATURES.iter().map(|range| Feature {
         name: range.name.to_owned(),
@@ -472,7 +472,7 @@ fn registration(
         }],
         features: features.collect(),
         rack: None,
-        log_dirs: (0..log_dirs).map(|dir| directory_id(broker, dir)).collect(),
+        log_dirs,
         previous_broker_epoch,
         ..BrokerRegistrationRequest::default()
     }

@@ -11,6 +11,7 @@ mod durability;
 mod electable;
 mod elections;
 mod leaders;
+mod losses;
 mod metadata;
 mod order;
 mod progress;
@@ -25,6 +26,7 @@ pub use durability::Durability;
 pub use electable::Electable;
 pub use elections::Elections;
 pub use leaders::Leaders;
+pub use losses::Losses;
 pub use metadata::Metadata;
 pub use order::Order;
 pub(super) use progress::serves_healthy_partitions;
@@ -73,6 +75,8 @@ pub struct Oracle {
     pub elections: Elections,
     /// The records of a tiered topic that leaders have deleted.
     pub expired: Expired,
+    /// Only a destroyed log counts as lost.
+    pub losses: Losses,
     other: Violations,
 }
 

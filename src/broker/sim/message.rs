@@ -86,9 +86,9 @@ pub fn broker_index(id: BrokerId) -> Option<usize> {
     usize::try_from(id.get() - 1).ok()
 }
 
-/// Returns the ID of a broker's log directory.
-pub const fn directory_id(broker: BrokerId, dir: usize) -> Uuid {
-    Uuid(800 + 100 * dir as u128 + broker.get() as u128)
+/// Returns the ID of a broker's log directory, after its disk was replaced `generation` times.
+pub const fn directory_id(broker: BrokerId, generation: u32, dir: usize) -> Uuid {
+    Uuid(800 + 10_000 * generation as u128 + 100 * dir as u128 + broker.get() as u128)
 }
 
 /// The index of a partition of the simulated topic.
@@ -137,6 +137,8 @@ pub enum Message {
         incarnation: u64,
         /// The previous broker epoch after a clean shutdown, otherwise -1.
         previous_epoch: i64,
+        /// The IDs of its log directories.
+        log_dirs: Vec<Uuid>,
     },
     /// Response with the broker epoch.
     Registered {

@@ -70,6 +70,10 @@ pub(super) enum StopKind {
     PowerCut,
     /// The data directory is empty afterwards.
     Wiped,
+    /// The data directory is empty afterwards, and the log directories have new IDs.
+    DiskReplaced,
+    /// The process is killed and its logs are deleted, but their checkpoints remain.
+    LogsDeleted,
 }
 
 /// The whole state of a simulation.
@@ -409,7 +413,17 @@ impl World {
                 StopKind::PowerCut => lost = disk.lose_power(&mut self.rng),
                 StopKind::Wiped => {
                     lost = disk.batches();
-                    disk = BrokerDisk::new(self.plan.topic.partitions);
+                    disk.wipe();
+                }
+                StopKind::DiskReplaced => {
+                    lost = disk.batches();
+                    disk.replace();
+                    self.oracle.losses.replaced_disks.insert(place);
+                }
+                StopKind::LogsDeleted => {
+                    lost = disk.batches();
+                    disk.delete_logs();
+                    self.oracle.losses.deleted_logs.insert(place);
                 }
             }
             if lost > 0 && self.plan.bug.claims_clean_shutdown() {
@@ -421,7 +435,7 @@ impl World {
             self.brokers[place] = Slot::Down(Box::new(disk));
         }
         if let Some(place) = self.plan.topology.controller_on(machine) {
-            let power_lost = matches!(how, StopKind::PowerCut | StopKind::Wiped);
+            let power_lost = matches!(how, StopKind::PowerCut | StopKind::Wiped | StopKind::DiskReplaced);
             let now = self.now;
             let topology = self.plan.topology;
             let topic = self.plan.topic;

@@ -12,6 +12,8 @@ pub mod divergence;
 pub mod fetch_session;
 pub mod group_commit;
 pub mod groups;
+#[doc(hidden)]
+pub mod lost_data;
 pub mod metadata;
 pub mod moves;
 #[doc(hidden)]
@@ -21,6 +23,8 @@ pub mod produce;
 pub mod quotas;
 #[doc(hidden)]
 pub mod reconcile;
+#[doc(hidden)]
+pub mod repair;
 pub mod replication;
 pub mod share_partition;
 pub mod share_state;

@@ -2,8 +2,7 @@
 
 use std::collections::HashMap;
 
-use crate::metadata::{DirectoryId, MetadataImage, MetadataUpdate, PartitionImage, RecoveryState};
-use crate::replication::ReplicaKey;
+use crate::metadata::{MetadataImage, PartitionImage};
 use logbus_model::{BrokerId, TopicName, TopicPartition, Uuid};
 
 /// What happens to a log.
@@ -58,23 +57,4 @@ impl<'a> Reconciliation<'a> {
         self.deleted.values().any(|deleted| *deleted == name.topic)
             && self.assigned(name).is_none_or(|(_, state)| !state.relies_on(self.me))
     }
-}
-
-/// Returns whether an operator has elected this broker although its replica was offline, and so accepts an empty log.
-/// The controller never does that by itself.
-pub fn is_elected_without_log(update: &MetadataUpdate, (topic_id, index): ReplicaKey, me: BrokerId) -> bool {
-    let is_elected = |state: &PartitionImage| state.leader == me && state.recovery == RecoveryState::Recovering;
-    let was_offline = |state: &PartitionImage| state.has_replica(me) && !update.old.is_replica_online(state, me);
-    let holds = |image: &MetadataImage, condition: &dyn Fn(&PartitionImage) -> bool| {
-        image.topic_by_id(topic_id).and_then(|topic| topic.partition(index)).is_some_and(|state| condition(state))
-    };
-    holds(&update.new, &is_elected) && holds(&update.old, &was_offline)
-}
-
-/// Returns whether a replica whose log is missing must stay offline, so that a replica with records leads. If the logs of
-/// all others are lost too, there is nothing to wait for.
-pub fn waits_for_other_replica(state: &PartitionImage, me: BrokerId) -> bool {
-    let is_led_elsewhere = state.leader != BrokerId::NONE && state.leader != me;
-    let may_have_log = |id: &BrokerId| *id != me && state.directory_of(*id) != Some(DirectoryId::LOST);
-    !is_led_elsewhere && state.replicas.iter().any(may_have_log)
 }

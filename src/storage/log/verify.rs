@@ -162,6 +162,12 @@ impl Log {
         self.corruption.as_ref().and_then(|damage| damage.segments.first().copied())
     }
 
+    /// Returns whether segments are missing from the log.
+    #[doc(hidden)]
+    pub fn has_holes(&self) -> bool {
+        self.corruption.as_ref().is_some_and(|damage| !damage.holes.is_empty())
+    }
+
     /// Forgets the corruption in segments whose base offset is outside `bases`, because they were deleted.
     pub(super) fn retain_corruption(&mut self, bases: impl RangeBounds<Offset>) {
         self.corruption.take_if(|damage| {

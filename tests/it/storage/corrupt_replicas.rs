@@ -246,6 +246,46 @@ fn a_new_replica_that_rejects_a_batch_makes_its_leader_repair_it() {
 }
 
 #[test]
+fn a_repair_waits_until_the_isr_can_spare_the_replica() {
+    const TRUNCATED: &str = "they will be fetched from the leader again";
+
+    let mut cluster = NodeCluster::start(3, "replica.fetch.backoff.ms=100");
+    cluster.tool("topics create orders --assignment 0:1:2 --config min.insync.replicas=2");
+    let values = [[b'a'; 5_000], [b'b'; 5_000], [b'c'; 5_000]];
+    values.iter().for_each(|value| cluster.produce(0, "orders", value));
+
+    // A broker verifies only what an earlier process wrote.
+    cluster.nodes[0].stop();
+    let replicas = [0, 1, 2].map(|node| cluster.nodes[node].path("data/orders-0"));
+    flip(&segments(&replicas[0])[0], 100, 3);
+    cluster.nodes[0].restart();
+    cluster.nodes[0].wait_for_status("ready");
+    cluster.wait_for_isr("orders", &[0, 1, 2]);
+    cluster.tool("partitions elect orders:0");
+
+    // Node 2 will need the damaged batch too.
+    cluster.nodes[2].stop();
+    cluster.wait_for_isr("orders", &[0, 1]);
+    fs::remove_dir_all(&replicas[2]).unwrap();
+    cluster.produce(0, "orders", b"before");
+
+    // The intact replica takes over, and the damaged one keeps the partition writable.
+    assert_eq!(cluster.client(1).read("orders", 0, values.len())[..values.len()], values);
+    cluster.nodes[0].wait_for_log("postponing the repair");
+    cluster.produce(1, "orders", b"meanwhile");
+    assert!(!cluster.nodes[0].log().contains(TRUNCATED));
+
+    let health = logbus(["health", "--sample", "0", "-o", "json", "-b", cluster.address(1)]).output().unwrap();
+    assert!(!health.status.success() && String::from_utf8_lossy(&health.stdout).contains("segment-corrupt:orders-0"));
+
+    cluster.nodes[2].restart();
+    cluster.nodes[0].wait_for_log(TRUNCATED);
+    cluster.wait_for_isr("orders", &[0, 1, 2]);
+    let bytes = |node: usize| segments(&replicas[node]).iter().flat_map(fs::read).collect::<Vec<_>>().concat();
+    assert!(wait_until(|| bytes(0) == bytes(1)));
+}
+
+#[test]
 fn a_coordinator_with_a_corrupt_log_hands_its_groups_over() {
     let cluster = NodeCluster::start(3, "offsets.topic.num.partitions=1\noffsets.topic.replication.factor=3");
     cluster.tool("topics create orders --assignment 0");

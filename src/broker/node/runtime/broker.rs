@@ -30,15 +30,17 @@ use super::session_changes::SessionChanges;
 use super::transactions::TransactionCoordinator;
 use logbus_config::{BrokerConfig, TopicConfig};
 use logbus_model::{
-    BrokerId, ErrorCode, LeaderEpoch, Offset, SHARE_STATE_TOPIC, TRANSACTIONS_TOPIC, TimestampMs, TopicPartition, Uuid,
+    BrokerId, ErrorCode, LeaderEpoch, SHARE_STATE_TOPIC, TRANSACTIONS_TOPIC, TimestampMs, TopicPartition, Uuid,
 };
 use logbus_state::fetch_session::FetchSessions;
+use logbus_state::lost_data::{self, AssignedReplica, Loss};
 use logbus_state::metadata::{
     ConfigKind, ConfigResource, DirectoryId, KRAFT_FEATURE, LocalChange, MetadataImage, MetadataUpdate, PartitionImage,
     RecoveryState, TRANSACTION_FEATURE,
 };
 use logbus_state::partition::{Assignment, ReplicaEligibility};
-use logbus_state::reconcile::{Reconciliation, is_elected_without_log};
+use logbus_state::reconcile::Reconciliation;
+use logbus_state::repair::{self, RepairStep};
 use logbus_state::replication::ReplicaKey;
 use logbus_wire::messages::api_versions::{ApiVersionsResponse, FinalizedFeatureKey, SupportedFeatureKey};
 
@@ -242,19 +244,24 @@ impl Broker {
         }
     }
 
-    /// Handles a replica whose log is corrupt. If it is in the ISR with another active replica, it is reported to the
-    /// controller as lost, which removes it from the ISR and from leadership. It then fetches the corrupt part again.
-    /// The last in-sync replica keeps its data, and so does an eligible leader replica (KIP-966). If it cannot serve any, it
-    /// is reported too, so that the partition shows as offline. Returns whether
-    /// another replica can serve the partition.
+    /// Handles a replica whose log is corrupt. Once the ISR can spare it, it is reported to the controller as lost, which
+    /// removes it from the ISR and from leadership. It then fetches the corrupt part again. Returns whether another replica
+    /// can serve the partition.
     pub fn handle_corrupt_replica(&self, partition: &Arc<Partition>) -> bool {
         let (topic_id, index) = partition.key();
         let image = self.metadata.image();
         let Some(state) = image.topic_by_id(topic_id).and_then(|topic| topic.partition(index)) else { return false };
-        let has_other = state.isr.iter().any(|id| *id != self.id && image.is_active(*id));
+        let others_in_sync = state.isr.iter().filter(|id| **id != self.id && image.is_active(**id)).count();
+
         if state.isr.contains(&self.id) || state.elr().contains(&self.id) {
-            if has_other || partition.is_broken() {
+            let min_insync = partition.config().min_insync;
+            let step = repair::next_step(state, self.id, partition.damage(), others_in_sync, min_insync);
+            partition.prepare_repair_step(step);
+
+            if step != RepairStep::Wait {
                 self.directories.submit((topic_id, index), DirectoryId::LOST);
+            } else if others_in_sync > 0 {
+                tracing::warn!(partition = %partition.name(), min_insync, "postponing the repair of the corrupt log until more replicas are in sync");
             }
         } else if state.leader != BrokerId::NONE && partition.is_broken() && partition.reopen() {
             self.replicas.note_cut(partition);
@@ -266,7 +273,8 @@ impl Broker {
                 self.replication.follow(partition, leader, epoch);
             }
         }
-        has_other
+
+        others_in_sync > 0
     }
 
     /// Asks the controller to remove a replica that is out of disk space from the ISR and from leadership, if another
@@ -358,55 +366,10 @@ impl Broker {
                 LocalChange::Lead { topic, topic_id, partition, state, .. }
                 | LocalChange::Follow { topic, topic_id, partition, state } => {
                     let name = TopicPartition::new(topic.clone(), partition);
-                    let is_given_up = is_elected_without_log(update, (topic_id, partition), self.id);
-                    if !is_given_up && self.waits_for_missing_log(&name, topic_id, &state) {
-                        self.replicas.keep_offline(name);
-                        continue;
+                    let replica = AssignedReplica { me: self.id, key: (topic_id, partition), state: &state, update };
+                    if let Some(loss) = self.apply_to_replica(&name, replica, config_of(topic.as_str())) {
+                        lost.push((replica.key, loss));
                     }
-                    let config = config_of(topic.as_str());
-                    let directory = state.directory_of(self.id);
-                    let assignment = assignment(&state);
-                    // Until this process has registered, a leadership is that of the previous one.
-                    let is_leader = state.leader == self.id && self.replicas.dirs().allows_writes();
-                    if is_leader && state.recovery == RecoveryState::Recovering && state.replicas.len() > 1 {
-                        tracing::warn!(partition = %name, leader_epoch = %state.leader_epoch, "became leader through an unclean election; other replicas will discard records that this one lacks");
-                    }
-                    let is_ambiguous = self.replicas.dirs().copies_of(&name).nth(1).is_some();
-                    let is_first = update.old.offset() < Offset::ZERO;
-                    let is_partial_copy = is_first && self.has_only_unfinished_move(&name, &state);
-                    self.replicas.place(Placement { name, topic_id, assignment, directory, is_given_up, config });
-                    if is_ambiguous
-                        && directory.is_some_and(|id| self.replicas.dirs().all_online() && id != DirectoryId::LOST)
-                    {
-                        self.directories.submit((topic_id, partition), DirectoryId::LOST);
-                    }
-                    if is_partial_copy {
-                        lost.push((
-                            (topic_id, partition),
-                            "only the future log of an unfinished move remains, and it may lack the latest records",
-                        ));
-                    } else if is_first && self.is_on_older_disk(&state) {
-                        lost.push((
-                            (topic_id, partition),
-                            "the log directory is a copy from before the broker's last run",
-                        ));
-                    } else if (is_given_up || self.is_passed_over(update, topic.as_str(), (topic_id, partition)))
-                        && self.has_left_lost_disk(update, (topic_id, partition))
-                    {
-                        lost.push((
-                            (topic_id, partition),
-                            "this replica's disk is gone, and an unclean election has given up what only that disk had",
-                        ));
-                    }
-                    if let Some(epoch) = update.changes.unclean_election(topic_id, partition)
-                        && let Ok(replica) = self.replicas.by_id(topic_id, partition)
-                    {
-                        replica.note_unclean_election(epoch);
-                    }
-                    self.update_fetcher(topic_id, partition, &state);
-                    self.report_directory(topic_id, partition, &state);
-                    self.schedule_repair(topic_id, partition);
-                    self.update_coordinator(topic.as_str(), partition, is_leader.then_some(state.leader_epoch));
                 }
                 LocalChange::Remove { topic, topic_id, partition } => {
                     self.update_coordinator(topic.as_str(), partition, None);
@@ -429,11 +392,15 @@ impl Broker {
         }
         for (partition, config) in lower_min_isr {
             partition.configure(config);
+
+            // The ISR may now be able to spare a damaged replica.
+            let (topic_id, index) = partition.key();
+            self.schedule_repair(topic_id, index);
         }
-        for ((topic_id, index), cause) in lost {
+        for ((topic_id, index), loss) in lost {
             if let Ok(replica) = self.replicas.by_id(topic_id, index) {
                 replica
-                    .report_unknown_loss(cause)
+                    .report_unknown_loss(loss.cause())
                     .unwrap_or_else(|error| self.replicas.handle_log_error(&replica, &error));
             }
         }
@@ -451,6 +418,52 @@ impl Broker {
         }
         self.groups.share_leader().on_metadata(self, update);
         self.notify_broker_changes(update);
+    }
+
+    /// Applies a partition's new state to this broker's replica, and returns the loss that the caller must record.
+    fn apply_to_replica(
+        &self,
+        name: &TopicPartition,
+        replica: AssignedReplica<'_>,
+        config: Arc<PartitionConfig>,
+    ) -> Option<Loss> {
+        let AssignedReplica { key: (topic_id, partition), state, update, .. } = replica;
+
+        let decision = self.decide_placement(name, replica);
+        if decision.reports_lost_directory {
+            self.report_lost_directory(name, replica.key);
+        }
+        if decision.placement == lost_data::Placement::AwaitOtherLeader {
+            self.replicas.keep_offline(name.clone());
+            return None;
+        }
+
+        // Until this process has registered, a leadership is that of the previous one.
+        let is_leader = state.leader == self.id && self.replicas.dirs().allows_writes();
+        if is_leader && state.recovery == RecoveryState::Recovering && state.replicas.len() > 1 {
+            tracing::warn!(partition = %name, leader_epoch = %state.leader_epoch, "became leader through an unclean election; other replicas will discard records that this one lacks");
+        }
+
+        self.replicas.place(Placement {
+            name: name.clone(),
+            topic_id,
+            assignment: assignment(state),
+            directory: state.directory_of(self.id),
+            is_given_up: decision.placement == lost_data::Placement::GivenUp,
+            config,
+        });
+        if let Some(epoch) = update.changes.unclean_election(topic_id, partition)
+            && let Ok(placed) = self.replicas.by_id(topic_id, partition)
+        {
+            placed.note_unclean_election(epoch);
+        }
+
+        self.update_fetcher(topic_id, partition, state);
+        self.report_directory(topic_id, partition, state);
+        self.schedule_repair(topic_id, partition);
+        self.update_coordinator(name.topic.as_str(), partition, is_leader.then_some(state.leader_epoch));
+
+        decision.loss
     }
 
     /// Applies changed configs, and returns those that lower `min.insync.replicas`. The caller applies them after the new

@@ -1,6 +1,7 @@
 //! A broker's requests to the controller: registration, heartbeats, metadata fetches and ISR changes.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use super::super::context::Ctx;
 use super::super::controller::topic_config;
@@ -10,7 +11,7 @@ use super::super::time::{BROKER_HEARTBEAT, LAG_MAX_MS, MS, REQUEST_TIMEOUT};
 use super::{Broker, Replica};
 use logbus_model::{BrokerId, ErrorCode, LeaderEpoch, Offset};
 use logbus_state::controller::{HeartbeatReply, log_info, needs_log_info};
-use logbus_state::metadata::{LocalChange, MetadataChanges, MetadataImage};
+use logbus_state::metadata::{LocalChange, MetadataChanges, MetadataImage, MetadataUpdate};
 use logbus_state::partition::{AlterOutcome, IsrProposal};
 use logbus_wire::messages::alter_partition::{
     AlterPartitionRequest, AlterPartitionRequestPartitionData, AlterPartitionRequestTopicData, AlterPartitionResponse,
@@ -46,7 +47,9 @@ impl Broker {
                 let broker = self.id;
                 let incarnation = self.incarnation;
                 let previous_epoch = self.previous_epoch;
-                self.send_to_controller(Message::Register { id: request.id, broker, incarnation, previous_epoch }, ctx);
+                let log_dirs = self.directory_ids();
+                let register = Message::Register { id: request.id, broker, incarnation, previous_epoch, log_dirs };
+                self.send_to_controller(register, ctx);
             }
         } else if self.opened && self.heartbeat_request.is_none() && ctx.now >= self.heartbeat_at {
             let request = self.start_request(ctx.now + REQUEST_TIMEOUT);
@@ -69,7 +72,8 @@ impl Broker {
         let describe = |replica: &Replica| {
             let (topic_id, partition) = Broker::key(replica.part);
             let state = self.image.topic_by_id(topic_id)?.partition(partition)?;
-            let error = if replica.is_offline() { ErrorCode::KafkaStorageError } else { ErrorCode::None };
+            let is_offline = replica.is_offline() || self.missing_logs.contains(&replica.part);
+            let error = if is_offline { ErrorCode::KafkaStorageError } else { ErrorCode::None };
             (state.has_replica(self.id) && needs_log_info(state, self.id)).then(|| ReplicaLogInfo {
                 topic_id,
                 partition,
@@ -174,11 +178,11 @@ impl Broker {
             }
         }
         if let Some(update) = self.loader.publish() {
+            self.image = Arc::clone(&update.new);
             if self.opened {
-                self.image = update.new;
-                self.apply_changes(&update.changes, &update.old, ctx);
+                self.apply_changes(&update, ctx);
             } else {
-                self.image = update.new;
+                self.replayed.merge(update.changes);
                 self.open(ctx);
             }
         }
@@ -196,26 +200,30 @@ impl Broker {
         }
         self.opened = true;
         self.heartbeat_at = ctx.now;
-        let before = MetadataImage::default();
-        let changes = MetadataChanges::between(&before, &self.image);
-        self.apply_changes(&changes, &before, ctx);
+
+        let old = Arc::new(MetadataImage::default());
+        let new = Arc::clone(&self.image);
+        let mut changes = std::mem::take(&mut self.replayed);
+        changes.merge(MetadataChanges::between(&old, &new));
+        self.apply_changes(&MetadataUpdate { old, new, changes }, ctx);
     }
 
-    fn apply_changes(&mut self, changes: &MetadataChanges, old: &MetadataImage, ctx: &mut Ctx<'_>) {
+    fn apply_changes(&mut self, update: &MetadataUpdate, ctx: &mut Ctx<'_>) {
+        let MetadataUpdate { old, changes, .. } = update;
+
         // As in the runtime, a higher minimum applies before the new assignments and a lower one after them.
         let min_isr = topic_config(&self.image, "min.insync.replicas").unwrap_or(self.rules.min_insync);
         self.rules.min_insync = self.rules.min_insync.max(min_isr);
         for change in changes.for_broker(self.id, old, &self.image) {
             match change {
                 LocalChange::Lead { partition, state, .. } | LocalChange::Follow { partition, state, .. } => {
-                    let part = partition as PartIndex;
-                    let checkpoint = self.checkpoint[part];
-                    self.replicas[part].assign(self.id, self.index, &state, checkpoint, self.rules, ctx);
+                    self.place(partition as PartIndex, &state, update, ctx);
                 }
                 LocalChange::Remove { partition, .. } => {
                     let part = partition as PartIndex;
                     self.replicas[part].leave(self.id, ctx);
                     self.checkpoint[part] = Offset::ZERO;
+                    self.missing_logs.remove(&part);
                 }
             }
         }

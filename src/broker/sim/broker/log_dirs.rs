@@ -8,6 +8,7 @@ use super::super::message::{Addr, Message, PartIndex, directory_id};
 use super::super::time::{LOG_DIR_FAILURE_TIMEOUT, Micros, REQUEST_TIMEOUT};
 use super::Broker;
 use logbus_model::{ErrorCode, Uuid};
+use logbus_state::metadata::DirectoryId;
 use logbus_wire::messages::assign_replicas_to_dirs::{
     AssignReplicasToDirsRequest, AssignReplicasToDirsRequestDirectoryData, AssignReplicasToDirsRequestPartitionData,
     AssignReplicasToDirsRequestTopicData,
@@ -27,6 +28,15 @@ impl Broker {
         (self.replicas.len() - part) % self.topology.log_dirs
     }
 
+    const fn directory_id(&self, dir: usize) -> Uuid {
+        directory_id(self.id, self.disk_generation, dir)
+    }
+
+    /// Returns the IDs of all log directories.
+    pub(super) fn directory_ids(&self) -> Vec<Uuid> {
+        (0..self.topology.log_dirs).map(|dir| self.directory_id(dir)).collect()
+    }
+
     /// Takes a log directory offline. With `keeps_fetching`, its followers stay in their fetch sessions until a
     /// response has something to write, so the leader or the controller must keep them out of the ISR.
     pub fn fail_dir(&mut self, dir: usize, keeps_fetching: bool, ctx: &mut Ctx<'_>) {
@@ -42,13 +52,13 @@ impl Broker {
 
     /// Returns the ID of the failed log directory.
     pub fn offline_dir(&self) -> Option<Uuid> {
-        self.failed_dir.map(|failed| directory_id(self.id, failed.dir))
+        self.failed_dir.map(|failed| self.directory_id(failed.dir))
     }
 
     /// Returns whether the metadata directory has failed, or another failure could not be reported in time.
     pub fn must_exit(&self, now: Micros) -> bool {
         self.failed_dir.is_some_and(|FailedDir { dir, at }| {
-            let is_reported = self.image.broker(self.id).is_some_and(|me| !me.has_online_dir(directory_id(me.id, dir)));
+            let is_reported = self.image.broker(self.id).is_some_and(|me| !me.has_online_dir(self.directory_id(dir)));
             dir == 0 || (!is_reported && now >= at + LOG_DIR_FAILURE_TIMEOUT)
         })
     }
@@ -61,7 +71,9 @@ impl Broker {
         };
         let mut directories = Vec::new();
         for (partition_index, partition) in topic.iter() {
-            let id = directory_id(self.id, self.dir_of(partition_index as PartIndex));
+            let part = partition_index as PartIndex;
+            let is_missing = self.missing_logs.contains(&part);
+            let id = if is_missing { DirectoryId::LOST } else { self.directory_id(self.dir_of(part)) };
             if partition.directory_of(self.id).is_some_and(|assigned| assigned != id) {
                 let partitions = vec![AssignReplicasToDirsRequestPartitionData { partition_index }];
                 let topics = vec![AssignReplicasToDirsRequestTopicData { topic_id: TOPIC_ID, partitions }];

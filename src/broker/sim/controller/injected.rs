@@ -6,14 +6,16 @@ use logbus_state::metadata::{MetadataChanges, MetadataImage};
 use logbus_wire::messages::alter_partition::AlterPartitionRequest;
 use logbus_wire::records::metadata::{BrokerRegistrationChangeRecord, MetadataRecord};
 
-/// Returns an image in which no log directory has failed.
+/// Returns an image in which no log directory of a broker's first disk has failed.
 pub(super) fn all_online(image: &MetadataImage, log_dirs: usize) -> MetadataImage {
     let mut changed = image.clone();
     for broker in image.brokers() {
+        let original = (0..log_dirs).map(|dir| directory_id(broker.id, 0, dir));
+        let offline = original.filter(|id| !broker.log_dirs.contains(id));
         let record = MetadataRecord::BrokerRegistrationChangeRecord(BrokerRegistrationChangeRecord {
             broker_id: broker.id.get(),
             broker_epoch: broker.epoch,
-            log_dirs: (0..log_dirs).map(|dir| directory_id(broker.id, dir)).collect(),
+            log_dirs: broker.log_dirs.iter().copied().chain(offline).collect(),
             ..BrokerRegistrationChangeRecord::default()
         });
         // The ID and the epoch come from the image, so the record applies.

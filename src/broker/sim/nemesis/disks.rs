@@ -14,7 +14,7 @@ pub(crate) enum DiskFault {
     FailedDir,
     /// The directory with the metadata log fails, which may be the only one. The broker exits.
     FailedMetadataDir,
-    /// A machine is back with empty directories before any other has noticed that it stopped.
+    /// A machine is back without its logs before any other has noticed that it stopped.
     QuickWipe,
 }
 
@@ -111,7 +111,9 @@ impl Nemesis {
         }
         self.lost = Some(index);
         if world.rng.chance(20) {
-            world.stop_machine(node, StopKind::Wiped, world.now + MS);
+            let kinds = [StopKind::Wiped, StopKind::DiskReplaced, StopKind::LogsDeleted];
+            let kind = kinds[world.rng.index(kinds.len())];
+            world.stop_machine(node, kind, world.now + MS);
             return Some(DiskFault::QuickWipe);
         }
         let quiet_dir = world.brokers[index].broker()?.dir_of(world.plan.topic.partitions - 1);

@@ -14,7 +14,7 @@ use super::super::time::{Micros, SECOND};
 use super::super::world::{StopKind, World};
 use logbus_log::producers::AppendDecision;
 use logbus_model::{ErrorCode, LeaderEpoch, Offset};
-use logbus_state::metadata::PartitionImage;
+use logbus_state::metadata::{ConfigResource, DirectoryId, PartitionImage};
 use logbus_wire::messages::alter_partition::{
     AlterPartitionRequest, AlterPartitionRequestPartitionData, AlterPartitionRequestTopicData, BrokerState,
 };
@@ -87,6 +87,53 @@ fn a_replica_that_kept_its_records_leads_after_a_crash_of_all_brokers() {
     }
     assert_eq!(broker_index(partition(&world).leader), Some(intact));
     assert!(converges(&mut world), "{:?}", world.oracle.take());
+}
+
+#[test]
+fn a_replica_whose_log_has_vanished_stays_offline_until_another_one_leads() {
+    let (mut world, [leader, eligible, other]) = cluster();
+    for (broker, how) in [(other, StopKind::Killed), (eligible, StopKind::Clean), (leader, StopKind::LogsDeleted)] {
+        world.stop_machine(broker, how, Micros::MAX);
+        pass(&mut world, 5);
+    }
+
+    world.start(leader);
+    pass(&mut world, 5);
+    assert_eq!(partition(&world).directory_of(broker_id(leader)), Some(DirectoryId::LOST));
+
+    world.start(eligible);
+    world.start(other);
+    assert!(converges(&mut world), "{:?}", world.oracle.take());
+    assert!(world.oracle.losses.reported.is_empty());
+}
+
+#[test]
+fn a_replaced_disk_is_reported_as_a_loss_only_if_no_other_replica_was_in_sync() {
+    for was_alone in [false, true] {
+        let (mut world, [leader, followers @ ..]) = cluster();
+        for (name, value) in [("unclean.leader.election.enable", "true"), ("min.insync.replicas", "1")] {
+            let topic = ConfigResource::topic(TOPIC);
+            assert!(world.admin(|controller, ctx| controller.set_config(topic, name, Some(value.into()), ctx)));
+            pass(&mut world, 1);
+        }
+
+        if was_alone {
+            for follower in followers {
+                world.stop_machine(follower, StopKind::Killed, Micros::MAX);
+            }
+            pass(&mut world, 10);
+        }
+        world.stop_machine(leader, StopKind::DiskReplaced, Micros::MAX);
+        pass(&mut world, 5);
+
+        for broker in followers.into_iter().chain([leader]) {
+            world.start(broker);
+            pass(&mut world, 10);
+        }
+
+        let expected = if was_alone { vec![(0, leader)] } else { Vec::new() };
+        assert_eq!(world.oracle.losses.reported, expected);
+    }
 }
 
 #[test]

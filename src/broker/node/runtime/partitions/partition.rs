@@ -150,6 +150,8 @@ struct ClientState {
     verifications: Verifications,
     /// Rejected batches that their producers will retry.
     rejected: RejectedBatches,
+    /// The leader epoch in which a read last failed on corrupt records.
+    failed_read_epoch: Option<LeaderEpoch>,
 }
 
 /// The state behind the partition lock.
@@ -170,6 +172,8 @@ pub struct Inner {
     has_stale_high_watermark: bool,
     /// Whether the last fetch response was followed by a truncation of corrupt records that the leader has.
     awaits_repair: bool,
+    /// Whether a corrupt log is kept outside the ISR, because the replica has left it only to resign as the leader.
+    postpones_repair: bool,
     /// The leader epoch of the latest unclean election that this broker has seen.
     unclean_election: LeaderEpoch,
     /// Whether the log may have been restored from a copy, so that the other replicas did not keep tombstones for it.
@@ -239,6 +243,7 @@ impl Partition {
             log_start_advanced: false,
             has_stale_high_watermark: unopened_after_crash,
             awaits_repair: false,
+            postpones_repair: false,
             unclean_election: LeaderEpoch::NONE,
             may_be_older_copy: false,
             more_complete_leader: BrokerId::NONE,

@@ -14,6 +14,7 @@ use crate::runtime::log_limit::limited;
 use logbus_log::files::{FileKind, segment_file_name};
 use logbus_log::{FileSlice, Log, LogError};
 use logbus_model::ErrorCode;
+use logbus_state::repair::{Damage, RepairStep};
 
 impl Partition {
     /// Handles an error that leaves the log unusable, and fails all waiters.
@@ -40,7 +41,7 @@ impl Partition {
     /// Handles an error of any reader of the log, and returns the error code for a client.
     ///
     /// Damage starts its repair here, and the rest of the log is still served. `Broker::handle_corrupt_replica` then has
-    /// the replica leave the ISR, and its fetcher sets the damaged part aside and fetches it again.
+    /// the replica leave the ISR once that can spare it, and its fetcher fetches the damaged part again.
     pub(crate) fn on_read_error(&self, failure: &LogError) -> ErrorCode {
         self.on_read_error_locked(&mut self.inner.lock(), failure)
     }
@@ -53,12 +54,50 @@ impl Partition {
             limited!(error, partition = %self.name, error = %failure, "cannot read the log");
             return ErrorCode::CorruptMessage;
         };
-        if inner.log.found_damaged(segment, failure) {
-            error!(partition = %self.name, error = %failure, "the log is corrupt; this replica fetches the range again if another one is in sync");
+
+        let is_new = inner.log.found_damaged(segment, failure);
+        if is_new {
+            error!(partition = %self.name, error = %failure, "the log is corrupt; this replica fetches the range again once enough others are in sync");
+        }
+
+        // A replica whose repair is postponed may have been elected again.
+        let epoch = inner.state.assignment().leader_epoch;
+        let previous_epoch = inner.clients.get_or_insert_default().failed_read_epoch.replace(epoch);
+        if is_new || previous_epoch != Some(epoch) {
             self.request_repair();
         }
+
         // Clients then retry, and find the replica that takes over.
         if inner.state.assignment().isr.len() > 1 { ErrorCode::NotLeaderOrFollower } else { ErrorCode::CorruptMessage }
+    }
+
+    /// Classifies the damage of a log that is known to have some.
+    pub(crate) fn damage(&self) -> Damage {
+        if self.is_broken() {
+            return Damage::Offline;
+        }
+
+        let inner = self.inner.lock();
+        let epoch = inner.state.assignment().leader_epoch;
+        let has_impossible_epoch = |log: &Log| log.leader_epochs().last().is_some_and(|(latest, _)| *latest > epoch);
+
+        if inner.log.made().is_some_and(|log| log.has_holes() || has_impossible_epoch(log)) {
+            Damage::OutOfSync
+        } else if inner.clients.as_ref().is_some_and(|clients| clients.failed_read_epoch == Some(epoch)) {
+            Damage::FailsReads
+        } else {
+            Damage::Dormant
+        }
+    }
+
+    /// Sets whether the fetcher truncates the damage when the replica next leaves the ISR.
+    pub(crate) fn prepare_repair_step(&self, step: RepairStep) {
+        let mut inner = self.inner.lock();
+
+        // The step may come from newer metadata, in which the replica has already rejoined with its whole log.
+        if inner.state.is_in_sync() {
+            inner.postpones_repair = step == RepairStep::Resign;
+        }
     }
 
     fn request_repair(&self) {

@@ -357,7 +357,15 @@ impl Partition {
         state: &mut FollowerState,
         now: TimestampMs,
     ) -> Option<FollowerOutcome> {
-        let from = inner.log.made().and_then(Log::damaged).filter(|_| !inner.state.is_in_sync())?;
+        let Some(from) = inner.log.made().and_then(Log::damaged) else {
+            // Retention may have deleted the damage while its repair was postponed.
+            inner.postpones_repair = false;
+            return None;
+        };
+        if inner.state.is_in_sync() || inner.postpones_repair {
+            return None;
+        }
+
         let before = inner.log.end_offset();
         // The other replicas did not keep the tombstones for a range that this replica already had.
         let catch_up = inner.config.compaction.map(|_| CatchUp::Unverified);
