@@ -122,6 +122,10 @@ class Disk:
         self.relieve()
         return time.monotonic() - began
 
+    def commit_journal(self) -> None:
+        """Commits the journal, as ext4 does every five seconds by default. This writes back no other file's data."""
+        self.seconds_to_write(1)
+
     def mount_again(self):
         """Mounts what reached the image; nothing may have a file open on it."""
         run(["umount", self.path])

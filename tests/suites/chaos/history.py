@@ -21,6 +21,7 @@ from tests.harness import ROOT
 from tests.harness.isolated.disks import FILE_SYSTEMS, missing_file_system
 from tests.harness.isolated.namespaces import DIE_WITH_PARENT, NAMESPACES, can_isolate
 from tests.harness.isolated.setting import SYNTAX, Setting, draw_setting, parse_setting
+from tests.suites.chaos.histories.levels import RELEASES, Levels, draw_levels
 from tests.suites.chaos.run import CANNOT
 
 VENV = Path(ROOT, ".cache/venv")
@@ -32,6 +33,7 @@ IGNORABLE = (
     "destroyed",
     "silent-loss",
     "silent-wait",
+    "needless-wait",
     "false-alarm",
     "needless-warning",
     "broken-producer",
@@ -42,6 +44,7 @@ IGNORABLE = (
 def options() -> argparse.Namespace:
     from tests.suites.chaos.histories.oracle import KINDS
     from tests.suites.chaos.histories.play import SELECTIONS
+    from tests.suites.chaos.histories.world import SYNCS
 
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--logbus", default=f"{ROOT}/target/quick/logbus", type=os.path.abspath, help="the binary")
@@ -52,13 +55,24 @@ def options() -> argparse.Namespace:
         type=parse_setting,
         help=f"the network: {SYNTAX} (default: drawn from each seed, or plain with --only power-cuts)",
     )
+    parser.add_argument(
+        "--release-version",
+        choices=RELEASES,
+        help="format the cluster with the feature levels of this Kafka release (default: drawn from each seed)",
+    )
+    parser.add_argument(
+        "--sync",
+        choices=SYNCS,
+        help="set flush.messages=1 on the topics, log.flush.interval.messages=1 on the brokers, or neither "
+        "(default: drawn from each seed)",
+    )
     parser.add_argument("--histories", type=int, default=1, help="the number of consecutive seeds (default: 1)")
     parser.add_argument("--jobs", type=int, default=1, help="the number of histories that run at once (default: 1)")
     parser.add_argument("--outages", type=int, default=4, help="the number of outages in each history (default: 4)")
     parser.add_argument(
         "--only",
         choices=SELECTIONS,
-        help="play only these outages. Power cuts then run on three combined nodes that neither sync each write nor "
+        help="play only these outages. Power cuts then run on three combined nodes that do not "
         "tier, and a history continues after an avoidable loss, so that the report counts all of them. Outages "
         "of the network run on three combined nodes too",
     )
@@ -81,12 +95,16 @@ def setting_of(given: argparse.Namespace, seed: int) -> Setting:
     return given.setting or (Setting() if given.only == "power-cuts" else draw_setting(seed))
 
 
+def levels_of(given: argparse.Namespace, seed: int) -> Levels:
+    return RELEASES[given.release_version] if given.release_version else draw_levels(seed)
+
+
 def play_inside(given: argparse.Namespace) -> int:
     """Plays one history in the namespaces that `play_isolated` has created."""
     from tests.suites.chaos.histories.oracle import Violation
     from tests.suites.chaos.histories.play import play
     from tests.suites.chaos.histories.power_cuts import LOSSY_CUTS
-    from tests.suites.chaos.histories.world import Options, World
+    from tests.suites.chaos.histories.world import SYNCS, Options, World
     from tests.suites.chaos.segments import CorruptBatch
 
     ignored = [*given.ignore, "avoidable-loss"] if given.only == "power-cuts" else given.ignore
@@ -101,6 +119,8 @@ def play_inside(given: argparse.Namespace) -> int:
             max_wait_seconds=given.max_wait,
             only=given.only,
             setting=given.setting,
+            levels=levels_of(given, given.seed),
+            sync=given.sync,
         )
     )
     has_failed = True
@@ -113,6 +133,7 @@ def play_inside(given: argparse.Namespace) -> int:
         print(f"FAILED: corrupt-record: {error}")
     finally:
         world.effects.update(f"setting {part}" for part in given.setting.parts())
+        world.effects.update([str(world.options.levels), SYNCS[world.sync]])
         world.effects.update(world.site.counts())
         (given.inside / "effects.json").write_text(json.dumps(world.effects))
         world.close(keep_disks=has_failed)
@@ -123,9 +144,11 @@ def play_isolated(given: argparse.Namespace, seed: int) -> tuple[bool, Counter[s
     """Returns whether a history passed, and what took effect in it."""
     home, began = Path(tempfile.mkdtemp(prefix=f"logbus-history-{seed}-")), time.monotonic()
     setting = setting_of(given, seed)
+    levels = levels_of(given, seed)
     words = ["--logbus", given.logbus, "--seed", str(seed), "--outages", str(given.outages)]
     words += ["--file-system", given.file_system, *(word for kind in given.ignore for word in ("--ignore", kind))]
-    words += ["--max-wait", str(given.max_wait), "--setting", str(setting)]
+    words += ["--max-wait", str(given.max_wait), "--setting", str(setting), "--release-version", levels.release]
+    words += ["--sync", given.sync] if given.sync else []
     words += ["--kafka"] if given.kafka else []
     words += ["--only", given.only] if given.only else []
     command = [*DIE_WITH_PARENT, *NAMESPACES, sys.executable, os.path.abspath(__file__), *words, "--inside", str(home)]
@@ -137,7 +160,7 @@ def play_isolated(given: argparse.Namespace, seed: int) -> tuple[bool, Counter[s
     counted = home / "effects.json"
     effects = Counter[str](json.loads(counted.read_text()) if counted.exists() else {})
     times = f"{time.monotonic() - began:.1f}s, with {usage.ru_utime + usage.ru_stime:.1f}s of CPU time"
-    report = f"seed {seed} ({setting}): {'FAILED' if code else 'passed'} in {times}\n"
+    report = f"seed {seed} ({setting}, {levels}): {'FAILED' if code else 'passed'} in {times}\n"
     if code or given.verbose:
         report += (home / "history.txt").read_text()
     if code:
@@ -154,6 +177,7 @@ def main() -> int:
             print("history: no Python environment: scripts/setup/test-env installs it", file=sys.stderr)
             return CANNOT
         os.execv(python, [str(python), os.path.abspath(__file__), *sys.argv[1:]])
+    from tests.suites.chaos.histories.oracle import Excuse
     from tests.suites.chaos.histories.play import EFFECTS
     from tests.suites.chaos.histories.power_cuts import TALLY
     from tests.suites.chaos.histories.servers import kafka_class_path
@@ -176,12 +200,15 @@ def main() -> int:
     with ThreadPoolExecutor(given.jobs) as pool:
         results = dict(zip(order, pool.map(lambda seed: play_isolated(given, seed), order), strict=True))
     effects = sum((counted for _, counted in results.values()), Counter[str]())
-    is_complete = given.histories >= ENOUGH_FOR_EVERY_STEP and not given.only and not given.setting
+    is_forced = given.only or given.setting or given.release_version or given.sync
+    is_complete = given.histories >= ENOUGH_FOR_EVERY_STEP and not is_forced
     print("\n| step | took effect |\n|---|---:|")
     print("\n".join(f"| {effect} | {effects[effect]} |" for effect in EFFECTS if effects[effect] or is_complete))
     if cuts := effects["power cut of all"]:
         print(f"\n| {cuts} power cuts on {'Apache Kafka' if given.kafka else 'logbus'} | count |\n|---|---:|")
         print("\n".join(f"| {row} | {effects[row]} |" for row in TALLY))
+    print("\n| excuse | uses |\n|---|---:|")
+    print("\n".join(f"| {excuse.value} | {effects[excuse.value]} |" for excuse in Excuse))
     problems = []
     if failed := [str(seed) for seed, (passed, _) in sorted(results.items()) if not passed]:
         problems.append(f"failed seeds: {' '.join(failed)}")

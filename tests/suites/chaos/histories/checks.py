@@ -15,11 +15,12 @@ from typing import Any
 from tests.suites.chaos.segments import CorruptBatch, Record, batches, committed, read_log
 
 from . import wire
-from .oracle import BUSY_GROUP, COLD_GROUP, Expected, Violation, describe
+from .oracle import BUSY_GROUP, COLD_GROUP, Excuse, Expected, Violation, describe
 from .servers import Server
-from .world import OFFSETS, REMOTE_METADATA, TRANSACTIONS, Topic, World, data, disks_with
+from .world import OFFSETS, REMOTE_METADATA, TRANSACTIONS, Topic, World, data, disks_with, metadata_log
 
 FINDING = "records-lost"
+LOSS_EXCUSES = (Excuse.ELECTION_AFTER_DAMAGE, Excuse.UNFINISHED_MOVE, Excuse.OLDER_METADATA)
 # The kinds of finding that the test's own clients and assignments cause, or the load of the machine.
 EXPLAINED_FINDINGS = re.compile(
     "group-.*|unread-.*|high-lag|fewer-replicas|leader-imbalance|under-min-isr|slow-requests|isr-flapping|uploads-slow"
@@ -269,14 +270,51 @@ def _lasting_findings(world: World) -> list[dict[str, Any]]:
     return found
 
 
-def _doubts_after_snapshot(node: Server, topic: str, partition: int) -> bool:
-    """Returns whether one run of a broker caught up from a snapshot, and then doubted an election of this partition.
+def _fell_behind_snapshot(world: World, broker: int) -> bool:
+    """Returns whether this outage killed a broker, and another voter has a snapshot of metadata that it lacked then.
 
     A snapshot does not show whether the elections before it were clean.
     """
-    pattern = rf"(fetching|receiving) a metadata snapshot.*unclean election partition={topic}-{partition}\b"
-    runs = node.log_since(0).split("opened log directory")
-    return any(re.search(pattern, run, re.DOTALL) for run in runs)
+    if broker not in world.killed_at:
+        return False
+    voters = [world.node(number) for number in world.voters if number != broker]
+    snapshots = [path for voter in voters for path in metadata_log(voter).glob("*-*.checkpoint")]
+    return any(int(path.name.split("-")[0]) > world.killed_at[broker] for path in snapshots)
+
+
+def _excuse_for_loss(partition: Expected | None) -> Excuse | None:
+    return next((excuse for excuse in LOSS_EXCUSES if partition and excuse in partition.excuses), None)
+
+
+def _excuse_for_set_aside(world: World, partition: Expected | None, finding: dict[str, Any]) -> Excuse | None:
+    if world.has_damaged_files:
+        return Excuse.DAMAGED_FILES
+    if partition is None:
+        return None
+    if Excuse.ALL_REPLICAS_KILLED in partition.excuses:
+        return Excuse.ALL_REPLICAS_KILLED
+    broker = int(finding["id"].split(":")[1])
+    if broker not in partition.killed_while_ahead:
+        return None
+    if Excuse.ALL_REPLICAS_STOPPED in partition.excuses:
+        return Excuse.ALL_REPLICAS_STOPPED
+    if _fell_behind_snapshot(world, broker):
+        return Excuse.MISSED_METADATA
+    return None
+
+
+def _check_new_finding(world: World, finding: dict[str, Any]) -> None:
+    """Requires a real loss, or an excuse from the current outage."""
+    key = (finding["evidence"]["topic"], finding["evidence"]["partition"])
+    partition = next((partition for partition in world.all_partitions() if partition.key == key), None)
+    is_loss = finding["id"].startswith(FINDING)
+    if is_loss and partition and partition.has_lost:
+        return
+
+    excuse = _excuse_for_loss(partition) if is_loss else _excuse_for_set_aside(world, partition, finding)
+    if excuse is None:
+        raise Violation("false-alarm" if is_loss else "needless-warning", json.dumps(finding))
+    world.did(excuse.value, f"{key[0]}-{key[1]}")
 
 
 def check_health(world: World, log_sizes: dict[int, int]) -> None:
@@ -284,14 +322,10 @@ def check_health(world: World, log_sizes: dict[int, int]) -> None:
     if world.options.on_kafka:
         return
     _check_losses_are_reported(world, log_sizes)
-    allowed = {f"{FINDING}:{p}" for p in world.all_partitions() if p.has_lost or p.looks_lost}
-    doubtful = {partition.key for partition in world.all_partitions() if partition.has_crashed_entirely}
     for finding in world.retry("run `health`", lambda: _lasting_findings(world)):
-        with world.unless_ignored():
-            if not finding["id"].startswith(FINDING):
-                newest = (finding["evidence"]["topic"], finding["evidence"]["partition"])
-                has_skipped = _doubts_after_snapshot(world.node(int(finding["id"].split(":")[1])), *newest)
-                if not world.has_damaged_files and newest not in doubtful and not has_skipped:
-                    raise Violation("needless-warning", json.dumps(finding))
-            elif finding["id"] not in allowed:
-                raise Violation("false-alarm", json.dumps(finding))
+        # Every new entry makes a finding expire later.
+        expires_ms = finding["evidence"].get("expires_ms") or 0
+        if expires_ms > world.accepted_findings.get(finding["id"], -1):
+            with world.unless_ignored():
+                _check_new_finding(world, finding)
+            world.accepted_findings[finding["id"]] = expires_ms

@@ -21,7 +21,7 @@ from tests.suites.chaos.segments import HEADER, Record, batches
 from . import online, survivors, wire
 from .checks import intact_records, read_as_client
 from .online import COLD_KEYS, KEYS, Step
-from .oracle import COLD_GROUP, Expected, Flip, Violation
+from .oracle import COLD_GROUP, Excuse, Expected, Flip, Violation
 from .outages import allow_loss, allow_loss_from, bring_up, elect_unclean, halt
 from .servers import Server
 from .world import OFFSETS, TRANSACTIONS, World, data, disks_with
@@ -115,7 +115,7 @@ def _end_risk(world: World, partition: Expected, since: int) -> None:
         _unregister(world, world.dead)
     if elect_unclean(world, partition):
         # A broker whose disk is gone cannot tell whether the new leader has all that it had.
-        partition.looks_lost = True
+        partition.excuses.add(Excuse.ELECTION_AFTER_DAMAGE)
         if not partition.is_internal:
             if since < partition.end:
                 # The evidence of a loss may have been on a node that never returns.
@@ -187,7 +187,7 @@ def converge(world: World) -> None:
         if partition.at_risk_from is not None and set(partition.replicas) & set(world.healthy()):
             _end_risk(world, partition, partition.at_risk_from)
         elif (partition.has_lost_disk or partition.flip) and elect_unclean(world, partition):
-            partition.looks_lost = True
+            partition.excuses.add(Excuse.ELECTION_AFTER_DAMAGE)
         partition.has_lost_disk = False
     if world.dead and any(world.dead.id in partition.replicas for partition in world.all_partitions()):
         _replace_dead_broker(world, world.dead)

@@ -100,6 +100,13 @@ def _send_idempotently(world: World, partition: Expected, pairs: list[wire.Pair]
     return records
 
 
+def append(world: World, partition: Expected, pairs: list[wire.Pair]) -> list[Record]:
+    """Writes one batch exactly once, and returns its records."""
+    records = _send_idempotently(world, partition, pairs)
+    partition.required += records
+    return records
+
+
 def write_to(world: World, partition: Expected, batches: int) -> None:
     send = world.dice.choice((_send, _send_idempotently))
     # A key that is written only once keeps compaction from emptying this leader epoch.
@@ -296,7 +303,7 @@ def create_topic(world: World, name: str, kind: str, predecessor: Topic | None =
     dice, brokers = world.dice, world.healthy()
     factor = min(len(brokers), dice.choice((1, 2, 2, 3)))
     replicas = [dice.sample(brokers, factor) for _ in range(dice.randint(1, 2))]
-    synced = {"flush.messages": 1} if world.is_synced else {}
+    synced = {"flush.messages": 1} if world.sync == "topics" else {}
     configs = {"internal.segment.bytes": SEGMENT_BYTES, **CONFIGS[kind], **synced}
     request(world, "CreateTopics", lambda broker: wire.create_topic(broker, name, replicas, configs), TOPIC_EXISTS)
     partitions = [Expected(name, index, ids, kind == "compacted") for index, ids in enumerate(replicas)]

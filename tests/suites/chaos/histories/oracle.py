@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import dataclass, field
+from enum import Enum
 from itertools import pairwise
 from typing import NamedTuple
 
@@ -14,7 +15,8 @@ KINDS = {
     "lost-record": "an acknowledged record is missing",
     "avoidable-loss": "a power cut has lost a record or an offset commit that a returning replica or the bucket had",
     "deleted-key": "a key that a tombstone deleted has a value",
-    "aborted-record": "a record of an aborted transaction is visible",
+    "aborted-record": "a record of an open or aborted transaction is visible",
+    "not-exactly-once": "the transactional copier has skipped a record, or copied it twice",
     "undone-deletion": "records are back after DeleteRecords",
     "foreign-record": "a record is not at its acknowledged offset, or belongs to a deleted topic",
     "diverged": "a replica has a record that its leader has discarded",
@@ -25,6 +27,7 @@ KINDS = {
     "destroyed": "the broker removed records for good without an order",
     "silent-loss": "`health` or the log does not report an unavoidable loss",
     "silent-wait": "a partition waits for a replica, and `health` does not name the command that ends the wait",
+    "needless-wait": "a partition waits for a broker that stopped while the partition kept its minimum ISR",
     "false-alarm": "`health` reports a loss in a partition that has lost nothing",
     "needless-warning": "`health` has a finding that no step explains",
     "unavailable": "writes do not resume in time after an outage of the network, or a node returns too slowly",
@@ -33,6 +36,18 @@ KINDS = {
 }
 # The cold group commits once for each partition. Only a leader's crash tries to change that offset.
 BUSY_GROUP, COLD_GROUP = "billing", "audit"
+
+
+class Excuse(Enum):
+    """A reason to accept what would otherwise fail a check. It ends with its outage, and the run counts its uses."""
+
+    ELECTION_AFTER_DAMAGE = "records-lost after an unclean election that passed over a lost or corrupt replica"
+    UNFINISHED_MOVE = "records-lost after an unfinished move became the only log"
+    OLDER_METADATA = "records-lost for an only replica after a run on older metadata"
+    ALL_REPLICAS_KILLED = "records-set-aside after the last running replica was killed"
+    ALL_REPLICAS_STOPPED = "records-set-aside by a killed broker after the last replica stopped, without ELR"
+    MISSED_METADATA = "records-set-aside by a killed broker that fell behind a metadata snapshot"
+    DAMAGED_FILES = "records-set-aside after an outage that damaged files"
 
 
 class Violation(Red):
@@ -119,10 +134,10 @@ class Expected:
     # The offset after the latest acknowledged write, or 0 after a loss.
     end: int = 0
     has_lost: bool = False
-    # Whether a step has planted the evidence of a loss without causing one.
-    looks_lost: bool = False
-    # Whether a kill has left no replica running. No broker can then prove that the next leader has every record.
-    has_crashed_entirely: bool = False
+    # What the current outage has done to this partition that can explain a finding.
+    excuses: set[Excuse] = field(default_factory=set)
+    # The brokers that the current outage killed while their logs were longer than that of another replica.
+    killed_while_ahead: set[int] = field(default_factory=set)
     producer: IdempotentProducer | None = None
     commits: dict[str, Commits] = field(default_factory=dict)
     # Set while the partition may need an unclean election: the end of the most complete remaining copy.

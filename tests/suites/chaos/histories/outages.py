@@ -19,13 +19,15 @@ from tests.harness.waits import holds_within
 from . import online, survivors, wire
 from .checks import read_as_client, stored_values
 from .online import Step, meanwhile, write_to
-from .oracle import Expected, Violation
+from .oracle import Excuse, Expected, Violation
 from .servers import Server
-from .world import World, data, disks_with
+from .world import World, data, disks_with, metadata_log
 
 MOVE_THROTTLE = "replica.alter.log.dirs.io.max.bytes.per.second"
 # Longer than any timer after which a broker could take the absence of a topic for its deletion.
 LINGER_SECONDS = 65
+# When a broker is fenced, the others sync the logs that they share with it. Until then, it may have more than they have.
+FENCING_SYNC_SECONDS = 3
 
 
 def halt(world: World, node: Server, how: str | None = None) -> None:
@@ -173,6 +175,35 @@ def restart_all(world: World) -> None:
     bring_up(world, *world.nodes)
 
 
+def crash_during_repair(world: World) -> None:
+    """One broker is stopped cleanly, and the others crash later. It cannot have more records than they have."""
+    absent = world.dice.choice(world.brokers)
+    take_down(world, absent, "stop")
+    world.linger(FENCING_SYNC_SECONDS)
+    writable = world.available(world.all_partitions())
+    for partition in world.available():
+        write_to(world, partition, 2)
+
+    others = world.running()
+    for node in others:
+        node.signal(signal.SIGSTOP)
+    for node in others:
+        halt(world, node, "kill")
+    bring_up(world, *others)
+
+    def check() -> None:
+        for partition in writable:
+            if (leader := world.state(partition.key).leader) < 0:
+                raise Violation("needless-wait", f"{partition} has no leader while broker {absent.id} is stopped")
+            # A broker's metadata can still name the leader from before the crash.
+            wire.fetch(leader, partition.key, wire.log_end(leader, partition.key))
+
+    with world.unless_ignored():
+        world.retry("Fetch", check)
+        world.did("leaders are elected without a stopped broker")
+    bring_up(world, absent)
+
+
 def drain_and_undo(world: World) -> None:
     """Drains a broker for maintenance, undoes that, and restarts."""
     if len(world.brokers) < 2:
@@ -296,12 +327,8 @@ def restore_older_copy(world: World, node: Server, disk: Disk, work: Callable[[]
     """A log directory comes back as a copy from before some work."""
     copy = _hot_copy(world, node, data(disk))
     world.say(f"copy {disk.name} of broker {node.id}")
-    reported = {partition.key for partition in world.all_partitions() if partition.has_lost or partition.looks_lost}
     work()
     world.settle()
-    for partition in world.all_partitions():
-        # The copy brings back the report of a real loss, even if its topic has been recreated since.
-        partition.looks_lost |= partition.key in reported
     only = _only_on(world, node, disk)
     take_down(world, node)
     _put_back(copy, data(disk))
@@ -400,7 +427,8 @@ def interrupt_move(world: World) -> None:
     throttle(None)
     if fate == "unavailable":
         # If the controller had just learned of the new directory, the copy has become the log and may lack its end.
-        partition.looks_lost |= partition in only and (data(target) / str(partition)).is_dir()
+        if partition in only and (data(target) / str(partition)).is_dir():
+            partition.excuses.add(Excuse.UNFINISHED_MOVE)
         take_down(world, node, "stop")
         source.mount_again()
         bring_up(world, node)
@@ -435,10 +463,6 @@ def elect_stale_replica(world: World, partition: Expected | None = None) -> None
     world.has_damaged_files = True
     world.did("elect a stale replica", f"broker {stale.id} for {partition}")
     bring_up(world, current)
-
-
-def metadata_log(node: Server) -> Path:
-    return data(node.disks[0]) / "__cluster_metadata-0"
 
 
 def restore_older_metadata(world: World) -> None:
@@ -478,7 +502,8 @@ def roll_back_metadata(world: World) -> None:
     world.did("roll back the cluster's metadata")
     for partition in world.all_partitions():
         # Each disk then has the shutdown marker of a run that the right metadata lacks, as an older copy would.
-        partition.looks_lost |= len(partition.replicas) == 1
+        if len(partition.replicas) == 1:
+            partition.excuses.add(Excuse.OLDER_METADATA)
     bring_up(world, *world.nodes)
     seconds = LINGER_SECONDS if world.has_tiering and world.dice.random() < 0.15 else 0.5
     world.say(f"wait {seconds} s")

@@ -7,9 +7,10 @@ import random
 from tests.harness.isolated.setting import DRAWN_PARTS
 from tests.harness.isolated.site import DROPPED, FORWARDED, QUERIES
 
-from . import buckets, checks, incidents, networks, online, outages, power_cuts, replacements, wire
+from . import buckets, checks, incidents, networks, online, outages, power_cuts, replacements, transactions, wire
+from .levels import ALL_LEVELS
 from .oracle import Expected
-from .world import OFFSETS, REMOTE_METADATA, TRANSACTIONS, World, disks_with
+from .world import OFFSETS, REMOTE_METADATA, SYNCS, TRANSACTIONS, World, disks_with
 
 # A run of many histories fails unless each of these has taken effect.
 EFFECTS = (
@@ -54,6 +55,9 @@ EFFECTS = (
     "go on without a replica",
     "a late replica is set aside",
     "a node stays dead after a power cut",
+    "flip a bit in the longest log",
+    "leaders are elected without a stopped broker",
+    *transactions.EFFECTS,
     "replicas keep different local segments",
     "delete objects",
     "lose the bucket",
@@ -92,6 +96,8 @@ EFFECTS = (
     "stay idle behind the firewall",
     "the firewall forgets all connections",
     *(f"setting {part}" for part in DRAWN_PARTS),
+    *map(str, ALL_LEVELS),
+    *SYNCS.values(),
     FORWARDED,
     DROPPED,
     QUERIES,
@@ -105,6 +111,8 @@ EFFECTS = (
 SELECTIONS = {"power-cuts": power_cuts.STEPS, "tiering": buckets.STEPS, "networks": networks.STEPS}
 DAMAGING_STEPS = {**outages.DAMAGING_STEPS, **replacements.STEPS, **power_cuts.STEPS}
 STEPS = {**outages.HARMLESS_STEPS, **DAMAGING_STEPS, **incidents.STEPS, **buckets.STEPS}
+# Before 3.7, the controller cannot notice that a disk is lost, as docs/broker/migration.md states.
+STEPS_WITH_INTACT_DISKS = {**outages.HARMLESS_STEPS, **power_cuts.STEPS, incidents.absent_replica: 22}
 
 
 def start_cluster(world: World) -> None:
@@ -122,7 +130,9 @@ def follow_internal_topic(world: World, name: str) -> None:
     world.internal[name] = Expected(name, 0, world.state((name, 0)).replicas, is_compacted=name != REMOTE_METADATA)
     if name != REMOTE_METADATA:
         configs = {"internal.segment.bytes": online.SEGMENT_BYTES, "min.cleanable.dirty.ratio": 0.01}
-        configs |= {"flush.messages": 1} if world.is_synced else {}
+        if name == OFFSETS and world.sync == "topics":
+            # The broker syncs the state of transactions by itself, but not ordinary offset commits.
+            configs["flush.messages"] = 1
         online.set_configs(world, name, configs)
 
 
@@ -167,6 +177,7 @@ def play_and_check(world: World, title: str, steps: dict[online.Step, int]) -> N
         play_outage(world, steps)
     checks.check_everything(world)
     checks.check_health(world, log_sizes)
+    world.end_excuses()
 
 
 def play(world: World, outage_count: int) -> None:
@@ -176,13 +187,19 @@ def play(world: World, outage_count: int) -> None:
     has_network_outage = not options.setting.is_plain and not options.only
     network_outage_before = random.Random(f"position {options.seed}").randint(1, max(1, outage_count))
 
+    steps = STEPS if options.levels.tracks_log_dirs else STEPS_WITH_INTACT_DISKS
+
     set_up(world)
     for number in range(1, outage_count + 1):
         if has_network_outage and number == network_outage_before:
             with world.own_dice(f"network {options.seed}"):
                 play_and_check(world, "outage of the network", networks.STEPS)
         online.meanwhile(world, 0, 2)
-        play_and_check(world, f"outage {number}", SELECTIONS[options.only] if options.only else STEPS)
+        play_and_check(world, f"outage {number}", SELECTIONS[options.only] if options.only else steps)
+    with world.side_dice("repair"):
+        can_spare_a_broker = len(world.brokers) == 3 and not world.dead
+        if can_spare_a_broker and options.only in (None, "power-cuts") and world.dice.random() < 0.5:
+            play_and_check(world, "crash during a repair", {outages.crash_during_repair: 1})
     outages.let_every_replica_lead(world)
     checks.check_bucket_is_trimmed(world)
     world.settle()

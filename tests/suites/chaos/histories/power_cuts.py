@@ -10,11 +10,12 @@ import functools
 import itertools
 import signal
 from dataclasses import dataclass, field
+from pathlib import Path
 
 from tests.harness.isolated.shell import run
-from tests.suites.chaos.segments import Record, committed
+from tests.suites.chaos.segments import HEADER, Record, batches, committed
 
-from . import checks, incidents, online, survivors
+from . import checks, incidents, online, survivors, transactions
 from .online import Step
 from .oracle import BUSY_GROUP, Commits, Expected, Violation, describe
 from .outages import bring_up, elect_unclean, halt, take_down
@@ -43,6 +44,7 @@ TALLY = (ACKNOWLEDGED, UNAVOIDABLE, AVOIDABLE, AVOIDABLE_BY_DEFAULT, LOSSY_CUTS)
 @dataclass
 class PowerCut:
     focus: Expected
+    workload: transactions.Workload
     has_unclean_election: bool
     # The end of each partition when all its replicas were synced. Only later records may be lost.
     synced_ends: dict[Expected, int] = field(default_factory=dict)
@@ -65,14 +67,14 @@ def _end(partition: Expected) -> int:
 
 
 def _set_unclean_election(world: World, value: str | None) -> None:
-    for topic in [*world.topics, *world.internal]:
+    for topic in dict.fromkeys(partition.topic for partition in world.all_partitions()):
         online.set_configs(world, topic, {UNCLEAN_ELECTION: value})
 
 
 def _prepare(world: World) -> PowerCut:
-    """Syncs all that came before, because a transaction that loses its marker or its state stays open in Kafka too."""
+    """Syncs the earlier steps of the history, so that the oracle knows from which offsets on records may be lost."""
     focus = world.topics[incidents.choose_topic(world, 3)].partitions[0]
-    cut = PowerCut(focus, has_unclean_election=world.dice.random() < 0.25)
+    cut = PowerCut(focus, transactions.Workload(world), has_unclean_election=world.dice.random() < 0.25)
     if cut.has_unclean_election:
         _set_unclean_election(world, "true")
         world.say(f"set {UNCLEAN_ELECTION}=true")
@@ -104,7 +106,7 @@ def _leave_a_replica_behind(world: World, focus: Expected) -> None:
 def _write_tails(world: World, cut: PowerCut) -> None:
     """Writes in rounds, and syncs another broker after each, so that every replica keeps a different tail."""
     cut.running, cut.writable = world.running(), world.available(world.all_partitions())
-    partitions = [partition for partition in cut.writable if not partition.is_internal]
+    partitions = [partition for partition in cut.writable if partition.topic in world.topics]
     order: list[Server | None] = [*world.dice.sample(cut.running, len(cut.running))]
     for node in [*order, None] if world.dice.random() < 0.5 else order:
         if world.dice.random() < 0.2:
@@ -113,11 +115,60 @@ def _write_tails(world: World, cut: PowerCut) -> None:
             online.write_new_keys(world, partition, world.dice.randint(1, 2))
         if world.internal[OFFSETS] in cut.writable:
             cut.commits.append(online.commit(world, BUSY_GROUP, cut.focus))
+        cut.workload.work()
         if node:
             _sync(node)
     tiered = [partition for partition in partitions if world.topics[partition.topic].kind == "tiered"]
     if tiered and world.dice.random() < 0.4:
         online.upload(world, world.dice.choice(tiered))
+
+
+def _lengthen_one_log(world: World, cut: PowerCut) -> Server | None:
+    """Sometimes gives one replica of the focus four more batches than the others, and returns its broker."""
+    replicas = survivors.replicas_among(cut.running, cut.focus)
+    if world.is_synced or world.options.on_kafka or len(replicas) < 2 or cut.focus not in cut.writable:
+        return None
+    if world.dice.random() < 0.3:
+        return None
+
+    # The batches are small, because a segment that closes is synced on every replica.
+    stamp = world.topics[cut.focus.topic].stamp
+    for _ in range(4):
+        online.append(world, cut.focus, [(b"once-%d" % next(world.numbers), stamp)])
+    longest = world.dice.choice(replicas)
+    _sync(longest)
+    return longest
+
+
+def _recovery_point(log_dir: Path, partition: Expected) -> int:
+    checkpoint = log_dir / "recovery-point-offset-checkpoint"
+    lines = checkpoint.read_text().splitlines() if checkpoint.exists() else []
+    prefix = f"{partition.topic} {partition.index} "
+    return next((int(line.removeprefix(prefix)) for line in lines if line.startswith(prefix)), 0)
+
+
+def _damage_longest_log(world: World, partition: Expected, longest: Server) -> bool:
+    """Flips a bit in the last batch but one, if the log is still the longest without these two. Returns whether it did."""
+    path = max(survivors.segment_paths(longest, partition), key=lambda path: path.name)
+    segment = bytearray(path.read_bytes())
+    before_last = list(batches(bytes(segment)))[:-1]
+    if not before_last:
+        return False
+
+    offset = before_last[-1].first
+    others = [node for node in world.brokers if node is not longest]
+    if offset <= survivors.surviving_end(world, partition, others):
+        return False
+    # A start does not scan what the broker has synced. Damage to the only copy of that needs the runbook.
+    if offset < _recovery_point(path.parent.parent, partition):
+        return False
+
+    last_byte = sum(HEADER.size + len(batch.body) for batch in before_last) - 1
+    segment[last_byte] ^= 1
+    with open(path, "r+b") as file:
+        file.write(segment)
+    world.did("flip a bit in the longest log", f"offset {offset} of {partition} on broker {longest.id}")
+    return True
 
 
 def _switch_off(world: World) -> None:
@@ -167,7 +218,8 @@ def _read_commits(world: World, cut: PowerCut, returning: list[Server]) -> None:
     kept = len(cut.commits) if world.is_synced else 1
     for node in survivors.replicas_among(returning, offsets):
         # The value of a commit starts with its version and its offset.
-        values = [record.value for record in committed(survivors.on_disk(node, offsets)) if record.value]
+        records = committed(survivors.on_disk(node, offsets))
+        values = [record.value for record in records if record.value and BUSY_GROUP.encode() in (record.key or b"")]
         stored = {int.from_bytes(value[2:10], "big") for value in values}
         kept = max(kept, 1 + len(list(itertools.takewhile(stored.__contains__, cut.commits[1:]))))
     cut.focus.commits[BUSY_GROUP] = Commits(cut.commits[kept - 1], set(cut.commits[kept:]))
@@ -318,16 +370,30 @@ def cut_power(world: World) -> None:
     """All nodes lose what they have not synced. With `flush.messages=1`, that includes no acknowledged record."""
     with world.indented():
         cut = _prepare(world)
+        cut.workload.work()
         if world.dice.random() < 0.4:
             _leave_a_replica_behind(world, cut.focus)
         with world.own_dice():
             _write_tails(world, cut)
+        absent = _choose_absent(world, cut)
+        with world.side_dice("longest log"):
+            longest = None if absent else _lengthen_one_log(world, cut)
+        last_leader = world.state(cut.focus.key).leader
+        cut.workload.work_until_cut()
+
     _switch_off(world)
-    if absent := _choose_absent(world, cut):
+    has_damaged_leader = False
+    if longest and _damage_longest_log(world, cut.focus, longest):
+        has_damaged_leader = longest.id == last_leader
+
+    if absent:
         _start_without(world, cut, absent)
     else:
         _read_disks(world, cut, world.nodes)
         _start_in_any_order(world, cut, world.nodes)
+    if has_damaged_leader:
+        # The controller does not give up the last leader's records by itself.
+        elect_unclean(world, cut.focus)
     incidents.converge(world)
     if cut.has_unclean_election:
         _set_unclean_election(world, None)
@@ -335,6 +401,8 @@ def cut_power(world: World) -> None:
     if absent and not world.options.on_kafka:
         for partition, records in cut.left_behind.items():
             _check_set_aside(world, partition, absent, records)
+    cut.workload.resume_and_check()
+    cut.workload.delete_topics()
 
 
 STEPS: dict[Step, int] = {cut_power: 36}

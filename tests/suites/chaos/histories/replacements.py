@@ -8,9 +8,9 @@ from . import incidents, online
 from .checks import check_everything
 from .online import Step
 from .oracle import Violation
-from .outages import bring_up, halt, metadata_log, take_down
+from .outages import bring_up, halt, take_down
 from .servers import Server
-from .world import World, data
+from .world import World, data, metadata_log
 
 # Longer than a voter stays without a leader before it asks other nodes about the quorum.
 LEADERLESS_SECONDS = 4

@@ -18,6 +18,7 @@ from tests.suites.chaos.protocol import DEBUGGING_REPLICA, EARLIEST, MIB
 from tests.suites.chaos.segments import CONTROL, TRANSACTIONAL, Record, batches
 
 PRODUCE, FETCH, LIST_OFFSETS, OFFSET_COMMIT, OFFSET_FETCH, FIND_COORDINATOR = 0, 1, 2, 8, 9, 10
+ADD_OFFSETS_TO_TXN, TXN_OFFSET_COMMIT = 25, 28
 DESCRIBE_QUORUM, UNREGISTER_BROKER = 55, 64
 CREATE_TOPICS, DELETE_TOPICS, DELETE_RECORDS, INIT_PRODUCER_ID, ADD_PARTITIONS_TO_TXN, END_TXN = 19, 20, 21, 22, 24, 26
 ALTER_REPLICA_LOG_DIRS, ELECT_LEADERS, ALTER_CONFIGS, REASSIGN, ALTER_CLIENT_QUOTAS = 34, 43, 44, 45, 49
@@ -25,9 +26,13 @@ TOPIC, BROKER = 2, 4
 GROUP, TRANSACTION = 0, 1
 ALL_REPLICAS, LEADER_ONLY = -1, 1
 TIMEOUT_MS = 5000
+TRANSACTION_TIMEOUT_MS = 900_000
 LATEST = -1
+# Ends the header and each struct of a flexible request.
+NO_TAGS = b"\0"
 
 OUT_OF_ORDER_SEQUENCE, DUPLICATE_SEQUENCE, INVALID_PRODUCER_EPOCH, UNKNOWN_PRODUCER_ID = 45, 46, 47, 59
+INVALID_TXN_STATE, INVALID_PRODUCER_ID_MAPPING, PRODUCER_FENCED = 48, 49, 90
 
 Pair = tuple[bytes, bytes | None]
 
@@ -95,10 +100,37 @@ def _check(request: str, response: Response, has_message: bool = False) -> None:
 
 
 def _varint(number: int) -> bytes:
-    rest, encoded = (number << 1) ^ (number >> 63), b""
+    return _unsigned_varint((number << 1) ^ (number >> 63))
+
+
+def _unsigned_varint(number: int) -> bytes:
+    rest, encoded = number, b""
     while rest >= 0x80:
         rest, encoded = rest >> 7, encoded + bytes([rest & 0x7F | 0x80])
     return encoded + bytes([rest])
+
+
+def _compact_string(text: str | None) -> bytes:
+    return b"\0" if text is None else _unsigned_varint(len(text) + 1) + text.encode()
+
+
+def _compact_one(partition: Partition, fields: bytes = b"") -> bytes:
+    """Encodes a list of one topic with one partition for a flexible request."""
+    topic, index = partition
+    return b"\2" + _compact_string(topic) + b"\2" + _int(index) + fields + NO_TAGS
+
+
+def _skip_to_compact_partition(response: Response) -> Response:
+    _topics = response.take(1)
+    _name = response.take(response.take(1)[0] - 1)
+    _partitions_and_index = response.take(5)
+    return response
+
+
+def _send_flexible(broker: int, api: int, version: int, body: bytes) -> Response:
+    response = send(broker, api, version, NO_TAGS + body + NO_TAGS)
+    _tags = response.take(1)
+    return response
 
 
 def _batch(pairs: list[Pair], producer: Producer | None, sequence: int) -> bytes:
@@ -298,9 +330,9 @@ def committed_offsets(broker: int, group: str) -> dict[Partition, int]:
     return offsets
 
 
-def init_producer(broker: int, transactional_id: str | None) -> Producer:
+def init_producer(broker: int, transactional_id: str | None, timeout_ms: int = TRANSACTION_TIMEOUT_MS) -> Producer:
     target = coordinator(broker, TRANSACTION, transactional_id) if transactional_id else broker
-    response = _after_throttle(send(target, INIT_PRODUCER_ID, 1, _string(transactional_id) + _int(900_000)))
+    response = _after_throttle(send(target, INIT_PRODUCER_ID, 1, _string(transactional_id) + _int(timeout_ms)))
     _check("InitProducerId", response)
     return Producer(transactional_id, _int64(response), response.int16())
 
@@ -317,3 +349,56 @@ def add_to_transaction(broker: int, producer: Producer, partition: Partition) ->
 
 def end_transaction(broker: int, producer: Producer, commit: bool) -> None:
     _check("EndTxn", _to_coordinator(broker, END_TXN, producer, bytes([commit])))
+
+
+def add_offsets_to_transaction(broker: int, producer: Producer, group: str) -> None:
+    _check("AddOffsetsToTxn", _to_coordinator(broker, ADD_OFFSETS_TO_TXN, producer, _string(group)))
+
+
+def produce_v2(broker: int, partition: Partition, pairs: list[Pair], producer: Producer, sequence: int) -> int:
+    """Appends with transaction protocol v2 (KIP-890), in which the leader adds the partition to the transaction."""
+    batch = _batch(pairs, producer, sequence)
+    body = _compact_string(producer.transactional_id) + struct.pack(">hi", ALL_REPLICAS, TIMEOUT_MS)
+    body += _compact_one(partition, _unsigned_varint(len(batch) + 1) + batch + NO_TAGS)
+    response = _skip_to_compact_partition(_send_flexible(broker, PRODUCE, 12, body))
+    _check("Produce", response)
+    return _int64(response)
+
+
+def end_transaction_v2(broker: int, producer: Producer, commit: bool) -> Producer:
+    """Ends a transaction with protocol v2, and returns the producer with its next epoch."""
+    target = coordinator(broker, TRANSACTION, producer.transactional_id)
+    body = _compact_string(producer.transactional_id) + struct.pack(">qh?", producer.id, producer.epoch, commit)
+    response = _after_throttle(_send_flexible(target, END_TXN, 5, body))
+    _check("EndTxn", response)
+    return Producer(producer.transactional_id, _int64(response), response.int16())
+
+
+def commit_in_transaction(
+    broker: int, producer: Producer, protocol: int, group: str, partition: Partition, offset: int
+) -> None:
+    """Commits an offset for a group without members, with version 1 or 2 of the transaction protocol."""
+    no_member = _int(-1) + _compact_string("") + _compact_string(None)
+    body = _compact_string(producer.transactional_id) + _compact_string(group)
+    body += struct.pack(">qh", producer.id, producer.epoch) + no_member
+    body += _compact_one(partition, struct.pack(">qi", offset, -1) + _compact_string("") + NO_TAGS)
+    response = _send_flexible(coordinator(broker, GROUP, group), TXN_OFFSET_COMMIT, 3 if protocol == 1 else 5, body)
+    _check("TxnOffsetCommit", _skip_to_compact_partition(_after_throttle(response)))
+
+
+def stable_offset(broker: int, group: str, partition: Partition) -> int:
+    """Returns a committed offset, or -1. The coordinator refuses while an open transaction has another one."""
+    require_stable = b"\1"
+    body = _compact_string(group) + _compact_one(partition) + require_stable
+    response = _after_throttle(_send_flexible(coordinator(broker, GROUP, group), OFFSET_FETCH, 7, body))
+    offset = -1
+    # A response with an error for the whole group has no topics.
+    if response.take(1) == b"\2":
+        _name = response.take(response.take(1)[0] - 1)
+        _partitions_and_index = response.take(5)
+        offset = _int64(response)
+        _leader_epoch_and_empty_metadata = response.take(5)
+        _check("OffsetFetch", response)
+        _tags = response.take(2)
+    _check("OffsetFetch", response)
+    return offset

@@ -20,8 +20,10 @@ from tests.harness.isolated.shell import run
 from tests.harness.isolated.site import Site
 from tests.harness.waits import holds_within
 from tests.suites.chaos.probe_requests import Partition, PartitionState, metadata
+from tests.suites.chaos.segments import CorruptBatch, read_log
 
-from .oracle import Expected, Violation
+from .levels import Levels
+from .oracle import Excuse, Expected, Violation
 from .servers import KafkaServer, Server
 from .wire import Producer, Refused, log_end, voters
 
@@ -37,6 +39,8 @@ HOUR_MS = 3_600_000
 # The roles of the nodes: `c` is a controller, `b` a broker.
 SHAPES = ("cb", "c b", "c b b", "c b b", "c b b", "cb b", "c b b b", "c b b b", "cb cb cb", "cb cb cb", "cb cb cb")
 OFFSETS, TRANSACTIONS, REMOTE_METADATA = "__consumer_offsets", "__transaction_state", "__remote_log_metadata"
+# What is synced before an acknowledgement, and the config that does it.
+SYNCS = {"none": "no sync", "topics": "flush.messages=1", "broker": "log.flush.interval.messages=1"}
 SETTINGS = {
     "auto.create.topics.enable": "false",
     "auto.leader.rebalance.enable": "false",
@@ -51,6 +55,7 @@ SETTINGS = {
     "replica.fetch.backoff.ms": 50,
     "replica.fetch.wait.max.ms": 400,
     "rlmm.config.remote.log.metadata.topic.num.partitions": 1,
+    "transaction.abort.timed.out.transaction.cleanup.interval.ms": 500,
     "transaction.state.log.num.partitions": 1,
 }
 # Each start draws these again, so a node can have no snapshot or checkpoint, a current one, or an old one.
@@ -86,6 +91,9 @@ class Options:
     # `power-cuts`, `tiering`, `networks`, or None for all kinds of outage.
     only: str | None
     setting: Setting
+    levels: Levels
+    # A key of `SYNCS`, or None to draw one.
+    sync: str | None
 
 
 class World:
@@ -99,6 +107,8 @@ class World:
         self.topics: dict[str, Topic] = {}
         # The oracle follows their replicas, but not their records.
         self.internal: dict[str, Expected] = {}
+        # The partitions of the transactional applications in a power cut, which check their own records.
+        self.temporary: list[Expected] = []
         self.numbers = itertools.count()
         # Brokers with a log directory that has failed.
         self.degraded: set[int] = set()
@@ -115,11 +125,16 @@ class World:
         self.transactional_producer: Producer | None = None
         # The partitions whose loss must be reported after the current step.
         self.unreported: list[Expected] = []
-        # Whether a step has done more to a node than to stop or kill it, so that it may have set records aside.
+        # Whether this outage has done more to a node than to stop or kill it, so that it may have set records aside.
         self.has_damaged_files = False
+        # The nodes that this outage has killed, and where their metadata logs ended then.
+        self.killed_at: dict[int, int] = {}
+        # The IDs of the findings that were accepted, and when their newest entries expire. A finding lasts for days.
+        self.accepted_findings: dict[str, int] = {}
         # The `unclean.recovery.timeout.ms` of the nodes that start now, or None for the default.
         self.recovery_timeout_ms: int | None = None
         self._depth = 0
+        self._side_draws: Counter[str] = Counter()
         self._configs: dict[int, str] = {}
         self._servers: dict[int, Server] = {}
 
@@ -129,8 +144,13 @@ class World:
         count = sum("b" in role for role in roles.values())
         self.min_isr = min(count, dice.choice((1, 1, 2)))
         self.has_tiering = dice.random() < {"power-cuts": 0, "tiering": 1, "networks": 0.5, None: 0.5}[options.only]
-        self.is_synced = dice.random() < (0 if options.only == "power-cuts" else 0.3)
-        self.has_dynamic_quorum = dice.random() < 0.6
+        drawn_sync = self._draw_sync()
+        self.sync = options.sync or drawn_sync
+        self.is_synced = self.sync != "none"
+        self.has_dynamic_quorum = dice.random() < 0.6 and options.levels.allows_dynamic_quorum
+        with self.side_dice("periodic sync"):
+            # A single broker that syncs often leaves a power cut little to lose.
+            self.syncs_rarely = self.dice.random() < 0.5
         # The probability that more than 1 MiB of metadata follows a step.
         self.churn = dice.choice((0, 0, 0.2, 0.5))
         self.bucket = self.home / "bucket"
@@ -152,13 +172,20 @@ class World:
             "remote.log.storage.system.enable": str(self.has_tiering).lower(),
             "follower.fetch.last.tiered.offset.enable": dice.choice(("true", "true", "false")),
         }
+        if self.sync == "broker":
+            self._settings["log.flush.interval.messages"] = 1
         self.nodes: list[Server] = []
         self.brokers: list[Server] = []
         for role in roles.values():
             self.add_node(role)
         kind = "dynamic" if self.has_dynamic_quorum else "static"
-        configs = f"min.insync.replicas={self.min_isr}{', flush.messages=1' if self.is_synced else ''}"
+        configs = f"min.insync.replicas={self.min_isr}, {SYNCS[self.sync]}, {options.levels}"
         self.say(f"nodes 1 to {len(roles)} with the roles {shape}, a {kind} quorum, {configs}")
+
+    def _draw_sync(self) -> str:
+        is_synced = self.dice.random() < 0.3
+        with self.side_dice("sync"):
+            return self.dice.choice(("topics", "broker", "broker")) if is_synced else "none"
 
     def add_node(self, role: str) -> Server:
         """Creates a node with the next ID and empty disks."""
@@ -193,6 +220,11 @@ class World:
         self.dice = random.Random(seed or outer.getrandbits(64))
         yield
         self.dice = outer
+
+    def side_dice(self, name: str) -> contextlib.AbstractContextManager[None]:
+        """Draws from a named stream of the seed, which leaves the random numbers of all other steps unchanged."""
+        self._side_draws[name] += 1
+        return self.own_dice(f"{name} {self.options.seed} {self._side_draws[name]}")
 
     def choose(self, weights: Mapping[T, int]) -> T:
         return self.dice.choices(list(weights), list(weights.values()))[0]
@@ -266,7 +298,7 @@ class World:
         return [partition for topic in self.topics.values() for partition in topic.partitions]
 
     def all_partitions(self) -> list[Expected]:
-        return [*self.partitions(), *self.internal.values()]
+        return [*self.partitions(), *self.temporary, *self.internal.values()]
 
     def running(self) -> list[Server]:
         return [node for node in self.brokers if node.expected_up]
@@ -317,7 +349,7 @@ class World:
 
     def awaits_remote_metadata(self, partition: Expected) -> bool:
         """Returns whether a new leader refuses requests until it can read `__remote_log_metadata`, as documented."""
-        if partition.is_internal or self.topics[partition.topic].kind != "tiered":
+        if partition.topic not in self.topics or self.topics[partition.topic].kind != "tiered":
             return False
         leader = self.state(partition.key).leader
         remote_metadata = self.state((REMOTE_METADATA, 0))
@@ -349,6 +381,8 @@ class World:
     def launch(self, node: Server) -> None:
         """Starts a node, and does not wait for it."""
         drawn = {name: self.dice.choice(values) for name, values in INTERVALS.items()}
+        if self.syncs_rarely:
+            drawn["log.flush.offset.checkpoint.interval.ms"] = 60_000
         lines = "".join(f"{name}={value}\n" for name, value in drawn.items())
         lines += f"log.dirs={','.join(str(data(disk)) for disk in node.log_disks if disk not in self.unlisted)}\n"
         if self.recovery_timeout_ms:
@@ -371,7 +405,8 @@ class World:
         """Formats a stopped node's empty disks, and lists all of them in `log.dirs`."""
         self.unlisted.difference_update(node.disks)
         Path(node.config).write_text(self._configs[node.id])
-        if (done := node.try_format(quorum, "--ignore-formatted")).returncode != 0:
+        done = node.try_format(quorum, "--ignore-formatted", *self.options.levels.format_options())
+        if done.returncode != 0:
             raise Violation("stuck", f"node {node.id} cannot be formatted: {done.stdout}{done.stderr}")
 
     def stop(self, node: Server) -> None:
@@ -384,11 +419,31 @@ class World:
         elif not has_failed_disk:
             raise Violation("crash", f"node {node.id} ended its shutdown with {code}\n{node.log_tail(5)}")
 
-    def kill(self, node: Server) -> None:
-        node.kill()
+        if not self.options.levels.has_elr:
+            self._excuse_unserved_partitions(node, Excuse.ALL_REPLICAS_STOPPED)
+
+    def _excuse_unserved_partitions(self, halted: Server, excuse: Excuse) -> None:
+        """If a node was the last running replica, no broker can prove that the next leader has every record."""
         serving = {other.id for other in self.running() if other.is_ready()}
         for partition in self.all_partitions():
-            partition.has_crashed_entirely |= not serving.intersection(partition.replicas)
+            if halted.id in partition.replicas and not serving.intersection(partition.replicas):
+                partition.excuses.add(excuse)
+
+    def kill(self, node: Server) -> None:
+        node.kill()
+        self._excuse_unserved_partitions(node, Excuse.ALL_REPLICAS_KILLED)
+        for partition in self.all_partitions():
+            end = _replica_end(node, partition)
+            if any(_replica_end(self.node(number), partition) < end for number in partition.replicas):
+                partition.killed_while_ahead.add(node.id)
+        self.killed_at.setdefault(node.id, _end_on_disk(metadata_log(node)))
+
+    def end_excuses(self) -> None:
+        self.has_damaged_files = False
+        self.killed_at.clear()
+        for partition in self.all_partitions():
+            partition.excuses.clear()
+            partition.killed_while_ahead.clear()
 
     def pause(self, node: Server) -> None:
         node.signal(signal.SIGSTOP)
@@ -440,6 +495,22 @@ def data(disk: Disk) -> Path:
     return Path(disk.path, "data")
 
 
+def metadata_log(node: Server) -> Path:
+    return data(node.disks[0]) / "__cluster_metadata-0"
+
+
 def disks_with(node: Server, name: object) -> list[Disk]:
     """Returns the working disks that have the live directory of a partition."""
     return [disk for disk in node.log_disks if not disk.has_failed and (data(disk) / str(name)).is_dir()]
+
+
+def _end_on_disk(directory: Path) -> int:
+    """Returns the offset after the last batch of a log, or 0 if the log is empty or corrupt."""
+    try:
+        return max((batch.last + 1 for batch in read_log(directory)), default=0)
+    except CorruptBatch:
+        return 0
+
+
+def _replica_end(node: Server, partition: Expected) -> int:
+    return max((_end_on_disk(data(disk) / str(partition)) for disk in disks_with(node, partition)), default=0)
