@@ -1,13 +1,15 @@
 """Moves three nodes of an older Apache Kafka release to logbus and back, under load and with open transactions.
 
 In each direction, transactions that the old software began are committed, aborted and timed out by the new one. No record
-may be lost or doubled, and no transaction may be left open.
+may be lost or doubled, and no transaction may be left open. Before Kafka takes the directories back, all logbus nodes
+are killed and restarted.
 """
 
 import argparse
 import json
 import os
 import shutil
+import signal
 import subprocess
 import sys
 import tempfile
@@ -112,6 +114,19 @@ def migrate(operator: Operator, to: str) -> list[str]:
     return [value for transaction in to_commit for value in transaction.values]
 
 
+def crash_all_nodes(operator: Operator) -> None:
+    """Makes logbus recover every partition. Kafka must later accept the metadata of that, also at levels without ELR."""
+    nodes = operator.cluster.nodes.values()
+    for node in nodes:
+        node.send_signal(signal.SIGSTOP)
+    for node in nodes:
+        node.kill()
+    for node in nodes:
+        node.start()
+    operator.wait_until_stable()
+    log("all logbus nodes were killed, and have recovered")
+
+
 def read_committed(cluster: Cluster, marker: str) -> list[str]:
     """Returns the committed records. It reads up to new markers, which an open transaction would hold back."""
     config: dict[str, Any] = {**cluster.librdkafka_config(), "log_level": 0}
@@ -188,6 +203,7 @@ def run(operator: Operator, upgrade_to: str | None) -> None:
                 operator.run("configs", "set", "--topic", "legacy", "retention.ms=3600000")
                 operator.run("topics", "create", "from-logbus", "-p", "3")
                 operator.run("produce", "from-logbus", stdin="one\n")
+                crash_all_nodes(operator)
         expect("problems of the clients", load.finish(), [])
     expect("records of the new topic", operator.run("consume", "from-logbus", "--from-beginning", "--until", "end"), "one\n")
     expect_in("configs that logbus changed", operator.run("configs", "describe", "--topic", "legacy"), "retention.ms")
