@@ -54,7 +54,7 @@ pub use sessions::BrokerSessions;
 pub use tokens::{create_token, expire_token, remove_expired_tokens, renew_token};
 pub use topics::{create_topics, delete_topics};
 #[doc(hidden)]
-pub use unclean_recovery::{UncleanRecoveryManager, log_info, needs_log_info};
+pub use unclean_recovery::{UncleanRecoveryManager, log_info, logs_to_supersede, needs_log_info};
 
 #[cfg(test)]
 mod testing;

@@ -37,7 +37,7 @@ pub struct Disks<'a> {
 pub enum Placement {
     /// Serve the log that exists, or start an empty one.
     Normal,
-    /// Serve whatever remains, because an operator has elected this replica although it was offline.
+    /// Serve whatever remains, because this replica was elected although it was offline.
     GivenUp,
     /// Stay offline until another replica leads. As the leader, this one would make the others truncate their logs.
     AwaitOtherLeader,
@@ -137,8 +137,8 @@ impl AssignedReplica<'_> {
         Some(&**state)
     }
 
-    /// Returns whether an operator has elected this broker although its replica was offline, and so accepts an empty log.
-    /// The controller never does that by itself.
+    /// Returns whether this broker was elected although its replica was offline. Either an operator has accepted an empty
+    /// log, or the valid prefix of a corrupt one has more records than any other replica.
     fn is_elected_without_log(&self) -> bool {
         let old = &self.update.old;
         let is_elected = self.state.leader == self.me && self.state.recovery == RecoveryState::Recovering;

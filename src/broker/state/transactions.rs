@@ -8,6 +8,7 @@
 
 mod command;
 mod config;
+mod durability;
 mod shard;
 mod transaction;
 
@@ -18,6 +19,8 @@ mod specs;
 
 pub use command::{AddPartitions, Command, End, Init, Producer, TxnResponse, Verify};
 pub use config::TransactionConfig;
+#[doc(hidden)]
+pub use durability::SyncedTopics;
 pub use shard::{Record, Shard};
 pub use transaction::{Ending, Level, Partition, Status, Transaction};
 

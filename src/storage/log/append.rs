@@ -349,6 +349,7 @@ impl Log {
     /// index.
     fn update_producer_state(&mut self, header: &BatchHeader, marker: Option<EndTxnMarker>) -> Result<(), LogError> {
         self.replay(self.segments.len() - 1, header, marker, true);
+        self.active_mut().has_transactions |= header.is_transactional();
         if marker.is_none() {
             return Ok(());
         }

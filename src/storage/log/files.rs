@@ -21,6 +21,8 @@ pub use checkpoint::{
     parse_leader_epochs, parse_offsets, read_leader_epochs, read_offsets, render_leader_epochs, render_offsets,
     write_leader_epochs, write_offsets,
 };
+#[doc(hidden)]
+pub use checkpoint::{FENCED_BROKERS_CHECKPOINT, read_fenced_brokers, write_fenced_brokers};
 pub use clean_shutdown::{CLEAN_SHUTDOWN_FILE, take_clean_shutdown, write_clean_shutdown};
 #[doc(hidden)]
 pub use clean_shutdown::{mark_starting, read_clean_shutdown};

@@ -28,6 +28,8 @@ pub struct FlushTicket {
     /// The version of the leader epoch file, if it is among the files.
     epochs: Option<Version>,
     up_to: Offset,
+    /// Whether that was the log end offset. `flush.ms` counts from the last such sync.
+    is_complete: bool,
     /// The log's truncation count when the ticket was created.
     truncations: u64,
 }
@@ -86,37 +88,51 @@ impl Log {
     /// # Errors
     /// [`LogError`] if a file cannot be opened or the log is fenced.
     pub fn flush_ticket(&self) -> Result<Option<FlushTicket>, LogError> {
-        self.check_fence()?;
-        // Sealed segments must not count as durable while their indexes are waiting for free space.
-        if self.recovery_point >= self.end || self.has_pending_indexes {
-            return Ok(None);
-        }
-        self.unsynced_files().map(Some)
+        self.ticket_up_to(self.end)
     }
 
-    /// Returns a ticket for all unsynced changes, without their files.
-    fn unsynced_changes(&self) -> FlushTicket {
+    /// Like [`Log::flush_ticket`], without the active segment.
+    #[doc(hidden)]
+    pub fn closed_segments_ticket(&self) -> Result<Option<FlushTicket>, LogError> {
+        self.ticket_up_to(self.active().base.min(self.end))
+    }
+
+    fn ticket_up_to(&self, up_to: Offset) -> Result<Option<FlushTicket>, LogError> {
+        self.check_fence()?;
+        // Sealed segments must not count as durable while their indexes are waiting for free space.
+        if self.recovery_point >= up_to || self.has_pending_indexes {
+            return Ok(None);
+        }
+        self.unsynced_files(up_to).map(Some)
+    }
+
+    /// Returns a ticket for the unsynced changes of the segments below `up_to`, without their files.
+    fn unsynced_changes(&self, up_to: Offset) -> FlushTicket {
         // Recovery trusts the indexes below the recovery point.
         let indexes =
-            self.unsynced_segments().filter_map(|(_, segment)| Some((segment.base, segment.indexes.unsynced()?)));
+            self.unsynced_segments(up_to).filter_map(|(_, segment)| Some((segment.base, segment.indexes.unsynced()?)));
         // Recovery after a system crash does not read the epochs of durable batches.
         let epochs = self.epochs.file.unsynced();
         let dir = (epochs.is_some() || self.has_unsynced_entries()).then(|| self.directory_sync());
-        let up_to = self.end;
+        let is_complete = up_to == self.end;
         let truncations = self.truncations;
-        FlushTicket { files: Vec::new(), dir, indexes: indexes.collect(), epochs, up_to, truncations }
+        FlushTicket { files: Vec::new(), dir, indexes: indexes.collect(), epochs, up_to, is_complete, truncations }
     }
 
     /// Returns the segments that may have unsynced changes, each with its index.
-    fn unsynced_segments(&self) -> impl Iterator<Item = (usize, &Segment)> {
+    fn unsynced_segments(&self, up_to: Offset) -> impl Iterator<Item = (usize, &Segment)> {
         // A segment that ends at the recovery point may have been sealed since the last sync.
         let first = self.segment_index(self.recovery_point + -1);
-        self.segments.iter().enumerate().skip(first).filter(|(_, segment)| segment.size > 0)
+        self.segments
+            .iter()
+            .enumerate()
+            .skip(first)
+            .filter(move |(_, segment)| segment.size > 0 && segment.base < up_to)
     }
 
-    fn unsynced_files(&self) -> Result<FlushTicket, LogError> {
-        let mut ticket = self.unsynced_changes();
-        for (i, segment) in self.unsynced_segments() {
+    fn unsynced_files(&self, up_to: Offset) -> Result<FlushTicket, LogError> {
+        let mut ticket = self.unsynced_changes(up_to);
+        for (i, segment) in self.unsynced_segments(up_to) {
             if self.recovery_point < self.segment_end(i) {
                 ticket.files.push((segment.file()?, segment.path(FileKind::Log)));
                 if segment.has_aborted {
@@ -208,7 +224,9 @@ impl Log {
             }
         }
         self.recovery_point = self.recovery_point.max(ticket.up_to);
-        self.last_flush = now;
+        if ticket.is_complete {
+            self.last_flush = now;
+        }
         Ok(())
     }
 
@@ -294,7 +312,7 @@ impl Log {
     #[doc(hidden)]
     pub fn prepare_close(&mut self) -> Result<Option<UnsyncedChanges>, LogError> {
         self.write_for_close()?;
-        let ticket = self.unsynced_changes();
+        let ticket = self.unsynced_changes(self.end);
         if self.recovery_point >= self.end && ticket.indexes.is_empty() && ticket.dir.is_none() {
             return Ok(None);
         }
@@ -323,7 +341,7 @@ impl Log {
     pub fn close_clean(&mut self, now: TimestampMs) -> Result<Offset, LogError> {
         self.write_for_close()?;
         // The indexes may be unsynced although the records are not.
-        let ticket = self.unsynced_files();
+        let ticket = self.unsynced_files(self.end);
         let ticket = self.fence_on_error(ticket)?;
         self.flushed(&ticket, ticket.sync(), now)?;
         // The topic may stop being compacted, and the cleaner's checkpoint may be lost.

@@ -78,6 +78,8 @@ pub struct Log {
     /// The creation of the directory itself.
     pub(super) own_entry: Changes,
     pub(super) has_set_aside: bool,
+    /// Whether a segment was closed since the last call of [`Log::take_has_rolled`].
+    pub(super) has_rolled: bool,
 }
 
 impl Log {

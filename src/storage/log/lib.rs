@@ -49,6 +49,7 @@ mod time;
 mod truncate;
 mod txn_index;
 mod unsynced;
+mod valid_prefix;
 mod validity;
 mod verify;
 mod verify_aborts;
@@ -84,6 +85,8 @@ pub use scan::LogEntry;
 pub use source::{Source, warm};
 pub use time::TimestampOffset;
 pub use txn_index::{ABORTED_TXN_LEN, AbortedTxn, read_txn_index};
+#[doc(hidden)]
+pub use valid_prefix::ValidPrefix;
 pub use verify::Unchecked;
 #[doc(hidden)]
 pub use verify_aborts::AbortVerification;

@@ -210,6 +210,7 @@ impl Log {
             producers: ProducerStates::default(),
             last_snapshot: start,
             unlinked: None,
+            has_rolled: false,
             last_flush: now,
             fence: None,
             retired: VecDeque::new(),

@@ -46,8 +46,15 @@ impl Log {
             self.entries.add();
         } else {
             self.segments.push(next);
+            self.has_rolled = true;
         }
         Ok(())
+    }
+
+    /// Returns whether a segment was closed since the last call. See [`Log::closed_segments_ticket`].
+    #[doc(hidden)]
+    pub fn take_has_rolled(&mut self) -> bool {
+        std::mem::take(&mut self.has_rolled)
     }
 
     /// Records that the cleaner has left no gap after the active segment. This syncs once in a run of the broker.

@@ -75,6 +75,8 @@ pub(crate) struct Segment {
     pub(crate) reported: u64,
     /// The position up to which [`Log::take_dirty`](super::Log::take_dirty) has returned the data.
     pub(crate) dirty_from: u64,
+    /// Whether this process has appended a transactional batch to it.
+    pub(crate) has_transactions: bool,
     /// The time of creation or opening. Used for time-based rolling if batches have no timestamps.
     pub(crate) created: TimestampMs,
     pub(crate) has_aborted: bool,
@@ -106,6 +108,7 @@ impl Segment {
             unchecked: 0..size,
             reported: size,
             dirty_from: size,
+            has_transactions: false,
             created,
             has_aborted: false,
             pending_aborted: Vec::new(),

@@ -45,11 +45,14 @@ impl DirtyRange {
 impl Log {
     /// Returns the range that was appended to the active segment since the last one that this returned, once it has at
     /// least `min_bytes`.
+    ///
+    /// A segment with transactions is left to the kernel, as in Kafka. Otherwise its records would reach the disk long
+    /// before their coordinator's log, and a power cut would leave transactions that no coordinator knows.
     pub fn take_dirty(&mut self, min_bytes: u64) -> Option<DirtyRange> {
         let segment = self.active_mut();
         let position = segment.dirty_from;
         let len = segment.size.saturating_sub(segment.dirty_from);
-        if len < min_bytes.max(1) {
+        if len < min_bytes.max(1) || segment.has_transactions {
             return None;
         }
         segment.dirty_from = segment.size;

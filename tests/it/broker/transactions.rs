@@ -12,6 +12,7 @@ use serde_json::Value;
 use super::clients::java_program;
 use crate::support::apache_kafka::class_path;
 use crate::support::harness::{Broker, CommandResult, command_result, logbus, wait_until};
+use crate::support::http::log_syncs;
 use crate::support::local_cluster::LocalCluster;
 use crate::support::test_client::TestClient;
 
@@ -117,6 +118,21 @@ fn end(client: &TestClient, id: &str, producer: &InitProducerIdResponse, committ
         committed,
     };
     ErrorCode::from_code(client.send_version(&request, 4).error_code)
+}
+
+#[test]
+fn the_coordinator_syncs_only_the_transactions_that_touch_a_synced_topic() {
+    for (synced, unsynced, expected) in [("t", "other", 1), ("other", "t", 0)] {
+        let broker = Broker::with(&["log.initial.task.delay.ms=3600000"]);
+        let client = TestClient::connect(&broker.bootstrap());
+        client.create(synced, 1, &["flush.messages=1"]);
+        client.create(unsynced, 1, &[]);
+        let producer = init_producer(&client, "id", 60_000);
+
+        let before = log_syncs(&broker);
+        assert_eq!(join(&client, "id", &producer), ErrorCode::None);
+        assert_eq!(log_syncs(&broker) - before, expected, "{synced} is synced");
+    }
 }
 
 #[test]

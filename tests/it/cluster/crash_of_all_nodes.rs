@@ -4,7 +4,10 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 
+use logbus::log::files::{FENCED_BROKERS_CHECKPOINT, RECOVERY_POINT_CHECKPOINT, WRITTEN_CHECKPOINT};
+
 use crate::support::harness::{command_result, logbus, wait_until};
+use crate::support::node::Node;
 use crate::support::node_cluster::NodeCluster;
 
 const RECORDS: usize = 100;
@@ -16,21 +19,29 @@ fn values() -> Vec<Vec<u8>> {
 
 /// Kills three nodes that have a topic for each entry of `short`, whose nodes then lose 40 of its records.
 fn crash(short: &[(&str, &[usize])]) -> NodeCluster {
-    let mut cluster = NodeCluster::start(3, "min.insync.replicas=2");
+    crash_formatted(short, &[])
+}
+
+fn crash_formatted(short: &[(&str, &[usize])], format_args: &[&str]) -> NodeCluster {
+    let mut cluster = NodeCluster::formatted(3, "min.insync.replicas=2", format_args);
     for (topic, _) in short {
         cluster.tool(&format!("topics create {topic} --assignment 0:1:2"));
         values().iter().for_each(|value| cluster.produce(0, topic, value));
     }
-    // Stop all nodes first, so that no controller sees another node die.
-    let pids = cluster.nodes.iter().map(|node| node.pid().to_string());
-    assert!(Command::new("sh").args(["-c", "kill -STOP $*", "sh"]).args(pids).status().unwrap().success());
-    cluster.nodes.iter_mut().for_each(|node| node.kill());
+    kill_together(&mut cluster.nodes);
     for (topic, id) in short.iter().flat_map(|(topic, ids)| ids.iter().map(move |id| (topic, *id))) {
         let path = cluster.nodes[id].path(&format!("data/{topic}-0/{SEGMENT}"));
         let file = fs::File::options().write(true).open(path).unwrap();
         file.set_len(file.metadata().unwrap().len() / 100 * 60).unwrap();
     }
     cluster
+}
+
+fn kill_together(nodes: &mut [Node]) {
+    // Stop all nodes first, so that no controller sees another node die.
+    let pids = nodes.iter().map(|node| node.pid().to_string());
+    assert!(Command::new("sh").args(["-c", "kill -STOP $*", "sh"]).args(pids).status().unwrap().success());
+    nodes.iter_mut().for_each(|node| node.kill());
 }
 
 fn last_offset(dir: &Path) -> i64 {
@@ -63,6 +74,50 @@ fn nothing_is_lost_whichever_replicas_are_short() {
 }
 
 #[test]
+fn the_last_node_to_start_does_not_truncate_the_others_at_the_feature_levels_of_kafka_3_9() {
+    let short: [(&str, &[usize]); 2] = [("late", &[2]), ("early", &[0, 1])];
+    let mut cluster = crash_formatted(&short, &["--release-version", "3.9"]);
+    start_and_check(&mut cluster, &short.map(|(topic, _)| topic));
+}
+
+#[test]
+fn the_valid_prefix_of_a_corrupt_log_wins_over_shorter_logs() {
+    let mut cluster = crash(&[("t", &[0, 2])]);
+    let path = cluster.nodes[1].path(&format!("data/t-0/{SEGMENT}"));
+    let mut bytes = fs::read(&path).unwrap();
+    let end_of_batch_90 = bytes.len() / RECORDS * 91;
+    bytes[end_of_batch_90 - 2] ^= 1;
+    fs::write(&path, bytes).unwrap();
+    // Recovery scans only what these do not cover.
+    for checkpoint in [RECOVERY_POINT_CHECKPOINT, WRITTEN_CHECKPOINT] {
+        fs::write(cluster.nodes[1].path("data").join(checkpoint), "").unwrap();
+    }
+
+    cluster.nodes.iter_mut().for_each(|node| node.restart());
+    cluster.nodes.iter().for_each(|node| node.wait_for_status("ready"));
+    cluster.wait_for_isr("t", &[0, 1, 2]);
+    cluster.nodes[1].wait_for_log("committed records were lost");
+    assert_eq!(cluster.client(1).read("t", 0, 90), values()[..90]);
+}
+
+#[test]
+fn a_node_that_was_out_before_the_crash_is_not_awaited() {
+    let mut cluster = NodeCluster::start(3, "min.insync.replicas=2");
+    cluster.tool("topics create t --assignment 0:1:2");
+    cluster.produce(0, "t", b"a");
+    cluster.nodes[2].stop();
+    cluster.produce(0, "t", b"b");
+    let checkpoint = cluster.nodes[0].path("data").join(FENCED_BROKERS_CHECKPOINT);
+    assert!(wait_until(|| checkpoint.exists()));
+
+    kill_together(&mut cluster.nodes[..2]);
+    cluster.nodes[..2].iter_mut().for_each(|node| node.restart());
+    cluster.nodes[..2].iter().for_each(|node| node.wait_for_status("ready"));
+    cluster.produce(0, "t", b"c");
+    assert_eq!(cluster.client(0).read("t", 0, 3), [b"a", b"b", b"c"]);
+}
+
+#[test]
 fn health_names_the_dead_broker_and_the_election_that_goes_on_with_the_longest_replica() {
     let mut cluster = crash(&[("t", &[0])]);
     cluster.nodes[..2].iter_mut().for_each(|node| node.restart());
@@ -88,6 +143,8 @@ fn a_replica_that_had_left_the_isr_is_awaited_only_until_the_timeout() {
     cluster.wait_for_isr("t", &[0]);
     cluster.produce(0, "t", b"a");
     cluster.nodes[0].kill();
+    // The crash came before the sync that follows the fencing.
+    fs::write(cluster.nodes[0].path("data").join(FENCED_BROKERS_CHECKPOINT), "0\n0\n").unwrap();
     cluster.nodes[0].restart();
     cluster.nodes[0].wait_for_status("ready");
     cluster.produce(0, "t", b"b");

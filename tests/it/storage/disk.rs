@@ -10,6 +10,7 @@ use logbus::wire::batch::{BatchBuilder, BatchHeader, BuilderOptions, EndTxnMarke
 use logbus::wire::messages::produce::PartitionProduceResponse;
 
 use crate::support::harness::{Broker, TinyDisk, command_result, logbus, wait_for_exit, wait_until};
+use crate::support::http::log_syncs;
 use crate::support::test_client::{TestClient, batch_of, code};
 
 /// Produces 500 kB records until one is rejected. Returns the number accepted and the error response.
@@ -409,4 +410,17 @@ fn a_loss_that_is_found_on_a_full_disk_is_reported_once_there_is_space() {
     rest.set_len(0).unwrap();
     let health = || command_result(logbus(["health", "-b", &broker.bootstrap()]).output().unwrap()).out;
     assert!(wait_until(|| health().contains("t-0 lost the committed offset 1")), "{}", health());
+}
+
+#[test]
+fn a_segment_is_synced_when_it_closes() {
+    let broker = Broker::with(&["log.initial.task.delay.ms=3600000", "logbus.log.writeback.enable=false"]);
+    let client = TestClient::connect(&broker.bootstrap());
+    client.create("t", 1, &["segment.bytes=1048576"]);
+    let produce = || assert_eq!(client.produce("t", 0, batch_of(&vec![0; 600_000], TimestampMs::now())).error_code, 0);
+
+    produce();
+    assert_eq!(log_syncs(&broker), 0);
+    produce();
+    assert!(wait_until(|| log_syncs(&broker) == 1));
 }

@@ -27,8 +27,16 @@
 //!
 //! Format 9 (ca249722), after a kill: `orders` has lost its third record, whose torn batch is set aside. A whole replica is
 //! set aside too, and the compacted topic `prices` has a marker.
+//!
+//! Formats 10 to 19 have no directory here.
+//!
+//! Format 20 (the commit that added `logbus-fenced-brokers`): `orders` has three records, and a second replica on broker 2.
+//! That broker stopped before the third record, so the file lists it.
 
+use std::fs;
 use std::process::Command;
+
+use logbus::log::files::{FENCED_BROKERS_CHECKPOINT, read_fenced_brokers};
 
 use crate::support::apache_kafka::ApacheKafka;
 use crate::support::harness::{Broker, CommandResult, command_result, logbus, repository, run_with_stdin, wait_until};
@@ -154,6 +162,40 @@ fn format_9_directory_keeps_its_loss_and_what_is_set_aside() {
 fn apache_kafka_starts_on_a_directory_with_records_that_are_set_aside() {
     let Some(kafka) = switch_to_kafka(start_on_format_9(), &[]) else { return };
     assert_eq!(tool(&kafka.bootstrap(), "consume orders --from-beginning --until end").out, "a\nb\n");
+}
+
+#[test]
+fn format_20_directory_keeps_its_fenced_brokers() {
+    let directory = unpack("format-20.tar.gz");
+    let stored = read_fenced_brokers(&directory.path().join("data")).unwrap();
+    assert_eq!(Vec::from_iter(stored.keys().map(|id| id.get())), [2]);
+
+    // After a crash, only the file keeps the partition from waiting for broker 2.
+    fs::remove_file(directory.path().join("data/.kafka_cleanshutdown")).unwrap();
+    let broker = Broker::in_directory(directory, &[]);
+
+    // The election follows the broker's next heartbeat, so it can be ready before the partition has a leader.
+    let consume = ["consume", "orders", "--from-beginning", "--until", "end", "-b", &broker.bootstrap()];
+    let read = || command_result(logbus(consume).output().unwrap()).out;
+    assert!(wait_until(|| read() == "a\nb\nc\n"), "{}", broker.log());
+    assert_eq!(read_fenced_brokers(&broker.data()).unwrap(), stored);
+}
+
+#[test]
+fn format_20_directory_opens_with_an_invalid_checkpoint_of_fenced_brokers() {
+    let directory = unpack("format-20.tar.gz");
+    fs::write(directory.path().join("data").join(FENCED_BROKERS_CHECKPOINT), "0\n1\n2").unwrap();
+
+    let broker = Broker::in_directory(directory, &[]);
+    broker.wait_for_log("ignoring the checkpoint of fenced brokers");
+    assert_eq!(tool(&broker.bootstrap(), "consume orders --from-beginning --until end").out, "a\nb\nc\n");
+}
+
+#[test]
+#[ignore = "slow: make test-full"]
+fn apache_kafka_starts_on_a_directory_with_a_checkpoint_of_fenced_brokers() {
+    let Some(kafka) = switch_to_kafka(start_on_fixture("format-20.tar.gz", &[]), &[]) else { return };
+    assert_eq!(tool(&kafka.bootstrap(), "consume orders --from-beginning --until end").out, "a\nb\nc\n");
 }
 
 /// Stops the broker and starts Apache Kafka on a copy of its directory.

@@ -79,3 +79,10 @@ pub fn cluster(broker: &Broker) -> String {
     assert_eq!(clusters["kind"], "KafkaClusterList");
     format!("/v3/clusters/{}", clusters["data"][0]["cluster_id"].as_str().unwrap())
 }
+
+/// Returns the number of times that a broker with one log directory has synced a partition's log.
+pub fn log_syncs(broker: &Broker) -> u64 {
+    let page = get(broker, "/metrics").body;
+    let line = page.lines().find(|line| line.starts_with("logbus_log_dir_sync_duration_seconds_count"));
+    line.map_or(0, |line| line.rsplit(' ').next().unwrap().parse().unwrap())
+}

@@ -25,6 +25,8 @@ message! {
         topics: Vec<OngoingTopicReassignment>,
         // One for each partition without a leader.
         recoveries: Option<Vec<PartitionRecovery>> [0+; null 0+; tag 10000 0+],
+        // The brokers whose logs the controller cannot compare. Null from logbus 0.6.
+        brokers_without_log_info: Option<Vec<i32>> [0+; null 0+; tag 10001 0+],
     }
     PartitionRecovery {
         topic: String,
@@ -50,6 +52,6 @@ api! { ListPartitionReassignments; DescribeRecoveriesRequest -> DescribeRecoveri
 impl From<ListPartitionReassignmentsResponse> for DescribeRecoveriesResponse {
     fn from(response: ListPartitionReassignmentsResponse) -> DescribeRecoveriesResponse {
         let ListPartitionReassignmentsResponse { throttle_time_ms, error_code, error_message, topics } = response;
-        DescribeRecoveriesResponse { throttle_time_ms, error_code, error_message, topics, recoveries: None }
+        DescribeRecoveriesResponse { throttle_time_ms, error_code, error_message, topics, ..Default::default() }
     }
 }

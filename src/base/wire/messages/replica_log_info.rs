@@ -19,6 +19,8 @@ message! {
         cordoned_log_dirs: Option<Vec<Uuid>> [2+; null 2+; tag 1 2+],
         // The broker's replicas of partitions without a leader. Null from Apache Kafka and from logbus 0.5.
         log_infos: Option<Vec<ReplicaLogInfo>> [0+; null 0+; tag 10000 0+],
+        // Whether they are complete without ELR too. logbus 0.6 never reports a replica that is in the ISR.
+        reports_without_elr: bool [0+; tag 10001 0+],
     }
     ReplicaLogInfo {
         topic_id: Uuid,
@@ -31,6 +33,10 @@ message! {
         // The latest leader epochs in which the log has records, oldest first.
         leader_epochs: Vec<EpochStart>,
         is_corrupt: bool,
+        // The end of a corrupt log's valid prefix. If the corruption keeps the log offline, the fields above describe it.
+        valid_end_offset: i64 [0+; tag 0 0+] = -1,
+        // The fenced brokers that have no committed record which this replica has not synced.
+        superseded_brokers: Vec<i32> [0+; tag 1 0+],
     }
     EpochStart {
         epoch: i32,
@@ -51,6 +57,7 @@ impl HeartbeatWithLogInfo {
             want_shut_down: heartbeat.want_shut_down,
             offline_log_dirs: heartbeat.offline_log_dirs,
             cordoned_log_dirs: heartbeat.cordoned_log_dirs,
+            reports_without_elr: log_infos.is_some(),
             log_infos,
         }
     }

@@ -263,7 +263,12 @@ impl Broker {
             } else if others_in_sync > 0 {
                 tracing::warn!(partition = %partition.name(), min_insync, "postponing the repair of the corrupt log until more replicas are in sync");
             }
-        } else if state.leader != BrokerId::NONE && partition.is_broken() && partition.reopen() {
+        } else if state.leader == BrokerId::NONE {
+            // Only unclean recovery may then elect it, which accepts the loss of what follows the valid prefix.
+            if partition.has_valid_prefix() {
+                self.directories.submit((topic_id, index), DirectoryId::LOST);
+            }
+        } else if partition.is_broken() && partition.reopen() {
             self.replicas.note_cut(partition);
             self.replication.leave((topic_id, index));
             // Use the partition's view of the leader. Newer metadata may not have been applied yet, and will set the
@@ -357,6 +362,7 @@ impl Broker {
         self.transactions.set_level(&self.in_force.load(), update.new.features().level(TRANSACTION_FEATURE));
         super::coordinator::apply_size_limits(self, update);
         self.groups.on_metadata(&self.in_force.load(), update);
+        self.replicas.update_synced_topics(update);
         // Apply configs before starting fetchers, so that replication throttles apply from the first fetch.
         let lower_min_isr = self.configure(update, has_new_defaults, &mut config_of);
         let mut has_removals = false;
@@ -441,7 +447,7 @@ impl Broker {
         // Until this process has registered, a leadership is that of the previous one.
         let is_leader = state.leader == self.id && self.replicas.dirs().allows_writes();
         if is_leader && state.recovery == RecoveryState::Recovering && state.replicas.len() > 1 {
-            tracing::warn!(partition = %name, leader_epoch = %state.leader_epoch, "became leader through an unclean election; other replicas will discard records that this one lacks");
+            tracing::info!(partition = %name, leader_epoch = %state.leader_epoch, "became leader through an unclean election");
         }
 
         self.replicas.place(Placement {
@@ -548,6 +554,8 @@ impl Broker {
         if others.is_empty() {
             return;
         }
+        self.replicas.maintenance().broker_changed();
+
         let now = TimestampMs::steady();
         for partition in self.replicas.all() {
             for id in &others {

@@ -117,7 +117,10 @@ impl PartitionEdit<'_> {
             ..PartitionChangeRecord::default()
         };
         let mut record = unchanged.clone();
-        target.complete_reassignment();
+        // Until the logs are compared, a replica that is being removed may be the most complete one.
+        if before.unclean_isr_member().is_none() {
+            target.complete_reassignment();
+        }
         let mut elr = self.target_elr(&target);
         let (leader, unclean) = self.elect(&target, &elr);
         let mut forced_isr = false;
@@ -167,9 +170,9 @@ impl PartitionEdit<'_> {
         if !self.elr_enabled || target.isr.len() >= self.min_isr {
             return if self.elr_enabled { Replicas::new() } else { self.partition.elr().into() };
         }
-        let kept = |id: &BrokerId| {
-            !target.isr.contains(id) && target.replicas.contains(id) && Some(*id) != self.unclean_shutdown
-        };
+        let unclean = [self.unclean_shutdown, self.partition.unclean_isr_member()];
+        let kept =
+            |id: &BrokerId| !target.isr.contains(id) && target.replicas.contains(id) && !unclean.contains(&Some(*id));
         let mut elr: Replicas = self.partition.elr().iter().chain(&self.partition.isr).copied().filter(kept).collect();
         elr.sort();
         elr.dedup();
@@ -178,7 +181,8 @@ impl PartitionEdit<'_> {
 
     fn elect(&self, target: &Target, elr: &Replicas) -> (BrokerId, bool) {
         let partition = self.partition;
-        let isr = &target.isr;
+        let mut isr = target.isr.clone();
+        isr.retain(|id| Some(*id) != partition.unclean_isr_member());
         let acceptable = |id: BrokerId| (self.acceptable)(partition, id);
         let may_lead = |id: BrokerId| (isr.contains(&id) || (isr.is_empty() && elr.contains(&id))) && acceptable(id);
         if self.election == Election::Preferred
@@ -195,11 +199,10 @@ impl PartitionEdit<'_> {
         }
         // If the ISR and ELR are empty, Kafka elects the last known leader. Here unclean recovery compares the logs first,
         // unless there is only one.
-        if self.elr_enabled
-            && (self.election == Election::Unclean || target.replicas.len() == 1)
+        if (self.election == Election::Unclean || target.replicas.len() == 1)
             && elr.is_empty()
             && isr.is_empty()
-            && let [last] = *partition.last_known_elr()
+            && let Some(last) = partition.last_known_leader()
             && target.replicas.contains(&last)
             && acceptable(last)
         {

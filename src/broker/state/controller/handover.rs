@@ -4,9 +4,9 @@ use std::cell::LazyCell;
 
 use super::decision::Context;
 use super::edits::{TopicEdits, is_acceptable_leader};
-use super::elections::PartitionEdit;
+use super::elections::{PartitionEdit, Target};
 use super::sessions::BrokerSessions;
-use crate::metadata::{ELR_FEATURE, PartitionImage};
+use crate::metadata::{PartitionImage, RecoveryState};
 use logbus_model::BrokerId;
 use logbus_wire::records::metadata::MetadataRecord;
 
@@ -28,8 +28,7 @@ pub(super) enum Departure<'a> {
 
 /// Removes a broker from all ISRs and elects new leaders for the partitions that it led.
 pub(super) fn handover(ctx: &Context<'_>, id: BrokerId, departure: Departure<'_>) -> Vec<MetadataRecord> {
-    let is_unclean =
-        matches!(departure, Departure::Replaced { clean: false, .. }) && ctx.image.features().level(ELR_FEATURE) > 0;
+    let is_unclean = matches!(departure, Departure::Replaced { clean: false, .. });
     let is_awaited = |partition: &PartitionImage, other: BrokerId| match departure {
         Departure::Replaced { sessions, .. } => is_awaited(ctx, sessions, partition, other),
         Departure::Fenced | Departure::ControlledShutdown => false,
@@ -46,8 +45,13 @@ pub(super) fn handover(ctx: &Context<'_>, id: BrokerId, departure: Departure<'_>
                 unclean_shutdown: is_unclean.then_some(id),
                 ..edits.edit(index, partition, &acceptable)
             };
-            let isr = partition.isr.iter().copied().filter(|other| *other != id).collect();
-            records.extend(edit.record(isr).map(MetadataRecord::PartitionChangeRecord));
+            let mut target = Target::of(partition);
+            target.isr.retain(|other| *other != id);
+            if is_unclean && !edit.elr_enabled && target.isr.is_empty() && partition.replicas.len() > 1 {
+                // See `PartitionImage::unclean_isr_member`.
+                target.recovery = RecoveryState::Recovering;
+            }
+            records.extend(edit.change(target).map(MetadataRecord::PartitionChangeRecord));
         }
     }
     records

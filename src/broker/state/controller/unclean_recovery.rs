@@ -23,13 +23,29 @@ use logbus_wire::messages::elect_leaders::{ElectLeadersRequest, ElectLeadersResp
 use logbus_wire::messages::replica_log_info::ReplicaLogInfo;
 use logbus_wire::records::metadata::{MetadataRecord, PartitionChangeRecord};
 
-/// Returns whether a broker reports its log of a partition. A replica in the ISR or the ELR is elected without that.
+/// Returns whether a broker reports its log of a partition. A replica that is known to be complete leads without that.
 pub fn needs_log_info(partition: &PartitionImage, id: BrokerId) -> bool {
     partition.leader == BrokerId::NONE && !is_known_complete(partition, id)
 }
 
+/// Returns the logs that broker `id` must sync to have every committed record that it shares with a fenced broker. `None`
+/// if they share no partition, or if one of those logs may lack such a record.
+pub fn logs_to_supersede(image: &MetadataImage, id: BrokerId, fenced: BrokerId) -> Option<Vec<ReplicaKey>> {
+    let mut logs = Vec::new();
+    for (topic, partitions) in image.partitions_on(fenced) {
+        for (index, partition) in partitions.filter(|(_, partition)| partition.has_replica(id)) {
+            if partition.leader == BrokerId::NONE || !partition.isr.contains(&id) {
+                return None;
+            }
+            logs.push((topic.id, index));
+        }
+    }
+    (!logs.is_empty()).then_some(logs)
+}
+
 fn is_known_complete(partition: &PartitionImage, id: BrokerId) -> bool {
-    partition.isr.contains(&id) || partition.elr().contains(&id)
+    let is_eligible = partition.isr.contains(&id) || partition.elr().contains(&id);
+    is_eligible && partition.unclean_isr_member() != Some(id)
 }
 
 /// A replica's log, and the time of its first report in this partition epoch.
@@ -116,6 +132,12 @@ impl UncleanRecoveryManager {
         recoveries.any(|recovery| recovery.has(|replica| matches!(replica, Replica::Recovering)))
     }
 
+    /// Returns the registered brokers whose latest heartbeat shows that they do not report their logs.
+    pub fn brokers_without_log_info(&self, image: &MetadataImage) -> Vec<i32> {
+        let ids = image.brokers().map(|broker| broker.id);
+        ids.filter(|id| self.cannot_report(*id)).map(BrokerId::get).collect()
+    }
+
     /// Describes every partition without a leader.
     pub fn describe(&self, ctx: &Context<'_>, now: TimestampMs) -> Vec<describe_recoveries::PartitionRecovery> {
         let mut described = Vec::new();
@@ -163,41 +185,62 @@ impl UncleanRecoveryManager {
     /// fenced broker is in contact with the controller.
     fn recovery<'a>(
         &'a self,
-        image: &MetadataImage,
+        image: &'a MetadataImage,
         topic: &'a TopicImage,
         index: PartitionId,
         is_starting: &dyn Fn(BrokerId) -> bool,
     ) -> Option<PartitionRecovery<'a>> {
         let partition: &PartitionImage = topic.partition(index).filter(|p| p.leader == BrokerId::NONE)?;
-        let mut recovery = PartitionRecovery { topic, index, partition, replicas: Vec::new(), last_return: None };
+        let report_of = |id| self.current_report(id, (topic.id, index), partition).filter(|_| image.is_active(id));
+        let last_leader_log = partition.last_known_leader().and_then(report_of).map(|report| &report.log);
+        let is_superseded = |id: BrokerId| {
+            last_leader_log.is_some_and(|log| !log.is_corrupt && log.superseded_brokers.contains(&id.get()))
+        };
+
+        let mut recovery =
+            PartitionRecovery { image, topic, index, partition, replicas: Vec::new(), last_return: None };
         for &id in &partition.replicas {
+            let is_online = image.is_replica_online(partition, id);
             let replica = if image.broker(id).is_none() {
                 Replica::Unregistered
-            } else if !image.is_replica_online(partition, id) {
-                Replica::Down
-            } else if !image.is_active(id) {
-                if is_starting(id) { Replica::Starting } else { Replica::Down }
-            } else if matches!(self.reports.get(&id), Some(None)) {
-                Replica::CannotReport
-            } else if let Some(report) = self.current_report(id, (topic.id, index), partition) {
+            } else if let Some(report) = report_of(id) {
                 recovery.last_return = recovery.last_return.max(Some(report.since));
-                match ErrorCode::from_code(report.log.error_code) {
-                    ErrorCode::None => Replica::Reported(&report.log),
-                    ErrorCode::ReplicaNotAvailable => Replica::Recovering,
-                    _ => Replica::Down,
-                }
+                reported_replica(image, &report.log, is_online)
+            } else if is_online && image.is_active(id) {
+                if self.cannot_report(id) { Replica::CannotReport } else { Replica::Recovering }
+            } else if is_online && is_starting(id) {
+                Replica::Starting
+            } else if is_superseded(id) && !is_known_complete(partition, id) {
+                Replica::Superseded
             } else {
-                Replica::Recovering
+                Replica::Down
             };
             recovery.replicas.push((id, replica));
         }
         Some(recovery)
     }
 
+    fn cannot_report(&self, id: BrokerId) -> bool {
+        matches!(self.reports.get(&id), Some(None))
+    }
+
     /// Returns a report from the partition's current epoch. Its log cannot change until the partition has a leader.
     fn current_report(&self, id: BrokerId, key: ReplicaKey, partition: &PartitionImage) -> Option<&Report> {
         let report = self.reports.get(&id)?.as_ref()?.get(&key)?;
         (report.log.partition_epoch == partition.partition_epoch).then_some(report)
+    }
+}
+
+/// Classifies the replica of an active broker by its report. `is_online` is the state of its directory in the metadata.
+fn reported_replica<'a>(image: &MetadataImage, log: &'a ReplicaLogInfo, is_online: bool) -> Replica<'a> {
+    match ErrorCode::from_code(log.error_code) {
+        ErrorCode::None if is_online => Replica::Reported(log),
+        ErrorCode::ReplicaNotAvailable => Replica::Recovering,
+        ErrorCode::KafkaStorageError if log.is_corrupt && image.features().assigns_directories() => {
+            // A broker truncates the log only if it is elected while the replica is offline, which it is about to report.
+            if is_online { Replica::Recovering } else { Replica::ValidPrefix(log) }
+        }
+        _ => Replica::Down,
     }
 }
 

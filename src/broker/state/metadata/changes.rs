@@ -100,6 +100,11 @@ impl MetadataChanges {
 
     /// Records which replicas a change of a partition passes over, and which it adds to the ISR.
     pub(super) fn membership(&mut self, id: Uuid, partition: PartitionId, old: &PartitionImage, new: &PartitionImage) {
+        // Kafka's controller does not record whether that replica has crashed.
+        if old.last_isr_member() == Some(new.leader) {
+            self.unclean_elections.insert((id, partition), new.leader_epoch);
+        }
+
         let is_unclean =
             new.recovery == RecoveryState::Recovering && new.leader != BrokerId::NONE && !old.relies_on(new.leader);
         for broker in new.replicas.iter().copied() {

@@ -156,6 +156,30 @@ impl PartitionImage {
         self.extra_list(|e| &e.last_known_elr)
     }
 
+    /// Returns the last member of the ISR, if it may have lost records and so waits for unclean recovery.
+    ///
+    /// Without ELR, the ISR cannot be empty. The controller instead leaves the partition without a leader in the state
+    /// RECOVERING, which every `metadata.version` can store, and from which Kafka elects that member as usual.
+    #[doc(hidden)]
+    pub fn unclean_isr_member(&self) -> Option<BrokerId> {
+        self.last_isr_member().filter(|_| self.recovery == RecoveryState::Recovering)
+    }
+
+    /// Returns the replica that stays in the ISR of a replicated partition without a leader, because ELR is disabled.
+    pub(super) fn last_isr_member(&self) -> Option<BrokerId> {
+        let [member] = *self.isr else { return None };
+        let is_waiting = self.leader == BrokerId::NONE && self.replicas.len() > 1;
+        (is_waiting && self.last_known_elr().is_empty()).then_some(member)
+    }
+
+    /// Returns the replica that Kafka elects if none is known to be complete.
+    pub(crate) fn last_known_leader(&self) -> Option<BrokerId> {
+        match *self.last_known_elr() {
+            [id] => Some(id),
+            _ => self.unclean_isr_member(),
+        }
+    }
+
     /// Returns whether `broker`'s log may be authoritative for the partition: it is in the ISR, the ELR or the last
     /// known ELR.
     pub fn relies_on(&self, broker: BrokerId) -> bool {

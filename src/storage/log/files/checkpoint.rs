@@ -8,7 +8,7 @@ use std::path::Path;
 use super::{replace_unsynced, write_atomically, write_over_unsynced};
 use crate::error::{IoContext, LogError};
 use crate::open_files::OPEN_FILES;
-use logbus_model::{LeaderEpoch, Offset, TopicName, TopicPartition};
+use logbus_model::{BrokerId, LeaderEpoch, Offset, TopicName, TopicPartition};
 
 /// The checkpoint of the offsets up to which each log was flushed.
 pub const RECOVERY_POINT_CHECKPOINT: &str = "recovery-point-offset-checkpoint";
@@ -18,6 +18,9 @@ pub const REPLICATION_OFFSET_CHECKPOINT: &str = "replication-offset-checkpoint";
 pub const CLEANER_OFFSET_CHECKPOINT: &str = "cleaner-offset-checkpoint";
 /// The checkpoint of log start offsets that are above the first segment's base offset.
 pub const LOG_START_OFFSET_CHECKPOINT: &str = "log-start-offset-checkpoint";
+/// The checkpoint of the fenced brokers whose committed records this broker has synced.
+#[doc(hidden)]
+pub const FENCED_BROKERS_CHECKPOINT: &str = "logbus-fenced-brokers";
 
 /// Splits a checkpoint into the fields of each entry. Fails on a wrong version, entry count or field count.
 fn entries<const N: usize>(text: &str) -> Result<Vec<[&str; N]>, String> {
@@ -81,6 +84,32 @@ pub fn read_offsets(path: &Path) -> Result<BTreeMap<TopicPartition, Offset>, Log
         None => Ok(BTreeMap::new()),
         Some(text) => parse_offsets(&text).map_err(|reason| LogError::corrupt(path, reason)),
     }
+}
+
+/// Reads the `<broker ID> <broker epoch>` lines of a log directory's [`FENCED_BROKERS_CHECKPOINT`], if it has one.
+#[doc(hidden)]
+pub fn read_fenced_brokers(dir: &Path) -> Result<BTreeMap<BrokerId, i64>, LogError> {
+    let path = dir.join(FENCED_BROKERS_CHECKPOINT);
+    let Some(text) = read(&path)? else { return Ok(BTreeMap::new()) };
+    parse_fenced_brokers(&text).map_err(|reason| LogError::corrupt(&path, reason))
+}
+
+fn parse_fenced_brokers(text: &str) -> Result<BTreeMap<BrokerId, i64>, String> {
+    let mut epochs = BTreeMap::new();
+    for [id, epoch] in entries(text)? {
+        epochs.insert(BrokerId(number(id)?), number(epoch)?);
+    }
+    Ok(epochs)
+}
+
+/// Replaces a log directory's [`FENCED_BROKERS_CHECKPOINT`].
+#[doc(hidden)]
+pub fn write_fenced_brokers(dir: &Path, epochs: &BTreeMap<BrokerId, i64>) -> Result<(), LogError> {
+    let mut text = format!("0\n{}\n", epochs.len());
+    for (id, epoch) in epochs {
+        let _ = writeln!(text, "{id} {epoch}");
+    }
+    write_atomically(&dir.join(FENCED_BROKERS_CHECKPOINT), text.as_bytes())
 }
 
 /// Replaces an offset checkpoint.

@@ -399,6 +399,33 @@ fn a_range_of_an_old_segment_with_a_gap_in_the_page_cache_is_not_resident() {
 }
 
 #[test]
+fn a_segment_with_transactions_is_not_written_back_early() {
+    let root = tempfile::tempdir().unwrap();
+    let mut log = open(root.path(), LogConfig::default());
+    append(&mut log, &producer_batch(7, 0, 0, 1, false));
+    assert!(log.take_dirty(1).is_some());
+    append(&mut log, &producer_batch(8, 0, 0, 1, true));
+    assert_eq!(log.take_dirty(1), None);
+}
+
+#[test]
+fn the_sync_after_a_roll_covers_the_closed_segments_and_does_not_postpone_flush_ms() {
+    let root = tempfile::tempdir().unwrap();
+    let mut log = open(root.path(), LogConfig { segment_bytes: 2_500, flush_ms: Some(100), ..LogConfig::default() });
+    let rolls = [(); 4].map(|()| {
+        append(&mut log, &batch(1, 1000));
+        log.take_has_rolled()
+    });
+    assert_eq!(rolls, [false, false, true, false]);
+
+    let ticket = log.closed_segments_ticket().unwrap().unwrap();
+    log.flushed(&ticket, ticket.sync(), NOW + 99).unwrap();
+    assert_eq!(log.recovery_point(), Offset(2));
+    assert!(log.closed_segments_ticket().unwrap().is_none());
+    assert!(log.flush_due(NOW + 100));
+}
+
+#[test]
 fn dirty_ranges_are_returned_once_and_survive_the_deletion_of_their_file() {
     let root = tempfile::tempdir().unwrap();
     let one = batch(1, 1000);

@@ -4,8 +4,9 @@ use std::path::Path;
 
 use crate::Error;
 use logbus_log::files::{
-    CLEAN_SHUTDOWN_FILE, CLEANER_OFFSET_CHECKPOINT, LOG_START_OFFSET_CHECKPOINT, RECOVERY_POINT_CHECKPOINT,
-    REPLICATION_OFFSET_CHECKPOINT, WRITTEN_CHECKPOINT, read_offsets, read_written, write_offsets, write_written,
+    CLEAN_SHUTDOWN_FILE, CLEANER_OFFSET_CHECKPOINT, FENCED_BROKERS_CHECKPOINT, LOG_START_OFFSET_CHECKPOINT,
+    RECOVERY_POINT_CHECKPOINT, REPLICATION_OFFSET_CHECKPOINT, WRITTEN_CHECKPOINT, read_offsets, read_written,
+    write_offsets, write_written,
 };
 use logbus_model::{Offset, TopicPartition};
 use logbus_removal::{Owner, remove_derived, sync_dir};
@@ -23,6 +24,9 @@ pub(super) fn forget(log_dir: &Path, partition: &TopicPartition, owner: &Owner) 
 pub(super) fn reset(log_dir: &Path, partition: &TopicPartition, log_start: i64, owner: &Owner) -> Result<(), Error> {
     // With the marker, the controller would also assume that the replica has all committed records (KIP-966).
     remove_derived(&log_dir.join(CLEAN_SHUTDOWN_FILE))?;
+    // A fenced broker may have records that the restored replica lacks.
+    remove_derived(&log_dir.join(FENCED_BROKERS_CHECKPOINT))?;
+
     set_all(log_dir, partition, log_start, owner)?;
     Ok(sync_dir(log_dir)?)
 }

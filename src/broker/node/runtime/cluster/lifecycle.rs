@@ -191,7 +191,7 @@ impl Lifecycle {
             cordoned_log_dirs: cordoning.map(|replicas| replicas.cordoned_dirs()),
             offline_log_dirs: self.replicas.as_ref().map(|replicas| replicas.failed_dirs()).unwrap_or_default(),
         };
-        let log_infos = self.replicas.as_ref().map(|replicas| replicas.log_infos());
+        let log_infos = self.replicas.as_ref().map(|replicas| replicas.log_infos(&metadata.peek()));
         let is_recovering = |log: &ReplicaLogInfo| log.error_code == ErrorCode::ReplicaNotAvailable.code();
         let has_logs_to_report = log_infos.iter().flatten().any(is_recovering);
         let response = controller.heartbeat_with_log_info(HeartbeatWithLogInfo::new(request, log_infos)).await?;

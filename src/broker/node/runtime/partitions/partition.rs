@@ -29,7 +29,7 @@ use super::page_cache::PageCacheBound;
 use super::pending_maintenance::{PartitionKey, PendingMaintenance};
 use super::waiters::{Settled, Waiters};
 use logbus_log::files::TopicIds;
-use logbus_log::{Log, LogError, RecoverySpec};
+use logbus_log::{Log, LogError, RecoverySpec, ValidPrefix};
 use logbus_model::{BrokerId, ErrorCode, LeaderEpoch, Offset, TimestampMs, TopicPartition, Uuid};
 use logbus_state::group_commit::GroupCommit;
 use logbus_state::partition::{Assigned, Assignment, PartitionState, RejectedBatches, Verifications};
@@ -57,6 +57,7 @@ mod resumed;
 mod tiered;
 mod timestamps;
 mod traffic;
+mod transaction_sync;
 mod transactional;
 
 #[cfg(test)]
@@ -174,6 +175,8 @@ pub struct Inner {
     awaits_repair: bool,
     /// Whether a corrupt log is kept outside the ISR, because the replica has left it only to resign as the leader.
     postpones_repair: bool,
+    /// The part of the log before a corrupt batch that kept it from opening.
+    valid_prefix: Option<Box<ValidPrefix>>,
     /// The leader epoch of the latest unclean election that this broker has seen.
     unclean_election: LeaderEpoch,
     /// Whether the log may have been restored from a copy, so that the other replicas did not keep tombstones for it.
@@ -243,6 +246,7 @@ impl Partition {
             log_start_advanced: false,
             has_stale_high_watermark: unopened_after_crash,
             awaits_repair: false,
+            valid_prefix: None,
             postpones_repair: false,
             unclean_election: LeaderEpoch::NONE,
             may_be_older_copy: false,

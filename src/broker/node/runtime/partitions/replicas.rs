@@ -11,6 +11,7 @@ mod moving;
 mod reconcile;
 mod removal;
 mod set_aside;
+mod superseded;
 mod tiered;
 
 use std::collections::{HashMap, HashSet};
@@ -38,8 +39,9 @@ use super::writeback::Writeback;
 use logbus_log::files::TopicIds;
 use logbus_log::{Log, LogError, RecoverySpec};
 use logbus_model::{BrokerId, ErrorCode, Offset, PartitionId, TimestampMs, TopicName, TopicPartition, Uuid};
-use logbus_state::metadata::DirectoryId;
+use logbus_state::metadata::{DirectoryId, MetadataUpdate};
 use logbus_state::partition::{Assignment, PartitionState};
+use logbus_state::transactions::SyncedTopics;
 
 /// The partitions of one topic, by index. `None` where this broker has no replica.
 pub type TopicSlots = Vec<Option<Arc<Partition>>>;
@@ -73,6 +75,7 @@ pub struct Replicas {
     /// Replicas that are assigned to this broker and stay offline, because their log is missing or ambiguous.
     waiting: Mutex<HashSet<TopicPartition>>,
     leaderless: leaderless::Leaderless,
+    synced_topics: RwLock<Arc<SyncedTopics>>,
     has_started: AtomicBool,
     deleted_dirs: Mutex<Vec<(TimestampMs, PathBuf)>>,
     /// Threads that are removing partitions whose logs were being opened. Each thread owns its partition's directory
@@ -114,20 +117,23 @@ impl Replicas {
         page_cache: Option<Arc<PageCacheBound>>,
         is_paced: bool,
     ) -> Arc<Replicas> {
+        Replicas::with_flushers(broker_id, dirs, page_cache, |dir, replicas| {
+            Flusher::new(SYNCS_AT_ONCE, |_| {}).with_writeback(writeback_of(dir, replicas, is_paced))
+        })
+    }
+
+    /// Like [`Replicas::new`]. `flusher_of` creates the threads that write to a directory in the background.
+    pub(in crate::runtime) fn with_flushers(
+        broker_id: BrokerId,
+        dirs: LogDirs,
+        page_cache: Option<Arc<PageCacheBound>>,
+        flusher_of: impl Fn(&LogDir, &Weak<Replicas>) -> Flusher,
+    ) -> Arc<Replicas> {
         Arc::new_cyclic(|weak_self: &Weak<Replicas>| {
             let maintenance = Arc::new(PendingMaintenance::new(Weak::clone(weak_self)));
             let proposals = Arc::new(IsrProposals::default());
             let home = |dir: &LogDir| {
-                let replicas = Weak::clone(weak_self);
-                let path = dir.shared_path();
-                let writeback = Writeback::new(move |failure| {
-                    if let Some(replicas) = replicas.upgrade() {
-                        // Unlike a rejected append, this loses data even if the cause is a full disk.
-                        replicas.fail_dir(&path, failure);
-                    }
-                });
-                let flusher = Flusher::new(SYNCS_AT_ONCE, |_| {});
-                let flusher = Arc::new(if is_paced { flusher.with_writeback(writeback) } else { flusher });
+                let flusher = Arc::new(flusher_of(dir, weak_self));
                 let room = Arc::clone(dir.disk_space());
                 let syncs = Arc::clone(dir.syncs());
                 (
@@ -167,6 +173,7 @@ impl Replicas {
                 has_unopened: AtomicBool::new(false),
                 waiting: Mutex::default(),
                 leaderless: leaderless::Leaderless::default(),
+                synced_topics: RwLock::default(),
                 has_started: AtomicBool::new(false),
                 deleted_dirs: Mutex::new(deleted_dirs),
                 removals: Mutex::default(),
@@ -233,6 +240,11 @@ impl Replicas {
     pub fn of_topic(&self, topic: &str) -> Vec<Arc<Partition>> {
         let index = self.index.read();
         index.by_name.get(topic).map(|(_, slots)| slots.iter().flatten().cloned().collect()).unwrap_or_default()
+    }
+
+    /// Tracks the topics whose transactions need a sync in the coordinators' logs.
+    pub(crate) fn update_synced_topics(&self, update: &MetadataUpdate) {
+        Arc::make_mut(&mut self.synced_topics.write()).apply(update);
     }
 
     /// Creates or updates a partition from its metadata.
@@ -446,6 +458,10 @@ impl LogDirOwner for Replicas {
         self.dirs.at(dir).map_or(Offset::ZERO, |dir| dir.checkpoints().lock().compacted.get(name))
     }
 
+    fn synced_topics(&self) -> Arc<SyncedTopics> {
+        Arc::clone(&self.synced_topics.read())
+    }
+
     fn disk_failed(&self, dir: &Path, cause: &LogError) {
         self.fail_dir(dir, cause);
     }
@@ -456,6 +472,29 @@ impl LogDirOwner for Replicas {
             self.maintenance.repair_requested();
         }
     }
+}
+
+fn writeback_of(dir: &LogDir, replicas: &Weak<Replicas>, is_paced: bool) -> Writeback {
+    let owner = Weak::clone(replicas);
+    let sync_closed_segments = move |(topic_id, index): PartitionKey| {
+        // A shutdown syncs the logs itself, and the thread must not keep the directories locked after it.
+        let running = owner.upgrade().filter(|replicas| !replicas.maintenance.is_stopping());
+        let Some(partition) = running.and_then(|replicas| replicas.by_id(topic_id, index).ok()) else { return };
+        if let Err(error) = partition.sync_closed_segments()
+            && !partition.is_offline()
+        {
+            partition.on_storage_error(&error);
+        }
+    };
+
+    let owner = Weak::clone(replicas);
+    let path = dir.shared_path();
+    Writeback::new(is_paced, sync_closed_segments, move |failure| {
+        if let Some(replicas) = owner.upgrade() {
+            // Unlike a rejected append, this loses data even if the cause is a full disk.
+            replicas.fail_dir(&path, failure);
+        }
+    })
 }
 
 fn slot(slots: &TopicSlots, partition: PartitionId) -> Option<Arc<Partition>> {

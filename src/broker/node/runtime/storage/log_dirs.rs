@@ -2,7 +2,7 @@
 
 mod tiered;
 
-use std::collections::{HashMap, HashSet};
+use std::collections::{BTreeMap, HashMap, HashSet};
 use std::fmt::Display;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
@@ -18,7 +18,7 @@ use super::offset_checkpoints::{CheckpointFile, OffsetCheckpoints};
 use super::pending_maintenance::PartitionKey;
 use logbus_log::files::{
     DirKind, DirLock, MetaProperties, discard_unsynced_after_failure, free_space_for_startup, mark_starting,
-    read_clean_shutdown, record_disk_failure, take_clean_shutdown,
+    read_clean_shutdown, read_fenced_brokers, record_disk_failure, take_clean_shutdown, write_fenced_brokers,
 };
 use logbus_log::{FoundLog, LogError, RecoverySpec, scan_log_dir};
 use logbus_model::{BrokerId, Offset, TopicPartition, Uuid};
@@ -132,6 +132,7 @@ pub struct LogDir {
     syncs: Arc<Durations>,
     partitions: AtomicUsize,
     checkpoints: Mutex<OffsetCheckpoints>,
+    fenced_brokers: Mutex<BTreeMap<BrokerId, i64>>,
     /// Partition directories on disk that no local replica has claimed yet. They come from one directory listing, so a
     /// partition without a directory costs no disk access.
     unclaimed: Mutex<HashSet<TopicPartition>>,
@@ -155,6 +156,10 @@ impl LogDir {
         let clean_epoch = read_clean_shutdown(path)?;
         let was_started = clean_epoch.is_some() && mark_starting(path);
         let checkpoints = OffsetCheckpoints::open(path);
+        let fenced_brokers = read_fenced_brokers(path).unwrap_or_else(|error| {
+            warn!(%error, "ignoring the checkpoint of fenced brokers");
+            BTreeMap::new()
+        });
         let mut missing: HashSet<_> = checkpoints.high_watermarks.partitions().cloned().collect();
         let mut unclaimed = HashSet::new();
         let mut futures = HashMap::new();
@@ -182,6 +187,7 @@ impl LogDir {
             syncs: Arc::default(),
             partitions: AtomicUsize::new(0),
             checkpoints: Mutex::new(checkpoints),
+            fenced_brokers: Mutex::new(fenced_brokers),
             unclaimed: Mutex::new(unclaimed),
             futures: Mutex::new(futures),
             cordoned: AtomicBool::new(false),
@@ -254,6 +260,18 @@ impl LogDir {
     /// wait for that lock while they hold a partition's.
     pub(in crate::runtime) fn write_checkpoint(&self, file: CheckpointFile) -> Result<(), LogError> {
         file.write_unlocked(&self.checkpoints, &self.path)
+    }
+
+    /// Returns the fenced brokers whose committed records this directory has synced, each with its broker epoch.
+    pub(in crate::runtime) fn fenced_brokers(&self) -> BTreeMap<BrokerId, i64> {
+        self.fenced_brokers.lock().clone()
+    }
+
+    /// Replaces [`LogDir::fenced_brokers`] durably.
+    pub(in crate::runtime) fn set_fenced_brokers(&self, epochs: BTreeMap<BrokerId, i64>) -> Result<(), LogError> {
+        write_fenced_brokers(&self.path, &epochs)?;
+        *self.fenced_brokers.lock() = epochs;
+        Ok(())
     }
 
     /// Returns the free space status of its disk.

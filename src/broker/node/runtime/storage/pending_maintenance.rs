@@ -10,6 +10,7 @@ use parking_lot::{Condvar, Mutex};
 
 use logbus_log::{Log, LogError, RecoverySpec};
 use logbus_model::{Offset, PartitionId, TopicPartition, Uuid};
+use logbus_state::transactions::SyncedTopics;
 
 pub use crate::compat::runtime_pending_maintenance::*;
 
@@ -33,6 +34,8 @@ struct State {
     has_rejection: bool,
     /// Whether a corrupt log waits for its repair.
     has_repair: bool,
+    /// Whether a broker has been fenced, unfenced or registered since the last check.
+    has_broker_change: bool,
 }
 
 /// The owner of the log directories, which handles the events that cannot wait in the queue.
@@ -49,6 +52,9 @@ pub(in crate::runtime) trait LogDirOwner: Debug + Send + Sync {
     /// Returns the offset up to which a partition's log in `dir` was compacted.
     fn cleaner_checkpoint(&self, dir: &Path, name: &TopicPartition) -> Offset;
 
+    /// Returns the topics with `flush.messages=1`, also those without a replica here.
+    fn synced_topics(&self) -> Arc<SyncedTopics>;
+
     /// Takes `dir` offline. The caller may hold a partition's lock.
     fn disk_failed(&self, dir: &Path, cause: &LogError);
 
@@ -62,6 +68,7 @@ pub struct PendingMaintenance {
     state: Mutex<State>,
     wake: Condvar,
     rejected: Condvar,
+    broker_change: Condvar,
     owner: Option<Weak<dyn LogDirOwner>>,
 }
 
@@ -108,6 +115,20 @@ impl PendingMaintenance {
         !state.stopping
     }
 
+    /// Reports that the registration of a broker has changed.
+    pub(in crate::runtime) fn broker_changed(&self) {
+        self.state.lock().has_broker_change = true;
+        self.broker_change.notify_one();
+    }
+
+    /// Waits up to `timeout` for [`PendingMaintenance::broker_changed`]. Returns `false` on shutdown.
+    pub(in crate::runtime) fn wait_for_broker_change(&self, timeout: Duration) -> bool {
+        let mut state = self.state.lock();
+        self.broker_change.wait_while_for(&mut state, |state| !state.stopping && !state.has_broker_change, timeout);
+        state.has_broker_change = false;
+        !state.stopping
+    }
+
     /// Takes all pending requests.
     pub fn take(&self) -> Due {
         std::mem::take(&mut self.state.lock().due)
@@ -146,6 +167,7 @@ impl PendingMaintenance {
         self.state.lock().stopping = true;
         self.wake.notify_all();
         self.rejected.notify_all();
+        self.broker_change.notify_all();
     }
 }
 

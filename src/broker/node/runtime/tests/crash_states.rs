@@ -21,12 +21,14 @@ use self::disk::{Crash, Disk};
 use self::node::{Node, Policy};
 use self::oracle::Allowed;
 use self::rng::Rng;
-use self::workload::{Done, STEPS, Workload};
+use self::workload::{Done, STEPS, Step, Workload};
 
 const CRASHES_PER_HISTORY: usize = 4;
 const STATES_PER_CRASH: usize = 20;
 /// Seeds that found a rare fault. They run whenever `CRASH_SEED` is not set.
 const RARE_SEEDS: [usize; 10] = [252, 267, 458, 510, 648, 694, 895, 1092, 1122, 1202];
+/// Those seeds repeat their histories only with this many of the [`STEPS`].
+const STEPS_OF_RARE_SEEDS: usize = 29;
 
 /// How often each kind of step took effect, and each kind of crash was checked.
 type Counts = BTreeMap<String, usize>;
@@ -34,6 +36,7 @@ type Counts = BTreeMap<String, usize>;
 struct History<'a> {
     rng: Rng,
     policy: Policy,
+    steps: &'static [Step],
     /// The directory that the traced node runs in, and the one for crash states.
     dirs: [&'a Path; 2],
     counts: &'a mut Counts,
@@ -44,7 +47,7 @@ impl History<'_> {
     fn run(&mut self) -> Result<(), String> {
         let [live, _] = self.dirs;
         let mut disk = Disk::formatted();
-        let mut workload = Workload::new(self.policy);
+        let mut workload = Workload::new(self.policy, self.steps);
         for _ in 0..CRASHES_PER_HISTORY {
             disk.write_to(live);
             let first = disk.len();
@@ -125,7 +128,8 @@ fn every_crash_state_recovers_without_loss_holes_or_resurrected_records() {
         let policy = Policy::ALL[seed % Policy::ALL.len()];
         let rng = Rng::new(seed as u64);
         let dirs = [&*live, &*scratch];
-        let mut history = History { rng, policy, dirs, counts: &mut counts, log: Vec::new() };
+        let steps = if RARE_SEEDS.contains(&seed) { &STEPS[..STEPS_OF_RARE_SEEDS] } else { STEPS };
+        let mut history = History { rng, policy, steps, dirs, counts: &mut counts, log: Vec::new() };
         if let Err(failure) = history.run() {
             println!("CRASH_SEED={seed} ({policy:?}): {failure}\n  {}\n", history.log.join("\n  "));
             failures.push(seed);

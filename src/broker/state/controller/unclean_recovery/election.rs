@@ -3,8 +3,9 @@
 use super::is_known_complete;
 use super::logs::most_complete;
 use crate::controller::edits::TopicEdits;
-use crate::controller::elections::{Election, PartitionEdit};
-use crate::metadata::{PartitionImage, TopicImage};
+use crate::controller::elections::{Election, PartitionEdit, Target};
+use crate::controller::partitions::default_directory;
+use crate::metadata::{MetadataImage, PartitionImage, TopicImage};
 use logbus_model::{BrokerId, PartitionId, TimestampMs};
 use logbus_wire::messages::describe_recoveries::{self, ReplicaRecovery};
 use logbus_wire::messages::replica_log_info::ReplicaLogInfo;
@@ -17,6 +18,8 @@ pub(super) enum Replica<'a> {
     Unregistered,
     /// Its broker is fenced, or cannot read the log. A disk may return, as a broker may.
     Down,
+    /// Its broker is fenced, and the last known leader has synced every committed record that it has.
+    Superseded,
     /// Its broker is fenced, but in contact with the controller.
     Starting,
     /// Its broker is active, and has not reported the log yet.
@@ -25,12 +28,14 @@ pub(super) enum Replica<'a> {
     CannotReport,
     /// Its broker is active, and has reported the log.
     Reported(&'a ReplicaLogInfo),
+    /// Its broker is active, and has reported the part of the log before a corrupt batch that keeps it offline.
+    ValidPrefix(&'a ReplicaLogInfo),
 }
 
 impl<'a> Replica<'a> {
     const fn log(self) -> Option<&'a ReplicaLogInfo> {
         match self {
-            Replica::Reported(log) => Some(log),
+            Replica::Reported(log) | Replica::ValidPrefix(log) => Some(log),
             _ => None,
         }
     }
@@ -46,6 +51,7 @@ impl<'a> Replica<'a> {
 
 /// A partition without a leader.
 pub(super) struct PartitionRecovery<'a> {
+    pub(super) image: &'a MetadataImage,
     pub(super) topic: &'a TopicImage,
     pub(super) index: PartitionId,
     pub(super) partition: &'a PartitionImage,
@@ -95,17 +101,27 @@ impl PartitionRecovery<'_> {
         may_be_silent: fn(&PartitionImage, BrokerId) -> bool,
     ) -> Option<PartitionChangeRecord> {
         let logs = Vec::from_iter(self.replicas.iter().filter_map(|(id, replica)| Some((*id, replica.log()?))));
-        let best = most_complete(&logs, self.last_known_leader()).filter(|_| self.can_compare_logs());
+        let best = most_complete(&logs, self.partition.last_known_leader()).filter(|_| self.can_compare_logs());
         let has_responses = self.has(|replica| replica.has_responded());
         let acceptable = |partition: &PartitionImage, id: BrokerId| match self.replica(id) {
             Some(Replica::Reported(_)) => best.is_none_or(|best| best == id),
+            // If no other log can be opened, the operator may prefer to repair this one.
+            Some(Replica::ValidPrefix(_)) => has_responses && best == Some(id),
             Some(Replica::CannotReport) => true,
             // `PartitionEdit` prefers a replica that is known to be complete.
             Some(Replica::Recovering) => !has_responses || may_be_silent(partition, id),
             _ => false,
         };
         let edit = PartitionEdit { election: Election::Unclean, ..edits.edit(self.index, self.partition, &acceptable) };
-        edit.record(self.partition.isr.clone()).filter(|record| record.leader >= 0)
+        let mut target = Target::of(self.partition);
+        let record = edit.change(target.clone()).filter(|record| record.leader >= 0)?;
+
+        let leader = BrokerId(record.leader);
+        if self.image.is_replica_online(self.partition, leader) {
+            return Some(record);
+        }
+        target.directories.push((leader, default_directory(self.image, leader)));
+        edit.change(target)
     }
 
     /// Describes the replicas, and what an election would do now.
@@ -133,21 +149,13 @@ impl PartitionRecovery<'_> {
 
     /// Returns whether Kafka would elect the last known leader now, although unclean elections are disabled.
     fn is_left_to_last_leader(&self) -> bool {
-        let last_leader = self.last_known_leader().and_then(|id| self.replica(id));
-        self.partition.isr.is_empty()
-            && self.partition.elr().is_empty()
-            && last_leader.is_some_and(Replica::has_responded)
+        let last_leader = self.partition.last_known_leader().and_then(|id| self.replica(id));
+        let has_complete_replica = self.replicas.iter().any(|(id, _)| is_known_complete(self.partition, *id));
+        !has_complete_replica && last_leader.is_some_and(Replica::has_responded)
     }
 
     fn can_compare_logs(&self) -> bool {
         !self.has(|replica| matches!(replica, Replica::CannotReport))
-    }
-
-    fn last_known_leader(&self) -> Option<BrokerId> {
-        match *self.partition.last_known_elr() {
-            [id] => Some(id),
-            _ => None,
-        }
     }
 
     fn replica(&self, id: BrokerId) -> Option<Replica<'_>> {

@@ -36,12 +36,13 @@ pub(super) fn most_complete(logs: &[(BrokerId, &ReplicaLogInfo)], last_leader: O
     best.map(|(id, _)| *id)
 }
 
-/// Returns whether `log` is intact, reaches as far as `other`, and does not diverge from it before that.
+/// Returns whether the valid prefix of `log` reaches as far as `other`, and does not diverge from it before that.
 fn contains(log: &ReplicaLogInfo, other: &ReplicaLogInfo) -> bool {
     let diverges = |start: &EpochStart| {
         last_epoch(other).is_some_and(|last| start.epoch > last) && start.start_offset < other.log_end_offset
     };
-    !log.is_corrupt && log.log_end_offset >= other.log_end_offset && !log.leader_epochs.iter().any(diverges)
+    let valid_end = if log.is_corrupt { log.valid_end_offset } else { log.log_end_offset };
+    valid_end >= other.log_end_offset && !log.leader_epochs.iter().any(diverges)
 }
 
 fn last_epoch(log: &ReplicaLogInfo) -> Option<i32> {
@@ -101,9 +102,10 @@ mod tests {
     }
 
     #[test]
-    fn a_corrupt_log_does_not_replace_the_last_leader_but_an_equal_one_replaces_a_corrupt_leader() {
-        let corrupt = |end| ReplicaLogInfo { is_corrupt: true, ..log(end, &[(1, 0)]) };
-        assert_eq!(elected(&[log(90, &[(1, 0)]), corrupt(100)], Some(1)), 1);
-        assert_eq!(elected(&[corrupt(100), log(100, &[(1, 0)])], Some(1)), 2);
+    fn a_corrupt_log_replaces_the_last_leader_only_if_its_valid_prefix_reaches_as_far() {
+        let corrupt = |valid_end_offset| ReplicaLogInfo { is_corrupt: true, valid_end_offset, ..log(100, &[(1, 0)]) };
+        assert_eq!(elected(&[log(90, &[(1, 0)]), corrupt(89)], Some(1)), 1);
+        assert_eq!(elected(&[log(90, &[(1, 0)]), corrupt(90)], Some(1)), 2);
+        assert_eq!(elected(&[corrupt(50), log(100, &[(1, 0)])], Some(1)), 2);
     }
 }

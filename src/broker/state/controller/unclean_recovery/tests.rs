@@ -1,11 +1,11 @@
 //! Tests of unclean recovery, on `orders-0` with replicas 1, 2 and 3, which broker 1 has led.
 
 use super::super::testing::*;
-use super::super::{fence_broker, register_broker, unregister_broker};
+use super::super::{balance_leaders, fence_broker, register_broker, unregister_broker};
 use super::*;
-use crate::metadata::{DirectoryId, RecoveryState};
+use crate::metadata::{DirectoryId, ELR_FEATURE, RecoveryState};
 use logbus_model::{LeaderEpoch, Offset, Uuid};
-use logbus_wire::records::metadata::UnfenceBrokerRecord;
+use logbus_wire::records::metadata::{FeatureLevelRecord, UnfenceBrokerRecord};
 
 const TIMEOUT_MS: i64 = 60_000;
 
@@ -20,7 +20,13 @@ struct Outage {
 impl Outage {
     /// Returns a cluster in which all brokers were fenced: first 3, and then 2 and 1, which are in the ELR.
     fn new() -> Outage {
+        Outage::at_elr_level(1)
+    }
+
+    /// Like [`Outage::new`]. At level 0, broker 1 stays in the ISR instead.
+    fn at_elr_level(feature_level: i16) -> Outage {
         let mut cluster = Cluster::with_brokers(3);
+        cluster.apply(&[FeatureLevelRecord { name: ELR_FEATURE.to_owned(), feature_level }.into()]);
         cluster.create("orders", 1, 3);
         cluster.set_topic_config("orders", "min.insync.replicas", "2");
         cluster.apply(&[MetadataRecord::PartitionChangeRecord(PartitionChangeRecord {
@@ -84,6 +90,28 @@ impl Outage {
         self.partition().leader.get()
     }
 
+    /// Starts a broker whose log does not open because of a corrupt batch at `valid_end`, and returns the leader.
+    fn start_corrupt(&mut self, id: i32, valid_end: i64) -> i32 {
+        self.register(id);
+        let mut directories = self.partition().directories.to_vec();
+        directories[id as usize - 1] = DirectoryId::LOST;
+        self.cluster.apply(&[MetadataRecord::PartitionChangeRecord(PartitionChangeRecord {
+            topic_id: self.cluster.image.topic_id("orders").unwrap(),
+            directories: Some(directories),
+            partition_id: 0,
+            ..PartitionChangeRecord::default()
+        })]);
+
+        let prefix = ReplicaLogInfo {
+            error_code: ErrorCode::KafkaStorageError.code(),
+            is_corrupt: true,
+            valid_end_offset: valid_end,
+            ..self.log(valid_end)
+        };
+        self.heartbeat(id, Some(vec![prefix]));
+        self.pass(0)
+    }
+
     fn request_election(&mut self) -> i32 {
         let request = ElectLeadersRequest { election_type: 1, topic_partitions: None, ..Default::default() };
         let records = self.manager.elect_leaders(&self.cluster.ctx(), &request).unwrap().records;
@@ -97,10 +125,10 @@ impl Outage {
 }
 
 #[test]
-fn the_longest_replica_leads_in_any_start_order() {
+fn the_longest_replica_leads_in_any_start_order_with_and_without_elr() {
     for order in [[1, 2, 3], [1, 3, 2], [2, 1, 3], [2, 3, 1], [3, 1, 2], [3, 2, 1]] {
-        for longest in 1..=3 {
-            let mut outage = Outage::new();
+        for (elr_level, longest) in [(0, 1), (0, 2), (0, 3), (1, 1), (1, 2), (1, 3)] {
+            let mut outage = Outage::at_elr_level(elr_level);
             let leaders = order.map(|id| outage.start(id, Some(if id == longest { 300 } else { 100 })));
             assert_eq!(leaders, [-1, -1, longest], "{order:?}");
             assert_eq!(outage.partition().isr.as_slice(), [BrokerId(longest)]);
@@ -242,4 +270,73 @@ fn a_report_from_an_earlier_partition_epoch_does_not_count() {
     outage.register(3);
     outage.heartbeat(3, Some(vec![stale]));
     assert_eq!([outage.pass(0), outage.request_election()], [-1, 2]);
+}
+
+#[test]
+fn without_elr_the_wait_is_a_state_that_kafka_can_continue_from() {
+    let mut outage = Outage::at_elr_level(0);
+    assert_eq!(outage.start(1, Some(100)), -1);
+    assert_eq!(outage.partition().isr.as_slice(), [BrokerId(1)]);
+    assert_eq!(outage.partition().exceptions, None);
+    assert_eq!(balance_leaders(&outage.cluster.ctx()).records, []);
+}
+
+#[test]
+fn without_elr_the_last_isr_member_leads_at_once_if_it_has_not_crashed_or_cannot_report() {
+    let mut outage = Outage::at_elr_level(0);
+    outage.heartbeat(1, Some(Vec::new()));
+    assert_eq!(outage.partition().leader, BrokerId(1));
+
+    let mut outage = Outage::at_elr_level(0);
+    assert_eq!(outage.start(1, None), 1);
+    assert_eq!(outage.manager.brokers_without_log_info(&outage.cluster.image), [1]);
+}
+
+#[test]
+fn a_broker_whose_records_the_last_leader_has_synced_is_not_awaited() {
+    for elr_level in [0, 1] {
+        let mut outage = Outage::at_elr_level(elr_level);
+        outage.start(2, Some(200));
+        assert_eq!(outage.start(1, Some(100)), -1);
+
+        let log = ReplicaLogInfo { superseded_brokers: vec![3], ..outage.log(100) };
+        outage.heartbeat(1, Some(vec![log]));
+        assert_eq!(outage.partition().leader, BrokerId(2));
+    }
+}
+
+#[test]
+fn a_log_that_does_not_open_competes_with_its_valid_prefix() {
+    for (valid_end, leader) in [(900, 3), (180, 1), (50, 1)] {
+        let mut outage = Outage::new();
+        outage.start(1, Some(180));
+        outage.start(2, Some(100));
+        assert_eq!(outage.start_corrupt(3, valid_end), leader);
+        assert!(outage.cluster.image.is_replica_online(outage.partition(), BrokerId(leader)));
+    }
+}
+
+#[test]
+fn the_valid_prefix_of_the_last_leader_leads_only_on_request() {
+    for elr_level in [0, 1] {
+        let mut outage = Outage::at_elr_level(elr_level);
+        outage.start(2, Some(180));
+        outage.start(3, Some(100));
+        assert_eq!(outage.start_corrupt(1, 900), -1);
+        assert_eq!(outage.request_election(), 1);
+    }
+}
+
+#[test]
+fn only_an_in_sync_replica_of_a_partition_with_a_leader_can_supersede_a_fenced_broker() {
+    let can_supersede =
+        |outage: &Outage, id| logs_to_supersede(&outage.cluster.image, BrokerId(id), BrokerId(3)).is_some();
+    let mut outage = Outage::at_elr_level(0);
+    outage.start(1, Some(200));
+    outage.start(2, Some(100));
+    assert!(!can_supersede(&outage, 1));
+
+    assert_eq!(outage.pass(TIMEOUT_MS), 1);
+    assert!(can_supersede(&outage, 1));
+    assert!(!can_supersede(&outage, 2));
 }

@@ -62,7 +62,10 @@ impl Controller {
         self.execute(move |active, now| {
             let request = ListPartitionReassignmentsRequest { timeout_ms, topics };
             let mut response = DescribeRecoveriesResponse::from(list_partition_reassignments(&active.tip, &request));
-            response.recoveries = include_recoveries.then(|| active.recovery.describe(&active.ctx(), now));
+            if include_recoveries {
+                response.recoveries = Some(active.recovery.describe(&active.ctx(), now));
+                response.brokers_without_log_info = Some(active.recovery.brokers_without_log_info(&active.tip));
+            }
             Ok(Decision::only(response))
         })
         .await

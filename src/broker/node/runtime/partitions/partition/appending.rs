@@ -169,13 +169,15 @@ impl Partition {
     ) -> Result<Appended, ProduceRefusal> {
         self.ensure_topic_id(inner).map_err(|failure| self.to_produce_error(inner, AppendError::Log(failure)))?;
         let (one, options) = to_append(batch, origin);
+        let needs_sync = origin == AppendOrigin::Coordinator && self.has_synced_transaction(&[one]);
+        let flush_messages = if needs_sync { Some(1) } else { inner.config.log.flush_messages };
         let info =
             inner.log.append(&[one], epoch, now, &options).map_err(|error| self.to_produce_error(inner, error))?;
         inner.record_accepted(&batch.header);
         if origin == AppendOrigin::Client && !info.duplicate {
             inner.clients.get_or_insert_default().traffic.record_write(batch.bytes.len(), batch.header.record_count);
         }
-        let must_wait = inner.register_append(&info, batch.bytes.len());
+        let must_wait = inner.register_append(&info, batch.bytes.len(), flush_messages);
         self.after_append(inner, batch.bytes.len())?;
         // Internal appends wait for the whole ISR, which already includes the local sync if one is required.
         let must_wait = must_wait && origin == AppendOrigin::Client;

@@ -166,7 +166,7 @@ impl Partition {
         let mut written = Vec::with_capacity(infos.len());
         for (info, (batch, _)) in infos.into_iter().zip(&batches) {
             written.push(info.map(|info| {
-                let must_wait = inner.register_append(&info, batch.bytes.len());
+                let must_wait = inner.register_append(&info, batch.bytes.len(), inner.config.log.flush_messages);
                 if !info.duplicate {
                     inner
                         .clients

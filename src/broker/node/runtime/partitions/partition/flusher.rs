@@ -5,8 +5,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use super::Partition;
+use crate::runtime::pending_maintenance::PartitionKey;
 use crate::runtime::workers::Workers;
-use crate::runtime::writeback::{self, Writeback};
+use crate::runtime::writeback::Writeback;
 use logbus_log::Log;
 use logbus_model::TimestampMs;
 
@@ -45,17 +46,15 @@ impl Flusher {
         Flusher { workers: Workers::new(threads, sync), pending, writeback: None }
     }
 
-    /// Adds paced writeback for the appends that need no sync.
+    /// Adds writeback for the appends that need no sync.
     pub(in crate::runtime) fn with_writeback(self, writeback: Writeback) -> Flusher {
         Flusher { writeback: Some(writeback), ..self }
     }
 
     /// Queues a log's latest appends for writeback, once there are enough.
-    pub(super) fn write_back(&self, log: &mut Log) {
-        if let Some(writeback) = &self.writeback
-            && let Some(range) = log.take_dirty(writeback::MIN_BYTES)
-        {
-            writeback.submit(range);
+    pub(super) fn write_back(&self, partition: PartitionKey, log: &mut Log) {
+        if let Some(writeback) = &self.writeback {
+            writeback.appended(partition, log);
         }
     }
 

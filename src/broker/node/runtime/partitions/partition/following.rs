@@ -252,7 +252,7 @@ impl Partition {
         }
         self.mark_active(inner);
         self.report_appended_locked(inner, REPORT_BYTES)?;
-        Ok((bytes, flush_due))
+        Ok((bytes, flush_due || self.has_synced_transaction(batches)))
     }
 
     fn update_watermarks(&self, inner: &mut Inner, response: &LeaderResponse) -> Result<(), LogError> {

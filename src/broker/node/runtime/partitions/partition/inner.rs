@@ -41,14 +41,14 @@ impl Inner {
     }
 
     /// Registers an append with the group commit. Returns whether its response must wait for a sync.
-    pub(super) fn register_append(&mut self, info: &AppendInfo, bytes: usize) -> bool {
+    pub(super) fn register_append(&mut self, info: &AppendInfo, bytes: usize, flush_messages: Option<u64>) -> bool {
         let first = info.first_offset;
         let end = info.last_offset.next();
         if info.duplicate {
             return self.commits.is_waiting(first, end);
         }
         let append = group_commit::Append { first, end, bytes };
-        self.commits.appended(append, self.log.recovery_point(), self.config.log.flush_messages)
+        self.commits.appended(append, self.log.recovery_point(), flush_messages)
     }
 
     /// Builds the result of an append, with waiters for the sync and the commit if they are still pending.

@@ -36,7 +36,7 @@ impl Partition {
 
     pub(super) fn report_appended_locked(&self, inner: &mut Inner, min_bytes: u64) -> Result<(), LogError> {
         if let Some(log) = inner.log.made_mut() {
-            self.home.load().flusher.write_back(log);
+            self.home.load().flusher.write_back(self.key(), log);
         }
         if let Some(page_cache) = &self.background.page_cache {
             page_cache.written(inner.log.take_appended(min_bytes)?);
@@ -146,6 +146,24 @@ impl Partition {
             inner.sync_succeeded()
         };
         self.complete_sync(covered);
+        Ok(())
+    }
+
+    /// Syncs the closed segments, as Kafka does after a roll. Errors are as for [`Partition::sync`].
+    pub(crate) fn sync_closed_segments(&self) -> Result<(), LogError> {
+        let _guard = self.syncing.lock();
+        let Some(ticket) = self.inner.lock().log.made().map_or(Ok(None), Log::closed_segments_ticket)? else {
+            return Ok(());
+        };
+
+        let started = Instant::now();
+        let synced = ticket.sync();
+        self.home.load().syncs.add(started.elapsed());
+
+        let inner = &mut *self.inner.lock();
+        inner.log.flushed(&ticket, synced, TimestampMs::now())?;
+        // The recovery point needs a checkpoint.
+        self.mark_active(inner);
         Ok(())
     }
 

@@ -37,7 +37,10 @@ impl Partition {
         if let (Ok(log), Some(owner)) = (&mut opened, self.background.maintenance.owner()) {
             owner.log_opened(&self.log_dir(), self.name(), log);
         }
+        let valid_prefix = opened.as_ref().err().and_then(|failure| self.scan_valid_prefix(&path, failure));
+
         let inner = &mut *self.inner.lock();
+        inner.valid_prefix = valid_prefix.map(Box::new);
         match opened {
             Ok(log) => {
                 if log.has_dir() {
@@ -69,6 +72,7 @@ impl Partition {
         log.set_config(Arc::clone(&inner.config.log));
         let lost_end = log.lost_end();
         inner.log.install(log);
+        inner.valid_prefix = None;
         let is_tiered = inner.log.is_tiered();
         if let Err(error) = inner.log.set_tiered(is_tiered) {
             self.on_storage_error_locked(inner, &error);
@@ -154,7 +158,7 @@ impl Partition {
         self.reopen_if(|inner| !inner.state.is_leader() && !inner.state.is_in_sync())
     }
 
-    /// Does the same for a replica that an operator has elected although it was offline, which accepts the loss.
+    /// Does the same for a replica that was elected although it was offline, which accepts the loss.
     pub(crate) fn reopen_as_given_up(&self) -> Result<(), LogError> {
         // A leader reports the missing offsets by itself if it knows that they were committed.
         if !self.reopen_if(|_| true) || self.inner.lock().log.made().and_then(Log::committed_to).is_some() {

@@ -8,7 +8,7 @@ use tokio::sync::Notify;
 use super::Replicas;
 use logbus_model::ErrorCode;
 use logbus_state::controller::needs_log_info;
-use logbus_state::metadata::{LocalChange, MetadataUpdate};
+use logbus_state::metadata::{LocalChange, MetadataImage, MetadataUpdate};
 use logbus_state::replication::ReplicaKey;
 use logbus_wire::messages::replica_log_info::ReplicaLogInfo;
 
@@ -46,13 +46,26 @@ impl Replicas {
     }
 
     /// Describes the logs of the partitions without a leader. It never waits for a disk.
-    pub(crate) fn log_infos(&self) -> Vec<ReplicaLogInfo> {
+    pub(crate) fn log_infos(&self, image: &MetadataImage) -> Vec<ReplicaLogInfo> {
         let describe = |(&(topic_id, partition), &partition_epoch): (&ReplicaKey, &i32)| {
-            let replica = self.by_id(topic_id, partition).map_err(|_| ErrorCode::KafkaStorageError);
             let failed = |code: ErrorCode| ReplicaLogInfo { error_code: code.code(), ..ReplicaLogInfo::default() };
-            let log = replica.and_then(|replica| replica.log_info()).unwrap_or_else(failed);
+            let log = self.log_info((topic_id, partition), image).unwrap_or_else(failed);
             ReplicaLogInfo { topic_id, partition, partition_epoch, ..log }
         };
         self.leaderless.partition_epochs.lock().iter().map(describe).collect()
+    }
+
+    fn log_info(&self, (topic_id, index): ReplicaKey, image: &MetadataImage) -> Result<ReplicaLogInfo, ErrorCode> {
+        let replica = self.by_id(topic_id, index).map_err(|_| ErrorCode::KafkaStorageError)?;
+        let mut log = replica.log_info()?;
+
+        let dir = self.dirs.at(&replica.log_dir()).ok_or(ErrorCode::KafkaStorageError)?;
+        for (id, epoch) in dir.fenced_brokers() {
+            // With another epoch, the broker has run since the checkpoint.
+            if image.broker(id).is_some_and(|broker| broker.epoch == epoch) {
+                log.superseded_brokers.push(id.get());
+            }
+        }
+        Ok(log)
     }
 }

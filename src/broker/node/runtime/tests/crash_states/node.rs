@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use super::oracle::{Allowed, Consumed, Content, Written};
 use crate::runtime::cleaner::pass::Pass;
+use crate::runtime::flusher::Flusher;
 use crate::runtime::housekeeping;
 use crate::runtime::log_dirs::LogDirs;
 use crate::runtime::metadata::MetadataCache;
@@ -112,7 +113,7 @@ impl Node {
         }
         let paths = DIRS.map(|(name, _)| root.join(name));
         let dirs = LogDirs::open(&paths, &paths[0], ME, "c").map_err(|error| format!("no start: {error}"))?;
-        let replicas = Replicas::with_writeback(ME, dirs, None, false);
+        let replicas = Replicas::with_flushers(ME, dirs, None, |_, _| Flusher::new(0, |_| {}));
         replicas.set_tiered(TOPIC, policy == Policy::Tiered);
         replicas.place(Placement {
             name: TopicPartition::new(TopicName::new("t").unwrap(), 0),
@@ -264,6 +265,12 @@ impl Node {
 
     pub(super) fn flush(&self, now: i64) {
         self.partition().sync(TimestampMs(now), |_| Ok(())).unwrap();
+    }
+
+    /// Syncs the closed segments, and returns the offset at which they end.
+    pub(super) fn sync_closed_segments(&self) -> i64 {
+        self.partition().sync_closed_segments().unwrap();
+        self.partition().lock().log.made().map_or(0, |log| log.segment_of(log.end_offset()).0)
     }
 
     /// Writes every checkpoint file, after the periodic sync if `syncs` is set.

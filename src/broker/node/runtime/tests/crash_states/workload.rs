@@ -31,6 +31,8 @@ pub(super) enum Step {
     CleanRestart,
     /// A clean restart, before which an operator deletes the indexes.
     RebuildIndexes,
+    /// The background sync that follows a roll.
+    SyncClosedSegments,
 }
 
 /// The steps, each as often as it is drawn.
@@ -66,6 +68,8 @@ pub(super) const STEPS: &[Step] = {
         DeleteCopiedSegments,
         CleanRestart,
         RebuildIndexes,
+        SyncClosedSegments,
+        SyncClosedSegments,
     ]
 };
 
@@ -79,6 +83,7 @@ pub(super) struct Done {
 
 pub(super) struct Workload {
     policy: Policy,
+    steps: &'static [Step],
     truth: Allowed,
     /// The last value, producer ID and leader epoch. They stay unique across crashes.
     last_id: u32,
@@ -86,8 +91,8 @@ pub(super) struct Workload {
 }
 
 impl Workload {
-    pub(super) fn new(policy: Policy) -> Workload {
-        Workload { policy, truth: Allowed { now: START_MS, ..Allowed::default() }, last_id: 0, epoch: 0 }
+    pub(super) fn new(policy: Policy, steps: &'static [Step]) -> Workload {
+        Workload { policy, steps, truth: Allowed { now: START_MS, ..Allowed::default() }, last_id: 0, epoch: 0 }
     }
 
     pub(super) fn crashed(&mut self, allowed: Allowed) {
@@ -118,7 +123,8 @@ impl Workload {
         }
 
         // Histories differ in what they leave out, so that some go for long without a sync or a checkpoint.
-        let steps: Vec<_> = STEPS.iter().copied().filter(|step| *step == Step::Produce || !rng.one_in(4)).collect();
+        let steps: Vec<_> =
+            self.steps.iter().copied().filter(|step| *step == Step::Produce || !rng.one_in(4)).collect();
         for _ in 0..5 + rng.below(35) {
             let step = rng.pick(&steps);
             let before = self.truth.clone();
@@ -195,6 +201,7 @@ impl Workload {
                 self.truth.synced = if step == Step::Flush { end } else { self.truth.synced };
             }
             Step::WrittenCheckpoint => node.checkpoint_unsynced(),
+            Step::SyncClosedSegments => self.truth.synced = self.truth.synced.max(node.sync_closed_segments()),
             Step::Idle => node.rest(),
             Step::Compact if self.policy.is_compacted() => {
                 // A tombstone that a pass keeps has expired by the next one.

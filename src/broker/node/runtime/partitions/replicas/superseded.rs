@@ -1,0 +1,71 @@
+//! Records which fenced brokers an unclean recovery need not wait for.
+//!
+//! A broker that stopped shortly before a power cut can have more on its disk than those that kept running. So when one is
+//! fenced, the others sync the logs that they share with it, and then list it in a checkpoint.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use super::Replicas;
+use crate::runtime::log_limit::limited;
+use crate::runtime::metadata::MetadataCache;
+use logbus_model::{BrokerId, TimestampMs};
+use logbus_state::controller::logs_to_supersede;
+use logbus_state::metadata::MetadataImage;
+use logbus_state::replication::ReplicaKey;
+
+/// The time between attempts while one of this broker's replicas is not in sync.
+const RETRY_INTERVAL: Duration = Duration::from_secs(2);
+
+impl Replicas {
+    /// Keeps the checkpoints current until the broker shuts down. It blocks on the disks, so it needs a thread.
+    pub(crate) fn supersede_fenced_brokers(&self, metadata: &MetadataCache) {
+        while self.maintenance.wait_for_broker_change(RETRY_INTERVAL) {
+            // Until then, the image may be an old one.
+            if self.dirs.allows_writes() {
+                self.checkpoint_fenced_brokers(&metadata.image());
+            }
+        }
+    }
+
+    fn checkpoint_fenced_brokers(&self, image: &MetadataImage) {
+        for dir in self.dirs.iter().filter(|dir| !dir.is_offline()) {
+            let stored = dir.fenced_brokers();
+            let mut current = BTreeMap::new();
+            for broker in image.brokers().filter(|broker| broker.fenced) {
+                if stored.get(&broker.id) == Some(&broker.epoch) || self.sync_logs_shared_with(broker.id, image) {
+                    current.insert(broker.id, broker.epoch);
+                }
+            }
+
+            if current != stored
+                && let Err(error) = dir.set_fenced_brokers(current)
+            {
+                limited!(warn, %error, "cannot checkpoint the fenced brokers");
+            }
+        }
+    }
+
+    /// Returns whether this broker's disks now have every committed record that they share with `fenced`.
+    fn sync_logs_shared_with(&self, fenced: BrokerId, image: &MetadataImage) -> bool {
+        let logs = logs_to_supersede(image, self.broker_id, fenced);
+        logs.is_some_and(|logs| logs.into_iter().all(|key| !self.maintenance.is_stopping() && self.sync_log(key)))
+    }
+
+    /// Returns whether the records that the log had at the call are durable.
+    fn sync_log(&self, (topic_id, index): ReplicaKey) -> bool {
+        let Ok(partition) = self.by_id(topic_id, index) else { return false };
+        if partition.check_online().is_err() {
+            return false;
+        }
+
+        let end = partition.last_end();
+        let is_synced = || partition.lock().log.recovery_point() >= end;
+        if !is_synced()
+            && let Err(error) = partition.sync(TimestampMs::now(), |_| Ok(()))
+        {
+            self.handle_log_error(&partition, &error);
+        }
+        is_synced()
+    }
+}
