@@ -11,6 +11,7 @@ mod networks;
 mod no_controller;
 mod old_formats;
 mod outage_tools;
+mod power_cut_warning;
 mod readiness;
 mod replace_a_node;
 mod rolling_restart;

@@ -53,6 +53,8 @@ kinds! {
     PartitionsOffline = "partitions-offline",
     /// The controller waits for replicas that may have more records, before it elects a running one.
     RecoveryWaiting = "recovery-waiting",
+    /// The controller cannot compare the replicas' logs after a power cut, although a node runs logbus.
+    PowerCutProtectionOff = "power-cut-protection-off",
     /// Partitions have fewer replicas than `min.insync.replicas`.
     UnderMinIsr = "under-min-isr",
     /// ACLs hide groups that a poller used to see.

@@ -11,7 +11,7 @@ use futures_util::future::join_all;
 
 pub use self::reassignments::reassignment_checks;
 pub use self::retention::expiring_backlogs;
-pub use self::storage_notices::{fetch_notices, notices_after_checks};
+pub use self::storage_notices::{FetchedNotices, fetch_notices, notices_after_checks};
 
 use crate::cluster::{self, DownBroker, Storage, UnhealthyPartition};
 use crate::forecasts::ExpiringBacklog;
@@ -82,13 +82,13 @@ pub async fn inspect(cluster: &Cluster, connect: Option<&ConnectClusters>, optio
     let mut findings = of_cluster(&inspection, &options.limits);
     let GroupReport { groups, checks: of_groups, findings: about_groups } =
         Box::pin(evaluate_groups(cluster, &inspection, options)).await;
-    let Inspection { facts, mut checks, .. } = inspection;
+    let Inspection { facts, mut checks, unprotected, .. } = inspection;
     checks.extend(of_groups);
-    let (received, of_plans) =
-        tokio::join!(notices_after_checks(cluster, &facts), reassignment_checks(cluster, &facts));
+    let (fetched, of_plans) = tokio::join!(notices_after_checks(cluster, &facts), reassignment_checks(cluster, &facts));
     checks.extend(of_plans);
-    checks.extend(notices::checks(&received));
-    findings.extend(notices::evaluate(&received));
+    checks.extend(unprotected.check(fetched.has_logbus_broker));
+    checks.extend(notices::checks(&fetched.notices));
+    findings.extend(notices::evaluate(&fetched.notices));
     checks.extend(Box::pin(check_tiers(cluster, facts.evidence.is_complete(), &mut findings)).await);
     let mut connect_errors = Vec::new();
     if let Some(clusters) = connect {

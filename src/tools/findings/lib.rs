@@ -41,8 +41,8 @@ pub use finding::{Evidence, Finding, Impact, Outage, Severity};
 pub use group::{Condition, GroupVerdict};
 pub use id::{FindingId, Kind, Subject};
 pub use inspect::{
-    GROUP_SAMPLE, Groups, HealthPoller, Options, expiring_backlogs, fetch_notices, inspect, notices_after_checks,
-    reassignment_checks,
+    FetchedNotices, GROUP_SAMPLE, Groups, HealthPoller, Options, expiring_backlogs, fetch_notices, inspect,
+    notices_after_checks, reassignment_checks,
 };
 pub use logbus_ops::health::CheckId;
 pub use report::{Report, Unknown};

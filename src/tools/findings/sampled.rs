@@ -8,8 +8,9 @@ use logbus_model::{SortRows as _, format};
 use logbus_ops::health::{self, Check, CheckId, Facts, Limits, Unit};
 
 /// The checks that are a finding as a whole.
-pub const KINDS: [(CheckId, Kind); 14] = [
+pub const KINDS: [(CheckId, Kind); 15] = [
     (CheckId::UncleanRecovery, Kind::RecoveryWaiting),
+    (CheckId::PowerCutProtection, Kind::PowerCutProtectionOff),
     (CheckId::Quorum, Kind::QuorumDegraded),
     (CheckId::Coordinators, Kind::CoordinatorUnavailable),
     (CheckId::Reassignments, Kind::Reassigning),

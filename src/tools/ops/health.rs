@@ -13,6 +13,7 @@ mod id;
 mod lags;
 mod partial_view;
 mod placement;
+mod power_cuts;
 mod recovery;
 mod tombstones;
 mod unclean;
@@ -23,6 +24,8 @@ use serde::Serialize;
 
 pub use checks::evaluate;
 pub use facts::{Facts, GroupLag, gather};
+#[doc(hidden)]
+pub use power_cuts::UnprotectedPartitions;
 #[doc(hidden)]
 pub use {checks::lag_check, checks::voters_not_following, consumers::LagCoverage, id::CheckId, partial_view::hidden};
 
@@ -143,7 +146,8 @@ pub struct Check {
 /// # Errors
 /// [`crate::OpsError`] if the cluster is unreachable. A value that it does not report gives a check of level unknown.
 pub async fn check(cluster: &Cluster, sampling: Sampling, limits: &Limits) -> Result<Vec<Check>> {
-    let Inspection { mut checks, facts, lag_coverage, .. } = inspect(cluster, sampling, limits).await?;
+    let Inspection { mut checks, facts, lag_coverage, unprotected, .. } = inspect(cluster, sampling, limits).await?;
+    checks.extend(unprotected.check(false));
     checks.push(lag_coverage.qualify(lag_check(facts.lags.as_deref(), limits)));
     if !sampling.sample.is_zero() {
         let lags = facts.lags.as_deref().unwrap_or_default();
@@ -162,12 +166,15 @@ pub struct Inspection {
     /// The brokers that only replica lists name.
     pub unregistered: Vec<i32>,
     pub lag_coverage: LagCoverage,
+    /// Its check is not in `checks`, because only the storage notices show whether a broker runs logbus.
+    pub unprotected: UnprotectedPartitions,
 }
 
 /// Runs the checks other than those of groups, and also returns the measurements.
 #[doc(hidden)]
 pub async fn inspect(cluster: &Cluster, sampling: Sampling, limits: &Limits) -> Result<Inspection> {
-    let (facts, gaps, unregistered, metadata) = facts::gather_with_gaps(cluster, sampling).await?;
+    let facts::Gathered { facts, gaps, unregistered, metadata, unprotected } =
+        facts::gather_with_gaps(cluster, sampling).await?;
     let visibility = cluster.visibility().await?;
     let mut checks = evaluate(&facts, limits);
     checks.retain(|check| check.id() != Some(CheckId::Lag));
@@ -184,7 +191,7 @@ pub async fn inspect(cluster: &Cluster, sampling: Sampling, limits: &Limits) -> 
     partial_view::qualify(&mut checks, &facts, visibility, cluster.supports(Capability::FencedBrokers).await?);
     checks.sort_rows_by_key(|check| check.level);
     let lag_coverage = LagCoverage::of(&facts, gaps, visibility);
-    Ok(Inspection { checks, facts, unregistered, lag_coverage })
+    Ok(Inspection { checks, facts, unregistered, lag_coverage, unprotected })
 }
 
 /// Returns the worst level, ignoring unknown ones.

@@ -25,6 +25,7 @@ pub mod health;
 pub mod in_sync;
 pub mod isr;
 pub mod lag;
+mod log_comparison;
 pub mod log_dirs;
 mod log_size;
 pub mod manifest;

@@ -4,6 +4,7 @@ mod check;
 mod dynamic_configs;
 mod leaderless;
 mod plan;
+mod power_cuts;
 mod status;
 mod tiered;
 mod topic_configs;
@@ -16,6 +17,8 @@ pub use check::{Finding, NodeFile, check};
 #[doc(hidden)]
 pub use leaderless::leaderless_status;
 pub use plan::{Plan, QuorumEffect, Step, plan};
+#[doc(hidden)]
+pub use power_cuts::{POWER_CUT_CHECK, power_cut_warning};
 pub use status::{Node, Status, status};
 #[doc(hidden)]
 pub use tiered::NodeStorage;

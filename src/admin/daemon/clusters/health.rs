@@ -162,8 +162,9 @@ impl Shared {
 
     async fn inspect(&self) -> logbus_ops::Result<Inspection> {
         let mut inspection = health::inspect(&self.client, SAMPLING, &Limits::default()).await?;
-        let received = notices_after_checks(&self.client, &inspection.facts).await;
-        inspection.checks.extend(notices::checks(&received));
+        let fetched = notices_after_checks(&self.client, &inspection.facts).await;
+        inspection.checks.extend(notices::checks(&fetched.notices));
+        inspection.checks.extend(inspection.unprotected.check(fetched.has_logbus_broker));
         inspection.checks.extend(reassignment_checks(&self.client, &inspection.facts).await);
         Ok(inspection)
     }

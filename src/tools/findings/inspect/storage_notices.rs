@@ -13,14 +13,27 @@ use logbus_wire::messages::describe_load::{DescribeLoadRequest, StorageNotice};
 /// A broker responds from memory.
 const TIMEOUT: Duration = Duration::from_secs(5);
 
+/// The result of requesting the notices.
+#[derive(Debug, Default)]
+pub struct FetchedNotices {
+    /// The notices.
+    pub notices: Notices,
+    /// Whether a response had the field for notices, which only logbus sends.
+    pub has_logbus_broker: bool,
+}
+
 /// Fetches the notices of `brokers`. Those in `down` get no request, because it would only wait.
 pub async fn fetch_notices(cluster: &Cluster, brokers: &[i32], down: BTreeSet<i32>) -> Notices {
+    fetch_all(cluster, brokers, down).await.notices
+}
+
+async fn fetch_all(cluster: &Cluster, brokers: &[i32], down: BTreeSet<i32>) -> FetchedNotices {
     let running = Vec::from_iter(brokers.iter().copied().filter(|id| !down.contains(id)));
     let responses = join_all(running.into_iter().map(|id| async move { (id, fetch(cluster, id).await) })).await;
     let sends_notices = responses.iter().any(|(_, response)| matches!(response, Ok(Some(_))));
     if !sends_notices && responses.iter().any(|(_, response)| response.is_ok()) {
         // The brokers that did not respond are of the same kind, so nothing is unknown.
-        return Notices::default();
+        return FetchedNotices::default();
     }
     let mut notices = Notices { down, ..Notices::default() };
     for (broker, response) in responses {
@@ -29,14 +42,14 @@ pub async fn fetch_notices(cluster: &Cluster, brokers: &[i32], down: BTreeSet<i3
             Err(why) => notices.failed.push((broker, why)),
         }
     }
-    notices
+    FetchedNotices { notices, has_logbus_broker: sends_notices }
 }
 
 /// Like [`fetch_notices`], for the brokers that a run of the health checks has found.
-pub async fn notices_after_checks(cluster: &Cluster, facts: &Facts) -> Notices {
+pub async fn notices_after_checks(cluster: &Cluster, facts: &Facts) -> FetchedNotices {
     let with_replicas = facts.causes.iter().filter(|cause| cause.replicas > 0).map(|cause| cause.broker);
     let live = Vec::from_iter(facts.live.iter().copied());
-    fetch_notices(cluster, &live, facts.evidence.silent().chain(with_replicas).collect()).await
+    fetch_all(cluster, &live, facts.evidence.silent().chain(with_replicas).collect()).await
 }
 
 /// Returns `None` if the broker does not send notices.

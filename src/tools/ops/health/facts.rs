@@ -8,7 +8,7 @@ use tokio::sync::Semaphore;
 
 use super::consumers::LagGaps;
 use super::lags::lags;
-use super::{Sampling, certificates};
+use super::{Sampling, UnprotectedPartitions, certificates};
 use crate::Result;
 use crate::causes::{self, Cause, Placed};
 use crate::cluster::{self, Side};
@@ -16,7 +16,7 @@ use crate::evidence::Evidence;
 use crate::in_sync::{self, MinIsrRule};
 use crate::log_dirs::{self, LogDirDescription};
 use crate::quorum::{self, Quorum};
-use crate::reassign::requests::{Moving, moving};
+use crate::reassign::requests::{Moving, moving_and_obstacle};
 use crate::transactions;
 use logbus_client::{At, Cluster, Metadata, Target, Topics, api_versions_request};
 use logbus_model::{CollectRows as _, SortRows as _, TimestampMs};
@@ -96,14 +96,21 @@ pub struct Facts {
 /// # Errors
 /// [`crate::OpsError`] if no broker responds.
 pub async fn gather(cluster: &Cluster, sampling: Sampling) -> Result<Facts> {
-    Ok(gather_with_gaps(cluster, sampling).await?.0)
+    Ok(gather_with_gaps(cluster, sampling).await?.facts)
 }
 
-/// Also returns the gaps in the lags, the brokers that are not registered, and the metadata.
-pub(super) async fn gather_with_gaps(
-    cluster: &Cluster,
-    sampling: Sampling,
-) -> Result<(Facts, LagGaps, Vec<i32>, Metadata)> {
+/// The facts, and the measurements for which that released struct has no field.
+pub(super) struct Gathered {
+    pub(super) facts: Facts,
+    pub(super) gaps: LagGaps,
+    /// The brokers that only replica lists name.
+    pub(super) unregistered: Vec<i32>,
+    pub(super) metadata: Metadata,
+    pub(super) unprotected: UnprotectedPartitions,
+}
+
+/// Collects the facts and the other measurements.
+pub(super) async fn gather_with_gaps(cluster: &Cluster, sampling: Sampling) -> Result<Gathered> {
     let started = Instant::now();
     let mut evidence = Evidence::gather(cluster).await?;
     let first = cluster.metadata(Topics::All).await?;
@@ -116,15 +123,15 @@ pub(super) async fn gather_with_gaps(
         if !is_led {
             return (None, None);
         }
-        let (moving, quorum) = tokio::join!(moving(cluster, None), quorum::describe(cluster, Side::Brokers));
-        (moving.ok(), quorum.ok())
+        let (listed, quorum) = tokio::join!(moving_and_obstacle(cluster), quorum::describe(cluster, Side::Brokers));
+        (listed.ok(), quorum.ok())
     };
     let names: Vec<&str> = first.topics.keys().map(String::as_str).collect();
     let min_isrs = async { in_sync::min_isrs(cluster, &names).await.ok() };
     let led =
         first.topics.values().flat_map(|t| t.partitions.iter().filter(|p| p.leader >= 0).map(|p| (&t.name, p.index)));
     let led: Vec<At> = led.map(|(topic, partition)| (topic.clone(), partition)).collect();
-    let ((dirs, lags, nodes), (min_isr, (moving, quorum)), held_back, certificates) = tokio::join!(
+    let ((dirs, lags, nodes), (min_isr, (listed, quorum)), held_back, certificates) = tokio::join!(
         async {
             let nodes = cluster::all_brokers(cluster, &first);
             tokio::join!(log_dirs::describe(cluster, &live), lags(cluster), nodes)
@@ -147,6 +154,7 @@ pub(super) async fn gather_with_gaps(
     };
     let log_dirs: BTreeMap<i32, Vec<LogDirDescription>> =
         dirs.into_iter().filter_map(|(id, d)| Some((id, d.ok()?))).to_map();
+    let (moving, obstacle) = listed.unzip();
     let (lags, gaps) = lags.ok().unzip();
     let nodes = nodes.ok().map(|known| known.nodes);
     let mut facts = Facts {
@@ -186,7 +194,9 @@ pub(super) async fn gather_with_gaps(
     for cause in facts.causes.iter_mut().filter(|cause| unregistered.contains(&cause.broker)) {
         "is down".clone_into(&mut cause.what);
     }
-    Ok((facts, gaps.unwrap_or_default(), unregistered, last))
+
+    let unprotected = UnprotectedPartitions::of(obstacle.flatten(), &last);
+    Ok(Gathered { facts, gaps: gaps.unwrap_or_default(), unregistered, metadata: last, unprotected })
 }
 
 /// Polls all ISRs for the duration of the sample, because an ISR that shrinks and expands again looks unchanged at the

@@ -33,6 +33,7 @@ check_ids! {
     FencedBrokers = "fenced brokers",
     Offline = "offline partitions",
     UncleanRecovery = "partitions waiting for a replica",
+    PowerCutProtection = "partitions at risk in a power cut",
     UnderReplicated = "under-replicated partitions",
     UnderMinIsr = "partitions under min ISR",
     Reassignments = "partitions being moved",

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use serde::Serialize;
 
-use super::{NodeStorage, Software, Status, dynamic_configs, tiered, topic_configs, versions};
+use super::{NodeStorage, Software, Status, dynamic_configs, power_cuts, tiered, topic_configs, versions};
 use crate::Result;
 use crate::doctor::Health;
 use crate::restart::{self, Reason};
@@ -92,6 +92,7 @@ pub async fn check_with_storage(
     if status.stable {
         findings.push(check_availability(cluster, status).await?);
     }
+    findings.extend(power_cuts::check(cluster, status, to).await);
     if to == Software::Logbus {
         let (described, unreadable) = describe_topics(cluster).await?;
         findings.extend(versions::check_for_logbus(cluster, status, &described, max_level).await?);

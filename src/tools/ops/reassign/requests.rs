@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 
+use crate::log_comparison::Obstacle;
 use crate::{Refusal, Result, log_dirs};
 use logbus_client::{At, ClientError, Cluster, Target};
 use logbus_model::{CollectRows as _, ErrorCode};
@@ -12,8 +13,9 @@ use logbus_wire::messages::alter_replica_log_dirs::{
     AlterReplicaLogDir, AlterReplicaLogDirTopic, AlterReplicaLogDirsRequest,
 };
 use logbus_wire::messages::describe_log_dirs::{DescribableLogDirTopic, DescribeLogDirsRequest};
+use logbus_wire::messages::describe_recoveries::DescribeRecoveriesRequest;
 use logbus_wire::messages::list_partition_reassignments::{
-    ListPartitionReassignmentsRequest, ListPartitionReassignmentsTopics,
+    ListPartitionReassignmentsRequest, ListPartitionReassignmentsTopics, OngoingTopicReassignment,
 };
 
 /// The target log directory, by partition and broker.
@@ -39,14 +41,28 @@ pub async fn moving(cluster: &Cluster, only: Option<&BTreeSet<At>>) -> Result<BT
     let request = ListPartitionReassignmentsRequest { timeout_ms: timeout_ms(cluster), topics };
     let response = cluster.request(Target::Controller, &request).await?;
     ClientError::check(response.error_code, response.error_message.as_deref(), || "cannot list reassignments".into())?;
+    Ok(moving_by_partition(response.topics))
+}
+
+/// Lists all reassignments in progress. The same response shows what keeps the controller from comparing logs.
+pub(crate) async fn moving_and_obstacle(cluster: &Cluster) -> Result<(BTreeMap<At, Moving>, Option<Obstacle>)> {
+    let request = DescribeRecoveriesRequest { timeout_ms: timeout_ms(cluster), topics: None, include_recoveries: true };
+    let response = cluster.request(Target::Controller, &request).await?;
+    ClientError::check(response.error_code, response.error_message.as_deref(), || "cannot list reassignments".into())?;
+
+    let obstacle = Obstacle::find(cluster, &response).await;
+    Ok((moving_by_partition(response.topics), obstacle))
+}
+
+fn moving_by_partition(topics: Vec<OngoingTopicReassignment>) -> BTreeMap<At, Moving> {
     let mut found = BTreeMap::new();
-    for topic in response.topics {
+    for topic in topics {
         for p in topic.partitions {
             let moving = Moving { replicas: p.replicas, adding: p.adding_replicas, removing: p.removing_replicas };
             found.insert((topic.name.clone(), p.partition_index), moving);
         }
     }
-    Ok(found)
+    found
 }
 
 /// Starts reassignments, and cancels those whose target is `None`. Returns the rejected partitions.

@@ -23,6 +23,10 @@ pub(super) fn run(args: &Args) -> Result<Exit, CliError> {
     let report = Report { plan: &plan, blockers: check::blockers(&findings).collect() };
     let names = || plan.steps.iter().map(|step| step.node.to_string()).collect();
     args.nodes.output.show_pages("migration-plan", &report, names, |_| text(&report), |_, _| table(&plan))?;
+
+    if let Some(finding) = findings.iter().find(|finding| finding.check == migration::POWER_CUT_CHECK) {
+        crate::note::warn(std::slice::from_ref(&finding.detail));
+    }
     check::verdict(args, &findings)
 }
 

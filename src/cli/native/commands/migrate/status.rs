@@ -4,13 +4,20 @@ use super::{Nodes, describe};
 use crate::display;
 use crate::error::{CliError, Exit};
 use crate::table::Table;
-use logbus_ops::migration::{Node, Status};
+use logbus_ops::migration::{self, Node, Status};
 
 pub(super) fn run(args: &Nodes) -> Result<Exit, CliError> {
     let files = args.read_files()?;
-    let (status, no_controller) = args.connect.run(|cluster| async move { describe(&cluster, &files).await })?;
+    let (status, no_controller, warning) = args.connect.run(|cluster| async move {
+        let (status, no_controller) = describe(&cluster, &files).await?;
+        let warning = migration::power_cut_warning(&cluster, &status).await;
+        Ok::<_, CliError>((status, no_controller, warning))
+    })?;
+
     let names = || status.nodes.iter().map(|node| node.id.to_string()).collect();
     args.output.show("migration-status", &status, names, |_, _| table(&status))?;
+    crate::note::warn(warning.as_slice());
+
     if let Some(error) = no_controller {
         return Err(error);
     }
