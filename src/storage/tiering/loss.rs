@@ -37,7 +37,7 @@ impl RemoteLog {
     pub fn resumption(&self, local: &LocalLog, epoch: LeaderEpoch) -> Option<Resumption> {
         let history = local.history();
         let local_epoch = history.epoch_at(history.end + -1).unwrap_or(LeaderEpoch::NONE);
-        let last = self.finished_after(Offset::ZERO).map(|segment| (segment.last_epoch(), segment.end)).max();
+        let last = self.last_copy().map(|segment| (segment.last_epoch(), segment.end));
         let (remote_epoch, remote_end) = last.unwrap_or((LeaderEpoch::NONE, self.deleted_end()));
         if remote_end <= history.end || remote_epoch < local_epoch {
             return None;
@@ -50,6 +50,11 @@ impl RemoteLog {
             epochs: self.epochs_with(epoch, remote_end),
             copied: from..self.copied_end(history, from),
         })
+    }
+
+    /// Returns the finished copy after which a [`Resumption`] continues.
+    pub fn last_copy(&self) -> Option<&RemoteSegment> {
+        self.finished_after(Offset::ZERO).max_by_key(|segment| (segment.last_epoch(), segment.end))
     }
 
     /// Returns the leader epochs of the finished copies, followed by `epoch` from `offset` on. A later epoch replaces

@@ -1,6 +1,8 @@
 //! A new leader has fewer records than the bucket.
 
 use super::*;
+use logbus::model::{ProducerEpoch, ProducerId, Sequence};
+use logbus::wire::batch::{BatchBuilder, BuilderOptions, RecordToWrite};
 
 #[test]
 fn the_only_replica_continues_after_the_bucket_when_its_disk_is_restored_from_an_older_copy() {
@@ -71,6 +73,41 @@ fn a_leader_that_lost_its_tail_uploads_what_only_it_has_and_continues_after_the_
     produce(&leader, 0, 21..22);
     tiered.wait_for_no_finding("remote-segment-unreadable");
     assert_reads(&leader, (0..20).chain([21]));
+}
+
+/// Sends an idempotent producer's batch of one record, and returns its offset.
+fn send_idempotently(client: &TestClient, sequence: i32) -> i64 {
+    let mut batch = BatchBuilder::new(BuilderOptions {
+        producer_id: ProducerId(7),
+        producer_epoch: ProducerEpoch(0),
+        base_sequence: Sequence(sequence),
+        ..BuilderOptions::default()
+    });
+    // An older timestamp would let the producer expire.
+    batch.append(&RecordToWrite { timestamp: TimestampMs::now(), value: Some(&[0; 203]), ..Default::default() });
+    let batch = batch.build().unwrap();
+
+    assert!(wait_until(|| code(&client.produce("t", 0, batch.clone())) == ErrorCode::None));
+    client.produce("t", 0, batch).base_offset
+}
+
+#[test]
+fn a_leader_that_continues_after_the_bucket_recognizes_the_retry_of_its_last_batch() {
+    let mut tiered = Tiered::start(1, "");
+    tiered.create("t", "-p 1");
+    let leader = tiered.cluster.client(0);
+    for sequence in 0..23 {
+        send_idempotently(&leader, sequence);
+    }
+    wait_for_offset(&leader, LATEST_TIERED, 19);
+
+    tiered.cluster.nodes[0].kill();
+    lose_tail(&tiered.cluster.nodes[0].path("data/t-0"));
+    tiered.cluster.nodes[0].restart();
+    tiered.cluster.nodes[0].wait_for_status("ready");
+
+    let leader = tiered.cluster.client(0);
+    assert_eq!([19, 20].map(|sequence| send_idempotently(&leader, sequence)), [19, 21]);
 }
 
 #[test]

@@ -208,6 +208,8 @@ impl UncleanRecoveryManager {
                 reported_replica(image, &report.log, is_online)
             } else if is_online && image.is_active(id) {
                 if self.cannot_report(id) { Replica::CannotReport } else { Replica::Recovering }
+            } else if image.is_active(id) && needs_log_info(partition, id) && !self.cannot_report(id) {
+                Replica::OfflineUnreported
             } else if is_online && is_starting(id) {
                 Replica::Starting
             } else if is_superseded(id) && !is_known_complete(partition, id) {

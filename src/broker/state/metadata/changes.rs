@@ -100,8 +100,8 @@ impl MetadataChanges {
 
     /// Records which replicas a change of a partition passes over, and which it adds to the ISR.
     pub(super) fn membership(&mut self, id: Uuid, partition: PartitionId, old: &PartitionImage, new: &PartitionImage) {
-        // Kafka's controller does not record whether that replica has crashed.
-        if old.last_isr_member() == Some(new.leader) {
+        // The leader is down and will lead again. Kafka's controller does not record whether it has lost records by then.
+        if new.last_isr_member() == Some(old.leader) {
             self.unclean_elections.insert((id, partition), new.leader_epoch);
         }
 
@@ -322,6 +322,32 @@ mod tests {
         assert_eq!(passed_over(&changes), [true, false, false]);
         changes.merge(step(&mut loader, &[change(3, &[1, 2, 3], RecoveryState::Recovered)]).changes);
         assert_eq!(passed_over(&changes), [false; 3]);
+    }
+
+    #[test]
+    fn the_last_isr_member_may_lose_records_only_if_it_goes_down_as_the_leader() {
+        let topic_id = Uuid(1001);
+        for (last_member, expected) in [(1, Some(LeaderEpoch(1))), (2, None)] {
+            let partition = PartitionRecord {
+                topic_id,
+                partition_id: 0,
+                replicas: vec![1, 2],
+                isr: vec![1, 2],
+                leader: 1,
+                leader_epoch: 0,
+                ..Default::default()
+            };
+            let change = |leader: i32| {
+                let isr = Some(vec![last_member]);
+                let record = PartitionChangeRecord { topic_id, partition_id: 0, leader, isr, ..Default::default() };
+                MetadataRecord::PartitionChangeRecord(record)
+            };
+            let mut loader = MetadataLoader::default();
+            step(&mut loader, &[created("t", 1001), MetadataRecord::PartitionRecord(partition)]);
+
+            let update = step(&mut loader, &[change(-1), change(last_member)]);
+            assert_eq!(update.changes.unclean_election(topic_id, 0), expected, "broker {last_member}");
+        }
     }
 
     #[test]

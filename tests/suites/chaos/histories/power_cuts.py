@@ -323,6 +323,19 @@ def _start_without(world: World, cut: PowerCut, absent: Server) -> None:
         world.did("a node stays dead after a power cut")
 
 
+def _counts_as_last_leader(world: World, partition: Expected, damaged: Server, last_leader: int) -> bool:
+    """Without ELR, the replica that remains in the ISR takes the place of the last leader."""
+    if world.options.levels.has_elr:
+        return damaged.id == last_leader
+
+    def is_decided() -> bool:
+        state = world.state(partition.key)
+        return state.leader > 0 or state.isr == [damaged.id]
+
+    world.wait(f"{partition} has a leader, or only broker {damaged.id} in its ISR", is_decided)
+    return world.state(partition.key).isr == [damaged.id]
+
+
 def _count_avoidable_losses(world: World, cut: PowerCut) -> None:
     failures = []
     for partition in world.partitions():
@@ -382,16 +395,14 @@ def cut_power(world: World) -> None:
         cut.workload.work_until_cut()
 
     _switch_off(world)
-    has_damaged_leader = False
-    if longest and _damage_longest_log(world, cut.focus, longest):
-        has_damaged_leader = longest.id == last_leader
+    damaged = longest if longest and _damage_longest_log(world, cut.focus, longest) else None
 
     if absent:
         _start_without(world, cut, absent)
     else:
         _read_disks(world, cut, world.nodes)
         _start_in_any_order(world, cut, world.nodes)
-    if has_damaged_leader:
+    if damaged and _counts_as_last_leader(world, cut.focus, damaged, last_leader):
         # The controller does not give up the last leader's records by itself.
         elect_unclean(world, cut.focus)
     incidents.converge(world)

@@ -19,6 +19,7 @@ pub(crate) use self::loss::set_replica_aside;
 pub use self::moving::{COPIED_AT_ONCE, CopyError, MoveProgress, Swapped};
 pub(crate) use self::opening::run_blocking;
 pub use self::read::{FetchWait, FollowerRead, ReadRequest, ReadResult};
+pub(crate) use self::resumed::Restart;
 pub(crate) use self::tiered::{PlannedLog, RemoteRange};
 use self::timestamps::TimestampTrust;
 pub use self::traffic::Traffic;

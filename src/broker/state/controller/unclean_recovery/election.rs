@@ -24,6 +24,8 @@ pub(super) enum Replica<'a> {
     Starting,
     /// Its broker is active, and has not reported the log yet.
     Recovering,
+    /// Its broker is active, and has not reported yet whether the offline log has a valid prefix.
+    OfflineUnreported,
     /// Its broker is active, and runs a release that does not report logs.
     CannotReport,
     /// Its broker is active, and has reported the log.
@@ -45,7 +47,7 @@ impl<'a> Replica<'a> {
     }
 
     const fn may_still_respond(self) -> bool {
-        matches!(self, Replica::Down | Replica::Starting | Replica::Recovering)
+        matches!(self, Replica::Down | Replica::Starting | Replica::Recovering | Replica::OfflineUnreported)
     }
 }
 

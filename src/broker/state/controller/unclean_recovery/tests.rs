@@ -93,6 +93,11 @@ impl Outage {
     /// Starts a broker whose log does not open because of a corrupt batch at `valid_end`, and returns the leader.
     fn start_corrupt(&mut self, id: i32, valid_end: i64) -> i32 {
         self.register(id);
+        self.lose_directory(id);
+        self.report_valid_prefix(id, valid_end)
+    }
+
+    fn lose_directory(&mut self, id: i32) {
         let mut directories = self.partition().directories.to_vec();
         directories[id as usize - 1] = DirectoryId::LOST;
         self.cluster.apply(&[MetadataRecord::PartitionChangeRecord(PartitionChangeRecord {
@@ -101,7 +106,9 @@ impl Outage {
             partition_id: 0,
             ..PartitionChangeRecord::default()
         })]);
+    }
 
+    fn report_valid_prefix(&mut self, id: i32, valid_end: i64) -> i32 {
         let prefix = ReplicaLogInfo {
             error_code: ErrorCode::KafkaStorageError.code(),
             is_corrupt: true,
@@ -314,6 +321,18 @@ fn a_log_that_does_not_open_competes_with_its_valid_prefix() {
         assert_eq!(outage.start_corrupt(3, valid_end), leader);
         assert!(outage.cluster.image.is_replica_online(outage.partition(), BrokerId(leader)));
     }
+}
+
+#[test]
+fn an_automatic_unclean_election_waits_for_the_valid_prefix_of_a_running_broker() {
+    let mut outage = Outage::new();
+    outage.allow_unclean_elections();
+    outage.register(3);
+    outage.cluster.unfence(3);
+    outage.lose_directory(3);
+
+    assert_eq!(outage.start(1, Some(180)), -1);
+    assert_eq!(outage.report_valid_prefix(3, 900), 3);
 }
 
 #[test]

@@ -7,6 +7,7 @@ use tracing::warn;
 use super::{Inner, Partition, PlannedLog};
 use logbus_log::LogError;
 use logbus_log::files::write_atomically;
+use logbus_log::producers::ProducerStates;
 use logbus_log::tiered::RemotePart;
 use logbus_model::{BrokerId, ErrorCode, Offset, TimestampMs};
 use logbus_removal::SetAsideCause;
@@ -17,6 +18,14 @@ use logbus_tiering::Resumption;
 
 /// Has the offset at which the log was restarted, until the remote part reaches it.
 const RESUMED_FILE: &str = "logbus-resumed-at";
+
+/// The state with which a leader's log continues after the bucket.
+#[derive(Debug)]
+pub(crate) struct Restart {
+    pub(crate) resumption: Resumption,
+    /// The producers at the end of the bucket, so that a retry of a batch that it has is not appended again.
+    pub(crate) producers: ProducerStates,
+}
 
 impl Inner {
     /// Returns the error for an append that the partition's state does not allow.
@@ -98,23 +107,23 @@ impl Partition {
         Ok(self.leads_empty_log(&inner) && inner.log.delete_records(start)?)
     }
 
-    /// Lets a new leader serve its log, after restarting it if there is a `resumption`. Returns `false` if the log or the
+    /// Lets a new leader serve its log, after restarting it if there is a `restart`. Returns `false` if the log or the
     /// leader has changed since the plan.
-    pub(crate) fn resume(&self, planned: &PlannedLog, resumption: Option<&Resumption>) -> Result<bool, LogError> {
+    pub(crate) fn resume(&self, planned: &PlannedLog, restart: Option<Restart>) -> Result<bool, LogError> {
         let inner = &mut *self.inner.lock();
         if self.is_offline() || !inner.is_as_planned(planned) || !inner.state.is_resuming() {
             return Ok(false);
         }
-        if let Some(resumption) = resumption {
-            self.restart_after_bucket(inner, resumption)?;
+        if let Some(restart) = restart {
+            self.restart_after_bucket(inner, restart)?;
         }
         inner.state.set_may_lack_remote_records(false);
         self.settle_missing_records(inner, SetAsideCause::Missing)?;
         Ok(true)
     }
 
-    fn restart_after_bucket(&self, inner: &mut Inner, resumption: &Resumption) -> Result<(), LogError> {
-        let Resumption { start, end, epochs, copied } = resumption;
+    fn restart_after_bucket(&self, inner: &mut Inner, restart: Restart) -> Result<(), LogError> {
+        let Resumption { start, end, epochs, copied } = restart.resumption;
         let now = TimestampMs::now();
         self.ensure_topic_id(inner)?;
         if copied.end < inner.log.end_offset() {
@@ -122,9 +131,9 @@ impl Partition {
             inner.log.set_aside_from(copied.end, manifest, now)?;
             self.note_set_aside(&inner.log);
         }
-        self.note_resumption(*end)?;
-        let start = inner.log.start_offset().max(*start);
-        inner.log.restart_after_remote(&RemotePart { start, epochs: epochs.clone(), ..RemotePart::none(*end) }, now)?;
+        self.note_resumption(end)?;
+        let start = inner.log.start_offset().max(start);
+        inner.log.restart_after_remote(&RemotePart { start, end, epochs, producers: restart.producers }, now)?;
         inner.init_state(TimestampMs::steady());
         self.after_log_truncated(inner);
         Ok(())

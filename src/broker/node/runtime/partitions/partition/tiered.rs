@@ -137,6 +137,7 @@ impl Partition {
         let planned_active = planned.local.segments.last().map(|active| active.base);
         if plan.roll && planned_active == Some(inner.log.active_base_offset()) {
             inner.log.roll_active(now)?;
+            self.home.load().flusher.write_back(self.key(), &mut inner.log);
         }
         self.mark_active(&mut inner);
         Ok(Some(deleted))

@@ -12,15 +12,13 @@ use tracing::{error, warn};
 use super::{StepError, Tiering, remote_name, snapshots};
 use crate::runtime::broker::Broker;
 use crate::runtime::log_limit::limited;
-use crate::runtime::partition::{Partition, PlannedLog, run_blocking};
+use crate::runtime::partition::{Partition, PlannedLog, Restart, run_blocking};
 use logbus_log::files::render_leader_epochs;
-use logbus_log::producers::{parse_snapshot, render_snapshot};
+use logbus_log::producers::{ProducerStates, SnapshotEntry, parse_snapshot, render_snapshot};
 use logbus_log::{AbortedTxn, LogError};
 use logbus_model::{LeaderEpoch, Offset, SortRows as _, TimestampMs, Uuid};
 use logbus_segment_objects::{IndexKind, Indexes, ObjectError};
-use logbus_tiering::{
-    Event, Gap, LocalLog, METADATA_TOPIC, RemoteLog, RemotePartition, RemoteSegment, Resumption, SegmentState,
-};
+use logbus_tiering::{Event, Gap, LocalLog, METADATA_TOPIC, RemoteLog, RemotePartition, RemoteSegment, SegmentState};
 use logbus_wire::batch::{BatchBuilder, BatchError, BatchHeader, BuilderOptions, compute_crc};
 
 /// The pause while a leader waits for its log to open, or for the catalog.
@@ -39,15 +37,12 @@ pub(super) fn gap_of(partition: &Partition, local: &LocalLog, remote: &RemoteLog
 }
 
 /// Lets a new leader serve its log, and reports the loss if that continues after the bucket.
-fn apply(
-    broker: &Broker,
-    partition: &Partition,
-    log: &PlannedLog,
-    resumption: Option<&Resumption>,
-) -> Result<(), LogError> {
-    let Some(Resumption { end, .. }) = resumption else { return partition.resume(log, None).map(drop) };
+fn apply(broker: &Broker, partition: &Partition, log: &PlannedLog, restart: Option<Restart>) -> Result<(), LogError> {
+    let Some(restart) = restart else { return partition.resume(log, None).map(drop) };
+    let end = restart.resumption.end;
+
     snapshots::mark(&partition.log_dir())?;
-    if !partition.resume(log, resumption)? {
+    if !partition.resume(log, Some(restart))? {
         return Ok(());
     }
     broker.replicas.note_log_starts([partition]);
@@ -89,10 +84,30 @@ impl Tiering {
         let log = run_blocking(|| partition.planned_log(true, TimestampMs::now())).inspect_err(on_error)?;
         let log = log.filter(|log| log.leader_epoch() == epoch).ok_or(StepError::Superseded)?;
         let resumption = self.metadata.read().catalog.log(partition.key()).resumption(&log.local, epoch);
-        if let Some(Resumption { copied, .. }) = &resumption {
-            self.confirm_copies(&remote_name(partition), log.local.history(), copied.clone()).await?;
+
+        let mut restart = None;
+        if let Some(resumption) = resumption {
+            self.confirm_copies(&remote_name(partition), log.local.history(), resumption.copied.clone()).await?;
+
+            // Clients wait for this, so a bucket that cannot be read must not keep the partition offline.
+            let producers = self.producers_after_bucket(partition).await.unwrap_or_else(|error| {
+                warn!(partition = %partition.name(), %error, "cannot load the producer state from tiered storage; a producer's retry may be appended twice");
+                ProducerStates::default()
+            });
+            restart = Some(Restart { resumption, producers });
         }
-        Ok(run_blocking(|| apply(broker, partition, &log, resumption.as_ref())).inspect_err(on_error)?)
+        Ok(run_blocking(|| apply(broker, partition, &log, restart)).inspect_err(on_error)?)
+    }
+
+    /// Returns the producer state with which a log continues after the last remote segment.
+    async fn producers_after_bucket(&self, partition: &Partition) -> Result<ProducerStates, StepError> {
+        let last_copy = self.metadata.read().catalog.log(partition.key()).last_copy().cloned();
+        let Some(last_copy) = last_copy else { return Ok(ProducerStates::default()) };
+
+        let producers = self.producers_after(&remote_name(partition), &last_copy).await?;
+        let expiration_ms = partition.config().log.producer_id_expiration_ms;
+        ProducerStates::from_snapshot(&snapshot_after_gap(&producers), TimestampMs::now(), expiration_ms)
+            .map_err(|error| StepError::Other(error.to_string()))
     }
 
     /// Uploads a segment without records for a leader's lost offsets.
@@ -106,14 +121,17 @@ impl Tiering {
         let earlier = history.epochs.iter().copied().filter(|(earlier, _)| *earlier < epoch);
         let epochs: Vec<_> = earlier.chain([(epoch, gap.offsets.start)]).collect();
         let name = remote_name(partition);
-        let aborted = match self.interrupted_transactions(&name, &gap).await {
+
+        let producers = match self.producers_after(&name, &gap.previous).await {
             // Followers cannot start without the new segment, so it does not wait for objects that may never return.
             Err(StepError::Object(error)) if error.is_missing() => {
                 warn!(partition = %name, %error, "cannot tell which transactions were open before the lost offsets; none counts as aborted");
                 Vec::new()
             }
-            aborted => aborted?,
+            producers => producers?,
         };
+        let aborted = interrupted_transactions(&producers, &gap);
+
         let batch = empty_batch(&gap, epoch).map_err(|error| StepError::Other(error.to_string()))?;
         let segment = RemoteSegment {
             id: Uuid::random(),
@@ -131,7 +149,7 @@ impl Tiering {
         let indexes = Indexes {
             offset: Default::default(),
             timestamp: Default::default(),
-            producer_snapshot: render_snapshot(&[]).into(),
+            producer_snapshot: snapshot_after_gap(&producers).into(),
             leader_epochs: render_leader_epochs(&epochs).into(),
             transaction: segment.has_txn_index.then(|| aborted.iter().flat_map(AbortedTxn::encode).collect()),
         };
@@ -146,23 +164,39 @@ impl Tiering {
         Ok(())
     }
 
-    /// Returns the transactions that were open where the gap starts. Their markers are lost, so they count as aborted.
-    async fn interrupted_transactions(&self, name: &RemotePartition, gap: &Gap) -> Result<Vec<AbortedTxn>, StepError> {
-        let objects = self.store.open(name, &gap.previous).await?;
+    /// Reads the producer snapshot at the end of a remote segment.
+    async fn producers_after(
+        &self,
+        name: &RemotePartition,
+        segment: &RemoteSegment,
+    ) -> Result<Vec<SnapshotEntry>, StepError> {
+        let objects = self.store.open(name, segment).await?;
         let producers = parse_snapshot(&objects.index(IndexKind::ProducerSnapshot).await?).map_err(|error| {
             ObjectError::Damaged { url: objects.indexes_url(), reason: format!("producer snapshot: {error}") }
         })?;
-        let mut open: Vec<_> =
-            producers.iter().filter(|one| (Offset::ZERO..gap.offsets.start).contains(&one.txn_first_offset)).collect();
-        open.sort_rows_by_key(|producer| producer.txn_first_offset);
-        let aborted = open.iter().enumerate().map(|(i, producer)| AbortedTxn {
-            producer_id: producer.producer_id,
-            first_offset: producer.txn_first_offset,
-            last_offset: gap.offsets.end + -1,
-            last_stable_offset: open.get(i + 1).map_or(gap.offsets.end, |next| next.txn_first_offset),
-        });
-        Ok(aborted.collect())
+        Ok(producers)
     }
+}
+
+/// Returns the transactions that were open where the gap starts. Their markers are lost, so they count as aborted.
+fn interrupted_transactions(producers: &[SnapshotEntry], gap: &Gap) -> Vec<AbortedTxn> {
+    let mut open: Vec<_> =
+        producers.iter().filter(|one| (Offset::ZERO..gap.offsets.start).contains(&one.txn_first_offset)).collect();
+    open.sort_rows_by_key(|producer| producer.txn_first_offset);
+
+    let aborted = open.iter().enumerate().map(|(i, producer)| AbortedTxn {
+        producer_id: producer.producer_id,
+        first_offset: producer.txn_first_offset,
+        last_offset: gap.offsets.end + -1,
+        last_stable_offset: open.get(i + 1).map_or(gap.offsets.end, |next| next.txn_first_offset),
+    });
+    aborted.collect()
+}
+
+/// Renders the producer snapshot after a gap. It leaves out the producers whose transactions the gap aborts.
+fn snapshot_after_gap(producers: &[SnapshotEntry]) -> Vec<u8> {
+    let remaining = producers.iter().filter(|producer| producer.txn_first_offset < Offset::ZERO);
+    render_snapshot(&Vec::from_iter(remaining.copied()))
 }
 
 /// Builds a batch that spans the gap and has no records, like those that compaction leaves.
