@@ -178,12 +178,13 @@ fn loss(all: &[&Notice]) -> Option<Finding> {
     }));
     let noun = if lost.first_offset == lost.last_offset { "offset" } else { "offsets" };
     let cause = if ranges.is_empty() {
-        format!("{topic}-{partition} lost the records that only its former disk had, if any; their offsets are unknown")
+        format!("{topic}-{partition} may have lost committed records; their offsets are unknown")
     } else {
         format!("{topic}-{partition} lost the committed {noun} {offsets}")
     };
     let mut effects = vec![match main.bytes.filter(|bytes| *bytes > 0) {
         Some(bytes) => format!("broker {} has set aside {} ({})", main.broker, format::size(bytes), main.reason),
+        None if ranges.is_empty() => format!("broker {} has reported it ({})", main.broker, main.reason),
         None => format!("broker {} has no copy ({})", main.broker, main.reason),
     }];
     effects.extend(lost.expires_ms.map(|at| format!("reported until {}", time(at))));

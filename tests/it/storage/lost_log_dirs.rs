@@ -127,7 +127,7 @@ fn last_replica_on_a_replaced_disk_leads_only_after_an_unclean_election() {
     assert_eq!(elected.code, 0, "{elected:?}");
     assert!(wait_until(|| jbod.produce("orders", lost) == ErrorCode::None));
     let health = command_result(logbus(["health", "-b", &jbod.broker.bootstrap()]).output().unwrap());
-    assert!(health.out.contains(&format!("orders-{lost} lost the records")), "{health:?}");
+    assert!(health.out.contains(&format!("orders-{lost} may have lost committed records")), "{health:?}");
     jbod.broker.kill();
     jbod.broker.restart();
     assert_eq!(jbod.read(lost), 1);
@@ -156,7 +156,7 @@ fn replace_disk(cluster: &mut NodeCluster, id: usize) {
 
 fn reports_loss(cluster: &NodeCluster) -> bool {
     let health = command_result(logbus(["health", "--sample", "0", "-b", cluster.address(0)]).output().unwrap());
-    health.code == 5 && health.out.contains("orders-0 lost the records that only its former disk had")
+    health.code == 5 && health.out.contains("orders-0 may have lost committed records")
 }
 
 #[test]
