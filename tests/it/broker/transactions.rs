@@ -2,11 +2,16 @@
 
 use logbus::model::{ErrorCode, ProducerEpoch, ProducerId, Sequence, TimestampMs};
 use logbus::wire::batch::{BatchBuilder, BuilderOptions, RecordToWrite};
+use logbus::wire::messages::add_offsets_to_txn::AddOffsetsToTxnRequest;
 use logbus::wire::messages::add_partitions_to_txn::{AddPartitionsToTxnRequest, AddPartitionsToTxnTopic};
+use logbus::wire::messages::describe_transactions::DescribeTransactionsRequest;
 use logbus::wire::messages::end_txn::EndTxnRequest;
 use logbus::wire::messages::find_coordinator::FindCoordinatorRequest;
 use logbus::wire::messages::init_producer_id::{InitProducerIdRequest, InitProducerIdResponse};
 use logbus::wire::messages::produce::{PartitionProduceData, ProduceRequest, ProduceResponse, TopicProduceData};
+use logbus::wire::messages::txn_offset_commit::{
+    TxnOffsetCommitRequest, TxnOffsetCommitRequestPartition, TxnOffsetCommitRequestTopic,
+};
 use serde_json::Value;
 
 use super::clients::java_program;
@@ -133,6 +138,56 @@ fn the_coordinator_syncs_only_the_transactions_that_touch_a_synced_topic() {
         assert_eq!(join(&client, "id", &producer), ErrorCode::None);
         assert_eq!(log_syncs(&broker) - before, expected, "{synced} is synced");
     }
+}
+
+#[test]
+fn offsets_are_synced_only_if_their_transaction_writes_to_a_synced_topic() {
+    for (synced, unsynced) in [("t", "other"), ("other", "t")] {
+        let broker = Broker::with(&["log.initial.task.delay.ms=3600000", "offsets.topic.num.partitions=1"]);
+        let client = TestClient::connect(&broker.bootstrap());
+        client.create(synced, 1, &["flush.messages=1"]);
+        client.create(unsynced, 1, &[]);
+        let producer = init_producer(&client, "id", 60_000);
+        assert_eq!(join(&client, "id", &producer), ErrorCode::None);
+        commit_offset_in(&client, "id", &producer);
+
+        let before = log_syncs(&broker);
+        assert_eq!(end(&client, "id", &producer, true), ErrorCode::None);
+        let is_complete = || {
+            let request = DescribeTransactionsRequest { transactional_ids: vec!["id".to_owned()] };
+            client.send(&request).transaction_states[0].transaction_state == "CompleteCommit"
+        };
+        assert!(wait_until(is_complete));
+
+        // The offsets, the decision, and the markers in both partitions.
+        let expected = if synced == "t" { 4 } else { 0 };
+        assert_eq!(log_syncs(&broker) - before, expected, "{synced} is synced");
+    }
+}
+
+/// Commits an offset of `t-0` for the group `g`, with version 1 of the transaction protocol.
+fn commit_offset_in(client: &TestClient, id: &str, producer: &InitProducerIdResponse) {
+    let find = FindCoordinatorRequest { key: "g".to_owned(), ..Default::default() };
+    assert!(wait_until(|| client.send_version(&find, 3).error_code == 0));
+
+    let add = AddOffsetsToTxnRequest {
+        transactional_id: id.to_owned(),
+        producer_id: producer.producer_id,
+        producer_epoch: producer.producer_epoch,
+        group_id: "g".to_owned(),
+    };
+    assert_eq!(client.send_version(&add, 3).error_code, 0);
+
+    let partitions = vec![TxnOffsetCommitRequestPartition { committed_offset: 1, ..Default::default() }];
+    let commit = TxnOffsetCommitRequest {
+        transactional_id: id.to_owned(),
+        producer_id: producer.producer_id,
+        producer_epoch: producer.producer_epoch,
+        group_id: "g".to_owned(),
+        topics: vec![TxnOffsetCommitRequestTopic { name: "t".to_owned(), partitions, ..Default::default() }],
+        ..Default::default()
+    };
+    assert!(wait_until(|| client.send_version(&commit, 2).topics[0].partitions[0].error_code == 0));
 }
 
 #[test]

@@ -6,16 +6,17 @@ use std::sync::Arc;
 
 use tokio::sync::oneshot;
 
-use super::call::Call;
+use super::call::{Call, Dispatched, Service, later};
 use crate::runtime::access::Permissions;
 use crate::runtime::broker::Broker;
-use crate::runtime::transactions::write_markers;
+use crate::runtime::transactions::{sync_before_commit, sync_replicas, write_markers};
 use logbus_java_regex::Re2Regex;
 use logbus_model::acl::{Operation, ResourceType};
 use logbus_model::{ErrorCode, OFFSETS_TOPIC, PartitionId, ProducerEpoch, ProducerId, TimestampMs, TopicName};
 use logbus_state::transactions::{
     AddPartitions, End, Ending, Init, Level, Partition, Producer, Status, Transaction, Verify,
 };
+use logbus_wire::codec::Reader;
 use logbus_wire::messages::add_offsets_to_txn::{AddOffsetsToTxnRequest, AddOffsetsToTxnResponse};
 use logbus_wire::messages::add_partitions_to_txn::{
     AddPartitionsToTxnPartitionResult, AddPartitionsToTxnRequest, AddPartitionsToTxnResponse, AddPartitionsToTxnResult,
@@ -27,9 +28,10 @@ use logbus_wire::messages::describe_transactions::{
 use logbus_wire::messages::end_txn::{EndTxnRequest, EndTxnResponse};
 use logbus_wire::messages::init_producer_id::{InitProducerIdRequest, InitProducerIdResponse};
 use logbus_wire::messages::list_transactions::{self, ListTransactionsRequest, ListTransactionsResponse};
+use logbus_wire::messages::sync_partitions::MarkersWithSyncRequest;
 use logbus_wire::messages::write_txn_markers::{
-    WritableTxnMarkerPartitionResult, WritableTxnMarkerResult, WritableTxnMarkerTopicResult, WriteTxnMarkersRequest,
-    WriteTxnMarkersResponse,
+    WritableTxnMarker, WritableTxnMarkerPartitionResult, WritableTxnMarkerResult, WritableTxnMarkerTopicResult,
+    WriteTxnMarkersRequest, WriteTxnMarkersResponse,
 };
 
 /// The first version of AddPartitionsToTxn that is sent by brokers and batches several transactions.
@@ -210,6 +212,13 @@ pub async fn end(broker: Arc<Broker>, call: Call, request: EndTxnRequest) -> End
     if let Err(code) = may_write {
         return EndTxnResponse { error_code: code.code(), ..Default::default() };
     }
+
+    if request.committed
+        && let Err(code) = sync_before_commit(&broker, &request.transactional_id).await
+    {
+        return EndTxnResponse { error_code: code.code(), ..Default::default() };
+    }
+
     let end = End {
         id: request.transactional_id.into(),
         producer: producer(request.producer_id, request.producer_epoch),
@@ -233,20 +242,34 @@ pub async fn end(broker: Arc<Broker>, call: Call, request: EndTxnRequest) -> End
     }
 }
 
-/// Handles WriteTxnMarkers.
-pub async fn markers(broker: Arc<Broker>, call: Call, request: WriteTxnMarkersRequest) -> WriteTxnMarkersResponse {
-    let permissions = broker.permissions(&call.origin);
-    if permissions.allow_cluster(Operation::Alter) || permissions.grant_cluster(Operation::ClusterAction) {
-        write_markers(&broker, request).await
-    } else {
-        markers_denied(request)
-    }
+/// Handles WriteTxnMarkers, including a coordinator's request to sync partitions.
+pub fn serve_markers(service: &mut Service, call: Call, input: Reader) -> Dispatched {
+    later(service, call, input, markers)
 }
 
-fn markers_denied(request: WriteTxnMarkersRequest) -> WriteTxnMarkersResponse {
+async fn markers(broker: Arc<Broker>, call: Call, request: MarkersWithSyncRequest) -> WriteTxnMarkersResponse {
+    let MarkersWithSyncRequest { mut markers, topics_to_sync } = request;
+
+    let permissions = broker.permissions(&call.origin);
+    if !permissions.allow_cluster(Operation::Alter) && !permissions.grant_cluster(Operation::ClusterAction) {
+        if !topics_to_sync.is_empty() {
+            let producer_id = ProducerId::NONE.get();
+            markers.push(WritableTxnMarker { producer_id, topics: topics_to_sync, ..Default::default() });
+        }
+        return markers_denied(markers);
+    }
+
+    let mut response = write_markers(&broker, WriteTxnMarkersRequest { markers }).await;
+    if !topics_to_sync.is_empty() {
+        response.markers.push(sync_replicas(&broker, topics_to_sync).await);
+    }
+    response
+}
+
+fn markers_denied(markers: Vec<WritableTxnMarker>) -> WriteTxnMarkersResponse {
     let error_code = ErrorCode::ClusterAuthorizationFailed.code();
     let partition = |partition_index| WritableTxnMarkerPartitionResult { partition_index, error_code };
-    let markers = request.markers.into_iter().map(|marker| WritableTxnMarkerResult {
+    let markers = markers.into_iter().map(|marker| WritableTxnMarkerResult {
         producer_id: marker.producer_id,
         topics: marker
             .topics

@@ -1,14 +1,15 @@
-//! Decides which records of a transaction's coordinators are synced before they count as committed.
+//! Decides which transactions are synced, so that they survive a power cut as a whole.
 //!
 //! If a power cut keeps a transaction's records but not its state, the producer's next commit makes them visible, or the
 //! producer is locked out by its own later epoch. A sync takes longer than the rest of a short transaction, so only the
-//! transactions that may touch a topic with `flush.messages=1` pay for it.
+//! transactions that touch a topic with `flush.messages=1` pay for it. Syncing a part of any other would do harm: with its
+//! offsets on disk and its output lost, an application skips records.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use super::Partition;
 use crate::metadata::{ConfigKind, MetadataUpdate};
-use logbus_model::OFFSETS_TOPIC;
 use logbus_wire::records::transaction::TransactionLogValue;
 
 /// The users' topics with `flush.messages=1`. A broker's default needs no entry, because the internal topics inherit it.
@@ -31,8 +32,7 @@ impl SyncedTopics {
         }
     }
 
-    /// Returns whether no transaction needs a sync. Otherwise all transactional offset commits and their markers do,
-    /// because their transactions can still add a synced topic.
+    /// Returns whether no transaction needs a sync.
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
@@ -45,18 +45,27 @@ impl SyncedTopics {
         }
 
         match &state.transaction_partitions {
-            Some(topics) => {
-                topics.iter().any(|each| each.topic == OFFSETS_TOPIC || self.0.contains(each.topic.as_str()))
-            }
+            Some(topics) => topics.iter().any(|each| self.0.contains(each.topic.as_str())),
             // InitProducerId has fenced the earlier instances of a producer, which may write to any topic.
             None => true,
         }
+    }
+
+    /// Returns the partitions of a transaction that need a sync because it also touches a synced topic.
+    pub fn partitions_to_sync(&self, partitions: &BTreeSet<Partition>) -> Vec<Partition> {
+        let is_synced = |(topic, _): &Partition| self.0.contains(topic);
+        if !partitions.iter().any(is_synced) {
+            return Vec::new();
+        }
+
+        partitions.iter().filter(|partition| !is_synced(partition)).cloned().collect()
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use logbus_model::OFFSETS_TOPIC;
     use logbus_wire::records::transaction::PartitionsSchema;
 
     fn touching(topics: &[&str]) -> TransactionLogValue {
@@ -66,12 +75,23 @@ mod tests {
     }
 
     #[test]
-    fn only_transactions_that_may_touch_a_synced_topic_are_synced() {
+    fn only_transactions_that_touch_a_synced_topic_are_synced() {
         let synced = SyncedTopics(["payments".into()].into());
         assert!(synced.needs_sync(&touching(&["clicks", "payments"])));
-        assert!(synced.needs_sync(&touching(&[OFFSETS_TOPIC])));
-        assert!(!synced.needs_sync(&touching(&["clicks"])));
+        assert!(!synced.needs_sync(&touching(&["clicks", OFFSETS_TOPIC])));
         assert!(!synced.needs_sync(&touching(&[])));
-        assert!(!SyncedTopics::default().needs_sync(&touching(&[OFFSETS_TOPIC])));
+        assert!(!SyncedTopics::default().needs_sync(&touching(&["payments"])));
+    }
+
+    #[test]
+    fn offsets_are_synced_only_together_with_the_output_of_their_transaction() {
+        let synced = SyncedTopics(["payments".into()].into());
+        let to_sync = |topics: &[&str]| {
+            let partitions = topics.iter().map(|topic| (Arc::from(*topic), 0)).collect();
+            Vec::from_iter(synced.partitions_to_sync(&partitions).iter().map(|(topic, _)| topic.to_string()))
+        };
+
+        assert_eq!(to_sync(&[OFFSETS_TOPIC, "clicks", "payments"]), [OFFSETS_TOPIC, "clicks"]);
+        assert!(to_sync(&[OFFSETS_TOPIC, "clicks"]).is_empty());
     }
 }

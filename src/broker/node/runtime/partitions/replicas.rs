@@ -247,6 +247,24 @@ impl Replicas {
         Arc::make_mut(&mut self.synced_topics.write()).apply(update);
     }
 
+    /// Returns the topics with `flush.messages=1`, also those without a replica here.
+    pub(crate) fn synced_topics(&self) -> Arc<SyncedTopics> {
+        Arc::clone(&self.synced_topics.read())
+    }
+
+    /// Syncs a log, and returns whether the records that it had at the call are durable. It blocks on the disk.
+    pub(crate) fn sync_log(&self, partition: &Arc<Partition>) -> bool {
+        if partition.check_online().is_err() {
+            return false;
+        }
+
+        let end = partition.last_end();
+        if let Err(error) = partition.sync_up_to(end) {
+            self.handle_log_error(partition, &error);
+        }
+        partition.lock().log.recovery_point() >= end
+    }
+
     /// Creates or updates a partition from its metadata.
     pub fn place(&self, placement: Placement) {
         let Placement { name, topic_id, assignment, directory, is_given_up, config } = placement;
@@ -459,7 +477,7 @@ impl LogDirOwner for Replicas {
     }
 
     fn synced_topics(&self) -> Arc<SyncedTopics> {
-        Arc::clone(&self.synced_topics.read())
+        Replicas::synced_topics(self)
     }
 
     fn disk_failed(&self, dir: &Path, cause: &LogError) {

@@ -7,15 +7,14 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep, sleep_until};
 
-use super::markers::write_markers;
+use super::markers::{topics_of, write_markers};
+use super::syncs::sync_transaction;
 use crate::runtime::broker::Broker;
 use crate::runtime::coordinator::LiveShard;
-use logbus_model::{BrokerId, CollectRows as _, ErrorCode, PartitionId, Uuid};
+use logbus_model::{BrokerId, CollectRows as _, ErrorCode, Uuid};
 use logbus_state::transactions::{Command, Ending, Partition, Producer, Shard, Transaction, TxnResponse};
 use logbus_tasks::JoinSet;
-use logbus_wire::messages::write_txn_markers::{
-    WritableTxnMarker, WritableTxnMarkerTopic, WriteTxnMarkersRequest, WriteTxnMarkersResponse,
-};
+use logbus_wire::messages::write_txn_markers::{WritableTxnMarker, WriteTxnMarkersRequest, WriteTxnMarkersResponse};
 
 #[cfg(test)]
 mod tests;
@@ -36,6 +35,9 @@ trait Leaders: Clone + Send + Sync + 'static {
         partitions: &[Partition],
         request: WriteTxnMarkersRequest,
     ) -> impl Future<Output = Option<WriteTxnMarkersResponse>> + Send;
+
+    /// Makes one attempt to sync the markers that need it, and returns whether it succeeded.
+    fn sync(&self, transaction: &Transaction) -> impl Future<Output = bool> + Send;
 }
 
 impl Leaders for Weak<Broker> {
@@ -55,6 +57,11 @@ impl Leaders for Weak<Broker> {
             return Some(write_markers(&broker, request).await);
         }
         broker.peers.send_keyed(leader, partitions, &request).await.ok()
+    }
+
+    async fn sync(&self, transaction: &Transaction) -> bool {
+        let Some(broker) = self.upgrade() else { return false };
+        sync_transaction(&broker, transaction).await
     }
 }
 
@@ -83,6 +90,7 @@ async fn run(leaders: impl Leaders, shard: Arc<LiveShard<Shard>>) {
             let shard = Arc::clone(&shard);
             tasks.spawn(async move {
                 send_markers(&leaders, &id, &transaction, shard.epoch().get()).await.ok()?;
+                sync_markers(&leaders, &transaction).await;
                 complete(&shard, &id, &transaction).await;
                 Some((id, transaction.producer))
             });
@@ -157,6 +165,15 @@ async fn send_markers(
     }
 }
 
+/// Waits until the markers are as durable as the completion will be. No coordinator writes them again after that.
+async fn sync_markers(leaders: &impl Leaders, transaction: &Transaction) {
+    let mut backoff = INITIAL_BACKOFF;
+    while !leaders.sync(transaction).await {
+        sleep(backoff).await;
+        backoff = (backoff * 2).min(MAX_BACKOFF);
+    }
+}
+
 fn log_rejection(transactional_id: &str, (topic, partition): &Partition, error: ErrorCode) {
     tracing::warn!(
         transactional_id,
@@ -203,19 +220,11 @@ async fn complete(shard: &Arc<LiveShard<Shard>>, id: &Arc<str>, transaction: &Tr
 }
 
 fn request(transaction: &Transaction, coordinator_epoch: i32, partitions: &[Partition]) -> WriteTxnMarkersRequest {
-    let mut topics: BTreeMap<&str, Vec<PartitionId>> = BTreeMap::new();
-    for (topic, partition) in partitions {
-        topics.entry(topic).or_default().push(*partition);
-    }
-    let topic = |(name, partition_indexes): (&str, Vec<PartitionId>)| WritableTxnMarkerTopic {
-        name: name.to_owned(),
-        partition_indexes,
-    };
     let marker = WritableTxnMarker {
         producer_id: transaction.producer.id.get(),
         producer_epoch: transaction.producer.epoch.get(),
         transaction_result: transaction.status.marking() == Some(Ending::Commit),
-        topics: topics.into_iter().map(topic).collect(),
+        topics: topics_of(partitions),
         coordinator_epoch,
         transaction_version: i8::try_from(transaction.level.0).unwrap_or(0),
     };

@@ -118,14 +118,33 @@ impl Partition {
         self.sync_with(now, prepare, FlushTicket::sync)
     }
 
+    /// Like [`Partition::sync`], unless the records below `end` are durable. Callers that wait together share one sync.
+    pub(crate) fn sync_up_to(self: &Arc<Self>, end: Offset) -> Result<(), LogError> {
+        let guard = self.syncing.lock();
+        if self.inner.lock().log.recovery_point() >= end {
+            return Ok(());
+        }
+        self.sync_locked(guard, TimestampMs::now(), |_| Ok(()), FlushTicket::sync)
+    }
+
     pub(super) fn sync_with(
         self: &Arc<Self>,
         now: TimestampMs,
         prepare: impl FnOnce(&mut Log) -> Result<(), LogError>,
         write_out: impl FnOnce(&FlushTicket) -> Result<(), LogError>,
     ) -> Result<(), LogError> {
+        self.sync_locked(self.syncing.lock(), now, prepare, write_out)
+    }
+
+    fn sync_locked(
+        self: &Arc<Self>,
+        syncing: MutexGuard<'_, ()>,
+        now: TimestampMs,
+        prepare: impl FnOnce(&mut Log) -> Result<(), LogError>,
+        write_out: impl FnOnce(&FlushTicket) -> Result<(), LogError>,
+    ) -> Result<(), LogError> {
         let covered = {
-            let _guard = self.syncing.lock();
+            let _guard = syncing;
             let ticket = {
                 let mut inner = self.inner.lock();
                 prepare(&mut inner.log)?;

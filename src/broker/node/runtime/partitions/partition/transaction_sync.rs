@@ -1,11 +1,11 @@
-//! Recognizes the batches of the coordinators' topics that need a sync whatever `flush.messages` says. The leader and its
+//! Recognizes the batches of `__transaction_state` that need a sync whatever `flush.messages` says. The leader and its
 //! followers each decide from the batch itself; [`SyncedTopics`] has the rules.
 
 use bytes::Bytes;
 
 use super::Partition;
 use logbus_log::BatchToAppend;
-use logbus_model::{OFFSETS_TOPIC, TRANSACTIONS_TOPIC};
+use logbus_model::TRANSACTIONS_TOPIC;
 use logbus_state::transactions::SyncedTopics;
 use logbus_wire::batch::{BatchError, RecordsIter};
 use logbus_wire::codec::{DecodeError, Reader};
@@ -18,19 +18,14 @@ const DECOMPRESSED_LIMIT: usize = 16 << 20;
 impl Partition {
     /// Returns whether one of the batches belongs to a transaction that must survive a power cut.
     pub(super) fn has_synced_transaction(&self, batches: &[BatchToAppend<'_>]) -> bool {
-        let synced_topics = || {
-            let topics = self.background.maintenance.owner()?.synced_topics();
-            (!topics.is_empty()).then_some(topics)
-        };
-
-        match self.name.topic.as_str() {
-            OFFSETS_TOPIC => batches.iter().any(|batch| batch.header.is_transactional()) && synced_topics().is_some(),
-            TRANSACTIONS_TOPIC => synced_topics().is_some_and(|topics| {
-                // A needless sync is harmless, so a batch that cannot be read gets one.
-                batches.iter().any(|batch| has_synced_state(batch, &topics).unwrap_or(true))
-            }),
-            _ => false,
+        if self.name.topic.as_str() != TRANSACTIONS_TOPIC {
+            return false;
         }
+        let Some(owner) = self.background.maintenance.owner() else { return false };
+
+        let topics = owner.synced_topics();
+        // A needless sync is harmless, so a batch that cannot be read gets one.
+        !topics.is_empty() && batches.iter().any(|batch| has_synced_state(batch, &topics).unwrap_or(true))
     }
 }
 

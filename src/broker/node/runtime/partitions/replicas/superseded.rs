@@ -9,7 +9,7 @@ use std::time::Duration;
 use super::Replicas;
 use crate::runtime::log_limit::limited;
 use crate::runtime::metadata::MetadataCache;
-use logbus_model::{BrokerId, TimestampMs};
+use logbus_model::BrokerId;
 use logbus_state::controller::logs_to_supersede;
 use logbus_state::metadata::MetadataImage;
 use logbus_state::replication::ReplicaKey;
@@ -49,23 +49,9 @@ impl Replicas {
     /// Returns whether this broker's disks now have every committed record that they share with `fenced`.
     fn sync_logs_shared_with(&self, fenced: BrokerId, image: &MetadataImage) -> bool {
         let logs = logs_to_supersede(image, self.broker_id, fenced);
-        logs.is_some_and(|logs| logs.into_iter().all(|key| !self.maintenance.is_stopping() && self.sync_log(key)))
-    }
-
-    /// Returns whether the records that the log had at the call are durable.
-    fn sync_log(&self, (topic_id, index): ReplicaKey) -> bool {
-        let Ok(partition) = self.by_id(topic_id, index) else { return false };
-        if partition.check_online().is_err() {
-            return false;
-        }
-
-        let end = partition.last_end();
-        let is_synced = || partition.lock().log.recovery_point() >= end;
-        if !is_synced()
-            && let Err(error) = partition.sync(TimestampMs::now(), |_| Ok(()))
-        {
-            self.handle_log_error(&partition, &error);
-        }
-        is_synced()
+        let sync = |(topic_id, index): ReplicaKey| {
+            !self.maintenance.is_stopping() && self.by_id(topic_id, index).is_ok_and(|replica| self.sync_log(&replica))
+        };
+        logs.is_some_and(|logs| logs.into_iter().all(sync))
     }
 }

@@ -4,7 +4,7 @@ use parking_lot::Mutex;
 
 use super::*;
 use crate::runtime::coordinator::{Engine, EngineSettings, MemoryLog};
-use logbus_model::{LeaderEpoch, ProducerId};
+use logbus_model::{LeaderEpoch, PartitionId, ProducerId};
 use logbus_state::transactions::{AddPartitions, End, Init, Level, Status, TransactionConfig};
 use logbus_wire::messages::write_txn_markers::{
     WritableTxnMarkerPartitionResult, WritableTxnMarkerResult, WritableTxnMarkerTopicResult,
@@ -40,6 +40,10 @@ impl Leaders for Scripted {
         let partitions = vec![WritableTxnMarkerPartitionResult { partition_index, error_code: error.code() }];
         let topics = vec![WritableTxnMarkerTopicResult { name: "t".into(), partitions }];
         Some(WriteTxnMarkersResponse { markers: vec![WritableTxnMarkerResult { producer_id: 7, topics }] })
+    }
+
+    async fn sync(&self, _: &Transaction) -> bool {
+        true
     }
 }
 
