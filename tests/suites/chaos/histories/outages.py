@@ -548,7 +548,7 @@ DAMAGING_STEPS: dict[Step, int] = {
     replace_disk: 2,
     restore_older_disk: 3,
     remove_directory: 3,
-    interrupt_move: 6,
+    interrupt_move: 12,
     elect_stale_replica: 7,
     restore_older_metadata: 3,
     roll_back_metadata: 2,
