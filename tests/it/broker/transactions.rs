@@ -133,6 +133,8 @@ fn the_coordinator_syncs_only_the_transactions_that_touch_a_synced_topic() {
         client.create(synced, 1, &["flush.messages=1"]);
         client.create(unsynced, 1, &[]);
         let producer = init_producer(&client, "id", 60_000);
+        assert_eq!(join(&client, "id", &producer), ErrorCode::None);
+        commit_and_wait(&client, "id", &producer);
 
         let before = log_syncs(&broker);
         assert_eq!(join(&client, "id", &producer), ErrorCode::None);
@@ -149,20 +151,42 @@ fn offsets_are_synced_only_if_their_transaction_writes_to_a_synced_topic() {
         client.create(unsynced, 1, &[]);
         let producer = init_producer(&client, "id", 60_000);
         assert_eq!(join(&client, "id", &producer), ErrorCode::None);
+        commit_and_wait(&client, "id", &producer);
+        assert_eq!(join(&client, "id", &producer), ErrorCode::None);
+
+        // AddOffsetsToTxn changes the transaction's state, and TxnOffsetCommit writes the offsets.
+        let before = log_syncs(&broker);
         commit_offset_in(&client, "id", &producer);
+        assert_eq!(log_syncs(&broker) - before, if synced == "t" { 2 } else { 0 }, "{synced} is synced");
 
         let before = log_syncs(&broker);
-        assert_eq!(end(&client, "id", &producer, true), ErrorCode::None);
-        let is_complete = || {
-            let request = DescribeTransactionsRequest { transactional_ids: vec!["id".to_owned()] };
-            client.send(&request).transaction_states[0].transaction_state == "CompleteCommit"
-        };
-        assert!(wait_until(is_complete));
+        commit_and_wait(&client, "id", &producer);
 
-        // The offsets, the decision, and the markers in both partitions.
-        let expected = if synced == "t" { 4 } else { 0 };
-        assert_eq!(log_syncs(&broker) - before, expected, "{synced} is synced");
+        // The decision, the markers in both partitions, and the completion.
+        assert_eq!(log_syncs(&broker) - before, if synced == "t" { 4 } else { 0 }, "{synced} is synced");
     }
+}
+
+#[test]
+fn offsets_are_synced_when_their_transaction_adds_a_synced_topic_later() {
+    let broker = Broker::with(&["log.initial.task.delay.ms=3600000", "offsets.topic.num.partitions=1"]);
+    let client = TestClient::connect(&broker.bootstrap());
+    client.create("t", 1, &["flush.messages=1"]);
+    let producer = init_producer(&client, "id", 60_000);
+    commit_offset_in(&client, "id", &producer);
+
+    // The transaction's state, and the offsets.
+    let before = log_syncs(&broker);
+    assert_eq!(join(&client, "id", &producer), ErrorCode::None);
+    assert_eq!(log_syncs(&broker) - before, 2);
+}
+
+/// Commits the transaction, and waits until its markers are written.
+fn commit_and_wait(client: &TestClient, id: &str, producer: &InitProducerIdResponse) {
+    assert_eq!(end(client, id, producer, true), ErrorCode::None);
+
+    let request = DescribeTransactionsRequest { transactional_ids: vec![id.to_owned()] };
+    assert!(wait_until(|| client.send(&request).transaction_states[0].transaction_state == "CompleteCommit"));
 }
 
 /// Commits an offset of `t-0` for the group `g`, with version 1 of the transaction protocol.

@@ -1,6 +1,6 @@
-//! WriteTxnMarkers, API key 27, with a tagged field of logbus that makes a broker sync its replicas of a transaction.
+//! WriteTxnMarkers, API key 27, with tagged fields of logbus that request the sync of a transaction's partitions.
 //!
-//! Kafka skips the unknown tag, and responds to a request without markers at once.
+//! Kafka skips the unknown tags, and responds to a request without markers at once.
 
 use super::write_txn_markers::{WritableTxnMarker, WritableTxnMarkerTopic, WriteTxnMarkersResponse};
 use crate::schema::{api, message};
@@ -9,8 +9,11 @@ message! {
     MarkersWithSyncRequest versions 1-2 flexible 1;
     MarkersWithSyncRequest {
         markers: Vec<WritableTxnMarker>,
-        // The response has one more result for these, after those of the markers.
+        // The receiver syncs its own replicas of these. The response has one more result for them.
         topics_to_sync: Vec<WritableTxnMarkerTopic> [1+; tag 10000 1+],
+        // The receiver is this transaction's coordinator, and has its partitions synced. The response has one more
+        // result, for the partition of `__transaction_state`.
+        transaction_to_sync: Option<String> [1+; null 1+; tag 10001 1+],
     }
 }
 

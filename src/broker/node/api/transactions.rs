@@ -9,7 +9,7 @@ use tokio::sync::oneshot;
 use super::call::{Call, Dispatched, Service, later};
 use crate::runtime::access::Permissions;
 use crate::runtime::broker::Broker;
-use crate::runtime::transactions::{sync_before_commit, sync_replicas, write_markers};
+use crate::runtime::transactions::{sync_for_peer, sync_if_ongoing, sync_replicas, write_markers};
 use logbus_java_regex::Re2Regex;
 use logbus_model::acl::{Operation, ResourceType};
 use logbus_model::{ErrorCode, OFFSETS_TOPIC, PartitionId, ProducerEpoch, ProducerId, TimestampMs, TopicName};
@@ -167,7 +167,7 @@ async fn add_to(
     } else {
         let count = partitions.len();
         let level = Level(if version >= BATCHED { 2 } else { 0 });
-        vec![broker.transactions.add_partitions(AddPartitions { id, producer, partitions, level }).await; count]
+        vec![add_and_sync(broker, AddPartitions { id, producer, partitions, level }).await; count]
     };
     let mut codes = codes.into_iter();
     let topic = |topic: AddPartitionsToTxnTopic| {
@@ -180,6 +180,19 @@ async fn add_to(
     };
     let topic_results = topics.into_iter().map(topic).collect();
     AddPartitionsToTxnResult { transactional_id, topic_results }
+}
+
+/// Adds partitions to a transaction. If one is of a synced topic, the offsets that it already has become durable too.
+async fn add_and_sync(broker: &Arc<Broker>, add: AddPartitions) -> ErrorCode {
+    let id = Arc::clone(&add.id);
+    let synced_topics = broker.replicas.synced_topics();
+    let adds_synced_topic = add.partitions.iter().any(|(topic, _)| synced_topics.contains(topic));
+
+    let code = broker.transactions.add_partitions(add).await;
+    if code != ErrorCode::None || !adds_synced_topic {
+        return code;
+    }
+    sync_if_ongoing(broker, &id).await.err().unwrap_or(ErrorCode::None)
 }
 
 /// Handles AddOffsetsToTxn, which adds a group's offsets partition to the transaction.
@@ -214,7 +227,7 @@ pub async fn end(broker: Arc<Broker>, call: Call, request: EndTxnRequest) -> End
     }
 
     if request.committed
-        && let Err(code) = sync_before_commit(&broker, &request.transactional_id).await
+        && let Err(code) = sync_if_ongoing(&broker, &request.transactional_id).await
     {
         return EndTxnResponse { error_code: code.code(), ..Default::default() };
     }
@@ -248,20 +261,19 @@ pub fn serve_markers(service: &mut Service, call: Call, input: Reader) -> Dispat
 }
 
 async fn markers(broker: Arc<Broker>, call: Call, request: MarkersWithSyncRequest) -> WriteTxnMarkersResponse {
-    let MarkersWithSyncRequest { mut markers, topics_to_sync } = request;
+    let MarkersWithSyncRequest { markers, topics_to_sync, transaction_to_sync } = request;
 
     let permissions = broker.permissions(&call.origin);
     if !permissions.allow_cluster(Operation::Alter) && !permissions.grant_cluster(Operation::ClusterAction) {
-        if !topics_to_sync.is_empty() {
-            let producer_id = ProducerId::NONE.get();
-            markers.push(WritableTxnMarker { producer_id, topics: topics_to_sync, ..Default::default() });
-        }
         return markers_denied(markers);
     }
 
     let mut response = write_markers(&broker, WriteTxnMarkersRequest { markers }).await;
     if !topics_to_sync.is_empty() {
         response.markers.push(sync_replicas(&broker, topics_to_sync).await);
+    }
+    if let Some(transactional_id) = transaction_to_sync {
+        response.markers.push(sync_for_peer(&broker, &transactional_id).await);
     }
     response
 }

@@ -5,10 +5,10 @@
 //! transactions that touch a topic with `flush.messages=1` pay for it. Syncing a part of any other would do harm: with its
 //! offsets on disk and its output lost, an application skips records.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use super::Partition;
+use super::{Partition, Status};
 use crate::metadata::{ConfigKind, MetadataUpdate};
 use logbus_wire::records::transaction::TransactionLogValue;
 
@@ -37,28 +37,58 @@ impl SyncedTopics {
         self.0.is_empty()
     }
 
-    /// Returns whether a record of `__transaction_state` needs a sync. One that completes a transaction lists no
-    /// partition and does not, because a coordinator without it only writes the markers again.
-    pub fn needs_sync(&self, state: &TransactionLogValue) -> bool {
-        if self.is_empty() {
-            return false;
-        }
-
-        match &state.transaction_partitions {
-            Some(topics) => topics.iter().any(|each| self.0.contains(each.topic.as_str())),
-            // InitProducerId has fenced the earlier instances of a producer, which may write to any topic.
-            None => true,
-        }
+    /// Returns whether a topic has `flush.messages=1`.
+    pub fn contains(&self, topic: &str) -> bool {
+        self.0.contains(topic)
     }
 
     /// Returns the partitions of a transaction that need a sync because it also touches a synced topic.
     pub fn partitions_to_sync(&self, partitions: &BTreeSet<Partition>) -> Vec<Partition> {
-        let is_synced = |(topic, _): &Partition| self.0.contains(topic);
+        let is_synced = |(topic, _): &Partition| self.contains(topic);
         if !partitions.iter().any(is_synced) {
             return Vec::new();
         }
 
         partitions.iter().filter(|partition| !is_synced(partition)).cloned().collect()
+    }
+}
+
+/// Whether each transactional producer writes to synced topics, as the records of `__transaction_state` show it.
+///
+/// A transaction can commit offsets or write to other topics before it adds its synced topic. All states of such a producer
+/// are therefore synced, and so are those of a producer that has not ended a transaction yet.
+#[derive(Debug, Default)]
+pub struct SyncedProducers {
+    /// By the key of the record. A producer that has neither added a synced topic nor ended a transaction has no entry.
+    is_synced: BTreeMap<Box<[u8]>, bool>,
+}
+
+impl SyncedProducers {
+    /// Takes note of a record, and returns whether it needs a sync. `state` is `None` for a tombstone.
+    pub fn observe(&mut self, key: &[u8], state: Option<&TransactionLogValue>, topics: &SyncedTopics) -> bool {
+        let Some(state) = state else {
+            self.is_synced.remove(key);
+            return false;
+        };
+        let Some(listed) = &state.transaction_partitions else {
+            // InitProducerId has started a new instance, which may write to other topics than the last one.
+            self.is_synced.remove(key);
+            return true;
+        };
+
+        if listed.iter().any(|each| topics.contains(&each.topic)) {
+            self.is_synced.insert(key.into(), true);
+            return true;
+        }
+        if let Some(is_synced) = self.is_synced.get(key) {
+            return *is_synced;
+        }
+
+        let is_decided = Status::from_code(state.transaction_status).and_then(Status::marking).is_some();
+        if is_decided {
+            self.is_synced.insert(key.into(), false);
+        }
+        !is_decided
     }
 }
 
@@ -68,19 +98,48 @@ mod tests {
     use logbus_model::OFFSETS_TOPIC;
     use logbus_wire::records::transaction::PartitionsSchema;
 
-    fn touching(topics: &[&str]) -> TransactionLogValue {
-        let partitions =
-            topics.iter().map(|topic| PartitionsSchema { topic: topic.to_string(), partition_ids: vec![0] });
-        TransactionLogValue { transaction_partitions: Some(partitions.collect()), ..TransactionLogValue::default() }
+    /// Returns which of a producer's records are synced, if `payments` is the only synced topic.
+    fn synced_records(records: &[(Status, &[&str])]) -> Vec<bool> {
+        let topics = SyncedTopics(["payments".into()].into());
+        let mut producers = SyncedProducers::default();
+
+        let mut observe = |(status, listed): &(Status, &[&str])| {
+            let partitions =
+                listed.iter().map(|topic| PartitionsSchema { topic: topic.to_string(), partition_ids: vec![0] });
+            let state = TransactionLogValue {
+                transaction_status: *status as i8,
+                transaction_partitions: (*status != Status::Empty).then(|| partitions.collect()),
+                ..TransactionLogValue::default()
+            };
+            producers.observe(b"id", Some(&state), &topics)
+        };
+        records.iter().map(&mut observe).collect()
     }
 
     #[test]
-    fn only_transactions_that_touch_a_synced_topic_are_synced() {
-        let synced = SyncedTopics(["payments".into()].into());
-        assert!(synced.needs_sync(&touching(&["clicks", "payments"])));
-        assert!(!synced.needs_sync(&touching(&["clicks", OFFSETS_TOPIC])));
-        assert!(!synced.needs_sync(&touching(&[])));
-        assert!(!SyncedTopics::default().needs_sync(&touching(&["payments"])));
+    fn every_state_of_a_producer_that_writes_to_a_synced_topic_is_synced() {
+        let records: [(Status, &[&str]); 6] = [
+            (Status::Empty, &[]),
+            (Status::Ongoing, &[OFFSETS_TOPIC]),
+            (Status::Ongoing, &[OFFSETS_TOPIC, "payments"]),
+            (Status::PrepareCommit, &[OFFSETS_TOPIC, "payments"]),
+            (Status::CompleteCommit, &[]),
+            (Status::Ongoing, &["clicks"]),
+        ];
+        assert_eq!(synced_records(&records), [true; 6]);
+    }
+
+    #[test]
+    fn another_producer_is_synced_only_until_its_first_transaction_ends_or_once_it_adds_a_synced_topic() {
+        let records: [(Status, &[&str]); 6] = [
+            (Status::Empty, &[]),
+            (Status::Ongoing, &["clicks"]),
+            (Status::PrepareCommit, &["clicks"]),
+            (Status::CompleteCommit, &[]),
+            (Status::Ongoing, &["clicks"]),
+            (Status::Ongoing, &["clicks", "payments"]),
+        ];
+        assert_eq!(synced_records(&records), [true, true, false, false, false, true]);
     }
 
     #[test]

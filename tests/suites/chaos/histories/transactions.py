@@ -239,14 +239,21 @@ class Copier(Application):
             return records[: len(self.partitions)]
 
         records = self.request("Fetch", consume)
+        # A client's copies can still be in its buffer when it sends the offset.
+        sends_offset_first = world.dice.random() < 0.3
+        if sends_offset_first:
+            self._send_offset(records[-1].offset + 1)
         for partition, record in zip(self.partitions, records, strict=True):
             self.send(partition, record.key or b"")
+        if not sends_offset_first:
+            self._send_offset(records[-1].offset + 1)
 
-        broker = world.any_broker()
+    def _send_offset(self, offset: int) -> None:
+        broker = self.world.any_broker()
         if self.protocol == 1:
             self.request("AddOffsetsToTxn", lambda: wire.add_offsets_to_transaction(broker, self.producer, self.name))
         commit = functools.partial(wire.commit_in_transaction, broker, self.producer, self.protocol, self.name)
-        self.request("TxnOffsetCommit", lambda: commit(self.source.key, records[-1].offset + 1))
+        self.request("TxnOffsetCommit", lambda: commit(self.source.key, offset))
 
     def check(self) -> None:
         """Also requires one copy of each record below the group's offset, and none of the others."""

@@ -22,7 +22,7 @@ mod verification;
 pub use completion::end_decided;
 pub use coordinator::TransactionCoordinator;
 pub use markers::write_markers;
-pub(crate) use syncs::{sync_before_commit, sync_replicas};
+pub(crate) use syncs::{request_transaction_sync, sync_for_peer, sync_if_ongoing, sync_replicas};
 pub use verification::{TransactionalProducer, verify_transaction};
 
 pub use crate::compat::runtime_transactions::*;

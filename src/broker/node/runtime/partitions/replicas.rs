@@ -41,7 +41,7 @@ use logbus_log::{Log, LogError, RecoverySpec};
 use logbus_model::{BrokerId, ErrorCode, Offset, PartitionId, TimestampMs, TopicName, TopicPartition, Uuid};
 use logbus_state::metadata::{DirectoryId, MetadataUpdate};
 use logbus_state::partition::{Assignment, PartitionState};
-use logbus_state::transactions::SyncedTopics;
+use logbus_state::transactions::{SyncedProducers, SyncedTopics};
 
 /// The partitions of one topic, by index. `None` where this broker has no replica.
 pub type TopicSlots = Vec<Option<Arc<Partition>>>;
@@ -76,6 +76,7 @@ pub struct Replicas {
     waiting: Mutex<HashSet<TopicPartition>>,
     leaderless: leaderless::Leaderless,
     synced_topics: RwLock<Arc<SyncedTopics>>,
+    synced_producers: Mutex<SyncedProducers>,
     has_started: AtomicBool,
     deleted_dirs: Mutex<Vec<(TimestampMs, PathBuf)>>,
     /// Threads that are removing partitions whose logs were being opened. Each thread owns its partition's directory
@@ -174,6 +175,7 @@ impl Replicas {
                 waiting: Mutex::default(),
                 leaderless: leaderless::Leaderless::default(),
                 synced_topics: RwLock::default(),
+                synced_producers: Mutex::default(),
                 has_started: AtomicBool::new(false),
                 deleted_dirs: Mutex::new(deleted_dirs),
                 removals: Mutex::default(),
@@ -478,6 +480,10 @@ impl LogDirOwner for Replicas {
 
     fn synced_topics(&self) -> Arc<SyncedTopics> {
         Replicas::synced_topics(self)
+    }
+
+    fn synced_producers(&self) -> &Mutex<SyncedProducers> {
+        &self.synced_producers
     }
 
     fn disk_failed(&self, dir: &Path, cause: &LogError) {

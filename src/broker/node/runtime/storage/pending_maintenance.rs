@@ -10,7 +10,7 @@ use parking_lot::{Condvar, Mutex};
 
 use logbus_log::{Log, LogError, RecoverySpec};
 use logbus_model::{Offset, PartitionId, TopicPartition, Uuid};
-use logbus_state::transactions::SyncedTopics;
+use logbus_state::transactions::{SyncedProducers, SyncedTopics};
 
 pub use crate::compat::runtime_pending_maintenance::*;
 
@@ -54,6 +54,9 @@ pub(in crate::runtime) trait LogDirOwner: Debug + Send + Sync {
 
     /// Returns the topics with `flush.messages=1`, also those without a replica here.
     fn synced_topics(&self) -> Arc<SyncedTopics>;
+
+    /// Returns what this broker's replicas of `__transaction_state` have shown about their producers.
+    fn synced_producers(&self) -> &Mutex<SyncedProducers>;
 
     /// Takes `dir` offline. The caller may hold a partition's lock.
     fn disk_failed(&self, dir: &Path, cause: &LogError);

@@ -1,7 +1,10 @@
 //! Syncs the other partitions of a transaction that touches a topic with `flush.messages=1`, such as that of its offsets.
 //!
-//! Only the coordinator knows all partitions of a transaction, so it requests the syncs from their in-sync replicas: before
-//! it decides to commit, and again before it completes the transaction, for the markers.
+//! Only the coordinator knows all partitions of a transaction, so it requests the syncs from their in-sync replicas:
+//!
+//! - When the transaction has both offsets and a synced topic, because its producer may outlive a power cut and commit.
+//! - Before it decides to commit.
+//! - Before it completes the transaction, for the markers.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -10,7 +13,7 @@ use std::time::Duration;
 use super::markers::topics_of;
 use crate::runtime::broker::Broker;
 use crate::runtime::join::join_all;
-use logbus_model::{BrokerId, ErrorCode, PartitionId, ProducerId};
+use logbus_model::{BrokerId, ErrorCode, PartitionId, ProducerId, TRANSACTIONS_TOPIC, Uuid};
 use logbus_state::transactions::{Partition, Status, Transaction};
 use logbus_wire::messages::sync_partitions::MarkersWithSyncRequest;
 use logbus_wire::messages::write_txn_markers::{
@@ -20,21 +23,50 @@ use logbus_wire::messages::write_txn_markers::{
 /// The time after which an attempt ends, so that the next one skips a replica that has left the ISR meanwhile.
 const TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Makes the records and offsets of an ongoing transaction durable, if it touches a synced topic.
+/// Makes what an ongoing transaction has written so far durable, if it touches a synced topic.
 ///
 /// # Errors
-/// CONCURRENT_TRANSACTIONS if a replica has not synced them. Clients retry EndTxn after that error.
-pub(crate) async fn sync_before_commit(broker: &Arc<Broker>, transactional_id: &str) -> Result<(), ErrorCode> {
+/// CONCURRENT_TRANSACTIONS if a replica has not synced it, or an error if this broker is not the coordinator. Clients retry
+/// after each of these.
+pub(crate) async fn sync_if_ongoing(broker: &Arc<Broker>, transactional_id: &str) -> Result<(), ErrorCode> {
     if broker.replicas.synced_topics().is_empty() {
         return Ok(());
     }
 
-    // The state machine responds to a request in any other state.
-    let Ok(transaction) = broker.transactions.describe(transactional_id) else { return Ok(()) };
-    if transaction.status != Status::Ongoing || sync_transaction(broker, &transaction).await {
-        return Ok(());
+    let transaction = match broker.transactions.describe(transactional_id) {
+        Ok(transaction) if transaction.status == Status::Ongoing => transaction,
+        Ok(_) | Err(ErrorCode::TransactionalIdNotFound) => return Ok(()),
+        Err(code) => return Err(code),
+    };
+    if sync_transaction(broker, &transaction).await { Ok(()) } else { Err(ErrorCode::ConcurrentTransactions) }
+}
+
+/// Has a transaction's coordinator run [`sync_if_ongoing`], and returns whether that succeeded.
+pub(crate) async fn request_transaction_sync(broker: &Arc<Broker>, transactional_id: &str) -> bool {
+    if broker.replicas.synced_topics().is_empty() {
+        return true;
     }
-    Err(ErrorCode::ConcurrentTransactions)
+
+    let index = broker.transactions.engine().partition_of(transactional_id);
+    let Some((coordinator, _)) = broker.leader_of(TRANSACTIONS_TOPIC, Uuid::ZERO, index) else { return false };
+    if coordinator == broker.id {
+        return sync_if_ongoing(broker, transactional_id).await.is_ok();
+    }
+
+    let request =
+        MarkersWithSyncRequest { transaction_to_sync: Some(transactional_id.to_owned()), ..Default::default() };
+    let response = broker.peers.send_keyed(coordinator, transactional_id, &request).await;
+    response.is_ok_and(|response| has_no_error(&response.markers))
+}
+
+/// Handles another broker's [`request_transaction_sync`].
+pub(crate) async fn sync_for_peer(broker: &Arc<Broker>, transactional_id: &str) -> WritableTxnMarkerResult {
+    let error = sync_if_ongoing(broker, transactional_id).await.err().unwrap_or(ErrorCode::None);
+
+    let partition_index = broker.transactions.engine().partition_of(transactional_id);
+    let partitions = vec![WritableTxnMarkerPartitionResult { partition_index, error_code: error.code() }];
+    let topics = vec![WritableTxnMarkerTopicResult { name: TRANSACTIONS_TOPIC.to_owned(), partitions }];
+    WritableTxnMarkerResult { producer_id: ProducerId::NONE.get(), topics }
 }
 
 /// Makes one attempt to sync what a transaction has written. Returns whether every replica that needs a sync has it.
@@ -54,23 +86,26 @@ pub(super) async fn sync_transaction(broker: &Arc<Broker>, transaction: &Transac
         }
     }
 
-    let syncs = join_all(by_broker.into_iter().map(|(id, partitions)| request_sync(broker, id, partitions)));
+    let syncs = join_all(by_broker.into_iter().map(|(id, partitions)| request_replica_sync(broker, id, partitions)));
     tokio::time::timeout(TIMEOUT, syncs).await.is_ok_and(|results| results.into_iter().all(|is_synced| is_synced))
 }
 
-/// Returns whether a broker has synced its replicas. One that cannot do that, such as Apache Kafka, counts as done.
-async fn request_sync(broker: &Arc<Broker>, id: BrokerId, partitions: Vec<Partition>) -> bool {
+/// Returns whether a broker has synced its replicas.
+async fn request_replica_sync(broker: &Arc<Broker>, id: BrokerId, partitions: Vec<Partition>) -> bool {
     let topics_to_sync = topics_of(&partitions);
-    let results = if id == broker.id {
-        vec![sync_replicas(broker, topics_to_sync).await]
-    } else {
-        let request = MarkersWithSyncRequest { markers: Vec::new(), topics_to_sync };
-        let Ok(response) = broker.peers.send_keyed(id, &partitions, &request).await else { return false };
-        response.markers
-    };
+    if id == broker.id {
+        return has_no_error(&[sync_replicas(broker, topics_to_sync).await]);
+    }
 
-    let mut results = results.iter().flat_map(|result| &result.topics).flat_map(|topic| &topic.partitions);
-    results.all(|result| result.error_code == ErrorCode::None.code())
+    let request = MarkersWithSyncRequest { topics_to_sync, ..Default::default() };
+    let response = broker.peers.send_keyed(id, &partitions, &request).await;
+    response.is_ok_and(|response| has_no_error(&response.markers))
+}
+
+/// A broker that cannot sync on request, such as Apache Kafka, returns no results. Transactions continue without its sync.
+fn has_no_error(results: &[WritableTxnMarkerResult]) -> bool {
+    let mut partitions = results.iter().flat_map(|result| &result.topics).flat_map(|topic| &topic.partitions);
+    partitions.all(|partition| partition.error_code == ErrorCode::None.code())
 }
 
 /// Syncs this broker's replicas concurrently, and returns an error code for each.

@@ -1,13 +1,13 @@
 //! Recognizes the batches of `__transaction_state` that need a sync whatever `flush.messages` says. The leader and its
-//! followers each decide from the batch itself; [`SyncedTopics`] has the rules.
+//! followers each decide from the batches themselves; [`SyncedProducers`] has the rules.
 
 use bytes::Bytes;
 
 use super::Partition;
 use logbus_log::BatchToAppend;
 use logbus_model::TRANSACTIONS_TOPIC;
-use logbus_state::transactions::SyncedTopics;
-use logbus_wire::batch::{BatchError, RecordsIter};
+use logbus_state::transactions::{SyncedProducers, SyncedTopics};
+use logbus_wire::batch::RecordsIter;
 use logbus_wire::codec::{DecodeError, Reader};
 use logbus_wire::records::transaction::TransactionLogValue;
 use logbus_wire::schema::Message as _;
@@ -24,20 +24,30 @@ impl Partition {
         let Some(owner) = self.background.maintenance.owner() else { return false };
 
         let topics = owner.synced_topics();
-        // A needless sync is harmless, so a batch that cannot be read gets one.
-        !topics.is_empty() && batches.iter().any(|batch| has_synced_state(batch, &topics).unwrap_or(true))
+        if topics.is_empty() {
+            return false;
+        }
+
+        let mut producers = owner.synced_producers().lock();
+        let mut needs_sync = false;
+        for batch in batches {
+            // A needless sync is harmless, so a batch that cannot be read gets one.
+            needs_sync |= observe_batch(batch, &mut producers, &topics).unwrap_or(true);
+        }
+        needs_sync
     }
 }
 
-fn has_synced_state(batch: &BatchToAppend<'_>, topics: &SyncedTopics) -> Result<bool, BatchError> {
+/// Returns whether a record of the batch needs a sync, or `None` if one cannot be read.
+fn observe_batch(batch: &BatchToAppend<'_>, producers: &mut SyncedProducers, topics: &SyncedTopics) -> Option<bool> {
     let mut scratch = Vec::new();
-    for record in RecordsIter::of(&batch.header, batch.bytes, &mut scratch, DECOMPRESSED_LIMIT)? {
-        let Some(value) = record?.value else { continue };
-        if decode_state(value).ok().is_none_or(|state| topics.needs_sync(&state)) {
-            return Ok(true);
-        }
+    let mut needs_sync = false;
+    for record in RecordsIter::of(&batch.header, batch.bytes, &mut scratch, DECOMPRESSED_LIMIT).ok()? {
+        let record = record.ok()?;
+        let state = record.value.map(decode_state).transpose().ok()?;
+        needs_sync |= producers.observe(record.key?, state.as_ref(), topics);
     }
-    Ok(false)
+    Some(needs_sync)
 }
 
 fn decode_state(value: &[u8]) -> Result<TransactionLogValue, DecodeError> {
