@@ -1,6 +1,6 @@
 """What transactions cost, on logbus and on Apache Kafka: both stand side by side and are loaded in turn.
 
-    benches/run transactions [--rounds 5] [--seconds 10]
+    benches/run transactions [--rounds 5] [--seconds 10] [--baseline OLD] [--synced-coordinator]
 
 A round writes records of 1 KB as fast as it goes, without transactions and in transactions of 100 ms, to each broker;
 idempotent, acks=all, by librdkafka. Commits are timed at a rate that both can keep, 20 MB/s, and after their records are
@@ -64,6 +64,25 @@ def load(address: str, topic: str, seconds: float, transactional: bool, most: in
     return {name: round(value, 2) for name, value in figures.items()}
 
 
+def short_transactions(address: str, topic: str, seconds: float) -> float:
+    """Returns the rate at which one producer commits transactions of one record."""
+    from confluent_kafka import Producer
+
+    settings = {"bootstrap.servers": address, "transactional.id": f"short-{topic}", "linger.ms": 0}
+    producer = Producer(settings | {"retry.backoff.ms": 1})
+    producer.init_transactions()
+    producer.list_topics(topic)
+
+    began = time.monotonic()
+    committed = 0
+    while time.monotonic() - began < seconds:
+        producer.begin_transaction()
+        producer.produce(topic, VALUE)
+        producer.commit_transaction()
+        committed += 1
+    return committed / (time.monotonic() - began)
+
+
 def share_of_plain(node: brokers.Broker, topic: str, seconds: float) -> tuple[float, float]:
     """The rate in transactions, and its share of the rate without, from loads that follow each other at once."""
     rates, shares = [], []
@@ -75,7 +94,7 @@ def share_of_plain(node: brokers.Broker, topic: str, seconds: float) -> tuple[fl
 
 
 def one_round(nodes: list[brokers.Broker], number: int, seconds: float) -> dict[str, float]:
-    """Each broker's figures, and logbus' commits beside Apache Kafka's."""
+    """Each broker's figures, and logbus' commits beside its peer's."""
     read: dict[str, dict[str, float]] = {}
     for node in nodes[number % 2 :] + nodes[: number % 2]:
         topic = f"load{number}"
@@ -83,10 +102,12 @@ def one_round(nodes: list[brokers.Broker], number: int, seconds: float) -> dict[
         rate, share = share_of_plain(node, topic, seconds / PAIRS)
         read[node.name] = load(node.address, topic, seconds, True, PACED)
         read[node.name] |= {"records/s": rate, "of the plain rate": share}
+        read[node.name]["short transactions/s"] = short_transactions(node.address, topic, seconds / PAIRS)
         node.delete(topic)
     figures = {f"{node}: {name}": round(value, 3) for node, told in read.items() for name, value in told.items()}
-    for name in ("commit p50, ms", "commit p99, ms"):
-        figures[f"{name.split(',')[0]}, logbus / kafka"] = round(read["logbus"][name] / read["kafka"][name], 3)
+    peer = nodes[1].name
+    for name in ("records/s", "short transactions/s", "commit p50, ms", "commit p99, ms"):
+        figures[f"{name.split(',')[0]}, logbus / {peer}"] = round(read["logbus"][name] / read[peer][name], 3)
     return figures
 
 
@@ -96,17 +117,25 @@ def main() -> int:
     parser.add_argument("--seconds", type=float, default=10, help="how long each kind of load lasts")
     parser.add_argument("--logbus", default=brokers.RELEASE_BINARY, help="the binary")
     parser.add_argument("--jars", default=KAFKA_JARS, help="Apache Kafka's")
+    parser.add_argument("--baseline", help="another logbus binary, which takes the place of Apache Kafka")
+    parser.add_argument("--synced-coordinator", action="store_true", help="sync all of logbus's __transaction_state")
     given = parser.parse_args()
     tools = brokers.Tools(given.logbus, given.jars)
+    peer_kind = brokers.Logbus if given.baseline else brokers.Kafka
+    peer_tools = brokers.Tools(given.baseline or given.logbus, given.jars)
     with (
         tempfile.TemporaryDirectory(prefix="transactions-") as directory,
         brokers.Logbus(tools, os.path.join(directory, "logbus")) as logbus,
-        brokers.Kafka(tools, os.path.join(directory, "kafka")) as kafka,
+        peer_kind(peer_tools, os.path.join(directory, "peer")) as peer,
     ):
-        nodes = [logbus, kafka]
+        if given.baseline:
+            peer.name = "baseline"
+        nodes = [logbus, peer]
         for node in nodes:
             node.create("warm", 6)
             load(node.address, "warm", given.seconds, True)
+        if given.synced_coordinator:
+            logbus.tool("configs", "set", "--topic", "__transaction_state", "flush.messages=1")
         rounds = []
         for number in range(given.rounds):
             rounds.append(one_round(nodes, number, given.seconds))
