@@ -156,7 +156,8 @@ fn a_move_to_a_disk_that_is_too_small_is_cancelled_and_frees_it() {
         |partition, size| code(&client.produce("big", partition, batch_of(&vec![b'x'; size], TimestampMs::now())));
     assert_eq!([produce(0, 1), produce(1, 1)], [ErrorCode::None; 2]);
     let moved = i32::from(large.path().join("big-1").is_dir());
-    (0..12).for_each(|_| assert_eq!(produce(moved, 500_000), ErrorCode::None));
+    // A move copies two of these at once. Eight of them leave the disk full, whether or not its reserve exists yet.
+    (0..12).for_each(|_| assert_eq!(produce(moved, 470_000), ErrorCode::None));
 
     let (partition, to) = (format!("big:{moved}"), disk.path().display().to_string());
     let args = ["partitions", "move-dir", &partition, "--broker", "1", "--to", &to, "-b", &broker.bootstrap()];

@@ -136,7 +136,14 @@ fn replica_moves_to_another_directory_under_load_and_across_kill_9() {
     assert_eq!(runtime().block_on(read_all(&jbod.broker.bootstrap())), sent);
     assert_eq!(names(&to, "load"), ["load-0"]);
     let from = jbod.dirs.iter().find(|dir| **dir != to).unwrap();
-    assert!(wait_until(|| names(from, "load").is_empty()), "{:?}", names(from, "load"));
+
+    // The first kill can tear a write. The old log then stays as a stray log, because it has the records that were set aside.
+    let keeps_torn_tail = |name: &String| {
+        let entries = std::fs::read_dir(std::path::Path::new(from).join(name)).into_iter().flatten().flatten();
+        let mut entries = entries.map(|entry| entry.file_name());
+        name.ends_with("-stray") && entries.any(|entry| entry.to_string_lossy().starts_with("logbus-set-aside-"))
+    };
+    assert!(wait_until(|| names(from, "load").iter().all(keeps_torn_tail)), "{:?}", names(from, "load"));
 }
 
 #[test]

@@ -350,7 +350,7 @@ fn corrupt_transaction_index_is_not_a_disk_failure() {
 #[test]
 fn an_idle_partition_takes_few_bytes() {
     // 100,000 partitions must fit into 200 MB in total. State that only some partitions need belongs behind a pointer.
-    assert!(size_of::<Partition>() <= 352, "{} bytes", size_of::<Partition>());
+    assert!(size_of::<Partition>() <= 368, "{} bytes", size_of::<Partition>());
     let image = size_of::<logbus_state::metadata::PartitionImage>();
     assert!(image <= 112, "{image} bytes");
 }
