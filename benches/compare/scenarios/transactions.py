@@ -130,7 +130,7 @@ def main() -> int:
     ):
         if given.baseline:
             peer.name = "baseline"
-        nodes = [logbus, peer]
+        nodes: list[brokers.Broker] = [logbus, peer]
         for node in nodes:
             node.create("warm", 6)
             load(node.address, "warm", given.seconds, True)
