@@ -32,6 +32,7 @@ mod output_formats;
 mod profiles;
 mod questions;
 mod rebalance;
+mod released_scripts;
 mod reports;
 mod rest;
 mod risks;

@@ -1,0 +1,1 @@
+//! Backups, redrives and times.

@@ -1,0 +1,1 @@
+//! Copies, standbys and failovers.

@@ -1,0 +1,1 @@
+//! Health checks, exports, reports and connection options.
