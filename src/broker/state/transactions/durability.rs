@@ -2,7 +2,7 @@
 //!
 //! If a power cut keeps a transaction's records but not its state, the producer's next commit makes them visible, or the
 //! producer is locked out by its own later epoch. A sync takes longer than the rest of a short transaction, so only the
-//! transactions that touch a topic with `flush.messages=1` pay for it. Syncing a part of any other would do harm: with its
+//! producers that write to a topic with `flush.messages=1` pay for it. A transaction is never synced in part: with its
 //! offsets on disk and its output lost, an application skips records.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -41,54 +41,60 @@ impl SyncedTopics {
     pub fn contains(&self, topic: &str) -> bool {
         self.0.contains(topic)
     }
+}
 
-    /// Returns the partitions of a transaction that need a sync because it also touches a synced topic.
-    pub fn partitions_to_sync(&self, partitions: &BTreeSet<Partition>) -> Vec<Partition> {
-        let is_synced = |(topic, _): &Partition| self.contains(topic);
-        if !partitions.iter().any(is_synced) {
+/// Whether each transactional producer writes to synced topics, as the records of `__transaction_state` show it.
+///
+/// A transaction can commit offsets or write to other topics before it adds its synced topic. All transactions of such a
+/// producer are therefore synced, and so are those of a producer that has not committed one yet.
+#[derive(Debug, Default)]
+pub struct SyncedProducers {
+    /// By transactional ID. A producer that has neither added a synced topic nor committed has no entry.
+    is_synced: BTreeMap<String, bool>,
+}
+
+impl SyncedProducers {
+    /// Takes note of a record, and returns whether it needs a sync. `state` is `None` for a tombstone.
+    pub fn observe(&mut self, id: String, state: Option<&TransactionLogValue>, topics: &SyncedTopics) -> bool {
+        let Some(state) = state else {
+            self.is_synced.remove(&id);
+            return false;
+        };
+        let Some(listed) = &state.transaction_partitions else {
+            // InitProducerId has started a new instance, which may write to other topics than the last one.
+            self.is_synced.remove(&id);
+            return true;
+        };
+
+        if listed.iter().any(|each| topics.contains(&each.topic)) {
+            self.is_synced.insert(id, true);
+            return true;
+        }
+
+        let needs_sync = self.needs_sync(&id);
+        if Status::from_code(state.transaction_status) == Some(Status::CompleteCommit) {
+            self.is_synced.entry(id).or_insert(false);
+        }
+        needs_sync
+    }
+
+    /// Returns the partitions of a producer's transaction that need a sync which their own topic does not give them.
+    pub fn partitions_to_sync(
+        &self,
+        id: &str,
+        partitions: &BTreeSet<Partition>,
+        topics: &SyncedTopics,
+    ) -> Vec<Partition> {
+        let is_synced = |(topic, _): &Partition| topics.contains(topic);
+        if !self.needs_sync(id) && !partitions.iter().any(is_synced) {
             return Vec::new();
         }
 
         partitions.iter().filter(|partition| !is_synced(partition)).cloned().collect()
     }
-}
 
-/// Whether each transactional producer writes to synced topics, as the records of `__transaction_state` show it.
-///
-/// A transaction can commit offsets or write to other topics before it adds its synced topic. All states of such a producer
-/// are therefore synced, and so are those of a producer that has not ended a transaction yet.
-#[derive(Debug, Default)]
-pub struct SyncedProducers {
-    /// By the key of the record. A producer that has neither added a synced topic nor ended a transaction has no entry.
-    is_synced: BTreeMap<Box<[u8]>, bool>,
-}
-
-impl SyncedProducers {
-    /// Takes note of a record, and returns whether it needs a sync. `state` is `None` for a tombstone.
-    pub fn observe(&mut self, key: &[u8], state: Option<&TransactionLogValue>, topics: &SyncedTopics) -> bool {
-        let Some(state) = state else {
-            self.is_synced.remove(key);
-            return false;
-        };
-        let Some(listed) = &state.transaction_partitions else {
-            // InitProducerId has started a new instance, which may write to other topics than the last one.
-            self.is_synced.remove(key);
-            return true;
-        };
-
-        if listed.iter().any(|each| topics.contains(&each.topic)) {
-            self.is_synced.insert(key.into(), true);
-            return true;
-        }
-        if let Some(is_synced) = self.is_synced.get(key) {
-            return *is_synced;
-        }
-
-        let is_decided = Status::from_code(state.transaction_status).and_then(Status::marking).is_some();
-        if is_decided {
-            self.is_synced.insert(key.into(), false);
-        }
-        !is_decided
+    fn needs_sync(&self, id: &str) -> bool {
+        self.is_synced.get(id).copied().unwrap_or(true)
     }
 }
 
@@ -98,12 +104,16 @@ mod tests {
     use logbus_model::OFFSETS_TOPIC;
     use logbus_wire::records::transaction::PartitionsSchema;
 
-    /// Returns which of a producer's records are synced, if `payments` is the only synced topic.
-    fn synced_records(records: &[(Status, &[&str])]) -> Vec<bool> {
-        let topics = SyncedTopics(["payments".into()].into());
-        let mut producers = SyncedProducers::default();
+    /// A state of one producer, and the topics that it lists.
+    type Record<'a> = (Status, &'a [&'a str]);
 
-        let mut observe = |(status, listed): &(Status, &[&str])| {
+    fn synced_topics() -> SyncedTopics {
+        SyncedTopics(["payments".into()].into())
+    }
+
+    /// Returns which of the records are synced.
+    fn observe(producers: &mut SyncedProducers, records: &[Record<'_>]) -> Vec<bool> {
+        let observe_one = |(status, listed): &Record<'_>| {
             let partitions =
                 listed.iter().map(|topic| PartitionsSchema { topic: topic.to_string(), partition_ids: vec![0] });
             let state = TransactionLogValue {
@@ -111,14 +121,24 @@ mod tests {
                 transaction_partitions: (*status != Status::Empty).then(|| partitions.collect()),
                 ..TransactionLogValue::default()
             };
-            producers.observe(b"id", Some(&state), &topics)
+            producers.observe("id".to_owned(), Some(&state), &synced_topics())
         };
-        records.iter().map(&mut observe).collect()
+        records.iter().map(observe_one).collect()
+    }
+
+    /// Returns which topics of a transaction are synced on request, after the producer's earlier records.
+    fn topics_to_sync(earlier: &[Record<'_>], topics: &[&str]) -> Vec<String> {
+        let mut producers = SyncedProducers::default();
+        observe(&mut producers, earlier);
+
+        let partitions = topics.iter().map(|topic| (Arc::from(*topic), 0)).collect();
+        let to_sync = producers.partitions_to_sync("id", &partitions, &synced_topics());
+        to_sync.iter().map(|(topic, _)| topic.to_string()).collect()
     }
 
     #[test]
     fn every_state_of_a_producer_that_writes_to_a_synced_topic_is_synced() {
-        let records: [(Status, &[&str]); 6] = [
+        let records: [Record<'_>; 6] = [
             (Status::Empty, &[]),
             (Status::Ongoing, &[OFFSETS_TOPIC]),
             (Status::Ongoing, &[OFFSETS_TOPIC, "payments"]),
@@ -126,12 +146,12 @@ mod tests {
             (Status::CompleteCommit, &[]),
             (Status::Ongoing, &["clicks"]),
         ];
-        assert_eq!(synced_records(&records), [true; 6]);
+        assert_eq!(observe(&mut SyncedProducers::default(), &records), [true; 6]);
     }
 
     #[test]
-    fn another_producer_is_synced_only_until_its_first_transaction_ends_or_once_it_adds_a_synced_topic() {
-        let records: [(Status, &[&str]); 6] = [
+    fn another_producer_is_synced_only_until_its_first_commit_or_once_it_adds_a_synced_topic() {
+        let records: [Record<'_>; 6] = [
             (Status::Empty, &[]),
             (Status::Ongoing, &["clicks"]),
             (Status::PrepareCommit, &["clicks"]),
@@ -139,18 +159,24 @@ mod tests {
             (Status::Ongoing, &["clicks"]),
             (Status::Ongoing, &["clicks", "payments"]),
         ];
-        assert_eq!(synced_records(&records), [true, true, false, false, false, true]);
+        assert_eq!(observe(&mut SyncedProducers::default(), &records), [true, true, true, true, false, true]);
     }
 
     #[test]
-    fn offsets_are_synced_only_together_with_the_output_of_their_transaction() {
-        let synced = SyncedTopics(["payments".into()].into());
-        let to_sync = |topics: &[&str]| {
-            let partitions = topics.iter().map(|topic| (Arc::from(*topic), 0)).collect();
-            Vec::from_iter(synced.partitions_to_sync(&partitions).iter().map(|(topic, _)| topic.to_string()))
-        };
+    fn offsets_are_synced_before_their_transaction_adds_its_synced_topic() {
+        let committed: [Record<'_>; 2] = [(Status::Ongoing, &["payments"]), (Status::CompleteCommit, &[])];
+        let aborted: [Record<'_>; 2] = [(Status::Ongoing, &[OFFSETS_TOPIC]), (Status::CompleteAbort, &[])];
 
-        assert_eq!(to_sync(&[OFFSETS_TOPIC, "clicks", "payments"]), [OFFSETS_TOPIC, "clicks"]);
-        assert!(to_sync(&[OFFSETS_TOPIC, "clicks"]).is_empty());
+        assert_eq!(topics_to_sync(&[], &[OFFSETS_TOPIC]), [OFFSETS_TOPIC]);
+        assert_eq!(topics_to_sync(&committed, &[OFFSETS_TOPIC]), [OFFSETS_TOPIC]);
+        assert_eq!(topics_to_sync(&aborted, &[OFFSETS_TOPIC]), [OFFSETS_TOPIC]);
+    }
+
+    #[test]
+    fn offsets_of_another_producer_are_synced_only_together_with_a_synced_topic() {
+        let earlier: [Record<'_>; 2] = [(Status::Ongoing, &["clicks"]), (Status::CompleteCommit, &[])];
+
+        assert_eq!(topics_to_sync(&earlier, &[OFFSETS_TOPIC, "clicks", "payments"]), [OFFSETS_TOPIC, "clicks"]);
+        assert!(topics_to_sync(&earlier, &[OFFSETS_TOPIC, "clicks"]).is_empty());
     }
 }

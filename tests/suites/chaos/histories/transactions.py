@@ -36,9 +36,10 @@ OPEN_UNSYNCED = "a transaction is open in a power cut, default configs"
 LARGE = "a transaction of 5 MB is open in a power cut"
 CONTINUED = "a producer commits its transaction after a power cut"
 EXPIRED = "a transaction times out after a power cut"
+ONLY_OFFSET = "a copier has sent only its offset in a power cut, and then commits"
 COPIED = "exactly-once copier checked"
 PROTOCOLS = {1: "transaction protocol v1 checked", 2: "transaction protocol v2 checked"}
-EFFECTS = (OPEN_SYNCED, OPEN_UNSYNCED, LARGE, CONTINUED, EXPIRED, COPIED, *PROTOCOLS.values())
+EFFECTS = (OPEN_SYNCED, OPEN_UNSYNCED, LARGE, CONTINUED, EXPIRED, ONLY_OFFSET, COPIED, *PROTOCOLS.values())
 
 
 def _create_topic(world: World, name: str, count: int, configs: Mapping[str, object]) -> list[Expected]:
@@ -223,12 +224,14 @@ class Copier(Application):
         (self.source,) = _create_topic(world, f"source-of-{self.name}", 1, self.configs)
         pairs: list[wire.Pair] = [(self.new_key(), b"") for _ in range(SOURCE_RECORD_COUNT)]
         self.originals = online.append(world, self.source, pairs)
+        # The consumed records whose offset is in the open transaction, and whose copies are not yet.
+        self.uncopied: list[Record] = []
 
     def _position(self) -> int:
         fetch = functools.partial(wire.stable_offset, self.world.any_broker(), self.name, self.source.key)
         return max(self.originals[0].offset, self.request("OffsetFetch", fetch))
 
-    def begin(self) -> None:
+    def _consume(self) -> list[Record]:
         world = self.world
         position = self._position()
 
@@ -238,15 +241,37 @@ class Copier(Application):
                 raise Violation("lost-record", f"{self.source} has no record at offset {position}")
             return records[: len(self.partitions)]
 
-        records = self.request("Fetch", consume)
+        return self.request("Fetch", consume)
+
+    def begin(self) -> None:
+        records = self._consume()
         # A client's copies can still be in its buffer when it sends the offset.
-        sends_offset_first = world.dice.random() < 0.3
+        sends_offset_first = self.world.dice.random() < 0.3
         if sends_offset_first:
             self._send_offset(records[-1].offset + 1)
-        for partition, record in zip(self.partitions, records, strict=True):
-            self.send(partition, record.key or b"")
+        self._copy(records)
         if not sends_offset_first:
             self._send_offset(records[-1].offset + 1)
+
+    def work_until_cut(self) -> None:
+        if self.world.dice.random() < 0.7:
+            super().work_until_cut()
+            return
+
+        self.uncopied = self._consume()
+        self._send_offset(self.uncopied[-1].offset + 1)
+
+    def resume(self) -> None:
+        if self.uncopied:
+            self._copy(self.uncopied)
+            self.uncopied = []
+            self.end(commits=True)
+            self.world.did(ONLY_OFFSET, self.name)
+        super().resume()
+
+    def _copy(self, records: list[Record]) -> None:
+        for partition, record in zip(self.partitions, records, strict=True):
+            self.send(partition, record.key or b"")
 
     def _send_offset(self, offset: int) -> None:
         broker = self.world.any_broker()

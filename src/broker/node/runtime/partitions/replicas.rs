@@ -254,6 +254,11 @@ impl Replicas {
         Arc::clone(&self.synced_topics.read())
     }
 
+    /// Returns what this broker's replicas of `__transaction_state` have shown about their producers.
+    pub(crate) fn synced_producers(&self) -> &Mutex<SyncedProducers> {
+        &self.synced_producers
+    }
+
     /// Syncs a log, and returns whether the records that it had at the call are durable. It blocks on the disk.
     pub(crate) fn sync_log(&self, partition: &Arc<Partition>) -> bool {
         if partition.check_online().is_err() {
@@ -483,7 +488,7 @@ impl LogDirOwner for Replicas {
     }
 
     fn synced_producers(&self) -> &Mutex<SyncedProducers> {
-        &self.synced_producers
+        Replicas::synced_producers(self)
     }
 
     fn disk_failed(&self, dir: &Path, cause: &LogError) {

@@ -37,7 +37,7 @@ trait Leaders: Clone + Send + Sync + 'static {
     ) -> impl Future<Output = Option<WriteTxnMarkersResponse>> + Send;
 
     /// Makes one attempt to sync the markers that need it, and returns whether it succeeded.
-    fn sync(&self, transaction: &Transaction) -> impl Future<Output = bool> + Send;
+    fn sync(&self, id: &str, transaction: &Transaction) -> impl Future<Output = bool> + Send;
 }
 
 impl Leaders for Weak<Broker> {
@@ -59,9 +59,9 @@ impl Leaders for Weak<Broker> {
         broker.peers.send_keyed(leader, partitions, &request).await.ok()
     }
 
-    async fn sync(&self, transaction: &Transaction) -> bool {
+    async fn sync(&self, id: &str, transaction: &Transaction) -> bool {
         let Some(broker) = self.upgrade() else { return false };
-        sync_transaction(&broker, transaction).await
+        sync_transaction(&broker, id, transaction).await
     }
 }
 
@@ -90,7 +90,7 @@ async fn run(leaders: impl Leaders, shard: Arc<LiveShard<Shard>>) {
             let shard = Arc::clone(&shard);
             tasks.spawn(async move {
                 send_markers(&leaders, &id, &transaction, shard.epoch().get()).await.ok()?;
-                sync_markers(&leaders, &transaction).await;
+                sync_markers(&leaders, &id, &transaction).await;
                 complete(&shard, &id, &transaction).await;
                 Some((id, transaction.producer))
             });
@@ -166,9 +166,9 @@ async fn send_markers(
 }
 
 /// Waits until the markers are as durable as the completion will be. No coordinator writes them again after that.
-async fn sync_markers(leaders: &impl Leaders, transaction: &Transaction) {
+async fn sync_markers(leaders: &impl Leaders, id: &str, transaction: &Transaction) {
     let mut backoff = INITIAL_BACKOFF;
-    while !leaders.sync(transaction).await {
+    while !leaders.sync(id, transaction).await {
         sleep(backoff).await;
         backoff = (backoff * 2).min(MAX_BACKOFF);
     }

@@ -1,8 +1,9 @@
-//! Syncs the other partitions of a transaction that touches a topic with `flush.messages=1`, such as that of its offsets.
+//! Syncs the other partitions of a transaction whose producer writes to a topic with `flush.messages=1`, such as that of its
+//! offsets.
 //!
 //! Only the coordinator knows all partitions of a transaction, so it requests the syncs from their in-sync replicas:
 //!
-//! - When the transaction has both offsets and a synced topic, because its producer may outlive a power cut and commit.
+//! - When the transaction commits offsets or adds a synced topic, because its producer may outlive a power cut and commit.
 //! - Before it decides to commit.
 //! - Before it completes the transaction, for the markers.
 
@@ -23,7 +24,7 @@ use logbus_wire::messages::write_txn_markers::{
 /// The time after which an attempt ends, so that the next one skips a replica that has left the ISR meanwhile.
 const TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Makes what an ongoing transaction has written so far durable, if it touches a synced topic.
+/// Makes what an ongoing transaction has written so far durable, if its producer needs that.
 ///
 /// # Errors
 /// CONCURRENT_TRANSACTIONS if a replica has not synced it, or an error if this broker is not the coordinator. Clients retry
@@ -38,7 +39,8 @@ pub(crate) async fn sync_if_ongoing(broker: &Arc<Broker>, transactional_id: &str
         Ok(_) | Err(ErrorCode::TransactionalIdNotFound) => return Ok(()),
         Err(code) => return Err(code),
     };
-    if sync_transaction(broker, &transaction).await { Ok(()) } else { Err(ErrorCode::ConcurrentTransactions) }
+    let is_synced = sync_transaction(broker, transactional_id, &transaction).await;
+    if is_synced { Ok(()) } else { Err(ErrorCode::ConcurrentTransactions) }
 }
 
 /// Has a transaction's coordinator run [`sync_if_ongoing`], and returns whether that succeeded.
@@ -70,8 +72,14 @@ pub(crate) async fn sync_for_peer(broker: &Arc<Broker>, transactional_id: &str) 
 }
 
 /// Makes one attempt to sync what a transaction has written. Returns whether every replica that needs a sync has it.
-pub(super) async fn sync_transaction(broker: &Arc<Broker>, transaction: &Transaction) -> bool {
-    let partitions = broker.replicas.synced_topics().partitions_to_sync(&transaction.partitions);
+pub(super) async fn sync_transaction(broker: &Arc<Broker>, transactional_id: &str, transaction: &Transaction) -> bool {
+    let topics = broker.replicas.synced_topics();
+    if topics.is_empty() {
+        return true;
+    }
+
+    let producers = broker.replicas.synced_producers();
+    let partitions = producers.lock().partitions_to_sync(transactional_id, &transaction.partitions, &topics);
     if partitions.is_empty() {
         return true;
     }

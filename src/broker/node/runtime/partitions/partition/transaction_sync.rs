@@ -9,8 +9,8 @@ use logbus_model::TRANSACTIONS_TOPIC;
 use logbus_state::transactions::{SyncedProducers, SyncedTopics};
 use logbus_wire::batch::RecordsIter;
 use logbus_wire::codec::{DecodeError, Reader};
-use logbus_wire::records::transaction::TransactionLogValue;
-use logbus_wire::schema::Message as _;
+use logbus_wire::records::transaction::{TransactionLogKey, TransactionLogValue};
+use logbus_wire::schema::Message;
 
 /// Coordinators do not compress these batches unless the topic's config was changed.
 const DECOMPRESSED_LIMIT: usize = 16 << 20;
@@ -44,14 +44,16 @@ fn observe_batch(batch: &BatchToAppend<'_>, producers: &mut SyncedProducers, top
     let mut needs_sync = false;
     for record in RecordsIter::of(&batch.header, batch.bytes, &mut scratch, DECOMPRESSED_LIMIT).ok()? {
         let record = record.ok()?;
-        let state = record.value.map(decode_state).transpose().ok()?;
-        needs_sync |= producers.observe(record.key?, state.as_ref(), topics);
+        let key: TransactionLogKey = decode(record.key?).ok()?;
+        let state: Option<TransactionLogValue> = record.value.map(decode).transpose().ok()?;
+        needs_sync |= producers.observe(key.transactional_id, state.as_ref(), topics);
     }
     Some(needs_sync)
 }
 
-fn decode_state(value: &[u8]) -> Result<TransactionLogValue, DecodeError> {
-    let mut input = Reader::new(Bytes::copy_from_slice(value));
+/// Decodes a key or a value, which both start with their version.
+fn decode<M: Message>(bytes: &[u8]) -> Result<M, DecodeError> {
+    let mut input = Reader::new(Bytes::copy_from_slice(bytes));
     let version = input.i16()?;
-    TransactionLogValue::read(&mut input, version)
+    M::read(&mut input, version)
 }

@@ -42,7 +42,7 @@ impl Leaders for Scripted {
         Some(WriteTxnMarkersResponse { markers: vec![WritableTxnMarkerResult { producer_id: 7, topics }] })
     }
 
-    async fn sync(&self, _: &Transaction) -> bool {
+    async fn sync(&self, _: &str, _: &Transaction) -> bool {
         true
     }
 }
