@@ -28,16 +28,7 @@ pub fn parse_lookback(text: &str) -> Result<Duration, String> {
     match iso.and_then(|d| Duration::try_from(d).ok()) {
         Some(duration) => Ok(duration),
         // Not every parser treats ISO 8601 days as a fixed duration. Here a day is 24 hours, as in Kafka's tool.
-        None => parse_iso_days(text).map_or_else(|| check_unit(text).and_then(|()| parse_duration(text)), Ok),
-    }
-}
-
-/// Refuses `30M`, which is 30 months in a short duration, and 30 minutes in `PT30M`.
-fn check_unit(text: &str) -> Result<(), String> {
-    let mut units = text.split(|c: char| !c.is_ascii_alphabetic());
-    match units.any(|unit| unit == "M") {
-        true => Err(format!("`{text}` is ambiguous: write m for minutes, or months")),
-        false => Ok(()),
+        None => parse_iso_days(text).map_or_else(|| parse_duration(text), Ok),
     }
 }
 
@@ -66,7 +57,6 @@ pub fn parse_time(text: &str, now_ms: i64) -> Result<i64, String> {
     let parsed = match back.or_else(|| trimmed.strip_suffix(" ago")) {
         _ if trimmed == "now" => Some(now_ms),
         Some(back) => {
-            check_unit(back)?;
             let ms = humantime::parse_duration(back.trim()).ok().and_then(|back| i64::try_from(back.as_millis()).ok());
             ms.map(|ms| now_ms.saturating_sub(ms))
         }
@@ -75,6 +65,28 @@ pub fn parse_time(text: &str, now_ms: i64) -> Result<i64, String> {
     parsed.ok_or_else(|| {
         format!("`{text}` is not a time such as 2026-11-22T14:00:00Z, `yesterday 14:00+01:00`, @1700000000 or -1h")
     })
+}
+
+/// Like [`parse_time`], for a time before which records are deleted.
+///
+/// # Errors
+/// Also refuses a time in the future whose zone or unit was guessed. That guess is probably wrong, and would select
+/// every record.
+#[doc(hidden)]
+pub fn parse_deletion_time(text: &str, now_ms: i64) -> Result<i64, String> {
+    let ms = parse_time(text, now_ms)?;
+    let text = text.trim();
+    let (guess, advice) = if ms <= now_ms {
+        return Ok(ms);
+    } else if parse::lacks_unit(text) {
+        ("its unit was guessed from its length", "write @ and 10 digits for seconds, or 13 for milliseconds")
+    } else if parse::lacks_zone(text) {
+        ("a time without a zone is UTC", "add its zone, such as +09:00 or Z")
+    } else {
+        return Ok(ms);
+    };
+    let distance = distance(ms, now_ms);
+    Err(format!("this time is in the future ({distance}), because {guess}, so it would delete all records; {advice}"))
 }
 
 /// Returns a line that shows how a typed time was understood.
@@ -146,6 +158,7 @@ mod tests {
         assert_eq!(parse_lookback("P1DT2H"), Ok(Duration::from_secs(93_600)));
         assert_eq!(parse_lookback("P2D"), Ok(Duration::from_secs(172_800)));
         assert_eq!(parse_lookback("2h"), Ok(Duration::from_secs(7_200)));
+        assert_eq!(parse_lookback("30M"), parse_lookback("30months"));
         assert!(parse_lookback("P").is_err() && parse_lookback("P999999999999999999D").is_err());
     }
 
@@ -166,12 +179,31 @@ mod tests {
     }
 
     #[test]
+    fn a_deletion_refuses_a_future_time_only_if_its_zone_or_unit_was_guessed() {
+        let now = 1_795_313_647_000; // 2026-11-22 02:14:07Z
+        for (text, reason) in [
+            ("2026-11-22 08:00", "without a zone"),
+            ("2026-11-23", "without a zone"),
+            ("9pm", "without a zone"),
+            ("@1795313000000000", "its unit"),
+            ("@17953130000", "its unit"),
+            ("1795399999", "its unit"),
+        ] {
+            assert!(parse_deletion_time(text, now).unwrap_err().contains(reason), "{text}");
+        }
+        for text in ["2026-11-22 02:00", "now", "1795313000", "08:00Z", "08:00 CET", "@1795399999", "@1795399999000"] {
+            assert_eq!(parse_deletion_time(text, now), Ok(parse_time(text, now).unwrap()), "{text}");
+        }
+    }
+
+    #[test]
     fn parses_absolute_and_relative_times() {
         let now = 1_795_313_647_000; // 2026-11-22 02:14:07Z
         let midnight = 1_795_305_600_000;
         for (text, expected) in [
             ("now", now),
             ("-1h", now - 3_600_000),
+            ("-1M", now - 2_630_016_000),
             ("@1700000000", 1_700_000_000_000),
             ("@1700000000123", 1_700_000_000_123),
             ("today", midnight),
@@ -211,7 +243,6 @@ mod tests {
             "2026-13-01",
             "12",
             "@x",
-            "-30M",
             "2026-11-22 14:00 XYZ",
             "11/12/2026",
             "Wed 9:00",

@@ -6,6 +6,7 @@ use std::io::IsTerminal as _;
 use serde::Serialize;
 
 use super::error::{CliError, Exit};
+use super::follow_up::UNDO_FILE_LABEL;
 use super::output::{Output, print_out};
 use super::table::Table;
 use logbus_actions::{Context, Report, Undo, preview_or_run};
@@ -184,13 +185,25 @@ pub async fn ensure<A: logbus_actions::Action>(
     }
 }
 
-/// Prints a report's warnings, errors and undo to stderr, and returns its exit code.
-pub fn print_notes(report: &Report) -> Exit {
+/// Prints a report's warnings to stderr.
+pub fn print_warnings(report: &Report) {
     let obstacles = report.blocked.iter().chain(&report.denied).filter(|_| report.has_changes);
     for warning in report.warnings.iter().chain(obstacles.map(|error| &error.message)) {
         // Only the indented items of a list start a new line, so that a name cannot forge a message.
         note!("warning: {}", warning.split("\n  ").map(line_for_err).collect::<Vec<_>>().join("\n  "));
     }
+}
+
+/// Prints the command that applies an undo file, for a script that keeps the file.
+pub fn print_undo_file(undo: &Undo) {
+    if let Some(command) = undo.command().filter(|_| !std::io::stderr().is_terminal()) {
+        note!("{UNDO_FILE_LABEL}{command}");
+    }
+}
+
+/// Prints a report's warnings, errors and undo to stderr, and returns its exit code.
+pub fn print_notes(report: &Report) -> Exit {
+    print_warnings(report);
     // The items of one request may all have the same error.
     let mut printed = std::collections::BTreeSet::new();
     report
@@ -200,6 +213,9 @@ pub fn print_notes(report: &Report) -> Exit {
     // A script gets the hint only for offsets and replicas, whose old values are hard to recover.
     let is_wanted = report.undo.as_ref().and_then(Undo::file).is_some() || std::io::stderr().is_terminal();
     report.undo_hint().filter(|_| is_wanted).into_iter().for_each(|hint| note!("{hint}"));
+    if report.journal_id.is_some() {
+        report.undo.iter().for_each(print_undo_file);
+    }
     match report.errors().next() {
         None => Exit::Done,
         Some(_) if report.failure().is_some() => Exit::Failed,

@@ -40,8 +40,10 @@ const EXEMPT: [&str; 2] = ["profiles", "admin"];
 
 const NEXT_LABEL: &str = "next: ";
 const UNDO_LABEL: &str = "to undo: ";
+/// Starts the line that applies an undo file, after the one with the number of the change.
+pub(crate) const UNDO_FILE_LABEL: &str = "to undo from the file: ";
 /// The starts of the lines that suggest commands.
-const LABELS: [&str; 3] = ["hint: ", NEXT_LABEL, UNDO_LABEL];
+const LABELS: [&str; 4] = ["hint: ", NEXT_LABEL, UNDO_LABEL, UNDO_FILE_LABEL];
 
 static CURRENT: Mutex<Option<Arc<CommandLine>>> = Mutex::new(None);
 
@@ -111,7 +113,7 @@ impl CommandLine {
         let label = LABELS.into_iter().find(|label| line.trim_start().starts_with(label));
         let options = match label {
             Some(_) if self.destination.is_empty() => self.options.clone(),
-            Some(UNDO_LABEL) => self.destination_options(),
+            Some(UNDO_LABEL | UNDO_FILE_LABEL) => self.destination_options(),
             // The other hints of a copy may be about either cluster.
             _ => return line.to_owned(),
         };

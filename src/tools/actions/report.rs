@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use crate::undo::Step;
+use crate::undo::{self, Step};
 use crate::{ActionError, Result};
 use logbus_connect::Transition;
 use logbus_model::SuggestedCommand;
@@ -46,6 +46,8 @@ pub struct Report {
     pub applied_file: Option<PathBuf>,
     /// After a run, the number under which `logbus undo` can revert it.
     pub journal_id: Option<u64>,
+    /// After a run, whether reverting it may delete records.
+    pub undo_may_delete_records: bool,
 }
 
 /// The result for one resource.
@@ -120,14 +122,24 @@ impl Report {
         self.items.push(Item { name: name.to_owned(), error });
     }
 
-    /// Returns the command that reverts the change. Without a journal, that applies its undo file.
+    /// Returns the command that reverts the change, or only previews an undo that may delete records. Without a journal,
+    /// the command applies the undo file.
     pub fn undo_command(&self) -> Option<SuggestedCommand> {
-        self.journal_id.map(crate::undo::command).or_else(|| self.undo.as_ref()?.command())
+        match self.journal_id {
+            Some(id) if self.undo_may_delete_records => Some(undo::preview_command(id)),
+            Some(id) => Some(undo::command(id)),
+            None => self.undo.as_ref()?.command(),
+        }
     }
 
     /// Returns the line that shows that command.
     pub fn undo_hint(&self) -> Option<String> {
         self.undo_command().map(|command| format!("to undo: {command}"))
+    }
+
+    /// Returns whether it previews a change that can run, and that deletes records.
+    pub fn deletes_records(&self) -> bool {
+        self.risk == Risk::DeletesRecords && self.has_changes && self.blocked.is_none()
     }
 
     /// Returns the errors of the resources, and then the problems.

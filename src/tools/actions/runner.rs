@@ -201,6 +201,11 @@ impl Pending {
         Box::pin(async move { execute(context, &*self.action, &self.plan, self.report.warnings).await })
     }
 
+    /// Fails if the profile or ACLs forbid the change, so that nobody is warned about one that cannot run.
+    pub async fn authorize(&self, context: &Context) -> Result<()> {
+        self.action.resources(&self.plan).authorize(&context.cluster).await
+    }
+
     /// Makes the change if `confirm` accepts its report, and the cluster has not changed meanwhile. The result leaves out
     /// the warnings that `confirm` got.
     pub async fn run_if<E: From<ActionError>>(
@@ -213,6 +218,11 @@ impl Pending {
         let ids = TopicIds::read(&context.cluster, &resources.topics).await?;
         confirm(&self.report)?;
         recheck(context, &*self.action, &self.plan, &ids, self.purpose).await?;
+        Ok(self.run_without_warnings(context).await?)
+    }
+
+    /// Makes the change. The result leaves out the warnings of its report, which the caller has shown.
+    pub async fn run_without_warnings(self, context: &Context) -> Result<AnyOutcome> {
         let (mut report, output) = execute(context, &*self.action, &self.plan, Vec::new()).await?;
         report.warnings.retain(|warning| !self.report.warnings.contains(warning));
         Ok((report, output))

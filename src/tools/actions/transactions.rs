@@ -86,7 +86,9 @@ impl Action for AbortTransaction {
             Plan::Coordinator(transaction) => transactions::terminate(cluster, &transaction.transactional_id).await,
             Plan::Marker(marker, _) => transactions::abort(cluster, marker).await,
         };
-        result.map(|()| (self.report(plan, ["terminated", "aborted"]), ())).map_err(or_hint(self.hint()))
+        result.map_err(or_hint(self.hint()))?;
+        // The runner has the warnings of the preview. These would repeat them with a later age.
+        Ok((Report { warnings: Vec::new(), ..self.report(plan, ["terminated", "aborted"]) }, ()))
     }
 
     async fn verify(&self, context: &Context, plan: &Plan, (): &()) -> Result<bool> {

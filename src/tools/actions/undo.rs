@@ -22,7 +22,12 @@ use logbus_model::SuggestedCommand;
 
 /// Returns the command that reverts a change.
 pub fn command(id: u64) -> SuggestedCommand {
-    SuggestedCommand::new("undo").arg(id).flag("--execute")
+    preview_command(id).flag("--execute")
+}
+
+/// Returns the command that shows what reverting a change would do.
+pub fn preview_command(id: u64) -> SuggestedCommand {
+    SuggestedCommand::new("undo").arg(id)
 }
 
 /// Returns a warning for each later change that applying an undo file overwrites.
@@ -30,8 +35,7 @@ pub(crate) async fn overwritten_by(context: &Context, file: &Path) -> Result<Vec
     let Some(entry) = context.journal.as_ref().and_then(|journal| journal.entry_of(file)) else {
         return Ok(Vec::new());
     };
-    let reversal = Box::pin(plan(context, &entry, LaterChanges::Keep)).await?;
-    Ok(reversal.changed_since.iter().map(|fact| format!("{fact}, and this overwrites that")).collect())
+    Ok(Box::pin(plan(context, &entry, LaterChanges::Overwrite)).await?.overwritten)
 }
 
 /// Returns whether recorded changes have left a group at all of these offsets, which explains their commits.

@@ -133,9 +133,9 @@ fn a_running_transaction_is_not_recommended_for_abort_and_the_preview_names_the_
 
     let explained = run(&broker, "explain lso t");
     assert!(explained.err.contains("are normal") && !explained.err.contains("abort"), "{}", explained.err);
-    let by_id = run(&broker, "transactions abort --transactional-id sink").out;
+    let by_id = run(&broker, "transactions abort --transactional-id sink").err;
     assert!(by_id.contains("loses all records of this transaction, in t-0") && by_id.contains("fenced"), "{by_id}");
-    let by_offset = run(&broker, "transactions abort t:0 --start-offset 0").out;
+    let by_offset = run(&broker, "transactions abort t:0 --start-offset 0").err;
     assert!(by_offset.contains("not hanging: sink is Ongoing"), "{by_offset}");
 }
 

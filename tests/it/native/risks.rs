@@ -125,6 +125,35 @@ fn a_trim_by_time_refuses_records_without_a_timestamp() {
 }
 
 #[test]
+fn a_trim_refuses_a_future_time_without_a_zone() {
+    let (broker, client) = broker_with_records(&[0]);
+    for flag in ["--dry-run", "--execute"] {
+        let refused = run(&broker, &format!("topics trim t --time 2999-01-01T09:00 {flag}"));
+        assert!(refused.code == 2 && refused.err.contains("a time without a zone is UTC"), "{refused:?}");
+    }
+    assert_eq!(client.fetch("t", 0, 0).log_start_offset, 0);
+    assert_has(&done(&broker, "topics trim t --time 2999-01-01T09:00Z --execute"), "deleted 2 records");
+}
+
+#[test]
+fn the_warning_about_deleted_records_comes_before_the_change() {
+    let (broker, _) = broker_with_records(&[HOUR_MS]);
+    let output = broker.data().with_file_name("output");
+    for (words, result) in [
+        ("configs set --topic t cleanup.policy=compact,delete", "changed cleanup.policy"),
+        ("topics trim t --all -p 0 --execute", "deleted 1 record"),
+        ("topics delete t --execute", "deleted topic t"),
+    ] {
+        let file = std::fs::File::create(&output).unwrap();
+        let mut command = logbus(words.split(' ').chain(["-b", &broker.bootstrap()]));
+        assert!(command.stdout(file.try_clone().unwrap()).stderr(file).output().unwrap().status.success());
+        let text = std::fs::read_to_string(&output).unwrap();
+        let (before, after) = text.split_once(result).expect(&text);
+        assert!(before.contains("permanently") && !after.contains("warning"), "{text}");
+    }
+}
+
+#[test]
 fn the_script_for_stale_topics_spares_one_that_was_emptied() {
     let (broker, _) = broker_with_records(&[0]);
     done(&broker, "topics trim t --all --yes");

@@ -1,4 +1,4 @@
-//! `logbus undo` beside a second user, whose later change it must not overwrite.
+//! `logbus undo`, which must not overwrite a second user's later change, or delete records unannounced.
 
 use serde_json::Value;
 use tempfile::TempDir;
@@ -50,7 +50,7 @@ fn two_users_and_three_records() -> (Broker, User, User) {
 }
 
 #[test]
-fn a_later_reset_is_left_alone_unless_forced() {
+fn a_later_rewind_is_left_alone_unless_forced() {
     let (_broker, first, second) = two_users_and_three_records();
     first.run(0, "groups reset-offsets g --to-latest --execute");
     second.run(0, "groups reset-offsets g --to-earliest --execute");
@@ -59,6 +59,53 @@ fn a_later_reset_is_left_alone_unless_forced() {
     assert_eq!(first.offset("g"), "t,0,0");
     first.run(0, "undo last --execute --force");
     assert_eq!(first.offset("g"), "t,0,1");
+}
+
+/// Makes change 1, whose undo puts the three records at risk.
+fn turn_off_compaction(first: &User, second: &User) {
+    second.run(0, "configs set --topic t retention.ms=-1 cleanup.policy=compact");
+    first.run(0, "configs set --topic t cleanup.policy=delete");
+}
+
+#[test]
+fn an_undo_that_deletes_records_needs_its_number_in_a_script() {
+    let (_broker, first, second) = two_users_and_three_records();
+    turn_off_compaction(&first, &second);
+    assert!(first.run(0, "undo last").out.contains("replace `last` with 1"));
+    for flag in ["--execute", "--yes", "--execute --force"] {
+        let refused = first.run(1, &format!("undo last {flag}")).err;
+        assert!(refused.contains("t: up to 3 of 3 records") && refused.contains("`logbus undo 1 -b"), "{refused}");
+    }
+    assert!(!first.run(0, "configs describe t").out.contains("compact"));
+
+    let undone = first.data("undo 1 --execute");
+    assert_eq!(undone["warnings"].as_array().unwrap().len(), 1, "{undone}");
+    assert!(first.run(0, "configs describe t").out.contains("compact"));
+}
+
+#[test]
+fn an_undo_that_deletes_records_asks_on_a_terminal() {
+    let (_broker, first, second) = two_users_and_three_records();
+    turn_off_compaction(&first, &second);
+    for (answer, result) in [("\n", "cancelled"), ("y\n", "changed cleanup.policy")] {
+        let undo = first.command("undo last --execute");
+        let Some(terminal) = Terminal::of("an_undo_that_deletes_records_asks_on_a_terminal", &undo) else { return };
+        assert!(terminal.wait_for_text("Undo change 1? [y/N]").contains("t: up to 3 of 3 records"));
+        terminal.type_text(answer);
+        terminal.wait_for_text(result);
+        assert_eq!(first.run(0, "configs describe t").out.contains("compact"), answer == "y\n");
+    }
+}
+
+#[test]
+fn an_undo_that_may_delete_records_is_suggested_as_a_preview() {
+    const TEST: &str = "an_undo_that_may_delete_records_is_suggested_as_a_preview";
+    let (_broker, first, _) = two_users_and_three_records();
+    for (config, hint) in [("retention.ms=30d", "logbus undo 1 -b"), ("segment.ms=1d", "logbus undo 2 --execute")] {
+        let set = first.command(&format!("configs set --topic t {config}"));
+        let Some(terminal) = Terminal::of(TEST, &set) else { return };
+        terminal.wait_for_text(&format!("to undo: {hint}"));
+    }
 }
 
 #[test]
@@ -94,7 +141,9 @@ fn apply_refuses_an_answer_about_a_value_that_has_changed() {
     std::fs::write(&manifest, "topics:\n  t: {partitions: 2, configs: {retention.ms: 10d}}\n").unwrap();
     let apply = first.command(&format!("apply -f {}", manifest.display()));
     let Some(terminal) = Terminal::of("apply_refuses_an_answer_about_a_value_that_has_changed", &apply) else { return };
-    terminal.wait_for_text("[y/N");
+    terminal.wait_for_text("Press any key");
+    terminal.press("Space");
+    terminal.wait_for_text("[y/N]");
     second.run(0, "configs set --topic t retention.ms=-1");
     terminal.type_text("y");
     terminal.press("Enter");

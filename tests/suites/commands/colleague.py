@@ -70,7 +70,8 @@ def commands(key: Key, taken: tuple[Any, Any], state: State) -> Iterator[list[st
     if key.kind == "offset":
         topic, index = key.detail
         start, end = (state.get(Key(kind, topic, index), 0) for kind in ("start", "end"))
-        for offset in set(range(start, end + 1)) - set(taken):
+        # As docs/tools/changes.md says, an undo takes an offset that has moved forward for a consumer's commit.
+        for offset in set(range(start, min(end, taken[1] or 0))) - set(taken):
             reset = ["groups", "reset-offsets", key.name, f"--topic={topic}:{index}"]
             yield [*reset, f"--to-offset={offset}", "--execute"]
     elif key.kind == "replicas" and key in state:

@@ -13,8 +13,8 @@ from pathlib import Path
 from typing import NamedTuple
 
 TIMEOUT_S = 120
-# A question that counts down may have more text after this.
-PROMPT = re.compile(r"\[y/n\b", re.IGNORECASE)
+# A question, or the countdown before it. Both accept an answer.
+PROMPT = re.compile(r"\[y/N\]|\? Going ahead in \d+s")
 # Stands for the exit code of a command that did not end in time.
 HANGS = -1000
 

@@ -1,7 +1,7 @@
 """Runs commands on a terminal that nobody types in, as under `ssh -tt` or `docker run -t`.
 
-A command that acted at once in 0.4.0 asks, counts down, and then acts. A question that 0.4.0 asked keeps waiting, and
-changes nothing. All commands run at the same time, each on its own resource.
+A command that acted at once in 0.4.0 shows a countdown, and then acts. A [y/N] question keeps waiting, and changes
+nothing. All commands run at the same time, each on its own resource.
 """
 
 import argparse
@@ -43,6 +43,11 @@ CASES = (
     ),
     Case("logbus users delete-scram erin --mechanism sha-512", Key("credential", "erin", SHA_512)),
     Case("logbus apply --file grow.json", Key("partitions", "grown")),
+    # `timeout` runs its command in a background process group.
+    Case(
+        'timeout 60 "$BINARY" topics alter timed --partitions 4 -b "$SERVERS" --command-config "$FILE"; exit $?',
+        Key("partitions", "timed"),
+    ),
     Case("echo record | logbus produce missing", Key("partitions", "missing")),
     Case("logbus configs set --topic set retention.ms=1000", Key("config", "set", (TOPIC, "retention.ms")), False),
     Case("logbus topics alter altered -c retention.ms=1000", Key("config", "altered", (TOPIC, "retention.ms")), False),
@@ -64,6 +69,8 @@ def violation(case: Case, result: shell.Result, seconds: float, has_changed: boo
         return None if result.code == shell.HANGS and not has_changed else "it did not wait for the answer"
     if result.code == shell.HANGS:
         return "it hangs"
+    if "[y/N]" in result.text:
+        return "it showed No as the default, and went ahead"
     if result.code != 0 or not has_changed:
         return f"it did not make the change (exit code {result.code})"
     return f"it acted after only {seconds:.1f} s" if result.has_asked and seconds < COUNTDOWN_S - 1 else None
@@ -80,7 +87,7 @@ def main() -> int:
     with Cluster(users=[], configs=CONFIGS, **software) as cluster:
         isolate(cluster.home)
         fixtures = Fixtures(cluster)
-        fixtures.add_topics(["grown", "set", "altered", "applied"])
+        fixtures.add_topics(["grown", "timed", "set", "altered", "applied"])
         fixtures.add_credential("erin", SHA_512)
         for name, text in FILES.items():
             (cluster.home / name).write_text(text)

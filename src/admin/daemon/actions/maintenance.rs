@@ -19,7 +19,7 @@ use logbus_actions::topics::TrimTopic;
 use logbus_actions::{ActionError, AnyAction, Result, Undo};
 use logbus_model::{SuggestedCommand, TimestampMs};
 use logbus_ops::records::TrimTo;
-use logbus_ops::times::parse_time;
+use logbus_ops::times::parse_deletion_time;
 
 /// A request. Without `partitions`, it applies to the whole topic. `throttle` is a rate such as `50MB`.
 #[derive(Clone, Serialize, Deserialize)]
@@ -216,7 +216,9 @@ fn trim_target(offset: Option<Scalar>, time: Option<String>, all: bool) -> Resul
             Ok(offset @ 0..) => Ok(TrimTo::Offset(offset)),
             _ => Err(format!("`{text}` is not an offset")),
         },
-        (None, Some(text), false) => parse_time(text.trim(), TimestampMs::now().0).map(TimestampMs).map(TrimTo::Time),
+        (None, Some(text), false) => {
+            parse_deletion_time(&text, TimestampMs::now().0).map(TimestampMs).map(TrimTo::Time)
+        }
         (None, None, true) => Ok(TrimTo::End),
         _ => Err("a deletion of records needs exactly one of `offset`, `time` and `all`".to_owned()),
     };

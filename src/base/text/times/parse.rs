@@ -19,14 +19,20 @@ pub(super) fn unix_time(text: &str) -> Option<i64> {
     Some(if digits.len() >= 12 { number } else { number.saturating_mul(1000) })
 }
 
+/// Returns whether a text is a Unix time in another form than `@` and the usual digits of seconds or milliseconds.
+pub(super) fn lacks_unit(text: &str) -> bool {
+    let is_usual = text.strip_prefix('@').is_some_and(|digits| matches!(digits.len(), 10 | 13));
+    unix_time(text).is_some() && !is_usual
+}
+
+/// Returns whether a text is a date or a time of day without a zone.
+pub(super) fn lacks_zone(text: &str) -> bool {
+    Parts::of(text).is_some_and(|parts| parts.offset.is_none() && parts.zone_name.is_none())
+}
+
 /// Parses a date, a time of day or both, with an optional zone.
 pub(super) fn calendar_time(text: &str, now_ms: i64) -> Option<i64> {
-    let (text, zone_name) = match text.strip_suffix(']') {
-        Some(rest) => rest.split_once('[').map(|(text, name)| (text, Some(name)))?,
-        None => (text, None),
-    };
-    let mut parts = Parts { zone_name, ..Parts::default() };
-    text.split_whitespace().try_for_each(|word| parts.add(word.trim_end_matches(',')))?;
+    let parts = Parts::of(text)?;
     let now = Timestamp::from_millisecond(now_ms).ok()?;
     let zone_now = parts.zone(TimeZone::UTC.to_datetime(now)).unwrap_or_else(TimeZone::system);
     let datetime = parts.date(zone_now.to_datetime(now).date())?.to_datetime(parts.time()?);
@@ -56,6 +62,16 @@ fn set<T>(part: &mut Option<T>, value: T) -> Option<()> {
 }
 
 impl<'a> Parts<'a> {
+    fn of(text: &'a str) -> Option<Parts<'a>> {
+        let (text, zone_name) = match text.strip_suffix(']') {
+            Some(rest) => rest.split_once('[').map(|(text, name)| (text, Some(name)))?,
+            None => (text, None),
+        };
+        let mut parts = Parts { zone_name, ..Parts::default() };
+        text.split_whitespace().try_for_each(|word| parts.add(word.trim_end_matches(',')))?;
+        Some(parts)
+    }
+
     fn add(&mut self, word: &'a str) -> Option<()> {
         let lower = word.to_ascii_lowercase();
         match lower.as_str() {

@@ -2,15 +2,16 @@
 
 use serde::Serialize;
 
-use crate::actions::{Actions, print_lines, print_notes};
+use crate::actions::{Actions, print_lines, print_notes, print_warnings};
 use crate::commands::partitions::execute::ExecuteArgs;
+use crate::confirm;
 use crate::connection::{ConnectionArgs, block_on};
 use crate::error::{CliError, Exit};
 use crate::output::{Output, print_out};
 use crate::table::Table;
 use logbus_actions::partitions::Goal;
 use logbus_actions::undo::{self, ClusterIdentity, Entry, Journal, LaterChanges, Reversal, Step};
-use logbus_actions::{AnyAction, Context, Report};
+use logbus_actions::{AnyAction, Context, Dialog, Report, Risk};
 use logbus_model::TimestampMs;
 use logbus_reassignment::AtEnd;
 
@@ -19,6 +20,7 @@ use logbus_reassignment::AtEnd;
 #[command(after_help = "\
 The list has the changes that this user made from this machine, but not those of the Kafka-named tools.
 Whatever has changed again since is left as it is, and so is a new topic that has received records.
+An undo that deletes records asks first on a terminal. Without that question, it needs its number instead of `last`.
 An undo is listed too, and can be undone by its number.
 
 Examples:
@@ -30,12 +32,15 @@ pub struct Args {
     #[arg(value_name = "CHANGE", value_parser = parse_change)]
     change: Option<Selected>,
     /// Apply the undo; without this flag, only show it
-    #[arg(short = 'y', long, alias = "yes", requires = "change")]
+    #[arg(long, requires = "change")]
     execute: bool,
+    /// Like --execute, but do not ask before deleting records; logbus asks only on a terminal
+    #[arg(short, long, requires = "change")]
+    yes: bool,
     /// Only show the undo (the default)
-    #[arg(long, conflicts_with = "execute", requires = "change")]
+    #[arg(long, conflicts_with_all = ["execute", "yes"], requires = "change")]
     dry_run: bool,
-    /// Also revert what has changed again since, such as offsets that a consumer has committed
+    /// Also revert what has changed again since, such as offsets that were moved back
     #[arg(long, requires = "change")]
     force: bool,
     /// List at most this many changes
@@ -96,6 +101,9 @@ struct Outcome {
     /// Whether it has, or would have, anything to change.
     #[serde(skip)]
     has_changes: bool,
+    /// Whether it deletes, or would delete, records.
+    #[serde(skip)]
+    deletes_records: bool,
     /// The number of the undo itself.
     #[serde(skip_serializing_if = "Option::is_none")]
     recorded_as: Option<u64>,
@@ -103,7 +111,8 @@ struct Outcome {
 
 impl Args {
     /// Runs the command.
-    pub fn run(self) -> Result<Exit, CliError> {
+    pub fn run(mut self) -> Result<Exit, CliError> {
+        self.execute |= self.yes;
         self.output.validate(&[(); 0], |_, _| self.table(&[]))?;
         let context = self.connect.context()?;
         let journal = context.journal.clone().ok_or_else(|| {
@@ -168,28 +177,30 @@ impl Args {
         }
         self.show(&Report::unchanged(format!("{subject}:")), &mut Outcome::default())?;
         let later_changes = if self.force { LaterChanges::Overwrite } else { LaterChanges::Keep };
-        let Reversal { actions, replicas, changed_since, impossible, left_steps, is_unchecked, .. } =
-            block_on(undo::plan(context, entry, later_changes))??;
-        let (overwritten, kept) = if self.force { (changed_since, Vec::new()) } else { (Vec::new(), changed_since) };
-        let mut warnings = Vec::from_iter(overwritten.iter().map(|fact| format!("{fact}, and this overwrites that")));
-        warnings
-            .extend(is_unchecked.then(|| "an earlier release made this change, so later ones are overwritten".into()));
+        let reversal = block_on(undo::plan(context, entry, later_changes))??;
+        let Reversal { actions, unused_topics, replicas, changed_since, impossible, left_steps, .. } = reversal;
+        let mut warnings = reversal.overwritten;
+        if reversal.is_unchecked {
+            warnings.push("an earlier release made this change, so later ones are overwritten".to_owned());
+        }
         self.show(&Report { warnings, ..Report::default() }, &mut outcome)?;
         let may_be_cancelled = replicas.is_some() && !self.reassignment.waits();
         let exit = match replicas {
             Some(goal) => self.move_replicas(context, goal, &mut outcome)?,
-            None => self.run_actions(context, actions, &mut outcome)?,
+            None => self.run_actions(context, actions, unused_topics, &mut outcome)?,
         };
         if self.execute && exit == Exit::Done && !may_be_cancelled {
             journal.mark_undone(entry, left_steps)?;
         }
         impossible.iter().for_each(|reason| CliError::failed(reason).print());
-        for fact in &kept {
+        for fact in &changed_since {
             CliError::failed(fact).with_hint("this part is left as it is; --force reverts it too").print();
         }
-        outcome.left = [impossible, kept].concat();
+        outcome.left = [impossible, changed_since].concat();
         if outcome.has_changes && !self.execute && self.output.is_table() {
-            print_out("Nothing was changed: add --execute to apply.\n")?;
+            let needs_number = outcome.deletes_records && self.selects_last();
+            let number = if needs_number { format!("replace `last` with {}, and ", entry.id) } else { String::new() };
+            print_out(&format!("Nothing was changed: {number}add --execute to apply.\n"))?;
         } else if !outcome.has_changes && outcome.left.is_empty() {
             self.show(&Report::unchanged("the cluster already is as it was before"), &mut outcome)?;
         }
@@ -201,13 +212,12 @@ impl Args {
         })
     }
 
-    fn run_actions(
-        &self,
-        context: &Context,
-        actions: Vec<Box<dyn AnyAction>>,
-        outcome: &mut Outcome,
-    ) -> Result<Exit, CliError> {
-        // All parts are previewed first, so that an obstacle does not stop the undo halfway.
+    const fn selects_last(&self) -> bool {
+        matches!(self.change, Some(Selected::Last))
+    }
+
+    /// Previews actions. Fails if one of them cannot run, so that an obstacle does not stop the undo halfway.
+    fn preview(&self, context: &Context, actions: Vec<Box<dyn AnyAction>>) -> Result<Vec<Dialog>, CliError> {
         let mut dialogs = Vec::new();
         for action in actions {
             let dialog = block_on(action.dialog(context))??;
@@ -218,9 +228,48 @@ impl Args {
                 _ => dialogs.push(dialog),
             }
         }
+        Ok(dialogs)
+    }
+
+    /// Warns that the undo of change `id` deletes records, and fails unless the user has chosen that.
+    fn confirm_deletion(&self, id: u64, previews: &[&Report]) -> Result<(), CliError> {
+        if !self.yes && confirm::is_interactive() {
+            previews.iter().copied().for_each(confirm::show);
+            return confirm::ask(&format!("Undo change {id}?"), Risk::DeletesRecords);
+        }
+        previews.iter().copied().for_each(print_warnings);
+        // The user may mean a later change that is not listed, such as one of a Kafka-named tool.
+        if self.selects_last() {
+            let message =
+                format!("change {id} was not undone, because `last` cannot select an undo that deletes records");
+            let hint = format!("if you mean this change, use its number: `{}`", undo::preview_command(id));
+            return Err(CliError::failed(message).with_hint(hint));
+        }
+        Ok(())
+    }
+
+    fn run_actions(
+        &self,
+        context: &Context,
+        actions: Vec<Box<dyn AnyAction>>,
+        unused_topics: Option<Box<dyn AnyAction>>,
+        outcome: &mut Outcome,
+    ) -> Result<Exit, CliError> {
+        let dialogs = self.preview(context, actions)?;
+        let of_unused_topics = self.preview(context, Vec::from_iter(unused_topics))?;
+
+        let deleting = Vec::from_iter(dialogs.iter().map(|dialog| &dialog.report).filter(|r| r.deletes_records()));
+        outcome.deletes_records = !deleting.is_empty();
+        let mut shown = Vec::new();
+        if self.execute && outcome.deletes_records {
+            self.confirm_deletion(outcome.id, &deleting)?;
+            shown.extend(deleting.iter().flat_map(|report| report.warnings.clone()));
+            outcome.warnings.extend(shown.clone());
+        }
+
         let mut exit = Exit::Done;
-        for dialog in dialogs {
-            let report = match dialog.confirm.filter(|_| self.execute) {
+        for dialog in dialogs.into_iter().chain(of_unused_topics) {
+            let mut report = match dialog.confirm.filter(|_| self.execute) {
                 Some(confirm) => match block_on(confirm(context.clone()))? {
                     Err(error) if outcome.changed => {
                         CliError::from(error).print();
@@ -230,6 +279,7 @@ impl Args {
                 },
                 None => dialog.report,
             };
+            report.warnings.retain(|warning| !shown.contains(warning));
             // `logbus undo` lists the undo, and nobody needs a hint after each of its parts.
             outcome.recorded_as = report.journal_id.or(outcome.recorded_as);
             exit = exit.or(self.show(&Report { undo: None, journal_id: None, ..report }, outcome)?);
@@ -240,7 +290,7 @@ impl Args {
     /// Runs the reassignment as the forward one did: throttled, in batches, and to its end.
     fn move_replicas(&self, context: &Context, goal: Goal, outcome: &mut Outcome) -> Result<Exit, CliError> {
         let action = self.reassignment.action(goal);
-        let (report, started) = crate::confirm::act(context, action, !self.execute, true)?;
+        let (report, started) = confirm::act(context, action, !self.execute, true)?;
         if !self.execute {
             return self.show(&report, outcome);
         }

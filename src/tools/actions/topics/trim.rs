@@ -66,7 +66,9 @@ impl Action for TrimTopic {
         if let TrimTo::Time(TimestampMs(ms)) = self.to {
             let now_ms = TimestampMs::now().0;
             report.lines.push(times::as_understood(ms, now_ms));
-            report.warnings.splice(..0, times::future_warning(ms, now_ms));
+            if ms > now_ms {
+                report.warnings.insert(0, format!("{} is in the future", display::time(ms)));
+            }
         }
         Ok((report, plan.clone()))
     }

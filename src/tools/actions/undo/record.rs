@@ -34,6 +34,7 @@ pub async fn record_undo_files(context: &Context, title: String, offset_files: &
         report.journal_id = undo_file.and_then(|file| journal.entry_of(&file)).map(|entry| entry.id);
         return;
     }
+    report.undo_may_delete_records = report.steps.iter().any(Step::changes_retention);
     let change = Change { title, steps: std::mem::take(&mut report.steps), offset_files, undo_file };
     match change.add_to(journal, &context.cluster, report.applied_file.as_deref()).await {
         Ok(id) => report.journal_id = id,

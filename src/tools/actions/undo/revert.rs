@@ -38,10 +38,14 @@ pub enum LaterChanges {
 pub struct Reversal {
     /// The actions, in their order.
     pub actions: Vec<Box<dyn AnyAction>>,
+    /// The deletion of new topics that have never had a record. It follows the other actions.
+    pub unused_topics: Option<Box<dyn AnyAction>>,
     /// The assignment to restore. The caller chooses the throttle and the batches.
     pub replicas: Option<Goal>,
-    /// The parts that have changed again since.
+    /// The parts that stay, because they have changed again since.
     pub changed_since: Vec<String>,
+    /// A warning for each later change that it overwrites.
+    pub overwritten: Vec<String>,
     /// The reasons why other parts cannot be reverted.
     pub impossible: Vec<String>,
     /// The parts that stay.
@@ -92,11 +96,17 @@ impl Reversal {
 
     /// Records that steps have changed again since, and returns whether they are reverted anyway.
     fn overwrites<'a>(&mut self, steps: impl IntoIterator<Item = &'a Step>, fact: String) -> bool {
-        self.changed_since.push(fact);
         if self.later_changes == LaterChanges::Keep {
+            self.changed_since.push(fact);
             self.left_steps.extend(steps.into_iter().cloned());
+        } else {
+            self.warn_of_overwriting(&fact);
         }
         self.later_changes == LaterChanges::Overwrite
+    }
+
+    fn warn_of_overwriting(&mut self, fact: &str) {
+        self.overwritten.push(format!("{fact}, and this overwrites that"));
     }
 
     async fn create_topics(&mut self, cluster: &Cluster, steps: &[&Step]) -> Result<()> {
@@ -133,12 +143,15 @@ impl Reversal {
             }
         }
         if !names.is_empty() {
-            self.add(DeleteTopics { names, if_exists: true });
+            self.unused_topics = Some(Box::new(DeleteTopics { names, if_exists: true }));
         }
         Ok(())
     }
 
     /// A group's offsets count as one value: restoring only some would mix two positions of its consumers.
+    ///
+    /// Consumers move offsets forward after every reset, so that does not prevent its undo. An offset that has moved
+    /// back is another user's replay, which the undo would skip.
     async fn restore_offsets(&mut self, cluster: &Cluster, entry: &Entry, steps: &[&Step]) -> Result<()> {
         let mut groups: BTreeMap<&str, Vec<(&Step, &OffsetStep)>> = BTreeMap::new();
         for step in steps {
@@ -155,16 +168,22 @@ impl Reversal {
             let mut saved = saved::save(cluster, group, Some(&partitions)).await?;
             let text = |offset: Option<i64>| offset.map_or_else(|| "none".to_owned(), display::grouped);
             let pairs = changed.iter().zip(&saved.offsets).map(|((_, offset), now)| (offset, now.offset));
-            let moved = pairs.filter(|(offset, now)| *now != offset.new && *now != offset.old_offset());
-            let moved = Vec::from_iter(
-                moved.map(|(offset, now)| format!("{} from {} to {}", name(&offset.at()), text(offset.new), text(now))),
-            );
-            let fact = || format!("the offsets of group {group} have changed again since ({})", list(moved.clone()));
-            if moved.is_empty() || self.overwrites(changed.iter().map(|(step, _)| *step), fact()) {
-                saved.offsets = changed.iter().map(|(_, offset)| offset.saved()).collect();
-                let undo_file = (!entry.is_undo).then(|| undo_file::for_undo(group));
-                self.add(RestoreOffsets { source: OffsetsSource::Journal(entry.id, saved), undo_file });
+            let moved = Vec::from_iter(pairs.filter(|(offset, now)| *now != offset.new && *now != offset.old_offset()));
+            let moves = moved
+                .iter()
+                .map(|(offset, now)| format!("{} from {} to {}", name(&offset.at()), text(offset.new), text(*now)));
+            let fact = format!("the offsets of group {group} have changed again since ({})", list(moves));
+
+            if moved.iter().any(|(offset, now)| *now < offset.new) {
+                if !self.overwrites(changed.iter().map(|(step, _)| *step), fact) {
+                    continue;
+                }
+            } else if !moved.is_empty() {
+                self.warn_of_overwriting(&fact);
             }
+            saved.offsets = changed.iter().map(|(_, offset)| offset.saved()).collect();
+            let undo_file = (!entry.is_undo).then(|| undo_file::for_undo(group));
+            self.add(RestoreOffsets { source: OffsetsSource::Journal(entry.id, saved), undo_file });
         }
         Ok(())
     }

@@ -13,6 +13,9 @@ use logbus_ops::configs::{self, Resource};
 use logbus_ops::groups::saved::SavedOffset;
 use logbus_ops::quotas::{EntityType, Part};
 
+/// Parts of the names of the topic and broker configs that decide which records are kept.
+const RETENTION_WORDS: [&str; 4] = ["retention", "cleanup.policy", "compaction.lag", "remote.storage"];
+
 /// One part of a change. A value of `None` means that it is not set.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(tag = "kind", rename_all = "kebab-case")]
@@ -119,6 +122,11 @@ impl Step {
     /// Returns the step of a new topic. The journal adds its state.
     pub(crate) fn new_topic(name: &str) -> Step {
         Step::NewTopic { name: name.to_owned(), state: None }
+    }
+
+    /// Returns whether it changes which records are kept. Only a preview of its undo can tell whether that deletes any.
+    pub(super) fn changes_retention(&self) -> bool {
+        matches!(self, Step::Config { name, .. } if RETENTION_WORDS.iter().any(|word| name.contains(word)))
     }
 
     /// Returns the topic that must not have been recreated since. An undo file has the IDs of its own topics.

@@ -59,7 +59,7 @@ def open_transaction_is_not_hanging(c: Check) -> None:
 @row("transactions abort", access=Access.WRITE)
 def abort_transaction_by_id(c: Check) -> None:
     topic = open_transaction(c)
-    c.run(f"transactions abort {topic} --yes", needs=TRANSACTION_APIS)
+    c.run(f"transactions abort {topic} --yes", needs=TRANSACTION_APIS, warns=True)
     check_aborted(c, topic)
 
 

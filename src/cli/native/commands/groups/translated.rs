@@ -1,5 +1,6 @@
 //! The output about translated group offsets, for `backup restore` and `copy`.
 
+use crate::actions::print_undo_file;
 use crate::connection::block_on;
 use crate::display;
 use crate::error::{CliError, Exit};
@@ -44,9 +45,12 @@ pub fn report_problems(destination: &Cluster, groups: &[GroupTranslation]) -> Re
     let title = format!("commit the translated offsets of {}", plural(files.len(), "group"));
     block_on(undo::record_undo_files(&context, title, &files, &mut report))?;
     crate::note::warn(&report.warnings);
-    match report.undo_hint() {
-        Some(hint) => note!("{hint}"),
-        None => files.into_iter().filter_map(|file| Undo::Offsets(file).hint()).for_each(|hint| note!("{hint}")),
+    let undos = Vec::from_iter(files.into_iter().map(Undo::Offsets));
+    if let Some(hint) = report.undo_hint() {
+        note!("{hint}");
+        undos.iter().for_each(print_undo_file);
+    } else {
+        undos.iter().filter_map(Undo::hint).for_each(|hint| note!("{hint}"));
     }
     for group in groups {
         if let count @ 1.. = group.ahead().count() {

@@ -2,12 +2,12 @@
 
 use crate::actions::print_notes;
 use crate::connection::ConnectionArgs;
-use crate::display;
 use crate::error::{CliError, Exit};
 use crate::output::{Output, print_out};
 use logbus_actions::topics::trim::{TrimTopic, table};
 use logbus_model::TimestampMs;
 use logbus_ops::records::TrimTo;
+use logbus_text::times::parse_deletion_time;
 
 /// Delete a topic's oldest records, up to an offset or a time
 #[derive(Debug, clap::Args)]
@@ -41,7 +41,7 @@ pub struct Args {
 }
 
 fn parse_time(text: &str) -> Result<TimestampMs, String> {
-    display::parse_time(text, TimestampMs::now().0).map(TimestampMs)
+    parse_deletion_time(text, TimestampMs::now().0).map(TimestampMs)
 }
 
 impl Args {

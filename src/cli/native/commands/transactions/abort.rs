@@ -63,11 +63,7 @@ impl Args {
             None => parse_target(&self.transaction.unwrap_or_default(), self.start_offset)?,
         };
         let actions = Actions::new(&self.output, "abort", "transaction", !self.execute)?;
-        let (mut report, ()) = self.connect.act(action, !self.execute)?;
-        // For a person, the consequences are the main part of the result.
-        if self.output.is_table() {
-            report.lines.append(&mut report.warnings);
-        }
+        let (report, ()) = self.connect.act(action, !self.execute)?;
         actions.finish_with(&report, "add --execute to abort the transaction")
     }
 }
