@@ -38,6 +38,8 @@ pub struct Differences {
     pub changes: Vec<Change>,
     /// Those of the registry.
     pub subjects: Vec<subjects::Change>,
+    /// What pruning keeps, because the manifest does not own it.
+    pub unowned: Vec<Change>,
     /// The config names that the cluster knows.
     pub known_names: BTreeSet<(Kind, String)>,
 }
@@ -89,7 +91,9 @@ impl Action for ApplyManifest {
         if self.concerns_cluster() {
             check_cluster_id(&context.cluster, &self.declared).await?;
             let read = Box::pin(manifest::read(&context.cluster, Kinds::of(&self.declared))).await?;
-            differences.changes = manifest::diff(&self.declared, &read, self.prune);
+            let compared = manifest::compare(&self.declared, &read, self.prune);
+            differences.changes = compared.changes;
+            differences.unowned = compared.unowned;
             differences.known_names = read.names;
         }
         if !self.subjects.is_empty() {

@@ -8,6 +8,7 @@ mod apply;
 mod diff;
 mod document;
 mod names;
+mod ownership;
 mod quotas;
 mod spec;
 mod state;
@@ -17,14 +18,12 @@ mod yaml;
 
 pub use acls::{DeclaredAcl, DeclaredAcls};
 pub use apply::{ChangeResult, apply};
-#[doc(hidden)]
-pub use diff::Step;
 pub use diff::{Action, Change, Kind, diff};
+#[doc(hidden)]
+pub use diff::{Comparison, Step, compare};
 pub use document::{DeclaredSubject, Manifest};
 pub use names::Unknown;
 pub use spec::{Declared, DeclaredConfigs, DeclaredQuota, DeclaredTopic, DeclaredUser, Quota, Scalar};
-#[doc(hidden)]
-pub use state::read_visible;
 pub use state::{Kinds, Read, read};
 pub use validate::{Rejection, Validation, preview, validate};
 pub use yaml::{MAX_BYTES, describe_yaml_error};

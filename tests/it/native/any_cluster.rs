@@ -65,7 +65,8 @@ fn a_full_manifest_is_applied_once_and_round_trips_through_export() {
     assert_eq!((refused.code, refused.err.lines().count()), (1, 2), "{}", refused.err);
     assert!(refused.err.contains("o Authorizer is configured") && refused.err.contains("authorizer.class.name"));
 
-    std::fs::write(dir.path().join("cluster.yaml"), "quotas: []\nusers: {}\ntopics: {}\nowns: [team.]\n").unwrap();
+    std::fs::write(dir.path().join("cluster.yaml"), "quotas: []\nusers: {}\ntopics: {}\nowns: [team., alice, app]\n")
+        .unwrap();
     done(&kafka, &format!("apply -f {file} --prune --yes"));
     let rest = done(&kafka, "export").out;
     assert!(rest.contains("quotas: []\n") && rest.contains("users: {}\n") && !rest.contains("team."), "{rest}");

@@ -107,6 +107,35 @@ fn only_owned_resources_are_pruned_and_only_with_yes() {
 }
 
 #[test]
+fn one_teams_pruning_spares_the_users_acls_and_quotas_of_another() {
+    let authorizer = "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer";
+    let broker = Broker::with(&[authorizer, "super.users=User:ANONYMOUS"]);
+    let fixture = Fixture { broker, dir: tempfile::tempdir().unwrap() };
+    let apply = |text: &str| fixture.done(&format!("apply -f {} --prune --execute", fixture.file(text).display()));
+    // Any variable will do as a password.
+    let manifest = |team: &str| {
+        format!(
+            "owns: [{team}.]
+topics: {{{team}.clicks: {{}}}}
+users: {{{team}.app: {{SCRAM-SHA-256: {{iterations: 4096, password_env: LOGBUS_BOOTSTRAP_SERVER}}}}}}
+quotas: [{{entity: {{user: {team}.app}}, limits: {{producer_byte_rate: 1024}}}}]
+acls: {{'User:{team}.app': [{{allow: produce, topic: {team}.*}}]}}"
+        )
+    };
+    apply(&manifest("team-b"));
+    let only_team_b = fixture.done("export").out;
+    apply(&manifest("team-a"));
+
+    let sections = "topics: {}\nusers: {}\nquotas: []\nacls: {}\n";
+    let pruned = apply(&format!("owns: [team-a.]\n{sections}"));
+    assert!(pruned.err.contains("keeps what is outside `owns`: 3 ACLs, 1 credential, 1 quota\n"), "{}", pruned.err);
+    assert_eq!(fixture.done("export").out, only_team_b);
+
+    let unlimited = fixture.done(&format!("apply -f {} --prune", fixture.file(sections).display()));
+    assert!(unlimited.err.contains("covers all teams, and deletes 3 ACLs, 1 credential, 1 quota"), "{}", unlimited.err);
+}
+
+#[test]
 fn an_impossible_change_is_reported_and_the_rest_is_applied() {
     let fixture = Fixture::new();
     fixture.done("topics create clicks -p 6");

@@ -11,7 +11,6 @@ use super::state::Read;
 use crate::acls::{Acl, Entry};
 use crate::configs::throttle_rates::{FOLLOWER_RATE, LEADER_RATE, LOG_DIRS_RATE};
 use crate::configs::{Resource, ResourceType};
-use crate::tiering::protection::is_coordinator_topic;
 use crate::topics::NewTopic;
 use logbus_model::plural;
 use logbus_model::{CollectRows as _, ScramMechanism, SortRows as _, SuggestedCommand};
@@ -106,18 +105,32 @@ impl Change {
     }
 }
 
-/// Compares a manifest with the cluster. With `prune`, also deletes what the manifest omits: topics only under the
-/// prefixes that it owns, and configs only of resources that it names.
+/// The result of [`compare`].
+#[derive(Debug)]
+#[doc(hidden)]
+pub struct Comparison {
+    /// The changes to make.
+    pub changes: Vec<Change>,
+    /// The configs, quotas, credentials and ACLs that pruning keeps, because the manifest does not own them.
+    pub unowned: Vec<Change>,
+}
+
+/// Compares a manifest with the cluster. With `prune`, also deletes what its sections omit, but configs only of the
+/// resources that it names. If it has `owns`, nothing outside those prefixes is deleted. Otherwise no topic is.
 pub fn diff(wanted: &Declared, read: &Read, prune: bool) -> Vec<Change> {
+    compare(wanted, read, prune).changes
+}
+
+/// Like [`diff`], and also returns what `owns` keeps from being pruned.
+#[doc(hidden)]
+pub fn compare(wanted: &Declared, read: &Read, prune: bool) -> Comparison {
     let mut changes = Vec::new();
     let now = &read.now;
     if let (Some(wanted_topics), Some(now_topics)) = (&wanted.topics, &now.topics) {
         diff_topics(wanted_topics, now_topics, prune, &mut changes);
         if prune {
-            let owned = |name: &str| {
-                !is_coordinator_topic(name) && wanted.owns.iter().any(|prefix| name.starts_with(prefix.as_str()))
-            };
-            let gone = now_topics.keys().filter(|name| !wanted_topics.contains_key(*name) && owned(name));
+            let gone =
+                now_topics.keys().filter(|name| !wanted_topics.contains_key(*name) && wanted.may_prune_topic(name));
             changes.extend(gone.map(|name| Change {
                 now: Some(plural(now_topics[name].partitions.unwrap_or_default(), "partition")),
                 step: Step::DeleteTopic,
@@ -155,7 +168,9 @@ pub fn diff(wanted: &Declared, read: &Read, prune: bool) -> Vec<Change> {
         }
     }
     changes.sort_rows_by(|a, b| (a.kind, &a.name, a.action).cmp(&(b.kind, &b.name, b.action)));
-    changes
+    let (changes, unowned) =
+        changes.into_iter().partition(|change| change.action != Action::Delete || wanted.may_prune(change));
+    Comparison { changes, unowned }
 }
 
 impl Declared {
@@ -501,21 +516,6 @@ acls:
     fn quotas_of_one_user_may_be_listed_separately() {
         let file = "quotas: [{entity: {user: z}, limits: {a: 1}}, {entity: {user: z}, limits: {b: 2}}]";
         assert_eq!(lines(file, false).len(), 2, "{:?}", lines(file, false));
-    }
-
-    #[test]
-    fn pruning_deletes_only_owned_resources() {
-        let file = "owns: [team.]\ntopics: {a: {configs: {retention.ms: 1000}}}\nquotas: []";
-        assert_eq!(lines(file, false), [""; 0]);
-        assert_eq!(
-            lines(file, true),
-            [
-                "Delete a cleanup.policy: compact -> -",
-                "Delete team.old : 1 partition -> -",
-                "Delete user alice consumer_byte_rate: 5 -> -",
-                "Delete user alice producer_byte_rate: 10 -> -",
-            ]
-        );
     }
 
     #[test]

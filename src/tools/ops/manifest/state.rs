@@ -12,7 +12,6 @@ use crate::reassign::requests::moving;
 use crate::{Result, groups, topics};
 use logbus_client::{Capability, Cluster, ErrorKind, Topics};
 use logbus_model::{CollectRows, ErrorCode};
-use logbus_shortfall::{Part, Partial, Shortfall, facts};
 
 /// Maximum number of partitions per request.
 const PARTITIONS_PER_REQUEST: i32 = 2_000;
@@ -68,7 +67,7 @@ pub struct Read {
     pub now: Declared,
     /// Sensitive configs, whose values the cluster withholds.
     pub secrets: BTreeSet<(Kind, String, String)>,
-    /// Messages about the parts that the cluster does not serve.
+    /// Messages about the parts that the cluster does not serve, or that ACLs hide.
     pub silent: Vec<String>,
     /// Resources that could not be read, with the reason. They must not be treated as missing.
     pub unread: BTreeMap<(Kind, String), String>,
@@ -81,21 +80,9 @@ pub struct Read {
 /// # Errors
 /// [`OpsError`] if the cluster is unreachable or does not serve a requested part.
 pub async fn read(cluster: &Cluster, kinds: Kinds) -> Result<Read> {
-    let mut hidden = Vec::new();
-    let mut read = read_visible(cluster, kinds).await?.report_to(&mut hidden);
-    read.silent.extend(facts(&hidden));
-    Ok(read)
-}
-
-/// Like [`read`], but returns what ACLs hide apart from what the cluster does not support.
-///
-/// # Errors
-/// As for [`read`].
-#[doc(hidden)]
-pub async fn read_visible(cluster: &Cluster, kinds: Kinds) -> Result<Partial<Read>> {
     let metadata = cluster.metadata(Topics::None).await?;
     let mut read = Read::default();
-    let mut skipped = Skipped { is_allowed: kinds.lenient, ..Skipped::default() };
+    let mut skipped = Skipped { is_allowed: kinds.lenient, messages: Vec::new() };
     read.now.cluster = metadata.cluster_id;
     if kinds.topics {
         read.now.topics = Some(read_topics(cluster, kinds.internal, &mut read).await?);
@@ -103,8 +90,7 @@ pub async fn read_visible(cluster: &Cluster, kinds: Kinds) -> Result<Partial<Rea
     let (named_topics, named): (Vec<Resource>, Vec<Resource>) =
         kinds.named.into_iter().partition(|resource| resource.kind == ResourceType::Topic);
     if kinds.topics && named_topics.is_empty() && !cluster.visibility().await?.all_topics {
-        let fact = "the view is partial: this principal may not describe all topics";
-        skipped.denied.push(Shortfall::new(Part::Topics, fact, "name the topics with --topic"));
+        skipped.messages.push("the view is partial: this principal may not describe all topics".to_owned());
     }
     if let Some(listed) = &read.now.topics {
         let unlisted = named_topics.into_iter().map(|topic| topic.name).filter(|name| !listed.contains_key(name));
@@ -114,43 +100,37 @@ pub async fn read_visible(cluster: &Cluster, kinds: Kinds) -> Result<Partial<Rea
         let brokers = metadata.brokers.keys().map(|&id| Resource::broker(Some(id)));
         let resources = [Resource::broker(None)].into_iter().chain(brokers).collect();
         let found = read_all_configs(cluster, resources, named, &mut read).await;
-        read.now.configs = skipped.unless_served(Part::Configs, "configs", found)?;
+        read.now.configs = skipped.unless_served("configs", found)?;
     }
     if kinds.quotas {
-        read.now.quotas = skipped.unless_served(Part::Configs, "quotas", quotas::read(cluster).await)?;
+        read.now.quotas = skipped.unless_served("quotas", quotas::read(cluster).await)?;
     }
     if kinds.users {
-        read.now.users = skipped.unless_served(Part::Users, "users", users::read(cluster).await)?;
+        read.now.users = skipped.unless_served("users", users::read(cluster).await)?;
     }
     if kinds.acls {
         let found = list(cluster, Side::Brokers, &Filter::default()).await;
-        read.now.acls = skipped.unless_served(Part::Acls, "ACLs", found.map(acls::group_into_rules))?;
+        read.now.acls = skipped.unless_served("ACLs", found.map(acls::group_into_rules))?;
     }
-    read.silent = skipped.unsupported;
-    Ok(Partial::new(read, skipped.denied))
+    read.silent = skipped.messages;
+    Ok(read)
 }
 
 /// The sections that a read has left out.
-#[derive(Default)]
 struct Skipped {
     is_allowed: bool,
-    unsupported: Vec<String>,
-    denied: Vec<Shortfall>,
+    messages: Vec<String>,
 }
 
 impl Skipped {
-    fn unless_served<T>(&mut self, part: Part, section: &str, result: Result<T>) -> Result<Option<T>> {
+    fn unless_served<T>(&mut self, section: &str, result: Result<T>) -> Result<Option<T>> {
         match result {
-            Err(error) if self.is_allowed && error.kind() == ErrorKind::Unsupported => {
-                self.unsupported.push(format!("skipped {section}: {error}"));
+            Err(error) if self.is_allowed && matches!(error.kind(), ErrorKind::Unsupported | ErrorKind::Denied) => {
+                self.messages.push(format!("skipped {section}: {error}"));
+                Ok(None)
             }
-            Err(error) if self.is_allowed && error.kind() == ErrorKind::Denied => {
-                let hint = "select the sections that this principal may read with --only";
-                self.denied.push(Shortfall::new(part, format!("skipped {section}: {error}"), hint));
-            }
-            result => return result.map(Some),
+            result => result.map(Some),
         }
-        Ok(None)
     }
 }
 

@@ -107,7 +107,7 @@ def explain_throttle(c: Check) -> None:
 
 @row("export", "plan")
 def exported_manifest_matches_cluster(c: Check) -> None:
-    manifest = c.run("export", exit=4 if c.limited else 0).out
+    manifest = c.run("export").out
     c.equal([topic for topic in sorted(TOPICS) if f"  {topic}:\n" in manifest], c.visible(TOPICS))
     c.equal([str(value) in manifest for value in (CAROL, CAROL_BYTE_RATE, "User:app")], [not c.limited] * 3)
     c.file("cluster.yaml", manifest)

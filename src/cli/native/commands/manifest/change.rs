@@ -3,6 +3,7 @@
 use std::io::Read as _;
 use std::path::{Path, PathBuf};
 
+use super::pruning::{self, Owns};
 use super::report::{failure_lines, show};
 use super::subjects;
 use crate::actions::print_notes;
@@ -29,9 +30,9 @@ const MAX_LISTED: usize = 20;
 #[command(after_help = "\
 Manifest format:
   cluster: 5L6g3nShT-eMCtK--X86sw       only apply to this cluster
-  owns: [team-a.]                       prefixes of the topics that --prune may delete
+  owns: [team-a.]                       --prune deletes only names with these prefixes
   topics:
-    clicks:
+    team-a.clicks:
       partitions: 6
       replication_factor: 3
       configs: {retention.ms: 604800000, cleanup.policy: delete}
@@ -45,7 +46,7 @@ Manifest format:
     alice: {SCRAM-SHA-512: {iterations: 4096, password_env: ALICE_PASSWORD}}
   acls:
     User:alice:
-      - {allow: consume, topic: clicks, group: billing}     produce, consume: all required ACLs
+      - {allow: consume, topic: orders, group: billing}     produce, consume: all required ACLs
       - {allow: read write, topic: team-a.*}                a trailing * matches a prefix
       - {deny: alter-configs, cluster: true, host: 10.0.0.7}
   schemas:                              subjects of the Schema Registry; never pruned
@@ -54,6 +55,10 @@ Manifest format:
 
 Anything that the manifest omits is left unchanged. Passwords cannot be compared, so only their
 presence is checked.
+
+`owns` limits everything that --prune deletes: topics, users, their configs and quotas, and the ACLs on
+resources with these prefixes. Without `owns`, --prune deletes no topic, but all other ACLs, users and
+quotas of the cluster, in the sections that the manifest has.
 
 The cluster validates the changes; the exit code is 1 if it rejects any.
 Limits: 64 MiB, and 3,000,000 keys and values with aliases expanded
@@ -103,8 +108,8 @@ struct ManifestArgs {
     /// Manifest in YAML or JSON, or `-` for stdin
     #[arg(short = 'f', long = "file", value_name = "FILE")]
     file: PathBuf,
-    /// Delete what the manifest omits: topics that match a prefix in `owns`, and configs, quotas, users and ACLs in the
-    /// sections that it has
+    /// Delete what the manifest's sections omit. With `owns`, only names with those prefixes; without it, configs,
+    /// quotas, users and ACLs of the whole cluster, but no topics
     #[arg(long)]
     prune: bool,
     /// Accept config and quota names unknown to logbus and the cluster, such as those of a plugin
@@ -202,7 +207,7 @@ impl ManifestArgs {
         let declared = &action.declared;
         // A cluster of another release may know a name that logbus does not.
         let mut unknown = if self.allow_unknown { Vec::new() } else { declared.unknown_names() };
-        let owns = declared.topics.as_ref().filter(|_| self.prune).map(|_| declared.owns.clone());
+        let owns = self.prune.then(|| Owns::of(declared));
         let compared = block_on(with_spinner("comparing the manifest", preview(context, action)))?;
         if let Ok(Preview { output, .. }) = &compared {
             unknown.retain(|unknown| !output.differences.known_names.contains(&(unknown.kind, unknown.name.clone())));
@@ -211,16 +216,10 @@ impl ManifestArgs {
         self.reject_unknown(unknown.iter().filter(|unknown| unknown.nearest.is_some()))?;
         let compared = compared?;
         self.reject_unknown(unknown.iter())?;
-        match owns {
-            Some(owns) if owns.is_empty() => {
-                note!("note: no topics are pruned, because the manifest lists no topic prefixes in `owns`");
-            }
-            Some(owns) if owns.iter().any(String::is_empty) => {
-                note!("warning: `owns` has an empty prefix, so every topic that the manifest omits is pruned");
-            }
-            _ => {}
-        }
         let Applied { differences, impact, .. } = &compared.output;
+        for line in owns.iter().flat_map(|owns| pruning::remarks(owns, differences)) {
+            note!("{line}");
+        }
         show(&differences.changes, &subjects::rows(&differences.subjects), impact, output)?;
         Ok(compared)
     }

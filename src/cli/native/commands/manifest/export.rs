@@ -22,7 +22,8 @@ Examples:
   logbus export --only topics --out topics.yaml
   logbus export --topic clicks --topic orders
 
-Sensitive values, such as passwords, are not exported.")]
+Sensitive values, such as passwords, are not exported. Topics and sections that ACLs hide are left out
+with a note. To fail instead, name them with --topic or --only.")]
 pub struct Args {
     /// Only export these sections [default: all that the cluster supports]
     #[arg(long, value_enum, value_name = "SECTION,…", value_delimiter = ',')]
@@ -66,8 +67,7 @@ impl Args {
             named: self.topics.iter().map(|name| Resource::topic(name)).collect(),
         };
         let mut shortfalls = Vec::new();
-        let mut read =
-            self.connect.run(async |cluster| manifest::read_visible(&cluster, kinds).await)?.report_to(&mut shortfalls);
+        let mut read = self.connect.run(async |cluster| manifest::read(&cluster, kinds).await)?;
         if !self.topics.is_empty() {
             read.unread.retain(|(_, name), _| self.topics.contains(name));
         }

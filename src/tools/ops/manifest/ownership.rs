@@ -1,0 +1,120 @@
+//! Decides what pruning may remove, from the prefixes in a manifest's `owns`.
+
+use super::diff::{Change, Kind, Step};
+use super::spec::Declared;
+use crate::acls::ResourceType;
+use crate::tiering::protection::is_coordinator_topic;
+
+/// The prefix of the topics in which logbus keeps plans and failovers. An export omits them.
+const OWN_TOPICS: &str = "__logbus_";
+
+impl Declared {
+    /// Returns whether pruning may delete a topic. Without `owns`, it deletes none.
+    pub(super) fn may_prune_topic(&self, name: &str) -> bool {
+        !is_coordinator_topic(name) && !name.starts_with(OWN_TOPICS) && self.owns_name(name)
+    }
+
+    /// Returns whether pruning may make a deletion. Without `owns`, the manifest describes the whole cluster.
+    pub(super) fn may_prune(&self, deletion: &Change) -> bool {
+        // Only the empty prefix matches the empty name, so only it owns what all teams share.
+        self.owns.is_empty() || self.owns_name(owned_name(deletion).unwrap_or_default())
+    }
+
+    fn owns_name(&self, name: &str) -> bool {
+        self.owns.iter().any(|prefix| name.starts_with(prefix.as_str()))
+    }
+}
+
+/// Returns the name that decides which manifest a change belongs to, or `None` if it concerns the whole cluster.
+fn owned_name(change: &Change) -> Option<&str> {
+    match &change.step {
+        // The owner of a resource decides who may use it, so the principal does not count.
+        Step::RemoveAcl(acl) => (acl.pattern.kind != ResourceType::Cluster).then_some(&acl.pattern.name),
+        Step::Quota { entity, .. } => ["user", "client-id"].into_iter().find_map(|kind| entity.get(kind)?.as_deref()),
+        _ => (change.kind != Kind::Broker).then_some(&change.name),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::{Read, compare};
+    use super::*;
+
+    const CLUSTER: &str = "
+topics:
+  a.old: {}
+  a.used: {configs: {retention.ms: -1}}
+  b.old: {}
+  shared: {configs: {retention.ms: -1}}
+  __logbus_failover: {}
+configs:
+  all_brokers: {log.retention.ms: -1}
+  brokers: {'1': {log.cleaner.threads: 2}}
+  groups: {a.group: {consumer.session.timeout.ms: 50000}, b.group: {consumer.session.timeout.ms: 50000}}
+quotas:
+  - {entity: {user: a.app}, limits: {producer_byte_rate: 1}}
+  - {entity: {user: null, client-id: a.client}, limits: {producer_byte_rate: 1}}
+  - {entity: {user: b.app, client-id: a.client}, limits: {producer_byte_rate: 1}}
+  - {entity: {user: null}, limits: {producer_byte_rate: 1}}
+  - {entity: {ip: 10.0.0.1}, limits: {connection_creation_rate: 1}}
+users:
+  a.app: {SCRAM-SHA-256: {iterations: 4096}}
+  b.app: {SCRAM-SHA-256: {iterations: 4096}}
+acls:
+  User:a.app: [{allow: read, topic: [a.*, b.old, a*, '*']}, {allow: describe, cluster: true}]
+  User:b.app: [{allow: read, topic: [a.old, b.*], group: [a.group, b.group]}]
+";
+
+    const SECTIONS: &str = "
+topics: {a.used: {}, shared: {}}
+configs: {brokers: {'1': {}}, groups: {a.group: {}, b.group: {}}}
+quotas: []
+users: {}
+acls: {}
+";
+
+    /// Returns the deletions of a manifest with these prefixes, and the number of those that they prevent.
+    fn pruned(owns: &str) -> (Vec<String>, usize) {
+        let read = Read { now: Declared::parse(CLUSTER).unwrap(), ..Read::default() };
+        let compared = compare(&Declared::parse(&format!("owns: [{owns}]{SECTIONS}")).unwrap(), &read, true);
+        let line = |change: &Change| format!("{} {}", change.name, change.what).trim_end().to_owned();
+        (compared.changes.iter().map(line).collect(), compared.unowned.len())
+    }
+
+    #[test]
+    fn pruning_removes_nothing_outside_the_owned_prefixes() {
+        let (deletions, unowned) = pruned("a.");
+        let expected = [
+            "a.old",
+            "a.used retention.ms",
+            "a.group consumer.session.timeout.ms",
+            "user <default>, client-id a.client producer_byte_rate",
+            "user a.app producer_byte_rate",
+            "a.app SCRAM-SHA-256",
+            "User:a.app read on topic a.*",
+            "User:b.app read on topic a.old",
+            "User:b.app read on group a.group",
+        ];
+        assert_eq!(deletions, expected);
+        assert_eq!(unowned, 14);
+    }
+
+    #[test]
+    fn no_prefix_matches_the_cluster_a_broker_or_an_address_by_accident() {
+        assert_eq!(pruned("kafka-, all, '1', user").0, [""; 0]);
+    }
+
+    #[test]
+    fn the_empty_prefix_owns_everything_but_the_topics_of_logbus() {
+        let (everything, unowned) = pruned("''");
+        assert_eq!((everything.len(), unowned), (24, 0));
+        assert!(!everything.iter().any(|line| line.starts_with("__")), "{everything:?}");
+    }
+
+    #[test]
+    fn without_owns_everything_but_topics_is_pruned() {
+        let (mut expected, _) = pruned("''");
+        expected.retain(|line| !["a.old", "b.old"].contains(&line.as_str()));
+        assert_eq!(pruned(""), (expected, 0));
+    }
+}
