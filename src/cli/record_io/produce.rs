@@ -3,6 +3,7 @@
 mod dump_line;
 mod encoders;
 mod json_line;
+mod replay;
 
 use std::collections::HashMap;
 use std::fmt::Arguments;
@@ -11,6 +12,7 @@ use std::path::Path;
 use self::dump_line::{DumpLine, SentOffsets};
 pub use self::encoders::{Chosen, Encoders, no_registry};
 use self::json_line::JsonLine;
+pub use self::replay::{Expiry, ReplayCheck};
 use logbus_actions::ActionError;
 use logbus_cli_common::lines::{self, LineTooLong};
 use logbus_client::{LocalBoxFuture, Producer, ProducerRecord};
@@ -32,6 +34,8 @@ pub struct Sender<'a> {
     pub is_json: bool,
     /// Whether the partition that such a line names is ignored.
     pub repartition: bool,
+    /// The checks of the partitions and timestamps that such lines keep.
+    pub replay: Option<ReplayCheck>,
     /// The separator between the key and the value of a text line.
     pub key_separator: Option<&'a str>,
     /// The key of all records.
@@ -144,7 +148,7 @@ impl Sender<'_> {
                 let result = if self.is_json {
                     let mut converted = Vec::new();
                     match self.read_json(line, &mut converted, sent) {
-                        Ok(Some(record)) => self.send_json(&record, &headers, producer, encoders).await,
+                        Ok(Some(record)) => self.send_json(&record, line_number, &headers, producer, encoders).await,
                         Ok(None) => continue,
                         Err(error) => Err(error),
                     }
@@ -225,6 +229,7 @@ impl Sender<'_> {
     async fn send_json(
         &self,
         line: &JsonLine<'_>,
+        line_number: u64,
         added_headers: &[Header<'_>],
         producer: &mut Producer,
         encoders: &mut Encoders,
@@ -257,6 +262,12 @@ impl Sender<'_> {
             value: encoded[Part::Value as usize].as_deref(),
             headers: &own_headers.chain(added_headers.iter().copied()).collect::<Vec<_>>(),
         };
+        if let Some(replay) = &self.replay {
+            let misplaced = if self.partition.is_none() { replay.partition(line_number, &record) } else { None };
+            for message in misplaced.into_iter().chain(replay.timestamp(line_number, &record, self.quiet)) {
+                (self.note)(format_args!("{message}"));
+            }
+        }
         producer.send(&record).await.map(drop).map_err(|error| {
             let is_missing = error.code() == Some(logbus_model::ErrorCode::UnknownTopicOrPartition);
             let error = ActionError::from(error);
@@ -299,6 +310,7 @@ mod tests {
             file: None,
             is_json: false,
             repartition: false,
+            replay: None,
             key_separator: Some(":"),
             key: None,
             partition: None,

@@ -1,5 +1,6 @@
 //! `logbus consume`.
 
+mod commits;
 mod ends;
 mod positions;
 mod search;
@@ -19,6 +20,8 @@ use crate::error::{CliError, Exit};
 use crate::interrupt::interrupted;
 use crate::output::Output;
 use crate::reporter::Reporter;
+use logbus_actions::Context;
+use logbus_actions::undo::Journal;
 use logbus_client::{At, Cluster, Consumer, ConsumerConfig, Isolation, StartAt};
 use logbus_model::{TimestampMs, plural};
 use logbus_record_io::consume::format::Formatter;
@@ -57,7 +60,8 @@ pub struct Args {
     /// Stop when no record has arrived for this long
     #[arg(long, value_name = "TIME", value_parser = display::parse_duration)]
     idle: Option<Duration>,
-    /// Join this consumer group and commit offsets
+    /// Join this consumer group and commit offsets. A search also commits the records that do not match, which
+    /// `logbus undo` reverts
     #[arg(short, long, value_name = "GROUP")]
     group: Option<String>,
     /// Skip records of open and aborted transactions
@@ -130,7 +134,7 @@ impl Args {
         }
         let started = Instant::now();
         let mut totals = Totals::default();
-        let result = block_on(self.read(Cluster::new(client), config, &query, &decoder, &mut totals))?;
+        let result = block_on(self.read_undoably(Cluster::new(client), config, &query, &decoder, &mut totals))?;
         // Skip the summary if the command failed before reading anything.
         if !self.quiet && (result.is_ok() || totals.records > 0) {
             let count = display::grouped(totals.records as i64);
@@ -211,7 +215,8 @@ impl Args {
         Ok(Vec::from_iter(all))
     }
 
-    async fn read(
+    /// Reads the records. If a search commits offsets, saves the old ones before, and records the change afterwards.
+    async fn read_undoably(
         &self,
         cluster: Cluster,
         config: ConsumerConfig,
@@ -220,6 +225,28 @@ impl Args {
         totals: &mut Totals,
     ) -> Result<Ends, CliError> {
         let partitions = self.partitions(&cluster).await?;
+        let before = match &config.group {
+            Some(group) if !query.is_empty() && config.auto_commit.is_some() => {
+                commits::prepare(&cluster, group, &partitions).await?
+            }
+            _ => None,
+        };
+        let result = self.read(cluster.clone(), &partitions, config, query, decoder, totals).await;
+        if let Some(before) = before {
+            before.record(&Context { journal: Journal::of_user(), ..Context::new(cluster) }).await;
+        }
+        result
+    }
+
+    async fn read(
+        &self,
+        cluster: Cluster,
+        partitions: &[At],
+        config: ConsumerConfig,
+        query: &Query,
+        decoder: &Decoder,
+        totals: &mut Totals,
+    ) -> Result<Ends, CliError> {
         let mut ends = Ends::default();
         let is_bounded = self.until.is_some() || self.max_messages.is_some() || self.idle.is_some();
         let mut stalls = Stalls::new(is_bounded.then_some(cluster.config().api_timeout));
@@ -234,9 +261,9 @@ impl Args {
                 }
             }
             let from = self.from.unwrap_or(if self.from_beginning { StartAt::Earliest } else { StartAt::Latest });
-            let (wanted, until) = positions::resolve(&cluster, &partitions, from, self.until).await;
+            let (wanted, until) = positions::resolve(&cluster, partitions, from, self.until).await;
             if let Some(until) = until {
-                ends = Ends::find(&cluster, &partitions, until, config.isolation).await?;
+                ends = Ends::find(&cluster, partitions, until, config.isolation).await?;
             }
             Consumer::assign(cluster, config, wanted).await.map_err(ends::read_error)?
         };

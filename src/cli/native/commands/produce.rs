@@ -11,8 +11,9 @@ use crate::error::{CliError, Exit};
 use crate::{display, note};
 use logbus_client::{Cluster, Producer, ProducerConfig, Topics};
 use logbus_config::table::nearest_of;
-use logbus_model::{ErrorCode, plural};
-use logbus_record_io::produce::{Sender, Totals};
+use logbus_model::{ErrorCode, TimestampMs, plural};
+use logbus_ops::configs::{self, Resource};
+use logbus_record_io::produce::{Expiry, ReplayCheck, Sender, Totals};
 
 const TRANSACTIONAL_ID: &str = "transactional.id";
 
@@ -154,6 +155,16 @@ impl Args {
         Ok(())
     }
 
+    /// Returns the checks of the partitions and timestamps that JSON lines keep.
+    async fn replay_check(&self, cluster: &Cluster) -> Result<ReplayCheck, CliError> {
+        let partitions = cluster.topic(&self.topic, false).await?.partitions.len() as i32;
+        // A producer needs no ACL to describe configs, so a failure only makes the retention unknown.
+        let described = configs::describe(cluster, &[Resource::topic(&self.topic)], false).await;
+        let entries = Vec::from_iter(described.into_iter().flatten().flat_map(|topic| topic.result).flatten());
+        let expiry = Expiry::of(&|name| entries.iter().find(|entry| entry.name == name)?.value.clone());
+        Ok(ReplayCheck::new(partitions, expiry, TimestampMs::now()))
+    }
+
     async fn send_all(&self, cluster: Cluster, config: ProducerConfig) -> Result<Totals, CliError> {
         let max_request_size = config.max_request_size;
         let mut producer = Producer::new(cluster.clone(), config);
@@ -165,11 +176,14 @@ impl Args {
             InputFormat::Text => Lines::Values,
         };
         let mut encoders = self.schemas.encoders(&self.topic, lines, &self.connect, self.quiet).await?;
+        let is_json = self.input_format == InputFormat::Json;
+        let replay = if is_json { Some(self.replay_check(&cluster).await?) } else { None };
         let sender = Sender {
             topic: &self.topic,
             file: self.file.as_deref(),
-            is_json: self.input_format == InputFormat::Json,
+            is_json,
             repartition: self.repartition,
+            replay,
             key_separator: self.key_separator.as_deref(),
             key: self.key.as_deref(),
             partition: self.partition,
