@@ -1,10 +1,11 @@
 //! Produces a copy of an existing record. The parts that the user has not edited keep their bytes.
 
 use super::{Encoded, send};
-use crate::{Action, ActionError, Context, Purpose, Report, Resources, Result, Role};
+use crate::command::Optional as _;
+use crate::{Action, ActionError, Context, Purpose, Report, Resources, Result, Role, topics};
 use logbus_client::Isolation;
 use logbus_grants::{Privilege, Resource};
-use logbus_model::SuggestedCommand;
+use logbus_model::{SuggestedCommand, partition_for_key};
 use logbus_ops::configs;
 use logbus_records::framing::{Frame, is_id_header};
 use logbus_records::{Encoder, Part};
@@ -12,11 +13,11 @@ use logbus_registry::SchemaId;
 use logbus_transfer::read;
 use logbus_wire::batch::Record;
 
-/// Produces a record again, to the same partition.
+/// Produces a record again: to the same partition, or with a new key to the partition of that key.
 pub struct ResendRecord {
     /// The topic.
     pub topic: String,
-    /// The partition.
+    /// The partition of the original.
     pub partition: i32,
     /// The offset of the original.
     pub offset: i64,
@@ -26,6 +27,14 @@ pub struct ResendRecord {
     pub value: Option<String>,
     /// The new headers, if they were edited.
     pub headers: Option<Vec<(String, Option<String>)>>,
+}
+
+/// The copy, and where it goes.
+pub struct Resend {
+    record: Encoded,
+    partition: i32,
+    /// Whether the default partitioner has placed a new key, although it does not explain the original's partition.
+    is_partitioner_in_doubt: bool,
 }
 
 impl ResendRecord {
@@ -73,7 +82,7 @@ fn copy_of(record: &Record<'_>) -> Encoded {
 }
 
 impl Action for ResendRecord {
-    type Plan = Encoded;
+    type Plan = Resend;
     type Output = ();
 
     fn title(&self) -> String {
@@ -88,17 +97,19 @@ impl Action for ResendRecord {
         Privilege::Produce
     }
 
-    fn targets<'a>(&'a self, _: Option<&'a Encoded>) -> Vec<Resource<'a>> {
+    fn targets<'a>(&'a self, _: Option<&'a Resend>) -> Vec<Resource<'a>> {
         vec![Resource::Topic(&self.topic)]
     }
 
-    fn commands(&self, _: Option<&Encoded>) -> Vec<SuggestedCommand> {
-        vec![SuggestedCommand::new("produce").arg(&self.topic).option("--input-format", "json")]
+    fn commands(&self, _: Option<&Resend>) -> Vec<SuggestedCommand> {
+        let command = SuggestedCommand::new("produce").arg(&self.topic).option("--input-format", "json");
+        vec![command.flag_if(self.key.is_some(), "--repartition")]
     }
 
-    async fn plan(&self, context: &Context, _: Purpose) -> Result<Encoded> {
+    async fn plan(&self, context: &Context, _: Purpose) -> Result<Resend> {
         let at = (self.topic.clone(), self.partition);
         let mut record = read::one(&context.cluster, &at, self.offset, Isolation::ReadCommitted, &copy_of).await?;
+        let old_key = record.data[Part::Key as usize].clone();
         for (part, edit) in [(Part::Key, &self.key), (Part::Value, &self.value)] {
             if let Some(edit) = edit {
                 record.data[part as usize] = Some(self.encode(context, part, edit, &record).await?);
@@ -107,30 +118,55 @@ impl Action for ResendRecord {
         if let Some(headers) = &self.headers {
             record.set_headers(headers);
         }
-        Ok(record)
+
+        let new_key = record.data[Part::Key as usize].as_ref().filter(|key| Some(*key) != old_key.as_ref());
+        let Some(new_key) = new_key else {
+            return Ok(Resend { record, partition: self.partition, is_partitioner_in_doubt: false });
+        };
+        // Later records and tombstones with the new key must reach the copy.
+        let count = topics::fetch(&context.cluster, &self.topic).await?.partitions.len() as i32;
+        let partition = partition_for_key(new_key, count);
+        let is_partitioner_in_doubt = old_key.is_some_and(|key| partition_for_key(&key, count) != self.partition);
+        Ok(Resend { record, partition, is_partitioner_in_doubt })
     }
 
-    fn resources(&self, _: &Encoded) -> Resources {
+    fn resources(&self, _: &Resend) -> Resources {
         Resources::topics([&self.topic])
     }
 
-    async fn preview(&self, context: &Context, record: &Encoded) -> Result<(Report, ())> {
-        let mut report = record.preview(&self.topic, Some(self.partition));
+    async fn preview(&self, context: &Context, resend: &Resend) -> Result<(Report, ())> {
+        let Resend { record, partition, is_partitioner_in_doubt } = resend;
+        let mut report = record.preview(&self.topic, Some(*partition));
         report.lines.push(match &self.edited_parts()[..] {
             [] => format!("it is an exact copy of offset {}, with a new timestamp", self.offset),
             parts => format!("it is a copy of offset {}, with your {}", self.offset, parts.join(" and ")),
         });
+        if *partition != self.partition {
+            report.lines.push(format!("the new key belongs to partition {partition}"));
+        }
+        if *is_partitioner_in_doubt {
+            report.warnings.push(format!(
+                "the original is not in the partition that Java's default partitioner chooses for its key; if the \
+                 producers use another partitioner, their records with the new key may not be in partition {partition}"
+            ));
+        }
         if record.data.iter().all(Option::is_some) && self.may_be_compacted(context).await {
-            report.warnings.push("in a compacted topic, it replaces any newer record with its key".to_owned());
+            report.warnings.push(format!(
+                "in a compacted topic, it replaces every record with its key in partition {partition}, even a newer one"
+            ));
         }
         Ok((report, ()))
     }
 
-    async fn run(&self, context: &Context, record: &Encoded) -> Result<(Report, ())> {
-        Ok((send(context, &self.topic, Some(self.partition), record).await?, ()))
+    fn difference(&self, previewed: &Resend, current: &Resend) -> Option<String> {
+        (previewed.partition != current.partition).then(|| format!("topic {} got more partitions", self.topic))
     }
 
-    async fn verify(&self, _: &Context, _: &Encoded, (): &()) -> Result<bool> {
+    async fn run(&self, context: &Context, resend: &Resend) -> Result<(Report, ())> {
+        Ok((send(context, &self.topic, Some(resend.partition), &resend.record).await?, ()))
+    }
+
+    async fn verify(&self, _: &Context, _: &Resend, (): &()) -> Result<bool> {
         // All in-sync replicas have acknowledged the record.
         Ok(true)
     }

@@ -103,3 +103,29 @@ fn a_record_is_sent_again_only_by_a_reader_and_only_unchanged_under_a_mask() {
     let daemon = AdminDaemon::start(&["--name", "prod", "-b", &bootstrap, "--anonymous-role", "operator"]);
     assert!(Console::new(daemon.authority(), "prod").refusal(&resend, 403).contains("read"));
 }
+
+#[test]
+fn a_record_with_a_new_key_is_sent_to_the_partition_of_that_key() {
+    let setup = Setup::start(&[]);
+    let [old, new] = [b"cust-42", b"cust-43"].map(|key| logbus::model::partition_for_key(key, 3));
+    assert_ne!(old, new);
+    setup.tool("topics create customers -p 3 -c cleanup.policy=compact");
+    setup.tool_with_input("produce customers -k :", "cust-42:gold\n");
+    let resend = |partition: i32, offset: i64, key: &str| -> Value {
+        json!({"type": "resend_record", "topic": "customers", "partition": partition, "offset": offset, "key": key})
+    };
+    let keys =
+        |partition: i32| setup.tool(&format!("consume customers -p {partition} --from 0 --until end -f {{key}}"));
+
+    let preview = setup.console.preview(&resend(old, 0, "cust-43"));
+    assert_says(&preview, "lines", &format!("customers-{new}"));
+    assert!(!preview["warnings"].to_string().contains("partitioner"), "{preview:#}");
+    setup.console.run(&preview);
+    assert_eq!([old, new].map(keys), ["cust-42\n", "cust-43\n"]);
+
+    // Another partitioner has placed this record. Only a copy with the same key stays with it.
+    setup.tool_with_input(&format!("produce customers -k : -p {new}"), "cust-42:silver\n");
+    assert_says(&setup.console.preview(&resend(new, 1, "cust-43")), "warnings", "another partitioner");
+    setup.console.apply(&resend(new, 1, "cust-42"));
+    assert_eq!(keys(new), "cust-43\ncust-42\ncust-42\n");
+}

@@ -269,7 +269,13 @@ export function resend(topic, record, isMasked) {
     : { key: textOf(record.key), value: textOf(record.value), headers: headerLines(record.headers) };
   /** @type {Field[]} */
   const fields = [
-    { name: "key", label: "Key", type: shown.key?.includes("\n") ? "lines" : "text", value: shown.key },
+    {
+      name: "key",
+      label: "Key",
+      type: shown.key?.includes("\n") ? "lines" : "text",
+      value: shown.key,
+      help: "A new key selects its own partition.",
+    },
     { name: "value", label: "Value", type: "lines", value: shown.value },
     { name: "headers", label: "Headers", type: "lines", value: shown.headers, help: "One NAME=VALUE per line." },
   ];
