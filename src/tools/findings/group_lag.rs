@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use crate::cluster::count;
 use crate::group::{self, PartitionState};
 use crate::{Evidence, Finding, GroupVerdict, Kind, Severity, Subject};
-use logbus_lag::{Condition, Policy, Status};
+use logbus_lag::{Assessment, Condition, Policy, Status};
 use logbus_model::{SortRows as _, SuggestedCommand};
 use logbus_ops::health::{self, Check, CheckId, GroupLag, Inspection, Level, Limits, Unit};
 
@@ -18,6 +18,8 @@ pub enum Reach {
     All,
     /// Those of groups that should be running, and are not known to keep up.
     Default,
+    /// Those of all groups that are not known to keep up, including the inactive ones.
+    Strict,
 }
 
 /// What the limits in records need to know of a group on one topic.
@@ -27,6 +29,8 @@ pub struct TopicVerdict {
     is_subscribed: bool,
     /// Whether the group should be running, and is not known to keep up.
     is_behind: bool,
+    /// Whether it is not known to keep up, even if it need not be running.
+    is_unproven: bool,
     /// The unread records of partitions without a commit, which the measured lags leave out.
     uncommitted: u64,
     /// The same for records that the consumers may have skipped.
@@ -41,11 +45,13 @@ impl TopicVerdict {
             let counted = states.iter().filter(|s| s.assessment.is_uncommitted && is_counted(s.assessment.condition));
             counted.map(|state| state.lag).sum()
         };
+        // An outage has the finding about its broker.
+        let has_problem = |verdict: &Assessment| verdict.status() != Status::Ok && !verdict.condition.is_outage();
         TopicVerdict {
             topic: states[0].topic.to_owned(),
             is_subscribed: verdicts().any(|verdict| verdict.condition != Condition::Unsubscribed),
-            // An outage has the finding about its broker.
-            is_behind: verdicts().any(|v| v.should_run && v.status() != Status::Ok && !v.condition.is_outage()),
+            is_behind: verdicts().any(|verdict| verdict.should_run && has_problem(verdict)),
+            is_unproven: verdicts().any(|verdict| verdict.condition == Condition::Inactive || has_problem(verdict)),
             uncommitted: uncommitted(|condition| condition > Condition::NoCommits || condition.is_inactive()),
             maybe_skipped: uncommitted(|condition| condition == Condition::NoCommits),
         }
@@ -75,8 +81,9 @@ impl RecordLimits<'_> {
         match self.reach {
             _ if self.policy.ignores(&lag.group) => Some(false),
             Reach::All => Some(topic.is_none_or(|topic| topic.is_subscribed)),
-            Reach::Default if self.policy.has_limit(&lag.group) => Some(false),
+            Reach::Default | Reach::Strict if self.policy.has_limit(&lag.group) => Some(false),
             Reach::Default => topic.map(|topic| topic.is_behind),
+            Reach::Strict => topic.map(|topic| topic.is_unproven),
         }
     }
 
@@ -154,7 +161,6 @@ pub fn checks(groups: &[GroupVerdict], is_complete: bool) -> impl Iterator<Item 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use logbus_lag::Assessment;
     use logbus_ops::lag::Verdict;
 
     /// Returns the level of the check for a lag of 120,000 records, by default and with an explicit limit.

@@ -33,7 +33,7 @@ fn each_check_has_a_value_a_limit_and_a_level() {
     assert!(fine, "{}", healthy.out);
 
     run(&broker, "groups reset-offsets billing --topic orders --to-earliest --execute");
-    let inactive = run(&broker, "health --sample 200ms --disk 100 --strict");
+    let inactive = run(&broker, "health --sample 200ms --disk 100");
     assert!(inactive.code == 0 && inactive.out.contains("1 group inactive"), "{}", inactive.out);
     let warned = run(&broker, "health --sample 200ms --disk 100 --lag-warn 1000 -o json");
     assert_eq!(warned.code, 0, "a warning is not a failure: {}", warned.err);

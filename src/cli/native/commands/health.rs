@@ -73,7 +73,8 @@ pub struct Args {
     /// How long to sample ISRs, latency and traffic; 0 skips the checks that need a sample
     #[arg(long, value_name = "TIME", default_value = "500ms", value_parser = display::parse_duration)]
     sample: Duration,
-    /// Treat warnings as failures; exit code 4 if a running group has no verdict yet
+    /// Treat warnings as failures, and apply the lag limits to inactive groups too; exit code 4 if a running group has
+    /// no verdict yet
     #[arg(long)]
     strict: bool,
     #[command(flatten)]
@@ -114,7 +115,11 @@ impl Args {
         let activity = format!("sampling the cluster for {}", display::duration(self.sample));
         // Connect gets the same share of the timeout as a slow broker.
         let connect = self.connect_url.clusters(&self.connect)?.map(|all| all.with_timeout(self.connect.timeout() / 4));
-        let lag_reach = if self.lag.or(self.lag_warn).is_some() { Reach::All } else { Reach::Default };
+        let lag_reach = match self.lag.or(self.lag_warn) {
+            Some(_) => Reach::All,
+            None if self.strict => Reach::Strict,
+            None => Reach::Default,
+        };
         let options =
             Options { sampling, limits, lag_reach, policy: self.connect.lag_policy()?, groups: Groups::Measure };
         let report = self.connect.run_with_spinner(&activity, |cluster| async move {

@@ -97,10 +97,8 @@ impl Args {
                 let names = (!self.topics.is_empty()).then(|| self.topics.clone());
                 let window = self.window;
                 self.connect.run(async |cluster| {
-                    if names.is_none()
-                        && let Some(gap) = cluster.visibility().await?.ignoring_cluster().ignoring_groups().gap()
-                    {
-                        reporter.add_hidden(Part::Topics, &gap, "name the topics");
+                    if names.is_none() {
+                        reporter.note_view(cluster.visibility().await?.ignoring_cluster().ignoring_groups());
                     }
                     capacity::measure_with_storage(&cluster, names.as_deref(), window).await
                 })?
