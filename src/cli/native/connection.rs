@@ -14,7 +14,7 @@ use super::{client_file, confirm, display, nearest, note, progress};
 use logbus_actions::undo::Journal;
 use logbus_actions::{Action, Context, Report};
 use logbus_cli_common::run_future::run_future;
-use logbus_client::{ClientConfig, Cluster, Guard, Properties};
+use logbus_client::{ClientConfig, Cluster, Guard, Properties, is_same_address, parse_bootstrap};
 use logbus_client_files::Draft;
 use logbus_connect::ConnectClusters;
 use logbus_lag::Policy;
@@ -24,7 +24,8 @@ use logbus_ops::cluster::Side;
 use logbus_ops::evidence::Evidence;
 use logbus_registry::{self as registry, RegistryClient};
 use logbus_settings::{
-    BOOTSTRAP, BOOTSTRAP_VARIABLE, Inputs, Layer, PROFILE_VARIABLE, Service, ServiceInput, Settings, Source,
+    BOOTSTRAP, BOOTSTRAP_VARIABLE, Inputs, Layer, PROFILE_VARIABLE, ProfileChoice, Service, ServiceInput, Settings,
+    Source, belongs_to_cluster,
 };
 
 /// The options of every command that connects to a cluster.
@@ -47,6 +48,9 @@ pub struct ConnectionArgs {
     /// The values of `-X`, in the commands that have it.
     #[arg(skip)]
     extra: Vec<(String, String)>,
+    /// Whether the current profile's cluster has reported the servers of `--bootstrap-controller` as its own.
+    #[arg(skip)]
+    are_controllers_confirmed: bool,
     /// The cluster that was queried since evidence was last gathered. Clones share it.
     #[arg(skip)]
     unverified: Arc<Mutex<Option<ClientConfig>>>,
@@ -54,6 +58,8 @@ pub struct ConnectionArgs {
 
 /// The default for `--timeout`. An unresponsive broker uses up a second or two of it.
 pub const DEFAULT_TIMEOUT: Duration = Duration::from_secs(30);
+/// Time that the brokers get to report their controllers.
+const CONFIRMATION_TIMEOUT: Duration = Duration::from_secs(3);
 
 impl ConnectionArgs {
     /// Creates the options for one of several clusters.
@@ -65,6 +71,7 @@ impl ConnectionArgs {
             timeout: None,
             route: RouteOptions::default(),
             extra: Vec::new(),
+            are_controllers_confirmed: false,
             unverified: Arc::default(),
         }
     }
@@ -130,6 +137,7 @@ impl ConnectionArgs {
             profile_variable: env_var(PROFILE_VARIABLE),
             bootstrap_variable: env_var(BOOTSTRAP_VARIABLE),
             other_servers: other_servers.map(str::to_owned),
+            are_other_servers_confirmed: self.are_controllers_confirmed,
             ..Inputs::default()
         };
         resolve(Inputs { layers: self.layers(&inputs)?, service, ..inputs })
@@ -387,8 +395,32 @@ impl ConnectionArgs {
     pub fn cluster_or_controllers(&self, controllers: &Controllers) -> Result<(Cluster, Side), CliError> {
         match &controllers.bootstrap_controller {
             None => Ok((self.cluster()?, Side::Brokers)),
-            Some(list) => Ok((Cluster::new(self.settings_for(Some(list))?.0), Side::Controllers)),
+            Some(list) => {
+                let options =
+                    ConnectionArgs { are_controllers_confirmed: self.confirm_controllers(list)?, ..self.clone() };
+                Ok((Cluster::new(options.settings_for(Some(list))?.0), Side::Controllers))
+            }
         }
+    }
+
+    /// Returns whether the brokers of the current profile report these controllers, which may then get its credentials.
+    fn confirm_controllers(&self, list: &str) -> Result<bool, CliError> {
+        let settings = self.resolve()?;
+        let has_credentials =
+            settings.properties.iter().any(|(key, _)| belongs_to_cluster(key) && !key.starts_with("bootstrap."));
+        if !matches!(settings.profile, Some((_, ProfileChoice::Current))) || !has_credentials {
+            return Ok(false);
+        }
+        // Controllers are often used because the brokers are down. They are then unconfirmed, which draws a warning.
+        let Ok((mut config, _)) = self.settings() else { return Ok(false) };
+        config.set_timeout(self.timeout().min(CONFIRMATION_TIMEOUT));
+        let cluster = Cluster::new(config);
+        let Ok(quorum) = block_on(logbus_ops::quorum::describe(&cluster, Side::Brokers))? else { return Ok(false) };
+        let is_reported = |server: &String| {
+            let mut endpoints = quorum.nodes.iter().flat_map(|node| &node.endpoints);
+            endpoints.any(|endpoint| endpoint.split_once("://").is_some_and(|(_, own)| is_same_address(own, server)))
+        };
+        Ok(parse_bootstrap(list).is_ok_and(|servers| servers.iter().all(is_reported)))
     }
 }
 

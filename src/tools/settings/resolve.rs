@@ -32,6 +32,8 @@ pub struct Inputs {
     pub ignores_current_profile: bool,
     /// Servers that a command contacts instead of the bootstrap servers: controllers, or the destination of a copy.
     pub other_servers: Option<String>,
+    /// Whether the profile's cluster has reported `other_servers` as its own.
+    pub are_other_servers_confirmed: bool,
     /// The service that a command contacts.
     pub service: Option<ServiceInput>,
 }
@@ -86,8 +88,6 @@ impl Inputs {
         };
         let profile = loaded.as_ref().map(|(name, _)| (name.clone(), choice));
         let of_profile = loaded.map(|(name, properties)| Layer { source: Source::Profile(name, choice), properties });
-        // The current profile is loaded only if nothing else names the cluster, so it is that of other servers too.
-        let keeps_profile = self.other_servers.is_some() && choice == ProfileChoice::Current;
         let named = self.other_servers.map(|servers| (servers, Source::CommandLine)).or(named);
         let (servers, servers_source) = match (named, &of_profile, self.bootstrap_variable) {
             (Some((servers, source)), ..) => (Some(servers), source),
@@ -105,7 +105,7 @@ impl Inputs {
             warnings: Vec::new(),
             layers: self.layers,
         };
-        let mut conflict = of_profile.and_then(|layer| settings.add_profile(layer, keeps_profile));
+        let mut conflict = of_profile.and_then(|layer| settings.add_profile(layer, self.are_other_servers_confirmed));
         settings.merge();
         let mut contacted = settings.server_addresses();
         if let Some(input) = self.service {
@@ -217,29 +217,35 @@ impl Settings {
     fn two_servers_of(&self, service: Service) -> Option<Conflict> {
         let typed = self.layers.iter().filter(|layer| layer.source.is_typed() && self.service_url.is_none());
         let servers = |layer: &Layer| {
-            Vec::from_iter(service.urls(&layer.properties).flat_map(|(_, urls)| addresses::of_urls(urls))).join(",")
+            Vec::from_iter(service.urls(&layer.properties).flat_map(|(_, urls)| addresses::of_urls(urls)))
         };
         let mut named = typed.map(|layer| (&layer.source, servers(layer))).filter(|(_, list)| !list.is_empty());
         let ((first, used), (second, other)) = (named.next()?, named.next()?);
-        (*first != Source::CommandLine && !addresses::are_all_in(&used, &[&other])).then(|| Conflict {
-            fact: format!("{first} names the {} server {used}, but {second} names {other}", service.noun()),
+        (*first != Source::CommandLine && !addresses::overlap(&used, &other)).then(|| Conflict {
+            fact: format!(
+                "{first} names the {} server {}, but {second} names {}",
+                service.noun(),
+                used.join(","),
+                other.join(",")
+            ),
             advice: "leave out one of them, or pass the URL as an option".to_owned(),
         })
     }
 
     /// Adds the profile, without its route and credentials if the servers are not its own.
-    fn add_profile(&mut self, mut layer: Layer, keeps_profile: bool) -> Option<Conflict> {
+    fn add_profile(&mut self, mut layer: Layer, is_confirmed: bool) -> Option<Conflict> {
         let own = [BOOTSTRAP, "bootstrap.controllers"].map(|key| layer.properties.get(key).unwrap_or_default());
         // With -C and -b, the user states that this is an address of the profile's cluster.
         let are_both_typed = layer.source.is_typed() && self.servers_source == Source::CommandLine;
-        let may_differ = !keeps_profile && !are_both_typed && self.servers_source != layer.source && own != [""; 2];
+        let may_differ = !is_confirmed && !are_both_typed && self.servers_source != layer.source && own != [""; 2];
         let foreign = self.servers.clone().filter(|servers| may_differ && !addresses::are_all_in(servers, &own));
         let mut conflict = None;
         if let Some(servers) = foreign {
             self.is_other_cluster = true;
+            let shares_a_server = addresses::overlap(&addresses::servers(&servers), &addresses::servers(own[0]));
             let withheld = remove_if(&mut layer.properties, belongs_to_cluster);
             let profile = &layer.source;
-            if profile.is_typed() {
+            if profile.is_typed() && !shares_a_server {
                 let fact = format!("{} names {servers}, which is not a server of {profile}", self.servers_source);
                 conflict =
                     Some(Conflict { fact, advice: "leave out one of them, or name the servers with -b".to_owned() });

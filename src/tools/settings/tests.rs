@@ -112,10 +112,25 @@ fn a_typed_profile_and_a_file_with_another_registry_can_be_read_but_not_changed(
 }
 
 #[test]
-fn controllers_get_the_credentials_of_the_current_profile() {
-    let inputs = Inputs { other_servers: Some("controller:9093".into()), ..Inputs::default() };
-    let settings = inputs.resolve(|_| Ok::<_, ()>(Some(("p".into(), properties(FAR))))).unwrap();
-    assert_eq!((settings.properties.get("sasl.jaas.config"), settings.warnings.len()), (Some("secret"), 0));
+fn other_servers_get_the_credentials_of_the_current_profile_only_if_they_are_its_own() {
+    let credentials = |servers: &str, are_other_servers_confirmed| {
+        let inputs = Inputs { other_servers: Some(servers.into()), are_other_servers_confirmed, ..Inputs::default() };
+        let settings = inputs.resolve(|_| Ok::<_, ()>(Some(("p".into(), properties(FAR))))).unwrap();
+        settings.properties.get("sasl.jaas.config").is_some()
+    };
+    assert!(!credentials("other:9093", false));
+    assert!(credentials("other:9093", true) && credentials("localhost:9092", false));
+}
+
+#[test]
+fn a_typed_profile_and_a_file_that_share_a_server_name_one_cluster() {
+    let refuses = |servers: &str| {
+        let file = format!("bootstrap.servers={servers}");
+        let settings = resolve("", &file, ProfileChoice::Typed, "bootstrap.servers=k1:9092,localhost:9092");
+        settings.properties.get(Guard::REFUSAL).is_some()
+    };
+    assert!(!refuses("k1:9092,k2:9092") && !refuses("K1:9093"));
+    assert!(refuses("k2:9092") && refuses("localhost:9093"));
 }
 
 #[test]

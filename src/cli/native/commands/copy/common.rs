@@ -255,7 +255,10 @@ impl Common {
     pub(super) fn client_properties(&self) -> Result<[Properties; 2], CliError> {
         let (config, source) = self.connect.settings()?;
         let is_named = self.to_profile.is_some() || self.to_command_config.is_some();
-        let mut destination = if is_named { self.destination(&config, &source)?.1 } else { source.clone() };
+        let mut destination = match is_named {
+            true => self.destination(&config, &source)?.1,
+            false => self.connect.settings_for(self.to_bootstrap_server.as_deref())?.1,
+        };
         self.compression.iter().for_each(|codec| destination.set("compression.type", codec));
         Ok([source, destination])
     }

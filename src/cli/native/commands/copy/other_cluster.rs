@@ -6,7 +6,7 @@ use crate::connection::{self, ConnectionArgs, block_on};
 use crate::error::CliError;
 use crate::note;
 use logbus_client::{ClientConfig, ClientError, Cluster, Properties, Topics};
-use logbus_settings::{Inputs, ProfileChoice, Source};
+use logbus_settings::{Inputs, Source};
 
 /// The options that name it.
 pub(super) struct OtherCluster<'a> {
@@ -41,16 +41,7 @@ impl OtherCluster<'_> {
             }
             None => (source.clone(), properties.clone()),
             Some(list) => {
-                let (mut config, applied) = first.settings_for(Some(list))?;
-                if let Some((name, ProfileChoice::Current)) = first.resolve()?.profile
-                    && applied.get("security.protocol").is_some_and(|protocol| protocol.starts_with("SASL"))
-                    && applied.get("bootstrap.servers") != Some(list)
-                {
-                    note::warn(&[format!(
-                        "{list} gets the credentials of the current profile {name}; --{prefix}-profile or \
-                         --{prefix}-command-config gives it its own"
-                    )]);
-                }
+                let (mut config, _) = first.settings_for(Some(list))?;
                 if config.route().is_tunneled() {
                     let route = config.route();
                     note::warn(&[format!(
