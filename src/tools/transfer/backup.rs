@@ -5,12 +5,14 @@
 //! `snapshot` of the cluster's metadata, then passes fetched batches to the `writer` thread. [`Backup`] reads and
 //! verifies them, and `restore` produces them again. A `place` is a directory or a bucket, and every change to one,
 //! also by `prune`, goes through a `session`. Verdicts are per topic: `progress` knows which topics are unfinished or
-//! stale, and `damage` which ones a damaged file affects.
+//! stale, and `damage` which ones a damaged file affects. `transactions` and `missing_schemas` decide whether a run
+//! lacks what it has not read.
 
 mod create;
 mod damage;
 mod frame;
 mod manifest;
+mod missing_schemas;
 mod pace;
 mod place;
 mod progress;
@@ -21,6 +23,7 @@ mod session;
 mod snapshot;
 #[cfg(test)]
 mod tests;
+mod transactions;
 mod writer;
 
 use std::io;

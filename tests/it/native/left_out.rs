@@ -79,6 +79,8 @@ fn check_commands_report_an_open_transaction(bootstrap: &str) {
     TestClient::connect(bootstrap).create("u", 1, &[]);
     let directory = tempfile::tempdir().unwrap();
     let backup = format!("backup create {} --topic t", directory.path().join("backup").display());
+    // A backup fails only when the transaction holds back its second run.
+    assert!(exits(0, bootstrap, &backup).err.contains(HELD));
     std::thread::scope(|scope| {
         for (line, code, out) in [
             ("sql -o name -- SELECT count(*) FROM t", 4, "10\n"),

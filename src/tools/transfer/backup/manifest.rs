@@ -12,10 +12,11 @@ use crate::fetch::Batch;
 use crate::transfer::Position;
 use crate::transfer::preflight::{Configs, SourceConfigs};
 use logbus_client::At;
+use logbus_model::{format, plural};
 use logbus_ops::acls::{Acl, Entry, Operation, Pattern, PatternType, Permission, ResourceType};
 use logbus_ops::groups::translated::PositionKind;
 use logbus_ops::{OpsError, Result};
-use logbus_shortfall::Shortfall;
+use logbus_shortfall::{Part, Shortfall};
 
 /// The format of data files, and of a manifest whose data files are numbered.
 pub(super) const FORMAT: u16 = 1;
@@ -196,7 +197,20 @@ struct Version {
 impl Manifest {
     /// Returns whether the last run has finished, no topic is unfinished, and nothing was left out.
     pub fn is_complete(&self) -> bool {
-        self.has_last_run_finished() && self.unfinished(&|_| true).is_empty() && self.shortfalls.is_empty()
+        self.has_last_run_finished() && self.unfinished(&|_| true).is_empty() && self.lacking().is_empty()
+    }
+
+    /// Returns what the last runs could not save, and the holes that any run has left.
+    #[doc(hidden)]
+    pub fn lacking(&self) -> Vec<Shortfall> {
+        let hole = |(name, topic): (&String, &Topic)| {
+            let offsets = plural(format::grouped(topic.missed_offsets()), "offset");
+            let fact = format!("the cluster deleted {offsets} of topic {name} before they were backed up");
+            let hint = "the gap stays until `backup prune` removes the records after it, or you start a new backup";
+            Shortfall::new(Part::Records, fact, hint).in_topic(name)
+        };
+        let holes = self.topics.iter().filter(|(_, topic)| topic.missed_offsets() > 0).map(hole);
+        self.shortfalls.iter().cloned().chain(holes).collect()
     }
 
     /// Returns whether the last run has reached the end of every partition that it selected.
@@ -208,6 +222,10 @@ impl Manifest {
     /// Returns the number of ACLs, or `None` if ACLs were not backed up.
     pub fn acl_count(&self) -> Option<usize> {
         self.acls.as_ref().map(Vec::len)
+    }
+
+    pub(super) fn partition(&self, (topic, index): &At) -> Option<&Partition> {
+        self.topics.get(topic)?.partitions.get(usize::try_from(*index).ok()?)
     }
 
     pub(super) fn partition_mut(&mut self, (topic, index): &At) -> Option<&mut Partition> {
@@ -331,7 +349,9 @@ impl Partition {
         self.max_timestamp_ms = self.max_timestamp_ms.max(Some(batch.header.max_timestamp.0));
     }
 
-    pub(super) fn remove_oldest(&mut self, records: i64, bytes: i64) {
+    /// Accounts for pruned batches that end at `end_offset`. A hole before them would have been pruned too.
+    pub(super) fn remove_oldest(&mut self, records: i64, bytes: i64, end_offset: i64) {
+        self.missed.retain(|(_, end)| *end > end_offset);
         self.records -= records;
         self.bytes -= bytes;
         self.pruned_records += records;

@@ -27,7 +27,7 @@ enum State {
 pub(super) struct Progress {
     state: State,
     /// The start of the first run that selected the topic.
-    first_run_ms: i64,
+    pub(super) first_run_ms: i64,
     /// The start of the last run that reached the end of all its partitions.
     pub(super) complete_as_of_ms: Option<i64>,
     /// Whether the times are only lower bounds, because the runs did not record their topics.
@@ -52,6 +52,14 @@ impl Progress {
     /// Records that the run with this start time has reached the end of the topic.
     pub(super) const fn finish(&mut self, started_ms: i64) {
         (self.state, self.complete_as_of_ms, self.is_estimate) = (State::Finished, Some(started_ms), false);
+    }
+
+    /// Records that the cluster no longer has the topic, so that no run can finish it. Like any deleted topic, it is then
+    /// complete as of the last run that did, if there was one.
+    pub(super) const fn close(&mut self) {
+        if self.complete_as_of_ms.is_some() {
+            self.state = State::Finished;
+        }
     }
 
     /// Returns the time after which the backup may lack records of the topic.

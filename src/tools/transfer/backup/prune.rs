@@ -76,6 +76,8 @@ struct Expired {
     batches: usize,
     records: i64,
     bytes: i64,
+    /// The offset after the last one.
+    end_offset: i64,
 }
 
 /// The change to one data file.
@@ -138,6 +140,7 @@ fn plan(
                 sum.batches += 1;
                 sum.records += batch.record_count();
                 sum.bytes += batch.bytes.len() as i64;
+                sum.end_offset = batch.header.next_offset().0;
             }
             on_progress(done + reader.position(), total);
         }
@@ -173,7 +176,7 @@ fn execute(
         }
         for (at, expired) in &step.expired {
             if let Some(partition) = manifest.partition_mut(at) {
-                partition.remove_oldest(expired.records, expired.bytes);
+                partition.remove_oldest(expired.records, expired.bytes, expired.end_offset);
             }
         }
         done += step.file.bytes;

@@ -5,10 +5,12 @@
 //! translates group offsets, because a record's new offset is the number of records before it.
 //!
 //! [`Restore::plan`] changes nothing. It inspects the `target` topics, and verifies the whole backup while it makes a
-//! `survey` of each partition. [`Restore::execute`] creates topics with temporary `configs`, and `load`s the records.
+//! `survey` of each partition, which shows what is `lacking`. [`Restore::execute`] creates topics with temporary
+//! `configs`, and `load`s the records.
 
 mod access;
 mod configs;
+mod lacking;
 mod load;
 mod schemas;
 mod survey;
@@ -32,11 +34,11 @@ use logbus_client::{Cluster, LocalBoxFuture};
 use logbus_model::CollectRows as _;
 use logbus_ops::acls::Acl;
 use logbus_ops::groups::translated::{GroupTranslation, PositionKind, TranslatedOffset};
-use logbus_ops::topic_patterns::{REMOTE_LOG_METADATA_TOPIC, Rename, TopicSelection, is_pattern, rename_all};
+use logbus_ops::topic_patterns::{REMOTE_LOG_METADATA_TOPIC, Rename, TopicSelection, rename_all};
 use logbus_ops::{OpsError, Result};
 use logbus_registry::RegistryClient;
 use logbus_registry::backup::Import;
-use logbus_shortfall::{Part, Shortfall};
+use logbus_shortfall::{Part, Shortfall, facts};
 
 /// Options for a restore.
 #[derive(Default)]
@@ -59,7 +61,7 @@ pub struct RestoreOptions {
     pub schemas: bool,
     /// The Schema Registry to restore them to.
     pub registry: Option<RegistryClient>,
-    /// Whether to accept topics whose backup did not finish.
+    /// Whether to accept topics whose backup did not finish, or lacks records.
     pub allow_incomplete: bool,
     /// Maximum bytes per second.
     pub bytes_per_second: Option<u64>,
@@ -160,7 +162,7 @@ impl<'a> Restore<'a> {
             let mut report = RestoreReport::default();
             report.warnings.extend(guard_remote_log_metadata(&mut selected, options));
             report.warnings.extend(check_progress(manifest, &selected, options)?);
-            report.shortfalls = stored_shortfalls(manifest, &selected, options);
+            report.shortfalls = lacking::stored_shortfalls(manifest, &selected, options);
             let pairs = rename_all(selected, &options.renames)?;
             let mut topics = target::inspect(cluster, manifest, &pairs, options).await?;
             let stored = manifest.schemas.as_ref().filter(|schemas| options.schemas && !schemas.subjects.is_empty());
@@ -175,6 +177,12 @@ impl<'a> Restore<'a> {
                 schemas = schemas::plan(options.registry.as_ref(), stored, &subjects).await?;
             }
             report.warnings.extend(damage.warning());
+            let missing = lacking::missing_records(manifest, &topics, options.before_ms);
+            if options.allow_incomplete {
+                report.warnings.extend(facts(&missing));
+            } else {
+                report.shortfalls.extend(missing);
+            }
 
             for (from, topic) in &mut topics {
                 topic.check_existing_records(cluster, options).await?;
@@ -313,33 +321,6 @@ fn guard_remote_log_metadata(selected: &mut Vec<String>, options: &RestoreOption
     }
     selected.remove(index);
     Some(format!("{topic} is left out, because {DANGER}; restore it with --rename to inspect it"))
-}
-
-/// Returns what the backup lacks of the things that the restore selects.
-fn stored_shortfalls(manifest: &Manifest, selected: &[String], options: &RestoreOptions) -> Vec<Shortfall> {
-    let is_wanted = |shortfall: &&Shortfall| match shortfall.part {
-        Part::Topics => options.topics.include.is_empty() || options.topics.include.iter().any(|name| is_pattern(name)),
-        Part::Records => !options.allow_incomplete,
-        Part::Groups => options.groups,
-        Part::Acls => options.acls,
-        Part::Schemas => options.schemas,
-        _ => true,
-    };
-    let is_selected = |name: &str| selected.iter().any(|each| each == name);
-    // The stored hints are about the next run of the backup.
-    let hint = "the rest of the backup can be restored; check what this affects before you start the clients";
-    let stored = manifest
-        .shortfalls
-        .iter()
-        .filter(is_wanted)
-        .filter(|each| each.part == Part::Topics || each.affects(&is_selected));
-    stored
-        .map(|each| Shortfall {
-            fact: format!("when the backup ran, {}", each.fact),
-            hint: hint.to_owned(),
-            ..each.clone()
-        })
-        .collect()
 }
 
 /// Reads the whole backup, which verifies it, and passes each batch to the survey of its partition. Returns the

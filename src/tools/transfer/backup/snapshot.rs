@@ -2,6 +2,8 @@
 //!
 //! The order matters. Group offsets are read before the end offsets, so that no group is ahead of the records. Schemas
 //! are read after them, so that every record's schema is included.
+//!
+//! A limited principal backs up what it may describe. What ACLs hide from it is a warning, unless the backup has it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -9,11 +11,13 @@ use std::ops::Range;
 use super::BackupError;
 use super::create::CreateOptions;
 use super::manifest::{Manifest, Partition, StoredOffset};
+use super::missing_schemas::MissingSchemas;
 use super::progress::Progress;
+use super::transactions;
 use crate::bounded::{Extent, Extents, Leaders, Omission, TRANSACTION_WAIT, hides_committed_records};
 use crate::transfer::preflight::{self, SourceConfigs};
 use crate::transfer::{Position, describe_truncations, find_truncations, hidden};
-use logbus_client::{At, Cluster, Isolation, Topics, glob_matches};
+use logbus_client::{At, Cluster, Isolation, Metadata, glob_matches};
 use logbus_model::{CollectRows as _, ErrorCode};
 use logbus_ops::acls::{self, Filter};
 use logbus_ops::cluster::Side;
@@ -31,8 +35,6 @@ const PARTITIONS_PER_REQUEST: i32 = 2_000;
 pub(super) struct Snapshot {
     /// The offsets to fetch.
     pub(super) ranges: Vec<(At, Range<i64>)>,
-    /// The positions at which they continue.
-    pub(super) positions: BTreeMap<At, Position>,
     /// Partitions that the backup has not read from before.
     pub(super) new_partitions: BTreeSet<At>,
     /// The topics with committed records that the run cannot reach, so that it cannot finish them.
@@ -43,6 +45,7 @@ pub(super) struct Snapshot {
     pub(super) late: BTreeSet<String>,
     /// The number of offsets in each partition that were deleted between their backup's end and this run.
     pub(super) deleted: BTreeMap<At, u64>,
+    pub(super) missing_schemas: MissingSchemas,
     pub(super) warnings: Vec<String>,
     /// What the run cannot save. Earlier runs' versions of it stay in the backup.
     pub(super) shortfalls: Vec<Shortfall>,
@@ -53,6 +56,7 @@ impl Snapshot {
     /// the run that began at `started_ms`.
     pub(super) async fn take(
         cluster: &Cluster,
+        metadata: &Metadata,
         options: &CreateOptions,
         (names, groups): (&[String], &[String]),
         started_ms: i64,
@@ -61,22 +65,25 @@ impl Snapshot {
         let mut snapshot = Snapshot::default();
         let everything = ["*".to_owned()];
         let patterns = if options.topics.include.is_empty() { &everything[..] } else { &options.topics.include };
-        let saved = Vec::from_iter(manifest.topics.keys().cloned());
-        let hidden = hidden::topics(cluster, patterns, &options.topics.exclude, &saved).await?;
-        snapshot.shortfalls.extend(hidden.map(|hidden| hidden.in_topics(patterns)));
+        let hides_topics = snapshot.check_hidden_topics(cluster, patterns, &options.topics.exclude, manifest).await?;
         let mut described = Vec::new();
         for (name, topic) in topics::describe(cluster, Some(names), PARTITIONS_PER_REQUEST).await? {
             described.push(topic.map_err(|refusal| refusal.about(format!("cannot describe topic {name}")))?);
         }
         let offsets = snapshot.read_groups(cluster, names, groups, manifest).await?;
-        let extents = read_extents(cluster, &described).await?.report_to(&mut snapshot.shortfalls);
-        let lacking = snapshot.shortfalls.iter().filter(|shortfall| shortfall.part == Part::Records);
-        snapshot.unreachable = lacking.flat_map(|shortfall| shortfall.topics.clone()).to_set();
+        let extents = read_extents(cluster, &described).await?;
         for (name, cause) in find_replaced(cluster, &described, &extents, manifest).await? {
             let earlier = manifest.replace(&name, names);
             snapshot.warnings.push(format!(
                 "{cause} after the last run, so its backup starts over; {earlier} keeps the earlier one"
             ));
+        }
+        snapshot.check_extents(cluster, &extents, manifest).await;
+        for (name, topic) in &mut manifest.topics {
+            let is_deleted = !hides_topics && matches_any(patterns, name) && !metadata.topics.contains_key(name);
+            if is_deleted || topic.replaced.is_some() {
+                topic.progress.iter_mut().for_each(Progress::close);
+            }
         }
         described.iter().for_each(|topic| snapshot.add_topic(topic, started_ms, manifest));
         snapshot.add_groups(offsets, names, groups, manifest);
@@ -87,13 +94,12 @@ impl Snapshot {
         if let Some(registry) = &options.registry {
             snapshot.add_schemas(registry, manifest).await?;
         }
-        if options.schemas
-            && options.registry.is_none()
-            && (manifest.schemas.is_some() || has_registry(cluster).await?)
-        {
-            let fact = "schemas are not included, because no Schema Registry is configured";
-            let hint = "pass --schema-registry URL, or --no-schemas";
-            snapshot.shortfalls.push(Shortfall::new(Part::Schemas, fact, hint));
+        let has_registry = manifest.schemas.is_some() || metadata.topics.contains_key(SCHEMAS_TOPIC);
+        if options.schemas && options.registry.is_none() && has_registry {
+            snapshot.warnings.push("schemas are not included: pass --schema-registry URL, or --no-schemas".to_owned());
+            for name in names {
+                snapshot.shortfalls.extend(snapshot.missing_schemas.watch(name, &manifest.shortfalls));
+            }
         }
         for shortfall in snapshot.shortfalls.iter_mut().filter(|shortfall| shortfall.topics.is_empty()) {
             shortfall.topics = names.to_vec();
@@ -104,6 +110,52 @@ impl Snapshot {
             !earlier.topics.is_empty()
         });
         Ok(snapshot)
+    }
+
+    /// Reports the selected topics that ACLs may hide, and returns whether that is a shortfall.
+    async fn check_hidden_topics(
+        &mut self,
+        cluster: &Cluster,
+        patterns: &[String],
+        exclude: &[String],
+        manifest: &Manifest,
+    ) -> Result<bool> {
+        let current = manifest.topics.iter().filter(|(_, topic)| topic.replaced.is_none()).map(|(name, _)| name);
+        let is_selected = |name: &&String| matches_any(patterns, name) && !matches_any(exclude, name);
+        let saved = Vec::from_iter(current.filter(is_selected).cloned());
+        let Some(shortfall) = hidden::topics(cluster, patterns, exclude, &saved).await? else { return Ok(false) };
+        if hidden::is_limited(cluster).await? && !hidden::hides_a_topic(cluster, &saved).await? {
+            self.warnings.push("the backup has only the topics that this principal may describe".to_owned());
+            return Ok(false);
+        }
+        self.shortfalls.push(shortfall.in_topics(patterns));
+        Ok(true)
+    }
+
+    /// Reports the committed records that the run cannot reach. A transaction that hides only its own records leaves
+    /// nothing out, and one that is merely open now leaves the rest to the next run.
+    async fn check_extents(&mut self, cluster: &Cluster, extents: &Extents, manifest: &Manifest) {
+        let mut stuck = Vec::new();
+        let mut open = Vec::new();
+        for (at, offsets) in extents.held_back() {
+            if !hides_committed_records(cluster, at, &offsets).await {
+                continue;
+            }
+            if transactions::is_stuck(cluster, at, &offsets, manifest).await {
+                stuck.push((at, offsets));
+            } else {
+                open.push((at, offsets));
+            }
+        }
+        for held in Omission::held_back(open.into_iter()) {
+            self.warnings.push(format!("{}, which a later run will back up; {}", held.fact(), held.hint()));
+        }
+        let unknown = extents.iter().filter_map(|(at, found)| Some((at.clone(), found.err()?.into())));
+        for omission in [Omission::unreachable(unknown), Omission::held_back(stuck.into_iter())].concat() {
+            let shortfall = omission.shortfall();
+            self.unreachable.extend(shortfall.topics.clone());
+            self.shortfalls.push(shortfall);
+        }
     }
 
     fn add_topic(&mut self, topic: &DescribedTopic, started_ms: i64, manifest: &mut Manifest) {
@@ -157,8 +209,13 @@ impl Snapshot {
             "the backup keeps the offsets of earlier runs; --group selects groups, and --no-groups leaves all out";
         let topics = names.iter().filter_map(|name| manifest.topics.get(name));
         let saved = topics.flat_map(|topic| topic.groups.keys().chain(topic.share_groups.keys()));
-        let unlisted = Vec::from_iter(saved.filter(|group| !offsets.groups.contains_key(*group)).cloned());
-        let hidden = hidden::groups(cluster, patterns, &unlisted).await?.map(|shortfall| shortfall.fact);
+        let is_unlisted = |group: &&String| matches_any(patterns, group) && !offsets.groups.contains_key(*group);
+        let unlisted = Vec::from_iter(saved.filter(is_unlisted).cloned());
+        let mut hidden = hidden::groups(cluster, patterns, &unlisted).await?.map(|shortfall| shortfall.fact);
+        if hidden.is_some() && hidden::is_limited(cluster).await? && !cluster.hides_a_group(&unlisted).await? {
+            self.warnings.push("the backup has only the groups that this principal may describe".to_owned());
+            hidden = None;
+        }
         let facts = hidden.into_iter().chain(offsets.failures.clone());
         Ok(Partial::new(offsets, facts.map(|fact| Shortfall::new(Part::Groups, fact, hint).in_topics(names)).collect()))
     }
@@ -197,8 +254,6 @@ impl Snapshot {
             let Some(stored) = manifest.partition_mut(at) else { continue };
             if self.new_partitions.contains(at) {
                 stored.next_offset = start;
-            } else {
-                self.positions.insert(at.clone(), position_of(stored));
             }
             self.ranges.push((at.clone(), stored.next_offset..end.max(stored.next_offset)));
         }
@@ -209,7 +264,11 @@ impl Snapshot {
             Ok(found) => manifest.acls = Some(found.into_iter().map(Into::into).collect()),
             Err(OpsError::Client(e)) if e.code() == Some(ErrorCode::SecurityDisabled) => {}
             Err(OpsError::Client(e)) if !e.is_unreachable() => {
-                self.shortfalls.push(Shortfall::new(Part::Acls, e.to_string(), "--no-acls leaves the ACLs out"));
+                if manifest.acls.is_none() && hidden::is_limited(cluster).await? {
+                    self.warnings.push(format!("ACLs are not included: {e}"));
+                } else {
+                    self.shortfalls.push(Shortfall::new(Part::Acls, e.to_string(), "--no-acls leaves the ACLs out"));
+                }
             }
             Err(e) => return Err(e),
         }
@@ -249,25 +308,11 @@ fn position_of(stored: &Partition) -> Position {
     stored.position.unwrap_or(Position::without_epoch(stored.next_offset))
 }
 
-/// Returns whether a Schema Registry keeps its subjects in this cluster.
-async fn has_registry(cluster: &Cluster) -> Result<bool> {
-    Ok(cluster.metadata(Topics::All).await?.topics.contains_key(SCHEMAS_TOPIC))
-}
-
-/// Returns the offsets that the run can read. An open transaction that hides only its own records leaves nothing out.
-async fn read_extents(cluster: &Cluster, topics: &[DescribedTopic]) -> Result<Partial<Extents>> {
+/// Returns the offsets that the run can read.
+async fn read_extents(cluster: &Cluster, topics: &[DescribedTopic]) -> Result<Extents> {
     let partitions = topics.iter().flat_map(|topic| topic.partitions.iter().map(|p| (topic.name.clone(), p.partition)));
     let partitions: Vec<At> = partitions.collect();
-    let extents = Extents::take(Leaders::All(cluster), &partitions, Isolation::ReadCommitted, TRANSACTION_WAIT).await?;
-    let mut held_back = Vec::new();
-    for (at, offsets) in extents.held_back() {
-        if hides_committed_records(cluster, at, &offsets).await {
-            held_back.push((at, offsets));
-        }
-    }
-    let unknown = extents.iter().filter_map(|(at, found)| Some((at.clone(), found.err()?.into())));
-    let omissions = [Omission::unreachable(unknown), Omission::held_back(held_back.into_iter())].concat();
-    Ok(Partial::new(extents, omissions.iter().map(Omission::shortfall).collect()))
+    Ok(Extents::take(Leaders::All(cluster), &partitions, Isolation::ReadCommitted, TRANSACTION_WAIT).await?)
 }
 
 /// Returns the topics whose logs do not continue what the backup has, each with the cause.

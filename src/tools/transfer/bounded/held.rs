@@ -20,7 +20,7 @@ pub async fn hides_committed_records(cluster: &Cluster, at: &At, held: &Range<i6
     let mut offset = held.start;
     loop {
         let Some(bytes) = fetch_uncommitted(cluster, at, offset).await else { return true };
-        if has_committed_records(&bytes, held.end) {
+        if first_commit(&bytes, held.end).is_some() {
             return true;
         }
         let last = batches(&bytes).map_while(Result::ok).last();
@@ -29,6 +29,23 @@ pub async fn hides_committed_records(cluster: &Cluster, at: &At, held: &Range<i6
         }
         offset = held.end - 1;
     }
+}
+
+/// The timestamps at the start of a held range. Producers choose them, so they may be wrong.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct HeldSince {
+    /// That of the transaction's first batch.
+    pub(crate) opened_ms: i64,
+    /// The time since which it hides the records of others, as far as the sample shows.
+    pub(crate) hiding_ms: i64,
+}
+
+/// Returns the age of the transaction at the start of `held`, or `None` if the leader does not serve it.
+pub(crate) async fn held_since(cluster: &Cluster, at: &At, held: &Range<i64>) -> Option<HeldSince> {
+    let bytes = fetch_uncommitted(cluster, at, held.start).await?;
+    let opened_ms = batches(&bytes).next()?.ok()?.0.max_timestamp.0;
+    let committed_ms = first_commit(&bytes, held.end).map_or(opened_ms, |header| header.max_timestamp.0);
+    Some(HeldSince { opened_ms, hiding_ms: opened_ms.max(committed_ms) })
 }
 
 async fn fetch_uncommitted(cluster: &Cluster, (topic, partition): &At, fetch_offset: i64) -> Option<bytes::Bytes> {
@@ -47,23 +64,25 @@ async fn fetch_uncommitted(cluster: &Cluster, (topic, partition): &At, fetch_off
     response.responses.pop()?.partitions.pop().filter(|data| data.error_code == 0)?.records
 }
 
-/// Looks for a batch outside a transaction, or for a transaction that both begins and commits before `end`. One that
-/// only commits there ran alongside the open one, as those of a job's parallel tasks do.
-fn has_committed_records(bytes: &[u8], end: i64) -> bool {
+/// Returns the first batch outside a transaction, or the marker of a transaction that both begins and commits before
+/// `end`. One that only commits there ran alongside the open one, as those of a job's parallel tasks do.
+fn first_commit(bytes: &[u8], end: i64) -> Option<BatchHeader> {
     // For each producer with an open transaction, whether its first batch is in the sample.
     let mut open = BTreeMap::new();
     let mut ended = BTreeSet::new();
-    batches(bytes).map_while(Result::ok).take_while(|(header, _)| header.base_offset.0 < end).any(|(header, bytes)| {
+    let mut sample = batches(bytes).map_while(Result::ok).take_while(|(header, _)| header.base_offset.0 < end);
+    let found = sample.find(|(header, bytes)| {
         let producer = header.producer_id.0;
         if header.is_control() {
             ended.insert(producer);
-            return open.remove(&producer) == Some(true) && is_commit_marker(&header, bytes);
+            return open.remove(&producer) == Some(true) && is_commit_marker(header, bytes);
         }
         if header.is_transactional() {
             open.entry(producer).or_insert(header.base_sequence.0 == 0 || ended.contains(&producer));
         }
         !header.is_transactional() && header.record_count > 0
-    })
+    });
+    found.map(|(header, _)| header)
 }
 
 fn is_commit_marker(header: &BatchHeader, bytes: &[u8]) -> bool {
@@ -112,8 +131,8 @@ mod tests {
             ("a0 b7 b+ b8", false),
             ("a0 b7 b+ b8 b+", true),
         ] {
-            assert_eq!(has_committed_records(&log(words), 99), expected, "{words}");
+            assert_eq!(first_commit(&log(words), 99).is_some(), expected, "{words}");
         }
-        assert!(!has_committed_records(&log("a0 -"), 1), "a record from after the start of the read");
+        assert!(first_commit(&log("a0 -"), 1).is_none(), "a record from after the start of the read");
     }
 }

@@ -17,7 +17,6 @@ use std::time::{Duration, Instant};
 
 use self::destinations::Destination;
 pub(super) use self::destinations::readable_configs;
-use self::records::FramingSample;
 use super::job::{CopyProgress, Counts, Job, Options, Until};
 use super::progress::{CompletedOffsets, OffsetTracker};
 use super::route::{Partitioning, Route};
@@ -27,7 +26,7 @@ use super::translate::Copied;
 use crate::bounded::Omission;
 use crate::fetch::{self, Batch, Chunk};
 use crate::transfer::preflight::{Configs, may_have_removed_tombstones};
-use crate::transfer::{OffsetMap, Position, SourceReader, TransferError, Writer};
+use crate::transfer::{FramingSample, OffsetMap, Position, SourceReader, TransferError, Writer};
 use logbus_client::{At, OffsetAt};
 use logbus_model::{CollectRows as _, TimestampMs, format, plural};
 use logbus_ops::OpsError;
@@ -64,6 +63,20 @@ pub struct Remarks {
     pub gaps: Vec<String>,
     /// Offsets that retention deleted, and whose loss is expected.
     pub deleted: Vec<Omission>,
+    /// The topics that dead letters name, but that they cannot be sent to.
+    #[doc(hidden)]
+    pub bad_origins: BTreeMap<String, BadOrigin>,
+}
+
+/// A topic that a redrive cannot send to. Its dead letters count as unrouted, and remain for a later run.
+#[doc(hidden)]
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct BadOrigin {
+    /// The error.
+    pub cause: String,
+    /// Number of dead letters.
+    pub records: u64,
 }
 
 /// The progress of one source partition.
@@ -448,6 +461,7 @@ impl Copier {
             // The deferred records are read again, so do not count them twice.
             let Counts { read, filtered, unrouted, .. } = self.counts;
             self.counts = Counts { read: read - filtered - unrouted, filtered: 0, unrouted: 0, ..self.counts };
+            self.remarks.bad_origins.clear();
         }
         self.finish().await?;
         self.check_progress_is_latest().await

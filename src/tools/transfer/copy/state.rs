@@ -73,7 +73,7 @@ pub(super) struct Checkpoint {
     pub(super) written: BTreeMap<i32, Position>,
     /// The new offsets of each partition. A group's offset metadata has no room for them.
     pub(super) maps: BTreeMap<i32, OffsetMap>,
-    /// A checksum of the filter, if it has excluded a record.
+    /// A checksum of the filter, if it has excluded a record or is that of a redrive.
     pub(super) filter: Option<u32>,
     /// The time at which the copy last reached the end, in milliseconds since the Unix epoch.
     pub(super) caught_up_ms: Option<i64>,
@@ -288,10 +288,14 @@ impl Checkpoint {
         ))
     }
 
-    /// Notes the cluster to which a redrive sends. Fails if earlier runs have sent its records to another one.
-    pub(super) fn redrive_to(&mut self, resume: &Resume, cluster: String) -> Result<()> {
+    /// Notes the cluster to which a redrive sends, and its `filter` on keys and headers. Fails if the last run has sent
+    /// its records to another cluster. A filter of its own shows that it took only the records that belong there.
+    pub(super) fn redrive_to(&mut self, resume: &Resume, cluster: String, filter: Option<u32>) -> Result<()> {
+        let had_own_filter = std::mem::replace(&mut self.filter, filter).is_some_and(|last| Some(last) != filter);
         let earlier = match self.redrives_to.replace(cluster.clone()).filter(|earlier| *earlier != cluster) {
             None => return Ok(()),
+            // What a killed run has sent can only be found in its own destination.
+            Some(_) if had_own_filter && self.in_flight_limits.is_empty() => return Ok(()),
             Some(earlier) if earlier == SAME_CLUSTER => "within the source cluster".to_owned(),
             Some(earlier) => format!("to cluster {earlier}"),
         };

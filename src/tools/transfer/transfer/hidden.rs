@@ -35,7 +35,7 @@ pub async fn topics(
     names.retain(|name| TopicName::new(name).is_ok());
     let hint = "use a principal that may, or select only the topics that this one may read, or --exclude the others";
     let fact = "the view is partial: this principal may not describe all topics";
-    Ok(is_denied(cluster.check_not_hidden(&names).await)?.then(|| Shortfall::new(Part::Topics, fact, hint)))
+    Ok(hides_a_topic(cluster, &names).await?.then(|| Shortfall::new(Part::Topics, fact, hint)))
 }
 
 /// Like [`topics`], for groups.
@@ -50,6 +50,16 @@ pub async fn groups(cluster: &Cluster, patterns: &[String], known: &[String]) ->
     let hint = "use a principal that may, or select only the groups that this one may read";
     let fact = "the view is partial: this principal may not describe all groups";
     Ok(cluster.hides_a_group(&names).await?.then(|| Shortfall::new(Part::Groups, fact, hint)))
+}
+
+/// Returns whether the principal may describe only the topics that ACLs name for it, as that of one team does.
+pub(crate) async fn is_limited(cluster: &Cluster) -> Result<bool> {
+    hides_a_topic(cluster, &[PROBE_SUFFIX.to_owned()]).await
+}
+
+/// Returns whether the principal may not describe one of these topics.
+pub(crate) async fn hides_a_topic(cluster: &Cluster, names: &[String]) -> Result<bool> {
+    is_denied(cluster.check_not_hidden(names).await)
 }
 
 /// Returns the resources that have ACLs, or the `known` ones if the principal cannot list the ACLs.

@@ -94,7 +94,8 @@ impl Model {
                 self.produce(0, Codec::None, 0);
                 if self.below(3) == 0 {
                     let ran = self.source.run(&self.lines()[0], "");
-                    let is_named = ran.err.contains("holds back") && ran.code == 4;
+                    let is_left_to_next_run = ran.code == 0 && ran.err.contains("a later run will back up");
+                    let is_named = ran.err.contains("holds back") && (ran.code == 4 || is_left_to_next_run);
                     assert!(
                         is_named || self.faults.iter().any(|fault| ran.err.contains(fault)),
                         "{}{:#?}",
@@ -205,11 +206,7 @@ impl Model {
 
     fn check(&mut self) {
         for attempt in 0.. {
-            let failed = self
-                .lines()
-                .iter()
-                .map(|line| self.site(line).run(line, ""))
-                .find(|ran| ran.code != 0 || ran.err.contains("that the source deleted between runs"));
+            let failed = self.lines().iter().map(|line| self.site(line).run(line, "")).find(|ran| ran.code != 0);
             let Some(failed) = failed else { break };
             self.story.push(failed.err.clone());
             let error = failed.err.split_once("error: ").map_or(&*failed.err, |(_, error)| error);

@@ -26,7 +26,7 @@ fn a_run_that_cannot_see_groups_or_schemas_keeps_them_and_is_not_green() {
     source.done("topics create later");
     source.done("backup create b --topic later --no-groups --no-schemas");
     assert!(source.expect(4, "backup verify b", "may not describe all groups").err.contains("cannot read the schemas"));
-    source.expect(4, "backup create b --topic later --no-groups", "no Schema Registry is configured");
+    source.expect(0, "backup create b --topic later --no-groups", "schemas are not included");
     destination.expect(
         4,
         "backup restore b --no-acls --schema-registry @R --execute",
@@ -113,7 +113,7 @@ fn a_hidden_topic_is_named_in_every_document_and_can_be_excluded() {
         (0, "topics list"),
         (0, "lag"),
         (0, "groups describe app"),
-        (4, "report capacity"),
+        (0, "report capacity"),
         (4, "backup create b"),
         (4, "copy * * @TO --create-topics --state s"),
         (4, "copy * * @TO --verify --no-groups"),
@@ -122,18 +122,22 @@ fn a_hidden_topic_is_named_in_every_document_and_can_be_excluded() {
         let document: serde_json::Value = serde_json::from_str(&ran.out).unwrap();
         assert_eq!(document["shortfalls"][0]["part"], "topics", "{line}");
     }
-    source.expect(4, "export", "may not describe all topics");
+    source.expect(0, "export", "may not describe all topics");
     source.done("backup create b --exclude secret");
     source.done("copy * * @TO --create-topics --state s --exclude sec*");
     assert!(!destination.done("topics list -o json").contains("shortfalls"));
 }
 
 #[test]
-fn a_backup_of_a_cluster_with_a_registry_needs_its_url_or_no_schemas() {
+fn a_backup_of_records_with_schema_ids_needs_a_registry_or_no_schemas() {
     let (source, _) = sites([&[], &[]]);
     source.done("topics create t");
     register(&source, "t-value", "int");
-    source.expect(4, "backup create b", "no Schema Registry is configured");
+    source.produce("t --input-format json", r#"{"value_hex":"000000000102"}"#);
+    // The second run reads no record.
+    for line in ["backup create b", "backup create b", "backup verify b"] {
+        source.expect(4, line, "the records of t have schema IDs");
+    }
     source.done("backup create b --no-schemas");
     source.done("backup verify b");
 }

@@ -105,6 +105,10 @@ def redrive(c: Check) -> None:
         c.equal(c.oracle.values(origin), ["failed"])
 
 
+def is_about_access(warning: str) -> bool:
+    return "ACL" in warning or "this principal may describe" in warning
+
+
 @row("backup create", "backup restore", access=Access.WRITE)
 def back_up_and_restore(c: Check) -> None:
     topic, group, restored = (
@@ -113,10 +117,9 @@ def back_up_and_restore(c: Check) -> None:
         c.new_name(),
     )
     c.oracle.commit(group, topic, [2])
-    own = f"--group {group} --no-acls" if c.limited else ""
-    report = c.json(f"backup create nightly --topic {topic} --no-schemas {own}", warns=True)
+    report = c.json(f"backup create nightly --topic {topic} --no-schemas", warns=True)
     warnings = [warning for warning in report["warnings"] if "share groups" not in warning]
-    c.equal([warning for warning in warnings if not (c.limited and "ACL" in warning)], [], "warnings")
+    c.equal([warning for warning in warnings if not (c.limited and is_about_access(warning))], [], "warnings")
     c.equal(report["acls"] is None, c.limited, "unknown ACLs:")
     c.equal(pick(report["topics"], "topic", "records", "groups"), [(topic, 3, [group])])
     c.run(f"backup restore nightly --rename {topic}={restored} --execute")

@@ -37,7 +37,7 @@ pub(super) struct Summary<'a> {
     subjects: Option<usize>,
     topics: Vec<TopicSummary<'a>>,
     runs: &'a [Run],
-    shortfalls: &'a [Shortfall],
+    pub(super) shortfalls: Vec<Shortfall>,
 }
 
 #[derive(Serialize)]
@@ -69,7 +69,7 @@ impl Args {
         }
         note::warn(&backup.manifest().unfinished(&|_| true));
         note::warn(&backup.manifest().warnings(&|_| true));
-        note::warn(&facts(summary.shortfalls));
+        note::warn(&facts(&summary.shortfalls));
         Ok(Exit::Done)
     }
 }
@@ -94,7 +94,7 @@ impl Summary<'_> {
             subjects: manifest.schemas.as_ref().map(|schemas| schemas.subjects.len()),
             topics: topics.collect(),
             runs: &manifest.runs,
-            shortfalls: &manifest.shortfalls,
+            shortfalls: manifest.lacking(),
         }
     }
 
@@ -125,7 +125,7 @@ impl Summary<'_> {
                 style.size(topic.bytes),
                 display::or_empty(topic.max_timestamp_ms, |ms| style.time(ms)),
                 topic.groups.len().to_string(),
-                state(topic.status).to_owned(),
+                state(topic).to_owned(),
                 display::or_empty(topic.status.complete_as_of_ms, |ms| style.time(ms)),
                 style.grouped(topic.missed_offsets),
                 style.grouped(topic.pruned_records),
@@ -158,9 +158,10 @@ impl Summary<'_> {
     }
 }
 
-const fn state(status: TopicStatus) -> &'static str {
-    match (status.complete, status.stale) {
+const fn state(topic: &TopicSummary<'_>) -> &'static str {
+    match (topic.status.complete, topic.status.stale) {
         (false, _) => "INCOMPLETE",
+        _ if topic.missed_offsets > 0 => "GAPS",
         (true, true) => "stale",
         (true, false) => "complete",
     }

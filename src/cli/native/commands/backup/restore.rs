@@ -50,7 +50,7 @@ pub struct Args {
     /// Set a config of new topics, or remove it with NAME=; may be repeated
     #[arg(short, long = "config", value_name = "NAME=VALUE", value_parser = crate::commands::configs::parse_pair)]
     configs: Vec<(String, String)>,
-    /// Also restore topics whose backup did not finish
+    /// Accept topics whose backup did not finish or lacks records
     #[arg(long)]
     allow_incomplete: bool,
     /// Maximum bytes per second, such as 50MB

@@ -3,11 +3,10 @@
 use super::list::Summary;
 use super::{Source, failure};
 use crate::error::{CliError, Exit};
+use crate::note;
 use crate::output::Output;
 use crate::progress::PercentBar;
 use crate::reporter::Reporter;
-use crate::{display, note};
-use logbus_model::plural;
 use logbus_transfer::backup::{Backup, store_outage};
 
 /// Check that a backup is intact and complete
@@ -18,8 +17,8 @@ Examples:
   gunzip < clicks.backup.gz | logbus backup verify -
 
 The exit code is 1 if the backup is damaged, 3 if its store is unreachable,
-4 if a run left something out or it was pruned meanwhile, and 5 if its last run
-or the backup of a topic did not finish.")]
+4 if it lacks something or was pruned meanwhile, and 5 if its last run or the
+backup of a topic did not finish.")]
 pub struct Args {
     #[command(flatten)]
     source: Source,
@@ -45,12 +44,8 @@ impl Args {
             |_| format!("all checksums match: {}\n", summary.totals()),
             |wide, style| summary.table(wide, style),
         )?;
-        for (name, topic) in backup.manifest().topics.iter().filter(|(_, topic)| topic.missed_offsets() > 0) {
-            let offsets = plural(display::grouped(topic.missed_offsets()), "offset");
-            note!("warning: the cluster deleted {offsets} of topic {name} before they were backed up");
-        }
         note::warn(&backup.manifest().warnings(&|_| true));
-        reporter.add_all("the backup is incomplete", &backup.manifest().shortfalls);
+        reporter.add_all("the backup is incomplete", &summary.shortfalls);
         let exit = reporter.finish()?;
         let error = match backup.manifest().unfinished(&|_| true).split_first() {
             None if backup.manifest().has_last_run_finished() => return Ok(exit),

@@ -10,7 +10,7 @@ use crate::reporter::Reporter;
 use logbus_model::{SuggestedCommand, plural};
 use logbus_records::ORIGIN_HEADERS;
 use logbus_shortfall::{Part, Shortfall};
-use logbus_transfer::copy::{self, Job, Partitioning, Report, Resume, Route};
+use logbus_transfer::copy::{self, Job, Outcome, Partitioning, Resume, Route};
 
 /// Send dead-letter records back to their original topics
 #[derive(Debug, clap::Args)]
@@ -21,8 +21,8 @@ Examples:
   logbus redrive orders.DLT orders --header error=timeout --rate 100
 
 Progress is committed as the group logbus-redrive-TOPIC, so no record is sent twice or lost. Records that a
-filter excludes, or that have no origin header, remain for a later run. Use --group to choose another group,
-or --state to save progress in a file.")]
+filter excludes, or whose origin is unknown or missing, remain for a later run. Use --group to choose another
+group, or --state to save progress in a file.")]
 pub struct RedriveArgs {
     /// Dead-letter topic
     #[arg(value_name = "FROM")]
@@ -63,14 +63,15 @@ impl RedriveArgs {
         report::show_one(&mut reporter, &job, &outcome)?;
         reporter.add_all("the redrive is incomplete", &outcome.shortfalls());
         if !outcome.report.interrupted {
-            report_rest(&mut reporter, &job, &outcome.report);
+            report_rest(&mut reporter, &job, &outcome);
         }
         Ok(reporter.finish()?.or(report::remarks(&job, std::slice::from_ref(&outcome))))
     }
 }
 
 /// Reports the records that remain for a later run.
-fn report_rest(reporter: &mut Reporter, job: &Job, report: &Report) {
+fn report_rest(reporter: &mut Reporter, job: &Job, outcome: &Outcome) {
+    let report = &outcome.report;
     if let (true, Resume::Group(group)) = (report.out_of_room, &job.resume) {
         let fact =
             format!("group {group} cannot track more progress past the skipped records: its offset metadata is full");
@@ -81,9 +82,16 @@ fn report_rest(reporter: &mut Reporter, job: &Job, report: &Report) {
     if report.counts.filtered > 0 {
         note!("{} skipped and left in {} for a later run", plural(report.counts.filtered, "record"), job.from);
     }
-    if report.counts.unrouted > 0 {
-        let fact = format!("found {} without an origin header", plural(report.counts.unrouted, "record"));
-        let command = SuggestedCommand::new("redrive").arg(&job.from).arg("TOPIC");
+    let command = SuggestedCommand::new("redrive").arg(&job.from).arg("TOPIC");
+    let mut without_header = report.counts.unrouted;
+    for origin in outcome.remarks.bad_origins.values() {
+        without_header = without_header.saturating_sub(origin.records);
+        let fact = format!("cannot send back {}: {}", plural(origin.records, "record"), origin.cause);
+        let hint = format!("they remain in {}: fix the cause and repeat the command, or use `{command}`", job.from);
+        reporter.add(Shortfall::new(Part::Records, fact, hint));
+    }
+    if without_header > 0 {
+        let fact = format!("found {} without an origin header", plural(without_header, "record"));
         let hint = format!("`{command}` sends them without duplicates; or name another header with --origin-header");
         reporter.add(Shortfall::new(Part::Records, fact, hint));
     }

@@ -17,7 +17,8 @@ pub(super) struct Survey {
     translated: OffsetMap,
     /// The new offset of the record to fingerprint, and whether to include its timestamp.
     probe: Option<(i64, bool)>,
-    has_reached_point_in_time: bool,
+    /// The source offset of the first record at or after the point in time.
+    pub(super) end_offset: Option<i64>,
     /// The fingerprint of the probed record.
     pub(super) fingerprint: Option<Fingerprint>,
     /// Number of records to restore.
@@ -37,7 +38,7 @@ impl Survey {
     pub(super) fn add(&mut self, batch: &Batch, scratch: &mut Vec<u8>) -> Result<(), BatchError> {
         let newest = batch.header.max_timestamp.0;
         let is_too_new = |timestamp: i64| self.before_ms.is_some_and(|before| timestamp >= before);
-        if self.has_reached_point_in_time {
+        if self.end_offset.is_some() {
             self.late_records += if is_too_new(newest) { 0 } else { batch.record_count() };
             return Ok(());
         }
@@ -54,8 +55,8 @@ impl Survey {
         }
         for record in batch.records(scratch)? {
             let record = record?;
-            if self.has_reached_point_in_time || is_too_new(record.timestamp.0) {
-                self.has_reached_point_in_time = true;
+            if self.end_offset.is_some() || is_too_new(record.timestamp.0) {
+                self.end_offset.get_or_insert(record.offset.0);
                 self.late_records += i64::from(!is_too_new(record.timestamp.0));
                 continue;
             }

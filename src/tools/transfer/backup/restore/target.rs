@@ -308,10 +308,6 @@ impl TargetTopic {
             let records = plural(format::grouped(stored.pruned_records()), "older record");
             warnings.push(format!("the backup of {name} lacks {records} that `backup prune` removed"));
         }
-        if stored.missed_offsets() > 0 {
-            let offsets = plural(format::grouped(stored.missed_offsets()), "offset");
-            warnings.push(format!("the backup of {name} lacks {offsets} that the source deleted between runs"));
-        }
         warnings
     }
 

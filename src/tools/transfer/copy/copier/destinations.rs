@@ -2,15 +2,15 @@
 
 use std::ops::Range;
 
-use super::{Copier, Result};
+use super::{BadOrigin, Copier, Result};
 use crate::copy::foreign::ForeignRecords;
 use crate::copy::job::{Job, Options};
 use crate::copy::route::{Partitioning, original_partition};
 use crate::fetch;
 use crate::transfer::preflight::{self, Configs};
-use crate::transfer::{Ack, Position, QueueId, Writer, WriterOptions};
-use logbus_client::{At, ClientError, Cluster, OffsetAt};
-use logbus_model::{ErrorCode, SuggestedCommand, plural};
+use crate::transfer::{Ack, Position, QueueId, TransferError, Writer, WriterOptions};
+use logbus_client::{At, ClientError, Cluster, ErrorKind, OffsetAt};
+use logbus_model::{ErrorCode, SuggestedCommand, TopicName, plural};
 use logbus_ops::OpsError;
 use logbus_ops::configs::{self, Resource};
 use logbus_ops::tiering::protection;
@@ -84,6 +84,30 @@ impl Copier {
         let keeps_timestamps = !preflight::replaces_timestamps(&configs);
         self.destinations.insert(topic.to_owned(), Destination { queues, keeps_timestamps });
         Ok(())
+    }
+
+    /// Adds the topic that a record's header names. Returns `false` if it cannot be a destination, which must not keep
+    /// the other dead letters from theirs.
+    pub(super) async fn try_origin(&mut self, topic: &str) -> Result<bool> {
+        if self.remarks.bad_origins.contains_key(topic) {
+            return Ok(false);
+        }
+        let is_about_topic = |error: &OpsError| {
+            matches!(error.kind(), ErrorKind::Absent | ErrorKind::Denied) || matches!(error, OpsError::Blocked { .. })
+        };
+        let added = match TopicName::new(topic) {
+            Ok(_) => self.add_destination(topic).await,
+            Err(_) => {
+                Err(OpsError::blocked(format!("{topic:?} is not a valid topic name"), "correct the header").into())
+            }
+        };
+        match added {
+            Err(TransferError::Ops(error)) if self.job.keeps_rest && is_about_topic(&error) => {
+                self.remarks.bad_origins.insert(topic.to_owned(), BadOrigin { cause: error.to_string(), records: 0 });
+                Ok(false)
+            }
+            added => added.map(|()| true),
+        }
     }
 
     pub(super) fn queue(&self, topic: &str, partition: i32) -> Option<QueueId> {

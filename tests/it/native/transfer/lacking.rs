@@ -1,0 +1,123 @@
+//! A restore that lacks records exits with 4, and one bad topic or dead letter does not stop the others.
+
+use logbus::model::TimestampMs;
+
+use super::{Site, Transaction, sites, values};
+use crate::support::test_client::batch_of;
+
+const HOUR_MS: i64 = 3_600_000;
+
+/// Writes one record with this age to `t`.
+fn produce_aged(site: &Site, hours: i64) {
+    let batch = batch_of(format!("{hours}h").as_bytes(), TimestampMs(TimestampMs::now().0 - hours * HOUR_MS));
+    assert_eq!(site.client().produce("t", 0, batch).error_code, 0);
+}
+
+#[test]
+fn a_hole_is_reported_until_it_is_pruned() {
+    let (source, destination) = sites([&[], &[]]);
+    source.client().create("t", 1, &[]);
+    [50, 40].iter().for_each(|hours| produce_aged(&source, *hours));
+    source.done("backup create b");
+    [30, 20, 10].iter().for_each(|hours| produce_aged(&source, *hours));
+    source.done("topics trim t --offset 3 --execute");
+    source.expect(4, "backup create b", "the cluster deleted 1 offset");
+    source.done("backup create b");
+    assert_eq!(source.json("backup list b")["complete"], false);
+    source.expect(4, "backup verify b", "the cluster deleted 1 offset of topic t");
+    for (code, options) in [(4, ""), (4, " --before -25h"), (0, " --allow-incomplete")] {
+        destination.expect(code, &format!("backup restore b --dry-run{options}"), "the backup of t lacks 1 offset");
+    }
+    destination.done("backup restore b --dry-run --before -45h");
+    let restored = destination.expect(4, "backup restore b --execute -o json", "lacks 1 offset");
+    assert!(restored.out.contains("shortfalls"), "{}", restored.out);
+    assert_eq!(destination.values("t", 0), ["50h", "40h", "20h", "10h"]);
+
+    source.done("backup prune b --keep 35h --ignore-retention --execute");
+    source.expect(4, "backup verify b", "the cluster deleted 1 offset of topic t");
+    source.done("backup prune b --keep 15h --ignore-retention --execute");
+    source.done("backup verify b");
+    destination.done("backup restore b --rename t=u --dry-run");
+    destination.expect(4, "backup restore b --rename t=u --dry-run --before -15h", "has removed all records of t");
+}
+
+#[test]
+fn a_point_in_time_before_a_topic_was_recreated_needs_its_earlier_log() {
+    let (source, destination) = sites([&[], &[]]);
+    source.client().create("t", 1, &[]);
+    produce_aged(&source, 50);
+    source.done("backup create b");
+    source.recreate("t", 1);
+    produce_aged(&source, 10);
+    source.done("backup create b");
+    destination.expect(4, "backup restore b --topic t --before -20h --dry-run", "may be in topic t-replaced-1");
+    destination.done("backup restore b --topic t --before -5h --dry-run");
+    destination.done("backup restore b --before -20h --dry-run");
+    destination.done("backup restore b --topic t-replaced-1 --rename t-replaced-1=t --before -20h --execute");
+    assert_eq!(destination.values("t", 0), ["50h"]);
+}
+
+#[test]
+fn a_job_that_always_has_a_transaction_open_does_not_fail_a_backup() {
+    let (source, destination) = sites([&[], &[]]);
+    source.done("topics create t");
+    for round in [0, 2] {
+        let transaction = Transaction::open(&source, "t", &values(round..round + 1));
+        source.fill("t", round + 1..round + 2);
+        source.expect(0, "backup create b", "which a later run will back up");
+        transaction.end(true);
+    }
+    source.done("backup verify b");
+    destination.done("backup restore b --execute");
+    assert_eq!(destination.values("t", 0), values(0..2));
+}
+
+#[test]
+fn an_unfinished_topic_becomes_stale_when_it_is_deleted_or_recreated() {
+    let (source, _) = sites([&[], &[]]);
+    source.done("topics create t u other");
+    source.done("backup create b");
+    ["t", "u"].iter().for_each(|topic| source.fill(topic, 0..1));
+    let _open = Transaction::open_in(&source, &["t", "u"], &values(1..2));
+    ["t", "u"].iter().for_each(|topic| source.fill(topic, 2..3));
+    source.done("backup create b");
+    source.expect(4, "backup create b", "an open transaction holds back");
+    source.done("topics delete t --yes");
+    source.recreate("u", 1);
+    source.done("backup create b");
+    source.expect(0, "backup verify b", "the backup of topics t, u-replaced-1 is stale");
+}
+
+#[test]
+fn a_topic_that_may_not_be_read_does_not_stop_the_backup_of_the_others() {
+    let authorizer = [
+        "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+        "allow.everyone.if.no.acl.found=true",
+    ];
+    let (source, destination) = sites([&authorizer, &[]]);
+    source.done("topics create a secret z -p 2");
+    ["a", "secret", "z"].iter().for_each(|topic| source.fill(topic, 0..3));
+    source.done("acls add --allow User:ANONYMOUS --operation describe,describe-configs --topic secret");
+    source.expect(4, "backup create b --no-acls", "partition 0 of secret could not be read");
+    source.expect(1, "backup create alone --no-acls --topic secret", "cannot fetch secret-0");
+    destination.done("backup restore b --exclude secret --dry-run");
+    destination.expect(4, "backup restore b --execute", "partition 0 of secret could not be read");
+    assert_eq!(["a", "z"].map(|topic| destination.values(topic, 0)), [values(0..3), values(0..3)]);
+    source.done("backup create b --no-acls --exclude secret");
+    source.done("backup verify b");
+}
+
+#[test]
+fn a_dead_letter_with_a_bad_origin_remains_and_does_not_stop_the_others() {
+    let (source, _) = sites([&[], &[]]);
+    source.done("topics create dead pay");
+    for (origin, input) in [("gone", "1\n2\n"), ("no/name", "3\n"), ("pay", "4\n")] {
+        source.produce(&format!("dead -H kafka_dlt-original-topic={origin}"), input);
+    }
+    let err = source.expect(4, "redrive dead", "cannot send back 2 records: gone: ").err;
+    assert!(err.contains("not a valid topic name") && !err.contains("without an origin header"), "{err}");
+    source.done("topics create gone rest");
+    source.expect(4, "redrive dead", "not a valid topic name");
+    source.done("redrive dead rest");
+    assert_eq!(["pay", "gone", "rest"].map(|topic| source.values(topic, 0).join(" ")), ["4", "1 2", "3"]);
+}
