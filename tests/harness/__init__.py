@@ -20,6 +20,7 @@ Apache Kafka needs Java and Maven. To try things by hand: `scripts/python -m tes
     isolated/                 nodes in network namespaces, with delay, DNS, a firewall and disks that fail; needs root
     connect, seaweedfs        a Kafka Connect worker and an S3 store
     fault_proxy               a TCP proxy that refuses, resets or hangs connections
+    topic_policy              makes Apache Kafka refuse some topic configs
     clients/                  programs for third-party clients; `programs` and `schema_clients` have their commands
     wire, rest                small Kafka and HTTP clients
     waits, commands, topics, flights, skips

@@ -240,6 +240,7 @@ pub const EXAMPLES: &[(&str, &str)] = &[
         "logbus partitions reassign move orders:0,1 --onto 1,2,3\nlogbus partitions reassign move orders:2 --replicas 3,1,2 --execute",
     ),
     ("partitions reassign status", "logbus partitions reassign status --sample 0s"),
+    ("partitions reassign throttle", "logbus partitions reassign throttle --rate 5MB"),
     ("partitions reassign cancel", "logbus partitions reassign cancel --execute"),
     ("transactions list", "logbus transactions list\nlogbus transactions list --state Ongoing"),
     ("transactions describe", "logbus transactions describe payments-1"),

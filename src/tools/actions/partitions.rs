@@ -7,6 +7,7 @@ mod move_dir;
 mod placement;
 pub mod reassign;
 pub mod throttle;
+mod throttle_plan;
 mod watcher;
 
 pub use cancel::{CancelReassignments, CancelledMoves};
@@ -17,6 +18,7 @@ pub use move_dir::MoveToLogDirs;
 pub use placement::Placement;
 pub use reassign::{Reassign, Reassignment};
 pub use throttle::ChangeThrottles;
+pub use throttle_plan::ThrottlePlan;
 pub use watcher::ReassignmentWatcher;
 
 use crate::{Resources, Result, list, topics};

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use crate::live_traffic::{self, LiveTraffic};
 use crate::throttles::Throttles;
-use crate::{OpenPlan, Plans, Record, Session, Throttle, read_prior_throttles, survey, user_name};
+use crate::{OpenPlan, Record, Session, Throttle, read_prior_throttles, survey, user_name};
 use logbus_client::{At, Cluster, Topics};
 use logbus_ops::Result;
 use logbus_ops::reassign::throttle::Limits;
@@ -73,8 +73,8 @@ impl OpenPlan {
         let session = Session::join(self, &user_name());
         let Some(Record { job, state }) = session.lock(cluster).await? else { return Ok(None) };
         let work = async {
-            let prior = match state.throttle {
-                Some(throttle) => throttle.prior,
+            let prior = match &state.throttle {
+                Some(throttle) => throttle.prior.clone(),
                 None => read_prior_throttles(cluster, &job).await?,
             };
             let throttle = Throttle::new(rate, prior);
@@ -90,14 +90,17 @@ impl OpenPlan {
             let metadata = cluster.metadata(Topics::Named(&crate::job::topics_of(&copying))).await?;
             let mut snapshot = survey::placement(cluster, &metadata, None).await;
             let mut live = LiveTraffic::default();
-            if state.runner.is_none_or(|runner| !runner.is_live()) {
+            if state.live_runner().is_none() {
                 live.update(&snapshot);
                 tokio::time::sleep(live_traffic::FIRST_INTERVAL).await;
                 snapshot = survey::placement(cluster, &metadata, None).await;
                 live.update(&snapshot);
             }
             let mut throttles = Throttles::new(throttle.clone());
-            throttles.apply(cluster, throttles.changes(&copying, &snapshot, &live.rates)).await?;
+            let not_started =
+                state.pending.iter().filter(|position| !moving.contains_key(&job.change(**position).at()));
+            let announced = throttles.move_to_announce(&job, state.pace, not_started);
+            throttles.apply(cluster, throttles.changes(&copying, announced, &snapshot, &live.rates)).await?;
             Ok(Some(throttle))
         };
         with_release(&session, cluster, work).await
@@ -127,18 +130,4 @@ async fn with_release<T>(session: &Session, cluster: &Cluster, work: impl Future
     let result = session.renewing(cluster, work).await;
     let released = session.release(cluster).await;
     result.and_then(|value| released.map(|()| value))
-}
-
-/// Ends the plans that have nothing left to do and no process, unless partitions are moving. Returns the throttles that
-/// were removed.
-pub async fn settle(cluster: &Cluster, plans: &mut Plans) -> Result<Limits> {
-    let is_finished =
-        |plan: &OpenPlan| plan.record.state.pending.is_empty() && plan.record.state.live_runner().is_none();
-    let mut cleared = Limits::default();
-    if plans.open.iter().any(is_finished) && requests::moving(cluster, None).await?.is_empty() {
-        for plan in Vec::from_iter(plans.open.extract_if(.., |plan| is_finished(plan))) {
-            cleared = plan.give_up(cluster).await?;
-        }
-    }
-    Ok(cleared)
 }

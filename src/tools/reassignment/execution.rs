@@ -205,8 +205,10 @@ impl Execution {
         if let Err(error) = self.unlock(cluster).await {
             return if self.lost.is_some() { Ok(()) } else { Err(error) };
         }
-        if self.pace == Pace::AllAtOnce && !self.queue.has_remainder() && self.throttles.is_none() {
-            // The controller knows all that there is to know.
+        let is_left_to_cluster =
+            self.pace == Pace::AllAtOnce && !self.queue.has_remainder() && self.throttles.is_none();
+        // While partitions move, the plan has to stay, or a cancellation by another tool would look like its end.
+        if is_left_to_cluster && requests::moving(cluster, None).await.is_ok_and(|moving| moving.is_empty()) {
             return self.session.end(cluster).await.map(drop);
         }
         self.session.release(cluster).await
@@ -338,7 +340,10 @@ impl Execution {
         let mut copying = self.queue.moves(&self.queue.running);
         copying.retain(|m| moving.contains_key(&m.at()));
         self.throttles.iter_mut().filter(|_| copying.is_empty()).for_each(Throttles::forget);
-        let is_throttled = |throttles: &Throttles| throttles.changes(&copying, &snapshot, &self.live.rates).is_empty();
+        let is_throttled = |throttles: &Throttles| {
+            let announced = throttles.move_to_announce(&self.job, self.pace, &self.queue.pending);
+            throttles.changes(&copying, announced, &snapshot, &self.live.rates).is_empty()
+        };
         if batch.is_empty() && full.is_empty() && self.throttles.as_ref().is_none_or(is_throttled) {
             return Ok(());
         }
@@ -369,7 +374,13 @@ impl Execution {
     ) -> Result<()> {
         copying.extend(self.queue.moves(&batch));
         if let Some(throttles) = &mut self.throttles {
-            let result = throttles.apply(cluster, throttles.changes(&copying, snapshot, &self.live.rates)).await;
+            // Between two batches nothing may be moving, so the last batch needs an announcement until it has started.
+            let starting = BTreeSet::from_iter(batch.iter().copied());
+            let candidates = starting.iter().filter(|_| self.queue.has_started);
+            let candidates = candidates.chain(self.queue.pending.difference(&starting));
+            let announced = throttles.move_to_announce(&self.job, self.pace, candidates);
+            let changes = throttles.changes(&copying, announced, snapshot, &self.live.rates);
+            let result = throttles.apply(cluster, changes).await;
             // The running moves go on with the rate that they have.
             result.or_else(|error| if batch.is_empty() { Ok(()) } else { Err(error) })?;
         }

@@ -4,6 +4,8 @@
 //! A plan is stored in the cluster while it runs (`store`), so that any machine can see it ([`Plans`]), and can cancel it,
 //! change its throttle or resume it ([`OpenPlan`]). `docs/decisions/0021-plans-live-in-the-cluster.md` has the protocol.
 
+mod announcement;
+mod completion;
 mod control;
 mod disks;
 mod execution;
@@ -22,17 +24,20 @@ mod store;
 mod survey;
 mod throttles;
 mod traffic;
+mod unread;
 
-pub use control::{Cancelled, settle};
+pub use control::Cancelled;
 pub use execution::{AtEnd, Execution, Outcome, Update};
 pub use job::{Job, MoveState, PlannedMove};
 pub use lease::{host_name, user_name};
-pub use plans::{OpenPlan, Plans, Unread};
+pub use plans::{OpenPlan, Plans};
 pub use progress::{PlanMeter, PlanProgress, PlanStatus};
 pub use session::Session;
 pub use state::{Pace, Record, State, Throttle};
+pub use store::topic::vacate_brokers;
 pub use survey::{Survey, Traffic};
 pub use throttles::{has_throttle_rates, read_prior_throttles, validate_throttle};
+pub use unread::Unread;
 
 use logbus_ops::OpsError;
 use logbus_planner::PlanError;

@@ -5,9 +5,10 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
 
+use crate::announcement::announced_moves;
 use crate::store::{Store, file, local_dir, topic};
-use crate::{MoveState, Record};
-use logbus_client::{At, Cluster, ErrorKind, PLAN_TOPIC, Topics};
+use crate::{MoveState, Record, Unread};
+use logbus_client::{At, Cluster, ErrorKind, Topics};
 use logbus_ops::cluster_identity::ClusterIdentity;
 use logbus_ops::reassign::requests::Moving;
 use logbus_ops::{OpsError, Result};
@@ -20,6 +21,7 @@ pub struct OpenPlan {
     pub(crate) store: Store,
     /// The plan.
     pub record: Record,
+    has_started_all: bool,
 }
 
 /// The open plans. There are two only if a user could not use the topic.
@@ -27,42 +29,8 @@ pub struct OpenPlan {
 pub struct Plans {
     /// Those that could be read.
     pub open: Vec<OpenPlan>,
-    /// The reason why the cluster's could not.
+    /// The reason why another could not.
     pub unread: Option<Unread>,
-}
-
-/// The reason why the plan in the cluster could not be read.
-#[derive(Clone, Debug)]
-pub enum Unread {
-    /// ACLs hide whether there is one.
-    Hidden,
-    /// The topic is offline, so its plan starts no moves for now.
-    Offline(OpsError),
-    /// There is one, but ACLs or its content keep it from being read.
-    Exists(OpsError),
-}
-
-impl Unread {
-    /// Returns the reason as an error.
-    pub fn error(&self) -> OpsError {
-        let acls = format!("an ACL for all operations on topic {PLAN_TOPIC} gives access to it");
-        match self {
-            Unread::Hidden => OpsError::blocked(
-                format!(
-                    "another machine may be running a plan, which ACLs hide: topic {PLAN_TOPIC} may not be described"
-                ),
-                acls,
-            ),
-            Unread::Offline(error) => OpsError::blocked(
-                format!("a reassignment plan cannot be read, and may go on later: {error}"),
-                format!("start a broker that has the topic, or give the plan up: logbus topics delete {PLAN_TOPIC}"),
-            ),
-            Unread::Exists(error) if error.kind() == ErrorKind::Denied => {
-                OpsError::blocked(format!("a reassignment plan is open, but cannot be read: {error}"), acls)
-            }
-            Unread::Exists(error) => error.clone(),
-        }
-    }
 }
 
 impl Plans {
@@ -77,7 +45,7 @@ impl Plans {
         let mut plans = Plans::default();
         loop {
             match Store::Topic.read(cluster, None).await {
-                Ok(stored) => plans.open.extend(stored.record.map(|record| OpenPlan { store: Store::Topic, record })),
+                Ok(stored) => plans.open.extend(stored.record.map(|record| OpenPlan::new(Store::Topic, record))),
                 Err(error) if error.is_retriable() => {
                     // This fails if the whole cluster is unreachable.
                     cluster.metadata(Topics::None).await?;
@@ -87,17 +55,25 @@ impl Plans {
                     }
                     plans.unread = Some(Unread::Offline(error));
                 }
-                Err(error) => {
-                    plans.unread = match topic::has_plan(cluster).await {
-                        Ok(has_plan) => has_plan.then_some(Unread::Exists(error)),
-                        Err(error) if error.kind() == ErrorKind::Denied => Some(Unread::Hidden),
-                        Err(error) => return Err(error),
-                    }
-                }
+                Err(error) => plans.unread = explain_unreadable(cluster, error).await?,
             }
             break;
         }
         plans.with_local(cluster).await
+    }
+
+    /// Reads the plans for a change. One that the principal may read, but not change, counts as unread.
+    pub async fn read_for_change(cluster: &Cluster) -> Result<Plans> {
+        let mut plans = Plans::read(cluster, Plans::LONG_WAIT).await?;
+        // A read-only profile only makes previews, which should show the plan.
+        if let Some(position) = plans.open.iter().position(OpenPlan::is_shared)
+            && !cluster.config().guard.is_read_only()
+            && !plans.open[position].is_changeable(cluster).await?
+        {
+            let is_running = plans.open.remove(position).record.state.live_runner().is_some();
+            plans.unread = Some(if is_running { Unread::Running } else { Unread::Idle });
+        }
+        Ok(plans)
     }
 
     /// Reads only the plan that no other machine sees, for a caller who knows that the topic does not exist.
@@ -108,7 +84,7 @@ impl Plans {
     async fn with_local(mut self, cluster: &Cluster) -> Result<Plans> {
         if !file::paths(&local_dir()).is_empty() {
             let store = Store::File(ClusterIdentity::of(cluster).await?);
-            self.open.extend(store.read(cluster, None).await?.record.map(|record| OpenPlan { store, record }));
+            self.open.extend(store.read(cluster, None).await?.record.map(|record| OpenPlan::new(store, record)));
         }
         for plan in &mut self.open {
             plan.find_remaining_moves(cluster).await?;
@@ -116,18 +92,70 @@ impl Plans {
         Ok(self)
     }
 
-    /// Returns the reason why a plan exists that is not listed, if one is known to.
-    pub fn missing(&self) -> Option<OpsError> {
-        self.unread.as_ref().filter(|unread| !matches!(unread, Unread::Hidden)).map(Unread::error)
+    /// Checks whether the throttles announce a plan that is not listed, such as one in another machine's file. An
+    /// announcement ends when its move starts, so list the moving partitions afterwards.
+    pub async fn check_throttles(&mut self, cluster: &Cluster) -> Result<()> {
+        if self.missing().is_some() {
+            return Ok(());
+        }
+        let mut announced = Box::pin(announced_moves(cluster)).await?;
+        for change in self.open.iter().flat_map(|plan| plan.record.job.changes()) {
+            announced.remove(&change.at());
+        }
+        if let Some(partition) = announced.pop_first() {
+            self.unread = Some(Unread::Announced(partition));
+        }
+        Ok(())
     }
 
-    /// Returns a warning if ACLs hide whether there is a plan.
+    /// Returns the plan with moves that are running or have not started.
+    pub fn unfinished(&self, moving: &BTreeMap<At, Moving>) -> Option<&OpenPlan> {
+        self.open.iter().find(|plan| !plan.record.unfinished(moving).is_subset(&plan.record.state.cancelled))
+    }
+
+    /// Returns the evidence that a plan which is not listed may start moves.
+    pub fn missing(&self) -> Option<OpsError> {
+        self.unread.as_ref().filter(|unread| unread.may_start_moves()).map(Unread::error)
+    }
+
+    /// Returns a warning if ACLs may hide a plan, although nothing shows that one is running.
     pub fn hidden(&self) -> Option<String> {
-        self.unread.as_ref().filter(|unread| matches!(unread, Unread::Hidden)).map(|unread| unread.error().to_string())
+        self.unread.as_ref().filter(|unread| !unread.may_start_moves()).map(|unread| unread.error().to_string())
+    }
+}
+
+/// Returns what the Describe permission shows of a topic that could not be read, or `None` if it has no plan.
+async fn explain_unreadable(cluster: &Cluster, cause: OpsError) -> Result<Option<Unread>> {
+    match topic::has_plan(cluster).await {
+        Ok(false) => Ok(None),
+        Ok(true) if cause.kind() != ErrorKind::Denied => Ok(Some(Unread::Invalid(cause))),
+        Ok(true) if topic::is_being_written(cluster).await? => Ok(Some(Unread::Running)),
+        Ok(true) => Ok(Some(Unread::Idle)),
+        Err(error) if error.kind() == ErrorKind::Denied => Ok(Some(Unread::Hidden)),
+        Err(error) => Err(error),
     }
 }
 
 impl OpenPlan {
+    pub(crate) fn new(store: Store, record: Record) -> OpenPlan {
+        OpenPlan { store, has_started_all: record.state.pending.is_empty(), record }
+    }
+
+    /// Returns whether every move was started once. Those that remain were then cancelled or reverted by another tool.
+    pub const fn has_started_all(&self) -> bool {
+        self.has_started_all
+    }
+
+    /// Returns whether it has a throttle, or a process that may set one. Otherwise throttles are another tool's.
+    pub fn manages_throttles(&self) -> bool {
+        self.record.state.throttle.is_some() || self.record.state.live_runner().is_some()
+    }
+
+    /// Returns whether ACLs allow this principal to change and remove it.
+    pub(crate) async fn is_changeable(&self, cluster: &Cluster) -> Result<bool> {
+        if self.is_shared() { topic::is_changeable(cluster).await } else { Ok(true) }
+    }
+
     /// Returns whether other machines see it.
     pub const fn is_shared(&self) -> bool {
         matches!(self.store, Store::Topic)
@@ -154,8 +182,12 @@ impl OpenPlan {
             // A partition has all of its new replicas from the start of its move.
             let has_started = partition.is_ok_and(|p| m.to.iter().all(|id| p.replicas.contains(id)));
             match job.state(m, &metadata, &BTreeMap::new()) {
-                MoveState::Done | MoveState::Obsolete => _ = state.pending.remove(&position),
-                MoveState::Diverged if has_started => {}
+                MoveState::Done => {
+                    state.pending.remove(&position);
+                    state.cancelled.remove(&position);
+                }
+                MoveState::Obsolete => _ = state.pending.remove(&position),
+                MoveState::Diverged if has_started || self.has_started_all => {}
                 _ if state.cancelled.contains(&position) => {}
                 _ => _ = state.pending.insert(position),
             }

@@ -28,6 +28,8 @@ pub(crate) struct Queue {
     pub cancelled: BTreeSet<usize>,
     /// The moves that were tried in vain. The stored plan has them as pending, so that they never count as finished.
     pub failed: BTreeSet<usize>,
+    /// The moves that were made. A cancellation that comes after that is no failure.
+    done: BTreeSet<usize>,
     /// The moves whose topic was deleted.
     pub obsolete: BTreeSet<usize>,
     /// The time since which the cluster reports a move in a state that this queue does not expect.
@@ -51,6 +53,7 @@ impl Queue {
             running,
             cancelled: state.cancelled.clone(),
             failed: BTreeSet::new(),
+            done: BTreeSet::new(),
             obsolete: BTreeSet::new(),
             unclear_since: BTreeMap::new(),
             waiting: None,
@@ -111,8 +114,8 @@ impl Queue {
     pub fn failure(&self) -> Option<OpsError> {
         let hint = "run the command again to move them";
         let what = "did not move as planned, because a user cancelled or replaced that";
-        let cancelled = || self.error(self.names(&self.cancelled), what, hint);
-        self.failure.clone().or_else(|| (!self.cancelled.is_empty()).then(cancelled))
+        let cancelled = self.names(self.cancelled.difference(&self.done));
+        self.failure.clone().or_else(|| (!cancelled.is_empty()).then(|| self.error(cancelled, what, hint)))
     }
 
     pub fn error(&self, details: Vec<String>, what: &str, hint: &str) -> OpsError {
@@ -129,7 +132,7 @@ impl Queue {
         for &position in running.union(&pending) {
             let since = unclear_before.get(&position).copied().unwrap_or_else(Instant::now);
             match self.job.state(self.job.change(position), metadata, moving) {
-                MoveState::Done => {}
+                MoveState::Done => _ = self.done.insert(position),
                 MoveState::Running => _ = self.running.insert(position),
                 _ if self.cancelled.contains(&position) => {}
                 MoveState::NotStarted if pending.contains(&position) => _ = self.pending.insert(position),

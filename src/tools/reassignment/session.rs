@@ -47,9 +47,7 @@ impl Session {
             stored = session.store_first(cluster, record, &[]).await;
         }
         match stored? {
-            other if other.job.id != session.job.id => {
-                Err(OpenPlan { store: session.store, record: other }.is_in_progress())
-            }
+            other if other.job.id != session.job.id => Err(OpenPlan::new(session.store, other).is_in_progress()),
             _ => Ok((session, reason)),
         }
     }

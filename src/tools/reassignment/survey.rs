@@ -3,7 +3,6 @@
 use std::collections::HashMap;
 use std::time::Duration;
 
-use crate::store::topic;
 use crate::{disks, traffic};
 use logbus_client::{ClientError, Cluster, ErrorKind, Metadata, PLAN_TOPIC, Topics};
 use logbus_model::{CollectRows, ErrorCode};
@@ -42,14 +41,7 @@ impl Survey {
         if self.topics.is_none() {
             cluster.visibility().await?.ignoring_groups().require("cannot plan for the whole cluster")?;
         }
-        let mut metadata = cluster.metadata(self.topics.as_deref().map_or(Topics::All, Topics::Named)).await?;
-        // The topic is deleted with its plan. One that has none has outlived that, and moves like any other.
-        if self.topics.is_none()
-            && metadata.topics.contains_key(PLAN_TOPIC)
-            && topic::has_plan(cluster).await.unwrap_or(true)
-        {
-            metadata.topics.remove(PLAN_TOPIC);
-        }
+        let metadata = cluster.metadata(self.topics.as_deref().map_or(Topics::All, Topics::Named)).await?;
         for topic in metadata.topics.values() {
             let is_missing = topic.error == ErrorCode::UnknownTopicOrPartition && self.topics.is_some();
             if is_missing || ErrorKind::of(topic.error) == ErrorKind::Denied {
@@ -58,6 +50,10 @@ impl Survey {
             }
         }
         let mut snapshot = Box::pin(placement(cluster, &metadata, self.disk_size)).await;
+        if self.topics.is_none() {
+            // That topic is deleted with its plan, or else `vacate_brokers` moves it.
+            snapshot.partitions.retain(|partition| partition.topic != PLAN_TOPIC);
+        }
         let names = Vec::from_iter(metadata.topics.keys().map(String::as_str));
         let rule = MinIsrRule::of(cluster).await?;
         let min_isrs = in_sync::min_isrs(cluster, &names).await.unwrap_or_default();

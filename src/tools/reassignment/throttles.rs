@@ -5,13 +5,13 @@ use std::collections::BTreeMap;
 
 use futures_util::future::try_join_all;
 
-use crate::{Job, Throttle};
+use crate::{Job, Pace, Throttle};
 use logbus_client::{At, Cluster, ErrorKind, Topics};
 use logbus_model::CollectRows;
 use logbus_ops::Result;
 use logbus_ops::configs::{self, Change, Resource};
 use logbus_ops::reassign::prior_throttles::PriorThrottles;
-use logbus_ops::reassign::throttle::{self, FOLLOWER_RATE, LEADER_RATE, LEADER_REPLICAS, Route};
+use logbus_ops::reassign::throttle::{self, FOLLOWER_RATE, FOLLOWER_REPLICAS, LEADER_RATE, LEADER_REPLICAS, Route};
 use logbus_planner::{Move, Snapshot, Status};
 
 /// Returns the sources and destinations of the moves that copy.
@@ -84,13 +84,40 @@ impl Throttles {
         self.set.lists.values_mut().for_each(|lists| *lists = Default::default());
     }
 
-    /// Returns the configs to change, so that exactly these moves are throttled. `live` has the bytes per second that
-    /// producers write to their partitions.
-    pub fn changes(&self, moves: &[Move], snapshot: &Snapshot, live: &BTreeMap<At, f64>) -> Configs {
+    /// Returns the move by which other processes [recognize](crate::announcement) that the plan is unfinished: the last
+    /// of the given ones that needs a replica list.
+    pub fn move_to_announce<'a, 'p>(
+        &self,
+        job: &'a Job,
+        pace: Pace,
+        not_started: impl IntoIterator<Item = &'p usize>,
+    ) -> Option<&'a Move> {
+        if pace == Pace::AllAtOnce {
+            return None;
+        }
+        let needs_list = |m: &&Move| m.adding().next().is_some() && !self.throttle.prior.limits_all_of(&m.topic);
+        not_started.into_iter().map(|position| job.change(*position)).filter(needs_list).last()
+    }
+
+    /// Returns the configs to change, so that exactly these moves are throttled, and the followers of the announced one.
+    /// `live` has the bytes per second that producers write to their partitions.
+    pub fn changes(
+        &self,
+        moves: &[Move],
+        announced: Option<&Move>,
+        snapshot: &Snapshot,
+        live: &BTreeMap<At, f64>,
+    ) -> Configs {
         let (Throttle { rate, allowance, prior }, routes) = (&self.throttle, routes(moves));
-        let mut lists = throttle::replica_lists(&routes);
+        let mut listed = routes.clone();
+        // While nothing is copied, the lists stay as they are, with their announcement.
+        if let Some(m) = announced.filter(|_| !routes.is_empty()) {
+            listed.insert(m.at(), Route { destinations: m.adding().to_set(), ..Route::default() });
+        }
+
+        let mut lists = throttle::replica_lists(&listed);
         lists.retain(|topic, wanted| self.set.lists.get(topic) != Some(wanted));
-        let has_ended = |topic: &&String| !routes.is_empty() && routes.keys().all(|at| at.0 != **topic);
+        let has_ended = |topic: &&String| !listed.is_empty() && listed.keys().all(|at| at.0 != **topic);
         lists.extend(self.set.lists.keys().filter(has_ended).map(|topic| (topic.clone(), Default::default())));
         lists.retain(|topic, _| !prior.limits_all_of(topic));
         let ours = prior.slowed_by(*rate);
@@ -104,17 +131,24 @@ impl Throttles {
     }
 
     pub async fn apply(&mut self, cluster: &Cluster, changes: Configs) -> Result<()> {
-        for (topic, lists) in changes.lists {
-            if lists == Default::default() {
-                throttle::clear_topics(cluster, &[topic.clone()].into()).await?;
-                self.set.lists.remove(&topic);
-                continue;
-            }
-            match throttle::limit_topics(cluster, &[(topic.clone(), lists.clone())].into()).await {
+        // New lists come first, so that an announcement does not vanish while it changes topics.
+        let (ended, listed): (Vec<_>, Vec<_>) =
+            changes.lists.into_iter().partition(|(_, lists)| *lists == Default::default());
+        for (topic, lists) in listed {
+            let change = |name: &str, list: &String| {
+                (name.to_owned(), if list.is_empty() { Change::Unset } else { Change::Set(list.clone()) })
+            };
+            let changes = [change(LEADER_REPLICAS, &lists.0), change(FOLLOWER_REPLICAS, &lists.1)];
+            match configs::alter(cluster, &Resource::topic(&topic), &changes, false).await {
                 Err(error) if error.kind() != ErrorKind::Absent => return Err(error),
                 _ => drop(self.set.lists.insert(topic, lists)),
             }
         }
+        for (topic, _) in ended {
+            throttle::clear_topics(cluster, &[topic.clone()].into()).await?;
+            self.set.lists.remove(&topic);
+        }
+
         for (id, [leader, follower]) in changes.rates {
             let change = |name: &str, rate: u64| (name.to_owned(), Change::Set(rate.to_string()));
             let changes = [change(LEADER_RATE, leader), change(FOLLOWER_RATE, follower)];
@@ -152,6 +186,26 @@ fn rates(
 mod tests {
     use super::*;
     use logbus_planner::{Broker, Partition};
+
+    #[test]
+    fn an_announced_move_has_only_its_followers_listed() {
+        let to_three = |topic: &str| Move {
+            topic: topic.into(),
+            partition: 0,
+            from: vec![1],
+            to: vec![3],
+            log_dirs: BTreeMap::new(),
+        };
+        let throttles = Throttles::new(Throttle::new(10, PriorThrottles::default()));
+        let lists = |moves: &[Move]| {
+            throttles.changes(moves, Some(&to_three("b")), &Snapshot::default(), &BTreeMap::new()).lists
+        };
+
+        let (running, announced) = (("0:1".to_owned(), "0:3".to_owned()), (String::new(), "0:3".to_owned()));
+        assert_eq!(lists(&[to_three("a")]), [("a".to_owned(), running), ("b".to_owned(), announced.clone())].into());
+        assert_eq!(lists(&[to_three("b")]), [("b".to_owned(), announced)].into(), "it is about to start");
+        assert!(lists(&[]).is_empty());
+    }
 
     #[test]
     fn live_traffic_comes_on_top_of_the_allowance() {

@@ -245,6 +245,7 @@ impl ClusterSource {
 
     async fn moves(&self) -> Result<progress::Progress> {
         let plans = Plans::read(&self.cluster, Duration::ZERO).await?;
+        plans.record_completion(&self.cluster).await;
         let moving = progress::poll(&self.cluster, None).await?;
         let (meter, status) = &mut *self.plans.lock();
         *status = meter.observe(&plans, &moving, std::time::Instant::now());

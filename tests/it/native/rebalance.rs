@@ -1,5 +1,7 @@
 //! Reassignments on three nodes: balancing, draining and demoting, and what a second terminal can do meanwhile.
 
+mod unattended_plans;
+
 use std::io::Write as _;
 use std::process::{Command, Stdio};
 
@@ -259,13 +261,14 @@ fn another_machine_sees_a_plan_changes_its_rate_and_cancels_it() {
     assert!(cluster.try_tool("brokers drain 2 --execute").err.contains("drain broker 3, run by ann@"));
     assert_eq!(cluster.try_tool("wait --until no-moves --timeout 1s").code, 5);
 
-    cluster.tool("brokers throttle --rate 2kB");
+    cluster.tool("partitions reassign throttle --rate 2kB");
     assert!(wait_until(|| data(&cluster, "brokers throttle")["brokers"]["3"] == 2000));
     assert!(cluster.tool("partitions reassign cancel --yes").out.contains("that had not started"));
     let ended = drain.wait_with_output().unwrap();
     assert!(ended.status.code() == Some(1) && String::from_utf8_lossy(&ended.stderr).contains("was cancelled"));
     // A new rate allows one more fetch, which may have completed a move.
     assert!(moving(&cluster) == 0 && per_broker(&cluster, "replicas")[2] > 0);
+    assert!(cluster.tool("partitions reassign throttle --rate 2kB").out.contains("nothing was throttled"));
     assert!(wait_until(|| cluster.tool("brokers throttle").out == "No throttle is set.\n"));
 }
 
@@ -296,9 +299,9 @@ fn a_user_without_access_to_the_plan_topic_moves_replicas_and_learns_what_is_not
     let start = "partitions reassign move orders:0 --replicas 1 --execute --throttle 1kB --no-wait";
     cluster.tool(start);
     change_acls("add --allow User:ANONYMOUS --operation describe", "first");
-    assert_eq!(cluster.try_tool("partitions reassign status --sample 0s").code, 4);
-    assert!(cluster.try_tool(start).err.contains("a reassignment plan is open, but cannot be read"));
-    assert_eq!(cluster.try_tool("partitions reassign cancel --yes").code, 4);
+    let status = cluster.tool("partitions reassign status --sample 0s");
+    assert!(status.err.contains("ACLs deny access to topic __logbus_reassignment"), "{status:?}");
+    assert_eq!(cluster.try_tool(start).code, 1);
     change_acls("remove --yes", "second");
     cluster.tool("partitions reassign cancel --yes");
 

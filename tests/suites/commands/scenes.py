@@ -15,6 +15,7 @@ CANNOT_CHANGE = {
     "failback": "it needs a second cluster, to which a standby has failed over",
     "recover": "it needs a second cluster, to which a standby has failed over",
     "partitions reassign resume": "it needs an interrupted reassignment, and the state is read only when none runs",
+    "partitions reassign throttle": "it needs a running reassignment, and the state is read only when none runs",
     "partitions reassign cancel": "it needs a running reassignment, and the state is read only when none runs",
 }
 

@@ -16,6 +16,7 @@ from concurrent.futures import ProcessPoolExecutor
 from pathlib import Path
 
 from tests.harness import AdminDaemon, Cluster, WaitError, holds_within, isolate, wait_until
+from tests.harness.topic_policy import refuse_topic_configs
 from tests.suites.planner import observer
 from tests.suites.planner.operators import Console, Operator, Run
 
@@ -32,7 +33,7 @@ CONFIGS = {
 # The assignment of each topic, and the records of 100 kB in each partition. A replica of 1 MiB counts as a whole move.
 TOPICS = {"large": ("1:3,2:4,3:2,4:1,1:4,2:3", 11), "doomed": ("1:3,4:2,3:1,2:4", 11), "single": ("1,2,3,4", 1)}
 PACES = ["--throttle 200kB", "--throttle 200kB --moves-per-broker 1", "--moves-per-broker 1", "--moves-per-broker 1"]
-PACES += ["--throttle 2MB --moves-per-broker 1", "--throttle 300kB --no-wait"]
+PACES += ["--throttle 2MB --moves-per-broker 1", "--throttle 300kB --no-wait", "--no-wait"]
 NEW_RATE = 777_000
 # The time in which a plan that has not stopped would start its next batch.
 NEXT_BATCH_S = 1.5
@@ -196,9 +197,11 @@ class History:
             require(holds_within(lambda: self.is_empty(broker), 5), f"P2, P10: broker {broker} was not drained")
 
     def set_rate(self, rate: int) -> bool:
-        """Returns whether a plan has got the rate. Otherwise it was a throttle of the user's own, which is removed."""
-        code, output = self.run(f"brokers throttle --rate {rate}")
+        """Returns whether a plan has got the rate. The command of 0.6.0 may throttle all topics, which is undone."""
+        command = self.random.choice(["partitions reassign throttle", "brokers throttle"])
+        code, output = self.run(f"{command} --rate {rate}")
         if "throttled replication of" in output:
+            require(command == "brokers throttle", "P5: the command for plans has throttled all topics")
             self.run("brokers throttle --clear")
             self.throttles_before = {}
         return code == 0 and "the plan to" in output
@@ -345,6 +348,8 @@ def play_all(options: argparse.Namespace, seeds: range) -> tuple[Counter[str], C
     cluster = Cluster(nodes=len(RACKS), controllers=1, zookeeper=False, configs=CONFIGS, **software)
     for broker, rack in RACKS.items():
         cluster.nodes[broker].configs["broker.rack"] = rack
+    if options.policy:
+        refuse_topic_configs(cluster)
     isolate(cluster.home)
     with cluster, AdminDaemon(options.logbus, cluster.home, cluster.bootstrap, "--name", "test") as daemon:
         operators = [Operator(name, options.logbus, cluster) for name in ("first", "second")]
@@ -371,6 +376,7 @@ def main() -> int:
     parser.add_argument("--logbus", type=path, required=True, help="the binary to test")
     parser.add_argument("--brokers", type=path, help="another binary for the brokers")
     parser.add_argument("--kafka", metavar="RELEASE", help="run the cluster with this release of Apache Kafka")
+    parser.add_argument("--policy", action="store_true", help="make Apache Kafka refuse some topic configs")
     parser.add_argument("--seed", type=int, default=0, help="the first seed")
     parser.add_argument("--histories", type=int, default=100)
     parser.add_argument("--jobs", type=int, default=1, help="the number of clusters")

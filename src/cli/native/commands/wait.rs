@@ -1,5 +1,7 @@
 //! `logbus wait`.
 
+mod no_moves;
+
 use std::time::{Duration, Instant};
 
 use indicatif::ProgressBar;
@@ -12,11 +14,8 @@ use logbus_cli_common::terminal::{line_for_err, supports_progress_bar};
 use logbus_client::Cluster;
 use logbus_findings::HealthPoller;
 use logbus_lag::Policy;
-use logbus_model::plural;
 use logbus_ops::OpsError;
-use logbus_ops::reassign::progress::Progress;
 use logbus_ops::wait::{self, Condition};
-use logbus_reassignment::Plans;
 use logbus_runbooks::restart::{Failure, Status, Witness};
 
 /// Wait for a condition; exit code 5 on timeout
@@ -32,7 +31,8 @@ Conditions:
   group-stable GROUP…    the groups have members and are not rebalancing
   lag-below=N GROUP…     each group lags by at most N records
   brokers=N              at least N brokers are available
-  no-moves               no reassignment is in progress
+  no-moves               no reassignment is in progress; this ends a finished
+                         plan, and removes its throttle
   can-restart=ID         broker ID can be restarted safely
   recovered=ID           broker ID is available and in sync, restarted or not
   restarted=ID           broker ID has a new process since the wait began, and
@@ -171,6 +171,9 @@ impl Args {
         let waited = display::duration(started.elapsed());
         match outcome {
             Ok(()) => {
+                if condition == Condition::NoMoves {
+                    no_moves::end_finished_plans(&self.connect, self.quiet);
+                }
                 if !self.quiet {
                     print_out(&format!("{} after {waited}\n", self.until))?;
                     if let (Condition::Recovered(id), false) = (&condition, self.needs_new_process()) {
@@ -221,23 +224,9 @@ impl Args {
         }
         match condition {
             Condition::Healthy => health.poll(cluster, policy).await,
-            Condition::NoMoves => self.no_moves(cluster).await,
+            Condition::NoMoves => no_moves::check(cluster).await,
             _ => wait::holds(cluster, condition).await,
         }
-    }
-
-    /// Between two batches of a plan, nothing may be moving. So the plans are read first.
-    async fn no_moves(&self, cluster: &Cluster) -> Result<Result<(), String>, OpsError> {
-        let plans = Plans::read(cluster, Duration::ZERO).await?;
-        let mut all = plans.open.iter().map(|plan| plan.progress(&Progress::default()));
-        if let Some(plan) = all.find(|plan| plan.runner.is_some() || plan.is_stopped) {
-            return Ok(Err(format!("{}, with {} not started", plan.headline(), plural(plan.not_started, "move"))));
-        } else if let Some(reason) = plans.missing() {
-            return Ok(Err(reason.to_string()));
-        }
-        let result = wait::holds(cluster, &Condition::NoMoves).await?;
-        plans.hidden().filter(|_| result.is_ok()).into_iter().for_each(|warning| note!("warning: {warning}"));
-        Ok(result)
     }
 
     /// Polls until the condition is met or the timeout expires. An unreachable cluster may still be starting, so that

@@ -12,7 +12,7 @@ use logbus_ops::reassign::prior_throttles::PriorThrottles;
 use logbus_ops::reassign::requests::{self, Moving};
 use logbus_ops::reassign::throttle::Limits;
 use logbus_ops::reassign::{apply, name};
-use logbus_reassignment::Plans;
+use logbus_reassignment::{OpenPlan, Plans};
 use logbus_text::{display, table::Table};
 
 /// Cancels reassignments. The partitions keep their original replicas.
@@ -53,7 +53,7 @@ impl Selection {
             self.plans
                 .open
                 .iter()
-                .filter(|_| is_whole)
+                .filter(|plan| is_whole && !plan.record.unfinished(&self.moving).is_empty())
                 .map(|plan| format!("{verb} the plan to {}", plan.record.job.title)),
         );
         match &moves.started[..] {
@@ -69,7 +69,10 @@ impl Selection {
             true => Report::unchanged("No reassignment is in progress."),
             false => Report { has_changes: true, lines, ..Report::default() },
         };
-        let problem = self.plans.missing().map(|error| ActionError::from(error).about("more moves may start"));
+        let have_all_started =
+            self.partitions.as_ref().is_some_and(|selected| selected.iter().all(|at| self.moving.contains_key(at)));
+        let unseen_plan = self.plans.missing().filter(|_| !have_all_started);
+        let problem = unseen_plan.map(|error| ActionError::from(error).about("more moves may start"));
         Report { problems: Vec::from_iter(problem), warnings: Vec::from_iter(self.plans.hidden()), ..report }
     }
 }
@@ -106,7 +109,8 @@ impl Action for CancelReassignments {
 
     async fn plan(&self, context: &Context, _: Purpose) -> Result<Selection> {
         let partitions = self.partitions.expand(&context.cluster).await?.map(BTreeSet::from_iter);
-        let plans = Plans::read(&context.cluster, Plans::LONG_WAIT).await?;
+        let mut plans = Plans::read_for_change(&context.cluster).await?;
+        plans.check_throttles(&context.cluster).await?;
         Ok(Selection { moving: requests::moving(&context.cluster, partitions.as_ref()).await?, partitions, plans })
     }
 
@@ -153,7 +157,8 @@ impl Action for CancelReassignments {
         let others = selection.moving.keys().filter(|at| !moves.started.contains(at)).cloned().collect();
         moves.started.extend(apply::cancel_moves(cluster, Some(&others)).await?);
         moves.not_started.retain(|at| !moves.started.contains(at));
-        if selection.plans.open.is_empty() && selection.plans.missing().is_none() {
+        let has_own_throttle = selection.plans.open.iter().any(OpenPlan::manages_throttles);
+        if !has_own_throttle && selection.plans.missing().is_none() {
             moves.cleared = apply::settle(cluster, self.prior_throttles.as_ref()).await?;
         }
         let mut report = selection.report("cancelled", &moves);

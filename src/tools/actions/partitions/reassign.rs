@@ -23,7 +23,7 @@ use logbus_ops::OpsError;
 use logbus_ops::reassign::apply;
 use logbus_planner::schedule::{DEFAULT_MOVES_PER_BROKER, next_batch};
 use logbus_planner::{DEFAULT_DISK_LIMIT, Move, Plan, Snapshot, Status};
-use logbus_reassignment::{Execution, Pace, Session, Unread};
+use logbus_reassignment::{Execution, Pace, Session, Unread, vacate_brokers};
 use logbus_text::{display, style::Style};
 
 /// The throttle of a large plan that runs in batches, in bytes per second.
@@ -94,7 +94,7 @@ impl Action for Reassign {
         let start = if let Some(session) = &self.continues {
             Start::NextRound(session.clone())
         } else {
-            let plans = start::stopped_plans(&context.cluster).await?;
+            let plans = start::stopped_plans(&context.cluster, &self.goal).await?;
             if let Some(Unread::Offline(error)) = plans.unread {
                 unusable_topic = Some(error);
             }
@@ -199,6 +199,9 @@ impl Action for Reassign {
             start => {
                 for plan in if let Start::Replace(plans) = start { &plans[..] } else { &[] } {
                     report.warnings.extend(down_broker_lines(&plan.give_up(cluster).await?));
+                }
+                if !matches!(start, Start::NextRound(_)) {
+                    vacate_brokers(cluster, self.goal.drained(), &self.brokers_for_plan(planned)).await?;
                 }
                 if !report.has_changes {
                     return Ok((report, output));

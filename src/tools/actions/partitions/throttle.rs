@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::reassign::lower_rate_warning;
+use super::ThrottlePlan;
 use crate::command::Optional as _;
 use crate::{Action, ActionError, Context, Item, Purpose, Report, Resources, Result, Role};
 use logbus_client::{Cluster, PLAN_TOPIC};
@@ -11,7 +11,7 @@ use logbus_ops::reassign::requests;
 use logbus_ops::reassign::throttle::{
     self, ALL_REPLICAS, FOLLOWER_RATE, FOLLOWER_REPLICAS, LEADER_RATE, LEADER_REPLICAS, Limits, Silent,
 };
-use logbus_reassignment::{OpenPlan, Plans, Throttle, inherited_rates};
+use logbus_reassignment::{OpenPlan, Pace, Plans, Throttle, inherited_rates};
 use logbus_text::display;
 
 /// Sets or removes replication throttles. The default removes all of them.
@@ -27,7 +27,7 @@ pub struct ChangeThrottles {
 
 /// What a change of throttles applies to.
 pub enum Scope {
-    /// A plan that has moves left, with its new rate.
+    /// A plan that has moves left, with its new rate. Scripts for 0.6.0 rely on this instead of [`ThrottlePlan`].
     Plan(OpenPlan, u64),
     /// The configs of brokers and topics.
     Configs {
@@ -56,10 +56,10 @@ impl Action for ChangeThrottles {
     }
 
     async fn plan(&self, Context { cluster, .. }: &Context, purpose: Purpose) -> Result<Scope> {
-        let plans = Plans::read(cluster, Plans::LONG_WAIT).await?;
+        let plans = Plans::read_for_change(cluster).await?;
         if let Some(rate) = self.rate.filter(|_| self.is_for_all() && !plans.open.is_empty()) {
             let moving = requests::moving(cluster, None).await?;
-            if let Some(plan) = plans.open.iter().find(|plan| !plan.record.unfinished(&moving).is_empty()) {
+            if let Some(plan) = plans.unfinished(&moving).filter(|plan| is_paced(plan)) {
                 return Ok(Scope::Plan(plan.clone(), rate));
             }
         }
@@ -74,9 +74,7 @@ impl Action for ChangeThrottles {
 
     async fn preview(&self, context: &Context, scope: &Scope) -> Result<(Report, Limits)> {
         let (changes, plans) = match scope {
-            Scope::Plan(plan, rate) => {
-                return Ok(report_rate(plan, *rate, plan.record.state.throttle.as_ref(), "would set"));
-            }
+            Scope::Plan(plan, rate) => return ThrottlePlan { rate: *rate }.preview(context, &Some(plan.clone())).await,
             Scope::Configs { changes, plans } => (changes, plans),
         };
         let mut report = self.report(changes, plans, ["would throttle", "would remove"]);
@@ -111,17 +109,11 @@ impl Action for ChangeThrottles {
         (!was_shown).then(|| "more throttles were set".to_owned())
     }
 
-    async fn run(&self, Context { cluster, .. }: &Context, scope: &Scope) -> Result<(Report, Limits)> {
+    async fn run(&self, context: &Context, scope: &Scope) -> Result<(Report, Limits)> {
+        let cluster = &context.cluster;
         let plans = match scope {
             Scope::Configs { plans, .. } => plans,
-            Scope::Plan(plan, rate) => {
-                return Ok(match plan.set_rate(cluster, *rate).await? {
-                    Some(throttle) => report_rate(plan, *rate, Some(&throttle), "set"),
-                    None => {
-                        (Report::unchanged("The reassignment has ended, and needs no throttle."), Limits::default())
-                    }
-                });
-            }
+            Scope::Plan(plan, rate) => return ThrottlePlan { rate: *rate }.run(context, &Some(plan.clone())).await,
         };
         let change = self.send(cluster, false);
         let changed = match plans.open.first() {
@@ -224,25 +216,11 @@ impl ChangeThrottles {
     }
 }
 
-fn report_rate(plan: &OpenPlan, rate: u64, throttle: Option<&Throttle>, verb: &str) -> (Report, Limits) {
-    let title = &plan.record.job.title;
-    let mut report =
-        Report::new(format!("{verb} the throttle of the plan to {title} to {}/s per broker", rate_argument(rate)));
-    report.lines.push("it ends with the plan, and applies to no other replication".to_owned());
-    let mut limits = Limits::default();
-    let mut lower = BTreeMap::new();
-    if let Some(Throttle { prior, .. }) = throttle {
-        let ours = prior.slowed_by(rate);
-        let lowest =
-            |configs: &BTreeMap<String, String>| configs.values().filter_map(|rate| rate.parse::<u64>().ok()).min();
-        let kept = prior.brokers.iter().filter(|(id, _)| !ours.contains(id));
-        lower.extend(kept.filter_map(|(id, configs)| Some((*id, lowest(configs).filter(|own| *own < rate)?))));
-        limits.brokers.extend(ours.into_iter().map(|id| (id, rate)));
-        limits.moved_topics.extend(prior.topics.keys().cloned());
-    }
-    report.items.extend(limits.brokers.keys().map(|id| Item { name: id.to_string(), error: None }));
-    report.warnings.extend(lower_rate_warning(&lower));
-    (report, limits)
+/// Returns whether a plan limits its moves in any way. For moves that were simply started, a rate has always applied to
+/// all topics.
+fn is_paced(plan: &OpenPlan) -> bool {
+    let state = &plan.record.state;
+    state.throttle.is_some() || state.pace != Pace::AllAtOnce || state.live_runner().is_some()
 }
 
 /// Parses a rate such as `50MB` or `50MB/s`. Brokers require at least 1 byte per second.

@@ -8,7 +8,7 @@ use logbus_ops::Result;
 use logbus_ops::health::{Check, CheckId, Facts, Level, Unit};
 use logbus_ops::reassign::progress::Progress;
 use logbus_ops::reassign::{requests, throttle};
-use logbus_reassignment::{OpenPlan, Plans, has_throttle_rates};
+use logbus_reassignment::{OpenPlan, Plans, Unread, has_throttle_rates};
 
 const TIMEOUT: Duration = Duration::from_secs(3);
 
@@ -31,9 +31,14 @@ async fn checks(cluster: &Cluster, facts: &Facts) -> Result<Vec<Check>> {
     let has_topic = cluster.leader(PLAN_TOPIC, 0).is_some();
     let plans =
         if has_topic { Plans::read(cluster, Duration::ZERO).await? } else { Plans::read_local(cluster).await? };
-    if let Some(reason) = plans.missing() {
-        return Err(reason);
+    match &plans.unread {
+        Some(unread) if unread.is_fault() => return Err(unread.error()),
+        // A plan that runs has neither stopped nor left its throttle behind.
+        Some(Unread::Running) => return Ok(Vec::new()),
+        _ => {}
     }
+    plans.record_completion(cluster).await;
+
     let mut checks = Vec::from_iter(plans.open.iter().find_map(stopped));
     let is_idle = |plan: &OpenPlan| plan.record.state.live_runner().is_none();
     if checks.is_empty() && facts.moving.as_ref().is_some_and(Vec::is_empty) && plans.open.iter().all(is_idle) {
@@ -50,7 +55,8 @@ fn warning(id: CheckId, count: usize, detail: String, next: &str) -> Check {
 
 fn stopped(plan: &OpenPlan) -> Option<Check> {
     let progress = Some(plan.progress(&Progress::default())).filter(|progress| progress.is_stopped)?;
-    Some(warning(CheckId::StoppedPlan, progress.not_started, progress.headline(), "logbus partitions reassign resume"))
+    let next = "logbus partitions reassign resume --dry-run";
+    Some(warning(CheckId::StoppedPlan, progress.not_started, progress.headline(), next))
 }
 
 /// A rate without a wholly throttled topic limits nothing but the next reassignment.
@@ -78,7 +84,7 @@ async fn leftover_throttle(cluster: &Cluster, facts: &Facts, plans: &Plans) -> R
         format::byte_rate(*rate as f64),
         plural(limits.brokers.len(), "broker")
     );
-    let is_from_plan = !plans.open.is_empty() || !limits.moved_topics.is_empty();
+    let is_from_plan = plans.open.iter().any(OpenPlan::manages_throttles) || !limits.moved_topics.is_empty();
     let next = if is_from_plan { "logbus partitions reassign status" } else { "logbus brokers throttle --clear" };
     Ok(Some(warning(CheckId::LeftoverThrottle, limits.brokers.len(), detail, next)))
 }

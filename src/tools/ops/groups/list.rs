@@ -28,6 +28,14 @@ pub struct ListedGroup {
     pub coordinator: i32,
 }
 
+impl ListedGroup {
+    /// Returns whether logbus keeps its own state in the group, as a standby does. Such a group consumes nothing.
+    #[doc(hidden)]
+    pub fn is_internal(&self) -> bool {
+        self.group == super::translated::STANDBY_GROUP
+    }
+}
+
 /// Lists the groups of every broker, optionally filtered by state and type. Also returns the brokers that failed to
 /// respond, so that callers can tell when the list is incomplete. Before Kafka 3.8, every group is of type `Classic`.
 pub async fn list(
@@ -41,15 +49,14 @@ pub async fn list(
     Ok((groups, failed_brokers))
 }
 
-/// Like [`list`] without filters, for verdicts about lag. It leaves out the group that holds a standby's notes, which
-/// consumes nothing.
+/// Like [`list`] without filters, for reports and verdicts. It leaves out internal groups.
 ///
 /// # Errors
 /// See [`list`].
 #[doc(hidden)]
 pub async fn list_consuming(cluster: &Cluster) -> Result<(Vec<ListedGroup>, Vec<(i32, Refusal)>)> {
     let (mut groups, failed_brokers) = list(cluster, &[], &[]).await?;
-    groups.retain(|listed| listed.group != super::translated::STANDBY_GROUP);
+    groups.retain(|listed| !listed.is_internal());
     Ok((groups, failed_brokers))
 }
 

@@ -13,9 +13,10 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use super::VERSION;
-use crate::{Job, Record, State};
+use crate::{Job, Record, State, lease};
 use logbus_client::{AbortedTransactions, Capability, Cluster, ErrorKind, OffsetAt, PLAN_TOPIC, for_each_record};
 use logbus_model::{ProducerEpoch, ProducerId, Sequence, TimestampMs};
+use logbus_ops::reassign::requests as reassignments;
 use logbus_ops::{OpsError, Result};
 use logbus_wire::batch::{BatchBuilder, BatchHeader, BuilderOptions, RecordToWrite, batches};
 use logbus_wire::compression::{Codec, Compression};
@@ -27,6 +28,10 @@ const JOB_KEY: &[u8] = b"job";
 const STATE_KEY: &[u8] = b"state";
 /// The time that the brokers may take to learn that the topic was created or deleted.
 const PROPAGATION_TIMEOUT: Duration = Duration::from_secs(3);
+/// The longest time between two writes of a process that runs a plan, because it renews its lease.
+const MAX_WRITE_INTERVAL: Duration = lease::RENEWAL_INTERVAL.saturating_mul(3);
+/// The time that the topic, which is small, may take to move to other brokers.
+const MOVE_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The value of a state record.
 #[derive(Serialize, Deserialize)]
@@ -52,6 +57,19 @@ pub(crate) struct End {
 pub(crate) async fn has_plan(cluster: &Cluster) -> Result<bool> {
     let Some(leader) = Leader::find(cluster).await? else { return Ok(false) };
     Ok(leader.offset(OffsetAt::Earliest).await? < leader.offset(OffsetAt::Latest).await?)
+}
+
+/// Returns whether a process seems to run the plan. That too needs only the Describe permission.
+pub(crate) async fn is_being_written(cluster: &Cluster) -> Result<bool> {
+    let Some(leader) = Leader::find(cluster).await? else { return Ok(false) };
+    let since = TimestampMs(TimestampMs::now().0 - MAX_WRITE_INTERVAL.as_millis() as i64);
+    Ok(leader.offset(OffsetAt::Time(since)).await? >= 0)
+}
+
+/// Returns whether ACLs allow the principal to change and remove a plan.
+pub(crate) async fn is_changeable(cluster: &Cluster) -> Result<bool> {
+    let Some(leader) = Leader::find(cluster).await? else { return Ok(true) };
+    Ok(requests::check_permissions(cluster, leader.id).await.is_ok())
 }
 
 /// Returns the record, and the end of the log if the topic exists.
@@ -132,6 +150,38 @@ pub(crate) async fn create(cluster: &Cluster, brokers: &[i32]) -> Result<()> {
         requests::create_topic(cluster, brokers).await?;
         // A broker that does not know the topic yet would report that no plan is running.
         let _ = tokio::time::timeout(PROPAGATION_TIMEOUT, requests::until_all_brokers_report(cluster, true)).await;
+    }
+    Ok(())
+}
+
+/// Moves the topic from the `drained` brokers to `targets`, if it has outlived an earlier plan. It gets as many replicas
+/// as there are targets, so that it never keeps a cluster from shrinking.
+pub async fn vacate_brokers(cluster: &Cluster, drained: &[i32], targets: &[i32]) -> Result<()> {
+    if drained.is_empty() || targets.is_empty() {
+        return Ok(());
+    }
+    // A topic that is offline has no leader to copy from, and one that is hidden cannot be inspected.
+    let Ok(Some(leader)) = Leader::find(cluster).await else { return Ok(()) };
+    if !leader.replicas.iter().any(|id| drained.contains(id)) || is_being_written(cluster).await? {
+        return Ok(());
+    }
+
+    let cluster = requests::own_client(cluster);
+    let partition = (PLAN_TOPIC.to_owned(), 0);
+    let refused = reassignments::alter(&cluster, &[(partition.clone(), Some(targets.to_vec()))].into(), true).await?;
+    if let Some(refusal) = refused.into_values().find(|refusal| refusal.kind() != ErrorKind::Absent) {
+        return Err(refusal.about(format!("cannot move topic {PLAN_TOPIC} off the drained brokers")));
+    }
+
+    let deadline = tokio::time::Instant::now() + MOVE_TIMEOUT;
+    while reassignments::moving(&cluster, None).await?.contains_key(&partition) {
+        if tokio::time::Instant::now() >= deadline {
+            return Err(OpsError::blocked(
+                format!("topic {PLAN_TOPIC} is still moving off the drained brokers"),
+                "run the command again when `logbus partitions reassign status` shows no move",
+            ));
+        }
+        tokio::time::sleep(Duration::from_millis(100)).await;
     }
     Ok(())
 }

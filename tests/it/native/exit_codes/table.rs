@@ -133,6 +133,7 @@ pub(crate) const TABLE: &[Row] = &[
     row("partitions reassign move", "clicks --onto 1", true, &[("nothing --onto 1", "topic nothing does not exist")]),
     row("partitions reassign resume", "", true, &[]),
     row("partitions reassign status", "", true, &[]),
+    row("partitions reassign throttle", "--rate 5MB", true, &[]),
     row("acls list", "", true, &[("", "cannot list ACLs: No Authorizer is configured.")]),
     row("acls explain", "--principal User:a --operation read --topic clicks", true, &[]),
     row(

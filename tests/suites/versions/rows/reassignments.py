@@ -114,6 +114,8 @@ def resume_reassignment(c: Check) -> None:
     topic = c.new_topic(["x" * 10_000] * 600, replicas=[1])
     c.run(f"partitions reassign move {topic}:0 --replicas 2 --execute --throttle 1kB --no-wait", warns=space_warning(c))
     c.equal(pick(c.json("partitions reassign status --sample 0s")["plans"], "is_shared", "throttle"), [(True, 1000)])
+    c.run("partitions reassign throttle --rate 2kB")
+    c.equal(pick(c.json("partitions reassign status --sample 0s")["plans"], "is_shared", "throttle"), [(True, 2000)])
     c.run("partitions reassign resume --throttle 50MB")
     c.eventually(lambda: c.oracle.replicas(topic), [[2]])
     c.eventually(lambda: "__logbus_reassignment" in c.oracle.topics(), False, "the topic with the plan:")
@@ -138,6 +140,11 @@ def demote_unknown_broker(c: Check) -> None:
 @row("partitions reassign resume")
 def resume_without_a_plan(c: Check) -> None:
     c.matches(c.run("partitions reassign resume --dry-run").text, "No reassignment")
+
+
+@row("partitions reassign throttle", access=Access.EXCLUSIVE)
+def throttle_without_a_plan(c: Check) -> None:
+    c.matches(c.run("partitions reassign throttle --rate 5MB", cluster_acl=True).text, "nothing was throttled")
 
 
 @row("brokers drain")

@@ -18,7 +18,8 @@ use logbus_reassignment::{PlanProgress, Plans};
 /// The throttle applies to all replicas of all existing topics, or of the given topics. That includes followers that
 /// are catching up, so a rate that is too low keeps them out of sync. Topics created later are not throttled.
 ///
-/// While logbus runs a reassignment plan, --rate alone changes the rate of that plan instead.
+/// To slow down a reassignment plan, use `logbus partitions reassign throttle`. While a plan is running, --rate alone
+/// does the same, but a moment later it would throttle all topics.
 #[derive(Debug, clap::Args)]
 pub struct Args {
     /// Maximum bytes per second that each broker sends and receives, such as 50MB
@@ -70,7 +71,9 @@ impl Args {
         let (shown, unreachable) = self.connect.run(|cluster| async move {
             let (limits, unreachable) = throttle::available_limits(&cluster).await?;
             let inherited = inherited_rates::read(&cluster, &unreachable).await?;
-            let open = Plans::read(&cluster, Plans::BRIEF_WAIT).await?.open;
+            let plans = Plans::read(&cluster, Plans::BRIEF_WAIT).await?;
+            plans.record_completion(&cluster).await;
+            let open = plans.open;
             let moving = Progress::default();
             let moving = if open.is_empty() { moving } else { progress::poll(&cluster, None).await? };
             let plans = open.iter().map(|plan| plan.progress(&moving)).filter(|plan| plan.throttle.is_some()).collect();

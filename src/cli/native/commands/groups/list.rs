@@ -44,7 +44,8 @@ impl Args {
 
     fn report(self, reporter: &mut Reporter) -> Result<(), CliError> {
         let (listed, failed, lags) = self.connect.run(async |cluster| {
-            let (listed, failed) = groups::list(&cluster, &self.state, &self.kind).await?;
+            let (mut listed, failed) = groups::list(&cluster, &self.state, &self.kind).await?;
+            listed.retain(|group| !group.is_internal());
             let lags = if self.output.is_table() { Some(lags(&cluster, &listed).await) } else { None };
             let mut view = cluster.visibility().await?;
             // With Describe on the cluster, the list has every group.

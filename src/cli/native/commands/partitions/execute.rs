@@ -35,7 +35,7 @@ pub struct ExecuteArgs {
     /// Path of the undo file, a plan that `reassign apply` and kafka-reassign-partitions accept
     #[arg(long, value_name = "FILE", help_heading = "Reassignment")]
     undo: Option<PathBuf>,
-    /// Start all moves and exit. The throttle stays until `logbus partitions reassign status` sees it finish
+    /// Start all moves and exit. The throttle stays until `partitions reassign status` or `wait --until no-moves` sees them finish
     #[arg(long, help_heading = "Reassignment")]
     no_wait: bool,
     /// Wait for the reassignment to finish (the default)

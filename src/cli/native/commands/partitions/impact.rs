@@ -1,4 +1,4 @@
-//! Prints a plan: its summary, each broker before and after, its moves, and the goals that it does not reach.
+//! Prints a plan: its moves, its summary, each broker before and after, and the goals that it does not reach.
 
 use serde::Serialize;
 
@@ -40,7 +40,7 @@ impl<'a> MoveOutput<'a> {
     }
 }
 
-/// Prints a plan. A table lists the moves only if it is wide, or if options select its rows.
+/// Prints a plan. The moves come first, so that the summary stays on the screen.
 pub fn show(plan: &Plan, throttle: Option<u64>, output: &Output) -> Result<(), CliError> {
     let (rate, Plan { brokers, notes, left_out, .. }) = (throttle.unwrap_or(DEFAULT_THROTTLE), plan);
     let time = plan.duration(rate);
@@ -62,7 +62,8 @@ pub fn show(plan: &Plan, throttle: Option<u64>, output: &Output) -> Result<(), C
         show_moves()?;
         print_out(&format!("{}\n", summary(plan)))?;
     } else {
-        print_out(&format!("{}{}\n", summary(plan), if output.is_wide() { "" } else { "; -o wide lists the moves" }))?;
+        show_moves()?;
+        print_out(&format!("\n{}\n", summary(plan)))?;
         if bytes > 0 && !brokers.is_empty() {
             let time = display::duration(time);
             let rate = format::byte_rate(rate as f64);
@@ -70,9 +71,6 @@ pub fn show(plan: &Plan, throttle: Option<u64>, output: &Output) -> Result<(), C
         }
         if !brokers.is_empty() {
             print_out(&format!("\n{}\n", broker_table(brokers).render()))?;
-        }
-        if output.is_wide() {
-            show_moves()?;
         }
     }
     notes.iter().for_each(|line| note!("note: {line}"));

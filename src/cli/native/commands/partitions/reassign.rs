@@ -6,6 +6,7 @@ mod chosen;
 mod plan;
 mod resume;
 mod status;
+mod throttle;
 
 use clap::Subcommand;
 
@@ -22,6 +23,10 @@ pub enum Verb {
     Move(chosen::Args),
     /// Show reassignment progress, and remove the throttle when finished
     Status(status::Args),
+    /// Change the rate of the running plan
+    ///
+    /// The throttle applies only to the plan's moves, and ends with it. If no plan is running, nothing is throttled.
+    Throttle(throttle::Args),
     /// Continue a reassignment whose process has ended
     ///
     /// Any machine can resume a plan. Its pace and its limits stay as they were.
@@ -38,6 +43,7 @@ impl Verb {
             Verb::Apply(args) => args.run(),
             Verb::Move(args) => args.run(),
             Verb::Status(args) => args.run(),
+            Verb::Throttle(args) => args.run(),
             Verb::Resume(args) => args.run(),
             Verb::Cancel(args) => args.run(),
         }

@@ -106,7 +106,7 @@ impl Reassign {
     }
 
     /// Chooses the brokers for the topic that holds the plan: from different racks, and none that the plan empties.
-    fn brokers_for_plan(&self, Planned { plan, snapshot, .. }: &Planned) -> Vec<i32> {
+    pub(super) fn brokers_for_plan(&self, Planned { plan, snapshot, .. }: &Planned) -> Vec<i32> {
         let (mut in_rack, mut ranked) = (BTreeMap::<_, usize>::new(), Vec::new());
         for broker in &plan.brokers {
             let is_emptied = broker.before.replicas > 0 && broker.after.replicas == 0;

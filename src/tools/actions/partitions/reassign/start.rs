@@ -16,6 +16,7 @@ use logbus_reassignment::{Job, MoveState, OpenPlan, Plans, Session, Unread};
 
 /// The time that a process may take to notice that its last move has ended, and to remove its throttle.
 const END_TIMEOUT: Duration = Duration::from_secs(25);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// How a reassignment starts.
 pub(super) enum Start {
@@ -37,12 +38,25 @@ impl Start {
 }
 
 /// Reads the open plans, once those that are about to end have ended. Fails if one is running.
-pub(super) async fn stopped_plans(cluster: &Cluster) -> Result<Plans> {
+pub(super) async fn stopped_plans(cluster: &Cluster, goal: &Goal) -> Result<Plans> {
     let deadline = Instant::now() + END_TIMEOUT;
     loop {
-        let plans = Plans::read(cluster, Plans::LONG_WAIT).await?;
-        if let Some(unread @ Unread::Exists(_)) = &plans.unread {
-            return Err(unread.error().into());
+        let plans = match goal {
+            // Any reader may preview the remaining moves.
+            Goal::Resume => Plans::read(cluster, Plans::LONG_WAIT).await?,
+            _ => Plans::read_for_change(cluster).await?,
+        };
+        match &plans.unread {
+            // A plan that cannot be read still counts as running for a few seconds after its process has ended.
+            Some(Unread::Running) if Instant::now() < deadline && requests::moving(cluster, None).await?.is_empty() => {
+                sleep(POLL_INTERVAL).await;
+                continue;
+            }
+            Some(unread @ (Unread::Running | Unread::Invalid(_))) => return Err(unread.error().into()),
+            Some(unread @ Unread::Idle) if matches!(goal, Goal::Resume) && plans.open.is_empty() => {
+                return Err(unread.error().into());
+            }
+            _ => {}
         }
         let Some(running) = plans.open.iter().find(|plan| plan.record.state.live_runner().is_some()) else {
             return Ok(plans);
@@ -51,7 +65,7 @@ pub(super) async fn stopped_plans(cluster: &Cluster) -> Result<Plans> {
         {
             return Err(running.is_in_progress().into());
         }
-        sleep(Duration::from_millis(100)).await;
+        sleep(POLL_INTERVAL).await;
     }
 }
 
@@ -73,6 +87,10 @@ impl Reassign {
             let states = plan.states(cluster, &moving).await?;
             let is_same = self.is_same_as(job) && self.asks_for_no_more(cluster, job).await?;
             let is_moving = states.contains(&MoveState::Running);
+            // Such a plan has finished, or another tool has taken its moves back. It stands in no command's way.
+            if plan.has_started_all() && !is_moving && !matches!(self.goal, Goal::Resume) {
+                continue;
+            }
             let remains = |position: &usize| match states[*position] {
                 MoveState::Running => true,
                 MoveState::NotStarted => unfinished.contains(position) || !matches!(self.goal, Goal::Resume),

@@ -26,7 +26,7 @@ const NO_PARTITION: i32 = i32::MAX;
 /// The offset with which DeleteRecords deletes everything.
 const HIGH_WATERMARK: i64 = -1;
 
-/// One replica is enough, because replicas often have to move while brokers are down.
+/// The preferred configs. One in-sync replica is enough, because replicas often have to move while brokers are down.
 const CONFIGS: [(&str, &str); 6] = [
     ("cleanup.policy", "delete"),
     ("retention.ms", "-1"),
@@ -39,15 +39,16 @@ const CONFIGS: [(&str, &str); 6] = [
 /// A broker to send the requests for one partition to.
 pub(super) struct Leader {
     cluster: Cluster,
-    id: i32,
+    pub id: i32,
     epoch: i32,
     partition: i32,
+    pub replicas: Vec<i32>,
     pub are_replicas_live: bool,
 }
 
 /// Returns a client to which a daemon's grants and a profile's protected names do not apply. They are about the users'
 /// topics, and the action was checked against them.
-fn own_client(cluster: &Cluster) -> Cluster {
+pub(super) fn own_client(cluster: &Cluster) -> Cluster {
     let guard = cluster.config().guard.for_own_topic();
     if guard == cluster.config().guard {
         cluster.clone()
@@ -88,6 +89,7 @@ impl Leader {
                     id: first.leader,
                     epoch: first.leader_epoch,
                     partition: 0,
+                    replicas: first.replicas.clone(),
                     are_replicas_live,
                 }))
             }
@@ -166,6 +168,7 @@ pub(super) async fn check_permissions(cluster: &Cluster, broker: i32) -> Result<
         id: broker,
         epoch: -1,
         partition: NO_PARTITION,
+        replicas: Vec::new(),
         are_replicas_live: true,
     };
     let only_denial = |result: Result<()>| {
@@ -176,8 +179,9 @@ pub(super) async fn check_permissions(cluster: &Cluster, broker: i32) -> Result<
     only_denial(probe.delete_records().await)
 }
 
+/// Creates the topic. A policy may refuse its configs or its assignment, but a plan also works with the defaults.
 pub(super) async fn create_topic(cluster: &Cluster, brokers: &[i32]) -> Result<()> {
-    let topic = CreatableTopic {
+    let preferred = CreatableTopic {
         name: PLAN_TOPIC.into(),
         num_partitions: -1,
         replication_factor: -1,
@@ -186,6 +190,25 @@ pub(super) async fn create_topic(cluster: &Cluster, brokers: &[i32]) -> Result<(
             .map(|(name, value)| CreatableTopicConfig { name: name.into(), value: Some(value.into()) })
             .into(),
     };
+    let without_configs = CreatableTopic { configs: Vec::new(), ..preferred.clone() };
+    let plain = CreatableTopic {
+        num_partitions: 1,
+        replication_factor: brokers.len() as i16,
+        assignments: Vec::new(),
+        ..without_configs.clone()
+    };
+
+    for topic in [preferred, without_configs] {
+        match send_create(cluster, topic).await {
+            // Managed services and policies report their refusals with various error codes.
+            Err(error) if !error.is_retriable() && error.kind() != ErrorKind::Denied => {}
+            result => return result,
+        }
+    }
+    send_create(cluster, plain).await
+}
+
+async fn send_create(cluster: &Cluster, topic: CreatableTopic) -> Result<()> {
     let request = CreateTopicsRequest { topics: vec![topic], timeout_ms: BROKER_TIMEOUT_MS, validate_only: false };
     let result = only(own_client(cluster).request(Target::Controller, &request).await?.topics)?;
     match ErrorCode::from_code(result.error_code) {
@@ -217,4 +240,48 @@ pub(super) async fn until_all_brokers_report(cluster: &Cluster, exists: bool) ->
         }
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::{Arc, OnceLock};
+
+    use super::*;
+    use logbus_client::scripted;
+    use logbus_wire::api::ApiKey;
+    use logbus_wire::messages::create_topics::{CreatableTopicResult, CreateTopicsResponse};
+
+    /// Returns the topic that a broker creates under a policy.
+    async fn created_under(is_allowed: fn(&CreatableTopic) -> bool) -> Result<CreatableTopic> {
+        let created = Arc::new(OnceLock::new());
+        let accepted = Arc::clone(&created);
+        let cluster = scripted::cluster(move |request| {
+            if request.key != ApiKey::CreateTopics {
+                return None;
+            }
+            let topic = request.read::<CreateTopicsRequest>().topics.remove(0);
+            let mut result = CreatableTopicResult { name: PLAN_TOPIC.into(), ..Default::default() };
+            if is_allowed(&topic) {
+                accepted.set(topic).unwrap();
+            } else {
+                result.error_code = ErrorCode::PolicyViolation.code();
+            }
+            request.answer(&CreateTopicsResponse { topics: vec![result], ..Default::default() })
+        });
+        create_topic(&cluster.await, &[1, 2]).await?;
+        Ok(created.get().unwrap().clone())
+    }
+
+    #[tokio::test]
+    async fn the_topic_gives_up_what_a_policy_refuses() {
+        assert_eq!(created_under(|_| true).await.unwrap().configs.len(), CONFIGS.len());
+
+        let without_configs = created_under(|topic| topic.configs.is_empty()).await.unwrap();
+        assert_eq!(without_configs.assignments[0].broker_ids, [1, 2]);
+
+        let plain = created_under(|topic| topic.assignments.is_empty()).await.unwrap();
+        assert_eq!((plain.num_partitions, plain.replication_factor), (1, 2));
+
+        assert!(created_under(|_| false).await.is_err());
+    }
 }

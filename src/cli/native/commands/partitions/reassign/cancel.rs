@@ -13,6 +13,7 @@ use logbus_ops::reassign::name;
 /// Cancel reassignments (dry run without --execute)
 ///
 /// The partitions keep their original replicas, and the throttle is removed. A plan stops on whichever machine it runs.
+/// The exit code is 4 if a plan that this command cannot reach may start more moves.
 #[derive(Debug, clap::Args)]
 pub struct Args {
     /// Only cancel the partitions in this plan or undo file; an undo file also restores earlier throttles

@@ -20,7 +20,7 @@ use logbus_ops::reassign::apply;
 use logbus_ops::reassign::prior_throttles::PriorThrottles;
 use logbus_ops::reassign::progress::{self, PartitionProgress, Progress};
 use logbus_ops::reassign::throttle::Limits;
-use logbus_reassignment::{PlanMeter, PlanProgress, Plans, settle};
+use logbus_reassignment::{OpenPlan, PlanMeter, PlanProgress, Plans};
 use logbus_shortfall::{Part, Shortfall};
 
 /// Show reassignment progress, and remove the throttle when finished
@@ -112,8 +112,18 @@ impl Args {
         if progress.iter().any(|plan| plan.is_stopped) {
             note!("warning: no process runs the plan; to resume: logbus partitions reassign resume");
         }
-        plans.hidden().into_iter().for_each(|fact| reporter.note(Shortfall::new(Part::Reassignments, fact, "")));
-        plans.missing().into_iter().for_each(|error| reporter.add_error(Part::Reassignments, error));
+        match &plans.unread {
+            Some(unread) if unread.is_fault() => reporter.add_error(Part::Reassignments, unread.error()),
+            Some(unread) => {
+                let reason = unread.error();
+                reporter.note(Shortfall::new(
+                    Part::Reassignments,
+                    reason.to_string(),
+                    reason.hint().unwrap_or_default(),
+                ));
+            }
+            None => {}
+        }
         Ok(())
     }
 
@@ -135,12 +145,20 @@ impl Args {
             let shrinking = left(&first).saturating_sub(left(&moving)) as f64 / start.elapsed().as_secs_f64();
             rates = (moving.rate_since(&first, start.elapsed()), shrinking);
         }
+        plans.record_completion(cluster).await;
+        if moving.partitions.is_empty() {
+            plans.check_throttles(cluster).await?;
+        }
+
         // Between two batches of a plan, nothing may be moving.
-        let cleared = match &plans.open[..] {
-            _ if self.keep_throttle || plans.missing().is_some() => Limits::default(),
-            [] => apply::settle(cluster, prior_throttles).await?,
-            _ => settle(cluster, &mut plans).await?,
-        };
+        let mut cleared = Limits::default();
+        if !self.keep_throttle && plans.missing().is_none() {
+            let has_own_throttle = plans.open.iter().any(OpenPlan::manages_throttles);
+            cleared = plans.end_finished(cluster).await?;
+            if !has_own_throttle {
+                cleared = apply::settle(cluster, prior_throttles).await?;
+            }
+        }
         let progress = meter.observe(&plans, &moving, Instant::now()).plans;
         Ok(Status { moving, rates, plans, progress, cleared })
     }

@@ -1,0 +1,42 @@
+import java.util.List;
+import java.util.Map;
+import org.apache.kafka.common.config.ConfigResource;
+import org.apache.kafka.common.errors.PolicyViolationException;
+import org.apache.kafka.server.policy.AlterConfigPolicy;
+import org.apache.kafka.server.policy.CreateTopicPolicy;
+
+/** A broker plugin that refuses the topic configs in `test.policy.refused.configs`, as managed services do. */
+public class TopicPolicy implements CreateTopicPolicy, AlterConfigPolicy {
+    private List<String> refused;
+
+    @Override
+    public void configure(Map<String, ?> configs) {
+        refused = List.of(configs.get("test.policy.refused.configs").toString().split(","));
+    }
+
+    @Override
+    public void validate(CreateTopicPolicy.RequestMetadata request) {
+        // A broker creates this topic through the controller, with configs of its own.
+        if (!request.topic().equals("__consumer_offsets")) {
+            check(request.configs());
+        }
+    }
+
+    @Override
+    public void validate(AlterConfigPolicy.RequestMetadata request) {
+        if (request.resource().type() == ConfigResource.Type.TOPIC) {
+            check(request.configs());
+        }
+    }
+
+    private void check(Map<String, String> configs) {
+        for (String name : refused) {
+            if (configs.containsKey(name)) {
+                throw new PolicyViolationException("The policy does not allow setting " + name + ".");
+            }
+        }
+    }
+
+    @Override
+    public void close() {}
+}
