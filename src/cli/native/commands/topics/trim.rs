@@ -22,7 +22,7 @@ pub struct Args {
     #[arg(long, value_name = "OFFSET", group = "to", value_parser = clap::value_parser!(i64).range(0..))]
     offset: Option<i64>,
     /// Delete records before the first one at or after this time, such as `yesterday 14:00` or -1h; UTC unless it has
-    /// a zone
+    /// a zone, which a time in the future needs
     #[arg(long, value_name = "TIME", group = "to", allow_hyphen_values = true, value_parser = parse_time)]
     time: Option<TimestampMs>,
     /// Delete all current records
