@@ -1,6 +1,6 @@
 //! Promotes a standby without its source: fences the copy in the destination, and says what it had not copied.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use serde::Serialize;
@@ -8,7 +8,8 @@ use serde::Serialize;
 use crate::notes::{self, Note, Notes};
 use crate::{Result, blocked, fence};
 use logbus_client::{Cluster, LocalBoxFuture, Topics};
-use logbus_model::{CollectRows, TimestampMs};
+use logbus_model::{CollectRows, TimestampMs, plural};
+use logbus_ops::OpsError;
 use logbus_ops::groups::translated::STANDBY_GROUP;
 use logbus_ops::topic_patterns::TopicSelection;
 use logbus_shortfall::{Part, Shortfall, facts};
@@ -20,6 +21,8 @@ pub(crate) const LEASE: Duration = Duration::from_secs(1);
 const SETTLE_TIME: Duration = Duration::from_millis(2_500);
 /// A standby that has just checked the fence can overwrite it with its own note.
 const MAX_ATTEMPTS: usize = 4;
+/// Maximum number of topics that a message names for each source.
+const MAX_LISTED: usize = 5;
 
 /// The state of a standby, as its notes have it.
 #[derive(Debug, Default, Serialize)]
@@ -35,6 +38,9 @@ pub struct Failover {
     pub warnings: Vec<String>,
     /// The number of topics that this run has fenced.
     pub fenced: usize,
+    /// Whether the topics come from several clusters, so that a failover must name them.
+    #[serde(skip)]
+    pub needs_selection: bool,
 }
 
 /// A topic of the destination. Times are in milliseconds since the Unix epoch.
@@ -58,11 +64,19 @@ pub struct FailoverTopic {
 /// them, and returns once a running standby has had the time to stop.
 ///
 /// # Errors
-/// Fails if nothing is selected, or if the fence cannot be stored.
+/// Fails if nothing is selected, if it is unclear which source is lost, or if the fence cannot be stored.
 pub fn run<'f>(cluster: &'f Cluster, patterns: &'f [String], executes: bool) -> LocalBoxFuture<'f, Result<Failover>> {
     Box::pin(async move {
         let mut notes = notes::read(cluster).await?;
         let selected = select(cluster, patterns, &notes).await?;
+        let sources = if patterns.is_empty() { ambiguous_sources(&notes) } else { Vec::new() };
+        let ambiguity = format!("standbys of {} write to this cluster", plural(sources.len(), "cluster"));
+        if executes && !sources.is_empty() {
+            let hint =
+                "name the topics of the lost cluster; `logbus failover -o wide` shows the source of each".to_owned();
+            return Err(OpsError::Blocked { message: ambiguity, details: sources, hint }.into());
+        }
+
         let mut fenced = 0;
         let mut shortfalls = Vec::new();
         if executes {
@@ -73,7 +87,7 @@ pub fn run<'f>(cluster: &'f Cluster, patterns: &'f [String], executes: bool) -> 
             }
             // This comes first, so that a refusal leaves no fence behind.
             commit_fences(cluster, &notes, fenced > 0).await?;
-            if let Err(error) = fence::write(cluster, &notes).await {
+            if let Err(error) = store_for_good(cluster, &notes).await {
                 let fact = format!("the fence will expire with the offsets of group {STANDBY_GROUP}: {error}");
                 shortfalls.push(Shortfall::new(
                     Part::Topics,
@@ -82,12 +96,39 @@ pub fn run<'f>(cluster: &'f Cluster, patterns: &'f [String], executes: bool) -> 
                 ));
             }
         }
-        let mut failover = Failover { fenced, ..describe(&selected, &notes) };
+        let mut failover = Failover { fenced, needs_selection: !sources.is_empty(), ..describe(&selected, &notes) };
+        if failover.needs_selection {
+            failover.warnings.push(format!("{ambiguity}; -o wide shows the source of each topic"));
+        }
         let hidden = hidden::topics(cluster, &["*".to_owned()], &[], &[]).await?.filter(|_| patterns.is_empty());
         failover.shortfalls.extend(shortfalls.into_iter().chain(hidden));
         failover.problems = facts(&failover.shortfalls);
         Ok(failover)
     })
+}
+
+/// Describes each source cluster, if there are several and a topic could still be fenced.
+fn ambiguous_sources(notes: &Notes) -> Vec<String> {
+    let mut sources: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
+    for (topic, note) in notes {
+        if let Some(cluster) = note.origins.first().and_then(|origin| origin.cluster.as_deref()) {
+            sources.entry(cluster).or_default().push(topic);
+        }
+    }
+    if sources.len() < 2 || notes.values().all(|note| note.failed_over_ms.is_some()) {
+        return Vec::new();
+    }
+    let describe = |(cluster, topics): (&str, Vec<&str>)| {
+        let (listed, others) = topics.split_at(topics.len().min(MAX_LISTED));
+        let others = if others.is_empty() { String::new() } else { format!(" and {} more", others.len()) };
+        format!("from cluster {cluster}: {}{others}", listed.join(", "))
+    };
+    sources.into_iter().map(describe).collect()
+}
+
+async fn store_for_good(cluster: &Cluster, fences: &Notes) -> logbus_ops::Result<()> {
+    fence::write(cluster, fences).await?;
+    fence::check_retention(cluster).await
 }
 
 /// Commits the fences as notes too, for a standby that cannot see their topic. With `waits`, it returns once a running
@@ -147,7 +188,7 @@ fn describe(selected: &[String], notes: &Notes) -> Failover {
     let hint = "check each of these before you start the clients that it affects";
     failover.shortfalls = noted.into_iter().map(|fact| Shortfall::new(Part::Records, fact, hint)).collect();
     if without_groups > 0 {
-        let topics = logbus_model::plural(without_groups, "topic");
+        let topics = plural(without_groups, "topic");
         failover
             .warnings
             .push(format!("no sync of group offsets is noted for {topics}; check that each group has one"));

@@ -1,20 +1,24 @@
 //! The fence of a failover, which keeps every standby from writing to a topic again.
 //!
 //! It is the topic's note, with the time of the failover. A group's offsets expire, so the note is also kept in a
-//! compacted topic, for as long as the fenced topic exists. This is a stored format.
+//! `topic`, for as long as the fenced topic exists. This is a stored format.
+
+mod topic;
 
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
+pub(crate) use self::topic::check_retention;
 use crate::notes::{self, Note, Notes};
+use crate::plan::was_written_to;
 use crate::{Result, blocked};
-use logbus_client::{Cluster, Isolation, Producer, ProducerConfig, ProducerRecord, Topics};
+use logbus_client::{Cluster, ErrorKind, Isolation, Producer, ProducerConfig, ProducerRecord, Topics};
 use logbus_model::{CollectRows as _, ErrorCode, TimestampMs, format};
 use logbus_ops::groups::translated::STANDBY_GROUP;
 use logbus_ops::topic_patterns::FENCE_TOPIC;
-use logbus_ops::topics::{self, NewTopic};
 use logbus_transfer::bounded::{Extents, Leaders};
+use logbus_transfer::copy::TopicPair;
 use logbus_transfer::fetch::{Fetcher, batch_error};
 use logbus_transfer::transfer::TopicIdentity;
 
@@ -55,31 +59,45 @@ pub(crate) async fn read(cluster: &Cluster) -> logbus_ops::Result<Notes> {
     Ok(fences.into_iter().map(|(name, fence)| (name, fence.note)).to_map())
 }
 
-/// Stores the notes of fenced topics for good.
-pub(crate) async fn write(cluster: &Cluster, notes: &Notes) -> logbus_ops::Result<()> {
-    let names = Vec::from_iter(notes.keys().cloned().chain([FENCE_TOPIC.to_owned()]));
-    let metadata = cluster.metadata(Topics::Named(&names)).await?;
-    if !metadata.topics.get(FENCE_TOPIC).is_some_and(|topic| topic.error.is_ok()) {
-        // The fences are as durable as their topics, as far as the brokers that are up allow.
-        let partitions = metadata.topics.values().flat_map(|topic| &topic.partitions);
-        let replicas = partitions.map(|partition| partition.replicas.len()).max().unwrap_or(1);
-        let topic = NewTopic {
-            name: FENCE_TOPIC.to_owned(),
-            partitions: Some(1),
-            replication_factor: i16::try_from(replicas.min(metadata.brokers.len())).ok(),
-            configs: [("cleanup.policy".to_owned(), "compact".to_owned())].into_iter().collect(),
-            ..NewTopic::default()
-        };
-        for outcome in topics::create(cluster, &[topic], false).await? {
-            if let Some(refusal) = outcome.result.err().filter(|refusal| refusal.code != ErrorCode::TopicAlreadyExists)
-            {
-                return Err(refusal.about(format!("cannot create topic {FENCE_TOPIC}")));
-            }
+/// Returns whether the topic of the fences has no leader.
+pub(crate) async fn is_offline(cluster: &Cluster) -> Result<bool> {
+    let metadata = cluster.metadata(Topics::Named(&[FENCE_TOPIC.to_owned()])).await?;
+    Ok(metadata.topics.values().flat_map(|topic| &topic.partitions).any(|partition| partition.leader < 0))
+}
+
+/// Returns a warning if a standby may not read the topic of the fences. It then relies on the notes, which have the
+/// fences too. So it fails if a destination has records but no note, which may have been a fence that has expired.
+pub(crate) async fn check_access(destination: &Cluster, pairs: &[TopicPair]) -> Result<Option<String>> {
+    match read(destination).await {
+        Err(error) if error.kind() == ErrorKind::Denied => {}
+        fences => return Ok(fences.map(|_| None)?),
+    }
+    let notes = match notes::committed(destination).await {
+        // The standby warns of this when it writes its notes, and so does a failover.
+        Err(error) if error.kind() == ErrorKind::Denied => return Ok(None),
+        notes => notes?,
+    };
+    for pair in pairs.iter().filter(|pair| !notes.contains_key(&pair.to)) {
+        if was_written_to(destination, pair).await? {
+            return Err(blocked(
+                format!("it is unknown whether topic {} has failed over to the destination", pair.to),
+                format!("give the standby Read on topic {FENCE_TOPIC} there"),
+            ));
         }
     }
+    Ok(Some(format!(
+        "the standby may not read topic {FENCE_TOPIC} in the destination, so it sees a fence only until the offsets \
+         of group {STANDBY_GROUP} expire"
+    )))
+}
+
+/// Stores the notes of fenced topics for good.
+pub(crate) async fn write(cluster: &Cluster, notes: &Notes) -> logbus_ops::Result<()> {
+    let names = Vec::from_iter(notes.keys().cloned());
+    topic::create(cluster, &names).await?;
     let config = ProducerConfig { delivery_timeout: cluster.config().api_timeout, ..ProducerConfig::default() };
     let mut producer = Producer::new(cluster.clone(), config);
-    for (name, topic) in identities(cluster, &Vec::from_iter(notes.keys().cloned())).await? {
+    for (name, topic) in identities(cluster, &names).await? {
         let Some(note) = notes.get(&name).cloned() else { continue };
         let json = serde_json::to_vec(&Fence { topic, note }).unwrap_or_default();
         let key = Some(name.as_bytes());
@@ -124,7 +142,7 @@ pub(crate) async fn check(destination: &Cluster, pairs: &[(String, String)], is_
         format!("the copy is fenced: topic {topic} failed over to the destination {age} ago"),
         format!(
             "`logbus recover` appends the missing records; if the failover was a mistake, delete topic {FENCE_TOPIC} and \
-             group {STANDBY_GROUP} in the destination"
+             group {STANDBY_GROUP} in the destination, and repeat any other failover to it"
         ),
     ))
 }

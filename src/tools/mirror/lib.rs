@@ -1,10 +1,13 @@
 //! Everything in `logbus copy` that spans topics. `logbus_transfer::copy` copies each of them.
 //!
 //! A [`Plan`] has a preflight, after which it runs `once` or as a `standby`. `verify` compares the result with the
-//! source. A standby leaves `notes` in the destination, from which `origins` finds loops. A `failover` turns them into a
-//! `fence`, and `failback` finds the topics that they came from. `lock` keeps two copies from sharing their state.
+//! source, as `entries`. A standby follows `configs`, and leaves `notes` in the destination, from which `origins` finds
+//! loops. A `failover` turns them into a `fence`, and `failback` empties the topics that they came from.
+//! `lock` keeps two copies from sharing their state.
 //! `mirror_maker` translates a plan into connectors for Kafka Connect.
 
+mod configs;
+mod entries;
 pub mod failback;
 pub mod failover;
 mod fence;

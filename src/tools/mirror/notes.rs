@@ -47,6 +47,12 @@ pub(crate) struct Note {
 pub(crate) type Notes = BTreeMap<String, Note>;
 
 impl Note {
+    /// Returns whether nothing says that the topic was copied from another than this one.
+    pub(crate) fn may_be_from(&self, cluster: &Option<String>, topic: &str) -> bool {
+        let source = TopicIdentity { cluster: cluster.clone(), topic: topic.to_owned(), id: None };
+        self.origins.first().is_none_or(|origin| origin.matches(&source))
+    }
+
     fn to_json(&self) -> String {
         let mut note = self.clone();
         loop {
@@ -70,17 +76,23 @@ fn parse(offsets: impl Iterator<Item = (At, CommittedOffset)>) -> Notes {
     offsets.filter_map(|((topic, _), offset)| Some((topic, serde_json::from_str(&offset.metadata).ok()?))).to_map()
 }
 
-/// Returns the notes that a cluster lists. It works while a coordinator is down, and then has none.
+/// Returns the notes that a cluster lists. It works while a coordinator or the topic of the fences is down, and
+/// then lacks theirs.
 pub(crate) async fn listed(cluster: &Cluster) -> Result<Notes> {
     let read = match SourceOffsets::read_any(cluster, &|group| group == STANDBY_GROUP).await {
         Err(error) if error.is_retriable() => return Err(error.into()),
         read => read.unwrap_or_default(),
     };
-    with_fences(cluster, parse(read.groups.into_values().flatten())).await
+    let notes = parse(read.groups.into_values().flatten());
+    if fence::is_offline(cluster).await? { Ok(notes) } else { with_fences(cluster, notes).await }
 }
 
+/// Adds the fences, if the principal may read them. One team's failover must not stop the copies of another.
 async fn with_fences(cluster: &Cluster, mut notes: Notes) -> Result<Notes> {
-    notes.extend(fence::read(cluster).await?);
+    match fence::read(cluster).await {
+        Err(error) if error.kind() == ErrorKind::Denied => {}
+        fences => notes.extend(fences?),
+    }
     Ok(notes)
 }
 

@@ -12,6 +12,7 @@ use logbus_transfer::copy::{self, CopyProgress, Job, Options, Outcome, TopicPair
 use logbus_transfer::transfer::TransferError;
 use logbus_transfer::transfer::preflight::has_policy;
 
+use crate::plan::was_written_to;
 use crate::standby::SyncedOffsets;
 use crate::{Plan, Preflight, Result, fence, notes, purged};
 
@@ -55,9 +56,15 @@ pub fn copy_once<'f>(
 ) -> LocalBoxFuture<'f, Result<Finished>> {
     Box::pin(async move {
         let is_dry_run = plan.template.dry_run;
+        let previews_conflicts =
+            is_dry_run && !preflight.failed_subjects.is_empty() && preflight.failed_over.is_empty();
         let started_ms = TimestampMs::now().0;
         let mut finished = Finished { left_behind: preflight.shortfalls(), ..Finished::default() };
         for pair in preflight.pairs.iter().filter(|pair| !(is_dry_run && preflight.created.contains(&pair.to))) {
+            // A fail back leaves empty topics. As for new ones, the preview then only names the subjects that conflict.
+            if previews_conflicts && !was_written_to(&plan.template.destination, pair).await? {
+                continue;
+            }
             let mut job = plan.job(&pair.from, &pair.to);
             if is_dry_run && preflight.grown.iter().any(|(name, _)| *name == pair.to) {
                 // The preview has not added the partitions. It sends nothing, so those that exist will do.
@@ -177,14 +184,19 @@ async fn note_recovery(plan: &Plan, preflight: &Preflight, finished: &Finished) 
     let recovered = origins.into_iter().filter_map(|(to, new)| {
         let source_offsets = source_offsets(plan, &preflight.pairs, finished, &to);
         let earlier = match notes.remove(&to) {
-            Some(note) => Some(note).filter(|note| note.failed_over_ms.is_some())?,
+            Some(note) if note.failed_over_ms.is_some() && preflight.failed_over.contains(&to) => note,
+            Some(_) => return None,
             None => notes::Note::default(),
         };
         let failed_over_ms = earlier.failed_over_ms.or(Some(TimestampMs::now().0));
         Some((to, notes::Note { origins: new.origins, source_offsets, failed_over_ms, ..earlier }))
     });
     let recovered = recovered.to_map();
-    if let (Err(error), Some(warn)) = (fence::write(destination, &recovered).await, plan.options.on_warning) {
+    // A cluster that refuses the topic of the fences still has the notes.
+    if let Err(error) = fence::write(destination, &recovered).await
+        && notes::write(destination, &recovered).await.is_err()
+        && let Some(warn) = plan.options.on_warning
+    {
         warn(&format!("`logbus failback` will not know of this run: {error}"));
     }
     Ok(())
@@ -195,7 +207,10 @@ async fn update_notes(plan: &Plan, preflight: &Preflight, finished: &Finished, s
     let groups = finished.translation.iter().flat_map(|translation| &translation.groups);
     let skipped =
         groups.filter_map(|each| Some(format!("group {} is not synced: {}", each.group, each.reason.as_ref()?)));
-    let problems = notes::shortened(plan.selection().into_iter().chain(facts(&finished.shortfalls())).chain(skipped));
+    let without_new_gap = finished.outcomes.iter().filter(|outcome| outcome.remarks.gaps.is_empty());
+    let earlier_gaps = without_new_gap.filter_map(|outcome| plan.earlier_gap(&outcome.copied));
+    let problems = plan.selection().into_iter().chain(facts(&finished.shortfalls())).chain(earlier_gaps);
+    let problems = notes::shortened(problems.chain(skipped));
     let mut notes = notes::read_if_allowed(&plan.template.destination).await?;
     notes.retain(|topic, _| preflight.pairs.iter().any(|pair| pair.to == *topic));
     for (topic, note) in &mut notes {

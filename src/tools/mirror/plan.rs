@@ -2,19 +2,19 @@
 
 use std::collections::BTreeMap;
 
-use logbus_client::{LocalBoxFuture, Topics, glob_matches};
+use logbus_client::{Cluster, Isolation, LocalBoxFuture, OffsetAt, Topics, glob_matches};
 use logbus_model::CollectRows;
 use logbus_model::plural;
 use logbus_ops::OpsError;
-use logbus_ops::configs::{self, Change, Resource};
 use logbus_ops::topic_patterns::{Rename, is_pattern};
 use logbus_ops::topics::{self, NewTopic};
 use logbus_shortfall::{Part, Shortfall, facts};
-use logbus_transfer::copy::{self, Job, Options, Resume, Route, TopicPair, Until};
+use logbus_transfer::copy::{self, Copied, Job, Options, Resume, Route, TopicPair, Until};
+use logbus_transfer::transfer::preflight::SourceConfigs;
 use logbus_transfer::transfer::{TopicIdentity, hidden};
 
 use crate::origins::Origins;
-use crate::{Result, blocked, fence, notes, with_hint};
+use crate::{Result, blocked, configs, fence, notes, with_hint};
 
 /// Maximum number of topics that a warning names.
 const MAX_LISTED: usize = 5;
@@ -49,7 +49,7 @@ pub struct Preflight {
     pub created: Vec<String>,
     /// The topics that got more partitions, with their new count.
     pub grown: Vec<(String, usize)>,
-    /// The configs that were set, each as `topic T now has NAME=VALUE`.
+    /// The configs that were set or that a preview would set, each as `topic T now has NAME=VALUE`.
     pub reconfigured: Vec<String>,
     /// Things that the operator should know.
     pub warnings: Vec<String>,
@@ -63,6 +63,15 @@ pub struct Preflight {
     pub had_standby: Vec<String>,
     /// Whether the source and the destination are one cluster.
     pub is_same_cluster: bool,
+}
+
+/// The occasion on which destinations are prepared.
+#[derive(Clone, Copy)]
+pub(crate) enum Stage<'a> {
+    /// The start of a copy.
+    Start,
+    /// A running standby has found a new or changed topic, whose source had these configs before.
+    Running(Option<&'a SourceConfigs>),
 }
 
 impl Preflight {
@@ -124,6 +133,13 @@ impl Plan {
         (!is_whole).then(|| "the copy has only the records that its filter or --partitions selects".to_owned())
     }
 
+    /// Returns a sentence if a copy that should have all records has continued past a gap, in this run or an earlier one.
+    pub(crate) fn earlier_gap(&self, copied: &Copied) -> Option<String> {
+        (!copied.is_whole && self.selection().is_none()).then(|| {
+            format!("the copy of {} has continued past a gap, so it may differ from its source", copied.job.from)
+        })
+    }
+
     /// Returns the job for one topic.
     pub(crate) fn job(&self, from: &str, to: &str) -> Job {
         let resume = match &self.template.resume {
@@ -162,7 +178,11 @@ impl Plan {
             }
             let pairs = copy::describe_pairs(job, &names).await?;
             let is_same_cluster = copy::is_same_cluster(&job.source, &job.destination).await?;
-            let failed_over = self.check_failover(&pairs, is_same_cluster).await?;
+            let failed_over = self.check_failover(&pairs, &source, is_same_cluster).await?;
+            let unseen_fences = match job.until {
+                Until::Never => fence::check_access(&job.destination, &pairs).await?,
+                Until::End => None,
+            };
             if job.until == Until::Never || !is_same_cluster {
                 Origins::read(self, &names).await?.refuse_loops()?;
             }
@@ -170,8 +190,10 @@ impl Plan {
                 schemas.only_add();
             }
             let hidden = self.hidden().await?;
-            let mut preflight = Preflight { hidden, failed_over, is_same_cluster, ..self.prepare(pairs, true).await? };
+            let mut preflight =
+                Preflight { hidden, failed_over, is_same_cluster, ..self.prepare(pairs, Stage::Start).await? };
             if job.until == Until::Never {
+                preflight.warnings.extend(unseen_fences);
                 preflight.warnings.extend(facts(&preflight.shortfalls()));
                 let notes = notes::listed(&job.destination).await?;
                 let origin = |to: &String| notes.get(to)?.origins.first().filter(|origin| origin.cluster == source);
@@ -192,18 +214,26 @@ impl Plan {
             && destination.is_some_and(|topic| TopicIdentity::of(&metadata, topic).matches(&source)))
     }
 
-    /// Returns the destinations that have failed over. A copy may only append their missing records.
-    async fn check_failover(&self, pairs: &[TopicPair], is_same_cluster: bool) -> Result<Vec<String>> {
+    /// Returns the destinations that have failed over from the cluster with the ID `source`. A copy may only append their
+    /// missing records.
+    async fn check_failover(
+        &self,
+        pairs: &[TopicPair],
+        source: &Option<String>,
+        is_same_cluster: bool,
+    ) -> Result<Vec<String>> {
         let destination = &self.template.destination;
-        let names = Vec::from_iter(pairs.iter().map(|p| (p.from.clone(), p.to.clone())));
+        let mut names = Vec::from_iter(pairs.iter().map(|p| (p.from.clone(), p.to.clone())));
         if self.template.until == Until::Never || self.groups.is_some() {
             return fence::check(destination, &names, is_same_cluster).await.map(|()| Vec::new());
         }
         let notes = notes::listed(destination).await?;
-        let fenced = fence::fenced(&names, &notes, is_same_cluster);
         if !self.options.has_failed_over {
-            return Ok(fenced.into_iter().map(|(topic, _)| topic).collect());
+            // A copy from anywhere else is one more producer.
+            names.retain(|(from, to)| notes.get(to).is_some_and(|note| note.may_be_from(source, from)));
+            return Ok(fence::fenced(&names, &notes, is_same_cluster).into_iter().map(|(topic, _)| topic).collect());
         }
+        let fenced = fence::fenced(&names, &notes, is_same_cluster);
         let is_open = |pair: &&TopicPair| notes.get(&pair.to).is_some_and(|note| note.failed_over_ms.is_none());
         if let Some(pair) = pairs.iter().find(is_open).or(pairs.first().filter(|_| fenced.is_empty())) {
             let hint =
@@ -238,8 +268,12 @@ impl Plan {
 
     /// Prepares the destinations of some topics. A running standby does without their subjects, so that no topic waits
     /// for a registry that it does not need.
-    pub(crate) async fn prepare(&self, mut pairs: Vec<TopicPair>, with_subjects: bool) -> Result<Preflight> {
+    pub(crate) async fn prepare(&self, mut pairs: Vec<TopicPair>, stage: Stage<'_>) -> Result<Preflight> {
         let job = &self.template;
+        let (with_subjects, previous_configs) = match stage {
+            Stage::Start => (true, None),
+            Stage::Running(previous) => (false, previous),
+        };
         if let Resume::Group(group) = &job.resume {
             pairs.iter().try_for_each(|pair| job.source.config().guard.check_commit(group, &pair.from))?;
         }
@@ -267,8 +301,8 @@ impl Plan {
             ..Preflight::default()
         };
         for pair in &mut pairs {
-            if self.create_topics && job.until == Until::Never {
-                self.follow_configs(pair, &mut preflight).await?;
+            if self.create_topics && job.until == Until::Never && !preflight.created.contains(&pair.to) {
+                configs::follow(job, pair, previous_configs, &mut preflight).await?;
             }
             for risk in pair.risks(job).await? {
                 preflight.warnings.push(risk.with_command(&pair.to));
@@ -277,26 +311,6 @@ impl Plan {
         preflight.warnings.extend(uncompared(&pairs));
         preflight.warnings.extend(self.less_durable(&pairs, &preflight.created).await?);
         Ok(Preflight { pairs, ..preflight })
-    }
-
-    /// Gives the destination of a standby the configs of its source. It compares the two, so no change can be missed.
-    async fn follow_configs(&self, pair: &mut TopicPair, preflight: &mut Preflight) -> Result<()> {
-        let wanted = pair.configs.as_ref().map(|source| source.for_standby(&pair.destination_configs));
-        let Some(wanted) = wanted.filter(|wanted| !wanted.is_empty() && !self.template.dry_run) else { return Ok(()) };
-        let changes = Vec::from_iter(wanted.iter().map(|(name, value)| (name.clone(), Change::Set(value.clone()))));
-        match configs::alter(&self.template.destination, &Resource::topic(&pair.to), &changes, false).await {
-            Ok(()) => {
-                let describe = |(name, value)| format!("topic {} now has {name}={value}", pair.to);
-                preflight.reconfigured.extend(wanted.iter().map(describe));
-                pair.destination_configs.extend(wanted);
-            }
-            Err(error) if error.is_retriable() => return Err(error.into()),
-            // The records are worth copying all the same, and the risks say what that means for them.
-            Err(error) => {
-                preflight.warnings.push(format!("{} cannot follow the configs of its source: {error}", pair.to))
-            }
-        }
-        Ok(())
     }
 
     /// Returns the warning about destinations that have fewer replicas than their sources, or need fewer for a write.
@@ -334,6 +348,14 @@ impl Plan {
         let validated = topics::create(&self.template.destination, &topic, true).await?;
         Ok(validated.into_iter().find_map(|outcome| usize::try_from(outcome.result.ok()?.replication_factor).ok()))
     }
+}
+
+/// Returns whether the destination of a pair may ever have had a record.
+pub(crate) async fn was_written_to(destination: &Cluster, pair: &TopicPair) -> Result<bool> {
+    let indexes = (0..).take(pair.destination_partitions.unwrap_or(0));
+    let wanted = Vec::from_iter(indexes.map(|index| ((pair.to.clone(), index), OffsetAt::Latest)));
+    let ends = destination.list_offsets(wanted, Isolation::ReadUncommitted).await?;
+    Ok(ends.values().any(|end| !end.is_ok_and(|end| end.offset == 0)))
 }
 
 /// Returns the warning about topics whose configs are unknown on one side.

@@ -3,14 +3,13 @@
 //! It reads both clusters and no saved progress, so it does not depend on the copy that it checks.
 
 mod comparison;
-mod entries;
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use serde::Serialize;
 
 use self::comparison::{Comparison, Remaining};
-use self::entries::{Entries, Side};
+use crate::entries::{Entries, Side};
 use crate::{Plan, Result};
 use logbus_client::{At, Cluster, Isolation, LocalBoxFuture};
 use logbus_model::{CollectRows as _, format, plural};
@@ -179,10 +178,9 @@ impl Verifier<'_> {
         let with_time = !preflight::replaces_timestamps(&pair.destination_configs);
         let schemas = self.schemas;
         let everything = Filter::default();
-        let sides = [
-            Side { cluster: &job.source, filter: &job.filter, schemas, with_time, with_keys },
-            Side { cluster: &job.destination, filter: &everything, schemas: None, with_time, with_keys },
-        ];
+        let side =
+            Side { cluster: &job.source, filter: &job.filter, schemas, with_time, with_keys, with_schema_ids: true };
+        let sides = [side, Side { cluster: &job.destination, filter: &everything, schemas: None, ..side }];
         let may_expire = !with_keys || preflight::has_policy(&configs, "delete");
         let max_older = |extent: Extent| match job.filter.since_ms {
             Some(_) => u64::MAX,

@@ -1,12 +1,14 @@
 //! The rules for moving records, which `copy`, `redrive`, `backup` and `restore` share.
 //!
 //! - `preflight` compares the configs of a topic and its destination, and `schemas` takes schemas along.
+//!   Without a registry, `framing_sample` notices that they stay behind.
 //! - `hidden` says whether ACLs may hide some of the selected topics or groups.
 //! - `position` says where a transfer is in a log, in a way that notices when the log has changed under it.
 //! - `reader` fetches from such positions, and `writer` appends the batches in order.
 //! - `offset_map` knows the new offset of each record, and `fingerprint` recognizes a record without it.
 
 mod fingerprint;
+mod framing_sample;
 pub mod hidden;
 mod offset_map;
 mod position;
@@ -16,12 +18,13 @@ mod schemas;
 mod writer;
 
 pub use self::fingerprint::{Fingerprint, fingerprint};
+pub(crate) use self::framing_sample::FramingSample;
 pub use self::offset_map::{OffsetMap, Translated};
 pub use self::position::{Position, TopicIdentity};
 pub use self::position::{describe_truncations, find_truncations};
 pub use self::reader::SourceReader;
-pub use self::schemas::{IdConflict, SchemaTransfer};
-pub(crate) use self::schemas::{is_subject_of, looks_framed, schema_ids, without_schema_ids};
+pub use self::schemas::{IdConflict, SchemaTransfer, without_schema_ids};
+pub(crate) use self::schemas::{is_subject_of, schema_ids};
 pub(crate) use self::writer::{Ack, ProducerState, QueueId, Writer, WriterOptions};
 
 use logbus_client::ClientError;

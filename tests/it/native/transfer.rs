@@ -1,8 +1,10 @@
 //! `copy` and `backup` between two clusters that change under them.
 
 mod backup_model;
+mod failback;
 mod failover;
 mod failover_model;
+mod lacking;
 mod model;
 mod preflight;
 mod progress;
@@ -38,15 +40,15 @@ const BROKER_CONFIG: [&str; 6] = [
 ];
 
 /// A broker, and the working directory of the commands.
-struct Site {
+pub(super) struct Site {
     broker: Broker,
     directory: Arc<TempDir>,
     /// The address and the registry of the other cluster.
-    other: (String, String),
+    pub(super) other: (String, String),
 }
 
 /// Starts a source and a destination, each with these further configs.
-fn sites(overrides: [&[&str]; 2]) -> (Site, Site) {
+pub(super) fn sites(overrides: [&[&str]; 2]) -> (Site, Site) {
     sites_of(overrides.map(|more| Broker::with(&[&BROKER_CONFIG, more].concat())), tempfile::tempdir().unwrap())
 }
 
@@ -71,13 +73,13 @@ impl Site {
         command
     }
 
-    fn run(&self, line: &str, input: &str) -> CommandResult {
+    pub(super) fn run(&self, line: &str, input: &str) -> CommandResult {
         run_with_stdin(&mut self.command(line), input)
     }
 
     /// Runs a command, and checks its exit code and a part of what it prints.
     #[track_caller]
-    fn expect(&self, code: i32, line: &str, text: &str) -> CommandResult {
+    pub(super) fn expect(&self, code: i32, line: &str, text: &str) -> CommandResult {
         let ran = self.run(line, "");
         assert!(
             ran.code == code && (ran.err.contains(text) || ran.out.contains(text)),
@@ -90,7 +92,7 @@ impl Site {
     }
 
     #[track_caller]
-    fn done(&self, line: &str) -> String {
+    pub(super) fn done(&self, line: &str) -> String {
         self.expect(0, line, "").out
     }
 
@@ -100,7 +102,7 @@ impl Site {
     }
 
     #[track_caller]
-    fn produce(&self, options: &str, input: &str) {
+    pub(super) fn produce(&self, options: &str, input: &str) {
         let ran = self.run(&format!("produce {options}"), input);
         assert_eq!(ran.code, 0, "{options}: {}", ran.err);
     }
@@ -114,12 +116,12 @@ impl Site {
     }
 
     /// Writes the values `v0`, `v1` and so on to partition 0.
-    fn fill(&self, topic: &str, numbers: std::ops::Range<u32>) {
+    pub(super) fn fill(&self, topic: &str, numbers: std::ops::Range<u32>) {
         self.client().produce_all(topic, 0, Codec::Zstd, values(numbers).into_iter().map(String::into_bytes));
     }
 
     /// Returns the committed values of a partition, or none if it does not exist.
-    fn values(&self, topic: &str, partition: usize) -> Vec<String> {
+    pub(super) fn values(&self, topic: &str, partition: usize) -> Vec<String> {
         let line = format!("consume {topic} -p {partition} --from-beginning --until end --read-committed -q");
         self.run(&line, "").out.lines().map(str::to_owned).collect()
     }
@@ -141,18 +143,18 @@ impl Site {
     }
 
     /// Returns the committed offset of a group in partition 0.
-    fn offset(&self, group: &str, topic: &str) -> Option<i64> {
+    pub(super) fn offset(&self, group: &str, topic: &str) -> Option<i64> {
         let cluster = Cluster::new(ClientConfig::new(vec![self.broker.bootstrap()]));
         let committed = runtime().block_on(cluster.committed(group, None)).ok()?;
         Some(committed.get(&(topic.to_owned(), 0))?.as_ref().ok()?.offset)
     }
 
-    fn config(&self, topic: &str, name: &str) -> String {
+    pub(super) fn config(&self, topic: &str, name: &str) -> String {
         let statement = format!("SELECT value FROM configs() WHERE resource = '{topic}' AND name = '{name}'");
         self.run("sql -o name", &statement).out.trim().to_owned()
     }
 
-    fn spawn(&self, line: &str) -> Running {
+    pub(super) fn spawn(&self, line: &str) -> Running {
         let mut child =
             self.command(line).stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::piped()).spawn().unwrap();
         Running { err: collect(child.stderr.take().unwrap()), child }
@@ -184,7 +186,7 @@ fn copy_files(from: &Path, to: &Path) {
     }
 }
 
-fn values(numbers: std::ops::Range<u32>) -> Vec<String> {
+pub(super) fn values(numbers: std::ops::Range<u32>) -> Vec<String> {
     numbers.map(|n| format!("v{n}")).collect()
 }
 
@@ -193,29 +195,29 @@ fn runtime() -> tokio::runtime::Runtime {
 }
 
 /// A process that gets SIGKILL when it is dropped.
-struct Running {
+pub(super) struct Running {
     child: Child,
     err: Arc<Mutex<String>>,
 }
 
 impl Running {
-    fn err(&self) -> String {
+    pub(super) fn err(&self) -> String {
         self.err.lock().unwrap().clone()
     }
 
     #[track_caller]
-    fn wait(&self, mut condition: impl FnMut() -> bool) {
+    pub(super) fn wait(&self, mut condition: impl FnMut() -> bool) {
         assert!(wait_until(&mut condition), "{}", self.err());
     }
 
     #[track_caller]
-    fn wait_for(&self, text: &str) {
+    pub(super) fn wait_for(&self, text: &str) {
         self.wait(|| self.err().contains(text));
     }
 
     /// Waits for the exit, and for the last of the output.
     #[track_caller]
-    fn exit_code(&mut self) -> i32 {
+    pub(super) fn exit_code(&mut self) -> i32 {
         let status = wait_for_exit(&mut self.child).unwrap_or_else(|| panic!("{}", self.err()));
         let err = wait_for_output(&self.err);
         status.code().unwrap_or_else(|| panic!("{err}"))
@@ -244,13 +246,17 @@ struct Transaction(tokio::runtime::Runtime, Producer);
 
 impl Transaction {
     fn open(site: &Site, topic: &str, values: &[String]) -> Transaction {
+        Transaction::open_in(site, &[topic], values)
+    }
+
+    fn open_in(site: &Site, topics: &[&str], values: &[String]) -> Transaction {
         let config = ProducerConfig { transactional_id: Some("writer".into()), ..ProducerConfig::default() };
         let (runtime, mut producer) =
             (runtime(), Producer::new(Cluster::new(ClientConfig::new(vec![site.broker.bootstrap()])), config));
         runtime.block_on(async {
             producer.init_transactions().await.unwrap();
             producer.begin_transaction().unwrap();
-            for value in values {
+            for (topic, value) in topics.iter().flat_map(|topic| values.iter().map(move |value| (*topic, value))) {
                 let record =
                     ProducerRecord { topic, partition: Some(0), value: Some(value.as_bytes()), ..Default::default() };
                 producer.send(&record).await.unwrap();

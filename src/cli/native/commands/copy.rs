@@ -64,7 +64,7 @@ pub struct CopyArgs {
     /// Keep copying new records, partitions and topics, and wait out outages
     #[arg(long)]
     follow: bool,
-    /// Create missing destination topics and partitions like their sources; with --follow, also keep their configs
+    /// Create missing destination topics and partitions like their sources; with --follow, also follow the configs that delete no record
     #[arg(long)]
     create_topics: bool,
     /// Commit offsets in the destination with which these groups resume at the same records [default: all groups]
@@ -125,7 +125,7 @@ impl CopyArgs {
             let preflight = plan.preflight().await?;
             note::warn(&crate::follow_up::for_destination(&preflight.warnings));
             if !preflight.failed_over.is_empty() {
-                note!("note: the destination has failed over, so this does what `logbus recover --execute` does");
+                note!("note: this source has failed over, so the copy does what `logbus recover --execute` does");
             }
             let finished = if self.follow {
                 standby::run(&plan, &preflight, self.sync_interval(), listener).await

@@ -39,11 +39,11 @@ pub(super) async fn find(
     Ok(found)
 }
 
-/// Returns the offsets of the partitions that were copied to.
+/// Returns the offsets of the partitions that were copied to. A copy by key has none that belongs to a source partition.
 pub(crate) async fn destination_extents(plan: &Plan, copies: &[Copied]) -> Result<Extents> {
     let mut partitions = Vec::new();
     for copied in copies {
-        let to = copied.destination()?;
+        let Ok(to) = copied.destination() else { continue };
         partitions.extend(copied.next.keys().map(|index| (to.to_owned(), *index)));
     }
     let leaders = Leaders::All(&plan.template.destination);

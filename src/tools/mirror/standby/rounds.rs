@@ -148,9 +148,15 @@ impl Task<'_> {
         standby.report(&self.name, |status| status.gaps.extend_from_slice(&remarks.gaps));
         self.gaps.extend(remarks.gaps);
         if self.is_open && self.copier.is_flushed() {
-            standby.report(&self.name, |status| status.counts = self.copier.counts());
+            let copied = self.copier.copied();
+            standby.report(&self.name, |status| {
+                status.counts = self.copier.counts();
+                if status.gaps.is_empty() {
+                    status.gaps.extend(standby.plan.earlier_gap(&copied));
+                }
+            });
             standby.topic(&self.name, |topic| {
-                (topic.copied, topic.lag.timestamps) = (Some(self.copier.copied()), self.copier.timestamps());
+                (topic.copied, topic.lag.timestamps) = (Some(copied), self.copier.timestamps());
                 publish_lag(standby, &self.name, topic);
             });
         }

@@ -9,6 +9,7 @@ use super::polls::{SILENCE, after_silence};
 use super::{Health, Notice, Standby, TopicStatus};
 use crate::notes::{self, Note};
 use crate::origins::Origins;
+use crate::plan::Stage;
 use crate::{Preflight, Result, with_hint};
 use logbus_client::{Metadata, Topics};
 use logbus_model::{CollectRows as _, Uuid, format, plural};
@@ -175,8 +176,9 @@ impl Follower<'_> {
         if old.as_ref().is_some_and(is_same) {
             return Ok(false);
         }
+        let stage = Stage::Running(old.as_ref().and_then(|old| old.configs.as_ref()));
         let Preflight { pairs, created, grown, reconfigured, warnings, .. } =
-            standby.plan.prepare(vec![pair], false).await?;
+            standby.plan.prepare(vec![pair], stage).await?;
         created.iter().for_each(|name| standby.notify(Notice::Info(format!("created topic {name}"))));
         for (name, count) in grown {
             standby.notify(Notice::Info(format!("topic {name} now has {}", plural(count, "partition"))));

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, HashMap};
 
-use super::entries::Entry;
+use crate::entries::Entry;
 use logbus_model::{format, plural};
 use logbus_transfer::transfer::Fingerprint;
 

@@ -84,6 +84,9 @@ pub struct Options {
     pub schemas: Option<Arc<SchemaTransfer>>,
     /// Whether to warn about records that have schema IDs.
     pub warns_about_schemas: bool,
+    /// Whether such records are an error instead.
+    #[doc(hidden)]
+    pub requires_schemas: bool,
     /// Receives each warning and gap as it arises, which a kill or an error cannot then hide. Without it, warnings are
     /// collected.
     pub on_warning: Option<fn(&str)>,
@@ -111,6 +114,7 @@ impl Default for Options {
             must_be_exact: false,
             schemas: None,
             warns_about_schemas: false,
+            requires_schemas: false,
             on_warning: None,
             checkpoint_interval: Duration::from_secs(1),
             patience: None,

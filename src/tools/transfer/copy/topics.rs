@@ -283,8 +283,7 @@ impl TopicPair {
     /// Fails if the source does not respond.
     pub async fn unexpired_offsets(&self, job: &Job) -> Result<Option<BTreeMap<i32, i64>>> {
         let configs = self.configs.as_ref().map(SourceConfigs::effective).unwrap_or_default();
-        let limit = preflight::limit(&configs, "retention.ms").filter(|limit| *limit < i64::MAX);
-        let Some(limit) = limit.filter(|_| preflight::has_policy(&configs, "delete")) else { return Ok(None) };
+        let Some(limit) = preflight::retention_ms(&configs) else { return Ok(None) };
         let found = self.offsets_from(job, TimestampMs::now().0 - limit).await?;
         Ok(Some(
             (0..self.partitions as i32).map(|index| (index, found.get(&index).copied().unwrap_or(i64::MAX))).to_map(),

@@ -70,19 +70,38 @@ impl SourceConfigs {
         (configs, unknown)
     }
 
-    /// Returns the configs to set on a standby that has these effective ones. A limit is only ever raised, and the
-    /// configs that depend on the destination's brokers and its bucket stay.
+    /// Returns the configs to set on a standby that has these effective ones. None of them deletes records: the
+    /// cleanup policy stays, and a limit is only ever raised. So that the topic still fits the destination's brokers and
+    /// its bucket, the configs that depend on them stay too.
     pub fn for_standby(&self, destination: &Configs) -> Configs {
         let source = self.effective();
         let is_wanted = |(name, value): &(&String, &String)| {
             if RECORD_CONFIGS.contains(&name.as_str()) {
-                return keeps_less(name, &source, destination);
+                return *name != POLICY && keeps_less(name, &source, destination);
             }
             let is_local = ["min.insync.", "remote.", "local."].iter().any(|prefix| name.starts_with(prefix));
             !is_local && destination.get(*name).is_some_and(|current| current != *value)
         };
         source.iter().filter(is_wanted).map(|(name, value)| (name.clone(), value.clone())).to_map()
     }
+}
+
+/// Returns the configs that an empty topic needs in order to keep the same records as its source.
+pub fn to_keep_same_records(source: &Configs, destination: &Configs) -> Configs {
+    let needed = RECORD_CONFIGS.into_iter().filter(|name| keeps_less(name, source, destination));
+    needed.map(|name| (name.to_owned(), source[name].clone())).to_map()
+}
+
+/// Returns the destination's retention limits that are higher than those in `source`.
+pub fn higher_retention(source: &Configs, destination: &Configs) -> Configs {
+    let is_higher = |name: &&str| source.contains_key(*name) && limit(destination, name) > limit(source, name);
+    let higher = [RETENTION_MS, RETENTION_BYTES].into_iter().filter(is_higher);
+    higher.map(|name| (name.to_owned(), destination[name].clone())).to_map()
+}
+
+/// Returns the age at which a topic deletes records, if it does.
+pub fn retention_ms(configs: &Configs) -> Option<i64> {
+    limit(configs, RETENTION_MS).filter(|ms| *ms < i64::MAX && has_policy(configs, "delete"))
 }
 
 /// Returns all effective configs of a described topic.
@@ -167,6 +186,10 @@ impl Risk {
     pub fn with_command(&self, topic: &str) -> String {
         let (name, value) = &self.remedy;
         let command = SuggestedCommand::new("configs set").option("--topic", topic).arg(format!("{name}={value}"));
+        if *name == POLICY {
+            let preview = command.flag("--dry-run");
+            return format!("{}; another policy can delete records, so preview it with `{preview}`", self.fact);
+        }
         format!("{}; `{command}` in that cluster avoids that", self.fact)
     }
 }
@@ -312,12 +335,13 @@ mod tests {
     }
 
     #[test]
-    fn a_standby_follows_its_source_but_lowers_no_limit() {
+    fn a_standby_follows_its_source_but_keeps_its_policy_and_lowers_no_limit() {
         for (overrides, destination, expected) in [
             ("retention.ms=900", "", "retention.ms=900"),
             ("", "retention.ms=5", "retention.ms=100"),
             ("retention.ms=5 max.message.bytes=5", "", ""),
-            ("cleanup.policy=compact segment.ms=5", "segment.ms=1", "cleanup.policy=compact segment.ms=5"),
+            ("cleanup.policy=compact segment.ms=5", "segment.ms=1", "segment.ms=5"),
+            ("", "cleanup.policy=compact", ""),
             (
                 "min.insync.replicas=2 remote.storage.enable=false",
                 "min.insync.replicas=1 remote.storage.enable=true",

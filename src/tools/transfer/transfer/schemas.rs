@@ -128,7 +128,7 @@ pub(crate) fn looks_framed(record: &Record<'_>) -> bool {
 }
 
 /// Returns a record without the parts that a rewrite may change.
-pub(crate) fn without_schema_ids<'a>(record: &Record<'a>) -> Record<'a> {
+pub fn without_schema_ids<'a>(record: &Record<'a>) -> Record<'a> {
     let payload = |data: &'a [u8]| if Frame::find(data, None).is_some() { &data[PREFIX_LEN..] } else { data };
     let has_id_header = PARTS.iter().any(|part| frame(record, *part).is_some_and(|(.., is_in_header)| is_in_header));
     let headers = if has_id_header { Headers::default() } else { record.headers };

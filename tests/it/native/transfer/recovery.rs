@@ -77,6 +77,60 @@ fn a_standby_follows_a_config_that_changed_while_it_was_stopped_and_reports_dele
 }
 
 #[test]
+fn a_standby_changes_no_policy_and_keeps_what_an_operator_has_set() {
+    let (source, destination) = sites([&[], &[]]);
+    source.done("topics create t -c message.timestamp.before.max.ms=1000000 -c segment.ms=1000000");
+    destination.done("topics create t -c cleanup.policy=compact -c message.timestamp.before.max.ms=2000000");
+    source.spawn(&format!("{STANDBY} --dry-run")).wait_for("topic t would get segment.ms=1000000");
+    let standby = source.spawn(STANDBY);
+    standby.wait_for("topic t now has segment.ms=1000000");
+    standby.wait_for("topic t has cleanup.policy=compact, but its source has delete");
+    source.done("configs set --topic t retention.ms=1000000 segment.ms=2000000 --yes");
+    standby.wait_for("topic t now has segment.ms=2000000");
+    standby.wait_for("topic t keeps retention.ms=604800000, although its source now has 1000000");
+    let names = ["cleanup.policy", "retention.ms", "message.timestamp.before.max.ms"];
+    assert_eq!(names.map(|name| destination.config("t", name)), ["compact", "604800000", "2000000"]);
+}
+
+#[test]
+fn a_failover_reports_an_accepted_gap_after_a_restart_and_a_last_copy() {
+    let (source, destination) = with_stopped_standby();
+    source.fill("t", 10..20);
+    source.done("topics trim t --offset 15 --execute");
+    source.expect(4, "copy * * @TO --state s --accept-gaps", "");
+    let has_gap = || destination.run("failover", "").err.contains("the copy of t has continued past a gap");
+    source.spawn(STANDBY).wait(has_gap);
+    source.run("copy * * @TO --state s --translate-offsets", "");
+    assert!(has_gap());
+}
+
+#[test]
+fn a_failover_among_several_sources_needs_the_topics() {
+    let (_lost, destination) = with_stopped_standby();
+    let (healthy, _) = sites([&[], &[]]);
+    healthy.done("topics create other");
+    let to = destination.broker.bootstrap();
+    let standby = healthy.spawn(&format!("copy other other --to-bootstrap-server {to} --create-topics --follow"));
+    standby.wait(|| destination.offset("logbus-standby", "other").is_some());
+    destination.expect(1, "failover --execute", "standbys of 2 clusters write to this cluster");
+    destination.done("failover t --execute");
+    destination.expect(1, "failover --execute", "name the topics of the lost cluster");
+    healthy.fill("other", 0..2);
+    standby.wait(|| destination.values("other", 0) == values(0..2));
+
+    // A copy from another cluster is no recovery, although its topic has failed over.
+    let ran = healthy.expect(0, &format!("copy other t --to-bootstrap-server {to}"), "copied 2 records");
+    assert!(!ran.err.contains("recover"), "{}", ran.err);
+}
+
+#[test]
+fn a_failover_says_that_retention_will_delete_its_fence() {
+    let (_source, destination) = with_stopped_standby();
+    destination.client().create("__logbus_failover", 1, &[]);
+    destination.expect(4, "failover --execute", "topic __logbus_failover deletes old records");
+}
+
+#[test]
 fn a_fail_back_keeps_a_topic_whose_copy_has_deleted_records() {
     let (source, destination) = with_stopped_standby();
     destination.done("failover --execute");
@@ -134,6 +188,9 @@ fn a_standby_that_has_lost_its_state_refuses_to_start() {
     for line in [lost.replace(" --translate-offsets", ""), lost] {
         source.expect(1, &line, "there is no saved progress");
     }
+    // Without the notes, only the records show that they would be copied twice.
+    destination.done("groups delete logbus-standby --execute");
+    source.expect(1, &STANDBY.replace("--state s", "--state lost"), "there is no saved progress");
     assert_eq!(destination.values("t", 0), values(0..10));
 }
 

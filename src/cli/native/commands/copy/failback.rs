@@ -2,24 +2,30 @@
 
 use std::path::PathBuf;
 
+use indicatif::ProgressBar;
+
 use super::other_cluster::OtherCluster;
 use crate::actions::Actions;
 use crate::connection::ConnectionArgs;
 use crate::error::{CliError, Exit};
 use crate::output::Output;
-use logbus_actions::topics::DeleteTopics;
-use logbus_mirror::failback;
+use logbus_actions::topics::{CreateTopics, DeleteTopics};
+use logbus_actions::{Action as _, ActionError};
+use logbus_cli_common::terminal::supports_progress_bar;
+use logbus_mirror::failback::{self, Replacement};
+use logbus_model::plural;
 
-/// Delete the topics that have failed over, to copy them back
+/// Empty the topics that have failed over, to copy them back
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
   logbus failback --from-profile backup
   logbus failback --from-profile backup --discard prices --execute
 
-Run it against the old cluster. It refuses while a topic there may have records
-that `logbus recover` has not copied. Afterwards, `logbus copy` brings the
-topics and their groups back.")]
+Run it against the old cluster. It reads the topics in both clusters, and
+refuses if the other one lacks a record or will soon delete it. Then it deletes
+the topics, and creates them again with their replicas and configs. Afterwards,
+`logbus copy` brings the records and the groups back.")]
 pub struct FailbackArgs {
     /// Connection profile of the cluster that is in use
     #[arg(long, value_name = "NAME")]
@@ -30,7 +36,7 @@ pub struct FailbackArgs {
     /// Client properties file for that cluster
     #[arg(long, value_name = "FILE")]
     from_command_config: Option<PathBuf>,
-    /// Delete these topics even if they have records that were not copied
+    /// Delete these topics even if they have records that the other cluster lacks
     #[arg(long, value_name = "TOPIC,…", value_delimiter = ',')]
     discard: Vec<String>,
     /// Apply the change; without this flag, only show it
@@ -57,8 +63,48 @@ impl FailbackArgs {
         };
         let (config, properties) = self.connect.settings()?;
         let (active, _) = other.connect(&self.connect, &config, &properties)?;
-        let names = self.connect.run(async |old| failback::topics(&old, &active, &self.discard).await)?;
-        let (report, _) = self.connect.act(DeleteTopics { names, if_exists: false }, !self.execute)?;
+        let spinner = if supports_progress_bar() { ProgressBar::new_spinner() } else { ProgressBar::hidden() };
+        let mut on_topic = |topic: &str| spinner.set_message(format!("comparing {topic}"));
+        let replacements =
+            self.connect.run(async |old| failback::plan(&old, &active, &self.discard, &mut on_topic).await);
+        spinner.finish_and_clear();
+        let replacements = replacements?;
+
+        let names = replacements.iter().map(|replacement| replacement.topic.name.clone()).collect();
+        let (mut report, deleted) = self.connect.act(DeleteTopics { names, if_exists: false }, !self.execute)?;
+        if self.execute {
+            self.connect.run(async |old| {
+                for replacement in replacements.iter().filter(|each| deleted.contains(&each.topic.name)) {
+                    match replacement.create(&old).await {
+                        Ok(()) => report.lines.push(describe("created", replacement)),
+                        Err(error) => report.problems.push(not_created(error.to_string(), replacement)),
+                    }
+                }
+                Ok::<_, CliError>(())
+            })?;
+        } else {
+            report.lines.extend(replacements.iter().map(|replacement| describe("would create", replacement)));
+        }
         actions.finish_with(&report, "add --execute to delete")
     }
+}
+
+fn describe(verb: &str, Replacement { topic, changed }: &Replacement) -> String {
+    let factor = topic.replication_factor.unwrap_or_default();
+    let configs = plural(topic.configs.len(), "config");
+    let mut line = format!("{verb} topic {} again (replication factor {factor}, {configs})", topic.name);
+    if !changed.is_empty() {
+        let changed = Vec::from_iter(changed.iter().map(|(name, value)| format!("{name}={value}")));
+        line.push_str(&format!(", with {} as in the other cluster", changed.join(" and ")));
+    }
+    line
+}
+
+/// Returns the error for a topic that was only deleted. Its hint is the last record of the topic's settings.
+fn not_created(message: String, replacement: &Replacement) -> ActionError {
+    let mut topic = replacement.topic.clone();
+    topic.assignment.clear();
+    let commands = CreateTopics { topics: vec![topic], if_not_exists: false }.commands(None);
+    let command: String = commands.iter().map(ToString::to_string).collect();
+    ActionError::failed(message).with_hint(format!("create it before you copy it back: `{command}`"))
 }

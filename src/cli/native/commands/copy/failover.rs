@@ -22,7 +22,7 @@ Run it against the standby's destination. It does not need the source. A fenced
 standby stops, and never starts again. The exit code is 4 if it lacks more than
 the latest records.")]
 pub struct FailoverArgs {
-    /// Topics or patterns in this cluster [default: all that a standby has written]
+    /// Topics or patterns in this cluster [default: all that a standby has written, if they have one source cluster]
     #[arg(value_name = "TOPIC", value_parser = clap::builder::NonEmptyStringValueParser::new())]
     topics: Vec<String>,
     /// Fence the standby
@@ -56,6 +56,7 @@ impl FailoverArgs {
         let outcome = match (open, result.fenced) {
             (0, 0) => "The standby is already fenced.".to_owned(),
             (0, fenced) => format!("Fenced the standby of {}.", plural(fenced, "topic")),
+            _ if result.needs_selection => "Nothing was changed: name the topics, and add --execute.".to_owned(),
             _ => format!("Nothing was changed: add --execute to fence the standby of {}.", plural(open, "topic")),
         };
         format!("Records that reached the source after COMPLETE UNTIL may be missing.\n{outcome}\n")

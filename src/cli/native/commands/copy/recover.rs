@@ -9,7 +9,7 @@ use crate::interrupt::stop_on_interrupt;
 use crate::note;
 use crate::output::print_out;
 use logbus_mirror::{Plan, copy_once};
-use logbus_transfer::copy::{Job, Route};
+use logbus_transfer::copy::{Job, Partitioning, Route};
 
 /// Append what a standby had not copied before a failover
 #[derive(Debug, clap::Args)]
@@ -31,6 +31,9 @@ pub struct RecoverArgs {
     /// Leave out these source topics, as names or patterns
     #[arg(long, value_name = "PATTERN,…", value_delimiter = ',')]
     exclude: Vec<String>,
+    /// Partition records by key, as a standby with --by-key did
+    #[arg(long)]
+    by_key: bool,
     /// Also append to these compacted topics, where old records then replace newer values
     #[arg(long, value_name = "TOPIC,…", value_delimiter = ',')]
     overwrite: Vec<String>,
@@ -76,12 +79,15 @@ impl RecoverArgs {
         let from = self.from.clone();
         let to = self.to.clone().unwrap_or_else(|| self.from.clone());
         let (job, mut options) = self.common.job(from.clone(), Route::Topic(to.clone()), resume, false)?;
-        (options.accepts_gaps, options.has_failed_over) = (self.accept_gaps, true);
+        options.accepts_gaps = self.accept_gaps;
+        options.has_failed_over = true;
+        options.requires_schemas = true;
+        let partitioning = if self.by_key { Partitioning::ByKey } else { Partitioning::Keep };
         Ok(Plan {
             from,
             to,
             exclude: self.exclude.clone(),
-            template: Job { start: self.common.start(), ..job },
+            template: Job { partitioning, start: self.common.start(), ..job },
             options,
             create_topics: true,
             groups: None,

@@ -50,7 +50,9 @@ impl Copier {
                 true => state::SAME_CLUSTER.to_owned(),
                 false => job.destination.metadata(Topics::None).await?.cluster_id.unwrap_or_default(),
             };
-            state.redrive_to(&job.resume, cluster)?;
+            let is_by_content =
+                job.filter.key.is_some() || job.filter.key_regex.is_some() || !job.filter.headers.is_empty();
+            state.redrive_to(&job.resume, cluster, is_by_content.then(|| self.filter_checksum()))?;
             self.report_diversion(&mut state);
         }
         self.check_filter(&mut state)?;
@@ -67,7 +69,7 @@ impl Copier {
         }
         self.is_resumed.get_or_insert(is_resumed);
         if is_first_run {
-            self.note_earlier_records()?;
+            self.note_earlier_records().await?;
             self.note_missing_progress(&extents);
         } else if self.recovery.is_none() && self.state.in_flight_limits.is_empty() {
             self.check_progress_is_latest().await?;
@@ -77,15 +79,18 @@ impl Copier {
 
     /// Reports a destination that already has records. The progress of an earlier run may have been lost: a group's
     /// offsets expire, and are deleted with their topic.
-    fn note_earlier_records(&mut self) -> Result<()> {
+    async fn note_earlier_records(&mut self) -> Result<()> {
         let has_records = self.written.values().any(|end| end.offset > 0);
         let is_asked = self.options.must_be_exact || !matches!(self.job.resume, Resume::No);
         let Some(topic) = self.mirror_topic().filter(|_| has_records && (is_asked || self.options.has_failed_over))
         else {
             return Ok(());
         };
-        let is_standby = self.job.until == Until::Never && (self.options.must_be_exact || self.options.had_standby);
-        if self.options.has_failed_over || is_standby {
+        let is_standby = self.job.until == Until::Never;
+        if self.options.has_failed_over
+            || self.options.had_standby
+            || is_standby && self.options.must_be_exact && self.has_first_record(topic).await?
+        {
             return self
                 .accept_gap(format!("there is no saved progress, so all of {} would be added again", self.job.from));
         }
@@ -186,8 +191,10 @@ impl Copier {
             if ends.values().all(|end| *end == 0) && (is_recreated || saved.expects_records()) {
                 let warning = format!("{} is new and empty in the destination, so its copy starts over", topic.name);
                 self.warn(warning);
+                self.has_gap = false;
                 return Ok(None);
             }
+            self.check_partitioning(&saved)?;
             if is_recreated {
                 self.accept_gap(format!("{} was recreated in the destination, and has other records", topic.name))?;
                 let (ends, written, maps, foreign) = Default::default();
@@ -212,6 +219,18 @@ impl Copier {
             }
         }
         Ok(None)
+    }
+
+    /// Checks that a recovery sends each key to the partition that has its other records. A state file has offset maps
+    /// unless the copy was by key. A group never has them.
+    fn check_partitioning(&self, saved: &Checkpoint) -> Result<()> {
+        let is_known = matches!(self.job.resume, Resume::File(_)) && saved.destination.is_some();
+        let was_by_key = is_known && !saved.done.is_empty() && saved.maps.is_empty();
+        if self.options.has_failed_over && was_by_key && self.keeps_partitions() {
+            let message = format!("cannot resume: the standby has copied {} by key", self.job.from);
+            return Err(OpsError::blocked(message, "add --by-key").into());
+        }
+        Ok(())
     }
 
     /// Checks that earlier runs have not passed over records that this one wants.

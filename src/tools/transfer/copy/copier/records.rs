@@ -1,6 +1,5 @@
 //! Decides what happens to each batch and record: it is sent, deferred to a later run, or was already copied.
 
-use std::collections::HashSet;
 use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -10,40 +9,13 @@ use super::{Copier, Flow, Result, STOP_CHECK_INTERVAL};
 use crate::copy::route::origin;
 use crate::copy::state::Diversion;
 use crate::fetch::{Batch, batch_error};
-use crate::transfer::{QueueId, fingerprint, looks_framed};
+use crate::transfer::{QueueId, fingerprint};
 use logbus_client::At;
 use logbus_wire::batch::{BatchError, Record};
 use logbus_wire::compression::Codec;
 
 /// The shortest wait for a rate limit before which the open batches are sent.
 const LINGER: Duration = Duration::from_millis(1);
-
-/// Chooses the batches that are checked for schema IDs. To decode all would cost more than the rest of the copy.
-#[derive(Default)]
-pub(super) struct FramingSample {
-    producers: HashSet<i64>,
-    total_bytes: usize,
-    checked_bytes: usize,
-}
-
-impl FramingSample {
-    const FIRST_BYTES: usize = 1 << 20;
-    /// After the first bytes, one in this many is checked.
-    const RATIO: usize = 100;
-    const MAX_PRODUCERS: usize = 10_000;
-
-    fn takes(&mut self, batch: &Batch) -> bool {
-        if self.producers.len() == Self::MAX_PRODUCERS {
-            self.producers.clear();
-        }
-        self.total_bytes += batch.bytes.len();
-        // A topic's format changes when a producer is restarted.
-        let is_taken = self.producers.insert(batch.header.producer_id.0)
-            || self.checked_bytes < Self::FIRST_BYTES + self.total_bytes / Self::RATIO;
-        self.checked_bytes += if is_taken { batch.bytes.len() } else { 0 };
-        is_taken
-    }
-}
 
 /// Returns the size of a record's key, value and headers.
 fn size(record: &Record<'_>) -> u64 {
@@ -105,20 +77,17 @@ impl Copier {
 
     /// Returns whether the records seem to have schemas that stay behind, unless that was reported.
     fn has_stranded_schemas(&mut self, batch: &Batch) -> Result<bool, BatchError> {
-        if !self.options.warns_about_schemas || !self.framing_sample.takes(batch) {
-            return Ok(false);
-        }
-        Ok(batch.records(&mut Vec::new())?.flatten().any(|record| looks_framed(&record)))
+        Ok(self.options.warns_about_schemas && self.framing_sample.finds_schema_id(batch)?)
     }
 
-    /// Warns, or fails after a failover, when both registries have given out the same IDs.
+    /// Warns or fails, because both registries may have given out the same IDs.
     fn report_stranded_schemas(&mut self) -> Result<()> {
         let fact = format!(
             "the records of {} have schema IDs, which may mean other schemas in the destination",
             self.job.from
         );
         let hint = "pass --schema-registry and --to-schema-registry, or --no-schemas if both clusters use one registry";
-        if self.options.has_failed_over {
+        if self.options.requires_schemas {
             return Err(logbus_ops::OpsError::blocked(fact, hint).into());
         }
         self.options.warns_about_schemas = false;
@@ -179,7 +148,11 @@ impl Copier {
             return Ok(Some(Flow::CheckpointFull));
         }
         if !self.destinations.contains_key(topic) {
-            self.add_destination(topic).await?;
+            if !self.try_origin(topic).await? {
+                self.remarks.bad_origins.entry(topic.to_owned()).and_modify(|origin| origin.records += 1);
+                self.pass_over(index, offset, true);
+                return Ok(None);
+            }
             // Without the destination's end offsets in a checkpoint, recovery could not find what is sent there.
             self.checkpoint().await?;
         }

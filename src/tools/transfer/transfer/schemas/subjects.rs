@@ -135,7 +135,7 @@ impl SchemaTransfer {
                 false => Import::plan(&self.destination, exported).await?,
             };
             if !import.conflicts.is_empty() {
-                return Err(conflict(import));
+                return Err(conflict(import, self.only_adds()));
             }
             if !self.is_dry_run {
                 import.run(&self.destination).await?;
@@ -179,17 +179,22 @@ impl SchemaTransfer {
     }
 }
 
-fn conflict(import: Import<'_>) -> TransferError {
+fn conflict(import: Import<'_>, is_destination_in_use: bool) -> TransferError {
     let subjects = Vec::from_iter(import.conflicting_subjects.into_iter().take(MAX_LISTED));
     let subjects = if subjects.is_empty() { "those schemas".to_owned() } else { subjects.join(", ") };
     let conflicts = plural(import.conflicts.len(), "conflict");
+    let hint = if is_destination_in_use {
+        format!("the destination is in use after a failover, so keep {subjects} there, and add --rewrite-schema-ids")
+    } else {
+        format!(
+            "if no record in the destination needs {subjects}, delete that there permanently; otherwise add \
+             --rewrite-schema-ids"
+        )
+    };
     TransferError::Ops(OpsError::Blocked {
         message: format!("the destination's Schema Registry has {conflicts} with the source's"),
         details: import.conflicts.into_iter().take(MAX_LISTED).collect(),
-        hint: format!(
-            "if no record in the destination needs {subjects}, delete that there permanently; otherwise add \
-             --rewrite-schema-ids"
-        ),
+        hint,
     })
 }
 

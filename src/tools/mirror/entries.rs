@@ -7,48 +7,49 @@ use logbus_client::{At, Cluster};
 use logbus_transfer::bounded::Reader;
 use logbus_transfer::copy::Filter;
 use logbus_transfer::fetch::batch_error;
-use logbus_transfer::transfer::{Fingerprint, SchemaTransfer, fingerprint};
+use logbus_transfer::transfer::{Fingerprint, SchemaTransfer, fingerprint, without_schema_ids};
 use logbus_wire::batch::{Headers, Record};
 
 use crate::Result;
 
 /// A record, reduced to what a comparison needs.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Entry {
-    pub(super) offset: i64,
-    pub(super) timestamp: i64,
-    pub(super) content: Fingerprint,
+pub(crate) struct Entry {
+    pub(crate) offset: i64,
+    pub(crate) timestamp: i64,
+    pub(crate) content: Fingerprint,
     /// The fingerprint of the key, in a compacted topic.
-    pub(super) key: Fingerprint,
-    pub(super) is_tombstone: bool,
+    pub(crate) key: Fingerprint,
+    pub(crate) is_tombstone: bool,
 }
 
 /// How to read one side of a comparison.
 #[derive(Clone, Copy)]
-pub(super) struct Side<'a> {
-    pub(super) cluster: &'a Cluster,
-    pub(super) filter: &'a Filter,
+pub(crate) struct Side<'a> {
+    pub(crate) cluster: &'a Cluster,
+    pub(crate) filter: &'a Filter,
     /// Gives the records the schema IDs that their copies must have.
-    pub(super) schemas: Option<&'a SchemaTransfer>,
-    pub(super) with_time: bool,
-    pub(super) with_keys: bool,
+    pub(crate) schemas: Option<&'a SchemaTransfer>,
+    pub(crate) with_time: bool,
+    pub(crate) with_keys: bool,
+    pub(crate) with_schema_ids: bool,
 }
 
-pub(super) struct Entries<'a> {
+pub(crate) struct Entries<'a> {
     side: Side<'a>,
     reader: Reader,
     ready: VecDeque<Entry>,
     /// Whether records were deleted while they were read.
-    pub(super) was_cut: bool,
+    pub(crate) was_cut: bool,
 }
 
 impl<'a> Entries<'a> {
-    pub(super) fn new(side: Side<'a>, ranges: Vec<(At, Range<i64>)>) -> Entries<'a> {
+    pub(crate) fn new(side: Side<'a>, ranges: Vec<(At, Range<i64>)>) -> Entries<'a> {
         let reader = Reader::new(side.cluster, ranges).with_whole_batches();
         Entries { side, reader, ready: VecDeque::new(), was_cut: false }
     }
 
-    pub(super) async fn next(&mut self) -> Result<Option<Entry>> {
+    pub(crate) async fn next(&mut self) -> Result<Option<Entry>> {
         let mut scratch = Vec::new();
         while self.ready.is_empty() {
             let Some(chunks) = self.reader.next().await? else { break };
@@ -72,6 +73,7 @@ impl<'a> Entries<'a> {
     }
 
     fn entry(&self, record: &Record<'_>) -> Entry {
+        let record = &if self.side.with_schema_ids { *record } else { without_schema_ids(record) };
         let content = fingerprint(record, self.side.with_time);
         let key = match record.key {
             Some(_) if self.side.with_keys => {
