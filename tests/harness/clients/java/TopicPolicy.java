@@ -16,20 +16,21 @@ public class TopicPolicy implements CreateTopicPolicy, AlterConfigPolicy {
 
     @Override
     public void validate(CreateTopicPolicy.RequestMetadata request) {
-        // A broker creates this topic through the controller, with configs of its own.
-        if (!request.topic().equals("__consumer_offsets")) {
-            check(request.configs());
-        }
+        check(request.topic(), request.configs());
     }
 
     @Override
     public void validate(AlterConfigPolicy.RequestMetadata request) {
         if (request.resource().type() == ConfigResource.Type.TOPIC) {
-            check(request.configs());
+            check(request.resource().name(), request.configs());
         }
     }
 
-    private void check(Map<String, String> configs) {
+    private void check(String topic, Map<String, String> configs) {
+        // A broker creates this topic through the controller, with configs of its own.
+        if (topic.equals("__consumer_offsets")) {
+            return;
+        }
         for (String name : refused) {
             if (configs.containsKey(name)) {
                 throw new PolicyViolationException("The policy does not allow setting " + name + ".");

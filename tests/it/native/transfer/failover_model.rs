@@ -1,5 +1,8 @@
 //! Runs applications, a standby, failovers and cutovers in a random order. At the end, no consumer has skipped a record,
-//! every record decodes as it was produced, and every exit code 0 was true.
+//! every record decodes as it was produced, and every exit code 0 was true. `retention` does the same with configs
+//! and trims, and checks that no command deletes records as a side effect.
+
+mod retention;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -44,6 +47,9 @@ const KINDS: [&str; 17] = [
     "fail back",
 ];
 
+/// The number of times that each kind of step has taken effect.
+type Counts = BTreeMap<&'static str, usize>;
+
 struct Model {
     /// The cluster that applications use, and the other one.
     active: Site,
@@ -63,7 +69,7 @@ struct Model {
     /// The records whose results may have stayed in a lost cluster.
     excused: BTreeSet<String>,
     story: Vec<String>,
-    counts: BTreeMap<&'static str, usize>,
+    counts: Counts,
 }
 
 fn number(value: &str) -> String {
@@ -198,9 +204,14 @@ impl Model {
         self.note("second destination");
     }
 
-    /// Raises a retention while no standby runs.
+    /// Raises a retention. While no standby runs, that is followed only until the destination has a value of its own.
     fn change_config(&mut self) {
-        self.standby = None;
+        self.catch_up();
+        if self.passive.config("events", "retention.ms") == "604800000" {
+            self.standby = None;
+        } else {
+            self.standby.iter().for_each(|standby| standby.wait_for("synced"));
+        }
         let retention_ms = (1_000_000_000 + u64::from(self.numbers().start)).to_string();
         self.active.done(&format!("configs set --topic events retention.ms={retention_ms}"));
         self.catch_up();
@@ -438,7 +449,7 @@ impl Model {
     }
 }
 
-fn run(seed: u32, steps: usize) -> BTreeMap<&'static str, usize> {
+fn run(seed: u32, steps: usize) -> Counts {
     let (active, passive) = sites([&AUTHORIZER, &AUTHORIZER]);
     active.done(&format!("topics create {}", TOPICS.join(" ")));
     let random = TestRng::from_seed(RngAlgorithm::ChaCha, &seed.to_be_bytes().repeat(8));
@@ -474,17 +485,22 @@ fn failovers_and_cutovers_skip_nothing() {
 #[test]
 #[ignore = "slow: make test-full"]
 fn failovers_and_cutovers_skip_nothing_for_many_seeds() {
-    let seeds = std::env::var("FAILOVER_SEEDS").unwrap_or("100..240".to_owned());
+    run_seeds("100..240", &KINDS, |seed| run(seed, 12));
+}
+
+/// Runs the seeds in `FAILOVER_SEEDS`, or else `default`, and checks that each of `kinds` has taken effect.
+fn run_seeds(default: &str, kinds: &[&str], run: fn(u32) -> Counts) {
+    let seeds = std::env::var("FAILOVER_SEEDS").unwrap_or(default.to_owned());
     let (start, end) =
         seeds.split_once("..").map(|(start, end)| (start.parse().unwrap(), end.parse().unwrap())).unwrap();
     let (mut counts, mut failed) = (BTreeMap::<_, usize>::new(), Vec::new());
     for seed in start..end {
-        match std::panic::catch_unwind(|| run(seed, 12)) {
+        match std::panic::catch_unwind(|| run(seed)) {
             Ok(own) => own.into_iter().for_each(|(kind, count)| *counts.entry(kind).or_default() += count),
             Err(_) => failed.push(seed),
         }
     }
     println!("{counts:?}");
     assert_eq!(failed, [0_u32; 0]);
-    assert!(end - start < 20 || KINDS.iter().all(|kind| counts.contains_key(kind)), "{counts:?}");
+    assert!(end - start < 20 || kinds.iter().all(|kind| counts.contains_key(kind)), "{counts:?}");
 }
