@@ -76,7 +76,9 @@ impl Args {
             let open = plans.open;
             let moving = Progress::default();
             let moving = if open.is_empty() { moving } else { progress::poll(&cluster, None).await? };
-            let plans = open.iter().map(|plan| plan.progress(&moving)).filter(|plan| plan.throttle.is_some()).collect();
+            // A finished plan limits nothing but the brokers and topics that are listed anyway.
+            let is_throttling = |plan: &PlanProgress| plan.throttle.is_some() && plan.moving + plan.not_started > 0;
+            let plans = open.iter().map(|plan| plan.progress(&moving)).filter(is_throttling).collect();
             Ok::<_, logbus_ops::OpsError>((Throttles { limits, inherited, plans }, unreachable))
         })?;
         if shown == Throttles::default() && self.output.is_table() {
