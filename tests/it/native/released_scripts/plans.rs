@@ -71,7 +71,7 @@ fn an_operator_without_acls_for_the_plan_topic_works_beside_a_colleagues_plan() 
         cluster.tool("wait --until no-moves --timeout 1m");
         cluster.tool("partitions reassign status");
         cluster.tool("partitions reassign cancel --yes");
-        cluster.tool("partitions reassign move orders:0 --replicas 2 --execute --throttle 900MB");
+        cluster.tool("partitions reassign move orders:0 --replicas 1,2 --execute --throttle 900MB");
         assert!(is_unthrottled(&cluster));
     }
 }
