@@ -50,31 +50,44 @@ impl SyncedTopics {
 #[derive(Debug, Default)]
 pub struct SyncedProducers {
     /// By transactional ID. A producer that has neither added a synced topic nor committed has no entry.
-    is_synced: BTreeMap<String, bool>,
+    known: BTreeMap<String, Known>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Known {
+    /// The producer has added a synced topic.
+    Synced,
+    /// Its first commit has no synced topic, and is still synced to its end.
+    FirstCommit,
+    /// That commit is complete.
+    Unsynced,
 }
 
 impl SyncedProducers {
     /// Takes note of a record, and returns whether it needs a sync. `state` is `None` for a tombstone.
     pub fn observe(&mut self, id: String, state: Option<&TransactionLogValue>, topics: &SyncedTopics) -> bool {
         let Some(state) = state else {
-            self.is_synced.remove(&id);
+            self.known.remove(&id);
             return false;
         };
         let Some(listed) = &state.transaction_partitions else {
             // InitProducerId has started a new instance, which may write to other topics than the last one.
-            self.is_synced.remove(&id);
+            self.known.remove(&id);
             return true;
         };
 
         if listed.iter().any(|each| topics.contains(&each.topic)) {
-            self.is_synced.insert(id, true);
+            self.known.insert(id, Known::Synced);
             return true;
         }
 
         let needs_sync = self.needs_sync(&id);
-        if Status::from_code(state.transaction_status) == Some(Status::CompleteCommit) {
-            self.is_synced.entry(id).or_insert(false);
-        }
+        // A completion lists no topics, so it proves nothing to a broker that has restarted since the commit.
+        match (Status::from_code(state.transaction_status), self.known.get(&id)) {
+            (Some(Status::PrepareCommit), None) => self.known.insert(id, Known::FirstCommit),
+            (Some(Status::CompleteCommit), Some(Known::FirstCommit)) => self.known.insert(id, Known::Unsynced),
+            _ => None,
+        };
         needs_sync
     }
 
@@ -94,7 +107,7 @@ impl SyncedProducers {
     }
 
     fn needs_sync(&self, id: &str) -> bool {
-        self.is_synced.get(id).copied().unwrap_or(true)
+        self.known.get(id) != Some(&Known::Unsynced)
     }
 }
 
@@ -166,7 +179,9 @@ mod tests {
     fn offsets_are_synced_before_their_transaction_adds_its_synced_topic() {
         let committed: [Record<'_>; 2] = [(Status::Ongoing, &["payments"]), (Status::CompleteCommit, &[])];
         let aborted: [Record<'_>; 2] = [(Status::Ongoing, &[OFFSETS_TOPIC]), (Status::CompleteAbort, &[])];
+        let completed_after_restart: [Record<'_>; 1] = [(Status::CompleteCommit, &[])];
 
+        assert_eq!(topics_to_sync(&completed_after_restart, &[OFFSETS_TOPIC]), [OFFSETS_TOPIC]);
         assert_eq!(topics_to_sync(&[], &[OFFSETS_TOPIC]), [OFFSETS_TOPIC]);
         assert_eq!(topics_to_sync(&committed, &[OFFSETS_TOPIC]), [OFFSETS_TOPIC]);
         assert_eq!(topics_to_sync(&aborted, &[OFFSETS_TOPIC]), [OFFSETS_TOPIC]);
@@ -174,7 +189,7 @@ mod tests {
 
     #[test]
     fn offsets_of_another_producer_are_synced_only_together_with_a_synced_topic() {
-        let earlier: [Record<'_>; 2] = [(Status::Ongoing, &["clicks"]), (Status::CompleteCommit, &[])];
+        let earlier: [Record<'_>; 2] = [(Status::PrepareCommit, &["clicks"]), (Status::CompleteCommit, &[])];
 
         assert_eq!(topics_to_sync(&earlier, &[OFFSETS_TOPIC, "clicks", "payments"]), [OFFSETS_TOPIC, "clicks"]);
         assert!(topics_to_sync(&earlier, &[OFFSETS_TOPIC, "clicks"]).is_empty());
