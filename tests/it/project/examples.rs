@@ -227,6 +227,8 @@ impl Sandbox {
         command.env("LOGBUS_ADMIN", &self.admin).env("LOGBUS_CONNECT_URL", self.connect.url());
         command.env("LOGBUS_SCHEMA_REGISTRY", &self.admin);
         command.env("LOGBUS_UNDO_DIR", ".").env("XDG_CONFIG_HOME", self.path().join("config"));
+        // `logbus undo 7` must not depend on the changes of other tests in this process.
+        command.env("XDG_STATE_HOME", self.path().join("state"));
         command.current_dir(self.path()).stdin(Stdio::null());
         command
     }
