@@ -26,7 +26,9 @@ USERS, PRINCIPALS = ["carol", "dave"], ["User:carol", "User:dave"]
 PARTITIONS = ["orders:0", "orders:1", "table:0"]
 NEW_TOPICS = ["fresh", *TOPIC_NAMES]
 CONFIGS = ["retention.ms=1d", "retention.ms=-1", "cleanup.policy=delete", "cleanup.policy=compact"]
-CONFIGS += ["min.insync.replicas=3", "max.message.bytes=2000000", "message.max.bytes=3000000"]
+CONFIGS += ["retention.ms=1h", "min.insync.replicas=3", "max.message.bytes=2000000"]
+BROKER_CONFIGS = ["message.max.bytes=3000000", "log.retention.ms=3600000"]
+PASSWORD_VARIABLE = "APP_PASSWORD"
 QUOTAS = ["producer_byte_rate=500000000", "producer_byte_rate=600000000", "consumer_byte_rate=700000000"]
 
 # The values that select resources. One of them gets the unusual name.
@@ -49,14 +51,16 @@ SELECTIONS: dict[str, Sequence[str]] = {
 # has no values here is left out. The files are written by `write_files`.
 VALUES: dict[str, Sequence[str]] = {
     **dict.fromkeys(("topics create --partitions", "topics alter --partitions"), ("2", "4", "60")),
-    **dict.fromkeys(("topics create --config", "topics alter --config", "configs set NAME=VALUE"), CONFIGS),
+    **dict.fromkeys(
+        ("topics create --config", "topics alter --config", "configs set NAME=VALUE"), CONFIGS + BROKER_CONFIGS
+    ),
     **dict.fromkeys(("--time", "--to-datetime", "--before", "--since"), ("-1h", "-3d", "2099-01-01T00:00:00")),
     **dict.fromkeys(("--offset", "--to-offset", "--shift-by"), ("0", "3", "999")),
     **dict.fromkeys(("--by-duration", "--older-than", "--keep", "--after", "--for", "--max-life"), ("2h", "9d")),
-    **dict.fromkeys(("--throttle", "brokers throttle --rate"), ("900MB",)),
+    **dict.fromkeys(("--throttle", "brokers throttle --rate", "partitions reassign throttle --rate"), ("900MB",)),
     **dict.fromkeys(("plan --file", "apply --file"), ("manifest.json",)),
     **dict.fromkeys(("backup create DIR", "backup restore PATH"), ("backup",)),
-    "configs unset NAME": [config.partition("=")[0] for config in CONFIGS],
+    "configs unset NAME": [config.partition("=")[0] for config in CONFIGS + BROKER_CONFIGS],
     "quotas set NAME=VALUE": QUOTAS,
     "quotas unset NAME": [quota.partition("=")[0] for quota in QUOTAS],
     "backup restore --rename": ["orders=restored"],
@@ -138,6 +142,14 @@ def generate(command: Command, names: Names, rng: Random) -> tuple[list[str], bo
     return words + OWN_LIMITS.get(command.name, []), unusual is not None
 
 
+def selects_everything(words: Sequence[str], directory: Path) -> bool:
+    """Returns whether a command line also names what belongs to the second team."""
+    if words[0] == "apply":
+        return json.loads((directory / "manifest.json").read_text())["owns"] == [""]
+    is_for_brokers = any(word.startswith(("--broker", "--all-brokers")) for word in words)
+    return is_for_brokers or any("*" in word for word in words)
+
+
 def values(command: Command, argument: str) -> Sequence[str]:
     value_name = command.options.get(argument, "")
     keys = [f"{command.name} {argument}", *([value_name] if value_name == "PRINCIPAL" else []), argument]
@@ -163,10 +175,13 @@ def write_files(directory: Path, names: Names, rng: Random) -> None:
     plan = {"version": 1, "partitions": [{"topic": name, "partition": 0, "replicas": replicas} for name in topics]}
     (directory / "plan.json").write_text(json.dumps(plan))
     (directory / "offsets.csv").write_text("".join(f"{name},0,{rng.choice([0, 7])}\n" for name in topics))
-    configs = dict(config.split("=") for config in rng.sample(CONFIGS[1:-1], 1))
+    configs = dict(config.split("=") for config in rng.sample(CONFIGS[1:], 1))
     wanted = {"partitions": rng.choice([2, 2, 60]), "configs": configs}
-    manifest = {
+    manifest: dict[str, object] = {
         "owns": [rng.choice(["", "__", "spare"])],
         "topics": {"fresh": {"partitions": 1}} | dict.fromkeys(topics, wanted),
     }
+    if rng.random() < 0.5:
+        manifest["users"] = {"spare-app": {"SCRAM-SHA-512": {"iterations": 4096, "password_env": PASSWORD_VARIABLE}}}
+        manifest["acls"] = {"User:spare-app": [{"allow": "read", "topic": "spare*"}]}
     (directory / "manifest.json").write_text(json.dumps(manifest))

@@ -57,7 +57,7 @@ def damage_to_coordinators(changes: Difference) -> Difference:
 
 def unannounced(changes: Difference, preview: str) -> Difference:
     """Returns the changes to resources that the preview and its command line neither name nor count."""
-    if re.search(r"\d+ (more|other|topics? (to|and))|groups that match \*|-o wide lists the moves", preview):
+    if re.search(r"\d+ (more|other|topics? (to|and))|groups that match \*", preview):
         return {}
     deleted = {key.name for key, (_, new) in changes.items() if key.kind == "partitions" and new is None}
     is_erased = "__consumer_offsets" in deleted

@@ -11,6 +11,7 @@ import shlex
 import signal
 import subprocess
 import sys
+import time
 from collections import Counter
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
@@ -64,6 +65,8 @@ NO_RESULT = {
 }
 # These give a verdict, or store something.
 STRICT = re.compile(r"backup|copy|export|health|isr|wait|report|brokers can-restart|transactions find-hanging")
+# A team runs these on its own part of a cluster. Like listings, they only note what ACLs hide.
+TEAM_VIEWS = ("export", "report capacity")
 NOTICE = re.compile(r"^(error|warning|note): ", re.MULTILINE)
 
 
@@ -93,9 +96,9 @@ class Bench:
         schema.write_text('{"type": "record", "name": "Order", "doc": "planted-schema", "fields": []}')
         self.require(f"schemas register planted-orders-value -f {schema} --schema-registry {self.registry}", None)
 
-    def write(self, topic: str, first: int) -> None:
+    def write(self, topic: str, first: int, timestamp_ms: int = 0) -> None:
         keys = [f"planted-key-{topic.removeprefix('planted-')}-{n}" for n in range(first, first + 3)]
-        self.oracle.produce(topic, [Record(0, key, "{}") for key in keys])
+        self.oracle.produce(topic, [Record(0, key, "{}", timestamp_ms) for key in keys])
 
     def command(self, line: str, user: str | None) -> subprocess.CompletedProcess[str]:
         connection = self.cluster.connection(user, self.cluster.nodes[1]) if user else []
@@ -180,8 +183,10 @@ class Bench:
 
     @contextmanager
     def open_transaction(self) -> Iterator[None]:
-        producer = self.oracle.open_transaction("payer", "planted-orders", [Record(0, None, "{}")])
-        self.write("planted-orders", 10)
+        # A backup leaves the records behind a younger transaction to its next run.
+        opened_ms = int((time.time() - 20 * 60) * 1000)
+        producer = self.oracle.open_transaction("payer", "planted-orders", [Record(0, None, "{}", opened_ms)])
+        self.write("planted-orders", 10, opened_ms)
         yield
         producer.abort_transaction()
 
@@ -222,13 +227,13 @@ class Bench:
         )
 
 
-def violation(name: str, handicapped: Run, healthy: Run) -> str | None:
+def violation(name: str, handicap: str, handicapped: Run, healthy: Run) -> str | None:
     if healthy.code not in (0, 5):
         return f"exits with {healthy.code} on the healthy cluster: {healthy.stderr}"
     lacking = sorted(healthy.planted - handicapped.planted)
     if not lacking or handicapped.code != 0:
         return None
-    if STRICT.match(name):
+    if STRICT.match(name) and not (name in TEAM_VIEWS and handicap.startswith("hidden")):
         return f"lacks {lacking[:3]}, and exits with 0"
     new_lines = set(handicapped.stderr.splitlines()) - set(healthy.stderr.splitlines())
     return None if any(NOTICE.match(line) for line in new_lines) else f"lacks {lacking[:3]}, and does not say so"
@@ -258,7 +263,7 @@ def main() -> int:
             healthy = [result() for result in bench.start_all(names, "admin")]
             for name, one, other in zip(names, handicapped, healthy, strict=True):
                 partial[handicap] += bool(other.planted - one.planted)
-                if problem := violation(name, one, other):
+                if problem := violation(name, handicap, one, other):
                     violations.append(f"{handicap}: {name} {problem}")
                     print(violations[-1], flush=True)
         for problem in bench.trimmed_log():

@@ -3,10 +3,13 @@
 A read, a preview, a refusal and a read-only profile change nothing. A real run changes what its preview names, prints
 the same warnings, and asks on a terminal before a loss. `logbus undo` restores the state, and does so only once.
 A second user acts between a question and its answer, or before an undo, and their change is never lost.
+Every record, ACL and user outlives retention and compaction unless a preview has counted its deletion, and a second
+team loses nothing to a command that does not name it. Apache Kafka runs with a policy that refuses some topic configs.
 """
 
 import argparse
 import json
+import os
 import re
 import shlex
 import shutil
@@ -21,7 +24,8 @@ from pathlib import Path
 from random import Random
 
 from tests.harness import Cluster, isolate
-from tests.suites.commands import arguments, colleague, effects, scenes, shell
+from tests.harness.topic_policy import refuse_topic_configs
+from tests.suites.commands import arguments, colleague, deletions, effects, scenes, shell
 from tests.suites.commands.arguments import Names
 from tests.suites.commands.effects import Difference, describe
 from tests.suites.commands.fixtures import CONFIGS, Fixtures
@@ -40,12 +44,13 @@ NOT_LISTED = re.compile(r"copy|redrive|failover|backup")
 CLAIM = re.compile(r"^(changed|added|removed|deleted|created|set|moved|done|fixed)\b(?!: restored 0 | 0 records)", re.MULTILINE)
 # A runbook describes a loss in its step.
 LOSS_WARNING = re.compile(r"^warning: |skip|^step: permanently delete", re.MULTILINE)
+REFUSED_OWN_TOPIC = re.compile(r"__logbus_.*The policy does not allow")
 # The controller learns of a cordon from the broker's next heartbeats.
 CORDON_DELAY_S = 6
 # The attempts to generate ordinary arguments with which a command changes something.
 ATTEMPTS = 4
 # The checks that a run must have exercised.
-CHECKS = ("read", "preview", "read-only", "refusal", "change", "warning", "loss", "question", "undo")
+CHECKS = ("read", "preview", "read-only", "refusal", "change", "warning", "loss", "deletion", "question", "undo")
 # Those of the second user. A change of offsets or quotas asks no question.
 CHECKS_WITH_COLLEAGUE = ("redo", "config before an answer", *(f"{kind} before an undo" for kind in colleague.KINDS))
 # The further cases for a command that has not changed anything yet.
@@ -84,6 +89,7 @@ class Walk:
         self.has_lost_coordinator = False
         self.directory.mkdir()
         isolate(cluster.home)
+        os.environ[arguments.PASSWORD_VARIABLE] = "new"
         plaintext = cluster.nodes[1].configs["listeners"].partition("PLAINTEXT://")[2]
         for prefix, connection in (("", cluster.connection()), ("bench-", ["-b", plaintext])):
             for name, guard in (("full", []), ("read-only", ["--read-only"]), ("protected", ["--protect", "*"])):
@@ -255,6 +261,7 @@ class Walk:
     def check_run(self, case: Case, preview: Result, result: Result, before: effects.State) -> None:
         changes = effects.difference(before, self.state)
         lost = effects.losses(changes, before)
+        require(not REFUSED_OWN_TOPIC.search(result.text), "the topic policy refused a topic of logbus")
         if not changes:
             claim = result.code == 0 and CLAIM.search(result.text)
             require(not claim or before != self.state, "it reports a change, but the cluster is as before")
@@ -279,15 +286,37 @@ class Walk:
         require(not (case.is_protected and lost & {"records", "offsets", "compaction"}), f"it lost protected {lost}")
         self.counts.update(["warning"] * bool(effects.warnings(result.text)) + ["loss"] * bool(lost))
 
+        deleted = self.check_deletions(before, preview)
+        foreign = deletions.of_second_team(deleted)
+        is_named = arguments.selects_everything(case.words, self.directory)
+        require(not foreign or is_named, f"it deleted what belongs to the second team: {foreign}")
+
+    def check_deletions(self, before: effects.State, preview: Result) -> list[deletions.Deletion]:
+        """Returns what has been deleted since the state `before`, all of which the preview must have counted."""
+        deleted = deletions.find(before, self.state, self.fixtures.planted)
+        uncounted = deletions.uncounted(deleted, preview.text)
+        require(not uncounted, f"its preview does not count: {uncounted}")
+        self.counts["deletion"] += bool(deleted)
+        return deleted
+
     def last_change(self) -> dict[str, object]:
         command = [self.logbus, "undo", "-C", "full", "-o", "json"]
         listed = json.loads(shell.run(command, self.directory, {}).text)["data"] if self.has_undo else []
         return listed[0] if listed else {"id": 0}
 
     def undo(self, before: effects.State) -> None:
-        self.unchanged("preview", ["undo", "last"], "full")
+        preview = self.unchanged("preview", ["undo", "last"], "full")
         self.unchanged("read-only", ["undo", "last", "--yes"], "read-only")
-        result, _ = self.step(["undo", "last", "--yes"], "full")
+        changed = self.state
+        if any(deletion.kind == "records" for deletion in deletions.find(changed, before, self.fixtures.planted)):
+            result, changes = self.step(["undo", "last", "--execute"], "full", lambda: "n")
+            require(not changes, f"the undo deleted records without asking: {describe(changes)}")
+            self.counts["undo that deletes"] += 1
+
+        # `last` does not select an undo that deletes records.
+        number = re.search(r"replace `last` with (\d+)", preview.text)
+        result, _ = self.step(["undo", number[1] if number else "last", "--yes"], "full")
+        self.check_deletions(changed, preview)
         left = effects.difference(before, self.state)
         left = {key: change for key, change in left.items() if key.kind not in effects.PLACEMENT}
         require(result.code == 0 and not left, f"the undo left: {describe(left)}")
@@ -319,6 +348,8 @@ def new_cluster(options: argparse.Namespace, *, for_scene: bool = False) -> Clus
     cluster = Cluster(users=[], configs=configs, dynamic_quorum=for_scene, **software)
     for node in cluster.nodes.values():
         node.add_listener("PLAINTEXT", "PLAINTEXT")
+    if options.kafka:
+        refuse_topic_configs(cluster)
     return cluster
 
 
@@ -412,7 +443,7 @@ def main() -> int:
     if options.complete and options.colleague:
         play_stale_answer(options, commands, counts)
     late = sorted({*CHECKS_WITH_COLLEAGUE, *(check for check in counts if " before an " in check)})
-    checks = ", ".join(f"{counts[check]} {check}" for check in (*CHECKS, *late))
+    checks = ", ".join(f"{counts[check]} {check}" for check in (*CHECKS, "undo that deletes", *late))
     print(f"seed {options.seed}: {counts['cases']} cases of {len(commands)} commands; checks: {checks}")
     inert = [c.name for c in commands if c.is_change and not counts[c.name] and c.name not in scenes.CANNOT_CHANGE]
     print("never changed anything:", ", ".join(inert))
