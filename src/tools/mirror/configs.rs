@@ -1,6 +1,7 @@
 //! Lets the topics of a standby follow the configs of their sources.
 //!
-//! It makes no change that deletes records, and keeps what an operator has set in the destination.
+//! It makes no change that deletes records. It keeps what an operator has set in the destination, except for a limit below
+//! the source's, with which the standby would lack records.
 
 use logbus_model::CollectRows as _;
 use logbus_ops::configs::{self, Change, Resource, Source};
@@ -33,7 +34,7 @@ pub(crate) async fn follow(
     let described = configs::describe(&job.destination, std::slice::from_ref(&resource), false).await?;
     let entries = described.into_iter().flat_map(|each| each.result.unwrap_or_default());
     let overridden = entries.filter(|entry| entry.source == Source::Topic).map(|entry| entry.name).to_set();
-    wanted.retain(|name, _| !overridden.contains(name) || changed.contains_key(name));
+    wanted.retain(|name, _| preflight::is_limit(name) || !overridden.contains(name) || changed.contains_key(name));
     if wanted.is_empty() {
         return Ok(());
     }

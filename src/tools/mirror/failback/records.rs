@@ -53,8 +53,7 @@ pub(super) async fn find_loss(old: &Cluster, active: &Cluster, topic: &FailedOve
 
     let name = &topic.old.name;
     let has_all = if is_compacted {
-        // Without a new log start, a key can only have been replaced or deleted by an application.
-        copy.extents.known().all(|(_, extent)| extent.start == 0) || has_keys(&original, &copy).await?
+        has_keys(&original, &copy).await?
     } else {
         has_records_in_order(&original, &copy).await? || has_records_in_any_order(&original, &copy).await?
     };

@@ -17,7 +17,7 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(200);
 pub struct Replacement {
     /// The topic. Its assignment is empty if the old one cannot be used.
     pub topic: NewTopic,
-    /// The configs that it gets from the active cluster, without which it would not keep the same records.
+    /// The limits that it gets from the active cluster, without which it would not keep the same records.
     pub changed: Configs,
 }
 
@@ -60,6 +60,17 @@ impl Replacement {
         }
 
         let changed = preflight::to_keep_same_records(&preflight::effective(copy), &preflight::effective(old));
+        // Either policy can delete records that the other keeps, so only the operator may choose.
+        if let Some(active_policy) = changed.get("cleanup.policy") {
+            let policy = old.config("cleanup.policy").unwrap_or_default();
+            let message = format!(
+                "topic {name} has cleanup.policy={policy}, but its copy in the other cluster has {active_policy}"
+            );
+            let hint =
+                "give both the same policy with `logbus configs set`, which counts the records that this deletes";
+            return Err(blocked(message, hint));
+        }
+
         let mut configs = old.portable_overrides();
         configs.extend(changed.clone());
         let topic = NewTopic {

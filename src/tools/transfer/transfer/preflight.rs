@@ -92,6 +92,11 @@ pub fn to_keep_same_records(source: &Configs, destination: &Configs) -> Configs 
     needed.map(|name| (name.to_owned(), source[name].clone())).to_map()
 }
 
+/// Returns whether a config limits the age or size of records, so that raising it deletes nothing.
+pub fn is_limit(name: &str) -> bool {
+    RECORD_CONFIGS.contains(&name) && ![POLICY, TIMESTAMP_TYPE].contains(&name)
+}
+
 /// Returns the destination's retention limits that are higher than those in `source`.
 pub fn higher_retention(source: &Configs, destination: &Configs) -> Configs {
     let is_higher = |name: &&str| source.contains_key(*name) && limit(destination, name) > limit(source, name);

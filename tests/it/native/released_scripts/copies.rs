@@ -31,13 +31,15 @@ fn a_standby_by_key_fails_over_and_back() {
 #[test]
 fn a_standby_starts_in_a_topic_that_is_in_use_and_a_plain_copy_recovers_it() {
     let (source, destination) = sites([&[], &[]]);
-    source.done("topics create t");
+    source.done("topics create t -c segment.ms=3600000");
     source.fill("t", 0..2);
-    destination.done("topics create t -c retention.ms=86400000");
+    destination.done("topics create t -c retention.ms=86400000 -c segment.ms=7200000");
     destination.fill("t", 50..51);
     let standby = source.spawn(&format!("copy * * @TO --state s --translate-offsets {FOLLOW}"));
     standby.wait(|| destination.values("t", 0).len() == 3 && destination.offset("logbus-standby", "t").is_some());
-    assert_eq!(destination.config("t", "retention.ms"), "86400000");
+    // It keeps the topic's own configs, as 0.5.0 did, but raises a limit that would lose records, as 0.6.0 did.
+    assert_eq!(destination.config("t", "segment.ms"), "7200000");
+    assert_eq!(destination.config("t", "retention.ms"), "604800000");
     drop(standby);
     destination.run("failover --execute", "");
 

@@ -35,20 +35,35 @@ fn a_fail_back_keeps_the_records_that_the_active_cluster_has_deleted_or_soon_wil
     active.done("configs set --topic compacted cleanup.policy=compact --yes");
     active.done("topics trim trimmed --offset 3 --execute");
     active.done("topics trim keyed --offset 2 --execute");
+    old.expect(1, &format!("{failback} --discard compacted --execute"), "its copy in the other cluster has compact");
+    active.done("configs set --topic compacted cleanup.policy=delete --yes");
+
     let err = old.expect(1, &format!("{failback} --execute"), "a fail back now could lose records").err;
     for text in [
         "aged has records that",
-        "compacted has records that cleanup.policy=compact deletes",
         "trimmed has records that the other cluster no longer has",
         "keyed has records that the other cluster no longer has",
     ] {
         assert!(err.contains(text) && !err.contains("whole"), "{text}: {err}");
     }
     assert_eq!(old.values("trimmed", 0).len(), 4);
-    old.done(&format!("{failback} --discard aged,compacted,trimmed,keyed --execute"));
+    old.done(&format!("{failback} --discard aged,trimmed,keyed --execute"));
     assert_eq!(old.values("trimmed", 0), values(0..0));
-    // The copy back must neither lose the keys of a compacted topic, nor get the shorter retention.
-    assert_eq!([old.config("compacted", "cleanup.policy"), old.config("aged", "retention.ms")], ["compact", "-1"]);
+    assert_eq!(old.config("aged", "retention.ms"), "-1");
+}
+
+#[test]
+fn a_fail_back_finds_lost_keys_although_the_log_start_has_not_moved() {
+    let (old, active) = sites([&[], &[]]);
+    old.done("topics create t -c cleanup.policy=compact");
+    old.produce("t -k :", "a:1\nb:1\n");
+    let failback = fail_over(&old, &active, "t");
+
+    active.done("topics delete t --yes");
+    active.done("topics create t -c cleanup.policy=compact");
+    active.produce("t -k :", "a:2\n");
+    assert_eq!(old.run(&format!("{failback} --execute"), "").code, 1);
+    assert_eq!(old.values("t", 0).len(), 2);
 }
 
 #[test]

@@ -204,14 +204,9 @@ impl Model {
         self.note("second destination");
     }
 
-    /// Raises a retention. While no standby runs, that is followed only until the destination has a value of its own.
+    /// Raises a retention while no standby runs.
     fn change_config(&mut self) {
-        self.catch_up();
-        if self.passive.config("events", "retention.ms") == "604800000" {
-            self.standby = None;
-        } else {
-            self.standby.iter().for_each(|standby| standby.wait_for("synced"));
-        }
+        self.standby = None;
         let retention_ms = (1_000_000_000 + u64::from(self.numbers().start)).to_string();
         self.active.done(&format!("configs set --topic events retention.ms={retention_ms}"));
         self.catch_up();

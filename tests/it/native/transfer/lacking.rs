@@ -42,6 +42,21 @@ fn a_hole_is_reported_until_it_is_pruned() {
 }
 
 #[test]
+fn a_restore_into_a_topic_that_deletes_the_records_is_incomplete() {
+    let (source, destination) = sites([&[], &[]]);
+    source.done("topics create t -c retention.ms=-1");
+    produce_aged(&source, 720);
+    source.done("backup create b");
+    destination.done("topics create t");
+
+    for (code, options) in [(4, "--dry-run"), (0, "--dry-run --allow-incomplete"), (4, "--execute")] {
+        let line = format!("backup restore b {options}");
+        destination.expect(code, &line, "the retention.ms of topic t deletes restored records");
+    }
+    destination.done("backup restore b --rename t=u --execute");
+}
+
+#[test]
 fn a_point_in_time_before_a_topic_was_recreated_needs_its_earlier_log() {
     let (source, destination) = sites([&[], &[]]);
     source.client().create("t", 1, &[]);

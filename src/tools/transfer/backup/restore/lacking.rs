@@ -52,6 +52,7 @@ pub(super) fn missing_records(
     for (name, target) in targets {
         let stored = &manifest.topics[name];
         found.extend(holes(name, stored, target));
+        found.extend(target.deleted_records(stored));
         if let Some(before_ms) = before_ms {
             found.extend(pruned(name, stored, target));
             found.extend(earlier_logs(manifest, name, targets, before_ms));

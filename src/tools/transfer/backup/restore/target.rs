@@ -7,13 +7,14 @@ use super::configs::{self, LOADING_MARKER};
 use super::survey::Survey;
 use super::{RestoreOptions, RestoredTopic};
 use crate::fetch;
-use crate::transfer::preflight::{self, Configs, Contents, Hints, max_message_bytes};
+use crate::transfer::preflight::{self, Configs, Contents, Hints, Risk, max_message_bytes};
 use crate::transfer::{ProducerState, fingerprint};
 use logbus_client::{At, Cluster, OffsetAt};
 use logbus_model::{CollectRows as _, ErrorCode, SuggestedCommand, TimestampMs, format, plural};
 use logbus_ops::configs::{Change, Resource};
 use logbus_ops::topics::{self, DescribedTopic, NewTopic};
 use logbus_ops::{OpsError, Result};
+use logbus_shortfall::{Part, Shortfall};
 
 const PARTITIONS_PER_REQUEST: i32 = 2_000;
 const CONFLICT_HINT: &str = "restore it under another name with --rename OLD=NEW, or leave it out with --exclude";
@@ -286,7 +287,7 @@ impl TargetTopic {
 
     pub(super) fn warnings(&self, stored: &Topic) -> Vec<String> {
         let name = &self.name;
-        let mut warnings = self.risks(stored);
+        let mut warnings = Vec::from_iter(self.risks(stored, false).into_iter().map(|risk| self.describe(&risk)));
         warnings.extend(self.unknown_configs.iter().map(|config| preflight::unknown_config(config, name)));
         if self.extra_partitions > 0 {
             warnings.push(format!("topic {name} has more partitions than its backup, so keys map to other partitions"));
@@ -311,24 +312,41 @@ impl TargetTopic {
         warnings
     }
 
-    /// Warns if the topic will not keep the restored records as the source did. They keep their old timestamps.
-    fn risks(&self, stored: &Topic) -> Vec<String> {
+    /// Returns a shortfall if a topic that existed before will delete restored records which the source's configs keep.
+    pub(super) fn deleted_records(&self, stored: &Topic) -> Option<Shortfall> {
+        if !self.final_changes.is_empty() {
+            return None;
+        }
+
+        let (config, _) = self.risks(stored, true).into_iter().find(|risk| risk.loses_records)?.remedy;
+        let fact = format!("the {config} of topic {} deletes restored records", self.name);
+        let hint = "change that config before the restore, or restore into a new topic with --rename; \
+                    --allow-incomplete accepts the loss";
+        Some(Shortfall::new(Part::Records, fact, hint).in_topic(&self.name))
+    }
+
+    /// Returns the ways in which the topic will not keep the restored records as the source did. They keep their old
+    /// timestamps. With `is_live`, records that the source would have deleted by now do not count.
+    fn risks(&self, stored: &Topic, is_live: bool) -> Vec<Risk> {
         let oldest = self.partitions.iter().filter_map(|partition| partition.survey.oldest_ms).min();
         let contents = Contents {
             age_ms: oldest.map(|oldest| TimestampMs::now().0 - oldest),
             partition_bytes: stored.partitions.iter().map(|partition| partition.bytes).max(),
-            is_live: false,
+            is_live,
         };
         let mut configs = self.effective.clone();
         if !self.replaces_timestamps || self.partitions.iter().all(|each| each.end >= each.survey.records) {
             // A new topic is loaded with CreateTime, whatever it has afterwards.
             configs.remove("message.timestamp.type");
         }
-        let describe = |risk: preflight::Risk| match &risk.remedy {
-            _ if self.final_changes.is_empty() => risk.with_command(&self.name),
-            (name, value) => format!("{}; to avoid that, add --config {name}={value}", risk.fact),
-        };
-        let risks = preflight::risks(&self.name, &stored.source_configs().effective(), &configs, contents);
-        risks.into_iter().map(describe).collect()
+        preflight::risks(&self.name, &stored.source_configs().effective(), &configs, contents)
+    }
+
+    fn describe(&self, risk: &Risk) -> String {
+        if self.final_changes.is_empty() {
+            return risk.with_command(&self.name);
+        }
+        let (name, value) = &risk.remedy;
+        format!("{}; to avoid that, add --config {name}={value}", risk.fact)
     }
 }

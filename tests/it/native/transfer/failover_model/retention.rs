@@ -252,6 +252,15 @@ impl Model {
         self.check_records(&Allowed::Named(place));
     }
 
+    /// Gives a topic in one cluster the cleanup policy that it has in the other.
+    fn align_policies(&mut self, topic: &'static str) {
+        let site = self.pick(&[0, 1]);
+        let policy = configs_of(&self.sites[1 - site], topic)["cleanup.policy"].clone();
+        let (code, err) = self.run(site, &format!("configs set --topic {topic} cleanup.policy={policy} --yes"));
+        self.check(code == 0, &err);
+        self.check_records(&Allowed::Named((site, topic)));
+    }
+
     /// Follows the runbook, after which the old cluster is the standby.
     fn fail_over_and_back(&mut self) {
         self.run_standby();
@@ -270,6 +279,11 @@ impl Model {
 
         let line = format!("failback --from-bootstrap-server {} --execute", self.sites[old].other.0);
         let (mut code, mut err) = self.run(old, &line);
+        while let Some(topic) = TOPICS.into_iter().find(|topic| err.contains(&format!("topic {topic} has cleanup."))) {
+            self.check_records(&Allowed::Nothing);
+            self.align_policies(topic);
+            (code, err) = self.run(old, &line);
+        }
         let is_named = |topic: &&str| code == 1 && err.lines().any(|line| line.trim().starts_with(*topic));
         let discarded = Vec::from_iter(TOPICS.into_iter().filter(is_named));
         if !discarded.is_empty() {
