@@ -85,6 +85,8 @@ fn the_throttles_of_a_plan_in_another_machines_file_keep_cancel_and_wait_from_su
     }
     assert_eq!(cluster.try_tool("wait --until no-moves --timeout 1s").code, 5);
     assert_eq!(cluster.try_tool("partitions reassign throttle --rate 2kB").code, 1);
+    let second = cluster.try_tool("partitions reassign move orders --onto 1 --throttle 50MB --execute");
+    assert!(second.code == 1 && second.err.contains("seems to have an unfinished plan"), "{second:?}");
     assert!(cluster.tool("partitions reassign status").err.contains("seems to have an unfinished plan"));
     assert_eq!(data(&cluster, "brokers throttle")["brokers"]["2"], 1000);
 

@@ -41,18 +41,23 @@ impl Start {
 pub(super) async fn stopped_plans(cluster: &Cluster, goal: &Goal) -> Result<Plans> {
     let deadline = Instant::now() + END_TIMEOUT;
     loop {
-        let plans = match goal {
+        let mut plans = match goal {
             // Any reader may preview the remaining moves.
             Goal::Resume => Plans::read(cluster, Plans::LONG_WAIT).await?,
             _ => Plans::read_for_change(cluster).await?,
         };
+        // A new plan would remove the throttles that are the only trace of a plan in another machine's file.
+        plans.check_throttles(cluster).await?;
+
         match &plans.unread {
             // A plan that cannot be read still counts as running for a few seconds after its process has ended.
             Some(Unread::Running) if Instant::now() < deadline && requests::moving(cluster, None).await?.is_empty() => {
                 sleep(POLL_INTERVAL).await;
                 continue;
             }
-            Some(unread @ (Unread::Running | Unread::Invalid(_))) => return Err(unread.error().into()),
+            Some(unread @ (Unread::Running | Unread::Announced(_) | Unread::Invalid(_))) => {
+                return Err(unread.error().into());
+            }
             Some(unread @ Unread::Idle) if matches!(goal, Goal::Resume) && plans.open.is_empty() => {
                 return Err(unread.error().into());
             }
