@@ -131,6 +131,14 @@ acls: {{'User:{team}.app': [{{allow: produce, topic: {team}.*}}]}}"
     assert!(pruned.err.contains("keeps what is outside `owns`: 3 ACLs, 1 credential, 1 quota\n"), "{}", pruned.err);
     assert_eq!(fixture.done("export").out, only_team_b);
 
+    for owns in ["owns: []", "owns:"] {
+        let line = format!("apply -f {} --prune --execute", fixture.file(&format!("{owns}\n{sections}")).display());
+        assert_eq!(fixture.run(&line).code, 1, "{owns}");
+    }
+    let pattern = apply(&format!("owns: [team-b.*]\n{sections}"));
+    assert!(pattern.err.contains("prefixes, not patterns"), "{}", pattern.err);
+    assert_eq!(fixture.done("export").out, only_team_b);
+
     let unlimited = fixture.done(&format!("apply -f {} --prune", fixture.file(sections).display()));
     assert!(unlimited.err.contains("covers all teams, and deletes 3 ACLs, 1 credential, 1 quota"), "{}", unlimited.err);
 }

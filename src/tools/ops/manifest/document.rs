@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
-use serde::Deserialize;
+use serde::{Deserialize, Deserializer};
 
 use super::acls::DeclaredAcls;
 use super::spec::{Declared, DeclaredConfigs, DeclaredQuota, DeclaredTopic, DeclaredUser};
@@ -19,6 +19,9 @@ pub struct Manifest {
     pub cluster: Declared,
     /// Subjects by name.
     pub schemas: Option<BTreeMap<String, DeclaredSubject>>,
+    /// Whether it has `owns`, but no prefix in it. [`Declared`] cannot tell that from a manifest without `owns`.
+    #[doc(hidden)]
+    pub owns_nothing: bool,
 }
 
 /// A subject.
@@ -44,13 +47,19 @@ pub struct DeclaredSubject {
 #[serde(default, deny_unknown_fields)]
 struct Sections {
     cluster: Option<String>,
-    owns: Vec<String>,
+    #[serde(deserialize_with = "present")]
+    owns: Option<Vec<String>>,
     topics: Option<BTreeMap<String, DeclaredTopic>>,
     configs: Option<DeclaredConfigs>,
     quotas: Option<Vec<DeclaredQuota>>,
     users: Option<BTreeMap<String, BTreeMap<String, DeclaredUser>>>,
     acls: Option<DeclaredAcls>,
     schemas: Option<BTreeMap<String, DeclaredSubject>>,
+}
+
+/// Reads a key without a value as an empty list, and not as an absent key.
+fn present<'de, D: Deserializer<'de>>(input: D) -> Result<Option<Vec<String>>, D::Error> {
+    Ok(Some(Option::deserialize(input)?.unwrap_or_default()))
 }
 
 impl Manifest {
@@ -61,9 +70,11 @@ impl Manifest {
     pub fn parse(text: &str) -> Result<Manifest> {
         let Sections { cluster, owns, topics, configs, quotas, users, acls, schemas } =
             yaml::parse(text).map_err(OpsError::Invalid)?;
+        let owns_nothing = owns.as_ref().is_some_and(Vec::is_empty);
+        let owns = owns.unwrap_or_default();
         let mut cluster = Declared { cluster, owns, topics, configs, quotas, users, acls };
         cluster.remove_units();
         cluster.check()?;
-        Ok(Manifest { cluster, schemas })
+        Ok(Manifest { cluster, schemas, owns_nothing })
     }
 }

@@ -135,6 +135,13 @@ impl ManifestArgs {
             return Err(CliError::failed(format!("{}: {message}", self.file.display()))
                 .with_hint("`logbus export` generates a manifest; `topics: {}` declares that there are no topics"));
         }
+        if self.prune && manifest.owns_nothing {
+            return Err(CliError::failed(format!(
+                "{}: `owns` is empty, so nothing may be pruned",
+                self.file.display()
+            ))
+            .with_hint("list the prefixes that this manifest owns, or remove `owns` to prune for all teams"));
+        }
         Ok(manifest)
     }
 

@@ -20,6 +20,9 @@ pub(super) fn remarks(owns: &Owns, differences: &Differences) -> Vec<String> {
     } else if owns.has_topics && owns.prefixes.iter().any(String::is_empty) {
         lines.push("warning: `owns` has an empty prefix, so every topic that the manifest omits is pruned".to_owned());
     }
+    if owns.prefixes.iter().any(|prefix| prefix.ends_with('*')) {
+        lines.push("warning: `owns` has prefixes, not patterns, so remove the `*` from them".to_owned());
+    }
     if let Some(counts) = counts(&Vec::from_iter(&differences.unowned)) {
         lines.push(format!("note: --prune keeps what is outside `owns`: {counts}"));
     }
