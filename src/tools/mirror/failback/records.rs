@@ -2,7 +2,7 @@
 //!
 //! It reads both, because no offset or config shows what compaction or an unclean election has removed.
 
-use std::collections::HashSet;
+use std::collections::{HashMap, HashSet};
 
 use super::{FailedOver, partitions};
 use crate::Result;
@@ -53,7 +53,7 @@ pub(super) async fn find_loss(old: &Cluster, active: &Cluster, topic: &FailedOve
 
     let name = &topic.old.name;
     let has_all = if is_compacted {
-        has_keys(&original, &copy).await?
+        has_latest_values(&original, &copy).await?
     } else {
         has_records_in_order(&original, &copy).await? || has_records_in_any_order(&original, &copy).await?
     };
@@ -100,12 +100,12 @@ impl<'a> Log<'a> {
         Ok(timestamps.into_iter().min())
     }
 
-    /// Returns whether the topic has a record for each of these fingerprints.
-    async fn has_all(&self, mut wanted: HashSet<Fingerprint>, of: fn(&Entry) -> Fingerprint) -> Result<bool> {
+    /// Returns whether the topic has a record with each of these contents.
+    async fn has_all(&self, mut wanted: HashSet<Fingerprint>) -> Result<bool> {
         let mut entries = self.read(None);
         while !wanted.is_empty() {
             let Some(entry) = entries.next().await? else { return Ok(false) };
-            wanted.remove(&of(&entry));
+            wanted.remove(&entry.content);
         }
         Ok(true)
     }
@@ -140,24 +140,34 @@ async fn has_records_in_any_order(original: &Log<'_>, copy: &Log<'_>) -> Result<
         if wanted.is_empty() {
             return Ok(true);
         }
-        if !copy.has_all(wanted, |entry| entry.content).await? {
+        if !copy.has_all(wanted).await? {
             return Ok(false);
         }
     }
 }
 
-/// Returns whether the copy has a record for each key that has a value in the original.
-async fn has_keys(original: &Log<'_>, copy: &Log<'_>) -> Result<bool> {
-    let mut keys = HashSet::new();
-    let mut entries = original.read(None);
-    while let Some(entry) = original.next_unexpired(&mut entries).await? {
-        if entry.is_tombstone {
-            keys.remove(&entry.key);
+/// Returns whether the copy has the latest record of each of the original's keys, or a newer one. A key whose latest
+/// record is a tombstone may also be absent.
+async fn has_latest_values(original: &Log<'_>, copy: &Log<'_>) -> Result<bool> {
+    let mut wanted = HashMap::new();
+    let mut originals = original.read(None);
+    while let Some(entry) = original.next_unexpired(&mut originals).await? {
+        wanted.insert(entry.key, entry);
+    }
+
+    let mut outdated_keys = HashSet::new();
+    let mut copies = copy.read(None);
+    while !wanted.is_empty()
+        && let Some(entry) = copies.next().await?
+    {
+        let Some(latest) = wanted.get(&entry.key) else { continue };
+        if entry.content == latest.content || entry.timestamp > latest.timestamp {
+            wanted.remove(&entry.key);
         } else {
-            keys.insert(entry.key);
+            outdated_keys.insert(entry.key);
         }
     }
-    copy.has_all(keys, |entry| entry.key).await
+    Ok(wanted.iter().all(|(key, latest)| latest.is_tombstone && !outdated_keys.contains(key)))
 }
 
 /// Returns the config of the copy, as `NAME=VALUE`, that will soon delete records which the old topic keeps.

@@ -66,8 +66,11 @@ impl Replacement {
             let message = format!(
                 "topic {name} has cleanup.policy={policy}, but its copy in the other cluster has {active_policy}"
             );
-            let hint =
-                "give both the same policy with `logbus configs set`, which counts the records that this deletes";
+            let hint = format!(
+                "unless that difference is intended, set cleanup.policy={policy} on topic {} in the other cluster; \
+                 preview that with --dry-run, because a new policy can delete records",
+                copy.name
+            );
             return Err(blocked(message, hint));
         }
 

@@ -35,7 +35,8 @@ fn a_fail_back_keeps_the_records_that_the_active_cluster_has_deleted_or_soon_wil
     active.done("configs set --topic compacted cleanup.policy=compact --yes");
     active.done("topics trim trimmed --offset 3 --execute");
     active.done("topics trim keyed --offset 2 --execute");
-    old.expect(1, &format!("{failback} --discard compacted --execute"), "its copy in the other cluster has compact");
+    let hint = "set cleanup.policy=delete on topic compacted in the other cluster";
+    old.expect(1, &format!("{failback} --discard compacted --execute"), hint);
     active.done("configs set --topic compacted cleanup.policy=delete --yes");
 
     let err = old.expect(1, &format!("{failback} --execute"), "a fail back now could lose records").err;
@@ -53,17 +54,34 @@ fn a_fail_back_keeps_the_records_that_the_active_cluster_has_deleted_or_soon_wil
 }
 
 #[test]
-fn a_fail_back_finds_lost_keys_although_the_log_start_has_not_moved() {
+fn a_fail_back_needs_the_latest_record_of_each_key_or_a_newer_one() {
     let (old, active) = sites([&[], &[]]);
-    old.done("topics create t -c cleanup.policy=compact");
-    old.produce("t -k :", "a:1\nb:1\n");
+    let now_ms = TimestampMs::now().0;
+    // Each record has a key, a value as JSON, and its age in seconds.
+    let produce = |site: &Site, records: &[(&str, &str, i64)]| {
+        let line = |(key, value, age): &(&str, &str, i64)| {
+            format!("{{\"key\":\"{key}\",\"value\":{value},\"timestamp\":{}}}\n", now_ms - age * 1000)
+        };
+        site.produce("t --input-format json", &String::from_iter(records.iter().map(line)));
+    };
+    let [first, deleted, latest, tombstone] = [("a", "1", 9), ("b", "1", 9), ("a", "2", 5), ("b", "null", 5)];
+    old.done("topics create t -c cleanup.policy=compact,delete");
+    produce(&old, &[first, deleted, latest, tombstone]);
     let failback = fail_over(&old, &active, "t");
 
-    active.done("topics delete t --yes");
-    active.done("topics create t -c cleanup.policy=compact");
-    active.produce("t -k :", "a:2\n");
-    assert_eq!(old.run(&format!("{failback} --execute"), "").code, 1);
-    assert_eq!(old.values("t", 0).len(), 2);
+    // The first three are what an unclean election can leave.
+    for (code, records) in [
+        (1, &[deleted, tombstone][..]),
+        (1, &[first, deleted, tombstone]),
+        (1, &[first, deleted, latest]),
+        (0, &[latest]),
+        (0, &[first, deleted, ("a", "3", 1), ("b", "3", 1)]),
+    ] {
+        active.done("topics trim t --all --execute");
+        produce(&active, records);
+        let text = if code == 0 { "would create topic t again" } else { "the other cluster no longer has" };
+        old.expect(code, &failback, text);
+    }
 }
 
 #[test]
