@@ -27,8 +27,8 @@ public class TopicPolicy implements CreateTopicPolicy, AlterConfigPolicy {
     }
 
     private void check(String topic, Map<String, String> configs) {
-        // A broker creates this topic through the controller, with configs of its own.
-        if (topic.equals("__consumer_offsets")) {
+        // A broker creates these topics through the controller, with configs of its own.
+        if (topic.equals("__consumer_offsets") || topic.equals("__transaction_state")) {
             return;
         }
         for (String name : refused) {
