@@ -168,17 +168,26 @@ fn offsets_are_synced_only_if_their_transaction_writes_to_a_synced_topic() {
 }
 
 #[test]
-fn offsets_are_synced_when_their_transaction_adds_a_synced_topic_later() {
-    let broker = Broker::with(&["log.initial.task.delay.ms=3600000", "offsets.topic.num.partitions=1"]);
-    let client = TestClient::connect(&broker.bootstrap());
-    client.create("t", 1, &["flush.messages=1"]);
-    let producer = init_producer(&client, "id", 60_000);
-    commit_offset_in(&client, "id", &producer);
+fn offsets_that_precede_a_synced_topic_are_synced_at_once_unless_their_producer_has_committed_without_one() {
+    // A change of the transaction's state takes one sync, and its offsets take another.
+    for (has_committed, for_offsets, for_topic) in [(false, 2, 1), (true, 0, 2)] {
+        let broker = Broker::with(&["log.initial.task.delay.ms=3600000", "offsets.topic.num.partitions=1"]);
+        let client = TestClient::connect(&broker.bootstrap());
+        client.create("t", 1, &["flush.messages=1"]);
+        let producer = init_producer(&client, "id", 60_000);
+        if has_committed {
+            commit_offset_in(&client, "id", &producer);
+            commit_and_wait(&client, "id", &producer);
+        }
 
-    // The transaction's state, and the offsets.
-    let before = log_syncs(&broker);
-    assert_eq!(join(&client, "id", &producer), ErrorCode::None);
-    assert_eq!(log_syncs(&broker) - before, 2);
+        let before = log_syncs(&broker);
+        commit_offset_in(&client, "id", &producer);
+        assert_eq!(log_syncs(&broker) - before, for_offsets, "committed before: {has_committed}");
+
+        let before = log_syncs(&broker);
+        assert_eq!(join(&client, "id", &producer), ErrorCode::None);
+        assert_eq!(log_syncs(&broker) - before, for_topic, "committed before: {has_committed}");
+    }
 }
 
 /// Commits the transaction, and waits until its markers are written.
