@@ -112,6 +112,9 @@ fn a_log_that_cannot_be_opened_is_a_finding_and_an_unclean_election_serves_its_v
     assert!(wait_until(|| run("health --sample 0 -o json").contains("segment-corrupt:orders-0")));
     assert!(wait_until(|| run("partitions elect orders:0 --unclean --yes").contains("new leader")));
     broker.wait_for_log("reopened the log");
+    // The broker logs that just before the partition is online.
+    let offsets = || logbus(["offsets", "get", "orders", "-b", &broker.bootstrap()]).output().unwrap();
+    assert!(wait_until(|| offsets().status.success()));
     assert_eq!(TestClient::connect(&broker.bootstrap()).read("orders", 0, 7).len(), 7);
     assert!(wait_until(|| run("health --sample 0 -o json").contains("records-lost:orders-0")));
 }
