@@ -124,7 +124,7 @@ impl Step {
         Step::NewTopic { name: name.to_owned(), state: None }
     }
 
-    /// Returns whether it changes which records are kept. Only a preview of its undo can tell whether that deletes any.
+    /// Returns whether it changes which records are kept. Only a preview of its undo can show whether that deletes any.
     pub(super) fn changes_retention(&self) -> bool {
         matches!(self, Step::Config { name, .. } if RETENTION_WORDS.iter().any(|word| name.contains(word)))
     }

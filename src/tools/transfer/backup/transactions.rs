@@ -1,4 +1,4 @@
-//! Tells a transaction that keeps a backup from advancing from one that merely happens to be open.
+//! Distinguishes a transaction that keeps a backup from advancing from one that merely happens to be open.
 
 use std::ops::Range;
 

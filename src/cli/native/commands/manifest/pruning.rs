@@ -1,4 +1,4 @@
-//! Tells the user how far `--prune` reaches.
+//! Reports how far `--prune` reaches.
 
 use logbus_actions::manifest::Differences;
 use logbus_model::plural;

@@ -92,7 +92,7 @@ impl Reassign {
             let states = plan.states(cluster, &moving).await?;
             let is_same = self.is_same_as(job) && self.asks_for_no_more(cluster, job).await?;
             let is_moving = states.contains(&MoveState::Running);
-            // Such a plan has finished, or another tool has taken its moves back. It stands in no command's way.
+            // Such a plan has finished, or another tool has taken its moves back. It blocks no command.
             if plan.has_started_all() && !is_moving && !matches!(self.goal, Goal::Resume) {
                 continue;
             }
