@@ -49,3 +49,4 @@ pub(crate) mod transactions;
 pub(crate) mod undo;
 pub(crate) mod users;
 pub(crate) mod wait;
+mod zookeeper_config;

@@ -9,6 +9,7 @@ use tracing::{info, warn};
 
 use super::Broker;
 use super::container::{self, Variables, Volumes};
+use crate::commands::zookeeper_config::{self, Syntax};
 use crate::error::CliError;
 use logbus_broker::format;
 use logbus_client::text_file::not_text;
@@ -25,6 +26,7 @@ pub(super) fn load(args: &Broker, variables: &Variables) -> Result<BrokerConfig,
         properties = read(file.inspect(|path| info!("reading {}", path.display())))?;
         container::apply(variables, &mut properties)?;
         apply_flags(args, &mut properties)?;
+        zookeeper_config::refuse(&properties, Syntax::of_container())?;
         let has_roles = properties.contains("process.roles");
         container::defaults::apply(&mut properties)?;
         volumes.apply(&mut properties, has_roles)?;
@@ -32,6 +34,7 @@ pub(super) fn load(args: &Broker, variables: &Variables) -> Result<BrokerConfig,
         container::warn_if_ignored(variables);
         properties = read(args.config.as_deref())?;
         apply_flags(args, &mut properties)?;
+        zookeeper_config::refuse_for_new_node(&properties)?;
     }
     let (config, warnings) = BrokerConfig::from_properties(&properties)
         .map_err(|e| CliError::failed(e.to_string()).with_hint(hint(&e, args.from_env)))?;

@@ -2,6 +2,7 @@
 
 use std::path::PathBuf;
 
+use crate::commands::zookeeper_config;
 use crate::connection::block_on;
 use crate::error::{CliError, Exit};
 use crate::output::print_out;
@@ -158,6 +159,7 @@ impl Args {
         if let Some(id) = self.node_id {
             properties.set("node.id", &id.to_string());
         }
+        zookeeper_config::refuse_for_new_node(&properties)?;
         let (config, warnings) = BrokerConfig::from_properties(&properties)
             .map_err(|e| CliError::failed(e.to_string()).with_hint("see docs/reference/settings.md for all configs"))?;
         for warning in warnings {

@@ -49,9 +49,7 @@ fn one_replica_variables() -> String {
 
 /// Fails if the configuration is meant for a cluster, whose nodes would each start a cluster of their own.
 fn refuse_cluster_member(properties: &Properties) -> Result<(), CliError> {
-    let (problem, hint) = if properties.contains("zookeeper.connect") {
-        ("zookeeper.connect is set, but logbus supports only KRaft", logbus_config::ZOOKEEPER_ROUTES.to_owned())
-    } else if properties.iter().any(|(name, _)| name.starts_with("cfg.")) {
+    let (problem, hint) = if properties.iter().any(|(name, _)| name.starts_with("cfg.")) {
         (
             "KAFKA_CFG_* variables belong to Bitnami's image, but logbus follows the apache/kafka image",
             format!(
@@ -168,7 +166,6 @@ mod tests {
     #[test]
     fn a_member_of_a_cluster_does_not_become_a_single_node() {
         for (text, cause) in [
-            ("zookeeper.connect=z:2181", "only KRaft"),
             ("cfg.process.roles=broker", "Bitnami"),
             ("controller.quorum.voters=1@a:1,2@b:1", "process.roles is not set"),
         ] {

@@ -1,0 +1,157 @@
+//! Refuses a configuration from the ZooKeeper era, and lists the lines that turn it into one for KRaft.
+//!
+//! Such a configuration does not name the other brokers. Each would start a cluster of its own, and a client with
+//! several addresses would see only part of the records.
+
+mod conversion;
+
+use std::fs;
+use std::path::Path;
+
+use self::conversion::{Conversion, UNKNOWN_HOST, UNKNOWN_ID};
+use crate::error::CliError;
+use logbus_config::{BrokerConfig, ZOOKEEPER_ROUTES};
+use logbus_log::files::MetaProperties;
+use logbus_log::storage::METADATA_DIR;
+use logbus_model::Properties;
+
+/// The way in which the user wrote the configuration, and in which the new lines are therefore printed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Syntax {
+    /// A `server.properties` file.
+    File,
+    /// The variables of a container, with their prefix.
+    Variables(&'static str),
+}
+
+impl Syntax {
+    /// Returns the syntax of this container's configuration.
+    pub(crate) fn of_container() -> Syntax {
+        let has_variable = |prefix: &&str| std::env::var_os(format!("{prefix}ZOOKEEPER_CONNECT")).is_some();
+        ["KAFKA_CFG_", "KAFKA_"].into_iter().find(has_variable).map_or(Syntax::File, Syntax::Variables)
+    }
+
+    fn name(self, setting: &str) -> String {
+        match self {
+            Syntax::File => setting.to_owned(),
+            Syntax::Variables(prefix) => format!("{prefix}{}", setting.replace('.', "_").to_ascii_uppercase()),
+        }
+    }
+}
+
+/// Fails if the configuration is that of a broker in ZooKeeper mode.
+pub(crate) fn refuse(properties: &Properties, syntax: Syntax) -> Result<(), CliError> {
+    if !uses_zookeeper(properties) {
+        return Ok(());
+    }
+    let problem = format!("{} is set, but logbus supports only KRaft", syntax.name("zookeeper.connect"));
+    let hint = "these lines start an empty cluster; to keep the records of a cluster that uses ZooKeeper, see \
+                docs/broker/migration.md";
+    Err(CliError::failed(problem).with_details(instructions(properties, syntax)).with_hint(hint))
+}
+
+/// Fails like [`refuse`], unless a node has already run on the file's directories. Earlier releases accepted the file.
+pub(crate) fn refuse_for_new_node(properties: &Properties) -> Result<(), CliError> {
+    if !uses_zookeeper(properties) {
+        return Ok(());
+    }
+    if let Ok((config, _)) = BrokerConfig::from_properties(properties) {
+        if let Some(dir) = config.log_dirs().into_iter().find(|dir| is_from_zookeeper_mode(dir)) {
+            let problem =
+                format!("{} belongs to a broker that uses ZooKeeper, but logbus supports only KRaft", dir.display());
+            return Err(CliError::failed(problem).with_hint(ZOOKEEPER_ROUTES));
+        }
+        if has_metadata_log(&config.metadata_log_dir()) {
+            note!(
+                "warning: this node is a cluster of its own, and shares no topics with other brokers that have the same \
+                 zookeeper.connect; see \"Files from the ZooKeeper era\" in docs/broker/migration.md"
+            );
+            return Ok(());
+        }
+    }
+    refuse(properties, Syntax::File)
+}
+
+fn uses_zookeeper(properties: &Properties) -> bool {
+    let is_set = |name| properties.get(name).is_some_and(|value| !value.trim().is_empty());
+    is_set("zookeeper.connect") && !is_set("process.roles")
+}
+
+fn is_from_zookeeper_mode(dir: &Path) -> bool {
+    matches!(MetaProperties::read(dir), Ok(Some(meta)) if meta.is_version_0())
+}
+
+/// Returns whether a node has started on the directory. Formatting alone writes no segment.
+fn has_metadata_log(metadata_dir: &Path) -> bool {
+    let mut files = fs::read_dir(metadata_dir.join(METADATA_DIR)).into_iter().flatten().flatten();
+    files.any(|file| file.path().extension().is_some_and(|extension| extension == "log"))
+}
+
+fn instructions(properties: &Properties, syntax: Syntax) -> Vec<String> {
+    let conversion = Conversion::of(properties, syntax != Syntax::File);
+    let assignment = |(name, value): &(&str, String)| format!("  {}={value}", syntax.name(name));
+
+    let mut lines = vec!["Remove:".to_owned()];
+    lines.extend(conversion.removed.iter().map(|name| format!("  {}", syntax.name(name))));
+    if !conversion.changed.is_empty() {
+        lines.push("Set:".to_owned());
+        lines.extend(conversion.changed.iter().map(assignment));
+    }
+
+    if conversion.needs_several_brokers {
+        lines.push("Also set on each broker, which prints its own values:".to_owned());
+    } else {
+        lines.push("That is enough for a single broker. Several brokers would form separate".to_owned());
+        lines.push("clusters, so also set on each of them, which prints its own values:".to_owned());
+    }
+    lines.extend(conversion.quorum.iter().map(assignment));
+    lines.push("Add the entries of the other brokers to the last line, separated by commas.".to_owned());
+
+    if conversion.voter.starts_with(UNKNOWN_ID) {
+        lines.push(format!("Replace {UNKNOWN_ID} with a different number on each broker."));
+    }
+    if conversion.voter.contains(UNKNOWN_HOST) {
+        lines.push(format!("Replace {UNKNOWN_HOST} with the name at which the other brokers reach this one."));
+    }
+    if conversion.is_secured {
+        lines.push("The CONTROLLER listener needs the credentials of the inter-broker listener;".to_owned());
+        lines.push("see docs/broker/security.md.".to_owned());
+    }
+    if syntax == Syntax::File {
+        lines.push("Then run `logbus storage format --config FILE --cluster-id ID` on each broker,".to_owned());
+        lines.push("with the same ID from `logbus storage random-uuid`.".to_owned());
+    }
+    lines
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn refusal(text: &str, syntax: Syntax) -> String {
+        refuse(&Properties::parse_str(text), syntax).unwrap_err().lines().join("\n")
+    }
+
+    #[test]
+    fn the_lines_are_printed_as_the_user_wrote_them() {
+        let text = "zookeeper.connect=z:2181\nbroker.id=2\nlisteners=PLAINTEXT://:9092\n\
+                    advertised.listeners=PLAINTEXT://kafka2:9092";
+        assert!(refusal(text, Syntax::File).contains("\n  controller.quorum.voters=2@kafka2:9902\n"));
+        let bitnami = refusal(text, Syntax::Variables("KAFKA_CFG_"));
+        assert!(bitnami.contains("Remove:\n  KAFKA_CFG_ZOOKEEPER_CONNECT\nThat is enough"), "{bitnami}");
+        assert!(bitnami.contains("\n  KAFKA_CFG_LISTENERS=PLAINTEXT://:9092,CONTROLLER://:9902\n"), "{bitnami}");
+    }
+
+    #[test]
+    fn a_file_with_several_replicas_is_not_offered_a_single_broker() {
+        let message = refusal("zookeeper.connect=z:2181\noffsets.topic.replication.factor=3", Syntax::File);
+        assert!(!message.contains("single broker"), "{message}");
+        assert!(message.contains("Replace NODE_ID"), "{message}");
+    }
+
+    #[test]
+    fn a_file_for_kraft_may_still_name_zookeeper() {
+        let properties = Properties::parse_str("zookeeper.connect=z:2181\nprocess.roles=broker");
+        assert!(refuse(&properties, Syntax::File).is_ok());
+    }
+}
