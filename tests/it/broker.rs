@@ -26,3 +26,4 @@ mod share_delivery;
 mod streams;
 mod transactions;
 mod wire;
+mod zookeeper_config;

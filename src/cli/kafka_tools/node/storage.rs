@@ -157,11 +157,13 @@ pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
     };
     match line.command {
         "info" => {
-            let config = read_config(line.own.value("--config").unwrap_or_default())?;
+            let config = parse_config(&read_properties(line.own.value("--config").unwrap_or_default())?)?;
             info(&directories(&config), streams.out)
         }
         "format" => {
-            let config = read_config(line.own.value("--config").unwrap_or_default())?;
+            let properties = read_properties(line.own.value("--config").unwrap_or_default())?;
+            let config = parse_config(&properties)?;
+            refuse_zookeeper_config(&properties, &config)?;
             storage_format::run(&config, &line.own, streams.out)
         }
         "version-mapping" => version_mapping(line.own.value("--release-version"), streams.out),
@@ -192,17 +194,34 @@ fn expand_arg_files(args: &[String]) -> Result<Vec<String>, Stop> {
     Ok(words)
 }
 
-fn read_config(file: &str) -> Result<BrokerConfig, Stop> {
+fn read_properties(file: &str) -> Result<Properties, Stop> {
     let bytes = std::fs::read(file).map_err(|error| match error.kind() {
         std::io::ErrorKind::NotFound => Stop::uncaught("java.nio.file.NoSuchFileException", file),
         _ => Stop::uncaught("java.io.IOException", error),
     })?;
-    let properties = Properties::read_of_node(&bytes)
-        .map_err(|error| Stop::uncaught("java.io.IOException", format!("{file}: {}", reason(&not_text(error)))))?;
-    let config = BrokerConfig::from_properties(&properties);
-    config
+    Properties::read_of_node(&bytes)
+        .map_err(|error| Stop::uncaught("java.io.IOException", format!("{file}: {}", reason(&not_text(error)))))
+}
+
+fn parse_config(properties: &Properties) -> Result<BrokerConfig, Stop> {
+    BrokerConfig::from_properties(properties)
         .map(|(config, _)| config)
         .map_err(|error| Stop::uncaught("org.apache.kafka.common.config.ConfigException", error))
+}
+
+/// Fails like Kafka for the file of a broker in ZooKeeper mode, which would become a cluster of its own. Earlier releases
+/// accepted the file, so their directories still pass with `--ignore-formatted`.
+fn refuse_zookeeper_config(properties: &Properties, config: &BrokerConfig) -> Result<(), Stop> {
+    let uses_zookeeper = properties.contains("zookeeper.connect") && !properties.contains("process.roles");
+    let is_formatted = matches!(MetaProperties::read(&config.metadata_log_dir()), Ok(Some(_)));
+    if !uses_zookeeper || is_formatted {
+        return Ok(());
+    }
+    Err(Stop::uncaught(
+        "org.apache.kafka.common.config.ConfigException",
+        "Missing required configuration \"process.roles\" which has no default value.\n\
+         hint: this file is for ZooKeeper; `logbus broker --config FILE` prints the lines to change",
+    ))
 }
 
 /// Returns the node's log directories, including the metadata log directory, without duplicates.
