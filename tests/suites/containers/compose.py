@@ -1,92 +1,232 @@
-"""Starts a Compose file with the image of build-image, and checks that its cluster keeps a record across a restart.
+"""Runs a Compose file with the image of build-image in place of its Kafka image, and checks it as its user would.
 
-Services with another image than logbus or apache/kafka are skipped. Needs root, buildah, iproute2 and Docker Compose,
-which only parses the file.
+The health checks must pass, the init services must succeed and their topics must exist. The brokers must form one
+cluster, which serves a producer and a consumer group, and refuses a client without the credentials that it requires.
+If the nodes have data volumes, the record must still be there after `down` and `up`.
+
+Services with other images are skipped. Needs root, Podman, runc and Docker Compose, which only parses the file.
+
+The file may have the top-level key `x-test`, with these keys:
+    client-properties   the client's configuration, as text or as a mapping; paths are relative to the file
+    bootstrap-server    the client's address, if the first advertised listener with its protocol is not the right one
+    topics              topics that must exist, if the init services do not name them literally
+    error               texts that the log must contain, for a file that must not start
 """
 
 import argparse
 import json
-import shutil
-import signal
+import re
 import subprocess
-import time
+import sys
 from pathlib import Path
+from typing import Any
 
-from tests.suites.containers.sandbox import Container, enter_namespaces, mounted_image, run
+from tests.suites.containers.podman import Container, enter_namespaces, mounted_image
+from tests.suites.containers.project import REPOSITORY, CheckFailed, Project, script_of
 
-
-def wait_until_healthy(containers: list[Container]) -> None:
-    deadline = time.monotonic() + 120
-    for container in containers:
-        while not container.is_healthy():
-            if time.monotonic() > deadline:
-                raise TimeoutError(f"{container.name} did not become healthy")
-            time.sleep(0.3)
+LOOPBACK = ("localhost", "127.0.0.1")
+DATA_PATH = re.compile(r"/bitnami(/kafka)?|/var/lib/kafka|/tmp/kafka-logs|/tmp/kraft-combined-logs|.*/data")
+TOPIC = "smoke"
 
 
-def start(containers: list[Container]) -> None:
-    """Starts the containers in the order of their dependencies."""
-    waiting = {container.name: container for container in containers}
-    by_name = dict(waiting)
-    while waiting:
-        ready = next(c for c in waiting.values() if not waiting.keys() & c.service.get("depends_on", {}).keys())
-        for name, dependency in ready.service.get("depends_on", {}).items():
-            if name in by_name and dependency["condition"] != "service_started":
-                wait_until_healthy([by_name[name]])
-        waiting.pop(ready.name).start()
-    wait_until_healthy(containers)
+def setting(node: Container, name: str) -> str:
+    environment = node.service.get("environment", {})
+    value = environment.get(f"KAFKA_CFG_{name}") or environment.get(f"KAFKA_{name}") or ""
+    return re.sub(r"\s", "", value)
 
 
-def stop(containers: list[Container]) -> None:
-    for container in containers:
-        container.signal(signal.SIGTERM)
-    for container in containers:
-        if (code := container.wait()) != 0:
-            raise RuntimeError(f"{container.name} exited with code {code} after SIGTERM")
+def parse_properties(source: str | dict[str, Any]) -> dict[str, str]:
+    if isinstance(source, dict):
+        return {name: str(value) for name, value in source.items()}
+    return dict(re.findall(r"^\s*([\w.]+)\s*=(.*)$", source, re.MULTILINE))
 
 
-def check(containers: list[Container], logbus: Path, client_options: list[str]) -> None:
-    port = next(port["published"] for container in containers for port in container.service.get("ports", []))
+def bootstrap_server(broker: Container, protocol: str) -> str:
+    """Returns an advertised address with this security protocol. Prefers one for clients on the host."""
+    published = [str(port["published"]) for port in broker.service.get("ports", []) if "published" in port]
+    protocols = dict(re.findall(r"(\w+):(\w+)", setting(broker, "LISTENER_SECURITY_PROTOCOL_MAP")))
+    advertised = re.findall(r"(\w+)://([^:,]*):(\d+)", setting(broker, "ADVERTISED_LISTENERS"))
+    if not advertised:
+        return f"localhost:{published[0]}" if published else f"{broker.name}:9092"
 
-    def client(line: str, text: str = "") -> str:
-        words = [str(logbus), *line.split(), "-b", f"localhost:{port}", *client_options]
-        return subprocess.run(words, input=text, stdout=subprocess.PIPE, text=True, timeout=90, check=True).stdout
+    addresses = [(host, port) for name, host, port in advertised if protocols.get(name, name) == protocol]
+    for host, port in addresses:
+        if host in LOOPBACK and (port in published or broker.service.get("network_mode") == "host"):
+            return f"{host}:{port}"
+    for host, port in addresses:
+        if host not in LOOPBACK:
+            return f"{host or broker.name}:{port}"
+    raise CheckFailed(f"{broker.name} advertises no reachable {protocol} listener: set client-properties in x-test")
 
-    start(containers)
-    client("topics create smoke")
-    client("produce smoke", "hello\n")
-    began = time.monotonic()
-    stop(containers)
-    print(f"stopped in {time.monotonic() - began:.1f} s")
-    start(containers)
-    client("wait --until topic-ready smoke --timeout 60s")
-    if (read := client("consume smoke --from-beginning --until end")) != "hello\n":
-        raise RuntimeError(f"expected one record, but read {read!r}")
+
+class Client:
+    """Runs logbus on the host if the address is a loopback one, and otherwise in the broker's network."""
+
+    def __init__(self, project: Project, broker: Container, address: str) -> None:
+        self.address = address
+        directories = {REPOSITORY / "tests", project.directory}
+        service: dict[str, Any] = {
+            "command": ["sleep", "infinity"],
+            "user": "0",
+            "working_dir": str(project.directory),
+            "volumes": [{"type": "bind", "source": path, "target": path, "read_only": True} for path in directories],
+        }
+        if address.startswith(LOOPBACK) or "networks" not in broker.service:
+            service["network_mode"] = "host"
+        else:
+            service["networks"] = dict.fromkeys(broker.service["networks"])
+        self.container = Container("test-client", service, 0, broker.image, project.work)
+        self.container.start()
+
+    def configure(self, properties: dict[str, str]) -> None:
+        text = "".join(f"{name}={value}\n" for name, value in properties.items())
+        self.container.inside("/tmp/client.properties").write_text(text)
+
+    def run(self, line: str, text: str = "") -> str:
+        words = ["logbus", *line.split(), "-b", self.address, "--command-config", "/tmp/client.properties"]
+        try:
+            result = self.container.execute(words, text)
+        except subprocess.TimeoutExpired as error:
+            raise CheckFailed(f"`logbus {line}` did not finish at {self.address}") from error
+        if result.returncode != 0:
+            raise CheckFailed(f"`logbus {line}` failed at {self.address}: {result.stderr.strip()}")
+        return result.stdout
+
+    def read(self, group: str) -> None:
+        self.run(f"wait --until topic-ready {TOPIC} --timeout 60s")
+        if (read := self.run(f"consume {TOPIC} --group {group} --from-beginning -n 1")) != "hello\n":
+            raise CheckFailed(f"expected one record, but read {read!r}")
+
+
+def check_cluster(project: Project, client: Client, brokers: list[Container]) -> None:
+    def registered() -> int:
+        return len(json.loads(client.run("brokers list -o json"))["data"]["brokers"])
+
+    if not project.wait_until(lambda: registered() == len(brokers), timeout=30):
+        raise CheckFailed(f"the cluster has {registered()} of the file's {len(brokers)} brokers")
+
+
+def check_topics(project: Project, client: Client, expected: list[str]) -> None:
+    topics = set(expected)
+    for container in project.containers.values():
+        for command in script_of(container).split("kafka-topics"):
+            if "--create" in command:
+                topics.update(re.findall(r"""--topic[\s=]+["']?([\w.-]+)(?![\w.$-])""", command)[:1])
+
+    for topic in sorted(topics):
+        client.run(f"wait --until topic-ready {topic} --timeout 30s")
+    if topics:
+        print(f"found the topics {', '.join(sorted(topics))}")
+
+
+def check_refusals(client: Client, properties: dict[str, str]) -> None:
+    """Connects without the credentials, and with a wrong password."""
+    variants = {}
+    if "ssl.keystore.location" in properties:
+        variants["no certificate"] = {k: v for k, v in properties.items() if not k.startswith("ssl.key")}
+    if jaas := properties.get("sasl.jaas.config"):
+        protocol = properties["security.protocol"].removeprefix("SASL_")
+        without_sasl = {k: v for k, v in properties.items() if not k.startswith("sasl.")}
+        variants["no credentials"] = without_sasl | {"security.protocol": protocol}
+        variants["a wrong password"] = properties | {"sasl.jaas.config": re.sub(r"(password=.)", r"\1wrong", jaas)}
+
+    for description, variant in variants.items():
+        client.configure(variant)
+        try:
+            client.run("topics list --timeout 5s")
+        except CheckFailed:
+            print(f"refused a client with {description}")
+        else:
+            raise CheckFailed(f"a client with {description} was served")
+    client.configure(properties)
+    client.run("topics list --timeout 5s")
+
+
+def has_data_volume(node: Container) -> bool:
+    targets = [Path(volume["target"]) for volume in node.service.get("volumes", []) if "source" in volume]
+    log_dir = Path(setting(node, "LOG_DIRS").split(",")[0])
+    return any(DATA_PATH.fullmatch(str(target)) or log_dir.is_relative_to(target) for target in targets)
+
+
+def recreate(project: Project, nodes: list[Container]) -> None:
+    codes = project.down()
+    for node in nodes:
+        # A script may not pass the signal on, and the shutdown of a whole cluster may take longer than the default.
+        must_stop_cleanly = "stop_grace_period" in node.service or (len(nodes) == 1 and not script_of(node))
+        if must_stop_cleanly and codes[node.name] != 0:
+            raise CheckFailed(f"{node.name} exited with code {codes[node.name]} after SIGTERM")
+    project.up()
+
+
+def check(project: Project, options: dict[str, Any]) -> None:
+    nodes = project.up()
+    brokers = [node for node in nodes if setting(node, "PROCESS_ROLES") != "controller"]
+    if not brokers:
+        raise CheckFailed("no broker is running")
+    print(f"healthy: {', '.join(node.name for node in nodes)}")
+
+    properties = parse_properties(options.get("client-properties", {}))
+    protocol = properties.get("security.protocol", "PLAINTEXT")
+    client = Client(project, brokers[0], options.get("bootstrap-server") or bootstrap_server(brokers[0], protocol))
+    client.configure(properties)
+    check_cluster(project, client, brokers)
+    check_topics(project, client, options.get("topics", []))
+
+    client.run(f"topics create {TOPIC}")
+    client.run(f"produce {TOPIC}", "hello\n")
+    client.read("first")
+    print(f"produced and consumed at {client.address} ({protocol})")
+    check_refusals(client, properties)
+    for node in nodes:
+        project.wait_until_healthy(node)
+
+    if all(has_data_volume(node) for node in nodes):
+        recreate(project, nodes)
+        client.read("second")
+        print("found the record in recreated containers")
+
+
+def check_error(project: Project, texts: str | list[str]) -> None:
+    try:
+        project.up()
+    except CheckFailed:
+        logs = "".join(container.log.read_text() for container in project.containers.values() if container.process)
+    else:
+        raise CheckFailed("the file started, but must be refused")
+
+    for text in [texts] if isinstance(texts, str) else texts:
+        if text not in logs:
+            raise CheckFailed(f"no log contains {text!r}")
 
 
 def main() -> None:
-    parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("file", help="the Compose file")
-    parser.add_argument("--logbus", type=Path, required=True, help="the binary to use as the client")
-    parser.add_argument("--command-config", help="client properties for the first published port")
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("file", type=Path, help="the Compose file")
+    parser.add_argument("--command-config", type=Path, help="a file that replaces client-properties")
     parser.add_argument("--logs", action="store_true", help="print the containers' logs even if the check passes")
     args = parser.parse_args()
     work = enter_namespaces()
-    compose = ["docker-compose"] if shutil.which("docker-compose") else ["docker", "compose"]
-    services = json.loads(run(*compose, "--file", args.file, "config", "--format", "json"))["services"]
-    ours = [name for name, s in services.items() if any(w in s.get("image", "") for w in ("logbus", "apache/kafka"))]
-    shows_logs = True
+
     with mounted_image() as image:
-        containers = [Container(name, services[name], n, image, work) for n, name in enumerate(ours, 1)]
+        project = Project(args.file.resolve(), image, work)
+        options = project.model.get("x-test", {})
+        if args.command_config:
+            options["client-properties"] = args.command_config.read_text()
+
+        failure = None
         try:
-            check(containers, args.logbus, ["--command-config", args.command_config] if args.command_config else [])
-            shows_logs = args.logs
-            print(f"ok: {args.file} ({', '.join(ours)})")
-        finally:
-            for container in containers:
-                container.signal(signal.SIGKILL)
-                if shows_logs and container.log.exists():
-                    print(f"--- {container.name}\n{container.log.read_text()}")
+            if "error" in options:
+                check_error(project, options["error"])
+            else:
+                check(project, options)
+        except CheckFailed as error:
+            failure = error
+
+        for container in project.containers.values():
+            if (failure or args.logs) and container.log.exists():
+                print(f"--- {container.name}\n{container.log.read_text()}")
+    print(f"FAILED: {args.file}: {failure}" if failure else f"ok: {args.file}")
+    sys.exit(1 if failure else 0)
 
 
 if __name__ == "__main__":
