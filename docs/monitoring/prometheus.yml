@@ -5,8 +5,14 @@ scrape_configs:
   - job_name: logbus
     static_configs:
       - targets: ["broker1:8082", "broker2:8082", "broker3:8082"]
-        # Strimzi's dashboards select series by these Kubernetes labels.
-        labels: {namespace: kafka, strimzi_io_cluster: production, container: kafka}
+        labels:
+          # Strimzi's dashboards select series by these Kubernetes labels.
+          namespace: kafka
+          container: kafka
+          strimzi_io_cluster: production
+          strimzi_io_name: production-kafka
+          # Grafana's Kafka mixin groups by this one.
+          kafka_cluster: production
     relabel_configs:
       - {source_labels: [__address__], target_label: kubernetes_pod_name, replacement: "production-$1"}
     metric_relabel_configs:

@@ -6,6 +6,7 @@ mod any_cluster;
 mod backup;
 mod backup_urls;
 mod bench;
+mod borrowed_metrics;
 mod client_load;
 mod commands;
 mod config_changes;

@@ -7,6 +7,7 @@ mod evidence;
 pub(crate) mod health;
 pub(crate) mod lag_cache;
 pub(crate) mod monitor;
+mod monitoring_client;
 mod own_plans;
 pub(crate) mod probe;
 pub(crate) mod recorder;

@@ -8,11 +8,13 @@ use parking_lot::Mutex;
 use tokio::runtime::Handle;
 
 use super::election_counts::ElectionCounts;
+use super::exporters::Readable;
 use super::window::{Reading, Window};
-use super::{cluster_metrics as cluster, coordinators, exporters, metrics, quotas, tiering};
-use logbus_admin::metrics::{MetricsSource, Page};
+use super::{activity, cluster_metrics as cluster, coordinators, exporters, metrics, quotas, tiering};
+use logbus_admin::metrics::{MetricsSource, Page, node_names};
 use logbus_broker::Broker;
 use logbus_broker::api::log_dirs::disk_space;
+use logbus_broker::runtime::activity::NodeActivity;
 use logbus_broker::runtime::controller::Controller;
 use logbus_broker::runtime::durations::DurationsSnapshot;
 use logbus_broker::runtime::metrics::MetricsSnapshot;
@@ -31,16 +33,19 @@ impl BrokerMetrics {
     /// Creates the metrics source for an in-process broker.
     pub fn new(broker: Arc<Broker>) -> BrokerMetrics {
         let elections = ElectionCounts::start(&broker.metadata);
-        BrokerMetrics { broker, window: Mutex::new(Window::new()), elections }
+        let window = Mutex::new(Window::new(NodeActivity::of(&broker).quorum));
+        BrokerMetrics { broker, window, elections }
     }
 }
 
 impl MetricsSource for BrokerMetrics {
     fn collect(&self, page: &mut Page) {
         let counted = self.broker.metrics.snapshot();
+        let activity = NodeActivity::of(&self.broker);
         traffic(&counted, page);
+        activity::collect(&self.broker, &activity, page);
         security(&self.broker, page);
-        times(&self.broker, counted.times, &self.window, page);
+        times(&self.broker, counted.times, activity, &self.window, page);
         partitions(&self.broker, page);
         cluster::collect(&self.broker, &self.elections, page);
         coordinators::collect(&self.broker, page);
@@ -101,8 +106,14 @@ fn traffic(snapshot: &MetricsSnapshot, page: &mut Page) {
     }
 }
 
-/// Collects latencies and the idle ratio.
-fn times(broker: &Broker, times: Vec<(ApiKey, RequestTimesSnapshot)>, window: &Mutex<Window>, page: &mut Page) {
+/// Collects latencies, rates and the idle ratio.
+fn times(
+    broker: &Broker,
+    times: Vec<(ApiKey, RequestTimesSnapshot)>,
+    activity: NodeActivity,
+    window: &Mutex<Window>,
+    page: &mut Page,
+) {
     let mut syncs = DurationsSnapshot::default();
     for dir in broker.replicas.dirs().iter() {
         let mut dir_syncs = DurationsSnapshot::default();
@@ -119,18 +130,26 @@ fn times(broker: &Broker, times: Vec<(ApiKey, RequestTimesSnapshot)>, window: &M
             spread.read(durations);
         }
     }
-    let now = Reading { at: Instant::now(), times, syncs, controller, busy };
+    let mut named = Vec::with_capacity(times.len() + 2);
+    for (key, all) in times {
+        page.histogram(&metrics::REQUEST_DURATION, &[("request", key.name())], &all.total);
+        named.push((key.name(), all));
+    }
+    named.push((activity::FETCH_CONSUMER, activity.consumer_fetches));
+    named.push((activity::FETCH_FOLLOWER, activity.follower_fetches));
+
+    let now = Reading { at: Instant::now(), times: named, syncs, controller, quorum: activity.quorum, busy };
     let before = window.lock().advance(&now);
-    for (key, all) in &now.times {
-        let labels = [("request", key.name())];
-        let new = all.since(&before.request_times(*key));
+    for (request, all) in &now.times {
+        let labels = [("request", *request)];
+        let new = all.since(&before.request_times(request));
         page.summary(&metrics::TOTAL_TIME, &labels, &new.total, &all.total);
         page.summary(&metrics::QUEUE_TIME, &labels, &new.queue, &all.queue);
         page.summary(&metrics::LOCAL_TIME, &labels, &new.local, &all.local);
         page.summary(&metrics::REMOTE_TIME, &labels, &new.remote, &all.remote);
         page.summary(&metrics::SEND_TIME, &labels, &new.send, &all.send);
-        page.histogram(&metrics::REQUEST_DURATION, &labels, &all.total);
     }
+    activity::quorum_rates(&before, &now, page);
     page.summary(&metrics::LOG_FLUSH, &[], &now.syncs.since(&before.syncs), &now.syncs);
     let [queue, decision, commit] = std::array::from_fn(|i| now.controller[i].since(&before.controller[i]));
     page.summary(&metrics::CONTROLLER_QUEUE_TIME, &[], &queue, &now.controller[0]);
@@ -170,7 +189,10 @@ fn partitions(broker: &Broker, page: &mut Page) {
                 let inner = partition.lock();
                 let log = &inner.log;
                 let traffic = inner.traffic();
-                readable = Some((log.start_offset().get(), inner.state.high_watermark().get()));
+                readable = Some(Readable {
+                    log_start: log.start_offset().get(),
+                    high_watermark: inner.state.high_watermark().get(),
+                });
                 if traffic != Traffic::default() {
                     *topics.entry(name.topic.as_str().to_owned()).or_default() += traffic;
                 }
@@ -186,23 +208,21 @@ fn partitions(broker: &Broker, page: &mut Page) {
         let Some(partition_image) = image.partition(name.topic.as_str(), name.partition) else { continue };
         if partition_image.leader == broker.id {
             *leader_count += 1;
-            *under_replicated += u64::from(partition_image.isr.len() < partition_image.replicas.len());
+            // As in Kafka, the replicas that a reassignment adds do not count yet.
+            let replication_factor = partition_image.replicas.len().saturating_sub(partition_image.adding().len());
+            let in_sync = partition_image.isr.len();
             let min_isr = min_insync.min(partition_image.replicas.len());
-            *under_min_isr += u64::from(partition_image.isr.len() < min_isr);
-            page.add(&metrics::REPLICAS, &labels, partition_image.replicas.len() as f64);
-            page.add(&metrics::IN_SYNC_REPLICAS, &labels, partition_image.isr.len() as f64);
-            page.add(&metrics::AT_MIN_ISR, &labels, f64::from(u8::from(partition_image.isr.len() == min_isr)));
-            page.add(
-                &metrics::PARTITION_UNDER_MIN_ISR,
-                &labels,
-                f64::from(u8::from(partition_image.isr.len() < min_isr)),
-            );
+            *under_replicated += u64::from(in_sync < replication_factor);
+            *under_min_isr += u64::from(in_sync < min_isr);
+
+            let flag = |is_true: bool| f64::from(u8::from(is_true));
+            page.add(&metrics::REPLICAS, &labels, replication_factor as f64);
+            page.add(&metrics::IN_SYNC_REPLICAS, &labels, in_sync as f64);
+            page.add(&node_names::PARTITION_UNDER_REPLICATED, &labels, flag(in_sync < replication_factor));
+            page.add(&metrics::AT_MIN_ISR, &labels, flag(in_sync == min_isr));
+            page.add(&metrics::PARTITION_UNDER_MIN_ISR, &labels, flag(in_sync < min_isr));
             if let Some(readable) = readable {
-                exporters::partition(exporters, name, partition_image, readable, page);
-            }
-            if name.partition == 0 {
-                let partitions = image.topic(name.topic.as_str()).map_or(0, |topic| topic.partitions.len());
-                exporters::topic(exporters, name.topic.as_str(), partitions, partition_image.replicas.len(), page);
+                exporters::offsets(broker, exporters, name.topic.as_str(), &index, readable, page);
             }
         }
     }

@@ -4,17 +4,24 @@ use std::sync::atomic::Ordering;
 
 use super::election_counts::ElectionCounts;
 use super::{exporters, metrics};
-use logbus_admin::metrics::Page;
+use logbus_admin::metrics::{Page, node_names};
 use logbus_broker::Broker;
 use logbus_model::BrokerId;
 
 pub(super) fn collect(broker: &Broker, elections: &ElectionCounts, page: &mut Page) {
     let image = broker.metadata.peek();
-    let leaderless = image.topics().flat_map(|t| &t.partitions).filter(|p| p.leader == BrokerId::NONE).count();
+    let mut leaderless = 0;
+    let mut imbalanced = 0;
+    for partition in image.topics().flat_map(|topic| &topic.partitions) {
+        leaderless += usize::from(partition.leader == BrokerId::NONE);
+        imbalanced += usize::from(partition.replicas.first() != Some(&partition.leader));
+    }
+
     let (active, inactive): (Vec<_>, Vec<_>) = image.brokers().partition(|b| !b.fenced);
-    exporters::cluster(broker.config.metrics_exporters(), &image, page);
+    exporters::metadata(broker, &image, page);
     for (metric, value) in [
         (&metrics::OFFLINE_PARTITIONS, leaderless as f64),
+        (&node_names::PREFERRED_REPLICA_IMBALANCE, imbalanced as f64),
         (&metrics::GLOBAL_TOPICS, image.topic_count() as f64),
         (&metrics::GLOBAL_PARTITIONS, image.partition_count() as f64),
         (&metrics::ACTIVE_BROKERS, active.len() as f64),

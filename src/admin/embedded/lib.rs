@@ -1,6 +1,7 @@
 //! The admin daemon inside a broker. It reaches the broker without a socket, serves that node's metrics, and
 //! authenticates callers like one of the broker's listeners.
 
+mod activity;
 mod audit;
 mod auth;
 mod broker_metrics;

@@ -2,9 +2,9 @@
 
 use std::time::{Duration, Instant};
 
+use logbus_broker::runtime::activity::QuorumActivity;
 use logbus_broker::runtime::durations::DurationsSnapshot;
 use logbus_broker::runtime::request_times::RequestTimesSnapshot;
-use logbus_wire::api::ApiKey;
 
 /// Minimum time between two stored readings.
 const WINDOW_STEP: Duration = Duration::from_secs(60);
@@ -13,10 +13,12 @@ const WINDOW_STEP: Duration = Duration::from_secs(60);
 #[derive(Clone, Debug)]
 pub(super) struct Reading {
     pub(super) at: Instant,
-    pub(super) times: Vec<(ApiKey, RequestTimesSnapshot)>,
+    /// Request times, by the value of the label `request`.
+    pub(super) times: Vec<(&'static str, RequestTimesSnapshot)>,
     pub(super) syncs: DurationsSnapshot,
     /// Controller event times: in the queue, processing, and waiting for the commit.
     pub(super) controller: [DurationsSnapshot; 3],
+    pub(super) quorum: QuorumActivity,
     /// Total busy time of the worker threads.
     pub(super) busy: Duration,
 }
@@ -29,12 +31,13 @@ pub(super) struct Window {
 }
 
 impl Window {
-    pub(super) fn new() -> Window {
+    pub(super) fn new(quorum: QuorumActivity) -> Window {
         let start = Reading {
             at: Instant::now(),
             times: Vec::new(),
             syncs: DurationsSnapshot::default(),
             controller: Default::default(),
+            quorum,
             busy: Duration::ZERO,
         };
         Window { earlier: start.clone(), later: start }
@@ -51,7 +54,7 @@ impl Window {
 }
 
 impl Reading {
-    pub(super) fn request_times(&self, key: ApiKey) -> RequestTimesSnapshot {
-        self.times.iter().find(|(api, _)| *api == key).map(|(_, times)| times.clone()).unwrap_or_default()
+    pub(super) fn request_times(&self, request: &str) -> RequestTimesSnapshot {
+        self.times.iter().find(|(name, _)| *name == request).map(|(_, times)| times.clone()).unwrap_or_default()
     }
 }

@@ -19,7 +19,7 @@ pub use cluster::{config_rules, controller, controller_link, lifecycle, metadata
 pub(crate) use coordinators::share_state;
 pub use coordinators::{coordinator, groups, internal_topics, producer_ids, share_fetch, transactions};
 pub(crate) use monitoring::clients;
-pub use monitoring::{durations, metrics, request_times};
+pub use monitoring::{activity, durations, metrics, request_times};
 pub use partitions::{partition, replicas, replication, session_changes, waiters};
 pub use security::{access, audit, authentication, origin, quotas};
 pub(crate) use storage::storage_notices;

@@ -48,6 +48,7 @@ use super::runtime::directory_reports;
 use super::runtime::housekeeping;
 use super::runtime::lifecycle::{BrokerState, Lifecycle, LifecycleSettings};
 use super::runtime::log_dirs::LogDirError;
+use super::runtime::metrics::Phase;
 use super::runtime::quorum::{Quorum, QuorumError};
 use super::runtime::replication::isr;
 use crate::runtime::peers::connector::Connector;
@@ -148,6 +149,7 @@ impl Server {
 
         let to_brokers = certificates.outbound(PeerKind::Brokers);
         let broker = components::assemble(&config, dirs, &metadata_plane, to_brokers, audit).await?;
+        broker.metrics.enter(Phase::Starting);
         let health = Arc::new(NodeHealth::new(&broker));
         let is_broker = config.has_role(Role::Broker);
         let incarnation = is_broker.then(Uuid::random);
@@ -175,6 +177,7 @@ impl Server {
             tiering.start(&broker);
         }
         let threads = threads::start_maintenance(&broker, &health)?;
+        broker.metrics.enter(Phase::Running);
         health.started(lifecycle.as_ref().map(|lifecycle| (broker.id, lifecycle.epoch())));
         let advertised = if is_broker {
             advertised(&config, &addresses).iter().map(|l| address(&l.host, l.port)).collect()
@@ -245,11 +248,13 @@ impl Server {
         if let Some(lifecycle) = &self.lifecycle
             && self.broker.config.controlled_shutdown_enable()
         {
+            self.broker.metrics.enter(Phase::PendingControlledShutdown);
             match tokio::time::timeout(CONTROLLED_SHUTDOWN_TIMEOUT, lifecycle.leave()).await {
                 Ok(_) => info!("controlled shutdown finished"),
                 Err(_) => info!("controlled shutdown timed out; shutting down anyway"),
             }
         }
+        self.broker.metrics.enter(Phase::ShuttingDown);
         if let Some(tiering) = self.broker.replicas.tiering().cloned() {
             let _ = logbus_tasks::spawn_blocking(move || tiering.stop()).await;
         }

@@ -42,7 +42,8 @@ impl CachedData {
         connect: Option<Result<ConnectClusters, String>>,
         policy: &logbus_lag::Policy,
     ) -> CachedData {
-        CachedData::with_monitor(client.clone(), Monitor::new(client, connect, policy))
+        let monitor = Monitor::new(&client, connect, policy);
+        CachedData::with_monitor(client, monitor)
     }
 
     pub(super) fn with_monitor(client: Cluster, monitor: Arc<Monitor>) -> CachedData {

@@ -16,6 +16,7 @@ use tokio::time::{Instant, sleep_until, timeout};
 use self::views::View;
 use super::Polling;
 use super::health::{HealthChecks, LARGE_CLUSTER};
+use super::monitoring_client;
 use logbus_client::Cluster;
 use logbus_connect::{ConnectClient, ConnectClusters};
 use logbus_lag::{Policy, SavedGroup};
@@ -91,7 +92,7 @@ impl PollState {
 
 impl Monitor {
     pub(super) fn new(
-        client: Cluster,
+        client: &Cluster,
         connect: Option<Result<ConnectClusters, String>>,
         policy: &Policy,
     ) -> Arc<Monitor> {
@@ -100,7 +101,16 @@ impl Monitor {
         for client in connect.iter().flat_map(connect_clients) {
             snapshot.expect_connect_cluster(client.as_ref().ok().and_then(ConnectClient::cluster));
         }
-        Arc::new(Monitor { connect, lag_policy: policy.clone(), ..Monitor::idle(client, snapshot) })
+        Arc::new(Monitor {
+            connect,
+            lag_policy: policy.clone(),
+            ..Monitor::idle(monitoring_client::of(client), snapshot)
+        })
+    }
+
+    /// Returns the client that polls.
+    pub(crate) const fn client(&self) -> &Cluster {
+        &self.client
     }
 
     fn idle(client: Cluster, snapshot: ClusterSnapshot) -> Monitor {

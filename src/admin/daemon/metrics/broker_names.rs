@@ -40,7 +40,7 @@ metrics! {
     QUORUM_COMMIT_LATENCY Gauge "kafka_server_raftmetrics_commit_latency_avg" "Average time to commit metadata records over the last one to two minutes, in milliseconds.";
     QUORUM_COMMIT_LATENCY_MAX Gauge "kafka_server_raftmetrics_commit_latency_max" "Maximum time to commit metadata records over the last one to two minutes, in milliseconds.";
     QUORUM_VOTER_LAG Gauge "logbus_quorum_replica_lag" "Lag of a metadata log replica in records, as reported by the quorum leader.";
-    REQUESTS Counter "kafka_network_requestmetrics_requests_total" "Requests, by API.";
+    REQUESTS Counter "kafka_network_requestmetrics_requests_total" "Requests, by API. FetchConsumer and FetchFollower are parts of Fetch.";
     ERRORS Counter "kafka_network_requestmetrics_errors_total" "Errors in responses, by API and error.";
     TOTAL_TIME Summary "kafka_network_requestmetrics_totaltimems" "Total time from receiving a request to sending its response, by API, in milliseconds.";
     QUEUE_TIME Summary "kafka_network_requestmetrics_requestqueuetimems" "Time that a request waited in the queue, by API, in milliseconds.";

@@ -23,6 +23,7 @@ pub(super) use view::is_up;
 
 use self::view::View;
 use super::exporters::{KAFKA_EXPORTER, KMINION, is_enabled};
+use super::positions;
 use super::prometheus::{Kind, Metric, Page, Samples};
 use crate::clusters::ManagedCluster;
 use crate::clusters::monitor::Monitor;
@@ -62,8 +63,8 @@ enum Source {
     GroupTopic(Labels, fn(&View<'_>, &[GroupOffset]) -> Option<f64>),
     /// The same, from a function that returns the values of all topics of a group.
     GroupTopics(Labels, fn(&View<'_>, &GroupSample) -> Vec<Option<f64>>),
-    /// One sample per group and partition.
-    GroupPartition(Labels, fn(&GroupOffset) -> Option<f64>),
+    /// One sample per group and partition, on the topics that the group has committed on.
+    GroupPartition(Labels, positions::Value),
 }
 
 /// The label names of an exporter.
@@ -244,7 +245,7 @@ impl Source {
             }
             Source::GroupPartition(names, value) => {
                 for offsets in group.offsets.chunk_by(|a, b| a.topic == b.topic) {
-                    let mut values = offsets.iter().map(|offset| (offset.partition, value(offset)));
+                    let mut values = positions::values(offsets, value);
                     let labels = [(names.group, &*group.id), (names.topic, &offsets[0].topic)];
                     out.add_indexed(&labels, names.partition, &mut values);
                 }

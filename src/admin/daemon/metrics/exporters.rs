@@ -1,16 +1,22 @@
 //! Metrics under the names of popular Kafka exporters, so that dashboards built for them work. Each partition is
 //! reported by its leader and each group by its coordinator, so a sum over all nodes gives the cluster total.
 
-use super::prometheus::{Kind, Metric, Page, metrics};
+use super::positions::{Position, sum, values};
+use super::prometheus::{Kind, Metric, Page, flag, metrics};
 use logbus_ops::lag::TopicLag;
 
 /// The name of kafka_exporter in configs.
 pub const KAFKA_EXPORTER: &str = "kafka_exporter";
 /// The name of KMinion in configs.
 pub const KMINION: &str = "kminion";
+/// The name of kafka-lag-exporter in configs.
+pub const KAFKA_LAG_EXPORTER: &str = "kafka_lag_exporter";
+/// The name of Grafana's Kafka mixin in configs.
+pub const KAFKA_MIXIN: &str = "kafka_mixin";
 
 metrics! {
     BROKERS Gauge "kafka_brokers" "Number of brokers in the cluster.";
+    BROKER_INFO Gauge "kafka_broker_info" "Always 1, with the id and address of a live broker as labels.";
     TOPIC_PARTITIONS Gauge "kafka_topic_partitions" "Number of partitions of the topic.";
     CURRENT_OFFSET Gauge "kafka_topic_partition_current_offset" "High watermark of the partition.";
     OLDEST_OFFSET Gauge "kafka_topic_partition_oldest_offset" "Log start offset of the partition.";
@@ -19,9 +25,10 @@ metrics! {
     REPLICAS Gauge "kafka_topic_partition_replicas" "Number of replicas of the partition.";
     IN_SYNC_REPLICAS Gauge "kafka_topic_partition_in_sync_replica" "Number of in-sync replicas of the partition.";
     UNDER_REPLICATED Gauge "kafka_topic_partition_under_replicated_partition" "1 if the partition is under-replicated, otherwise 0.";
-    GROUP_OFFSET Gauge "kafka_consumergroup_current_offset" "Committed offset of the group.";
-    GROUP_LAG Gauge "kafka_consumergroup_lag" "Consumer group lag in records, by partition.";
-    GROUP_LAG_SUM Untyped "kafka_consumergroup_lag_sum" "Consumer group lag in records, by topic.";
+    GROUP_OFFSET Gauge "kafka_consumergroup_current_offset" "Committed offset of the group, or -1 if it has none.";
+    GROUP_OFFSET_SUM Untyped "kafka_consumergroup_current_offset_sum" "Sum of the group's current offsets on the topic's partitions.";
+    GROUP_LAG Gauge "kafka_consumergroup_lag" "Log end offset minus the group's committed offset, or -1 if it has none.";
+    GROUP_LAG_SUM Untyped "kafka_consumergroup_lag_sum" "Lag of the group on the topic's partitions that have a committed offset.";
     GROUP_MEMBERS Gauge "kafka_consumergroup_members" "Number of members in the group.";
     KMINION_HIGH_WATER_MARK Gauge "kminion_kafka_topic_partition_high_water_mark" "High watermark of the partition.";
     KMINION_LOW_WATER_MARK Gauge "kminion_kafka_topic_partition_low_water_mark" "Log start offset of the partition.";
@@ -31,55 +38,56 @@ metrics! {
     KMINION_TOPIC_LAG Gauge "kminion_kafka_consumer_group_topic_lag" "Consumer group lag in records, by topic.";
     KMINION_OFFSET_SUM Untyped "kminion_kafka_consumer_group_topic_offset_sum" "Sum of the group's committed offsets on the topic's partitions.";
     KMINION_MEMBERS Gauge "kminion_kafka_consumer_group_members" "Number of members in the group.";
-    KMINION_INFO Gauge "kminion_kafka_consumer_group_info" "Always 1, with the group state as a label.";
+    KMINION_INFO Gauge "kminion_kafka_consumer_group_info" "1 if the group is stable, otherwise 0, with its state as a label.";
     KMINION_TOPIC_INFO Gauge "kminion_kafka_topic_info" "Always 1, with topic details as labels.";
     KMINION_CLUSTER_INFO Gauge "kminion_kafka_cluster_info" "Always 1, with cluster details as labels.";
     KMINION_BROKER_INFO Gauge "kminion_kafka_broker_info" "Always 1, with broker details as labels.";
     KMINION_BROKER_SIZE Gauge "kminion_kafka_broker_log_dir_size_total_bytes" "Total size of the broker's replicas in bytes.";
+    LAG_EXPORTER_LATEST_OFFSET Gauge "kafka_partition_latest_offset" "High watermark of the partition.";
+    LAG_EXPORTER_EARLIEST_OFFSET Gauge "kafka_partition_earliest_offset" "Log start offset of the partition.";
+    LAG_EXPORTER_OFFSET Gauge "kafka_consumergroup_group_offset" "Committed offset of the group, or NaN if it has none.";
+    LAG_EXPORTER_LAG Gauge "kafka_consumergroup_group_lag" "Log end offset minus the group's committed offset, or NaN if it has none.";
+    LAG_EXPORTER_LAG_SECONDS Gauge "kafka_consumergroup_group_lag_seconds" "Age of the first record after the group's committed offset.";
+    LAG_EXPORTER_MAX_LAG Gauge "kafka_consumergroup_group_max_lag" "Largest lag of the group in a partition, in records.";
+    LAG_EXPORTER_MAX_LAG_SECONDS Gauge "kafka_consumergroup_group_max_lag_seconds" "Largest lag of the group in a partition, in seconds.";
+    LAG_EXPORTER_SUM_LAG Gauge "kafka_consumergroup_group_sum_lag" "Total lag of the group in records.";
+    LAG_EXPORTER_TOPIC_SUM_LAG Gauge "kafka_consumergroup_group_topic_sum_lag" "Total lag of the group on the topic, in records.";
 }
 
-/// Returns whether an exporter is in a list of enabled ones.
+/// Returns whether a list of enabled exporters includes one. The mixin's dashboards also query kafka_exporter.
 pub fn is_enabled(enabled: &[String], exporter: &str) -> bool {
-    enabled.iter().any(|name| name == exporter)
+    enabled.iter().any(|name| name == exporter || (name == KAFKA_MIXIN && exporter == KAFKA_EXPORTER))
 }
 
-/// Adds the metrics of the groups that this broker coordinates.
-pub(super) fn groups(enabled: &[String], rows: &[TopicLag], page: &mut Page) {
-    let is_exporter = is_enabled(enabled, KAFKA_EXPORTER);
-    let is_kminion = is_enabled(enabled, KMINION);
-    for (at, row) in rows.iter().enumerate() {
-        let group = row.group.as_str();
-        let topic = row.topic.as_str();
-        let is_first = rows[..at].last().is_none_or(|before| before.group != row.group);
-        if is_exporter {
-            if is_first {
-                page.add(&GROUP_MEMBERS, &[("consumergroup", group)], row.members as f64);
-            }
-            let lag = row.lag.unwrap_or(-1) as f64;
-            page.add(&GROUP_LAG_SUM, &[("consumergroup", group), ("topic", topic)], lag);
-        }
-        if is_kminion {
-            if is_first {
-                page.add(&KMINION_MEMBERS, &[("group_id", group)], row.members as f64);
-                page.add(&KMINION_INFO, &[("group_id", group), ("state", &row.state)], 1.0);
-            }
-            if let Some(lag) = row.lag {
-                page.add(&KMINION_TOPIC_LAG, &[("group_id", group), ("topic_name", topic)], lag as f64);
-            }
-            let committed = row.partitions.iter().filter_map(|partition| partition.committed).sum::<i64>();
-            page.add(&KMINION_OFFSET_SUM, &[("group_id", group), ("topic_name", topic)], committed as f64);
-        }
-        for partition in &row.partitions {
-            let index = partition.partition.to_string();
-            if is_exporter {
-                let labels = [("consumergroup", group), ("topic", topic), ("partition", index.as_str())];
-                page.add(&GROUP_OFFSET, &labels, partition.committed.unwrap_or(-1) as f64);
-                page.add(&GROUP_LAG, &labels, partition.lag.unwrap_or(-1) as f64);
-            }
-            if let (true, Some(lag)) = (is_kminion, partition.lag) {
-                let labels = [("group_id", group), ("topic_name", topic), ("partition_id", index.as_str())];
-                page.add(&KMINION_PARTITION_LAG, &labels, lag as f64);
-            }
-        }
+/// Adds kafka_exporter's metrics of the groups that this broker coordinates.
+pub(super) fn kafka_exporter_groups(rows: &[TopicLag], page: &mut Page) {
+    for topics in rows.chunk_by(|a, b| a.group == b.group) {
+        page.add(&GROUP_MEMBERS, &[("consumergroup", &topics[0].group)], topics[0].members as f64);
+    }
+    for TopicLag { group, topic, partitions, .. } in rows {
+        let labels = [("consumergroup", group.as_str()), ("topic", topic.as_str())];
+        let mut offsets = values(partitions, Position::kafka_exporter_offset);
+        page.samples(&GROUP_OFFSET).add_indexed(&labels, "partition", &mut offsets);
+        page.samples(&GROUP_OFFSET_SUM).add_known(&labels, sum(partitions, Position::kafka_exporter_offset));
+
+        let mut lags = values(partitions, Position::kafka_exporter_lag);
+        page.samples(&GROUP_LAG).add_indexed(&labels, "partition", &mut lags);
+        page.samples(&GROUP_LAG_SUM).add_known(&labels, sum(partitions, Position::distance));
+    }
+}
+
+/// Adds KMinion's metrics of the groups that this broker coordinates.
+pub(super) fn kminion_groups(rows: &[TopicLag], page: &mut Page) {
+    for topics in rows.chunk_by(|a, b| a.group == b.group) {
+        let TopicLag { group, state, members, .. } = &topics[0];
+        page.add(&KMINION_MEMBERS, &[("group_id", group)], *members as f64);
+        page.add(&KMINION_INFO, &[("group_id", group), ("state", state)], flag(state == "Stable"));
+    }
+    for TopicLag { group, topic, partitions, .. } in rows {
+        let labels = [("group_id", group.as_str()), ("topic_name", topic.as_str())];
+        let mut lags = values(partitions, Position::clamped_distance);
+        page.samples(&KMINION_PARTITION_LAG).add_indexed(&labels, "partition_id", &mut lags);
+        page.samples(&KMINION_TOPIC_LAG).add_known(&labels, sum(partitions, Position::clamped_distance));
+        page.samples(&KMINION_OFFSET_SUM).add_known(&labels, sum(partitions, Position::committed_offset));
     }
 }

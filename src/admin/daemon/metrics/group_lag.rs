@@ -1,8 +1,9 @@
 //! Lag metrics for the groups that this node coordinates. The lag is fetched at most every few seconds, however many
 //! scrapes there are.
 
+use super::exporters::{KAFKA_EXPORTER, KAFKA_LAG_EXPORTER, KAFKA_MIXIN, KMINION, is_enabled};
 use super::prometheus::Page;
-use super::{MetricsSource, broker_names as metrics, exporters};
+use super::{MetricsSource, broker_names as metrics, exporters, kafka_lag_exporter, kafka_mixin};
 use crate::clusters::lag_cache::LagCache;
 use logbus_client::Cluster;
 
@@ -12,10 +13,13 @@ pub(super) async fn collect(cluster: &Cluster, node: &dyn MetricsSource, cache: 
     if groups.is_empty() {
         return;
     }
-    let Some(lags) = cache.get(cluster, &groups).await else {
+    let enabled = node.exporters();
+    let Some(fetched) = cache.get(cluster, &groups, is_enabled(enabled, KAFKA_LAG_EXPORTER)).await else {
         page.add(&metrics::GROUPS_UNTOLD, &[], groups.len() as f64);
         return;
     };
+
+    let lags = &fetched.lags;
     let by_group = lags.rows.chunk_by(|a, b| a.group == b.group);
     let incomplete = by_group.filter(|rows| rows.iter().any(|row| row.unknown_partitions() > 0)).count();
     page.add(&metrics::GROUPS_UNTOLD, &[], (lags.untold.len() + incomplete) as f64);
@@ -28,5 +32,17 @@ pub(super) async fn collect(cluster: &Cluster, node: &dyn MetricsSource, cache: 
             page.add(&metrics::GROUP_LAG_SECONDS, &labels, ms as f64 / 1000.0);
         }
     }
-    exporters::groups(node.exporters(), &lags.rows, page);
+
+    if is_enabled(enabled, KAFKA_EXPORTER) {
+        exporters::kafka_exporter_groups(&lags.rows, page);
+    }
+    if is_enabled(enabled, KMINION) {
+        exporters::kminion_groups(&lags.rows, page);
+    }
+    if is_enabled(enabled, KAFKA_MIXIN) {
+        kafka_mixin::groups(&lags.rows, page);
+    }
+    if let Some(membership) = &fetched.membership {
+        kafka_lag_exporter::groups(membership, &lags.rows, page);
+    }
 }

@@ -126,6 +126,17 @@ impl Page {
         self.samples(metric).histogram(labels, all);
     }
 
+    /// Repeats the samples of a counter or a gauge under another name.
+    pub(super) fn alias(&mut self, metric: &Metric, alias: &Metric) {
+        let Some(samples) = self.samples.get(metric.name) else { return };
+        let mut copy = String::with_capacity(samples.len());
+        for rest in samples.split_inclusive('\n').filter_map(|line| line.strip_prefix(metric.name)) {
+            copy.push_str(alias.name);
+            copy.push_str(rest);
+        }
+        self.samples.insert(alias.name, copy);
+    }
+
     pub(super) fn samples(&mut self, metric: &Metric) -> Samples<'_> {
         Samples { text: self.samples.entry(metric.name).or_default(), name: metric.name, cluster: None }
     }

@@ -17,14 +17,16 @@ use tokio::time::timeout;
 
 use super::clusters::{self, Scrape, Visibility};
 use super::prometheus::{Metric, Page};
-use super::{MetricsSource, broker_names as metrics, exporters, group_lag, gzip, kminion, process};
+use super::{
+    MetricsSource, broker_names as metrics, exporters, group_lag, gzip, kafka_mixin, kminion, node_names, process,
+};
 use crate::access::Identity;
 use crate::clusters::{ClusterContext, ManagedCluster};
 use crate::{ApiResult, Daemon, Problem};
 use logbus_model::acl::Operation;
 
 /// The metric tables of a broker, in output order.
-const TABLES: &[&[Metric]] = &[metrics::ALL, exporters::ALL];
+const TABLES: &[&[Metric]] = &[metrics::ALL, node_names::ALL, exporters::ALL, kafka_mixin::ALL];
 const TEXT_FORMAT: &str = "text/plain; version=0.0.4; charset=utf-8";
 /// Maximum time that a cluster may take to authorize a caller. It delays the metrics of all clusters.
 const AUTHORIZATION_TIMEOUT: Duration = Duration::from_secs(2);
@@ -124,7 +126,7 @@ async fn serve_node(daemon: &Daemon, node: Arc<dyn MetricsSource>, identity: &Id
     }
     let mut page = Page::default();
     if let [managed] = daemon.clusters() {
-        let cluster = &managed.config.client;
+        let cluster = managed.own.monitor.client();
         let (reported, ()) = tokio::join!(
             kminion::fetch(cluster, &*node),
             group_lag::collect(cluster, &*node, &managed.node_lag, &mut page)
@@ -135,6 +137,9 @@ async fn serve_node(daemon: &Daemon, node: Arc<dyn MetricsSource>, identity: &Id
     let rendered = logbus_tasks::spawn_blocking(move || {
         node.collect(&mut page);
         collect_own(&mut page);
+        if exporters::is_enabled(node.exporters(), exporters::KAFKA_MIXIN) {
+            kafka_mixin::add_aliases(&mut page);
+        }
         page.into_chunks(TABLES)
     });
     let mut chunks = rendered.await.map_err(|_| Problem::internal("the metrics could not be collected"))?;

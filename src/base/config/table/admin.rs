@@ -22,7 +22,7 @@ pub(super) const ROWS: &[Setting] = &[
     int("logbus.admin.query.max.running").default("4").range(1, 65_535).doc("Maximum number of queries that the admin daemon runs at a time."),
     boolean("logbus.schema.registry.enable").default("true").doc("Serves the Schema Registry API in the admin daemon. Its topic `_schemas` is created at the first write."),
     string("logbus.schema.registry.listener").default("").doc("An additional address that serves only the Schema Registry API, as host:port. It uses the TLS and authentication settings of `logbus.admin.listener`."),
-    list("logbus.metrics.exporters").default("").items(&["kafka_exporter", "kminion"]).doc("Exporters whose metric names /metrics also serves, so that existing dashboards work: `kafka_exporter`, `kminion`."),
+    list("logbus.metrics.exporters").default("").items(&["kafka_exporter", "kminion", "kafka_lag_exporter", "kafka_mixin"]).doc("Exporters whose metric names /metrics also serves, so that existing dashboards work. `kafka_mixin` is for Grafana's Kafka mixin, and includes `kafka_exporter`."),
     int("telemetry.max.bytes").default("1048576").at_least(1).low().awaits("client metrics").doc("Maximum size of a client metrics push after decompression, in bytes."),
     int("metrics.num.samples").default("2").at_least(1).low().ignored().doc("Number of samples used to calculate rate metrics."),
     long("metrics.sample.window.ms").default("30000").at_least(1).low().ignored().doc("Duration of one metrics sample, in milliseconds."),

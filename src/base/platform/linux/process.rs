@@ -109,6 +109,11 @@ pub fn own_disk_bytes() -> Option<DiskBytes> {
     Some(DiskBytes { read: number(&io, "read_bytes:")?, written: number(&io, "write_bytes:")? })
 }
 
+/// Returns the soft limit on open files, if there is one.
+pub fn file_limit() -> Option<u64> {
+    getrlimit(Resource::Nofile).current
+}
+
 /// Returns the number of descriptors that this process has open.
 pub fn open_files() -> Option<usize> {
     // Do not count the descriptor that reads the directory.

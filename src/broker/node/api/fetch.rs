@@ -64,6 +64,17 @@ struct PartitionRead {
     loading: Option<Loading>,
 }
 
+/// When the records of a fetch count as a partition's consumer traffic.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Counting {
+    /// As they are read, which saves locking the partition again. Whatever is read is also sent.
+    OnRead,
+    /// As they are sent, because a minimum size or a quota may discard a read.
+    OnResponse,
+    /// The fetch is from a follower or from monitoring.
+    Never,
+}
+
 struct Fetch {
     broker: Arc<Broker>,
     call: Call,
@@ -73,6 +84,7 @@ struct Fetch {
     isolation: Isolation,
     leader_only: bool,
     follower: Option<FetchingFollower>,
+    counting: Counting,
     /// Change notifications for the fetch session, if its partitions are watched.
     session_changes: Option<Arc<SessionChanges>>,
     min_bytes: usize,
@@ -142,6 +154,13 @@ fn handle(broker: &Arc<Broker>, call: &Call, meter: &Arc<Meter>, request: FetchR
             )));
         }
     };
+    let counting = if follower.is_some() || call.origin.is_monitoring() {
+        Counting::Never
+    } else if min_bytes > 1 || quota_limit != usize::MAX {
+        Counting::OnResponse
+    } else {
+        Counting::OnRead
+    };
     let mut fetch = Fetch {
         broker: Arc::clone(broker),
         call: call.clone(),
@@ -151,6 +170,7 @@ fn handle(broker: &Arc<Broker>, call: &Call, meter: &Arc<Meter>, request: FetchR
         isolation,
         leader_only,
         follower,
+        counting,
         session_changes,
         min_bytes,
         max_bytes,
@@ -289,7 +309,11 @@ impl Fetch {
             follower: progress_of.map(|follower| follower.read(&self.broker, partition, want.log_start_offset)),
         };
         let index = target.key.partition;
-        match partition.read(&request) {
+        let result = match self.counting {
+            Counting::OnRead => partition.read(&request),
+            Counting::OnResponse | Counting::Never => partition.read_uncounted(&request),
+        };
+        match result {
             Ok(response) => Self::from_log_read(index, response, target.preferred),
             Err(ErrorCode::OffsetMovedToTieredStorage) => {
                 self.read_remote(target, partition, &request, self.max_bytes - left)

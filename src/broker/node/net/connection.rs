@@ -354,8 +354,9 @@ impl<T: Transport> Connection<T> {
                 self.parked = Some(frame);
                 return Ok(true);
             };
-            let timing = self.stopwatch.begin(&frame);
+            let mut timing = self.stopwatch.begin(&frame);
             let dispatched = self.session.dispatch(frame);
+            timing.attribute_to(&self.session);
             if self.is_authenticating && self.session.max_frame_bytes().is_none() {
                 self.is_authenticating = false;
                 self.frames.set_authenticated(self.context.limits.max_frame_bytes);

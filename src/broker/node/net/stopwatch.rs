@@ -6,14 +6,18 @@ use std::time::Duration;
 use smallvec::SmallVec;
 use tokio::time::Instant;
 
-use crate::runtime::metrics::Metrics;
+use crate::api::pipeline::Session;
+use crate::runtime::metrics::{FetchSource, Metrics};
 use crate::runtime::request_times::RequestTime;
+use logbus_wire::api::ApiKey;
 
 /// The timestamps of one request.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct RequestTiming {
     api: i16,
     version: i16,
+    /// Set only for Fetch requests.
+    fetch_source: Option<FetchSource>,
     received_at: Instant,
     started_at: Instant,
     waiting_since: Option<Instant>,
@@ -26,6 +30,13 @@ impl RequestTiming {
 
     pub(super) const fn version(&self) -> i16 {
         self.version
+    }
+
+    /// Notes the source of a Fetch request, which the session knows once it has dispatched the request.
+    pub(super) fn attribute_to(&mut self, session: &Session) {
+        if self.api == ApiKey::Fetch.code() {
+            self.fetch_source = session.fetch_source();
+        }
     }
 
     /// Marks the start of the request's remote time.
@@ -64,6 +75,7 @@ impl Stopwatch {
         RequestTiming {
             api,
             version,
+            fetch_source: None,
             received_at: self.received_at,
             started_at: self.last_reading,
             waiting_since: None,
@@ -96,16 +108,17 @@ impl Stopwatch {
     /// Records the metrics of the responses that were sent, and returns the send time.
     pub(super) fn finish_send(&mut self, since: Instant, metrics: &Metrics) -> Duration {
         self.last_reading = Instant::now();
-        for RequestTiming { api, received_at: came, started_at: started, waiting_since: waits_since, .. } in
-            self.completed.drain(..)
-        {
+        for timing in self.completed.drain(..) {
             let time = RequestTime {
-                queue: started - came,
-                local: waits_since.unwrap_or(since) - started,
-                remote: waits_since.map_or_else(Default::default, |waits| since - waits),
+                queue: timing.started_at - timing.received_at,
+                local: timing.waiting_since.unwrap_or(since) - timing.started_at,
+                remote: timing.waiting_since.map_or_else(Default::default, |waiting_since| since - waiting_since),
                 send: self.last_reading - since,
             };
-            metrics.record_response(api, time);
+            match timing.fetch_source {
+                Some(source) => metrics.record_fetch(source, time),
+                None => metrics.record_response(timing.api, time),
+            }
         }
         self.last_reading - since
     }

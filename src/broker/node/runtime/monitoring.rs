@@ -1,5 +1,6 @@
 //! What the broker measures about itself and its clients.
 
+pub mod activity;
 pub(crate) mod clients;
 pub mod durations;
 pub mod metrics;

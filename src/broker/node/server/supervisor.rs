@@ -17,6 +17,7 @@ use super::health::NodeHealth;
 use crate::runtime::broker::Broker;
 use crate::runtime::lifecycle::Lifecycle;
 use crate::runtime::log_dirs::LogDir;
+use crate::runtime::metrics::Phase;
 use logbus_log::files::record_disk_failure;
 use logbus_model::plural;
 use logbus_state::node_health::{DiskState, ExitReason, ExitRules, NodeDirectory, NodeStatus};
@@ -111,6 +112,7 @@ impl Supervisor {
         let recorded = spawn_blocking(move || suspect_dir.as_deref().map(record_disk_failure));
         let leave = async {
             if let Some(lifecycle) = &self.lifecycle {
+                self.broker.metrics.enter(Phase::PendingControlledShutdown);
                 lifecycle.leave().await;
             }
         };

@@ -29,23 +29,11 @@ pub(super) fn members(group: &GroupSample) -> Option<f64> {
 }
 
 /// Returns a group's lag on a topic, unless that of a partition is unknown. A partial sum would understate it.
-pub(super) fn lag(_: &View<'_>, offsets: &[GroupOffset]) -> Option<f64> {
+fn lag(_: &View<'_>, offsets: &[GroupOffset]) -> Option<f64> {
     if offsets.iter().any(|offset| offset.untold.is_some()) {
         return None;
     }
-    offsets.iter().filter_map(partition_lag).reduce(|a, b| a + b)
-}
-
-pub(super) fn partition_lag(offset: &GroupOffset) -> Option<f64> {
-    Some(offset.lag? as f64)
-}
-
-/// Returns the sum of a group's committed offsets on a topic.
-pub(super) fn offset_sum(_: &View<'_>, offsets: &[GroupOffset]) -> Option<f64> {
-    if offsets.iter().any(|offset| offset.committed.is_none() && offset.untold.is_some()) {
-        return None;
-    }
-    offsets.iter().filter_map(|offset| Some(offset.committed? as f64)).reduce(|a, b| a + b)
+    offsets.iter().filter_map(|offset| Some(offset.lag? as f64)).reduce(|a, b| a + b)
 }
 
 /// Returns the lag time on each topic whose lag is known.

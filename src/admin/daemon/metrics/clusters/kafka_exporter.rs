@@ -2,9 +2,10 @@
 
 use super::Source::{Cluster, Group, GroupPartition, GroupTopic, Partition, Topic, Total};
 use super::view::View;
-use super::{Family, Labels, family, gauge, groups, like, state};
+use super::{Family, Labels, family, groups, state};
 use crate::metrics::exporters as names;
-use crate::metrics::prometheus::{Metric, Samples, flag};
+use crate::metrics::positions::{Position, sum};
+use crate::metrics::prometheus::{Samples, flag};
 use logbus_watch::parts::Part;
 use logbus_watch::samples::BrokerStatus;
 
@@ -15,7 +16,7 @@ pub(super) const FAMILIES: &[Family] = &[
         names::BROKERS,
         Total(|view| view.if_current(Part::Brokers, state::brokers_with(view, BrokerStatus::Serves) as f64)),
     ),
-    gauge("kafka_broker_info", "Always 1, with the id and address of a live broker as labels.", Cluster(brokers)),
+    family(names::BROKER_INFO, Cluster(brokers)),
     family(names::TOPIC_PARTITIONS, Topic(LABELS, |_, topic| Some(topic.partitions.len() as f64))),
     family(names::CURRENT_OFFSET, Partition(LABELS, |view, _, p| view.end_offset(p))),
     family(names::OLDEST_OFFSET, Partition(LABELS, |view, _, p| view.start_offset(p))),
@@ -29,20 +30,10 @@ pub(super) const FAMILIES: &[Family] = &[
     family(names::REPLICAS, Partition(LABELS, |view, _, p| view.if_trusted(p.replicas.len() as f64))),
     family(names::IN_SYNC_REPLICAS, Partition(LABELS, |view, _, p| view.if_trusted(view.in_sync(p) as f64))),
     family(names::UNDER_REPLICATED, Partition(LABELS, |view, _, p| view.problems(view.is_under_replicated(p).into()))),
-    like(
-        names::GROUP_OFFSET,
-        "Committed offset of the group, or -1 if it has none.",
-        GroupPartition(LABELS, |offset| match offset.committed {
-            None if offset.untold.is_some() => None,
-            committed => Some(committed.unwrap_or(-1) as f64),
-        }),
-    ),
-    family(
-        Metric { name: "kafka_consumergroup_current_offset_sum", ..names::KMINION_OFFSET_SUM },
-        GroupTopic(LABELS, groups::offset_sum),
-    ),
-    family(names::GROUP_LAG, GroupPartition(LABELS, groups::partition_lag)),
-    family(names::GROUP_LAG_SUM, GroupTopic(LABELS, groups::lag)),
+    family(names::GROUP_OFFSET, GroupPartition(LABELS, Position::kafka_exporter_offset)),
+    family(names::GROUP_OFFSET_SUM, GroupTopic(LABELS, |_, offsets| sum(offsets, Position::kafka_exporter_offset))),
+    family(names::GROUP_LAG, GroupPartition(LABELS, Position::kafka_exporter_lag)),
+    family(names::GROUP_LAG_SUM, GroupTopic(LABELS, |_, offsets| sum(offsets, Position::distance))),
     family(names::GROUP_MEMBERS, Group(LABELS, groups::members)),
 ];
 

@@ -3,8 +3,9 @@
 
 use super::Source::{Cluster, Group, GroupPartition, GroupTopic, Groups, Partition, Topic, Topics, Total};
 use super::view::{View, sum};
-use super::{Family, Labels, family, gauge, groups, like, state};
+use super::{Family, Labels, family, gauge, groups, state};
 use crate::metrics::exporters as names;
+use crate::metrics::positions::{self, Position};
 use crate::metrics::prometheus::{Kind, Metric, Samples, flag};
 use logbus_model::{CollectRows as _, OFFSETS_TOPIC};
 use logbus_watch::parts::Part;
@@ -38,7 +39,7 @@ pub(super) const FAMILIES: &[Family] = &[
     ),
     family(names::KMINION_HIGH_WATER_MARK, Partition(LABELS, |view, _, p| view.end_offset(p))),
     family(names::KMINION_HIGH_WATER_MARK_SUM, Topic(LABELS, |view, topic| sum(topic, |p| view.end_offset(p)))),
-    like(names::KMINION_INFO, "1 if the group is stable, otherwise 0, with its state as a label.", Groups(group_info)),
+    family(names::KMINION_INFO, Groups(group_info)),
     family(names::KMINION_MEMBERS, Group(LABELS, groups::members)),
     gauge(
         "kminion_kafka_consumer_group_empty_members",
@@ -59,9 +60,15 @@ pub(super) const FAMILIES: &[Family] = &[
         "Partitions of the topic that are assigned to a member of the group.",
         GroupTopic(LABELS, |_, offsets| unless_zero(offsets.iter().filter(|offset| offset.member.is_some()).count())),
     ),
-    family(names::KMINION_OFFSET_SUM, GroupTopic(LABELS, groups::offset_sum)),
-    family(names::KMINION_PARTITION_LAG, GroupPartition(LABELS, groups::partition_lag)),
-    family(names::KMINION_TOPIC_LAG, GroupTopic(LABELS, groups::lag)),
+    family(
+        names::KMINION_OFFSET_SUM,
+        GroupTopic(LABELS, |_, offsets| positions::sum(offsets, Position::committed_offset)),
+    ),
+    family(names::KMINION_PARTITION_LAG, GroupPartition(LABELS, Position::clamped_distance)),
+    family(
+        names::KMINION_TOPIC_LAG,
+        GroupTopic(LABELS, |_, offsets| positions::sum(offsets, Position::clamped_distance)),
+    ),
 ];
 
 fn up(view: &View<'_>, out: &mut Samples<'_>) {

@@ -4,6 +4,7 @@ use super::Source::{Broker, Cluster, Total};
 use super::view::View;
 use super::{Family, family, gauge, like};
 use crate::metrics::broker_names as names;
+use crate::metrics::node_names::PREFERRED_REPLICA_IMBALANCE;
 use crate::metrics::prometheus::{Samples, flag};
 use logbus_watch::findings::unavailable_offsets_partitions;
 use logbus_watch::parts::Part;
@@ -42,6 +43,10 @@ pub(super) const FAMILIES: &[Family] = &[
         names::OFFLINE_PARTITIONS,
         "Partitions without a leader, or whose leader does not respond.",
         Total(|view| view.problems(view.count(|_, p| p.leader.is_none_or(|id| view.trust.away.contains(&id))))),
+    ),
+    family(
+        PREFERRED_REPLICA_IMBALANCE,
+        Total(|view| view.problems(view.count(|_, p| p.leader.as_ref() != p.replicas.first()))),
     ),
     gauge(
         "logbus_broker_state",

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use super::{Fetch, PartitionRead, Target};
+use super::{Counting, Fetch, PartitionRead, Target};
 use crate::runtime::partition::{Partition, ReadRequest};
 use logbus_model::ErrorCode;
 
@@ -37,7 +37,7 @@ impl Fetch {
         };
         let mut read = Self::from_log_read(index, remote.result, None);
         read.data.records = (!remote.records.is_empty()).then_some(remote.records);
-        if read.has_records() && self.follower.is_none() {
+        if read.has_records() && self.counting == Counting::OnRead {
             partition.count_read(read.bytes());
         }
         match (remote.loading, &self.session_changes) {

@@ -1,6 +1,6 @@
 //! Builds the Fetch response, limited by the client's quota and omitting what its session has already received.
 
-use super::{Fetch, PartitionRead, Target};
+use super::{Counting, Fetch, PartitionRead, Target};
 use crate::api::call::Reply;
 use crate::api::fetch_encoder::FetchEncoder;
 use crate::api::response::{Chunk, Response};
@@ -81,6 +81,12 @@ impl Fetch {
                     Some(records) => encoder.partition_with(&read.data, Some(Chunk::Bytes(records))),
                     None => encoder.partition(&read.data, read.records.as_ref()),
                 }
+                if self.counting == Counting::OnResponse
+                    && read.has_records()
+                    && let Some(partition) = partition
+                {
+                    partition.count_read(read.bytes());
+                }
                 bytes += read.bytes();
                 has_failed |= read.data.error_code != 0;
                 hosted = hosted.or(partition);
@@ -90,7 +96,9 @@ impl Fetch {
                 self.meter.count_topic(&partition.name().topic, 0, bytes);
             }
         }
-        if self.follower.is_none() {
+        if self.follower.is_some() {
+            self.broker.metrics.replicated(encoder.record_bytes());
+        } else if self.counting != Counting::Never {
             self.broker.metrics.fetched(encoder.record_bytes());
         }
         let mut response = encoder.finish(nodes);

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use super::Session;
 use crate::api::call::Reply;
 use crate::runtime::clients::{ClientKey, Meter, Software};
+use crate::runtime::metrics::FetchSource;
 use crate::runtime::origin::ListenerRole;
 
 /// The length prefix of a frame.
@@ -71,6 +72,18 @@ impl Session {
         }
         if has_failed {
             self.metering.meter.count_error();
+        }
+    }
+
+    /// Returns the source of the Fetch request that was just dispatched. Monitoring is neither a consumer nor a follower.
+    #[inline]
+    pub(crate) fn fetch_source(&self) -> Option<FetchSource> {
+        if self.origin.face == ListenerRole::Controller || self.metering.meter.is_replication() {
+            Some(FetchSource::Follower)
+        } else if self.origin.is_monitoring() {
+            None
+        } else {
+            Some(FetchSource::Consumer)
         }
     }
 

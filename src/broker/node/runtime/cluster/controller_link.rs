@@ -151,6 +151,10 @@ impl ControllerLink {
         &self.inner.quorum
     }
 
+    pub(crate) fn quorum_stats(&self) -> &super::quorum::QuorumStats {
+        &self.inner.connector.quorum_stats
+    }
+
     /// Subscribes to changes of quorum leadership.
     pub fn leadership(&self) -> watch::Receiver<Leadership> {
         self.inner.quorum.leadership()

@@ -24,6 +24,7 @@ mod retention;
 mod rpc;
 mod segments;
 mod snapshot_check;
+mod stats;
 mod store;
 #[cfg(test)]
 mod tests;
@@ -51,6 +52,7 @@ pub(crate) use observer::start_observer_with;
 pub use observer::{ObserverQuorum, start_observer};
 pub use raft::{RaftQuorum, start_voter};
 pub use rpc::PEER_API_KEY;
+pub(crate) use stats::QuorumStats;
 pub use types::Voter;
 pub use voters::{VoterChange, VoterRefusal};
 

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicU8, AtomicU64, AtomicUsize, Ordering};
 
 use parking_lot::Mutex;
 
@@ -19,6 +19,22 @@ const MAX_API_KEY: usize = 96;
 /// Number of counter sets that the threads are spread over.
 const STRIPES: usize = 16;
 
+/// The kind of client whose Fetch requests are also reported under a name of their own.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum FetchSource {
+    Consumer,
+    Follower,
+}
+
+/// The phases of a node's life, with the codes of Kafka's `BrokerState`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Phase {
+    Starting = 1,
+    Running = 3,
+    PendingControlledShutdown = 6,
+    ShuttingDown = 7,
+}
+
 /// One set of counters, aligned so that it shares no cache line with another set.
 #[derive(Debug)]
 #[repr(align(128))]
@@ -28,11 +44,14 @@ struct Stripe {
     network_out: AtomicU64,
     bytes_in: AtomicU64,
     bytes_out: AtomicU64,
+    replication_bytes_out: AtomicU64,
     records_in: AtomicU64,
     failed_produce: AtomicU64,
     failed_fetch: AtomicU64,
     connections_total: AtomicU64,
     times: RequestTimes<MAX_API_KEY>,
+    /// By [`FetchSource`]. These requests are not in `times`, so that each is recorded once.
+    fetch_times: RequestTimes<2>,
 }
 
 impl Default for Stripe {
@@ -43,11 +62,13 @@ impl Default for Stripe {
             network_out: AtomicU64::new(0),
             bytes_in: AtomicU64::new(0),
             bytes_out: AtomicU64::new(0),
+            replication_bytes_out: AtomicU64::new(0),
             records_in: AtomicU64::new(0),
             failed_produce: AtomicU64::new(0),
             failed_fetch: AtomicU64::new(0),
             connections_total: AtomicU64::new(0),
             times: RequestTimes::default(),
+            fetch_times: RequestTimes::default(),
         }
     }
 }
@@ -62,6 +83,8 @@ pub struct Metrics {
     refused: Mutex<BTreeMap<TopicName, FailedRequests>>,
     /// Open connections by listener.
     connections: Mutex<BTreeMap<Arc<str>, u64>>,
+    /// The code of the latest [`Phase`].
+    phase: AtomicU8,
     /// The traffic by client.
     pub(crate) clients: Arc<Clients>,
 }
@@ -126,6 +149,20 @@ impl Metrics {
         self.stripe().times.add(api, time);
     }
 
+    /// Records the times of a completed Fetch request.
+    pub(crate) fn record_fetch(&self, source: FetchSource, time: RequestTime) {
+        self.stripe().fetch_times.add(source as i16, time);
+    }
+
+    /// Advances to a phase, unless a later one has begun.
+    pub(crate) fn enter(&self, phase: Phase) {
+        self.phase.fetch_max(phase as u8, Ordering::Relaxed);
+    }
+
+    pub(super) fn phase_code(&self) -> u8 {
+        self.phase.load(Ordering::Relaxed)
+    }
+
     /// Counts the errors in a response.
     pub fn errors(&self, api: i16, codes: impl IntoIterator<Item = ErrorCode>) {
         let mut errors = self.errors.lock();
@@ -177,6 +214,15 @@ impl Metrics {
         self.stripe().bytes_out.fetch_add(bytes, Ordering::Relaxed);
     }
 
+    /// Counts the record bytes of a fetch response to a follower.
+    pub(crate) fn replicated(&self, bytes: u64) {
+        self.stripe().replication_bytes_out.fetch_add(bytes, Ordering::Relaxed);
+    }
+
+    pub(super) fn replication_bytes_out(&self) -> u64 {
+        self.stripes.iter().map(|stripe| stripe.replication_bytes_out.load(Ordering::Relaxed)).sum()
+    }
+
     /// Counts a failed partition in a fetch request.
     pub fn fetch_failed(&self, code: ErrorCode) {
         self.stripe().failed_fetch.fetch_add(1, Ordering::Relaxed);
@@ -199,7 +245,20 @@ impl Metrics {
     /// Returns the request times of an API.
     pub(crate) fn times(&self, key: ApiKey) -> RequestTimesSnapshot {
         let mut sum = RequestTimesSnapshot::default();
-        self.stripes.iter().for_each(|stripe| stripe.times.read(key, &mut sum));
+        for stripe in &self.stripes {
+            stripe.times.read(key.code(), &mut sum);
+            if key == ApiKey::Fetch {
+                stripe.fetch_times.read(FetchSource::Consumer as i16, &mut sum);
+                stripe.fetch_times.read(FetchSource::Follower as i16, &mut sum);
+            }
+        }
+        sum
+    }
+
+    /// Returns the times of the Fetch requests from one kind of client.
+    pub(super) fn fetch_times(&self, source: FetchSource) -> RequestTimesSnapshot {
+        let mut sum = RequestTimesSnapshot::default();
+        self.stripes.iter().for_each(|stripe| stripe.fetch_times.read(source as i16, &mut sum));
         sum
     }
 

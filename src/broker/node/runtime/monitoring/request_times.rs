@@ -4,7 +4,6 @@ use std::sync::OnceLock;
 use std::time::Duration;
 
 use super::durations::{Durations, DurationsSnapshot};
-use logbus_wire::api::ApiKey;
 
 pub use crate::compat::runtime_request_times::*;
 
@@ -57,8 +56,8 @@ impl<const KEYS: usize> RequestTimes<KEYS> {
         times.total.add(time.queue + time.local + time.remote + time.send);
     }
 
-    pub(in crate::runtime) fn read(&self, key: ApiKey, sum: &mut RequestTimesSnapshot) {
-        let Some(times) = self.0.get(key.code() as usize).and_then(OnceLock::get) else { return };
+    pub(in crate::runtime) fn read(&self, api: i16, sum: &mut RequestTimesSnapshot) {
+        let Some(times) = self.0.get(api as usize).and_then(OnceLock::get) else { return };
         sum.queue.read(&times.queue);
         sum.local.read(&times.local);
         sum.remote.read(&times.remote);

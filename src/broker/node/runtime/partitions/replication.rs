@@ -24,6 +24,7 @@ mod interruptions;
 pub mod isr;
 mod leader;
 mod request;
+mod stats;
 #[cfg(test)]
 mod tests;
 
@@ -37,6 +38,7 @@ use tokio::task::JoinHandle;
 
 use self::fetcher::{Command, Fetcher};
 pub use self::isr::{AlterPartitions, AlterReply, IsrContext, IsrProposals};
+use self::stats::FetcherStats;
 use super::metadata::MetadataCache;
 use super::partition::Partition;
 use super::replicas::Replicas;
@@ -120,6 +122,7 @@ pub struct Replication {
     metadata: Arc<MetadataCache>,
     registry: Mutex<FetcherRegistry>,
     throttles: Arc<Throttles>,
+    stats: Arc<FetcherStats>,
     task_group: TaskGroup,
 }
 
@@ -152,11 +155,16 @@ impl Replication {
         metadata: Arc<MetadataCache>,
     ) -> Arc<Replication> {
         let throttles = Arc::default();
+        let stats = Arc::default();
         let task_group = TaskGroup::default();
         let registry =
             Mutex::new(FetcherRegistry { fetchers_per_leader: settings.fetchers, ..FetcherRegistry::default() });
         let settings = Arc::new(settings);
-        Arc::new(Replication { settings, connector, replicas, metadata, registry, throttles, task_group })
+        Arc::new(Replication { settings, connector, replicas, metadata, registry, throttles, stats, task_group })
+    }
+
+    pub(crate) fn stats(&self) -> &FetcherStats {
+        &self.stats
     }
 
     /// Returns the group of the fetchers' tasks, which the connections of clients and followers join.

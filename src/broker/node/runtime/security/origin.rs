@@ -17,6 +17,9 @@ pub enum ListenerRole {
     Controller,
 }
 
+/// The client ID with which admin daemons poll a cluster.
+const MONITORING_CLIENT_ID: &str = "logbus-monitoring";
+
 /// The client that sent a request, and the listener that it connected to.
 #[derive(Clone, Debug)]
 pub struct Origin {
@@ -50,6 +53,12 @@ impl Origin {
     /// node fenced.
     pub fn is_client(&self) -> bool {
         !self.is_own && self.face == ListenerRole::Broker
+    }
+
+    /// Returns whether the client reads records only to measure lag, so that metrics do not count it as a consumer. Any
+    /// client can claim this, so it must not affect authorization or quotas.
+    pub(crate) fn is_monitoring(&self) -> bool {
+        self.client_id.as_deref() == Some(MONITORING_CLIENT_ID)
     }
 }
 

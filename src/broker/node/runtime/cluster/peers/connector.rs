@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use super::failure_log::FailureLog;
 use super::security::{Outbound, PeerKind};
+use crate::runtime::quorum::QuorumStats;
 use logbus_client::ClientConfig;
 use logbus_config::BrokerConfig;
 use logbus_task_group::TaskGroup;
@@ -28,6 +29,8 @@ pub(crate) struct Connector {
     pub(crate) task_group: Option<TaskGroup>,
     /// Clones share it, so that a node which is down is logged once for all of its connections.
     pub(super) failures: Option<Arc<FailureLog>>,
+    /// Clones share it, so that it covers all connections to the metadata quorum.
+    pub(crate) quorum_stats: Arc<QuorumStats>,
 }
 
 impl Connector {
@@ -60,6 +63,7 @@ impl Connector {
             max_setup_timeout: DEFAULT_MAX_SETUP_TIMEOUT,
             task_group: None,
             failures: Some(Arc::default()),
+            quorum_stats: Arc::default(),
         }
     }
 

@@ -20,6 +20,7 @@ use super::kafka_voters::is_apache_kafka;
 use super::machine::CheckpointFile;
 use super::pre_votes::PreVotes;
 use super::rpc::{PEER_API_KEY, PEER_API_VERSION, PeerRequest, PeerResponse, SnapshotChunk};
+use super::stats::QuorumStats;
 use super::types::{LogId, Member, Types, Vote, Voter};
 use super::voter_channels::{QuorumChannels, VoterChannels};
 use crate::runtime::log_limit::limited;
@@ -94,6 +95,7 @@ struct Exchange {
     target: i32,
     connection: Connection,
     body: Vec<u8>,
+    stats: Arc<QuorumStats>,
 }
 
 /// The reason that a request to a voter failed.
@@ -129,9 +131,11 @@ fn network_failure(target: i32, reason: impl std::fmt::Display) -> SendFailure {
 impl Exchange {
     /// Sends the request and waits for the response. A timeout closes the connection.
     async fn run(self, timeout: Duration) -> Result<PeerResponse, SendFailure> {
-        let Exchange { target, connection, body } = self;
+        let Exchange { target, connection, body, stats } = self;
+        stats.count_request(body.len());
         let response = connection.exchange_raw(PEER_API_KEY, PEER_API_VERSION, &body, timeout).await;
         let response = response.map_err(|error| network_failure(target, error))?;
+        stats.count_response(response.len());
         match PeerResponse::read(response).map_err(|error| network_failure(target, error))? {
             // An immediate retry would be rejected too.
             PeerResponse::Rejected(why) => {
@@ -195,7 +199,8 @@ impl Peer {
         };
 
         let body = request.write(&self.peers.channels.cluster_id, target, channels.directory_id());
-        Ok(Exchange { target, connection, body: body.map_err(|error| network_failure(target, error))? })
+        let body = body.map_err(|error| network_failure(target, error))?;
+        Ok(Exchange { target, connection, body, stats: Arc::clone(self.peers.channels.stats()) })
     }
 
     /// Sends a vote, a pre-vote or a transfer of leadership.
@@ -303,6 +308,7 @@ impl RaftNetworkV2<Types> for Peer {
         request: VoteRequest<Types>,
         _: RPCOption,
     ) -> Result<VoteResponse<Types>, RPCError<Types>> {
+        self.peers.channels.stats().record_vote(request.vote);
         match self.send_election_request(PeerRequest::Vote(request)).await? {
             PeerResponse::Vote(response) => Ok(response),
             other => Err(self.unexpected_response(&other).into()),

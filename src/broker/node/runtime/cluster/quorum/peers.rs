@@ -102,7 +102,12 @@ impl PeerHandler {
             PeerRequest::Append(request) => self.append(request).await,
             PeerRequest::Heartbeat(request) => self.heartbeat(request).await,
             PeerRequest::Vote(request) => {
-                self.raft.vote(request).await.map_or_else(|e| refused(&e), PeerResponse::Vote)
+                let vote = request.vote;
+                let response = self.raft.vote(request).await;
+                if response.as_ref().is_ok_and(|response| response.vote_granted) {
+                    self.peers.channels.stats().record_vote(vote);
+                }
+                response.map_or_else(|e| refused(&e), PeerResponse::Vote)
             }
             // The Raft engine may be waiting for the disk, which must not delay a connection for heartbeats.
             PeerRequest::PreVote(probe) if probe.vote.leader_id.term == PROBE_EPOCH => {
@@ -129,8 +134,12 @@ impl PeerHandler {
     }
 
     async fn append(&self, request: AppendEntriesRequest<Types>) -> PeerResponse {
+        let records = request.entries.len() as u64;
         match self.raft.append_entries(request).await {
             Ok(response) => {
+                if matches!(response, AppendEntriesResponse::Success) {
+                    self.peers.channels.stats().count_replicated(records);
+                }
                 // A former leader gets the higher vote in the response, and does not count as contact.
                 if !matches!(response, AppendEntriesResponse::HigherVote(_)) {
                     self.leader_contact.record();

@@ -315,6 +315,7 @@ impl Quorum for RaftQuorum {
                 values.into_iter().map(move |bytes| Value { timestamp, bytes: bytes.into(), is_kraft_version: false });
             let mut results =
                 self.raft.client_write_many(values).await.map_err(|e| ProposeError::Stopped(e.to_string()))?;
+            self.channels.stats().count_appended(count as u64);
             let committed: Committed = Box::pin(async move {
                 let mut last = None;
                 for _ in 0..count {

@@ -11,6 +11,7 @@ use std::time::Duration;
 use parking_lot::Mutex;
 
 use super::identity::{NotVerified, log_outsider, verify};
+use super::stats::QuorumStats;
 use super::types::Voter;
 use crate::runtime::peers::channel::{Channel, Mode, Verifier};
 use crate::runtime::peers::connector::Connector;
@@ -76,6 +77,10 @@ impl QuorumChannels {
 
     pub(super) const fn request_timeout(&self) -> Duration {
         self.connector.client.request_timeout
+    }
+
+    pub(super) const fn stats(&self) -> &Arc<QuorumStats> {
+        &self.connector.quorum_stats
     }
 
     /// Connects to these voters, and disconnects from all others.

@@ -71,6 +71,11 @@ impl Meter {
         self.is_replication.store(true, Relaxed);
     }
 
+    #[inline]
+    pub(crate) fn is_replication(&self) -> bool {
+        self.is_replication.load(Relaxed)
+    }
+
     /// Counts the record bytes that the client sent to a topic, and received from it.
     #[inline]
     pub(crate) fn count_topic(&self, topic: &TopicName, bytes_in: usize, bytes_out: usize) {

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use tokio::sync::{mpsc, watch};
@@ -14,6 +15,7 @@ use super::super::replicas::Replicas;
 use super::checkpoints::PendingCheckpoints;
 use super::interruptions::Interruptions;
 use super::leader::{FetchFailure, leader_response, list_offset, send_fetch, start_from_tiered_storage};
+use super::stats::FetcherStats;
 use super::{Replication, ReplicationSettings, Throttles, request};
 use crate::runtime::peers::adaptive_timeout::AdaptiveTimeout;
 use crate::runtime::peers::channel::Channel;
@@ -57,6 +59,8 @@ struct FetchedPartition {
     state: FollowerState,
     /// Whether the log had reached the high watermark of the leader's last response.
     in_sync: bool,
+    /// The number of offsets by which the log was behind that high watermark.
+    lag: u64,
 }
 
 impl FetchedPartition {
@@ -74,6 +78,9 @@ pub(super) struct Fetcher {
     replicas: Arc<Replicas>,
     metadata: Arc<MetadataCache>,
     throttles: Arc<Throttles>,
+    stats: Arc<FetcherStats>,
+    /// The largest lag of a partition at the last full scan.
+    max_lag: Arc<AtomicU64>,
     commands: mpsc::UnboundedReceiver<Command>,
     partitions: BTreeMap<ReplicaKey, FetchedPartition>,
     /// Partitions whose fetch parameters may differ from the session's. Only a few of thousands change between two
@@ -124,6 +131,8 @@ impl Fetcher {
             replicas: Arc::clone(&manager.replicas),
             metadata: Arc::clone(&manager.metadata),
             throttles: Arc::clone(&manager.throttles),
+            stats: Arc::clone(&manager.stats),
+            max_lag: manager.stats.register(),
             commands,
             partitions: BTreeMap::new(),
             changed: Vec::new(),
@@ -245,7 +254,7 @@ impl Fetcher {
                     Ok(mut state) => {
                         let outcome = partition.prepare_first_fetch(&mut state).unwrap_or(FollowerOutcome::Nothing);
                         self.added.push(partition.name().clone());
-                        self.partitions.insert(key, FetchedPartition { partition, state, in_sync: false });
+                        self.partitions.insert(key, FetchedPartition { partition, state, in_sync: false, lag: 0 });
                         self.handle_outcome(key, outcome);
                     }
                     // The partition is offline, or the metadata has changed and another command will follow.
@@ -310,6 +319,7 @@ impl Fetcher {
         if is_throttled || was_throttled || self.last_full_scan.is_none_or(is_due) {
             self.last_full_scan = Some(now);
             self.changed = self.partitions.keys().copied().collect();
+            self.max_lag.store(self.partitions.values().map(|entry| entry.lag).max().unwrap_or(0), Ordering::Relaxed);
         }
         for key in std::mem::take(&mut self.changed) {
             self.update_partition(key, now, is_throttled);
@@ -355,7 +365,12 @@ impl Fetcher {
     fn leave(&mut self, key: &ReplicaKey) -> bool {
         self.session.want(*key, None);
         self.out_of_range.remove(key);
-        self.partitions.remove(key).is_some()
+        let was_followed = self.partitions.remove(key).is_some();
+        if self.partitions.is_empty() {
+            // An idle fetcher does not scan.
+            self.max_lag.store(0, Ordering::Relaxed);
+        }
+        was_followed
     }
 
     /// Requests the leader's log start or end offset for the partitions whose fetch offset is out of range.
@@ -501,13 +516,16 @@ impl Fetcher {
                 self.checkpoints.trimmed(&entry.partition, Offset(want.log_start_offset).max(Offset::NONE));
             }
             if bytes > 0 {
+                self.stats.count_appended(bytes);
                 self.last_served = Some(key);
                 if entry.partition.is_follower_throttled(self.settings.me) {
                     let record = if entry.is_catching_up() { Throttle::record } else { Throttle::record_in_sync };
                     record(&mut self.throttles.follower.lock(), bytes, now);
                 }
             }
-            entry.in_sync = entry.state.position().offset >= response.high_watermark;
+            let behind = response.high_watermark.get().saturating_sub(entry.state.position().offset.get());
+            entry.lag = u64::try_from(behind).unwrap_or(0);
+            entry.in_sync = entry.lag == 0;
         }
         self.handle_outcome(key, outcome);
     }

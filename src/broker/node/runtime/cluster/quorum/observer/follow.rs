@@ -14,6 +14,7 @@ use super::ObserverKind;
 use super::controllers::ControllerChannels;
 use super::local_log::LocalLog;
 use crate::runtime::peers::connector::Connector;
+use crate::runtime::quorum::QuorumStats;
 use logbus_client::{ClientError, Connection};
 use logbus_log::LogError;
 use logbus_log::storage::{CheckpointName, METADATA_DIR};
@@ -79,6 +80,7 @@ pub(super) struct Follower {
     controllers: watch::Sender<KnownControllers>,
     leadership: watch::Sender<Leadership>,
     disk: MetadataDisk,
+    stats: Arc<QuorumStats>,
     high_watermark: watch::Sender<Offset>,
 }
 
@@ -133,6 +135,7 @@ impl Follower {
             directory_id: settings.directory_id,
             cluster_id: settings.cluster_id.clone(),
             local_log,
+            stats: Arc::clone(&connector.quorum_stats),
             channels: ControllerChannels::new(connector, bootstrap),
             fetch_timeout,
             rejected_since: None,
@@ -319,9 +322,12 @@ impl Follower {
         let records = data.records.clone();
         let high_watermark = Offset(data.high_watermark);
         let must_sync = self.kind == ObserverKind::Controller;
+        let stats = Arc::clone(&self.stats);
         self.with_local_log(move |local_log| {
             if let Some(records) = &records {
                 local_log.append(records)?;
+                let (new_end, _) = local_log.end();
+                stats.count_replicated(u64::try_from(new_end.get() - end.get()).unwrap_or(0));
             }
             local_log.commit(high_watermark)?;
             if must_sync { local_log.sync() } else { Ok(()) }
