@@ -84,3 +84,55 @@ fn without_the_flag_variables_are_ignored_with_a_warning() {
     assert!(output.starts_with("logbus ready: node 1,"), "{output}");
     assert!(output.contains("ignoring KAFKA_NODE_ID: add --from-env"), "{output}");
 }
+
+#[test]
+fn bitnamis_variables_create_scram_users_from_a_password_file() {
+    let directory = tempfile::tempdir().unwrap();
+    let (port, controller) = (free_port(), free_port());
+    let passwords = directory.path().join("passwords");
+    std::fs::write(&passwords, "hunter2\n").unwrap();
+    let client = directory.path().join("client.properties");
+    let properties = "security.protocol=SASL_PLAINTEXT\nsasl.mechanism=SCRAM-SHA-512\nsasl.jaas.config=\
+                      org.apache.kafka.common.security.scram.ScramLoginModule required username=ann password=hunter2;";
+    std::fs::write(&client, properties).unwrap();
+
+    let mut command = logbus(["broker", "--from-env"]);
+    command.envs([
+        ("KAFKA_CLUSTER_ID", "my-cluster"),
+        ("KAFKA_CLIENT_USERS", "ann"),
+        ("KAFKA_CLIENT_PASSWORDS_FILE", passwords.to_str().unwrap()),
+        ("KAFKA_INTER_BROKER_PASSWORD", "hunter2"),
+        ("KAFKA_OPTS", "-javaagent:/jmx.jar=7071:/rules.yaml"),
+        ("KAFKA_CFG_NODE_ID", "0"),
+        ("KAFKA_CFG_PROCESS_ROLES", "controller,broker"),
+        ("KAFKA_CFG_LOG_DIRS", directory.path().join("data").to_str().unwrap()),
+        ("KAFKA_CFG_LISTENERS", &format!("INTERNAL://127.0.0.1:{port},CONTROLLER://127.0.0.1:{controller}")),
+        ("KAFKA_CFG_LISTENER_SECURITY_PROTOCOL_MAP", "INTERNAL:SASL_PLAINTEXT,CONTROLLER:PLAINTEXT"),
+        ("KAFKA_CFG_CONTROLLER_QUORUM_VOTERS", &format!("0@127.0.0.1:{controller}")),
+        ("KAFKA_CFG_SASL_MECHANISM_INTER_BROKER_PROTOCOL", "PLAIN"),
+    ]);
+    let output = run(command, &directory, &|| {
+        let mut tool = logbus(["kafka-cluster", "cluster-id", "--bootstrap-server", &format!("127.0.0.1:{port}")]);
+        let result = command_result(tool.arg("--command-config").arg(&client).output().unwrap());
+        assert!(result.out.contains("my-cluster"), "{result:?}");
+    });
+    assert!(output.contains("KAFKA_LOGBUS_ADMIN_LISTENER"), "{output}");
+    assert!(!output.contains("hunter2") && !output.contains("unknown setting"), "{output}");
+}
+
+#[test]
+fn a_security_variable_that_cannot_be_honored_stops_the_start() {
+    let directory = tempfile::tempdir().unwrap();
+    let missing = directory.path().join("missing");
+    for (name, value, cause) in [
+        ("KAFKA_PRINCIPAL_BUILDER_CLASS", "com.example.Builder", "principal.builder.class"),
+        ("KAFKA_CLIENT_PASSWORDS_FILE", missing.to_str().unwrap(), "KAFKA_CLIENT_PASSWORDS_FILE"),
+        ("KAFKA_CFG_LISTENERS", "SSL://127.0.0.1:0", "kafka.keystore.jks is missing"),
+    ] {
+        let mut command = logbus(["broker", "--from-env", "--write-config"]);
+        command.arg(directory.path().join("server.properties")).arg("--data-dir").arg(directory.path());
+        let output = command.env(name, value).output().unwrap();
+        let log = String::from_utf8_lossy(&output.stderr);
+        assert!(!output.status.success() && log.contains(cause), "{log}");
+    }
+}

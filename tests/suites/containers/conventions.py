@@ -149,7 +149,8 @@ class Volumes(ImageTest):
         path = "/var/lib/kafka/data"
         volumes = [self.volume_with_record(path, path)]
         self.assert_fails(self.start({}, volumes=volumes), f"found Kafka data in {path}")
-        container = self.start(self.NODE | settings(log_dirs="/tmp/other"), volumes=volumes)
+        other = {"type": "volume", "source": f"data{next(NUMBERS)}", "target": "/tmp/kafka-logs"}
+        container = self.start(self.NODE | settings(log_dirs="/tmp/kafka-logs"), volumes=[*volumes, other])
         self.wait_for_log(container, f"not using the Kafka data in {path}")
 
     def test_data_of_bitnamis_image_is_served_by_its_owner(self) -> None:
@@ -161,11 +162,10 @@ class Volumes(ImageTest):
         self.wait_for_log(container)
         self.assert_group_consumes(container, {})
 
-    def test_the_hint_for_bitnamis_variables_gives_a_working_node(self) -> None:
-        refused = self.start({name.replace("KAFKA_", "KAFKA_CFG_"): value for name, value in self.QUORUM.items()})
-        self.assert_fails(refused, "remove CFG_")
-        hinted = dict(re.findall(r"(KAFKA_\w+)=([\w/]+)", refused.log.read_text()))
-        container = self.start(self.QUORUM | hinted | settings(kraft_cluster_id="from-bitnami"))
+    def test_bitnamis_variables_give_a_node_with_its_defaults(self) -> None:
+        environment = {name.replace("KAFKA_", "KAFKA_CFG_"): value for name, value in self.QUORUM.items()}
+        volume = {"type": "volume", "source": f"data{next(NUMBERS)}", "target": "/bitnami"}
+        container = self.start(environment | settings(kraft_cluster_id="from-bitnami"), volumes=[volume])
         self.wait_for_log(container)
         self.produce(container, {})
         self.assert_group_consumes(container, {})

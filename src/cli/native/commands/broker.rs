@@ -97,8 +97,11 @@ impl Broker {
         if let Err(error) = logbus_platform::process::raise_file_limit() {
             tracing::warn!(%error, "cannot raise the open file limit");
         }
-        let variables = Variables::of_process();
-        let config = settings::load(&self, &variables)?;
+        let mut variables = Variables::of_process();
+        if self.from_env {
+            variables.read_files()?;
+        }
+        let settings::Loaded { config, scram_credentials } = settings::load(&self, &variables)?;
         logbus_records::Mask::parse("logbus.admin.mask.fields", &config.admin_mask_fields().join(","))
             .map_err(CliError::failed)?;
         for (part, rules) in ["key", "value"].into_iter().zip(config.admin_formats()) {
@@ -115,7 +118,7 @@ impl Broker {
             );
         }
         if self.from_env {
-            container::storage::format_if_new(&config, &variables)?;
+            container::storage::format_if_new(&config, &variables, &scram_credentials)?;
         } else if self.config.is_none() {
             settings::format_if_new(&config)?;
         }

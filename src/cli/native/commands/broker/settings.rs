@@ -16,20 +16,27 @@ use logbus_client::text_file::not_text;
 use logbus_config::{BrokerConfig, ConfigError, ListenerError};
 use logbus_model::Properties;
 
+/// The validated configuration, and the SCRAM users of a new cluster as arguments of `--add-scram`.
+pub(super) struct Loaded {
+    pub(super) config: BrokerConfig,
+    pub(super) scram_credentials: Vec<String>,
+}
+
 /// Reads the config file, applies the variables and the flags on top, and validates the result. With `--write-config`,
 /// also writes the result.
-pub(super) fn load(args: &Broker, variables: &Variables) -> Result<BrokerConfig, CliError> {
+pub(super) fn load(args: &Broker, variables: &Variables) -> Result<Loaded, CliError> {
     let mut properties;
-    let volumes = args.from_env.then(Volumes::find);
-    if let Some(volumes) = &volumes {
-        let file = args.config.as_deref().or(container::config_file(variables));
-        properties = read(file.inspect(|path| info!("reading {}", path.display())))?;
-        container::apply(variables, &mut properties)?;
+    let mut volumes = None;
+    let mut scram_credentials = Vec::new();
+    if args.from_env {
+        let file = args.config.clone().or_else(|| container::config_file(variables));
+        properties = read(file.as_deref().inspect(|path| info!("reading {}", path.display())))?;
+        scram_credentials = container::apply(variables, file.as_deref(), &mut properties)?;
         apply_flags(args, &mut properties)?;
         zookeeper_config::refuse(&properties, Syntax::of_container())?;
-        let has_roles = properties.contains("process.roles");
+        let volumes = volumes.insert(Volumes::find(&properties)?);
         container::defaults::apply(&mut properties)?;
-        volumes.apply(&mut properties, has_roles)?;
+        volumes.apply(&mut properties)?;
     } else {
         container::warn_if_ignored(variables);
         properties = read(args.config.as_deref())?;
@@ -38,6 +45,9 @@ pub(super) fn load(args: &Broker, variables: &Variables) -> Result<BrokerConfig,
     }
     let (config, warnings) = BrokerConfig::from_properties(&properties)
         .map_err(|e| CliError::failed(e.to_string()).with_hint(hint(&e, args.from_env)))?;
+    if args.from_env {
+        container::refuse_weaker_security(&warnings)?;
+    }
     for warning in warnings {
         if warning.weakens_security() {
             tracing::error!("{warning}");
@@ -54,7 +64,7 @@ pub(super) fn load(args: &Broker, variables: &Variables) -> Result<BrokerConfig,
     if let Some(path) = &args.write_config {
         write(path, &properties).map_err(|e| CliError::file("write", path, &e))?;
     }
-    Ok(config)
+    Ok(Loaded { config, scram_credentials })
 }
 
 /// Writes a config file. Only its owner can read a new one, because it may contain passwords.

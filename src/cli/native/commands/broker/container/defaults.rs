@@ -1,7 +1,7 @@
 //! The defaults of a node in a container.
 
+use super::listeners::entries;
 use super::variables::variable_name;
-use super::volumes;
 use crate::commands::storage::format::names_other_controllers;
 use crate::error::CliError;
 use logbus_config::{BrokerConfig, Role};
@@ -10,7 +10,7 @@ use logbus_model::Properties;
 const CONTROLLER_PORT: u16 = 9093;
 
 /// The internal topics of a single node.
-const ONE_REPLICA: [&str; 5] = [
+pub(super) const ONE_REPLICA: [&str; 5] = [
     "offsets.topic.replication.factor",
     "transaction.state.log.replication.factor",
     "transaction.state.log.min.isr",
@@ -49,26 +49,11 @@ fn one_replica_variables() -> String {
 
 /// Fails if the configuration is meant for a cluster, whose nodes would each start a cluster of their own.
 fn refuse_cluster_member(properties: &Properties) -> Result<(), CliError> {
-    let (problem, hint) = if properties.iter().any(|(name, _)| name.starts_with("cfg.")) {
-        (
-            "KAFKA_CFG_* variables belong to Bitnami's image, but logbus follows the apache/kafka image",
-            format!(
-                "remove CFG_ from their names, and set that image's defaults: KAFKA_LOG_DIRS={} {}; see docs/broker/containers.md",
-                volumes::BITNAMI,
-                one_replica_variables()
-            ),
-        )
-    } else if properties.contains("controller.quorum.voters")
-        || properties.contains("controller.quorum.bootstrap.servers")
-    {
-        (
-            "a controller quorum is configured, but process.roles is not set",
-            "set KAFKA_PROCESS_ROLES to broker, controller or broker,controller".to_owned(),
-        )
-    } else {
-        return Ok(());
-    };
-    Err(CliError::failed(problem).with_hint(hint))
+    if properties.contains("controller.quorum.voters") || properties.contains("controller.quorum.bootstrap.servers") {
+        return Err(CliError::failed("a controller quorum is configured, but process.roles is not set")
+            .with_hint("set KAFKA_PROCESS_ROLES to broker, controller or broker,controller"));
+    }
+    Ok(())
 }
 
 /// Configures a static quorum of one voter, like Kafka's image, so that either can start on the other's data.
@@ -83,6 +68,10 @@ fn complete_single_node(properties: &mut Properties) {
         properties.set("listeners", "PLAINTEXT://:9092");
         set_default(properties, "advertised.listeners", "PLAINTEXT://localhost:9092");
     }
+    // `confluent-local` maps this name by default.
+    if entries(properties, "listeners").any(|listener| listener.starts_with("PLAINTEXT_HOST:")) {
+        set_default(properties, "listener.security.protocol.map", "PLAINTEXT:PLAINTEXT,PLAINTEXT_HOST:PLAINTEXT");
+    }
     add_controller_entry(properties, "listeners", &format!("CONTROLLER://localhost:{port}"));
     add_controller_entry(properties, "listener.security.protocol.map", "CONTROLLER:PLAINTEXT");
     for name in ONE_REPLICA {
@@ -90,9 +79,14 @@ fn complete_single_node(properties: &mut Properties) {
     }
 }
 
-/// Returns the first port from 9093 that no broker listener has. Testcontainers gives 9093 to clients.
+/// Returns the controller listener's port, or else the first free one from 9093. Testcontainers gives 9093 to clients.
 fn controller_port(listeners: &str) -> u16 {
-    let others = listeners.split(',').map(str::trim).filter(|listener| !listener.starts_with("CONTROLLER:"));
+    let own = listeners.split(',').find(|listener| listener.trim().starts_with("CONTROLLER:"));
+    if let Some(port) = own.and_then(|listener| listener.trim().rsplit_once(':')?.1.parse().ok()) {
+        return port;
+    }
+
+    let others = listeners.split(',').map(str::trim);
     let taken: Vec<u16> = others.filter_map(|listener| listener.rsplit_once(':')?.1.parse().ok()).collect();
     (CONTROLLER_PORT..=u16::MAX).find(|port| !taken.contains(port)).unwrap_or(CONTROLLER_PORT)
 }
@@ -104,7 +98,7 @@ fn add_controller_entry(properties: &mut Properties, name: &str, entry: &str) {
     }
 }
 
-fn set_default(properties: &mut Properties, name: &str, value: &str) {
+pub(super) fn set_default(properties: &mut Properties, name: &str, value: &str) {
     if !properties.contains(name) {
         properties.set(name, value);
     }
@@ -150,7 +144,7 @@ mod tests {
     #[test]
     fn the_controller_of_a_single_node_avoids_the_ports_of_other_listeners() {
         assert_eq!(controller_port("A://:9093, B://[::]:9094"), 9095);
-        assert_eq!(controller_port("A://:9092,CONTROLLER://:9093"), 9093);
+        assert_eq!(controller_port("A://:9092,CONTROLLER://:29093"), 29093);
     }
 
     #[test]
@@ -165,12 +159,7 @@ mod tests {
 
     #[test]
     fn a_member_of_a_cluster_does_not_become_a_single_node() {
-        for (text, cause) in [
-            ("cfg.process.roles=broker", "Bitnami"),
-            ("controller.quorum.voters=1@a:1,2@b:1", "process.roles is not set"),
-        ] {
-            let error = completed(text).unwrap_err().lines().join("\n");
-            assert!(error.contains(cause), "{error}");
-        }
+        let error = completed("controller.quorum.voters=1@a:1,2@b:1").unwrap_err().lines().join("\n");
+        assert!(error.contains("process.roles is not set"), "{error}");
     }
 }

@@ -1,23 +1,35 @@
-//! Formats new log directories with `CLUSTER_ID`.
+//! Formats new log directories with the cluster ID, the first voters and the SCRAM users of the variables.
 
 use std::path::PathBuf;
 
 use tracing::{info, warn};
 
-use super::variables::{BITNAMI_CLUSTER_ID, Variables};
+use super::bitnami;
+use super::variables::Variables;
 use crate::commands::storage::format::{controller_endpoints, names_other_controllers};
 use crate::error::CliError;
 use logbus_broker::format::bootstrap_values;
+use logbus_broker::server::host_name;
 use logbus_config::{BrokerConfig, Role};
+use logbus_kafka_tools::node::storage_scram;
 use logbus_log::files::MetaProperties;
-use logbus_log::storage::{FormatError, FormatRequest, format_storage};
-use logbus_model::{TimestampMs, Uuid};
+use logbus_log::storage::{FormatError, FormatRequest, InitialVoter, VoterEndpoint, format_with_voters};
+use logbus_model::{SortRows as _, TimestampMs, Uuid};
+use logbus_wire::records::metadata::MetadataRecord;
 
 /// The cluster ID of Kafka's image. Nodes without `CLUSTER_ID` rely on all having the same one.
 const DEFAULT_CLUSTER_ID: &str = logbus_client::DEFAULT_CLUSTER_ID;
 
 /// Formats the directories that are not formatted yet, and verifies that the others belong to this node.
-pub(in crate::commands::broker) fn format_if_new(config: &BrokerConfig, variables: &Variables) -> Result<(), CliError> {
+pub(in crate::commands::broker) fn format_if_new(
+    config: &BrokerConfig,
+    variables: &Variables,
+    scram_credentials: &[String],
+) -> Result<(), CliError> {
+    if bitnami::is_enabled(variables, "KAFKA_SKIP_KRAFT_STORAGE_INIT") {
+        return Ok(());
+    }
+
     let metadata_dir = config.metadata_log_dir();
     let metadata = MetaProperties::read(&metadata_dir).map_err(|error| failure(error.into()))?;
     let is_new_controller = metadata.is_none() && config.has_role(Role::Controller);
@@ -37,34 +49,97 @@ pub(in crate::commands::broker) fn format_if_new(config: &BrokerConfig, variable
         return Err(CliError::failed(problem)
             .with_hint("mount its volume; it is the first entry of log.dirs unless metadata.log.dir is set"));
     }
-    let is_sole_voter = is_new_controller && config.controller_quorum_voters().is_empty();
-    if is_sole_voter && names_other_controllers(config) {
+
+    let is_dynamic = is_new_controller && config.controller_quorum_voters().is_empty();
+    let voters = if is_dynamic { initial_voters(config, variables)? } else { Vec::new() };
+    let is_sole_voter = is_dynamic && voters.is_empty();
+    let mut endpoints = controller_endpoints(config);
+    if let Some(host) = own_bootstrap_host(config) {
+        for endpoint in &mut endpoints {
+            host.clone_into(&mut endpoint.host);
+        }
+    } else if is_sole_voter && names_other_controllers(config) {
         return Err(CliError::failed(
             "cannot format a controller of a dynamic quorum, because its first voters are unknown",
         )
         .with_hint("set KAFKA_CONTROLLER_QUORUM_VOTERS, or run `kafka-storage.sh format` before the broker starts"));
     }
-    // The stored ID comes before Bitnami's variable, because earlier releases formatted without reading that.
-    let bitnami_id = variables.get(BITNAMI_CLUSTER_ID);
-    let cluster_id = variables.get("CLUSTER_ID").or(stored_id.as_deref()).or(bitnami_id).unwrap_or(DEFAULT_CLUSTER_ID);
-    if bitnami_id.is_some_and(|id| id != cluster_id) {
-        warn!("{BITNAMI_CLUSTER_ID} has no effect, because this node's cluster ID is {cluster_id}: set it to that ID");
+
+    let mut bootstrap = bootstrap_values();
+    if is_new_controller {
+        for credential in scram_credentials {
+            // The parser's error can quote the password.
+            let record = storage_scram::parse(credential).map_err(|_| {
+                CliError::failed("cannot create a SCRAM user from the variables")
+                    .with_hint("remove commas from KAFKA_INTER_BROKER_PASSWORD and KAFKA_CONTROLLER_PASSWORD")
+            })?;
+            bootstrap.push(MetadataRecord::UserScramCredentialRecord(record).to_value(0));
+        }
     }
-    let endpoints = controller_endpoints(config);
+
+    let cluster_id = cluster_id(variables, stored_id.as_deref());
     let request = FormatRequest {
         cluster_id,
         node_id: config.node_id(),
         log_dirs: &dirs,
         metadata_dir: &metadata_dir,
-        bootstrap: &bootstrap_values(),
+        bootstrap: &bootstrap,
         sole_voter: is_sole_voter.then_some(&endpoints),
         ignore_formatted: true,
         now: TimestampMs::now(),
     };
-    for (dir, _) in format_storage(&request, &mut Uuid::random).map_err(failure)?.formatted {
+    for (dir, _) in format_with_voters(&request, &voters, &mut Uuid::random).map_err(failure)?.formatted {
         info!(dir = %dir.display(), cluster_id, "formatted storage directory");
     }
     Ok(())
+}
+
+fn cluster_id<'a>(variables: &'a Variables, stored: Option<&'a str>) -> &'a str {
+    let names: &[&str] = if bitnami::is_used(variables) {
+        &["KAFKA_CLUSTER_ID", "KAFKA_KRAFT_CLUSTER_ID"]
+    } else {
+        &["KAFKA_KRAFT_CLUSTER_ID"]
+    };
+    let bitnami_id = variables.first(names);
+
+    // The stored ID comes before Bitnami's variables, as in that image.
+    let cluster_id = variables.get("CLUSTER_ID").or(stored).or(bitnami_id).unwrap_or(DEFAULT_CLUSTER_ID);
+    if bitnami_id.is_some_and(|id| id != cluster_id) {
+        let names = names.join(" or ");
+        warn!("{names} has no effect, because this node's cluster ID is {cluster_id}: set it to that ID");
+    }
+    cluster_id
+}
+
+/// Parses Bitnami's `KAFKA_INITIAL_CONTROLLERS`.
+fn initial_voters(config: &BrokerConfig, variables: &Variables) -> Result<Vec<InitialVoter>, CliError> {
+    let Some(list) = variables.get("KAFKA_INITIAL_CONTROLLERS") else { return Ok(Vec::new()) };
+    let listener = config.controller_listener_names().first().cloned().unwrap_or_default();
+    let parse = |entry: &str| {
+        let (id, rest) = entry.trim().split_once('@')?;
+        let (address, directory_id) = rest.rsplit_once(':')?;
+        let (host, port) = address.rsplit_once(':')?;
+        let host = host.trim_matches(['[', ']']).to_owned();
+        let endpoint = VoterEndpoint { listener: listener.clone(), host, port: port.parse().ok()? };
+        Some(InitialVoter { id: id.parse().ok()?, directory_id: directory_id.parse().ok()?, endpoint })
+    };
+
+    let voters: Option<Vec<InitialVoter>> = list.split(',').map(parse).collect();
+    let mut voters = voters.ok_or_else(|| {
+        CliError::failed(format!("invalid KAFKA_INITIAL_CONTROLLERS {list}"))
+            .with_hint("list each controller as ID@HOST:PORT:DIRECTORY_ID")
+    })?;
+    voters.sort_rows_by_key(|voter| voter.id);
+    Ok(voters)
+}
+
+/// Returns the host of the only bootstrap server, if that is this node under its container's name.
+fn own_bootstrap_host(config: &BrokerConfig) -> Option<&str> {
+    let [server] = config.controller_quorum_bootstrap_servers() else { return None };
+    let (host, port) = server.rsplit_once(':')?;
+    let is_own_port = controller_endpoints(config).iter().any(|endpoint| endpoint.port.to_string() == port);
+    let is_advertised = config.advertised_listeners().iter().any(|listener| listener.host == host);
+    (is_own_port && (is_advertised || host == host_name())).then_some(host)
 }
 
 fn failure(error: FormatError) -> CliError {
@@ -101,7 +176,7 @@ mod tests {
                 dirs.join(",")
             );
             let (config, _) = BrokerConfig::from_properties(&Properties::parse_str(&text)).unwrap();
-            format_if_new(&config, &Variables::of(&[("CLUSTER_ID", cluster_id)]))
+            format_if_new(&config, &Variables::of(&[("CLUSTER_ID", cluster_id)]), &[])
                 .map_err(|error| error.lines().join("\n"))
         }
 
@@ -136,6 +211,13 @@ mod tests {
         node.start(&["a"], VOTERS, "").unwrap();
         assert!(node.start(&["b", "a"], VOTERS, "").unwrap_err().contains("mount its volume"));
         assert_eq!(node.meta("b"), None);
+    }
+
+    #[test]
+    fn a_node_that_is_its_only_bootstrap_server_forms_a_quorum() {
+        let quorum = "controller.quorum.bootstrap.servers=kafka:9093\nadvertised.listeners=PLAINTEXT://";
+        assert!(Node::new().start(&["a"], &format!("{quorum}other:9092"), "").is_err());
+        Node::new().start(&["a"], &format!("{quorum}kafka:9092"), "").unwrap();
     }
 
     #[test]

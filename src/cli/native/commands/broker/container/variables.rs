@@ -2,19 +2,20 @@
 
 use std::collections::BTreeMap;
 
-use super::secrets;
+use super::{bitnami, listeners, secrets};
+use crate::error::CliError;
+use logbus_client::text_file::{read_text, reason};
 use logbus_config::{Scope, table};
 use logbus_model::{CollectRows as _, Properties};
 
 const PREFIX: &str = "KAFKA_";
 const LISTENERS: &str = "KAFKA_LISTENERS";
 pub(super) const ADVERTISED_LISTENERS: &str = "KAFKA_ADVERTISED_LISTENERS";
-pub(super) const BITNAMI_CLUSTER_ID: &str = "KAFKA_KRAFT_CLUSTER_ID";
 
 /// Variables that are not settings. `KAFKA_OPTS` is read where a JVM would use a system property, as for the JAAS file.
-const NOT_SETTINGS: &[&str] = &["KAFKA_OPTS", "KAFKA_VERSION", "KAFKA_HOME", "KAFKA_CLUSTER_ID", BITNAMI_CLUSTER_ID];
+const NOT_SETTINGS: &[&str] = &["KAFKA_OPTS", "KAFKA_VERSION", "KAFKA_HOME"];
 
-/// The `KAFKA_*` variables and `CLUSTER_ID`. Has no `Debug`, because values may be secrets.
+/// The variables that Kafka's images read. Has no `Debug`, because values may be secrets.
 pub(in crate::commands::broker) struct Variables(BTreeMap<String, String>);
 
 impl Variables {
@@ -25,8 +26,27 @@ impl Variables {
     }
 
     fn new(mut all: BTreeMap<String, String>) -> Variables {
-        all.retain(|name, value| name == "CLUSTER_ID" || (name.starts_with(PREFIX) && !is_service_link(name, value)));
+        all.retain(|name, value| {
+            ["CLUSTER_ID", "ALLOW_PLAINTEXT_LISTENER"].contains(&name.as_str())
+                || (name.starts_with(PREFIX) && !is_service_link(name, value))
+        });
         Variables(all)
+    }
+
+    /// Replaces each of Bitnami's `*_FILE` variables with the variable whose value is in that file.
+    pub(in crate::commands::broker) fn read_files(&mut self) -> Result<(), CliError> {
+        let names: Vec<String> = self.0.keys().cloned().collect();
+        for name in &names {
+            let Some(variable) = bitnami::variable_in_file(name) else { continue };
+            let Some(path) = self.0.remove(name).filter(|path| !path.is_empty()) else { continue };
+            // Bitnami's image continues with its well-known default password here.
+            let value = read_text(&path).map_err(|error| {
+                CliError::failed(format!("cannot read the file that {name} names: {}", reason(&error)))
+                    .with_hint(format!("mount a readable file there, or set {variable} instead"))
+            })?;
+            self.0.insert(variable.to_owned(), value);
+        }
+        Ok(())
     }
 
     #[cfg(test)]
@@ -39,40 +59,95 @@ impl Variables {
         self.0.get(name).map(|value| value.trim()).filter(|value| !value.is_empty())
     }
 
+    /// Returns the first of these variables that is set.
+    pub(super) fn first(&self, names: &[&str]) -> Option<&str> {
+        names.iter().find_map(|name| self.get(name))
+    }
+
+    pub(super) fn names(&self) -> impl Iterator<Item = &str> {
+        self.0.keys().map(String::as_str)
+    }
+
+    pub(super) fn names_jaas_file(&self) -> bool {
+        self.get("KAFKA_OPTS").is_some_and(|options| options.contains("-Djava.security.auth.login.config="))
+    }
+
     /// Returns the settings that the variables define.
     pub(super) fn settings(&self) -> Properties {
-        let mut settings: Properties =
-            self.0.iter().filter_map(|(name, value)| Some((setting_name(name)?, setting_value(value)))).collect();
+        let mut settings = self.settings_with_prefix(PREFIX);
         let advertised = self.get(ADVERTISED_LISTENERS);
-        let is_only_controller = self.get("KAFKA_PROCESS_ROLES") == Some("controller");
-        match advertised {
-            None => drop(settings.remove("advertised.listeners")),
-            Some(advertised) if self.get(LISTENERS).is_none() && !is_only_controller => {
-                settings.set("listeners", &on_all_interfaces(advertised));
-            }
-            Some(_) => {}
+        if advertised.is_none() {
+            settings.remove("advertised.listeners");
         }
+
+        let is_only_controller = self.get("KAFKA_PROCESS_ROLES") == Some("controller");
+        if bitnami::is_used(self) {
+            bitnami::merge_settings(self, &mut settings);
+        } else if let Some(advertised) = advertised
+            && self.get(LISTENERS).is_none()
+            && !is_only_controller
+        {
+            settings.set("listeners", &on_all_interfaces(advertised));
+        }
+
+        self.repair_listener_settings(&mut settings);
         settings
+    }
+
+    /// Returns the settings of the variables with one prefix.
+    pub(super) fn settings_with_prefix(&self, prefix: &str) -> Properties {
+        // In a file for another image, `KAFKA_CFG_*` variables are reported as unknown settings.
+        let skips_cfg = prefix == PREFIX && bitnami::is_used(self);
+        let included = self.0.iter().filter(|(name, _)| !(skips_cfg && name.starts_with(bitnami::PREFIX)));
+        included.filter_map(|(name, value)| Some((setting_name(name, prefix)?, setting_value(value)))).collect()
+    }
+
+    fn repair_listener_settings(&self, settings: &mut Properties) {
+        // In the other images, the users of the JAAS file apply, because the variable has no effect.
+        let keeps_jaas_file = self.names_jaas_file() && !bitnami::is_used(self);
+        let listeners = listeners::of(settings);
+        for (name, value) in settings.clone().iter() {
+            if let Some(intended) = listeners::intended_setting(name, &listeners)
+                && !settings.contains(&intended)
+                && !(keeps_jaas_file && name.ends_with("sasl.jaas.config"))
+            {
+                settings.remove(name);
+                settings.set(&intended, value);
+            }
+        }
+    }
+
+    /// Returns the names of the variables for Confluent Server and for the REST Proxy of `confluent-local`.
+    pub(super) fn for_confluent(&self) -> Vec<&str> {
+        self.names().filter(|name| is_for_confluent(name)).collect()
+    }
+
+    /// Returns the name of a variable that loads a Java agent.
+    pub(super) fn with_java_agent(&self) -> Option<&str> {
+        let has_agent = |name: &&str| self.get(name).is_some_and(|value| value.contains("-javaagent:"));
+        self.names().filter(|name| name.ends_with("_OPTS")).find(has_agent)
     }
 
     /// Returns the names of the variables that only a JVM or Log4j would read.
     pub(super) fn for_jvm(&self) -> Vec<&str> {
-        self.0.keys().map(String::as_str).filter(|name| is_for_jvm(name)).collect()
+        self.names().filter(|name| is_for_jvm(name)).collect()
     }
 
     /// Returns the names of the variables that stand for a known setting. Applications have `KAFKA_*` variables too.
     pub(super) fn for_known_settings(&self) -> Vec<&str> {
         let is_known = |name: String| name.starts_with("listener.name.") || table::find(Scope::Broker, &name).is_some();
-        self.0.keys().map(String::as_str).filter(|name| setting_name(name).is_some_and(is_known)).collect()
+        self.names().filter(|name| setting_name(name, PREFIX).is_some_and(is_known)).collect()
     }
 }
 
 /// Returns the setting that a variable names: `_` is a dot, `__` an underscore and `___` a dash.
-fn setting_name(variable: &str) -> Option<String> {
-    if NOT_SETTINGS.contains(&variable) || is_for_jvm(variable) || secrets::is_reference(variable) {
+fn setting_name(variable: &str, prefix: &str) -> Option<String> {
+    let is_for_script =
+        NOT_SETTINGS.contains(&variable) || secrets::is_reference(variable) || bitnami::is_own_variable(variable);
+    if is_for_script || is_for_jvm(variable) || is_for_confluent(variable) {
         return None;
     }
-    let name = variable.strip_prefix(PREFIX)?.to_ascii_lowercase();
+    let name = variable.strip_prefix(prefix)?.to_ascii_lowercase();
     Some(name.replace('_', ".").replace("...", "-").replace("..", "_"))
 }
 
@@ -95,6 +170,10 @@ pub(super) fn setting_value(text: &str) -> String {
         separator = if backslashes % 2 == 1 { "\n" } else { "\\n" };
     }
     Properties::parse_str(&entry).remove("value").unwrap_or_default()
+}
+
+fn is_for_confluent(name: &str) -> bool {
+    name.starts_with("KAFKA_CONFLUENT_") || name.starts_with("KAFKA_REST_")
 }
 
 fn is_for_jvm(name: &str) -> bool {
@@ -139,7 +218,7 @@ mod tests {
             ("KAFKA_LISTENER_NAME_A_SCRAM-SHA-256_SASL_JAAS_CONFIG", "listener.name.a.scram-sha-256.sasl.jaas.config"),
             ("KAFKA_process_roles", "process.roles"),
         ] {
-            assert_eq!(setting_name(variable).as_deref(), Some(setting));
+            assert_eq!(setting_name(variable, PREFIX).as_deref(), Some(setting));
         }
     }
 
@@ -158,6 +237,7 @@ mod tests {
             ("KAFKA_UI_SERVICE_HOST", "10.0.0.2"),
             ("KAFKA_SERVICE_PORT_CLIENT", "9092"),
             ("PATH", "/bin"),
+            ("KAFKA_CONFLUENT_LICENSE_TOPIC_REPLICATION_FACTOR", "1"),
             ("KAFKA_SASL_KERBEROS_SERVICE_NAME", "kafka"),
         ]);
         assert_eq!(variables.settings().iter().collect::<Vec<_>>(), [("sasl.kerberos.service.name", "kafka")]);

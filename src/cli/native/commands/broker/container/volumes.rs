@@ -1,67 +1,128 @@
-//! Finds the data that a Kafka image left in its default log directory, so that a node never hides it.
+//! Chooses the log directory, so that a node neither hides the data that a Kafka image left nor ignores its volume.
 
+use std::fs;
 use std::os::unix::fs::MetadataExt as _;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use rustix::fs::Access;
 use tracing::{info, warn};
 
+use super::listeners::entries;
+use super::mounts::{Mounts, Storage};
 use crate::error::CliError;
 use logbus_config::BrokerConfig;
 use logbus_log::files::META_PROPERTIES_FILE;
 use logbus_model::Properties;
 
-/// Where Kafka stores data if `log.dirs` is not set. Existing Compose files mount their volumes there.
+/// Where Kafka stores data if `log.dirs` is not set.
 const APACHE: &str = "/tmp/kafka-logs";
 /// Where Kafka's image stores data if it has no configuration at all.
 const APACHE_SINGLE_NODE: &str = "/tmp/kraft-combined-logs";
+/// The volume that this image declares, as Confluent's does.
 const CONFLUENT: &str = "/var/lib/kafka/data";
-pub(super) const BITNAMI: &str = "/bitnami/kafka/data";
+/// For a volume at `/var/lib/kafka`, whose `data` is hidden by the declared volume.
+const BESIDE_CONFLUENT: &str = "/var/lib/kafka/kafka-logs";
+const BITNAMI: &str = "/bitnami/kafka/data";
 
-/// The default log directories of Kafka images that contain data.
-pub(in crate::commands::broker) struct Volumes(Vec<&'static str>);
+/// The default directories, in the order in which their volumes are preferred. Some engines mount the declared volume
+/// in a way that looks like the user's, so it comes late.
+const DIRECTORIES: [&str; 5] = [BITNAMI, APACHE, APACHE_SINGLE_NODE, CONFLUENT, BESIDE_CONFLUENT];
+
+/// Exists only in the image. On a host, the root file system is not temporary, and mounts may belong to other brokers.
+const IMAGE_DIRECTORY: &str = "/usr/local/lib/logbus";
+/// Marks the data of a node without `process.roles`, which forms its own quorum.
+const SINGLE_NODE_FILE: &str = ".logbus-single-node";
+
+/// The state of the directories that a node may use.
+pub(in crate::commands::broker) struct Volumes {
+    /// `None` outside the image.
+    mounts: Option<Mounts>,
+    /// The default and the configured directories that contain data.
+    with_data: Vec<String>,
+    /// The default directories that a node without roles has used.
+    of_single_node: Vec<&'static str>,
+    has_roles: bool,
+}
 
 impl Volumes {
-    /// Inspects the file system. A directory that cannot be read may contain data, so it counts.
-    pub(in crate::commands::broker) fn find() -> Volumes {
+    /// Inspects the file system. `properties` must not have the defaults of a single node yet.
+    pub(in crate::commands::broker) fn find(properties: &Properties) -> Result<Volumes, CliError> {
+        let mut mounts = None;
+        if Path::new(IMAGE_DIRECTORY).exists() {
+            let path = Path::new("/proc/self/mountinfo");
+            let bytes = fs::read(path).map_err(|error| CliError::file("read", path, &error))?;
+            mounts = Some(Mounts::parse(&String::from_utf8_lossy(&bytes)));
+        }
+
+        // A directory that cannot be read may contain data, so it counts.
         let has_data = |dir: &&str| Path::new(dir).join(META_PROPERTIES_FILE).try_exists().unwrap_or(true);
-        Volumes([APACHE, APACHE_SINGLE_NODE, CONFLUENT, BITNAMI].into_iter().filter(has_data).collect())
+        let mut with_data = Vec::new();
+        for dir in DIRECTORIES.iter().copied().chain(configured(properties)).filter(has_data) {
+            if !with_data.iter().any(|known| Path::new(known) == Path::new(dir)) {
+                with_data.push(dir.to_owned());
+            }
+        }
+
+        let is_marked = |dir: &&str| Path::new(dir).join(SINGLE_NODE_FILE).exists();
+        let of_single_node = DIRECTORIES.into_iter().filter(is_marked).collect();
+        Ok(Volumes { mounts, with_data, of_single_node, has_roles: properties.contains("process.roles") })
     }
 
-    /// Sets `log.dirs` if it is missing. `has_roles` is whether the user set `process.roles`.
-    pub(in crate::commands::broker) fn apply(
-        &self,
-        properties: &mut Properties,
-        has_roles: bool,
-    ) -> Result<(), CliError> {
-        let Some(dir) = self.choose(properties, has_roles)? else { return Ok(()) };
-        if self.0.contains(&dir) {
-            info!("log.dirs is not set: using the existing data in {dir}");
-        }
-        if [APACHE, APACHE_SINGLE_NODE].contains(&dir) {
+    /// Sets `log.dirs` if it is missing, or if it would leave the mounted volume unused.
+    pub(in crate::commands::broker) fn apply(&self, properties: &mut Properties) -> Result<(), CliError> {
+        let configured = configured(properties).join(",");
+        let Some(dir) = self.choose(properties)? else { return Ok(()) };
+
+        if configured.is_empty() {
+            info!("log.dirs is not set: using {dir}");
+        } else {
             warn!(
-                "log.dirs is not set: the data in {dir} is lost with the container, unless a volume is mounted there; \
-                 set KAFKA_LOG_DIRS to use a new volume at {CONFLUENT} or {BITNAMI}"
+                "using the volume at {dir} instead of {configured}, which is lost with the container: set \
+                 KAFKA_LOG_DIRS={dir}"
             );
+            properties.remove("log.dir");
+            properties.remove("metadata.log.dir");
         }
         properties.set("log.dirs", dir);
         Ok(())
     }
 
-    /// Returns the log directory, or `None` if one is configured.
-    fn choose(&self, properties: &Properties, has_roles: bool) -> Result<Option<&'static str>, CliError> {
-        if properties.contains("log.dirs") || properties.contains("log.dir") {
-            return Ok(None);
+    /// Returns the log directory, or `None` to keep the configured ones.
+    fn choose(&self, properties: &Properties) -> Result<Option<&'static str>, CliError> {
+        let configured = configured(properties);
+        let metadata_dir = entries(properties, "metadata.log.dir").next();
+        if configured.is_empty() {
+            let existing = self.existing_data(metadata_dir)?;
+            return Ok(Some(existing.unwrap_or_else(|| self.for_new_data())));
         }
-        let default = if has_roles { APACHE } else { APACHE_SINGLE_NODE };
-        let metadata_dir = properties.get("metadata.log.dir").map(|dir| Path::new(dir.trim()));
-        let found: Vec<_> = self.0.iter().copied().filter(|dir| Some(Path::new(dir)) != metadata_dir).collect();
-        if found.is_empty() || self.0.contains(&default) {
-            return Ok(Some(default));
+
+        let is_temporary = |dir: &&str| dir.starts_with('/') && self.storage(dir) == Some(Storage::Temporary);
+        let used: Vec<&str> = configured.into_iter().chain(metadata_dir).collect();
+        let is_new = !used.iter().any(|dir| self.has_data(dir));
+        let is_declared = |dir: &&str| self.storage(dir) == Some(Storage::Anonymous);
+        let Some(volume) = self.volume() else { return Ok(None) };
+        if is_new && used.iter().all(|dir| is_temporary(dir) || is_declared(dir)) {
+            return Ok(Some(volume));
         }
+        if used.iter().all(is_temporary) {
+            let problem = format!("the data in {} is lost with the container, and {volume} is unused", used.join(","));
+            return Err(
+                CliError::failed(problem).with_hint(format!("set KAFKA_LOG_DIRS={volume}, or remove the volume"))
+            );
+        }
+        Ok(None)
+    }
+
+    fn existing_data(&self, metadata_dir: Option<&str>) -> Result<Option<&'static str>, CliError> {
+        if self.has_data(self.apache_default()) {
+            return Ok(Some(self.apache_default()));
+        }
+        let is_log_dir = |dir: &&str| self.has_data(dir) && metadata_dir.map(Path::new) != Some(Path::new(dir));
+        let found: Vec<_> = DIRECTORIES.into_iter().filter(is_log_dir).collect();
         match found[..] {
+            [] => Ok(None),
             // Without roles the node forms its own quorum, which must not happen on the data of a cluster's member.
-            [dir] if has_roles => Ok(Some(dir)),
+            [dir] if self.has_roles || self.of_single_node.contains(&dir) => Ok(Some(dir)),
             _ => Err(CliError::failed(format!("found Kafka data in {}, but log.dirs is not set", found.join(" and ")))
                 .with_hint(
                     "set KAFKA_LOG_DIRS to the directory to use, and configure the node like the one that wrote it",
@@ -69,72 +130,167 @@ impl Volumes {
         }
     }
 
-    /// Verifies that the node can write to the data that it serves, and warns about the rest.
+    fn for_new_data(&self) -> &'static str {
+        let is_apache = matches!(self.storage(self.apache_default()), None | Some(Storage::Volume));
+        self.volume().unwrap_or(if is_apache { self.apache_default() } else { CONFLUENT })
+    }
+
+    fn apache_default(&self) -> &'static str {
+        if self.has_roles { APACHE } else { APACHE_SINGLE_NODE }
+    }
+
+    /// Returns the default directory on a volume that the user mounted, preferring one with data.
+    fn volume(&self) -> Option<&'static str> {
+        let mounts = self.mounts.as_ref()?;
+        let mounted = DIRECTORIES.into_iter().filter(|dir| mounts.is_on_data_volume(dir));
+        mounted.min_by_key(|dir| !self.has_data(dir))
+    }
+
+    fn storage(&self, dir: impl AsRef<Path>) -> Option<Storage> {
+        Some(self.mounts.as_ref()?.storage(resolve(dir.as_ref())))
+    }
+
+    fn has_data(&self, dir: &str) -> bool {
+        self.with_data.iter().any(|known| Path::new(known) == Path::new(dir))
+    }
+
+    /// Verifies that the node can write to its data, and warns about data that it does not serve or cannot keep.
     pub(in crate::commands::broker) fn check(&self, config: &BrokerConfig) -> Result<(), CliError> {
-        let resolve = |dir: &Path| dir.canonicalize().unwrap_or_else(|_| dir.to_owned());
-        let used: Vec<_> =
-            config.log_dirs().iter().chain([&config.metadata_log_dir()]).map(|dir| resolve(dir)).collect();
-        for dir in &self.0 {
-            let path = resolve(Path::new(dir));
-            if !used.contains(&path) {
-                warn!("not using the Kafka data in {dir}: set KAFKA_LOG_DIRS={dir} to serve it");
-            } else if path == resolve(&config.metadata_log_dir()) {
-                // The broker reports any other directory that fails, and starts without it.
-                check_writable(dir)?;
+        let metadata_dir = resolve(&config.metadata_log_dir());
+        let used: Vec<_> = config.log_dirs().iter().chain([&metadata_dir]).map(|dir| resolve(dir)).collect();
+        for dir in self.with_data.iter().filter(|dir| !used.contains(&resolve(Path::new(dir)))) {
+            warn!("not using the Kafka data in {dir}: set KAFKA_LOG_DIRS={dir} to serve it");
+        }
+        for dir in config.log_dirs() {
+            if self.storage(&dir) == Some(Storage::Temporary) {
+                warn!("the data in {} is lost with the container: mount a volume there to keep it", dir.display());
             }
+        }
+
+        // The broker reports any other directory that fails, and starts without it.
+        if self.mounts.is_some() || self.with_data.iter().any(|dir| resolve(Path::new(dir)) == metadata_dir) {
+            check_writable(&metadata_dir)?;
+        }
+        if self.mounts.is_some() && DIRECTORIES.iter().any(|dir| Path::new(dir) == metadata_dir) {
+            self.mark(&metadata_dir).map_err(|error| CliError::file("write to", &metadata_dir, &error))?;
         }
         Ok(())
     }
+
+    /// Records whether a later start without roles may use the directory.
+    fn mark(&self, dir: &Path) -> std::io::Result<()> {
+        let file = dir.join(SINGLE_NODE_FILE);
+        match (self.has_roles, file.exists()) {
+            (true, true) => fs::remove_file(file),
+            (false, false) => fs::create_dir_all(dir).and_then(|()| fs::write(file, "")),
+            _ => Ok(()),
+        }
+    }
 }
 
-/// Fails if this user cannot write to a volume. Bitnami's image runs as another user than the others.
-fn check_writable(dir: &str) -> Result<(), CliError> {
-    let Err(error) = rustix::fs::access(dir, Access::WRITE_OK) else { return Ok(()) };
-    let user = rustix::process::geteuid().as_raw();
-    let hint = match Path::new(dir).ancestors().find_map(|path| path.metadata().ok()) {
-        Some(owner) if owner.uid() != user => {
-            format!("run the container as user {}:{}, or change the volume's owner to {user}", owner.uid(), owner.gid())
-        }
-        _ => "make the volume writable, or set KAFKA_LOG_DIRS to another directory".to_owned(),
+fn configured(properties: &Properties) -> Vec<&str> {
+    entries(properties, if properties.contains("log.dirs") { "log.dirs" } else { "log.dir" }).collect()
+}
+
+fn resolve(dir: &Path) -> PathBuf {
+    dir.canonicalize().unwrap_or_else(|_| dir.to_owned())
+}
+
+/// Fails if this user cannot write to a directory, or create it. Bitnami's image runs as another user than the others.
+fn check_writable(dir: &Path) -> Result<(), CliError> {
+    let metadata_log = dir.join("__cluster_metadata-0");
+    let Some((path, owner)) = metadata_log.ancestors().find_map(|path| Some((path, path.metadata().ok()?))) else {
+        return Ok(());
     };
-    Err(CliError::failed(format!("user {user} cannot write to the Kafka data in {dir}: {error}")).with_hint(hint))
+    let Err(error) = rustix::fs::access(path, Access::WRITE_OK) else { return Ok(()) };
+
+    let user = rustix::process::geteuid().as_raw();
+    let hint = if owner.uid() == user {
+        "make the volume writable, or set KAFKA_LOG_DIRS to another directory".to_owned()
+    } else {
+        format!("run the container as user {}:{}, or change the volume's owner to {user}", owner.uid(), owner.gid())
+    };
+    Err(CliError::failed(format!("user {user} cannot write to {}: {error}", dir.display())).with_hint(hint))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    const ROLES: &str = "process.roles=broker";
+    const ROLES: &str = "process.roles=broker\n";
 
-    fn choose(found: &[&'static str], text: &str) -> Result<Option<&'static str>, String> {
-        Volumes(found.to_vec())
-            .choose(&Properties::parse_str(text), text.contains(ROLES))
-            .map_err(|error| error.lines().join("\n"))
+    /// Returns a container with the declared volume and the user's volumes.
+    fn container(mounted: &[&str], with_data: &[&str]) -> Volumes {
+        let line = |source: &str, point: &str| format!("1 0 8:1 /volumes/{source}/_data {point} rw - ext4 disk rw\n");
+        let mut text = line(&"a".repeat(64), CONFLUENT);
+        text.extend(mounted.iter().map(|point| line("mine", point)));
+        Volumes {
+            mounts: Some(Mounts::parse(&text)),
+            with_data: with_data.iter().map(|dir| (*dir).to_owned()).collect(),
+            of_single_node: Vec::new(),
+            has_roles: false,
+        }
+    }
+
+    fn choose(mut volumes: Volumes, text: &str) -> Result<Option<&'static str>, String> {
+        volumes.has_roles = text.contains(ROLES);
+        volumes.choose(&Properties::parse_str(text)).map_err(|error| error.lines().join("\n"))
     }
 
     #[test]
-    fn a_new_node_gets_the_directory_of_kafkas_image() {
-        assert_eq!(choose(&[], ROLES), Ok(Some(APACHE)));
-        assert_eq!(choose(&[], ""), Ok(Some(APACHE_SINGLE_NODE)));
-    }
-
-    #[test]
-    fn the_only_directory_with_data_is_used() {
-        for dir in [APACHE, APACHE_SINGLE_NODE, CONFLUENT, BITNAMI] {
-            assert_eq!(choose(&[dir], ROLES), Ok(Some(dir)));
+    fn new_data_goes_to_the_mounted_volume_or_else_to_the_declared_one() {
+        for (point, dir) in [
+            (CONFLUENT, CONFLUENT),
+            ("/var/lib/kafka", BESIDE_CONFLUENT),
+            ("/bitnami", BITNAMI),
+            ("/bitnami/kafka", BITNAMI),
+            (APACHE_SINGLE_NODE, APACHE_SINGLE_NODE),
+            ("/tmp", APACHE),
+            ("/bitnami/kafka/config", CONFLUENT),
+        ] {
+            assert_eq!(choose(container(&[point], &[]), ROLES), Ok(Some(dir)), "{point}");
         }
     }
 
     #[test]
-    fn a_node_keeps_its_directories() {
-        assert_eq!(choose(&[CONFLUENT], "log.dir=/data"), Ok(None));
-        assert_eq!(choose(&[APACHE, CONFLUENT], ROLES), Ok(Some(APACHE)));
-        assert_eq!(choose(&[CONFLUENT], &format!("{ROLES}\nmetadata.log.dir={CONFLUENT}/")), Ok(Some(APACHE)));
+    fn outside_the_image_new_data_goes_where_kafka_puts_it() {
+        let host = || Volumes { mounts: None, ..container(&[], &[]) };
+        assert_eq!(choose(host(), ROLES), Ok(Some(APACHE)));
+        assert_eq!(choose(host(), ""), Ok(Some(APACHE_SINGLE_NODE)));
+        assert_eq!(choose(host(), "log.dirs=/data"), Ok(None));
+    }
+
+    #[test]
+    fn existing_data_comes_before_an_empty_volume() {
+        for dir in DIRECTORIES {
+            assert_eq!(choose(container(&[dir, "/bitnami"], &[dir]), ROLES), Ok(Some(dir)));
+        }
+        assert_eq!(choose(container(&[], &[APACHE, CONFLUENT]), ROLES), Ok(Some(APACHE)));
+    }
+
+    #[test]
+    fn a_configured_directory_is_replaced_only_if_it_would_be_lost_beside_a_volume() {
+        let temporary = "log.dirs=/tmp/kraft-combined-logs";
+        assert_eq!(choose(container(&[CONFLUENT], &[]), temporary), Ok(Some(CONFLUENT)));
+        assert_eq!(choose(container(&[CONFLUENT], &[CONFLUENT]), temporary), Ok(Some(CONFLUENT)));
+        assert_eq!(choose(container(&[], &[]), temporary), Ok(None));
+        assert_eq!(choose(container(&[CONFLUENT, "/data"], &[]), "log.dir=/data/kafka"), Ok(None));
+        assert_eq!(choose(container(&["/bitnami"], &[CONFLUENT]), "log.dirs=/var/lib/kafka/data/"), Ok(None));
+    }
+
+    #[test]
+    fn temporary_data_beside_an_unused_volume_stops_the_start() {
+        let error = choose(container(&[CONFLUENT], &["/logs"]), "log.dirs=/logs").unwrap_err();
+        assert!(error.contains("set KAFKA_LOG_DIRS=/var/lib/kafka/data"), "{error}");
     }
 
     #[test]
     fn data_that_may_belong_to_another_node_is_named() {
-        assert!(choose(&[CONFLUENT, BITNAMI], ROLES).unwrap_err().contains(&format!("{CONFLUENT} and {BITNAMI}")));
-        assert!(choose(&[CONFLUENT], "").unwrap_err().contains(CONFLUENT));
+        let error = choose(container(&[], &[CONFLUENT, BITNAMI]), ROLES).unwrap_err();
+        assert!(error.contains(&format!("{BITNAMI} and {CONFLUENT}")), "{error}");
+        assert!(choose(container(&[], &[CONFLUENT]), "").unwrap_err().contains(CONFLUENT));
+
+        let own = Volumes { of_single_node: vec![CONFLUENT], ..container(&[], &[CONFLUENT]) };
+        assert_eq!(choose(own, ""), Ok(Some(CONFLUENT)));
     }
 }

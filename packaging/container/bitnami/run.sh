@@ -1,0 +1,3 @@
+#!/bin/sh
+# The command of Bitnami's image.
+exec /usr/local/lib/logbus/run "$@"

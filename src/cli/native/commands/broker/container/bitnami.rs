@@ -1,0 +1,298 @@
+//! The variables and defaults of the `bitnami/kafka` image (`libkafka.sh`, `kafka-env.sh`).
+
+pub(super) mod clients;
+pub(super) mod sasl;
+mod tls;
+
+use std::path::{Path, PathBuf};
+
+use super::defaults::{ONE_REPLICA, set_default};
+use super::listeners;
+use super::variables::Variables;
+use crate::error::CliError;
+use logbus_model::Properties;
+
+/// The prefix of the variables that are settings.
+pub(super) const PREFIX: &str = "KAFKA_CFG_";
+pub(super) const CONFIG_DIRECTORY: &str = "/opt/bitnami/kafka/config";
+const MOUNTED_CONFIG_DIRECTORY: &str = "/bitnami/kafka/config";
+
+/// The variables for users and certificates.
+const SECURITY_VARIABLES: &[&str] = &[
+    "KAFKA_BROKER_PASSWORD",
+    "KAFKA_BROKER_USER",
+    "KAFKA_CERTIFICATE_PASSWORD",
+    "KAFKA_CFG_TLS_CLIENT_AUTH",
+    "KAFKA_CFG_TLS_TYPE",
+    "KAFKA_CLIENT_PASSWORDS",
+    "KAFKA_CLIENT_USERS",
+    "KAFKA_CONTROLLER_PASSWORD",
+    "KAFKA_CONTROLLER_USER",
+    "KAFKA_INTER_BROKER_PASSWORD",
+    "KAFKA_INTER_BROKER_USER",
+    "KAFKA_TLS_CLIENT_AUTH",
+    "KAFKA_TLS_TRUSTSTORE_FILE",
+    "KAFKA_TLS_TYPE",
+];
+
+/// The other variables that the image's scripts read.
+const SCRIPT_VARIABLES: &[&str] = &[
+    "ALLOW_PLAINTEXT_LISTENER",
+    "KAFKA_CFG_MAX_PARTITION_FETCH_BYTES",
+    "KAFKA_CFG_MAX_REQUEST_SIZE",
+    "KAFKA_CLIENT_LISTENER",
+    "KAFKA_CLIENT_LISTENER_NAME",
+    "KAFKA_CLIENT_SASL_MECHANISM",
+    "KAFKA_CLUSTER_ID",
+    "KAFKA_ENABLE_KRAFT",
+    "KAFKA_INITIAL_CONTROLLERS",
+    "KAFKA_KRAFT_CLUSTER_ID",
+    "KAFKA_MOUNTED_CONF_DIR",
+    "KAFKA_SKIP_KRAFT_STORAGE_INIT",
+];
+
+/// The settings whose variable without `CFG_` takes precedence in that image. For the others, it has no effect there.
+const ALIASED: &[&str] = &[
+    "advertised.listeners",
+    "auto.create.topics.enable",
+    "broker.id",
+    "controller.quorum.voters",
+    "default.replication.factor",
+    "delete.topic.enable",
+    "inter.broker.listener.name",
+    "listener.security.protocol.map",
+    "listeners",
+    "log.dirs",
+    "log.flush.interval.messages",
+    "log.flush.interval.ms",
+    "log.retention.bytes",
+    "log.retention.hours",
+    "log.segment.bytes",
+    "message.max.bytes",
+    "node.id",
+    "num.io.threads",
+    "num.network.threads",
+    "num.partitions",
+    "num.recovery.threads.per.data.dir",
+    "offsets.topic.replication.factor",
+    "process.roles",
+    "socket.receive.buffer.bytes",
+    "socket.request.max.bytes",
+    "socket.send.buffer.bytes",
+    "ssl.endpoint.identification.algorithm",
+    "transaction.state.log.min.isr",
+    "transaction.state.log.replication.factor",
+    "zookeeper.connect",
+];
+
+/// Variables whose names differ from those of their settings.
+const RENAMED: [(&str, &str); 3] = [
+    ("KAFKA_LOGS_DIRS", "log.dirs"),
+    ("KAFKA_MAX_MESSAGE_BYTES", "message.max.bytes"),
+    ("KAFKA_SEGMENT_BYTES", "log.segment.bytes"),
+];
+
+/// Returns whether the image's scripts read a variable that is not a setting.
+pub(super) fn is_own_variable(name: &str) -> bool {
+    SCRIPT_VARIABLES.contains(&name) || is_security_variable(name)
+}
+
+fn is_security_variable(name: &str) -> bool {
+    SECURITY_VARIABLES.contains(&name) || is_client_auth_variable(name)
+}
+
+fn is_client_auth_variable(name: &str) -> bool {
+    name.starts_with("KAFKA_TLS_") && name.ends_with("_CLIENT_AUTH")
+}
+
+/// Returns the variable whose value is in the file that a `*_FILE` variable names.
+pub(super) fn variable_in_file(name: &str) -> Option<&str> {
+    let variable = name.strip_suffix("_FILE")?;
+    (is_own_variable(variable) || variable == "KAFKA_CFG_SASL_ENABLED_MECHANISMS").then_some(variable)
+}
+
+/// Returns whether the variables were written for the image of Apache or Confluent, which ignore Bitnami's.
+pub(super) fn is_for_other_image(variables: &Variables) -> bool {
+    let is_set = |name| variables.get(name).is_some();
+    is_set("KAFKA_PROCESS_ROLES")
+        && !is_set("KAFKA_CFG_PROCESS_ROLES")
+        && !is_set("KAFKA_CFG_CONTROLLER_LISTENER_NAMES")
+}
+
+/// Returns whether the variables were written for Bitnami's image.
+pub(super) fn is_used(variables: &Variables) -> bool {
+    // Files for the other images often set a cluster ID under one of Bitnami's names.
+    let is_evidence =
+        |name: &str| name.starts_with(PREFIX) || (is_own_variable(name) && !name.ends_with("_CLUSTER_ID"));
+    variables.names().any(is_evidence) && !is_for_other_image(variables)
+}
+
+/// Returns whether a variable is `yes`, `true` or `1`.
+pub(super) fn is_enabled(variables: &Variables, name: &str) -> bool {
+    variables.get(name).is_some_and(|value| ["yes", "true", "1"].contains(&value.to_ascii_lowercase().as_str()))
+}
+
+/// Adds the `KAFKA_CFG_*` variables to the settings of the other variables.
+pub(super) fn merge_settings(variables: &Variables, settings: &mut Properties) {
+    for (variable, setting) in RENAMED {
+        if let Some(value) = variables.get(variable) {
+            set_default(settings, setting, value);
+            settings.remove(&variable.trim_start_matches("KAFKA_").to_ascii_lowercase().replace('_', "."));
+        }
+    }
+    for (name, value) in variables.settings_with_prefix(PREFIX).iter() {
+        if !ALIASED.contains(&name) || !settings.contains(name) {
+            settings.set(name, value);
+        }
+    }
+}
+
+/// The directories in which users mount config files and certificates. The first takes precedence.
+pub(super) struct Directories(Vec<PathBuf>);
+
+impl Directories {
+    pub(super) fn of(variables: &Variables) -> Directories {
+        let mounted = variables.get("KAFKA_MOUNTED_CONF_DIR").unwrap_or(MOUNTED_CONFIG_DIRECTORY);
+        Directories(vec![mounted.into(), CONFIG_DIRECTORY.into()])
+    }
+
+    /// Returns the path of a file, if it exists.
+    pub(super) fn find(&self, name: impl AsRef<Path>) -> Option<PathBuf> {
+        self.0.iter().map(|directory| directory.join(&name)).find(|path| path.exists())
+    }
+}
+
+/// Fills in the image's defaults, and the settings for its users and certificates.
+pub(super) fn apply_defaults(
+    variables: &Variables,
+    directories: &Directories,
+    properties: &mut Properties,
+) -> Result<(), CliError> {
+    apply_node_defaults(properties);
+    tls::apply(variables, directories, properties)?;
+    sasl::apply(variables, properties)
+}
+
+fn apply_node_defaults(properties: &mut Properties) {
+    // Releases up to 3.4 started from Kafka's sample file for a combined node.
+    if properties.contains("controller.quorum.voters") && !properties.contains("zookeeper.connect") {
+        set_default(properties, "process.roles", "broker,controller");
+    }
+    if listeners::entries(properties, "process.roles").any(|role| role == "controller") {
+        set_default(properties, "listeners", "PLAINTEXT://:9092,CONTROLLER://:9093");
+    }
+    set_default(properties, "listeners", "PLAINTEXT://:9092");
+
+    let listeners = listeners::of(properties);
+    let has_listener = |name: &str| listeners.iter().any(|listener| listener.name == name);
+    if has_listener("INTERNAL") && !has_listener("PLAINTEXT") && !properties.contains("security.inter.broker.protocol")
+    {
+        set_default(properties, "inter.broker.listener.name", "INTERNAL");
+    }
+
+    for name in ONE_REPLICA {
+        set_default(properties, name, "1");
+    }
+}
+
+/// Returns a warning for the variables for users and certificates that have no effect.
+///
+/// # Errors
+/// Fails if a TLS listener would accept clients that one of these variables excludes.
+pub(super) fn check_unused(variables: &Variables, properties: &Properties) -> Result<Option<String>, CliError> {
+    let mut unused: Vec<&str> = variables.names().filter(|name| is_security_variable(name)).collect();
+    let listeners = listeners::of(properties);
+
+    if is_used(variables) {
+        let has_sasl = listeners.iter().any(listeners::NamedListener::has_sasl);
+        unused.retain(|name| !has_sasl && (name.ends_with("_USER") || name.ends_with("_USERS")));
+        return Ok((!unused.is_empty()).then(|| {
+            format!("ignoring {}: no listener uses SASL, so clients do not need a password", unused.join(", "))
+        }));
+    }
+
+    let required = unused.iter().find(|name| is_client_auth_variable(name) && variables.get(name) == Some("required"));
+    let has_tls = listeners.iter().any(listeners::NamedListener::has_tls);
+    let is_configured = properties.iter().any(|(name, _)| name.ends_with("ssl.client.auth"));
+    if let Some(name) = required
+        && has_tls
+        && !is_configured
+    {
+        return Err(CliError::failed(format!(
+            "{name} applies only to a node that is configured with {PREFIX}* variables"
+        ))
+        .with_hint("set KAFKA_SSL_CLIENT_AUTH=required instead"));
+    }
+    Ok((!unused.is_empty()).then(|| {
+        format!("ignoring {}: they apply only to a node that is configured with {PREFIX}* variables", unused.join(", "))
+    }))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const ROLES: (&str, &str) = ("KAFKA_CFG_PROCESS_ROLES", "controller,broker");
+
+    fn completed(pairs: &[(&str, &str)]) -> Properties {
+        let variables = Variables::of(pairs);
+        let mut properties = variables.settings();
+        apply_defaults(&variables, &Directories(Vec::new()), &mut properties).unwrap();
+        properties
+    }
+
+    #[test]
+    fn a_stray_variable_does_not_make_a_file_for_another_image_bitnamis() {
+        let is_used = |pairs| is_used(&Variables::of(pairs));
+        assert!(is_used(&[ROLES]));
+        assert!(is_used(&[("ALLOW_PLAINTEXT_LISTENER", "yes")]));
+        assert!(!is_used(&[("KAFKA_KRAFT_CLUSTER_ID", "a")]));
+        assert!(!is_used(&[("KAFKA_PROCESS_ROLES", "broker"), ("KAFKA_CFG_NUM_PARTITIONS", "3")]));
+    }
+
+    #[test]
+    fn only_an_alias_overrides_the_variable_with_cfg() {
+        let properties = completed(&[
+            ("KAFKA_CFG_NODE_ID", "1"),
+            ("KAFKA_NODE_ID", "2"),
+            ("KAFKA_CFG_MIN_INSYNC_REPLICAS", "1"),
+            ("KAFKA_MIN_INSYNC_REPLICAS", "2"),
+            ("KAFKA_MAX_MESSAGE_BYTES", "5"),
+        ]);
+        assert_eq!(properties.get("node.id"), Some("2"));
+        assert_eq!(properties.get("min.insync.replicas"), Some("1"));
+        assert_eq!(properties.get("message.max.bytes"), Some("5"));
+        assert_eq!(properties.get("max.message.bytes"), None);
+    }
+
+    #[test]
+    fn a_quorum_without_roles_is_a_combined_node_with_one_replica() {
+        let properties = completed(&[
+            ("KAFKA_CFG_CONTROLLER_QUORUM_VOTERS", "1@kafka:9093"),
+            ("KAFKA_ADVERTISED_LISTENERS", "PLAINTEXT://localhost:29092"),
+        ]);
+        assert_eq!(properties.get("process.roles"), Some("broker,controller"));
+        assert_eq!(properties.get("listeners"), Some("PLAINTEXT://:9092,CONTROLLER://:9093"));
+        assert_eq!(properties.get("offsets.topic.replication.factor"), Some("1"));
+    }
+
+    #[test]
+    fn a_file_for_zookeeper_gets_no_roles() {
+        let properties = completed(&[("KAFKA_CFG_ZOOKEEPER_CONNECT", "z:2181")]);
+        assert_eq!(properties.get("zookeeper.connect"), Some("z:2181"));
+        assert_eq!(properties.get("process.roles"), None);
+    }
+
+    #[test]
+    fn security_variables_without_effect_are_reported() {
+        let check = |pairs: &[(&str, &str)]| {
+            let variables = Variables::of(pairs);
+            check_unused(&variables, &variables.settings()).map_err(|error| error.lines().join("\n"))
+        };
+        assert!(check(&[ROLES, ("KAFKA_CLIENT_USERS", "ann")]).unwrap().unwrap().contains("no listener uses SASL"));
+
+        let other_image =
+            [("KAFKA_PROCESS_ROLES", "broker"), ("KAFKA_LISTENERS", "SSL://:1"), ("KAFKA_TLS_CLIENT_AUTH", "required")];
+        assert!(check(&other_image).unwrap_err().contains("KAFKA_SSL_CLIENT_AUTH=required"));
+    }
+}
