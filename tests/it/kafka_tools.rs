@@ -2,6 +2,7 @@
 
 mod dump_log;
 mod json;
+mod outages;
 mod perf;
 mod security;
 mod servers;

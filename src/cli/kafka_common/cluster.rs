@@ -4,17 +4,19 @@ use std::collections::BTreeMap;
 use std::io;
 use std::net::ToSocketAddrs;
 use std::path::Path;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use crate::grammar::jopt::Options;
 use crate::grammar::usage::{Stop, Streams, log4j};
 use crate::java::millis;
 use crate::report;
 use logbus_cli_common::run_future::run_future;
+use logbus_cli_common::terminal::print_err;
 use logbus_client::security::{SaslFailure, TlsFailure};
 use logbus_client::text_file::{how_to_save, reason};
 use logbus_client::{
-    ClientConfig, ClientError, Cluster, ConsumerConfig, ErrorKind, Properties, Topics, parse_bootstrap,
+    ClientConfig, ClientError, Cluster, ConsumerConfig, ErrorKind, Properties, Topics, effective_properties,
+    parse_bootstrap,
 };
 use logbus_client_files::{FileError, Problem, Translated};
 use logbus_java_regex::JavaRegex;
@@ -30,6 +32,12 @@ const NO_SHARE_GROUPS: &str = "The cluster does not support the share group prot
 
 /// The Java consumer's error for brokers that do not support the consumer group protocol.
 const NO_CONSUMER_PROTOCOL: &str = "The cluster does not support the new CONSUMER group protocol. Set group.protocol=classic on the consumer configs to revert to the CLASSIC protocol until the cluster is upgraded.";
+
+/// Time that [`warn_if_incomplete`] may add to a tool, so that it stays within the timeout of a health check.
+const EVIDENCE_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// The client's internal config that makes it retry through an outage, as Java's admin client does.
+const OUTAGE_POLICY: &str = "internal.outage.policy";
 
 /// A failed operation, as a Java exception and its message.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -218,38 +226,70 @@ impl From<Refusal> for Failure {
 /// # Errors
 /// Fails like the Java client if the server list or the file is invalid.
 pub fn connect(options: &Options) -> Result<Cluster, Failure> {
-    let value = |name: &str| {
-        options
-            .value(name)
-            .map(|text| text.map(str::to_owned))
-            .map_err(|error| Failure::new(&format!("joptsimple.{}", error.exception()), error.to_string()))
-    };
-    let properties = match value("command-config")? {
-        Some(file) => load(&file)?,
-        None => Properties::default(),
-    };
-    Ok(Cluster::new(client_config(value("bootstrap-server")?.as_deref(), &properties)?))
+    let properties = command_config(options)?;
+    Ok(Cluster::new(client_config(option_value(options, "bootstrap-server")?, &properties)?))
 }
 
-/// Checks that every node responded, after a tool has printed its result. Kafka's tools print one broker's view of the
-/// cluster; this warns on stderr about each missing response and makes the exit code nonzero.
+/// Loads the file that `--command-config` names, if any.
 ///
 /// # Errors
-/// Returns [`Stop::Exit`] if a node did not respond.
+/// See [`load`].
+pub fn command_config(options: &Options) -> Result<Properties, Failure> {
+    match option_value(options, "command-config")? {
+        Some(file) => load(file),
+        None => Ok(Properties::default()),
+    }
+}
+
+fn option_value<'a>(options: &'a Options, name: &'a str) -> Result<Option<&'a str>, Failure> {
+    options.value(name).map_err(|error| Failure::new(&format!("joptsimple.{}", error.exception()), error.to_string()))
+}
+
+/// Checks that every node responds, after a tool has printed its result. Kafka's tools print one broker's view of the
+/// cluster; this warns on stderr about each missing response. It changes the exit code only in strict mode.
+///
+/// # Errors
+/// Fails if the output cannot be written.
 pub async fn warn_if_incomplete(cluster: &Cluster, streams: &mut Streams<'_>) -> Result<(), Stop> {
-    let missing = match Evidence::gather(cluster).await {
-        Ok(evidence) => evidence.missing.iter().map(ToString::to_string).collect(),
-        Err(error) => vec![error.to_string()],
-    };
-    if missing.is_empty() {
-        return Ok(());
-    }
     streams.out.flush()?;
-    for warning in missing {
+
+    // The tool's own client would wait for each missing node.
+    let impatient = Cluster::new(cluster.config().clone().impatient());
+    let limit = if report::is_strict() { Duration::MAX } else { EVIDENCE_TIMEOUT };
+    let warnings = match tokio::time::timeout(limit, Evidence::gather(&impatient)).await {
+        Ok(Ok(evidence)) => evidence.missing.iter().map(ToString::to_string).collect(),
+        Ok(Err(error)) => vec![error.to_string()],
+        Err(_) => vec![format!(
+            "a broker or the controller did not respond within {} seconds; `logbus health` shows which",
+            limit.as_secs()
+        )],
+    };
+
+    for warning in warnings {
         writeln!(streams.err, "WARNING: {warning}")?;
-        report::condition_failed(warning);
+        if report::is_strict() {
+            report::condition_failed(warning);
+        }
     }
-    Err(Stop::Exit(1))
+    Ok(())
+}
+
+/// Warns if ACLs hide a topic that seems not to exist, which Kafka's tools do not notice. It changes the exit code only
+/// in strict mode.
+///
+/// # Errors
+/// Fails if the cluster does not respond.
+pub async fn warn_if_hidden(cluster: &Cluster, topic: &str) -> Result<(), ClientError> {
+    match cluster.check_not_hidden(&[topic.to_owned()]).await {
+        Err(denial) if denial.code() == Some(ErrorCode::TopicAuthorizationFailed) => {
+            report::missing(&denial);
+            if !report::is_json() {
+                print_err(&format!("WARNING: {denial}\n"));
+            }
+            Ok(())
+        }
+        other => other,
+    }
 }
 
 /// Fails if a topic was described without its configs, which would otherwise look like a topic with the defaults.
@@ -276,7 +316,7 @@ pub async fn subscribed(
     Ok(matching.map(|(name, _)| name).collect())
 }
 
-/// Builds a client config from a bootstrap server list and properties.
+/// Builds the config of an admin client from a bootstrap server list and properties.
 ///
 /// # Errors
 /// Fails like the Java client if either is invalid.
@@ -285,7 +325,24 @@ pub fn client_config(list: Option<&str>, properties: &Properties) -> Result<Clie
     if list.is_some_and(|list| parse_bootstrap(list).is_err()) {
         return Err(Failure::new("org.apache.kafka.common.KafkaException", CREATE_FAILED));
     }
-    resolved(list, properties).map_err(|error| Failure::from_config_error(&error, CREATE_FAILED))
+    admin_config(list, properties).map_err(|error| Failure::from_config_error(&error, CREATE_FAILED))
+}
+
+/// Builds a config that waits as Java's admin client does: for `request.timeout.ms` for each response, and with retries
+/// for `default.api.timeout.ms` for each call.
+///
+/// # Errors
+/// See [`resolved`].
+pub fn admin_config(list: Option<&str>, properties: &Properties) -> Result<ClientConfig, ClientError> {
+    let mut properties = properties.clone();
+    // With JSON output, a failed tool prints only its error object on stderr.
+    properties.set(OUTAGE_POLICY, if report::is_json() { "retry-quietly" } else { "retry" });
+
+    let mut config = resolved(list, &properties)?.patient();
+    if effective_properties(&properties)?.get("default.api.timeout.ms").is_none() {
+        config.api_timeout = config.api_timeout.max(config.request_timeout);
+    }
+    Ok(config)
 }
 
 const UNRESOLVABLE: &str = "No resolvable bootstrap urls given in bootstrap.servers";
@@ -410,6 +467,16 @@ mod tests {
         let failure = client_config(Some("no-such-host.invalid:1"), &properties).unwrap_err();
         assert_eq!(failure.exception, "org.apache.kafka.common.errors.BootstrapResolutionException");
         assert!(failure.message.starts_with("Failed to resolve bootstrap servers after 1ms. "), "{}", failure.message);
+    }
+
+    #[test]
+    fn a_long_request_timeout_raises_the_default_api_timeout() {
+        let mut properties = Properties::default();
+        properties.set("request.timeout.ms", "90000");
+        assert_eq!(client_config(Some("127.0.0.1:1"), &properties).unwrap().api_timeout.as_secs(), 90);
+
+        properties.set("default.api.timeout.ms", "5000");
+        assert_eq!(client_config(Some("127.0.0.1:1"), &properties).unwrap().api_timeout.as_secs(), 5);
     }
 
     #[test]

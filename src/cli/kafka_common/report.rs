@@ -122,6 +122,11 @@ pub fn is_json() -> bool {
     with_state(|state| state.mode.json)
 }
 
+/// Returns whether the tool exits with the codes of the native commands.
+pub fn is_strict() -> bool {
+    with_state(|state| state.mode.strict)
+}
+
 impl ReportState {
     fn set_kind(&mut self, kind: &'static str) {
         debug_assert!(

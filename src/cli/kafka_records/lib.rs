@@ -5,3 +5,4 @@ pub mod console;
 pub mod dump_log;
 pub mod perf;
 pub mod verifiable;
+mod waiting;

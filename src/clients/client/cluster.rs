@@ -2,6 +2,7 @@
 
 mod connections;
 mod expiring_map;
+mod outage_retries;
 mod reachability;
 mod retries;
 mod round_trip;
@@ -15,6 +16,7 @@ use std::time::{Duration, Instant};
 use parking_lot::Mutex;
 
 use self::expiring_map::ExpiringMap;
+pub(crate) use self::outage_retries::OutagePolicy;
 use self::reachability::Advertised;
 use self::retries::{Failure, Retries};
 use self::zookeeper::ZooKeeperProbe;
@@ -185,7 +187,8 @@ impl Cluster {
         while let Some(connection) = retries.next_connection().await? {
             let request = if retries.is_retry { retry_request } else { request };
             let sent_at = Instant::now();
-            let frame = connection.exchange_with_probe(request, cap, self.inner.config.request_timeout).await;
+            let exchange = connection.exchange_with_probe(request, cap, self.inner.config.request_timeout);
+            let frame = self.limit_attempt(retries.time_left(), R::KEY.name(), connection.address(), exchange).await;
             if let Err(error) = connection.read_response(request, frame, &mut response) {
                 retries.record(Failure::Send(error));
             } else if R::retriable(&response).is_some()
@@ -348,6 +351,9 @@ impl Cluster {
 
     /// Sends one Metadata request to any broker, and reconnects if the connection fails.
     async fn fetch_metadata_from_any(&self, topics: Topics<'_>, backoff: &mut Backoff) -> Result<Metadata> {
+        if self.inner.config.retries_outages() {
+            return self.wait_for_metadata(topics).await;
+        }
         let mut reconnects = 0;
         loop {
             let connection = self.any().await?;

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use tokio::io::DuplexStream;
 
+use super::cluster::OutagePolicy;
 use super::known_configs::is_known_config;
 use super::origin::Origin;
 use super::unresponsive::{DEFAULT_RESPONSE_TIMEOUT, MAX_RESPONSE_TIMEOUT};
@@ -145,6 +146,7 @@ impl ClientConfig {
         config.guard = Guard::from_properties(properties)?;
         config.guard.route = route(properties)?;
         config.guard.has_setup_timeout = properties.get("socket.connection.setup.timeout.ms").is_some();
+        config.guard.outage_policy = OutagePolicy::from_properties(properties);
         if let Some(id) = properties.get("client.id").filter(|id| !id.is_empty()) {
             config.client_id = id.to_owned();
         }
@@ -172,6 +174,11 @@ impl ClientConfig {
         let early = response_timeout.filter(|_| !self.guard.has_setup_timeout);
         let step = early.map_or(self.connect_timeout, |timeout| timeout.min(self.connect_timeout));
         Timeouts { lookup: self.connect_timeout, step }
+    }
+
+    /// Returns whether requests are retried through an outage until the API timeout. An impatient client never does.
+    pub(crate) fn retries_outages(&self) -> bool {
+        self.guard.outage_policy != OutagePolicy::Fail && self.patience.is_none()
     }
 
     /// Starts to track the cluster ID of the bootstrap servers, unless the config already does.

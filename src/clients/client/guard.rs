@@ -62,11 +62,12 @@ pub struct Guard {
     grants: Option<Arc<Grants>>,
     /// The text that is shown before the first change.
     notice: Option<String>,
-    // These three belong to `ClientConfig`, which has their accessors. It is released and can take no new field.
+    // These belong to `ClientConfig`, which has their accessors. It is released and can take no new field.
     pub(crate) route: Route,
     pub(crate) origin: Option<Arc<Origin>>,
     pub(crate) has_setup_timeout: bool,
     pub(crate) watches_progress: bool,
+    pub(crate) outage_policy: crate::cluster::OutagePolicy,
 }
 
 impl Guard {

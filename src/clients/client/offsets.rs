@@ -115,16 +115,24 @@ impl Cluster {
                 let mut requests = logbus_tasks::JoinSet::new();
                 for (leader, items) in by_leader {
                     let cluster = self.clone();
+                    let left = backoff.left();
                     requests.spawn(async move {
-                        let result = cluster.list_offsets_from(leader, &items, isolation).await;
+                        let lookup = Box::pin(cluster.list_offsets_from(leader, &items, isolation));
+                        let result =
+                            cluster.limit_attempt(left, "ListOffsets", &format!("broker {leader}"), lookup).await;
                         (items, result)
                     });
                 }
+                let mut awaits_leader = false;
                 while let Some(done) = requests.join_next().await {
                     let Ok((items, result)) = done else { continue };
                     match result {
                         Ok(response) => collect_results(items, &response, &mut found, &mut retry),
                         Err(e) if e.is_unreachable() => {
+                            if self.config().retries_outages() {
+                                self.warn_of_retries(&e);
+                                awaits_leader = true;
+                            }
                             retry.extend(items.into_iter().map(|item| (item, ErrorCode::BrokerNotAvailable)));
                         }
                         Err(e) => return Err(e),
@@ -132,7 +140,7 @@ impl Cluster {
                 }
                 // Two metadata refreshes are enough to cover an election. A partition that still has no leader is reported
                 // as an error.
-                if retry.is_empty() || attempt >= 2 || !backoff.pause().await {
+                if retry.is_empty() || (attempt >= 2 && !awaits_leader) || !backoff.pause().await {
                     found.extend(retry.into_iter().map(|((at, _), code)| (at, Err(code))));
                     break;
                 }

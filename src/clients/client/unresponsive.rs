@@ -55,11 +55,16 @@ const FORWARDED_APIS: &[ApiKey] = &[
     ApiKey::ExpireDelegationToken,
 ];
 
+/// Returns whether a request needs an active controller.
+pub(super) fn is_forwarded(key: ApiKey) -> bool {
+    FORWARDED_APIS.contains(&key)
+}
+
 /// Returns whether a request changes metadata, so that it is worth waiting for a controller to be elected.
 ///
 /// Requests that only read report a missing controller at once, because that is what an operator wants to know.
 pub(super) fn is_metadata_change(key: ApiKey) -> bool {
-    FORWARDED_APIS.contains(&key) && !Guard::is_read_only_api(key)
+    is_forwarded(key) && !Guard::is_read_only_api(key)
 }
 
 /// Builds a DescribeQuorum request for the metadata log. Only an active controller responds with a leader.
@@ -133,7 +138,7 @@ impl Connection {
                 if let Ok(response) = tokio::time::timeout(pause, &mut response).await {
                     return response;
                 }
-                let needs_controller = FORWARDED_APIS.contains(&key) && started.elapsed() >= election;
+                let needs_controller = is_forwarded(key) && started.elapsed() >= election;
                 let found = tokio::select! {
                     biased;
                     answer = &mut response => return answer,

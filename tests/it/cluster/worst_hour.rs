@@ -90,7 +90,7 @@ const KAFKA_INSPECTING: &[&str] = &[
     "kafka-topics --describe",
     "kafka-topics --describe --under-replicated-partitions",
     "kafka-topics --describe --unavailable-partitions",
-    "kafka-consumer-groups --list",
+    "kafka-consumer-groups --list --timeout 2500",
     "kafka-groups --list",
     "kafka-log-dirs --describe",
     "kafka-get-offsets --topic clicks",
@@ -155,18 +155,21 @@ fn assert_none_succeeds(cluster: &LocalCluster, missing: &[&str]) {
     let mut check = |line: String, ran: CommandResult| {
         let output = format!("{}{}", ran.out, ran.err);
         let is_named = missing.iter().any(|who| output.contains(who));
-        // Some of Kafka's tools always exit with 0, and report errors on stderr.
-        let succeeded = ran.code == 0 && (ran.err.is_empty() || !line.starts_with("kafka-"));
-        if succeeded || !is_named {
+        if ran.code == 0 || !is_named {
             wrong.push(format!("--- {line}: exit {}\n{output}", ran.code));
         }
     };
     let inspecting = INSPECTING.iter().map(|(command, words)| format!("{command} {words}"));
     let native = inspecting.chain(VERDICTS.iter().map(|line| (*line).to_owned())).collect();
     run_all(native, |line| cluster.try_tool(line)).into_iter().for_each(|(line, ran)| check(line, ran));
+    // These tools wait for a missing node, as Kafka's do, and only in strict mode does it always fail them.
+    let timeouts = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(&timeouts, "default.api.timeout.ms=2500\nrequest.timeout.ms=2500\n").unwrap();
     let kafka = run_all(KAFKA_INSPECTING.iter().map(|line| (*line).to_owned()).collect(), |line| {
         let words = line.split_whitespace().chain(["--bootstrap-server", cluster.bootstrap()]);
-        command_result(logbus(words).output().unwrap())
+        let mut command = logbus(words);
+        command.arg("--command-config").arg(timeouts.path()).env("LOGBUS_STRICT", "1");
+        command_result(command.output().unwrap())
     });
     kafka.into_iter().for_each(|(line, ran)| check(line, ran));
     let scripts = run_all(SCRIPTS.iter().map(|line| (*line).to_owned()).collect(), |line| {

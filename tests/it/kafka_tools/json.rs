@@ -126,7 +126,7 @@ const CASES: &[Case] = &[
     case("kafka-topics --frobnicate", 2, &[]),
     case("kafka-topics --version", 0, &["text"]),
     case("kafka-topics --help", 0, &[]),
-    case("kafka-topics --bootstrap-server 127.0.0.1:1 --list", 3, &[]),
+    case("kafka-topics --bootstrap-server 127.0.0.1:1 --list --command-config @D/impatient.properties", 3, &[]),
     case("kafka-configs @B --describe --entity-type topics --entity-name clicks", 0, &["resource-configs"]),
     case("kafka-configs @B --describe --entity-type topics --entity-name nothing", 1, &["resource-configs"]),
     case(
@@ -242,7 +242,7 @@ const CASES: &[Case] = &[
     case("kafka-streams-groups @B --describe --group nobody", 1, &["described-groups"]),
     case("kafka-streams-groups @B --delete --group nobody", 1, &["actions"]),
     case("kafka-streams-groups @B --delete-offsets --group nobody --input-topic plain", 1, &["actions"]),
-    case("kafka-streams-groups --list --bootstrap-server 127.0.0.1:1 --timeout 2000", 3, &[]),
+    case("kafka-streams-groups --list --bootstrap-server 127.0.0.1:1 --timeout 100", 3, &[]),
     case("kafka-share-groups @B --list", 0, &["groups"]),
     case("kafka-share-groups @B --list --state Empty", 0, &["groups"]),
     case("kafka-share-groups @B --describe --all-groups", 0, &["described-groups"]),
@@ -250,7 +250,7 @@ const CASES: &[Case] = &[
     case("kafka-share-groups @B --delete --group nobody", 1, &["actions"]),
     case("kafka-share-groups @B --delete-offsets --group nobody --topic plain", 1, &["actions"]),
     case("kafka-share-groups @B --delete", 2, &[]),
-    case("kafka-share-groups --list --bootstrap-server 127.0.0.1:1 --timeout 2000", 3, &[]),
+    case("kafka-share-groups --list --bootstrap-server 127.0.0.1:1 --timeout 100", 3, &[]),
     Case {
         input: "1\n",
         ..case(
@@ -494,6 +494,7 @@ fn files(dir: &Path, broker: &Broker) {
     write("server.properties", &properties("formatted"));
     write("other.properties", &properties("nowhere"));
     write("empty.properties", "");
+    write("impatient.properties", "default.api.timeout.ms=100\nrequest.timeout.ms=100\n");
     let storage_config =
         |kind: &str| format!("{kind}.storage.topic=connect-{kind}\n{kind}.storage.replication.factor=1\n");
     let worker = ["offset", "config", "status"].map(storage_config).concat();
@@ -503,7 +504,7 @@ fn files(dir: &Path, broker: &Broker) {
 
 #[test]
 fn strict_mode_and_json_output_work_independently() {
-    let line = ["kafka-consumer-groups", "--bootstrap-server", "127.0.0.1:1", "--list"];
+    let line = ["kafka-consumer-groups", "--bootstrap-server", "127.0.0.1:1", "--list", "--timeout", "100"];
     let run = |variables: &[(&str, &str)]| {
         let mut command = logbus(line);
         run_with_stdin(command.envs(variables.iter().copied()), "")

@@ -134,10 +134,7 @@ fn run_kafka_named_tools(site: &Site) {
     let consumer = Running::start(site.shell(
         "kafka-console-consumer.sh --bootstrap-server localhost:9092 --topic clicks --group click-analytics --from-beginning --property print.key=true --property print.timestamp=true",
     ));
-    // The extra line is the deprecation warning for `--property`.
-    let lines = consumer.wait_for_lines(all + 1);
-    assert!(lines[0].starts_with("Option --property is deprecated"), "{}", lines[0]);
-    check_printed(&lines[1..]);
+    check_printed(&consumer.wait_for_lines(all));
     // 9
     let listed = site.run_ok("kafka-consumer-groups.sh --bootstrap-server localhost:9092 --list").out;
     assert!(listed.lines().any(|group| group == "click-analytics"), "{listed}");

@@ -95,11 +95,17 @@ ADVICE = re.compile(
     r"|\[[^]]*\] WARN \[Consumer clientId=[^]]*\] The metadata response from the cluster reported a recoverable issue"
     # What ours says to who writes what is gone, below the line that is Kafka's.
     r"|hint: "
+    # What ours says once when it waits for a broker.
+    r"|warning: .*; (waiting for up to .*|retrying)$"
     # What ours says of a client file: Java takes a misspelt setting without a word.
     r"|\[[^]]*\] WARN .*: unknown setting "
     # Said of the header of every snapshot.
     r"|\[[^]]*\] ERROR Ignoring control record .* \(org\.apache\.kafka\.metadata\.util\.SnapshotFileReader\)"
 )
+
+# The console consumers of Kafka print this among the records, and ours on standard error.
+DEPRECATED_OPTION = re.compile(r"^Option --\S+ is deprecated and will be removed in a future version\..*\n", re.M)
+CONSOLE_CONSUMERS = ("kafka-console-consumer", "kafka-console-share-consumer")
 
 
 def shape(match):
@@ -401,6 +407,8 @@ class Comparison:
                 out, err, code = run([options.logbus, name, *args], stdin, ENDLESS.get(name, options.limit))
             else:
                 out, err, code = self.kafka.run(name, args, stdin)
+            if name in CONSOLE_CONSUMERS and (ours or options.stored):
+                out, err = "".join(DEPRECATED_OPTION.findall(err)) + out, DEPRECATED_OPTION.sub("", err)
             rows = [row for row in err.splitlines() if not ADVICE.match(row)]
             is_usage = rows[:1] and rows[0].startswith("usage: ")
             if not ours and not scene and code == 1 and (is_usage or "\nOption " in err):
@@ -496,6 +504,7 @@ def main():
             kafka.close()
     print(f"{comparison.total - comparison.different - comparison.allowed} of {comparison.total} cases alike; made alike or allowed:")
     print(f"  {BELOW_USAGE}")
+    print("  the stream on which a console consumer reports a deprecated option")
     print("  what the libraries below a Java tool log on standard error before it says something itself")
     for reason, times in sorted(used.items()):
         if times:

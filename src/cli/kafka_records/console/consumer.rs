@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 
 use crate::console::formatter::Formatter;
 use crate::console::{options as reading, schemas};
+use crate::waiting::{CLOSE_TIMEOUT, poll_within, wait_for_broker};
 use logbus_client::{Cluster, Consumer, ConsumerConfig, Properties, StartAt};
 use logbus_java_regex::{JavaRegex, SyntaxError};
 use logbus_kafka_common::cluster::{Failure, block_on, load, resolved, subscribed};
@@ -92,7 +93,7 @@ pub fn run_with(kind: Option<SchemaType>, args: &[String], streams: &mut Streams
     let stopped = format!("Error processing message, terminating consumer process:  ({CLASS})");
     let code = match done {
         Ok(()) => 0,
-        Err(ConsumeError::Timeout) => {
+        Err(ConsumeError::Timeout | ConsumeError::Stalled) => {
             let timeout = "org.apache.kafka.common.errors.TimeoutException";
             log4j("ERROR", format!("{stopped}\n{timeout}"), streams.err)?;
             0
@@ -152,8 +153,9 @@ impl Plan {
         let file = name_in_use_old_first(options, "consumer.config", "command-config")?;
         for (new, used) in [("command-property", property_option), ("command-config", file)] {
             if used != new {
+                // Kafka prints this among the records, which breaks the pipelines that were written for 3.x.
                 writeln!(
-                    streams.out,
+                    streams.err,
                     "Option --{used} is deprecated and will be removed in a future version. Use --{new} instead."
                 )?;
             }
@@ -238,6 +240,8 @@ fn start(options: &Options) -> Result<StartAt, Stop> {
 /// The reason why consuming stopped early.
 enum ConsumeError {
     Timeout,
+    /// The timeout interrupted a poll that was waiting for a broker.
+    Stalled,
     /// The reader closed stdout.
     Closed,
     /// A poll error. It is logged, and the tool still exits with 0.
@@ -272,6 +276,10 @@ async fn consume(
     let late =
         |error: OptionError| ConsumeError::AfterSetup(Failure::new("joptsimple.OptionException", error.to_string()));
     let limit: Option<i64> = options.number("max-messages").map_err(late)?;
+    if limit != Some(0) && !wait_for_broker(&cluster, plan.timeout.unwrap_or(Duration::MAX)).await {
+        return Err(ConsumeError::Timeout);
+    }
+
     let topics = match options.value("include").map_err(illegal)? {
         Some(pattern) => matching_topics(&cluster, pattern, &settings).await?,
         None => vec![options.value("topic").map_err(illegal)?.unwrap_or_default().to_owned()],
@@ -294,7 +302,10 @@ async fn consume(
         }
     };
     let result = poll_loop(plan, &mut consumer, limit, count, options.has("skip-message-on-error"), streams).await;
-    let _ = consumer.close().await;
+    // An interrupted poll may have fetched records that were not printed, and closing would commit them.
+    if !matches!(result, Err(ConsumeError::Stalled)) {
+        let _ = tokio::time::timeout(CLOSE_TIMEOUT, consumer.close()).await;
+    }
     result
 }
 
@@ -323,8 +334,9 @@ async fn poll_loop(
     let mut interrupted = std::pin::pin!(tokio::signal::ctrl_c());
     while !limit_reached(*count) {
         let poll_timeout = Duration::from_millis(100).min(plan.timeout.unwrap_or(Duration::MAX));
+        let left = plan.timeout.map_or(Duration::MAX, |timeout| timeout.saturating_sub(last.elapsed()));
         let fetched = tokio::select! {
-            fetched = consumer.poll(poll_timeout) => fetched,
+            fetched = poll_within(left, consumer.poll(poll_timeout)) => fetched.ok_or(ConsumeError::Stalled)?,
             _ = &mut interrupted => return Ok(()),
         };
         let fetched = fetched.map_err(|error| ConsumeError::Poll(Failure::from_ops_error(&error.into(), "fetch")))?;

@@ -232,8 +232,9 @@ impl Formatter {
             // Every guide uses this spelling, and the output is piped to JSON parsers.
             "property"
         } else if options.has("property") {
+            // Kafka prints this among the records, which breaks the pipelines that were written for 3.x.
             writeln!(
-                streams.out,
+                streams.err,
                 "Option --property is deprecated and will be removed in a future version. Use --formatter-property instead."
             )?;
             "property"

@@ -1,9 +1,11 @@
 //! `kafka-console-producer.sh` (`org.apache.kafka.tools.ConsoleProducer`).
 
 use std::io::IsTerminal;
+use std::time::Duration;
 
 use crate::console::line_reader::{LineReader, ParsedLine};
 use crate::console::schemas::{self, LineSchemas};
+use crate::waiting::{NotReady, wait_for_topic};
 use logbus_cli_common::lines;
 use logbus_client::{ClientError, Cluster, Producer, ProducerConfig, ProducerRecord, Properties, parse_bootstrap};
 use logbus_kafka_common::cluster::{Failure, block_on, load, resolved};
@@ -196,14 +198,14 @@ pub fn run_with(kind: Option<SchemaType>, args: &[String], streams: &mut Streams
         // A schema must not be registered for records that will be refused.
         client.guard.check_change("Produce").map_err(|error| Stop::Failure(error.to_string()))?;
     }
-    let max_request_size = producer.max_request_size;
+    let limits = SendLimits { max_request_size: producer.max_request_size, max_block: client.api_timeout };
     let producer = Producer::new(Cluster::new(client), producer);
     block_on(async {
         let schemas = match kind {
             Some(kind) => Some(LineSchemas::new(kind, bootstrap, topic, &settings).await?),
             None => None,
         };
-        send(producer, max_request_size, topic, &reader, schemas.as_ref(), options.has("sync"), streams).await
+        send(producer, limits, topic, &reader, schemas.as_ref(), options.has("sync"), streams).await
     })
 }
 
@@ -247,9 +249,16 @@ fn properties(options: &Options, file: &str, pairs: &str) -> Result<Properties, 
     Ok(properties)
 }
 
+/// The producer configs that the tool enforces itself.
+#[derive(Clone, Copy)]
+struct SendLimits {
+    max_request_size: usize,
+    max_block: Duration,
+}
+
 async fn send(
     mut producer: Producer,
-    max_request_size: usize,
+    SendLimits { max_request_size, max_block }: SendLimits,
     topic: &str,
     reader: &LineReader,
     schemas: Option<&LineSchemas>,
@@ -262,6 +271,7 @@ async fn send(
     let mut number = 0;
     let mut stopped = Ok(());
     let mut sent_count: u64 = 0;
+    let mut has_metadata = false;
     'input: loop {
         if prompt {
             write!(streams.out, ">")?;
@@ -270,7 +280,7 @@ async fn send(
         let chunk = loop {
             tokio::select! {
                 chunk = input.recv() => break chunk,
-                driven = producer.drive() => log_send_error(driven, topic, &[], streams)?,
+                driven = producer.drive() => log_send_error(driven.map_err(send_failure), topic, &[], streams)?,
             }
         };
         let Some(chunk) = chunk else { break };
@@ -317,13 +327,19 @@ async fn send(
                 headers: &parsed.headers,
                 ..ProducerRecord::default()
             };
-            let mut sent = producer.send(&record).await.map(drop);
+            let ready = if has_metadata { Ok(()) } else { wait_for_topic(&mut producer, topic, max_block).await };
+            has_metadata = ready.is_ok();
+
+            let mut sent = match ready {
+                Ok(()) => producer.send(&record).await.map(drop).map_err(send_failure),
+                Err(NotReady::Failed(error)) => Err(send_failure(error)),
+                Err(NotReady::TimedOut(failure)) => Err(failure),
+            };
             if sync && sent.is_ok() {
-                sent = producer.flush().await;
+                sent = producer.flush().await.map_err(send_failure);
             }
             match sent {
-                Err(error) if sync => {
-                    let failure = Failure::from_ops_error(&OpsError::Client(error), "produce");
+                Err(failure) if sync => {
                     return Err(Stop::Failure(format!("java.util.concurrent.ExecutionException: {failure}")));
                 }
                 sent => {
@@ -340,19 +356,22 @@ async fn send(
         let more = serde_json::Map::from_iter([("records".to_owned(), sent_count.into())]);
         report::action_done_with("produce", "topic", topic, more);
     }
-    log_send_error(flushed, topic, &[], streams)?;
+    log_send_error(flushed.map_err(send_failure), topic, &[], streams)?;
     stopped
+}
+
+fn send_failure(error: ClientError) -> Failure {
+    Failure::from_ops_error(&OpsError::Client(error), "produce")
 }
 
 /// Logs a failed send. The tool continues.
 fn log_send_error(
-    sent: Result<(), ClientError>,
+    sent: Result<(), Failure>,
     topic: &str,
     record: &[ParsedLine<'_>],
     streams: &mut Streams<'_>,
 ) -> Result<(), Stop> {
-    let Err(error) = sent else { return Ok(()) };
-    let failure = Failure::from_ops_error(&OpsError::Client(error), "produce");
+    let Err(failure) = sent else { return Ok(()) };
     let size = |field: Option<&[u8]>| field.map_or_else(|| "null".to_owned(), |bytes| format!("{} bytes", bytes.len()));
     let (key, value) = record.first().map_or((None, None), |record| (record.key, record.value));
     let text = format!(

@@ -5,8 +5,9 @@ use std::time::{Duration, Instant};
 
 use crate::console::formatter::Formatter;
 use crate::console::options as reading;
+use crate::waiting::{CLOSE_TIMEOUT, poll_within, wait_for_broker};
 use logbus_client::{Acknowledge, Cluster, Properties, ShareConfig, ShareConsumer, ShareRecords};
-use logbus_kafka_common::cluster::{Failure, block_on, load};
+use logbus_kafka_common::cluster::{Failure, block_on, load, resolved};
 use logbus_kafka_common::grammar::jopt::{Opt, OptionError, Options, Type, parse};
 use logbus_kafka_common::grammar::options;
 use logbus_kafka_common::grammar::usage::{
@@ -128,7 +129,7 @@ impl Plan {
         for (new, used) in [("command-property", property_option), ("command-config", file)] {
             if used != new {
                 writeln!(
-                    streams.out,
+                    streams.err,
                     "Option --{used} is deprecated and will be removed in a future version. Use --{new} instead."
                 )?;
             }
@@ -208,20 +209,24 @@ async fn consume(
     let timeout: Option<i32> = options.number("timeout-ms").map_err(|error| ConsumeError::Setup(illegal(error)))?;
     let timeout = timeout.and_then(|ms| u64::try_from(ms).ok()).map(Duration::from_millis);
     let bootstrap = options.value("bootstrap-server").map_err(|error| ConsumeError::Setup(illegal(error)))?;
-    let config = logbus_kafka_common::profile::client_config(bootstrap, &plan.properties).map_err(setup)?.patient();
+    let config = resolved(bootstrap, &plan.properties).map_err(setup)?.patient();
     let settings = ShareConfig::from_properties(&plan.properties).map_err(setup)?;
-    let mut consumer = ShareConsumer::subscribe(Cluster::new(config), settings, vec![plan.topic.clone()]);
+    let cluster = Cluster::new(config);
+    let mut consumer = ShareConsumer::subscribe(cluster.clone(), settings, vec![plan.topic.clone()]);
     let result = match options.number::<i32>("max-messages") {
         Ok(limit) => {
             // -1 means no limit. Any other negative value acts like 0.
             let limit = limit.filter(|limit| *limit != -1).map(|limit| u64::try_from(limit).unwrap_or(0));
+            if limit != Some(0) && !wait_for_broker(&cluster, timeout.unwrap_or(Duration::MAX)).await {
+                return Err(ConsumeError::Timeout);
+            }
             let reader = Reader { plan, limit, timeout, rejects_errors: options.has("reject-message-on-error") };
             reader.read(&mut consumer, count, streams).await
         }
         Err(error) => Err(ConsumeError::Fatal(illegal(error))),
     };
     // A failure to close does not affect the records that were printed.
-    let _ = consumer.close().await;
+    let _ = tokio::time::timeout(CLOSE_TIMEOUT, consumer.close()).await;
     result
 }
 
@@ -250,8 +255,11 @@ impl Reader<'_> {
         let mut interrupted = std::pin::pin!(tokio::signal::ctrl_c());
         while !self.limit_reached(*count) {
             let poll_timeout = Duration::from_millis(100).min(self.timeout.unwrap_or(Duration::MAX));
+            let left = self.timeout.map_or(Duration::MAX, |timeout| timeout.saturating_sub(last.elapsed()));
             let polled = tokio::select! {
-                polled = consumer.poll(poll_timeout) => polled.map_err(failed)?,
+                polled = poll_within(left, consumer.poll(poll_timeout)) => {
+                    polled.ok_or(ConsumeError::Timeout)?.map_err(failed)?
+                }
                 _ = &mut interrupted => return Ok(()),
             };
             if polled.is_empty() {

@@ -5,6 +5,7 @@ use std::time::Duration;
 use crate::console::options as reading;
 use crate::perf::consumer_report::{Report, header};
 use crate::perf::options as measuring;
+use crate::waiting::is_retriable;
 use logbus_client::{
     ClientConfig, ClientError, Cluster, Consumer, ConsumerConfig, PartitionRecords, Properties, Target,
 };
@@ -121,9 +122,13 @@ impl Plan {
         let cluster = Cluster::new(self.client.clone());
         let mut last_received = millis();
         let topics = loop {
-            match topics(&cluster, options, &self.consumer).await {
+            let left = Duration::from_millis((self.timeout - (millis() - last_received)).max(0).unsigned_abs() + 100);
+            let Ok(found) = tokio::time::timeout(left, topics(&cluster, options, &self.consumer)).await else {
+                break None;
+            };
+            match found {
                 Ok(topics) => break Some(topics?),
-                Err(error) if error.is_outage() => {
+                Err(error) if is_retriable(&error) => {
                     if !self.warn_and_back_off(&error, last_received, streams).await? {
                         break None;
                     }
@@ -147,7 +152,7 @@ impl Plan {
                         last_received = millis();
                         self.count_records(fetched, &mut consumer, &mut report, streams)?;
                     }
-                    Ok(Err(error)) if error.is_outage() => {
+                    Ok(Err(error)) if is_retriable(&error) => {
                         self.warn_and_back_off(&error, last_received, streams).await?;
                     }
                     Ok(Err(error)) => return Err(failed(error)),

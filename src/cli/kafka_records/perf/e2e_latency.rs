@@ -10,7 +10,7 @@ use logbus_client::{
     ClientConfig, ClientError, Cluster, Consumer, ConsumerConfig, Producer, ProducerConfig, ProducerRecord, Properties,
     StartAt, Topics,
 };
-use logbus_kafka_common::cluster::{Failure, block_on, load, resolved};
+use logbus_kafka_common::cluster::{Failure, admin_config, block_on, load, resolved};
 use logbus_kafka_common::grammar::jopt::{Opt, Options, Type, parse};
 use logbus_kafka_common::grammar::usage::{HELP, Stop, Streams, VERSION, help_or_version, require};
 use logbus_kafka_common::java::fixed;
@@ -93,6 +93,7 @@ struct Plan {
     topic: String,
     records: u32,
     client: ClientConfig,
+    admin: ClientConfig,
     producer: ProducerConfig,
     consumer: ConsumerConfig,
     value: usize,
@@ -144,6 +145,7 @@ impl Plan {
             client: resolved(bootstrap, &properties)
                 .map_err(|_| to_stop("Failed to construct kafka consumer"))?
                 .patient(),
+            admin: admin_config(bootstrap, &properties).map_err(to_stop)?,
             producer: ProducerConfig::from_properties(&properties).map_err(to_stop)?,
             consumer: ConsumerConfig::from_properties(&properties).map_err(to_stop)?,
             value,
@@ -160,9 +162,10 @@ impl Plan {
         // Use separate connections, so that a fetch response does not queue behind a produce response.
         let reading = Cluster::new(self.client.clone());
         let writing = Cluster::new(self.client.clone());
-        let known = reading.metadata(Topics::All).await.map_err(failed)?;
+        let admin = Cluster::new(self.admin.clone());
+        let known = admin.metadata(Topics::All).await.map_err(failed)?;
         if !known.topics.contains_key(&self.topic) {
-            create_topic(&reading, &self.topic, streams).await?;
+            create_topic(&admin, &self.topic, streams).await?;
         }
         let mut consumer = self.consumer(reading).await.map_err(failed)?;
         let mut producer = Producer::new(writing, self.producer.clone());

@@ -5,8 +5,9 @@ use std::time::Duration;
 
 use crate::perf::producer_plan::Plan;
 use crate::perf::producer_stats::Stats;
+use crate::waiting::{NotReady, back_off, is_retriable, wait_for_topic};
 use logbus_client::{ClientError, Cluster, Delivery, Producer, ProducerConfig, ProducerRecord};
-use logbus_kafka_common::cluster::{Failure, block_on, is_coordinator_unavailable, resolved};
+use logbus_kafka_common::cluster::{Failure, block_on, resolved};
 use logbus_kafka_common::grammar::argparse::{Argument, Group, ParseError, Parser, Type};
 use logbus_kafka_common::grammar::usage::{Stop, Streams};
 use logbus_kafka_common::java::millis;
@@ -172,9 +173,7 @@ pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
 
 /// Returns whether the Java producer would retry InitProducerId until it times out.
 fn is_init_retriable(error: &ClientError) -> bool {
-    error.is_unreachable()
-        || is_coordinator_unavailable(error)
-        || error.code() == Some(ErrorCode::ConcurrentTransactions)
+    is_retriable(error) || error.code() == Some(ErrorCode::ConcurrentTransactions)
 }
 
 /// A record in flight.
@@ -194,12 +193,23 @@ struct Run {
     /// In-flight records by partition, in send order, which is also the order of the responses.
     in_flight: HashMap<i32, VecDeque<InFlightRecord>>,
     failed: bool,
+    /// Whether the failure is one that ends Kafka's tool. That only prints the records that expire during an outage.
+    is_fatal: bool,
 }
 
 impl Run {
     fn new(plan: Plan, max_block: Duration, producer: Producer) -> Run {
         let stats = Stats::new(plan.records, plan.interval, false);
-        Run { plan, max_block, producer, stats, steady: None, in_flight: HashMap::new(), failed: false }
+        Run {
+            plan,
+            max_block,
+            producer,
+            stats,
+            steady: None,
+            in_flight: HashMap::new(),
+            failed: false,
+            is_fatal: false,
+        }
     }
 
     async fn run(mut self, streams: &mut Streams<'_>) -> Result<(), Stop> {
@@ -212,7 +222,7 @@ impl Run {
             streams.out.flush()?;
         }
         if self.plan.transaction.is_some() {
-            match self.producer.init_transactions().await {
+            match self.init_transactions().await {
                 Ok(()) => {}
                 Err(error) if is_init_retriable(&error) => {
                     let text = format!(
@@ -258,14 +268,39 @@ impl Run {
             streams.out.flush()?;
             writeln!(streams.err, "--print-metrics has no effect: those metrics exist only in the Java client")?;
         }
-        if self.failed { Err(Stop::Exit(1)) } else { Ok(()) }
+        if self.is_fatal { Err(Stop::Exit(1)) } else { Ok(()) }
+    }
+
+    /// Initializes transactions, and retries for `max.block.ms` while the cluster is not ready.
+    async fn init_transactions(&mut self) -> Result<(), ClientError> {
+        let started = std::time::Instant::now();
+        loop {
+            match self.producer.init_transactions().await {
+                Err(error) if is_init_retriable(&error) && started.elapsed() < self.max_block => back_off(&error).await,
+                done => return done,
+            }
+        }
     }
 
     async fn send_all(&mut self, streams: &mut Streams<'_>) -> Result<(), Stop> {
         let topic = self.plan.topic.clone();
         let mut throttle = Throttle::new(self.plan.throughput);
         let mut open_since = None;
+        let mut has_metadata = false;
         for n in 0..self.plan.records {
+            if !has_metadata {
+                match wait_for_topic(&mut self.producer, &topic, self.max_block).await {
+                    Ok(()) => has_metadata = true,
+                    Err(NotReady::TimedOut(failure)) if self.plan.transaction.is_none() => {
+                        writeln!(streams.err, "{failure}")?;
+                        continue;
+                    }
+                    Err(NotReady::TimedOut(failure)) => {
+                        return Err(Stop::uncaught(&failure.exception, &failure.message));
+                    }
+                    Err(NotReady::Failed(error)) => return self.fail(&error, streams),
+                }
+            }
             if self.plan.warmup > 0 && n == self.plan.warmup {
                 self.steady = Some(Stats::new(self.plan.records - n, self.plan.interval, true));
                 self.stats.suppress_interval_lines();
@@ -355,7 +390,13 @@ impl Run {
 
     /// Prints the error and ends the run. Kafka's tool instead prints the same stack trace for every following record.
     fn fail(&mut self, error: &ClientError, streams: &mut Streams<'_>) -> Result<(), Stop> {
+        let is_outage = is_retriable(error)
+            || error.code().is_some_and(|code| {
+                Cluster::is_leadership_error(code)
+                    || matches!(code, ErrorCode::RequestTimedOut | ErrorCode::NotEnoughReplicas)
+            });
         self.failed = true;
+        self.is_fatal |= !is_outage || self.plan.transaction.is_some();
         streams.out.flush()?;
         writeln!(streams.err, "{}", Failure::from_ops_error(&OpsError::Client(error.clone()), "produce"))?;
         Ok(())

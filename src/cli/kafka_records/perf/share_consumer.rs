@@ -13,8 +13,9 @@ use serde_json::json;
 
 use crate::console::options as reading;
 use crate::perf::options as measuring;
+use crate::waiting::poll_within;
 use logbus_client::{ClientConfig, Cluster, Properties, ShareConfig, ShareConsumer};
-use logbus_kafka_common::cluster::{Failure, block_on, load};
+use logbus_kafka_common::cluster::{Failure, block_on, load, resolved};
 use logbus_kafka_common::grammar::jopt::{Opt, Options, Type, parse};
 use logbus_kafka_common::grammar::options;
 use logbus_kafka_common::grammar::usage::{
@@ -113,7 +114,7 @@ impl Plan {
         let properties = properties(options)?;
         let bootstrap = options.value("bootstrap-server").map_err(to_stop)?;
         let construct = |_| to_stop("Failed to construct Kafka share consumer");
-        let client = logbus_kafka_common::profile::client_config(bootstrap, &properties).map_err(construct)?.patient();
+        let client = resolved(bootstrap, &properties).map_err(construct)?.patient();
         let share = ShareConfig::from_properties(&properties).map_err(construct)?;
         let name = if options.has("messages") { "messages" } else { "num-records" };
         let records = options.number(name).map_err(to_stop)?.unwrap_or_default();
@@ -142,7 +143,7 @@ impl Plan {
     }
 
     async fn run(self, streams: &mut Streams<'_>) -> Result<(), Stop> {
-        let (output, mut output_rx) = mpsc::unbounded_channel::<OutputLine>();
+        let (output, mut output_rx) = mpsc::unbounded_channel::<String>();
         let total = Arc::new(AtomicI64::new(0));
         let start = millis();
         let mut readers: JoinSet<(Reader, Result<(), String>)> = JoinSet::new();
@@ -154,7 +155,6 @@ impl Plan {
             let reader = Reader {
                 number,
                 client_id: client.client_id.clone(),
-                backoff: client.retry_backoff_max,
                 consumer: ShareConsumer::subscribe(Cluster::new(client), self.share.clone(), vec![self.topic.clone()]),
                 total: Arc::clone(&total),
                 output: output.clone(),
@@ -175,7 +175,7 @@ impl Plan {
         let mut failed = None;
         while done.len() < self.threads {
             tokio::select! {
-                Some(output) = output_rx.recv() => output.write(streams)?,
+                Some(line) = output_rx.recv() => print_line(&line, streams)?,
                 Some(ended) = readers.join_next() => {
                     let (reader, read) = ended.map_err(to_stop)?;
                     failed = failed.or(read.err());
@@ -183,8 +183,8 @@ impl Plan {
                 }
             }
         }
-        while let Ok(output_rx) = output_rx.try_recv() {
-            output_rx.write(streams)?;
+        while let Ok(line) = output_rx.try_recv() {
+            print_line(&line, streams)?;
         }
         if let Some(failure) = failed {
             return Err(to_stop(failure));
@@ -256,34 +256,20 @@ fn failure(error: logbus_client::ClientError) -> Failure {
     Failure::from_ops_error(&OpsError::Client(error), "share consumer")
 }
 
-/// A line of output from a reader task.
-enum OutputLine {
-    Out(String),
-    Err(String),
-}
-
-impl OutputLine {
-    fn write(self, streams: &mut Streams<'_>) -> Result<(), Stop> {
-        match self {
-            OutputLine::Out(line) => {
-                writeln!(streams.out, "{line}")?;
-                streams.out.flush()?;
-            }
-            OutputLine::Err(line) => writeln!(streams.err, "{line}")?,
-        }
-        Ok(())
-    }
+/// Prints a line of output from a reader task.
+fn print_line(line: &str, streams: &mut Streams<'_>) -> Result<(), Stop> {
+    writeln!(streams.out, "{line}")?;
+    Ok(streams.out.flush()?)
 }
 
 /// One share consumer and its counters.
 struct Reader {
     number: usize,
     client_id: String,
-    backoff: Duration,
     consumer: ShareConsumer,
     /// Number of records consumed by all readers.
     total: Arc<AtomicI64>,
-    output: mpsc::UnboundedSender<OutputLine>,
+    output: mpsc::UnboundedSender<String>,
     records: i64,
     bytes: u64,
 }
@@ -294,20 +280,10 @@ impl Reader {
         let mut last_received = now;
         let mut reported = Reported { at: now, records: 0, bytes: 0 };
         while self.total.load(Ordering::Relaxed) < wanted && now - last_received <= timeout {
-            let polled = self.consumer.poll(Duration::from_millis(100)).await;
+            let left = Duration::from_millis((timeout - (now - last_received)).unsigned_abs());
+            let Some(polled) = poll_within(left, self.consumer.poll(Duration::from_millis(100))).await else { break };
+            let polled = polled.map_err(|error| failure(error).to_string())?;
             now = millis();
-            let polled = match polled {
-                Ok(polled) => polled,
-                Err(error) if error.is_outage() => {
-                    let time = jiff::ZonedDateTime::now().strftime("%Y-%m-%d %H:%M:%S,%3f").to_string();
-                    let log_prefix = format!("[ShareConsumer clientId={}]", self.client_id);
-                    let line = format!("[{time}] WARN {log_prefix} {error} (org.apache.kafka.clients.NetworkClient)");
-                    let _ = self.output.send(OutputLine::Err(line));
-                    tokio::time::sleep(self.backoff).await;
-                    continue;
-                }
-                Err(error) => return Err(failure(error).to_string()),
-            };
             if !polled.is_empty() {
                 last_received = now;
             }
@@ -324,7 +300,7 @@ impl Reader {
                             if reporting.detailed {
                                 let row = reported.row(self.number, self.bytes, self.records, now, &reporting.dates);
                                 let line = format!("{row} for share consumer {}", self.number);
-                                let _ = self.output.send(OutputLine::Out(line));
+                                let _ = self.output.send(line);
                             }
                             reported = Reported { at: now, records: self.records, bytes: self.bytes };
                         }

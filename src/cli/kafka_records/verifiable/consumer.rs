@@ -3,11 +3,12 @@
 use std::time::Duration;
 
 use crate::verifiable::{Object, ShutdownSignals, event, load_command_config, parse};
+use crate::waiting::{back_off, is_retriable};
 use logbus_client::assignor::Assignor;
 use logbus_client::{
     At, ClientError, Cluster, Consumer, ConsumerConfig, PartitionRecords, Properties, Rebalance, StartAt,
 };
-use logbus_kafka_common::cluster::{Failure, block_on};
+use logbus_kafka_common::cluster::{Failure, block_on, resolved};
 use logbus_kafka_common::grammar::argparse::{Argument, Group, Namespace, Parser, Type};
 use logbus_kafka_common::grammar::usage::{Stop, Streams, log4j};
 use logbus_kafka_common::java::{millis, parse_duration};
@@ -111,8 +112,7 @@ pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
     let options = parse(&PARSER, args, streams)?;
     let properties = load_command_config(&PARSER, &options, "--consumer.config", streams)?;
     let plan = Plan::read(&options, properties)?;
-    let client =
-        logbus_kafka_common::profile::client_config(None, &plan.properties).map_err(|_| construct_error())?.patient();
+    let client = resolved(None, &plan.properties).map_err(|_| construct_error())?.patient();
     let cluster = Cluster::new(client);
     let consumer = Consumer::subscribe(cluster, plan.config.clone(), vec![plan.topic.clone()]);
     let consumer = consumer.map_err(|_| construct_error())?;
@@ -248,6 +248,10 @@ impl Run {
             self.report_rebalances(streams)?;
             let done = match polled {
                 Ok(records) => self.process_records(records, streams).await,
+                Err(error) if is_retriable(&error) => {
+                    back_off(&error).await;
+                    Ok(None)
+                }
                 Err(error) => Ok(Some(error)),
             };
             if let Some(error) = done? {

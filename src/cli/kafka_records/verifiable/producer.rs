@@ -7,8 +7,9 @@ use serde_json::Value;
 
 use crate::perf::producer::Throttle;
 use crate::verifiable::{Object, ShutdownSignals, event, load_command_config, parse};
+use crate::waiting::{NotReady, wait_for_topic};
 use logbus_client::{ClientError, Cluster, Delivery, Producer, ProducerConfig, ProducerRecord};
-use logbus_kafka_common::cluster::{Failure, block_on};
+use logbus_kafka_common::cluster::{Failure, block_on, resolved};
 use logbus_kafka_common::grammar::argparse::{Argument, Group, Namespace, Parser, Type};
 use logbus_kafka_common::grammar::usage::{Stop, Streams};
 use logbus_kafka_common::java::{double, millis};
@@ -114,9 +115,11 @@ pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
         max_in_flight: 1,
         ..ProducerConfig::from_properties(&properties).map_err(invalid)?
     };
-    let client = logbus_kafka_common::profile::client_config(None, &properties).map_err(construct)?.patient();
+    let mut client = resolved(None, &properties).map_err(construct)?.patient();
+    let max_block = properties.millis("max.block.ms").map_err(invalid)?.unwrap_or(Duration::from_secs(60));
+    client.api_timeout = max_block;
     let cluster = Cluster::new(client);
-    block_on(async { Run::new(Plan::read(&options), Producer::new(cluster, config)).run(streams).await })
+    block_on(async { Run::new(Plan::read(&options), max_block, Producer::new(cluster, config)).run(streams).await })
 }
 
 /// The parsed command line.
@@ -165,6 +168,8 @@ struct InFlightRecord {
 
 struct Run {
     plan: Plan,
+    /// `max.block.ms`.
+    max_block: Duration,
     producer: Producer,
     /// In-flight records by partition, in send order, which is also the order of the responses.
     in_flight: HashMap<i32, VecDeque<InFlightRecord>>,
@@ -174,8 +179,8 @@ struct Run {
 }
 
 impl Run {
-    fn new(plan: Plan, producer: Producer) -> Run {
-        Run { plan, producer, in_flight: HashMap::new(), sent: 0, acked: 0, start: millis() }
+    fn new(plan: Plan, max_block: Duration, producer: Producer) -> Run {
+        Run { plan, max_block, producer, in_flight: HashMap::new(), sent: 0, acked: 0, start: millis() }
     }
 
     async fn run(mut self, streams: &mut Streams<'_>) -> Result<(), Stop> {
@@ -221,16 +226,17 @@ impl Run {
             let ready = tokio::select! {
                 biased;
                 code = signals.recv() => return Ok(Some(code)),
-                ready = self.producer.prepare(&topic) => ready,
+                ready = wait_for_topic(&mut self.producer, &topic, self.max_block) => ready,
             };
             self.sent += 1;
             let queued = match ready {
-                Ok(()) => self.producer.send(&record).await,
-                Err(error) => Err(error),
+                Ok(()) => self.producer.send(&record).await.map_err(|error| self.send_failure(&error)),
+                Err(NotReady::Failed(error)) => Err(self.send_failure(&error)),
+                Err(NotReady::TimedOut(failure)) => Err(failure),
             };
             match queued {
                 Ok(partition) => self.in_flight.entry(partition).or_default().push_back(InFlightRecord { key, value }),
-                Err(error) => self.report_send_error(&InFlightRecord { key, value }, &error, streams)?,
+                Err(failure) => self.report_send_error(&InFlightRecord { key, value }, failure, streams)?,
             }
             self.report_deliveries(streams)?;
             if let Some(pause) = throttle.pause(n, at) {
@@ -281,27 +287,30 @@ impl Run {
                             .with("partition", partition);
                         event(streams.out, "producer_send_success", data)?;
                     }
-                    Err(error) => self.report_send_error(&sent, error, streams)?,
+                    Err(error) => self.report_send_error(&sent, self.send_failure(error), streams)?,
                 }
             }
         }
         Ok(())
     }
 
+    fn send_failure(&self, error: &ClientError) -> Failure {
+        match error.code() {
+            // The Java client retries for `max.block.ms` and then fails with this message.
+            Some(ErrorCode::UnknownTopicOrPartition) => Failure::new(
+                "org.apache.kafka.common.errors.TimeoutException",
+                format!("Topic {} not present in metadata after {} ms.", self.plan.topic, self.max_block.as_millis()),
+            ),
+            _ => Failure::from_ops_error(&OpsError::Client(error.clone()), "produce"),
+        }
+    }
+
     fn report_send_error(
         &self,
         sent: &InFlightRecord,
-        error: &ClientError,
+        failure: Failure,
         streams: &mut Streams<'_>,
     ) -> Result<(), Stop> {
-        let failure = match error.code() {
-            // The Java client retries for 60 seconds and then fails with this message.
-            Some(ErrorCode::UnknownTopicOrPartition) => Failure::new(
-                "org.apache.kafka.common.errors.TimeoutException",
-                format!("Topic {} not present in metadata after 60000 ms.", self.plan.topic),
-            ),
-            _ => Failure::from_ops_error(&OpsError::Client(error.clone()), "produce"),
-        };
         let data = Object::default()
             .with("topic", self.plan.topic.as_str())
             .with("key", sent.key.clone())

@@ -8,10 +8,11 @@ use std::time::Duration;
 use serde::Serialize;
 
 use crate::verifiable::{ShutdownSignals, print};
+use crate::waiting::{poll_within, wait_for_broker};
 use logbus_client::{
     Acknowledge, Acknowledged, ClientConfig, ClientError, Cluster, Properties, ShareConfig, ShareConsumer,
 };
-use logbus_kafka_common::cluster::{Failure, block_on, load};
+use logbus_kafka_common::cluster::{Failure, block_on, load, resolved};
 use logbus_kafka_common::grammar::argparse::{Argument, Group, Namespace, ParseError, Parser, Type};
 use logbus_kafka_common::grammar::usage::{Stop, Streams, log4j};
 use logbus_kafka_common::java::{hash_map_order, millis};
@@ -195,7 +196,7 @@ impl Plan {
         let construct =
             |_| Stop::uncaught("org.apache.kafka.common.KafkaException", "Failed to construct Kafka share consumer");
         Ok(Plan {
-            client: logbus_kafka_common::profile::client_config(None, &properties).map_err(construct)?.patient(),
+            client: resolved(None, &properties).map_err(construct)?.patient(),
             share: ShareConfig::from_properties(&properties).map_err(construct)?,
             topic: value("--topic").to_owned(),
             mode,
@@ -248,11 +249,13 @@ impl Plan {
         streams: &mut Streams<'_>,
     ) -> Result<(), ConsumeError> {
         if !self.strategy.is_empty() {
+            // If no broker responds in time, the request reports that.
+            wait_for_broker(cluster, cluster.config().api_timeout).await;
             self.set_strategy(cluster).await?;
             emit(streams, "offset_reset_strategy_set", StrategySet { offset_reset_strategy: &self.strategy })?;
         }
         while self.limit < 0 || *acknowledged < self.limit {
-            let polled = consumer.poll(POLL_TIMEOUT).await?;
+            let polled = poll_within(Duration::MAX, consumer.poll(POLL_TIMEOUT)).await.transpose()?.unwrap_or_default();
             report_acknowledgements(&consumer.take_acknowledged(), &self.pattern, acknowledged, streams)?;
             if polled.is_empty() {
                 continue;

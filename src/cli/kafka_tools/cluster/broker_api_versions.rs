@@ -6,9 +6,9 @@ use std::io::{self, Write};
 use serde_json::json;
 
 use crate::tool::{Grammar, Tool};
-use logbus_client::parse_bootstrap;
-use logbus_kafka_common::cluster::{Failure, block_on, connect};
-use logbus_kafka_common::grammar::jopt::{Opt, Type, parse};
+use logbus_client::{Cluster, parse_bootstrap};
+use logbus_kafka_common::cluster::{Failure, block_on, client_config, command_config};
+use logbus_kafka_common::grammar::jopt::{Opt, Options, Type, parse};
 use logbus_kafka_common::grammar::options;
 use logbus_kafka_common::grammar::usage::{HELP, Stop, Streams, VERSION, help_or_version, require};
 use logbus_kafka_common::report;
@@ -52,7 +52,7 @@ pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
     help_or_version(&options, args.is_empty(), about, streams)?;
     require(&options, &["bootstrap-server"])?;
     let list = options.value("bootstrap-server").map_err(|error| Stop::Failure(error.to_string()))?.unwrap_or_default();
-    let cluster = connect(&options).map_err(|failure| {
+    let cluster = connect(list, &options).map_err(|failure| {
         let bad = list.split(',').map(str::trim).find(|address| parse_bootstrap(address).is_err());
         Stop::Failure(match bad.filter(|_| !failure.exception.starts_with("java.")) {
             Some(address) => format!("Invalid url in bootstrap.servers: {address}"),
@@ -60,7 +60,13 @@ pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
         })
     })?;
     block_on(async {
-        let all = brokers::api_versions(&cluster, Side::Brokers, None).await;
+        let all = loop {
+            match brokers::api_versions(&cluster, Side::Brokers, None).await {
+                // Kafka's tool waits without a limit until a broker is listed.
+                Ok(all) if all.is_empty() => tokio::time::sleep(cluster.config().retry_backoff).await,
+                done => break done,
+            }
+        };
         let unreachable = || {
             let nodes = cluster.config().bootstrap.iter().enumerate();
             let nodes: Vec<String> = nodes.map(|(at, a)| format_node(a, -1 - at as i32, None)).collect();
@@ -73,6 +79,20 @@ pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
         print(&all, streams.out)?;
         Ok(writeln!(streams.err, "{DEPRECATED}")?)
     })
+}
+
+/// Creates the client. Kafka's tool does not use the admin client: it fails at once if no broker listens, and waits
+/// for `request.timeout.ms` for a bootstrap server.
+fn connect(list: &str, options: &Options) -> Result<Cluster, Failure> {
+    let mut properties = command_config(options)?;
+    if properties.get("request.timeout.ms").is_none() {
+        properties.set("request.timeout.ms", "5000");
+    }
+
+    let mut config = client_config(Some(list), &properties)?;
+    // The client waits three times as long for its only bootstrap server as for the other brokers.
+    config.patience = Some(config.request_timeout / 3);
+    Ok(Cluster::new(config))
 }
 
 /// Prints the API versions of each node. Also used by `kafka-cluster api-versions`.

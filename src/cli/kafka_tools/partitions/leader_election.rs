@@ -22,7 +22,7 @@ pub(crate) const TOOL: Tool = Tool {
     run,
 };
 
-/// The election timeout. Kafka's tool uses it for `default.api.timeout.ms` and `request.timeout.ms`.
+/// The election timeout. Kafka's tool derives its default client timeouts from it.
 const TIMEOUT: std::time::Duration = std::time::Duration::from_secs(30);
 
 /// The options, in the order of the help table.
@@ -175,12 +175,14 @@ fn connect(options: &Options) -> Result<Cluster, Failure> {
         Some(file) => Some(file),
         None => options.value("admin.config").map_err(option_error)?,
     };
-    let properties = file.map(load).transpose()?.unwrap_or_else(Properties::default);
+    let mut properties = file.map(load).transpose()?.unwrap_or_else(Properties::default);
     let list = options.value("bootstrap-server").map_err(option_error)?;
-    let mut config = client_config(list, &properties)?;
-    config.api_timeout = TIMEOUT;
-    config.request_timeout = TIMEOUT;
-    Ok(Cluster::new(config))
+    for (key, timeout) in [("default.api.timeout.ms", TIMEOUT), ("request.timeout.ms", TIMEOUT / 2)] {
+        if properties.get(key).is_none() {
+            properties.set(key, timeout.as_millis().to_string());
+        }
+    }
+    Ok(Cluster::new(client_config(list, &properties)?))
 }
 
 fn print_results(kind: ElectionType, elections: Vec<Election>, out: &mut dyn Write) -> Result<(), Stop> {

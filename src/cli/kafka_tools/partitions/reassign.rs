@@ -13,7 +13,7 @@ use crate::partitions::reassign_text as text;
 use crate::tool::{Grammar, Tool};
 use logbus_client::text_file::reason;
 use logbus_client::{At, ClientError, Cluster, Properties, Target, Topics, read_text};
-use logbus_kafka_common::cluster::{self, Failure, block_on, resolved};
+use logbus_kafka_common::cluster::{self, Failure, admin_config, block_on};
 use logbus_kafka_common::grammar::jopt::{Opt, OptionError, Options, Type, parse};
 use logbus_kafka_common::grammar::usage::{HELP, Stop, Streams, VERSION, help_or_version, require};
 use logbus_kafka_common::java::{hash_map_order, number_set_order};
@@ -281,7 +281,7 @@ async fn connect(options: &Options) -> Result<ReassignClient, ReassignError> {
     let invalid = |error: ClientError| {
         ReassignError::from(Failure::from_config_error(&error, "Failed to create new KafkaAdminClient"))
     };
-    let config = resolved(list, &properties).map_err(invalid)?;
+    let config = admin_config(list, &properties).map_err(invalid)?;
     if by_controller {
         // Any controller can report the active controller, which then gets all further requests.
         let request = DescribeClusterRequest { endpoint_type: 2, ..Default::default() };

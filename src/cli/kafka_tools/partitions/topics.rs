@@ -4,14 +4,15 @@ mod describe;
 
 use std::collections::BTreeSet;
 use std::io::{self, Write};
+use std::time::Duration;
 
 use serde_json::json;
 
 use self::describe::describe;
 use crate::action_error::ActionError;
 use crate::tool::{Grammar, Tool};
-use logbus_client::{Cluster, Topics};
-use logbus_kafka_common::cluster::{Failure, STILL_UNRESOLVED, block_on, connect, warn_if_incomplete};
+use logbus_client::{Backoff, Cluster, Topics};
+use logbus_kafka_common::cluster::{Failure, STILL_UNRESOLVED, block_on, connect, warn_if_hidden, warn_if_incomplete};
 use logbus_kafka_common::grammar::jopt::{Opt, OptionError, Options, Type, parse};
 use logbus_kafka_common::grammar::options;
 use logbus_kafka_common::grammar::usage::{HELP, Stop, Streams, VERSION, forbid, help_or_version, log4j, require};
@@ -99,6 +100,10 @@ pub const OPTIONS: &[Opt] = &[
     ),
     VERSION,
 ];
+
+/// Time for which `--create` waits for more brokers to register. Kafka's tool does not retry, but its JVM takes this long
+/// to start, and scripts that run beside starting brokers depend on that delay.
+const REGISTRATION_TIMEOUT: Duration = Duration::from_secs(3);
 
 const ACTIONS: [&str; 5] = ["create", "list", "alter", "describe", "delete"];
 const PROBLEM_FILTERS: [(&str, PartitionProblem); 5] = [
@@ -323,9 +328,17 @@ async fn create(cluster: &Cluster, options: &Options, out: &mut dyn Write) -> Re
         )?;
     }
     let name = topic.name.clone();
-    let outcomes =
-        topics::create(cluster, &[topic], false).await.map_err(|e| Failure::from_ops_error(&e, "createTopics"))?;
-    let result = outcomes.into_iter().find(|outcome| outcome.name == name).map(|outcome| outcome.result);
+    let mut backoff = Backoff::within(cluster.config(), REGISTRATION_TIMEOUT.min(cluster.config().api_timeout));
+    let result = loop {
+        let outcomes = topics::create(cluster, std::slice::from_ref(&topic), false).await;
+        let outcomes = outcomes.map_err(|e| Failure::from_ops_error(&e, "createTopics"))?;
+        let result = outcomes.into_iter().find(|outcome| outcome.name == name).map(|outcome| outcome.result);
+        let lacks_brokers =
+            matches!(&result, Some(Err(refusal)) if refusal.code == ErrorCode::InvalidReplicationFactor);
+        if !lacks_brokers || !backoff.pause().await {
+            break result;
+        }
+    };
     if let Some(Err(refusal)) = &result
         && !(refusal.code == ErrorCode::TopicAlreadyExists && options.has("if-not-exists"))
     {
@@ -400,7 +413,11 @@ async fn matching_topics(cluster: &Cluster, options: &Options) -> Result<Vec<Str
 async fn existing_topics(cluster: &Cluster, options: &Options) -> Result<Vec<String>, ActionError> {
     let names = matching_topics(cluster, options).await?;
     if let Some(name) = options.value("topic")?.filter(|name| names.is_empty() && TopicName::new(name).is_ok()) {
-        let visible = cluster.check_not_hidden(&[name.to_owned()]).await;
+        let visible = if options.has("if-exists") {
+            warn_if_hidden(cluster, name).await
+        } else {
+            cluster.check_not_hidden(&[name.to_owned()]).await
+        };
         visible.map_err(|e| Failure::from_ops_error(&e.into(), "describeTopics"))?;
     }
     match options.value("topic")? {

@@ -7,7 +7,7 @@ use std::io::Write;
 
 use crate::tool::{Grammar, Tool};
 use logbus_client::{Cluster, Properties};
-use logbus_kafka_common::cluster::{Failure, block_on, load, resolved};
+use logbus_kafka_common::cluster::{Failure, admin_config, block_on, load};
 use logbus_kafka_common::grammar::jopt::{Opt, OptionError, Options, Type, parse};
 use logbus_kafka_common::grammar::usage::{HELP, Stop, Streams, VERSION, forbid, help_or_version};
 use logbus_kafka_common::java::read_reply;
@@ -230,7 +230,7 @@ fn connect(options: &Options) -> Result<(Cluster, Side), AclsError> {
         Some(list) => (Side::Brokers, Some(list)),
         None => (Side::Controllers, options.value("bootstrap-controller")?),
     };
-    let config = resolved(list, &properties).map_err(|error| {
+    let config = admin_config(list, &properties).map_err(|error| {
         let failure = Failure::new("org.apache.kafka.common.KafkaException", "Failed to create new KafkaAdminClient");
         let cause = match (list, &error) {
             (Some(list), _) if logbus_client::parse_bootstrap(list).is_err() => {

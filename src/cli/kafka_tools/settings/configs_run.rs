@@ -7,7 +7,7 @@ use serde_json::json;
 
 use crate::settings::configs::{Changes, Plan, fail, option_error, plan};
 use logbus_client::{Capability, ClientError, Cluster, ErrorKind, Properties, Topics};
-use logbus_kafka_common::cluster::{Failure, block_on, client_config, load, properties_of};
+use logbus_kafka_common::cluster::{Failure, block_on, client_config, load, properties_of, warn_if_hidden};
 use logbus_kafka_common::grammar::jopt::Options;
 use logbus_kafka_common::grammar::usage::{Stop, Streams};
 use logbus_kafka_common::java;
@@ -270,7 +270,7 @@ impl ConfigsClient<'_> {
                 let known = self.names(kind, Some(name)).await?;
                 if !is_default && !known.contains(name) {
                     if kind == "topics" {
-                        let visible = self.cluster.check_not_hidden(std::slice::from_ref(name)).await;
+                        let visible = warn_if_hidden(&self.cluster, name).await;
                         visible.map_err(|error| self.request_error(&error.into(), "describeTopics"))?;
                     }
                     report::missing(format!("{} {name} does not exist", singular(kind)));

@@ -64,7 +64,9 @@ impl Cluster {
         let entry = self.any().await?;
         let controller = {
             let view = self.inner.cache.lock();
-            if view.brokers.is_empty() && !view.must_find_controller && entry.versions().supports(Capability::KRaft) {
+            // A client that waits for unresponsive brokers must not pick one at random.
+            let prefers_entry = view.brokers.is_empty() || self.inner.config.retries_outages();
+            if prefers_entry && !view.must_find_controller && entry.versions().supports(Capability::KRaft) {
                 return Ok(entry);
             }
             view.controller
@@ -83,6 +85,10 @@ impl Cluster {
     }
 
     pub(super) async fn any(&self) -> Result<Connection> {
+        if self.inner.config.retries_outages() { self.wait_for_any().await } else { self.find_any().await }
+    }
+
+    pub(super) async fn find_any(&self) -> Result<Connection> {
         let entry = self.inner.cache.lock().preferred_address.clone();
         if let Some(address) = entry
             && let Ok(connection) = self.open(&address).await
@@ -93,6 +99,7 @@ impl Cluster {
         let mut addresses = self.inner.config.bootstrap.clone();
         addresses.extend(known.into_iter().filter(|known| !self.inner.config.bootstrap.contains(known)));
         let response_timeout = self.inner.config.patience;
+        let retries_timeouts = response_timeout.is_none() && !self.inner.config.retries_outages();
         let mut backoff = self.backoff();
         let (address, connection) = loop {
             let found = match addresses.len() {
@@ -103,7 +110,7 @@ impl Cluster {
                 }
             };
             match found {
-                Err(ClientError::TimedOut { .. }) if response_timeout.is_none() && backoff.pause().await => {}
+                Err(ClientError::TimedOut { .. }) if retries_timeouts && backoff.pause().await => {}
                 found => break found?,
             }
         };
@@ -193,8 +200,8 @@ impl Cluster {
     async fn open_within(&self, address: &str, response_timeout: Option<Duration>) -> Result<Connection> {
         let slot = Arc::clone(self.inner.slots.lock().entry(address.to_owned()).or_default());
         let mut slot = slot.lock_owned().await;
-        if let Some(connection) =
-            slot.as_ref().filter(|c| !c.is_closed() && (response_timeout.is_none() || !c.has_abandoned_request()))
+        let may_queue = response_timeout.is_none() && !self.inner.config.retries_outages();
+        if let Some(connection) = slot.as_ref().filter(|c| !c.is_closed() && (may_queue || !c.has_abandoned_request()))
         {
             return Ok(connection.clone());
         }

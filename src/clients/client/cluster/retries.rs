@@ -1,9 +1,12 @@
 //! The retry policy of routed requests. It is not generic, so that it is compiled once and not for every request type.
 
+use std::time::Duration;
+
+use super::outage_retries::is_retriable;
 use super::{Cluster, MAX_RECONNECTS, Target};
 use crate::routing::is_transient;
-use crate::unresponsive::is_metadata_change;
-use crate::{Backoff, BoxFuture, ClientError, Connection, Guard, Result};
+use crate::unresponsive::{is_forwarded, is_metadata_change};
+use crate::{Backoff, BoxFuture, ClientError, Connection, Guard, Result, Topics};
 use logbus_wire::api::ApiKey;
 
 /// The way in which an attempt failed.
@@ -33,10 +36,16 @@ pub(super) struct Retries<'a> {
 impl<'a> Retries<'a> {
     pub(super) fn new(cluster: &'a Cluster, target: Target<'a>, key: ApiKey) -> Retries<'a> {
         let config = cluster.config();
-        let awaits_election = config.patience.is_some() && is_metadata_change(key);
+        let is_interactive_change = config.patience.is_some() && is_metadata_change(key);
+        let awaits_election = is_interactive_change || config.retries_outages() && is_forwarded(key);
         let backoff =
-            if awaits_election { Backoff::within(config, config.election_timeout()) } else { cluster.backoff() };
+            if is_interactive_change { Backoff::within(config, config.election_timeout()) } else { cluster.backoff() };
         Retries { cluster, target, key, backoff, reconnects: 0, last_failure: None, is_retry: false, awaits_election }
+    }
+
+    /// Returns the time that is left for further attempts.
+    pub(super) fn time_left(&self) -> Duration {
+        self.backoff.left()
     }
 
     /// Records the failure of an attempt.
@@ -61,7 +70,7 @@ impl<'a> Retries<'a> {
                         Failure::Response => Ok(None),
                     };
                 }
-                match self.cluster.connection(self.target).await {
+                match self.connect().await {
                     Ok(connection) => return Ok(Some(connection)),
                     Err(error) => self.record(Failure::Connect(error)),
                 }
@@ -69,10 +78,29 @@ impl<'a> Retries<'a> {
         })
     }
 
+    async fn connect(&self) -> Result<Connection> {
+        let connecting = self.cluster.connection(self.target);
+        if !self.cluster.config().retries_outages() {
+            return connecting.await;
+        }
+
+        let broker = match self.target {
+            Target::Any | Target::Controller => self.cluster.config().bootstrap.join(","),
+            Target::Broker(id) => format!("broker {id}"),
+            Target::Group(name) | Target::Transaction(name) => format!("the coordinator of {name}"),
+        };
+        self.cluster.limit_attempt(self.time_left(), "ApiVersions", &broker, connecting).await
+    }
+
     /// Waits until the next attempt is due. Returns `false` if there should be none.
     async fn wait(&mut self, failure: &Failure) -> bool {
+        let retries_outages = self.cluster.config().retries_outages();
         let error = match failure {
             Failure::Response => return self.reroute().await,
+            Failure::Connect(error) | Failure::Send(error) if retries_outages && is_retriable(error) => {
+                self.cluster.warn_of_retries(error);
+                return self.wait_for_recovery(failure).await;
+            }
             Failure::Send(error) if error.is_transport() => {
                 self.cluster.invalidate(self.target);
                 self.reconnects += 1;
@@ -101,6 +129,22 @@ impl<'a> Retries<'a> {
             }
             _ => false,
         }
+    }
+
+    /// Waits for the next attempt during an outage. Returns `false` if there should be none.
+    async fn wait_for_recovery(&mut self, failure: &Failure) -> bool {
+        match (self.target, failure) {
+            (Target::Any | Target::Controller, Failure::Send(_)) => self.cluster.forget_preferred_broker(),
+            _ => self.cluster.invalidate(self.target),
+        }
+        if !self.backoff.pause().await {
+            return false;
+        }
+
+        // Once the cluster has fenced the broker, the caller can turn to the new partition leaders.
+        let Target::Broker(id) = self.target else { return true };
+        let metadata = tokio::time::timeout(self.time_left(), self.cluster.metadata(Topics::None)).await;
+        matches!(metadata, Ok(Ok(metadata)) if metadata.brokers.contains_key(&id))
     }
 
     async fn reroute(&mut self) -> bool {

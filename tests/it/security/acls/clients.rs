@@ -75,6 +75,24 @@ fn acls_are_added_listed_explained_and_removed_with_native_and_kafka_named_tools
 }
 
 #[test]
+fn a_hidden_topic_fails_a_kafka_named_tool_only_in_strict_mode() {
+    let broker = Broker::with(&[AUTHORIZER, "allow.everyone.if.no.acl.found=true"]);
+    run_ok(&broker, "topics create secret");
+    let server = format!("--bootstrap-server {}", broker.bootstrap());
+    run_ok(&broker, &format!("kafka-acls {server} --add --topic secret --allow-principal User:alice"));
+    assert!(wait_until(|| run_ok(&broker, &format!("kafka-topics {server} --list")).trim().is_empty()));
+
+    for tool in ["kafka-topics --delete --if-exists", "kafka-configs --describe"] {
+        let line = format!("{tool} {server} --topic secret");
+        let plain = run(&broker, &line);
+        assert!(plain.code == 0 && plain.err.starts_with("WARNING: topic secret: "), "{line}: {plain:?}");
+
+        let strict = run_with_stdin(logbus(line.split(' ')).env("LOGBUS_STRICT", "1"), "");
+        assert_eq!(strict.code, 1, "{line}: {strict:?}");
+    }
+}
+
+#[test]
 #[ignore = "slow: make test-full"]
 fn acls_explain_works_against_apache_kafka() {
     let settings = [AUTHORIZER, "super.users=User:ANONYMOUS"];

@@ -5,14 +5,15 @@ use std::io::{self, Write};
 
 use super::{PROBLEM_FILTERS, existing_topics, illegal_argument};
 use crate::action_error::ActionError;
-use logbus_client::{Cluster, Topics};
+use logbus_client::{ClientError, Cluster, Target, Topics};
 use logbus_kafka_common::cluster::{Failure, require_configs};
 use logbus_kafka_common::grammar::jopt::Options;
 use logbus_kafka_common::java::hash_map_order_sized;
 use logbus_kafka_common::report;
-use logbus_model::Uuid;
+use logbus_model::{ErrorCode, Uuid};
 use logbus_ops::configs::Source;
 use logbus_ops::topics::{self, DescribedPartition, DescribedTopic, PartitionProblem, Problem};
+use logbus_wire::messages::list_partition_reassignments::ListPartitionReassignmentsRequest;
 
 pub(super) async fn describe(cluster: &Cluster, options: &Options, out: &mut dyn Write) -> Result<(), ActionError> {
     let page = options.number::<i32>("partition-size-limit-per-response")?.unwrap_or(2000);
@@ -30,12 +31,18 @@ pub(super) async fn describe(cluster: &Cluster, options: &Options, out: &mut dyn
     let mut found = found.map_err(|e| Failure::from_ops_error(&e, "describeTopics"))?;
     let view = DescribeFilter::from_options(options, live);
     report::set_kind(view.kind());
+    let has_topics = !names.is_empty();
     for name in names {
         let Some(at) = found.iter().position(|(found, _)| *found == name) else { continue };
         let topic = found.swap_remove(at).1.map_err(Failure::from)?;
         require_configs(cluster, &topic).await.map_err(|e| Failure::from_ops_error(&e, "describeConfigs"))?;
         view.report_rows(&topic);
         view.print(&topic, out)?;
+    }
+    if has_topics {
+        out.flush()?;
+        let confirmed = wait_for_controller(cluster).await;
+        confirmed.map_err(|e| Failure::from_ops_error(&e.into(), "listPartitionReassignments"))?;
     }
     // Runbooks take an empty result of a filter as proof that the whole cluster is healthy.
     if !view.problems.is_empty() && !options.has("topic") && !options.has("topic-id") {
@@ -49,6 +56,20 @@ pub(super) async fn describe(cluster: &Cluster, options: &Options, out: &mut dyn
         }
     }
     Ok(())
+}
+
+/// Fails if no controller responds. Kafka's tool lists the reassignments, so it never succeeds on the stale metadata of a
+/// cluster that has lost its quorum.
+async fn wait_for_controller(cluster: &Cluster) -> Result<(), ClientError> {
+    let request = ListPartitionReassignmentsRequest { topics: Some(Vec::new()), ..Default::default() };
+    match cluster.request(Target::Controller, &request).await {
+        Ok(response) if response.error_code == ErrorCode::RequestTimedOut.code() => {
+            Err(ClientError::refused("cannot list reassignments", ErrorCode::RequestTimedOut, response.error_message))
+        }
+        Err(error) if error.is_unreachable() => Err(error),
+        // Like Kafka's tool, accept a cluster that denies the request or does not support it.
+        _ => Ok(()),
+    }
 }
 
 /// Returns the error of `Uuid.fromString` for an invalid UUID.
