@@ -95,6 +95,8 @@ ADVICE = re.compile(
     r"|\[[^]]*\] WARN \[Consumer clientId=[^]]*\] The metadata response from the cluster reported a recoverable issue"
     # What ours says to who writes what is gone, below the line that is Kafka's.
     r"|hint: "
+    # What Java's producer and consumer log for each attempt to connect.
+    r"|\[[^]]*\] WARN \[(Producer|Consumer) clientId=[^]]*\] (Connection to node|Bootstrap broker) "
     # What ours says once when it waits for a broker.
     r"|warning: .*; (waiting for up to .*|retrying)$"
     # What ours says of a client file: Java takes a misspelt setting without a word.
