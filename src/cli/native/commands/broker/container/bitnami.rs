@@ -198,7 +198,7 @@ fn apply_node_defaults(properties: &mut Properties) {
 /// Returns a warning for the variables for users and certificates that have no effect.
 ///
 /// # Errors
-/// Fails if a TLS listener would accept clients that one of these variables excludes.
+/// Fails if the node would accept clients that one of Bitnami's variables excludes.
 pub(super) fn check_unused(variables: &Variables, properties: &Properties) -> Result<Option<String>, CliError> {
     let mut unused: Vec<&str> = variables.names().filter(|name| is_security_variable(name)).collect();
     let listeners = listeners::of(properties);
@@ -211,18 +211,24 @@ pub(super) fn check_unused(variables: &Variables, properties: &Properties) -> Re
         }));
     }
 
-    let required = unused.iter().find(|name| is_client_auth_variable(name) && variables.get(name) == Some("required"));
     let has_tls = listeners.iter().any(listeners::NamedListener::has_tls);
-    let is_configured = properties.iter().any(|(name, _)| name.ends_with("ssl.client.auth"));
-    if let Some(name) = required
-        && has_tls
-        && !is_configured
-    {
-        return Err(CliError::failed(format!(
-            "{name} applies only to a node that is configured with {PREFIX}* variables"
-        ))
-        .with_hint("set KAFKA_SSL_CLIENT_AUTH=required instead"));
+    let has_client_auth =
+        properties.iter().any(|(name, _)| name.ends_with("ssl.client.auth") && !name.starts_with("cfg."));
+    for name in variables.names() {
+        let Some(value) = variables.get(name) else { continue };
+        let is_client_auth =
+            is_client_auth_variable(name) || (name.starts_with(PREFIX) && name.ends_with("_CLIENT_AUTH"));
+        let replacement = if is_client_auth && value == "required" && has_tls && !has_client_auth {
+            "KAFKA_SSL_CLIENT_AUTH"
+        } else if name == "KAFKA_CFG_AUTHORIZER_CLASS_NAME" && !properties.contains("authorizer.class.name") {
+            "KAFKA_AUTHORIZER_CLASS_NAME"
+        } else {
+            continue;
+        };
+        return Err(CliError::failed(format!("{name} applies only to a node that has KAFKA_CFG_PROCESS_ROLES"))
+            .with_hint(format!("set {replacement}={value} instead")));
     }
+
     Ok((!unused.is_empty()).then(|| {
         format!("ignoring {}: they apply only to a node that is configured with {PREFIX}* variables", unused.join(", "))
     }))
@@ -294,5 +300,7 @@ mod tests {
         let other_image =
             [("KAFKA_PROCESS_ROLES", "broker"), ("KAFKA_LISTENERS", "SSL://:1"), ("KAFKA_TLS_CLIENT_AUTH", "required")];
         assert!(check(&other_image).unwrap_err().contains("KAFKA_SSL_CLIENT_AUTH=required"));
+        let authorizer = [other_image[0], ("KAFKA_CFG_AUTHORIZER_CLASS_NAME", "a.B")];
+        assert!(check(&authorizer).unwrap_err().contains("set KAFKA_AUTHORIZER_CLASS_NAME=a.B"));
     }
 }

@@ -27,6 +27,11 @@ pub(in crate::commands::broker) fn apply(properties: &mut Properties) -> Result<
         refuse_cluster_member(properties)?;
         complete_single_node(properties);
     }
+    // `confluent-local` maps this name by default.
+    if entries(properties, "listeners").any(|listener| listener.starts_with("PLAINTEXT_HOST:")) {
+        let protocols = "PLAINTEXT:PLAINTEXT,PLAINTEXT_HOST:PLAINTEXT,CONTROLLER:PLAINTEXT";
+        set_default(properties, "listener.security.protocol.map", protocols);
+    }
     // Kafka's image opens no such port, and containers on the host's network would compete for it.
     set_default(properties, "logbus.admin.listener", "");
     Ok(())
@@ -49,28 +54,36 @@ fn one_replica_variables() -> String {
 
 /// Fails if the configuration is meant for a cluster, whose nodes would each start a cluster of their own.
 fn refuse_cluster_member(properties: &Properties) -> Result<(), CliError> {
-    if properties.contains("controller.quorum.voters") || properties.contains("controller.quorum.bootstrap.servers") {
+    let has_other_voters = properties.contains("controller.quorum.voters") && !is_only_voter(properties);
+    if has_other_voters || properties.contains("controller.quorum.bootstrap.servers") {
         return Err(CliError::failed("a controller quorum is configured, but process.roles is not set")
             .with_hint("set KAFKA_PROCESS_ROLES to broker, controller or broker,controller"));
     }
     Ok(())
 }
 
+/// Files for `confluent-local` name their one controller, and rely on that image's default roles.
+fn is_only_voter(properties: &Properties) -> bool {
+    let voters: Vec<&str> = entries(properties, "controller.quorum.voters").collect();
+    let has_listener = entries(properties, "listeners").any(|listener| listener.starts_with("CONTROLLER:"));
+    has_listener && matches!(voters[..], [voter] if voter.starts_with(&format!("{}@", node_id(properties))))
+}
+
+fn node_id(properties: &Properties) -> &str {
+    properties.get("node.id").or(properties.get("broker.id")).unwrap_or("1").trim()
+}
+
 /// Configures a static quorum of one voter, like Kafka's image, so that either can start on the other's data.
 fn complete_single_node(properties: &mut Properties) {
-    let id = properties.get("node.id").or(properties.get("broker.id")).unwrap_or("1").trim().to_owned();
+    let id = node_id(properties).to_owned();
     let port = controller_port(properties.get("listeners").unwrap_or_default());
     properties.set("process.roles", "broker,controller");
-    properties.set("controller.quorum.voters", &format!("{id}@localhost:{port}"));
+    set_default(properties, "controller.quorum.voters", &format!("{id}@localhost:{port}"));
     set_default(properties, "node.id", &id);
     set_default(properties, "controller.listener.names", "CONTROLLER");
     if !properties.contains("listeners") {
         properties.set("listeners", "PLAINTEXT://:9092");
         set_default(properties, "advertised.listeners", "PLAINTEXT://localhost:9092");
-    }
-    // `confluent-local` maps this name by default.
-    if entries(properties, "listeners").any(|listener| listener.starts_with("PLAINTEXT_HOST:")) {
-        set_default(properties, "listener.security.protocol.map", "PLAINTEXT:PLAINTEXT,PLAINTEXT_HOST:PLAINTEXT");
     }
     add_controller_entry(properties, "listeners", &format!("CONTROLLER://localhost:{port}"));
     add_controller_entry(properties, "listener.security.protocol.map", "CONTROLLER:PLAINTEXT");
@@ -155,6 +168,14 @@ mod tests {
         assert!(warning("").unwrap().contains("KAFKA_OFFSETS_TOPIC_REPLICATION_FACTOR=1"));
         assert_eq!(warning(",2@b:9093"), None);
         assert_eq!(warning("\noffsets.topic.replication.factor=3"), None);
+    }
+
+    #[test]
+    fn the_only_voter_needs_no_roles() {
+        let text =
+            "controller.quorum.voters=1@k:29093\nlisteners=PLAINTEXT://k:1,PLAINTEXT_HOST://:2,CONTROLLER://k:29093";
+        assert_eq!(completed(text).unwrap().controller_quorum_voters(), ["1@k:29093"]);
+        assert!(completed(&format!("{text}\nnode.id=2")).is_err());
     }
 
     #[test]

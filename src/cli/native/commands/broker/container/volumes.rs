@@ -13,6 +13,7 @@ use crate::error::CliError;
 use logbus_config::BrokerConfig;
 use logbus_log::files::META_PROPERTIES_FILE;
 use logbus_model::Properties;
+use logbus_platform::procfs;
 
 /// Where Kafka stores data if `log.dirs` is not set.
 const APACHE: &str = "/tmp/kafka-logs";
@@ -49,8 +50,8 @@ impl Volumes {
     pub(in crate::commands::broker) fn find(properties: &Properties) -> Result<Volumes, CliError> {
         let mut mounts = None;
         if Path::new(IMAGE_DIRECTORY).exists() {
-            let path = Path::new("/proc/self/mountinfo");
-            let bytes = fs::read(path).map_err(|error| CliError::file("read", path, &error))?;
+            let path = Path::new(procfs::ROOT).join("self/mountinfo");
+            let bytes = fs::read(&path).map_err(|error| CliError::file("read", &path, &error))?;
             mounts = Some(Mounts::parse(&String::from_utf8_lossy(&bytes)));
         }
 
