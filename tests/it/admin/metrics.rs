@@ -150,7 +150,8 @@ fn several_clusters_share_each_family_and_a_hung_one_is_only_down() {
 }
 
 fn assert_rules_and_dashboard_use_metrics_of(page: &str) {
-    let only_during_problems = |name: &&str| name.starts_with("logbus_connect") || name.ends_with("_info");
+    let only_during_problems =
+        |name: &&str| name.starts_with("logbus_connect") || name.ends_with("_info") || *name == "logbus_finding";
     for file in ["admin-alerts.yml", "admin-grafana.json"] {
         let text = std::fs::read_to_string(repository().join("docs/monitoring").join(file)).unwrap();
         let words = text.split(|c: char| !c.is_ascii_lowercase() && c != '_');

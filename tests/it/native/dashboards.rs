@@ -274,3 +274,13 @@ fn promtool_accepts_the_alerts_and_the_example_config() {
         assert_eq!(ran.code, 0, "{words:?}\n{}{}", ran.out, ran.err);
     }
 }
+
+#[test]
+fn the_daemons_alert_rules_survive_its_restart_and_name_a_loss() {
+    let cases = repository().join("tests/data/fixtures/admin-alerts/rule-tests.yml");
+    let Ok(output) = Command::new("promtool").args(["test", "rules"]).arg(cases).output() else {
+        return skip("alerts", "no promtool");
+    };
+    let ran = command_result(output);
+    assert_eq!(ran.code, 0, "{}{}", ran.out, ran.err);
+}
