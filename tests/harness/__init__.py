@@ -19,7 +19,9 @@ Apache Kafka needs Java and Maven. To try things by hand: `scripts/python -m tes
     standalone                a logbus broker or admin daemon that runs without a config file
     isolated/                 nodes in network namespaces, with delay, DNS, a firewall and disks that fail; needs root
     connect, seaweedfs        a Kafka Connect worker and an S3 store
-    fault_proxy               a TCP proxy that refuses, resets or hangs connections
+    fault_proxy               a TCP proxy that delays, refuses, resets or hangs connections
+    link                      such a proxy for each broker, as a slow link for logbus's tools
+    busy_groups               200 healthy groups that fill `__consumer_offsets`
     topic_policy              makes Apache Kafka refuse some topic configs
     clients/                  programs for third-party clients; `programs` and `schema_clients` have their commands
     wire, rest                small Kafka and HTTP clients

@@ -1,4 +1,4 @@
-"""A TCP proxy in front of a loopback server, which can refuse, reset and hang connections."""
+"""A TCP proxy in front of a loopback server, which can delay, refuse, reset and hang connections."""
 
 import enum
 import select
@@ -6,7 +6,7 @@ import socket
 import struct
 import threading
 import time
-from collections import Counter
+from collections import Counter, deque
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from typing import Self
@@ -32,15 +32,16 @@ class FaultProxy:
     """Forwards connections from `address` to a loopback port. `failure` may be set at any time.
 
     `affected` counts the connections that each failure has hit, except those that the kernel refused. `host` is for a
-    test that has a network namespace of its own.
+    test that has a network namespace of its own. `round_trip_ms` delays data without limiting its rate.
     """
 
-    def __init__(self, target_port: int, host: str = "127.0.0.1") -> None:
+    def __init__(self, target_port: int, host: str = "127.0.0.1", round_trip_ms: int = 0) -> None:
         self.port = free_port()
         self.address = f"{host}:{self.port}"
         self.affected: Counter[Failure] = Counter()
         self.bytes_up = self.bytes_down = 0
         self._bind, self._target = (host, self.port), ("127.0.0.1", target_port)
+        self._delay_s = round_trip_ms / 2000
         self._failure: Failure | None = None
         self._listener: socket.socket | None = None
         self._lock = threading.Lock()
@@ -104,18 +105,28 @@ class FaultProxy:
         for side in peers:
             side.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
             poller.register(side, select.POLLIN)
-        while peers:
-            ready = [descriptor for descriptor, _ in poller.poll(POLL_S * 1000)]
+        # When each piece of data is due, and where. An empty one is the end of a stream.
+        in_flight: deque[tuple[float, socket.socket, bytes]] = deque()
+        while peers or in_flight:
+            wait_s = min(POLL_S, max(0, in_flight[0][0] - time.monotonic())) if in_flight else POLL_S
+            ready = [descriptor for descriptor, _ in poller.poll(wait_s * 1000)]
             if self._failure is Failure.REFUSE:
                 self._hit(Failure.REFUSE)
                 raise ConnectionResetError
             for source in [side for side in peers if side.fileno() in ready]:
-                if data := source.recv(BUFFER_BYTES):
-                    self._admit(len(data), is_response=source is server)
-                    peers[source].sendall(data)
-                else:
+                data = source.recv(BUFFER_BYTES)
+                in_flight.append((time.monotonic() + self._delay_s, peers[source], data))
+                if not data:
                     poller.unregister(source)
-                    peers.pop(source).shutdown(socket.SHUT_WR)
+                    del peers[source]
+
+            while in_flight and in_flight[0][0] <= time.monotonic():
+                _, target, data = in_flight.popleft()
+                if data:
+                    self._admit(len(data), is_response=target is client)
+                    target.sendall(data)
+                else:
+                    target.shutdown(socket.SHUT_WR)
 
     def _admit(self, size: int, is_response: bool) -> None:
         """Applies the current failure to data that is about to be forwarded."""

@@ -143,14 +143,18 @@ def quorum_leader(connection: socket.socket) -> int:
     return -1 if error else leader
 
 
-def produce_empty_record(connection: socket.socket, topic: str, partition: int, timeout_ms: int) -> int:
-    """Writes one record with acks=all, and returns the error code."""
+def empty_record_batch() -> bytes:
+    """Returns a batch with one empty record that has the current time."""
     # Varints: a length of 6, no attributes or deltas, a null key, an empty value and no headers.
     record = bytes([12, 0, 0, 0, 1, 0, 0])
     now = time.time_ns() // 10**6
     checked = struct.pack(">hiqqqhii", 0, 0, now, now, -1, -1, -1, 1) + record
-    batch = struct.pack(">qiibI", 0, len(checked) + 9, -1, 2, crc32c(checked)) + checked
+    return struct.pack(">qiibI", 0, len(checked) + 9, -1, 2, crc32c(checked)) + checked
 
+
+def produce_empty_record(connection: socket.socket, topic: str, partition: int, timeout_ms: int) -> int:
+    """Writes one record with acks=all, and returns the error code."""
+    batch = empty_record_batch()
     body = struct.pack(">hhii", -1, -1, timeout_ms, 1) + string(topic) + struct.pack(">iii", 1, partition, len(batch))
     response = Response(exchange(connection, PRODUCE, 7, body + batch))
     _topics, _name, _partitions, _index = response.int32(), response.string(), response.int32(), response.int32()

@@ -1,4 +1,7 @@
-"""Runs a fleet of real consumers on Apache Kafka, all at the same time. Each broken one must page once, and no other.
+"""Runs a fleet of real consumers among 200 busy groups, all at the same time.
+
+Each broken consumer must page once, and no other. `health` must not pass while one pages. The daemon, `lag` and
+`health` reach the cluster through a link with a round trip of 120 ms.
 
 With `--defaults`, logbus and the consumers have their default limits, and a run takes about 45 minutes.
 """
@@ -7,21 +10,29 @@ import argparse
 import itertools
 import json
 import os
+import re
 import subprocess
 import threading
 import time
-from concurrent.futures import ThreadPoolExecutor
+import traceback
+from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor, as_completed
 from contextlib import ExitStack
 from dataclasses import dataclass
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
 from confluent_kafka import OFFSET_BEGINNING, Consumer, Producer, TopicPartition
 
-from tests.harness import Cluster, waits
+from tests.harness import Cluster, busy_groups, waits
+from tests.harness.link import Link
 from tests.suites.alerts.incidents import OF_THE_MACHINE, Daemon, log
+from tests.suites.alerts.laptop import Laptop
 
 DAY_MS = 86_400_000
 TICK_SECONDS = 0.5
+ROUND_TRIP_MS = 120
+# The busy groups commit this often within a limit, which is close to 200,000 records.
+BUSY_COMMITS_PER_LIMIT = 45
 
 
 @dataclass
@@ -33,16 +44,22 @@ class Limits:
     max_poll_interval: int
     is_default: bool
 
+    def lag_policy(self) -> dict[str, str]:
+        """Returns the settings of the daemon and of the operator."""
+        common = "" if self.is_default else f"{self.lag}s,"
+        return {"logbus.lag.max.time": f"{common}urgent={self.lag}s", "logbus.groups.services": "first"}
+
 
 DEFAULTS = Limits(lag=900, delay=120, max_poll_interval=300, is_default=True)
 QUICK = Limits(lag=90, delay=15, max_poll_interval=100, is_default=False)
 
 
 class Receivers(ThreadingHTTPServer):
-    """Records `STATUS ID` by receiver, and the times of Slack's requests."""
+    """Records `STATUS ID` by receiver, the text of each page, and the times of Slack's requests."""
 
     def __init__(self, max_wait):
         messages, slack_times = {"/pager": [], "/team": [], "/warnings": []}, []
+        texts = {}
 
         class Handler(BaseHTTPRequestHandler):
             def do_POST(self):
@@ -50,6 +67,7 @@ class Receivers(ThreadingHTTPServer):
                 if self.path == "/slack":
                     slack_times.append(time.monotonic())
                 else:
+                    texts[body["status"], body["id"]] = f"{body['cause']} {body['effects']} {body['next']}"
                     messages[self.path].append(f"{body['status']} {body['id']}")
                     log(f"  {self.path}: {body['summary']} {body['effects']}")
                 self.send_response(200)
@@ -60,6 +78,7 @@ class Receivers(ThreadingHTTPServer):
 
         super().__init__(("127.0.0.1", 0), Handler)
         self.messages, self.slack_times, self.url = messages, slack_times, f"http://127.0.0.1:{self.server_port}"
+        self.texts = texts
         self.expected, self._max_wait = {path: [] for path in messages}, max_wait
         threading.Thread(target=self.serve_forever, daemon=True).start()
 
@@ -80,6 +99,8 @@ class Application:
     def __init__(self, producer, config, name, *, rate=4, capacity=10_000, age_ms=0, assigns=False):
         self.name, self.rate, self.capacity, self.partitions = name, rate, capacity, [0]
         self.is_hung, self.is_down, self.paused = False, False, []
+        # The records that it has jumped over, if it reads one partition.
+        self.skipped, self._position = 0, None
         self._producer, self._config, self._age_ms, self._assigns = producer, config, age_ms, assigns
         self._consumer, self._done = None, threading.Event()
 
@@ -109,9 +130,15 @@ class Application:
                 self._hang()
             elif self._consumer is not None and whole > 0:
                 self._follow_pauses()
-                self._consumer.consume(min(int(whole), 100_000), 0)
+                self._count_skipped(self._consumer.consume(min(int(whole), 100_000), 0))
         self.is_down = True
         self._follow_process()
+
+    def _count_skipped(self, messages):
+        for offset in [message.offset() for message in messages if not message.error()]:
+            if self._position is not None:
+                self.skipped += max(0, offset - self._position)
+            self._position = offset + 1
 
     def _hang(self):
         """A consumer that has just started first joins its group."""
@@ -152,10 +179,11 @@ class Application:
 class Fleet:
     """Each name in UNTIDY and BROKEN is a method, with a topic and a group of that name."""
 
-    def __init__(self, logbus, cluster, limits, receivers, stack):
+    def __init__(self, logbus, cluster, limits, receivers, laptop, stack):
         self._logbus, self._cluster, self._limits, self._stack = logbus, cluster, limits, stack
         self._config = cluster.librdkafka_config() | {"log_level": 0}
-        self._producer = Producer(self._config | {"queue.buffering.max.messages": 1_000_000})
+        self._producer = Producer(self._config | {"queue.buffering.max.messages": 1_000_000, "batch.num.messages": 100})
+        self._laptop, self._texts = laptop, receivers.texts
         self._limit, self._expect = limits.lag, receivers.expect
         self._client_file = cluster.home / "operator.properties"
         own_limit = "" if limits.is_default else f"logbus.lag.max.time={limits.lag}s\n"
@@ -168,9 +196,7 @@ class Fleet:
         return done
 
     def _verdict(self, name, topic=None):
-        """Returns the condition and the levels of the findings that a single run of `lag` reports."""
-        [row] = json.loads(self._tool("lag", name, "--topic", topic or name, "-o", "json").stdout)["data"]
-        return row["condition"], [finding["level"] for finding in row["findings"]]
+        return self._laptop.verdict(name, topic or name)
 
     def _application(self, name, assignment="1", group=None, config=None, **options):
         self._tool("topics", "create", name, "--assignment", assignment)
@@ -190,12 +216,17 @@ class Fleet:
         assert condition in conditions and not levels, (name, condition, levels)
 
     def _pages(self, name, kinds, repair, topic=None):
-        """Waits for the page, checks that `lag` agrees, and waits for the end after the repair."""
+        """Waits for the page, checks that `health` and `lag` agree, and waits for the end after the repair."""
         finding = self._expect("firing", f":{name}")
         assert finding.split(":")[0] in kinds, finding
-        assert "fail" in self._verdict(name, topic)[1], (name, self._verdict(name, topic))
+        self._check_health_reports(name)
+        condition, levels = self._verdict(name, topic)
+        assert "fail" in levels, (name, condition, levels)
         repair()
         self._expect("resolved", finding)
+
+    def _check_health_reports(self, name: str) -> None:
+        self._laptop.check_health_reports(name, ignored=[other for other in UNTIDY + BROKEN if other != name])
 
     def sink(self):
         interval = {"auto.commit.interval.ms": self._limit * 1000 // 15}
@@ -262,7 +293,7 @@ class Fleet:
         self._service(self._application("deployed")).restart(self._limit * 2 / 3)
 
     def draining(self):
-        """Needs over twice its limit for a backlog, and is restarted meanwhile."""
+        """Needs over twice the default limit for a backlog, and is restarted meanwhile."""
         application = self._application("draining", capacity=48)
         application.produce(44 * 5 * self._limit // 2)
         self._service(application)
@@ -271,10 +302,33 @@ class Fleet:
             time.sleep(self._limit / 20)
         assert self._verdict("draining") == ("catching-up", [])
 
+    def script(self) -> None:
+        """Subscribes without ever committing, for less time than an alert needs, and does not come back."""
+        application = self._application("script", config={"enable.auto.commit": False}).start(self._stack)
+        time.sleep(min(330, self._limit))
+        application.is_down = True
+        time.sleep(self._limit + self._limits.delay + 40)
+
+    def rolled(self) -> None:
+        """A rolling deployment moves it to another topic. The old topic still gets records."""
+        old = self._service(self._application("legacy", group="rolled"))
+        self._application("rolled").start(self._stack)
+        time.sleep(20)
+        old.is_down = True
+        time.sleep(self._limit + self._limits.delay + 40)
+        assert self._verdict("rolled", "legacy") == ("unsubscribed", [])
+
     def crashed(self):
         application = self._service(self._application("crashed"))
         application.is_down = True
         self._pages("crashed", ["group-stopped"], application.restart)
+
+    def wide(self) -> None:
+        """Its own commits push the start of its run out of a short history."""
+        application = self._application("wide", assignment=",".join(["1"] * 60), rate=1)
+        application.partitions = list(range(60))
+        self._service(application).is_down = True
+        self._pages("wide", ["group-stopped"], application.restart)
 
     def evicted(self):
         application = self._service(self._application("evicted", config={"auto.commit.interval.ms": self._limit * 60}))
@@ -282,11 +336,12 @@ class Fleet:
         self._pages("evicted", ["group-stopped", "group-stalled"], lambda: self._revive(application))
 
     def first(self):
-        """Hangs on its first record, and is evicted. Kafka then forgets the group, so only the daemon can know."""
+        """Hangs on its first record, and is evicted. Only its declaration as a service sets it apart from `script`."""
         application = self._application("first")
         application.is_hung = True
         application.start(self._stack)
         finding = self._expect("firing", ":first")
+        self._check_health_reports("first")
         self._revive(application)
         self._expect("resolved", finding)
 
@@ -324,15 +379,65 @@ class Fleet:
     def creeping(self):
         self.slow("creeping", capacity=97)
 
+    def crawling(self) -> None:
+        """Its backlog shrinks, but would take hundreds of limits to drain."""
+        application = self._application("crawling", rate=0, capacity=45 / self._limit)
+        application.produce(20_000)
+        application.start(self._stack)
+        self._pages("crawling", ["high-lag"], lambda: setattr(application, "capacity", 10_000))
+
+    def urgent(self) -> None:
+        """Drains its backlog almost as fast as `draining`, but has a limit of its own."""
+        application = self._application("urgent", capacity=48)
+        application.produce(44 * 3 * self._limit)
+        application.start(self._stack)
+        self._pages("urgent", ["high-lag"], lambda: setattr(application, "capacity", 10_000))
+
+    def starved(self) -> None:
+        """Has paused one partition while it works through a long backlog in another."""
+        application = self._application("starved", assignment="1,1", capacity=40)
+        application.partitions = [0, 1]
+        application.start(self._stack)
+        time.sleep(20)
+        application.paused = [1]
+        application.produce(36 * 20 * self._limit)
+
+        def repair() -> None:
+            application.paused = []
+            application.capacity = 10_000
+
+        self._pages("starved", ["group-stalled", "high-lag"], repair)
+
+    def jumped(self) -> None:
+        """A deletion overtakes it, so it jumps to the log end. Most of what it has skipped is still in the topic."""
+        no_prefetch = {"queued.min.messages": 1, "max.partition.fetch.bytes": 1_000, "fetch.queue.backoff.ms": 100}
+        application = self._application("jumped", capacity=10, config=no_prefetch | {"auto.offset.reset": "latest"})
+        application.start(self._stack)
+        time.sleep(30)
+        application.produce(10_000)
+        time.sleep(30)
+        self._tool("topics", "trim", "jumped", "--offset", "2000", "--yes")
+
+        finding = self._expect("firing", "unread-deleted:jumped")
+        text = self._texts["firing", finding]
+        counts = [int(number.replace(",", "")) for number in re.findall(r"\d[\d,]*", text)]
+        assert application.skipped > 8_000, application.skipped
+        # The consumer reads on between two polls of the daemon, so the count cannot be exact.
+        assert any(0.95 < count / application.skipped < 1.05 for count in counts), (application.skipped, text)
+        assert "reset-offsets" in text, text
+        self._expect("resolved", finding)
+
     def trimmed(self):
         """Loses records while it catches up."""
         application = self._application("trimmed", rate=5, capacity=30)
         application.produce(20_000)
         application.start(self._stack)
-        time.sleep(60)
+        time.sleep(40)
         self._tool("topics", "trim", "trimmed", "--offset", "12000", "--yes")
-        finding = self._expect("firing", "unread-deleted:trimmed")
+        # It catches up within its limit, so that the loss is its only failure.
+        time.sleep(20)
         application.capacity = 10_000
+        finding = self._expect("firing", "unread-deleted:trimmed")
         self._expect("resolved", finding)
 
     def held(self):
@@ -375,15 +480,38 @@ class Fleet:
 
 
 UNTIDY = ["sink", "flink", "backfill", "future", "latest", "moved", "burst", "nightly", "debugging", "cron", "deployed"]
-UNTIDY += ["draining"]
+UNTIDY += ["draining", "script", "rolled"]
 BROKEN = ["crashed", "evicted", "first", "looping", "paused", "split", "slow", "creeping", "trimmed", "held"]
+BROKEN += ["wide", "crawling", "urgent", "starved", "jumped"]
+# A limit that the operator has set holds even while a backlog drains, and a quick run sets one for all groups.
+NEEDS_DEFAULT_LIMIT = ["draining"]
 
 
-def run(logbus, cluster, limits, stack):
+def failures_of(checks: dict[str, Callable[[], object]]) -> list[str]:
+    """Runs the checks at the same time, and returns the names of those that fail."""
+    failures = []
+    with ThreadPoolExecutor(len(checks)) as pool:
+        names = {pool.submit(check): name for name, check in checks.items()}
+        for done in as_completed(names):
+            if error := done.exception():
+                failures.append(names[done])
+                log(f"FAILED {names[done]}: {''.join(traceback.format_exception(error))}")
+            else:
+                log(f"passed {names[done]}")
+    return failures
+
+
+def run(logbus, cluster, limits, only, stack):
+    link = stack.enter_context(Link(cluster, ROUND_TRIP_MS))
+    failures = failures_of({"latency": Laptop(logbus, link, cluster.home, {}).check_latency_passes})
+
+    busy = stack.enter_context(busy_groups.BusyGroups(logbus, cluster, limits.lag / BUSY_COMMITS_PER_LIMIT))
+    laptop = Laptop(logbus, link, cluster.home, limits.lag_policy())
     receivers = stack.enter_context(Receivers(max_wait=2 * limits.lag + 800))
     stack.callback(receivers.shutdown)
-    fleet = Fleet(logbus, cluster, limits, receivers, stack)
+    fleet = Fleet(logbus, cluster, limits, receivers, laptop, stack)
     fleet.grant()
+
     common = {"ignore": [*OF_THE_MACHINE, "long-transaction", "leader-imbalance"]}
     routes = [
         common | {"name": "pager", "url": f"{receivers.url}/pager"},
@@ -391,33 +519,46 @@ def run(logbus, cluster, limits, stack):
         common | {"name": "warnings", "url": f"{receivers.url}/warnings", "severity": "warn"},
         common | {"name": "slack", "url": f"{receivers.url}/slack", "type": "slack"},
     ]
-    watched = {"name": "prod", "bootstrap_servers": cluster.bootstrap, "command_config": str(cluster.client_file("monitor"))}
+    client_file = cluster.home / "daemon.properties"
+    client_file.write_text(link.properties("monitor"))
+    policy = limits.lag_policy()
+    watched = {"name": "prod", "bootstrap_servers": link.bootstrap, "command_config": str(client_file)}
+    watched |= {"max_lag_time": policy["logbus.lag.max.time"], "service_groups": [policy["logbus.groups.services"]]}
     alerts = {"receivers": routes}
     if not limits.is_default:
-        watched["max_lag_time"], alerts["delay"] = f"{limits.lag}s", f"{limits.delay}s"
+        alerts["delay"] = f"{limits.delay}s"
     Daemon(logbus, cluster, {"clusters": [watched], "alerts": alerts})
-    with ThreadPoolExecutor(len(UNTIDY + BROKEN)) as pool:
-        results = {name: pool.submit(getattr(fleet, name)) for name in UNTIDY + BROKEN}
-        failures = {name: repr(result.exception()) for name, result in results.items() if result.exception()}
-    log(f"{len(results) - len(failures)} of {len(results)} consumers passed")
+
+    consumers = only or [name for name in UNTIDY + BROKEN if limits.is_default or name not in NEEDS_DEFAULT_LIMIT]
+    failures += failures_of({name: getattr(fleet, name) for name in consumers})
+    failures += failures_of({"busy": lambda: laptop.check_health_passes(ignored=UNTIDY + BROKEN)})
+    log(f"the busy groups have made {busy.commits:,} commits")
     assert not failures, failures
-    if not limits.is_default:
+    assert busy.commits > busy_groups.HISTORY_BUDGET
+
+    if not limits.is_default and not only:
         fleet.lose_sight()
         fleet.go_offline()
     for path in ["/pager", "/team"]:
         assert sorted(receivers.messages[path]) == sorted(receivers.expected[path]), receivers.messages[path]
-    assert min(b - a for a, b in itertools.pairwise(receivers.slack_times)) >= 1
+    assert all(b - a >= 1 for a, b in itertools.pairwise(receivers.slack_times))
+    assert receivers.slack_times or not receivers.messages["/pager"]
 
 
 def main():
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--logbus", required=True, type=os.path.abspath, help="the logbus binary")
     parser.add_argument("--defaults", action="store_true", help="use the default limits")
+    parser.add_argument("--broker", choices=["logbus", "kafka"], default="kafka", help="what the cluster runs")
+    parser.add_argument("--only", nargs="+", choices=UNTIDY + BROKEN, metavar="NAME", help="run only these consumers")
     args = parser.parse_args()
-    configs = {"transaction.max.timeout.ms": "3600000"}
+
+    configs = busy_groups.BROKER_CONFIGS | {"transaction.max.timeout.ms": "3600000"}
+    broker = args.logbus if args.broker == "logbus" else None
+    cluster = Cluster("4.4.0", nodes=2, logbus=broker, controllers=1, users=["monitor"], configs=configs)
     with ExitStack() as stack:
-        cluster = stack.enter_context(Cluster("4.4.0", nodes=2, controllers=1, users=["monitor"], configs=configs))
-        run(args.logbus, cluster, DEFAULTS if args.defaults else QUICK, stack)
+        stack.enter_context(cluster)
+        run(args.logbus, cluster, DEFAULTS if args.defaults else QUICK, args.only, stack)
     log("passed")
 
 
