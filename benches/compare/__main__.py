@@ -14,6 +14,7 @@ BENCHMARKS = {
     "instructions": ("instructions", "Instructions per request, against the committed counts"),
     "admin": ("scenarios.admin", "CPU time, memory and response times of `logbus admin`"),
     "backup": ("scenarios.backup", "Backups to a stream, a directory and a bucket"),
+    "busy-cluster": ("scenarios.busy_cluster", "Two logbus binaries: `health` and the daemon among 200 busy groups"),
     "compaction": ("scenarios.compaction", "The log cleaner, beside Apache Kafka's"),
     "copy": ("scenarios.copy_rate", "`logbus copy` beside MirrorMaker 2, and an idle standby"),
     "drills": ("scenarios.drills", "What clients see of a failover, a rolling restart or a reassignment"),
