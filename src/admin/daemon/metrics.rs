@@ -15,4 +15,4 @@ mod prometheus;
 pub(crate) mod scrape;
 
 pub use crate::clusters::probe::ProbeConfig;
-pub use prometheus::{Kind, Metric, MetricsSource, Page};
+pub use prometheus::{Kind, Metric, MetricsSource, Page, RenderedLabels};

@@ -11,7 +11,7 @@ use super::election_counts::ElectionCounts;
 use super::exporters::Readable;
 use super::window::{Reading, Window};
 use super::{activity, cluster_metrics as cluster, coordinators, exporters, metrics, quotas, tiering};
-use logbus_admin::metrics::{MetricsSource, Page, node_names};
+use logbus_admin::metrics::{MetricsSource, Page, RenderedLabels, node_names};
 use logbus_broker::Broker;
 use logbus_broker::api::log_dirs::disk_space;
 use logbus_broker::runtime::activity::NodeActivity;
@@ -180,7 +180,7 @@ fn partitions(broker: &Broker, page: &mut Page) {
         *uncleanable += u64::from(broker.cleaner.is_uncleanable(&partition));
         let name = partition.name();
         let index = name.partition.to_string();
-        let labels = [("topic", name.topic.as_str()), ("partition", index.as_str())];
+        let labels = RenderedLabels::new(&[("topic", name.topic.as_str()), ("partition", index.as_str())]);
         let mut readable = None;
         // Skip logs that have not been opened yet, so that a scrape does not wait for recovery. They are opened soon.
         if !partition.is_unopened() {
@@ -198,11 +198,11 @@ fn partitions(broker: &Broker, page: &mut Page) {
                 }
                 (log.size(), log.start_offset(), log.end_offset(), log.recovery_point(), log.segment_count())
             };
-            page.add(&metrics::LOG_SIZE, &labels, size as f64);
-            page.add(&metrics::LOG_START_OFFSET, &labels, start.get() as f64);
-            page.add(&metrics::LOG_END_OFFSET, &labels, end.get() as f64);
-            page.add(&metrics::LOG_RECOVERY_POINT, &labels, recovery_point.get() as f64);
-            page.add(&metrics::LOG_SEGMENTS, &labels, segments as f64);
+            labels.add(page, &metrics::LOG_SIZE, size as f64);
+            labels.add(page, &metrics::LOG_START_OFFSET, start.get() as f64);
+            labels.add(page, &metrics::LOG_END_OFFSET, end.get() as f64);
+            labels.add(page, &metrics::LOG_RECOVERY_POINT, recovery_point.get() as f64);
+            labels.add(page, &metrics::LOG_SEGMENTS, segments as f64);
         }
         let min_insync = partition.config().min_insync;
         let Some(partition_image) = image.partition(name.topic.as_str(), name.partition) else { continue };
@@ -216,11 +216,11 @@ fn partitions(broker: &Broker, page: &mut Page) {
             *under_min_isr += u64::from(in_sync < min_isr);
 
             let flag = |is_true: bool| f64::from(u8::from(is_true));
-            page.add(&metrics::REPLICAS, &labels, replication_factor as f64);
-            page.add(&metrics::IN_SYNC_REPLICAS, &labels, in_sync as f64);
-            page.add(&node_names::PARTITION_UNDER_REPLICATED, &labels, flag(in_sync < replication_factor));
-            page.add(&metrics::AT_MIN_ISR, &labels, flag(in_sync == min_isr));
-            page.add(&metrics::PARTITION_UNDER_MIN_ISR, &labels, flag(in_sync < min_isr));
+            labels.add(page, &metrics::REPLICAS, replication_factor as f64);
+            labels.add(page, &metrics::IN_SYNC_REPLICAS, in_sync as f64);
+            labels.add(page, &node_names::PARTITION_UNDER_REPLICATED, flag(in_sync < replication_factor));
+            labels.add(page, &metrics::AT_MIN_ISR, flag(in_sync == min_isr));
+            labels.add(page, &metrics::PARTITION_UNDER_MIN_ISR, flag(in_sync < min_isr));
             if let Some(readable) = readable {
                 exporters::offsets(broker, exporters, name.topic.as_str(), &index, readable, page);
             }

@@ -169,6 +169,27 @@ impl Page {
     }
 }
 
+/// Labels that are rendered once for several metrics. Those of partitions are most of a large broker's scrape.
+#[derive(Debug)]
+pub struct RenderedLabels(String);
+
+impl RenderedLabels {
+    /// Renders the labels.
+    pub fn new(labels: &[(&str, &str)]) -> RenderedLabels {
+        let mut text = String::with_capacity(64);
+        Samples { text: &mut text, name: "", cluster: None }.write_series("", labels);
+        RenderedLabels(text)
+    }
+
+    /// Adds a sample with these labels to the page.
+    pub fn add(&self, page: &mut Page, metric: &Metric, value: f64) {
+        let mut samples = page.samples(metric);
+        samples.text.push_str(metric.name);
+        samples.text.push_str(&self.0);
+        samples.write_value(value);
+    }
+}
+
 /// Appends the samples of one metric to a text.
 pub(super) struct Samples<'a> {
     pub(super) text: &'a mut String,
