@@ -54,8 +54,9 @@ impl<'a> Evidence<'a> {
         let mut evidence = Evidence { cluster, checks, trust, current, effects: Vec::new(), withheld, impacts };
         let unavailable =
             if evidence.has_unavailable_partitions() { evidence.unavailable() } else { Unavailable::default() };
+        let repeated = crate::held_back::repeated(cluster, &findings);
         for finding in findings {
-            if evidence.is_current(&finding, &unavailable) {
+            if evidence.is_current(&finding, &unavailable) && !repeated.contains(&finding.id) {
                 evidence.current.push(finding);
             } else {
                 evidence.add_effect(finding);
@@ -205,7 +206,7 @@ impl<'a> Evidence<'a> {
         }
     }
 
-    /// Kafka keeps no trace of a group that never committed, so its absence does not show that it has recovered.
+    /// Kafka keeps no trace of a group that never committed, so the absence of a declared one is no recovery.
     fn awaits_first_commit(&self, problem: &Problem, id: &str) -> bool {
         let Some((topic, index)) = &problem.partition else { return false };
         let offsets = self.group(id).map(|group| &*group.offsets).unwrap_or_default();
@@ -214,7 +215,8 @@ impl<'a> Evidence<'a> {
             None => self.group(id).is_some_and(|group| group.members > 0 && !offsets.is_empty()),
         };
         let exists = self.cluster.snapshot.topics.iter().any(|known| known.name == *topic);
-        exists && !has_moved_on && !self.cluster.ignores_group(id)
+        let is_declared = self.cluster.lag_policy().expectation(id).role.is_some();
+        is_declared && exists && !has_moved_on && !self.cluster.ignores_group(id)
     }
 
     /// Returns whether a connector's own Connect cluster has responded recently.

@@ -17,6 +17,7 @@ mod alerter;
 mod cause;
 mod evidence;
 mod format;
+mod held_back;
 mod mute;
 mod outbox;
 mod problem;

@@ -4,8 +4,9 @@ use serde::Serialize;
 
 use crate::cluster::count;
 use crate::group_lag::TopicVerdict;
+use crate::group_loss;
 use crate::{Evidence, Finding, Kind, Severity, Subject};
-use logbus_lag::{Age, AgeSource, Assessment, Expectation, Policy, Role, Status};
+use logbus_lag::{Age, AgeSource, Assessment, Expectation, Policy, Role, Status, Supervision};
 use logbus_model::{SuggestedCommand, format};
 use logbus_ops::health::{Check, CheckId, Level, Unit};
 use logbus_ops::lag::{AssessedLag, Verdict, gap_hint};
@@ -72,6 +73,12 @@ pub struct GroupVerdict {
     /// The age of its oldest unread record, if one is known.
     #[serde(skip)]
     pub lag_ms: Option<i64>,
+    /// Its effective role and time limit.
+    #[serde(skip)]
+    pub supervision: Supervision,
+    /// The result of [`GroupVerdict::doubt`].
+    #[serde(skip)]
+    pub doubt: Option<String>,
     /// What the limits in records need to know of each topic.
     #[serde(skip)]
     pub topics: Vec<TopicVerdict>,
@@ -123,13 +130,21 @@ impl<'a> Worst<'a> {
 
     fn text(&self) -> String {
         let Worst { status, condition, example, partitions, places, .. } = self;
-        match (condition, example.assessment.gap) {
+        match condition {
             _ if *status == Status::Ok => condition.label().to_owned(),
-            (Condition::Offline, _) => format!("stalled: {} offline", count(*partitions, "partition")),
-            (Condition::LeaderUnreachable, _) => format!("stalled: {} unreachable", count(*partitions, "partition")),
-            (Condition::Pending, Some(gap)) => format!("not known yet{places}; {}", gap_hint(gap, example.topic)),
-            (Condition::Pending, None) => format!("not known yet{places}"),
-            (Condition::Rewound, _) => {
+            Condition::Offline => format!("stalled: {} offline", count(*partitions, "partition")),
+            Condition::LeaderUnreachable => format!("stalled: {} unreachable", count(*partitions, "partition")),
+            Condition::Pending => match gap_hint(&example.assessment, example.topic) {
+                Some(hint) => format!("not known yet{places}; {hint}"),
+                None => format!("not known yet{places}"),
+            },
+            _ if *status == Status::Unknown && example.assessment.is_in_doubt => {
+                format!("{}, but beyond its limit{places}", condition.label())
+            }
+            Condition::Stalled if !example.assessment.has_members => {
+                format!("stalled: its consumer makes no progress{places}")
+            }
+            Condition::Rewound => {
                 format!("{}{places}", Verdict::Rewound { records: example.assessment.rewound.unwrap_or(0) })
             }
             _ => format!("{}{places}", example.verdict),
@@ -191,7 +206,7 @@ impl<'a> Worst<'a> {
                 "it has skipped these records with auto.offset.reset=latest, or does not read them"
             }
             (Condition::Stalled, _) if assessment.is_uncommitted => "if it never commits by design, ignore it",
-            (Condition::Stalled, Some(gap)) => return Some(gap_hint(gap, topic)),
+            (Condition::Stalled, Some(_)) => return gap_hint(assessment, topic),
             (Condition::Stalled, None) if *lag == 1 => {
                 "it may commit the offset of its last record instead of the next one"
             }
@@ -204,11 +219,11 @@ impl<'a> Worst<'a> {
     }
 }
 
-fn total_lag<'a>(states: impl Iterator<Item = &'a PartitionState<'a>>) -> u64 {
+pub(crate) fn total_lag<'a>(states: impl Iterator<Item = &'a PartitionState<'a>>) -> u64 {
     states.fold(0, |sum, state| sum.saturating_add(state.lag))
 }
 
-fn about(group: &str, kind: Kind, severity: Severity, cause: String) -> Finding {
+pub(crate) fn about(group: &str, kind: Kind, severity: Severity, cause: String) -> Finding {
     Finding::new(kind, Subject::Group(group.to_owned()), severity, cause, SuggestedCommand::new("lag").arg(group))
 }
 
@@ -218,23 +233,29 @@ fn sentence(group: &str, condition: Condition, text: &str) -> String {
     format!("group {group}{} {text}", if is_adjective { " is" } else { ":" })
 }
 
-/// Returns the finding about deleted records, and a short form of it.
-fn loss(group: &str, states: &[PartitionState<'_>]) -> Option<(Finding, String)> {
-    let affected = || states.iter().filter_map(|state| Some((state, state.assessment.lost?)));
-    let (example, _) = affected().rev().max_by_key(|(_, records)| *records)?;
-    let records = affected().fold(0, |sum, (_, records)| records.saturating_add(sum));
-    let topic = example.topic.to_owned();
-    let partition = example.partition;
-    let partitions = affected().count();
-    let lost = count(records as usize, "record");
-    let more = if partitions > 1 { format!(" and {} more", partitions - 1) } else { String::new() };
-    let cause = format!("group {group} lost {lost} to deletion before it read them ({topic}-{partition}{more})");
-    let is_presumed = affected().all(|(state, _)| state.assessment.is_presumed);
-    let unread = total_lag(states.iter().filter(|state| state.topic == topic));
-    let effects = vec![format!("{} left on {topic}", count(unread as usize, "unread record"))];
-    let evidence = Evidence::DeletedUnread { records, topic, partition, partitions, is_presumed };
-    let finding = Finding { evidence, effects, ..about(group, Kind::UnreadDeleted, Severity::Fail, cause) };
-    Some((finding, format!("{lost} deleted unread")))
+/// Describes a group that is in doubt, with the setting that decides its verdict.
+fn describe_doubt(group: &str, states: &[PartitionState<'_>], supervision: Supervision) -> Option<String> {
+    let doubtful = states.iter().filter(|state| state.assessment.is_in_doubt);
+    let PartitionState { topic, assessment, .. } =
+        doubtful.max_by_key(|state| state.assessment.age.map(|age| age.ms))?;
+
+    let limit = format::millis(supervision.limit_ms);
+    let symptom = match assessment.age {
+        Some(age) => format!("lags by {} on {topic}, over its limit of {limit}", format::millis(age.ms)),
+        None => format!("has unread records on {topic}, and no progress within its limit of {limit}"),
+    };
+    let remedy = match (supervision.role, assessment.age) {
+        (None, _) => {
+            format!("add it to {} if it should always run, or else to {}", Policy::SERVICES_CONFIG, Policy::JOBS_CONFIG)
+        }
+        (Some(_), None) => {
+            gap_hint(assessment, topic).unwrap_or_else(|| "the age of its records is unknown".to_owned())
+        }
+        (Some(_), Some(_)) => {
+            format!("it is not known to catch up in time; raise {} if this lag is acceptable", Policy::MAX_TIME_CONFIG)
+        }
+    };
+    Some(format!("group {group} {symptom}; {remedy}"))
 }
 
 /// Returns the remark on partitions of which one is stuck or late.
@@ -267,6 +288,8 @@ impl GroupVerdict {
             partitions: 0,
             status: Status::Unknown,
             lag_ms: None,
+            supervision: Supervision::of(Expectation::default(), []),
+            doubt: None,
             topics: Vec::new(),
             may_have_members: true,
             findings: Vec::new(),
@@ -288,16 +311,19 @@ impl GroupVerdict {
 
     /// Evaluates a group from its partitions. There may be tens of thousands, so only the worst ones are formatted.
     pub fn of(group: &str, states: &[PartitionState<'_>], policy: &Policy) -> GroupVerdict {
+        let expectation = policy.expectation(group);
+        let assessments = states.iter().map(|state| &state.assessment);
+        let supervision = Supervision::of(expectation, assessments.clone());
         let Some(worst) = Worst::of(states, |verdict| Some((verdict.status(), verdict.shown()))) else {
             let text = Condition::Idle.label().to_owned();
             return GroupVerdict {
                 condition: Condition::Idle,
                 status: Status::Ok,
+                supervision,
                 ..GroupVerdict::unknown(group, text)
             };
         };
-        let expectation = policy.expectation(group);
-        let assessments = states.iter().map(|state| &state.assessment);
+
         let finding = |rate: &dyn Fn(&Assessment) -> Option<(Status, Condition)>| {
             Worst::of(states, rate)?.finding(group, states, expectation)
         };
@@ -309,7 +335,8 @@ impl GroupVerdict {
         let outage = finding(&|verdict| {
             (verdict.condition.is_outage() && verdict.should_run).then_some((Status::Fail, verdict.condition))
         });
-        let (lost, lost_text) = loss(group, states).unzip();
+        let (lost, lost_text) = group_loss::evaluate(group, states).unzip();
+        let has_failure = worst.status == Status::Fail || lost.is_some();
         let texts = [Some(worst.text()), over_limit(assessments.clone(), expectation), lost_text];
         GroupVerdict {
             group: group.to_owned(),
@@ -320,6 +347,8 @@ impl GroupVerdict {
             partitions: worst.partitions,
             status: worst.status,
             lag_ms: lag_ms(assessments),
+            supervision,
+            doubt: if has_failure { None } else { describe_doubt(group, states, supervision) },
             topics: states.chunk_by(|a, b| a.topic == b.topic).map(TopicVerdict::of).collect(),
             may_have_members: worst.example.assessment.has_members || worst.condition == Condition::Unknown,
             findings: [own, rewound, lost].into_iter().flatten().collect(),
@@ -338,10 +367,22 @@ impl GroupVerdict {
             condition: Condition::Ignored,
             status: Status::Ok,
             text,
+            doubt: None,
             findings: Vec::new(),
             outage: None,
             ..self
         }
+    }
+
+    /// Returns a sentence with the setting that decides the verdict, if the group is beyond its limit and neither fails
+    /// nor has evidence that it is healthy.
+    pub fn doubt(&self) -> Option<String> {
+        self.doubt.clone()
+    }
+
+    /// Returns whether the group has no consumer, and is known to need none.
+    pub fn is_inactive(&self) -> bool {
+        self.condition.is_inactive() && self.status == Status::Ok
     }
 
     /// Returns the finding for a group whose status has been unknown for too long.
@@ -364,6 +405,7 @@ impl GroupVerdict {
             _ if has(Kind::HighLag) => "over limit".to_owned(),
             Condition::Offline => format!("{} offline", self.partitions),
             Condition::LeaderUnreachable => format!("{} unreachable", self.partitions),
+            _ if self.status == Status::Unknown && self.doubt.is_some() => "in doubt".to_owned(),
             Condition::Pending => "not known yet".to_owned(),
             Condition::FallingBehind => "behind".to_owned(),
             other => other.label().to_owned(),
@@ -434,115 +476,11 @@ pub fn delete_offsets(group: &str, topic: &str) -> SuggestedCommand {
 
 /// Counts the groups that can have no finding, as in `2 groups inactive, 1 group ignored`.
 pub fn left_out(groups: &[GroupVerdict]) -> Option<String> {
-    let inactive = groups.iter().filter(|group| group.condition.is_inactive()).count();
+    let inactive = groups.iter().filter(|group| group.is_inactive()).count();
     let ignored = groups.iter().filter(|group| group.condition == Condition::Ignored).count();
     let counts = [(inactive, "inactive"), (ignored, "ignored")].into_iter().filter(|(groups, _)| *groups > 0);
     counts.map(|(groups, state)| format!("{} {state}", count(groups, "group"))).reduce(|a, b| format!("{a}, {b}"))
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-    use logbus_lag::Failure;
-
-    fn of(condition: Condition) -> Assessment {
-        let age = Some(Age { ms: 90_000, source: AgeSource::Arrival });
-        Assessment { condition, rates: Some((2.0, 1.0)), age, should_run: true, ..Assessment::default() }
-    }
-
-    fn failing(condition: Condition, failure: Failure) -> Assessment {
-        Assessment { failure: Some(failure), ..of(condition) }
-    }
-
-    fn group_with(config: (&str, &'static str), partitions: &[(u64, Assessment)]) -> GroupVerdict {
-        let state = |(partition, &(lag, assessment)): (i32, &(u64, Assessment))| PartitionState {
-            topic: "t",
-            partition,
-            lag,
-            assessment,
-            verdict: Verdict::of(&assessment, None, None, None),
-        };
-        let policy = Policy::read(|key| (key == config.0).then_some(config.1)).unwrap();
-        GroupVerdict::of("g", &Vec::from_iter((0..).zip(partitions).map(state)), &policy).unless_ignored(&policy)
-    }
-
-    fn group(partitions: &[(u64, Assessment)]) -> GroupVerdict {
-        group_with(("", ""), partitions)
-    }
-
-    fn ids(verdict: &GroupVerdict) -> Vec<String> {
-        verdict.findings.iter().map(|found| found.id.to_string()).collect()
-    }
-
-    #[test]
-    fn a_stalled_partition_outranks_a_larger_lag() {
-        let verdict = group(&[(9_000, of(Condition::FallingBehind)), (1, of(Condition::Stalled))]);
-        assert_eq!(ids(&verdict), ["group-stalled:g"]);
-        assert_eq!(verdict.findings[0].cause, "group g is stalled: has members but no commits (t-1)");
-    }
-
-    #[test]
-    fn an_offline_partition_hides_no_problem_of_another() {
-        let eventful = Assessment { rewound: Some(5), lost: Some(65), ..of(Condition::Ok) };
-        let verdict = group(&[(0, of(Condition::Offline)), (1, of(Condition::Stalled)), (1, eventful)]);
-        assert_eq!(verdict.text, "stalled: 1 partition offline; 65 records deleted unread");
-        assert_eq!(ids(&verdict), ["group-stalled:g", "group-rewound:g", "unread-deleted:g"]);
-        assert_eq!(verdict.outage.unwrap().cause, "group g is stalled: 1 partition offline");
-    }
-
-    #[test]
-    fn the_check_passes_only_if_every_group_is_known_to_keep_up() {
-        let level = |condition, is_complete| check(&[group(&[(1, of(condition))])], is_complete).level;
-        assert_eq!(level(Condition::Ok, true), Level::Ok);
-        assert_eq!(level(Condition::Ok, false), Level::Unknown);
-        assert_eq!(level(Condition::Pending, true), Level::Unknown);
-        assert_eq!(level(Condition::Stalled, false), Level::Warn);
-    }
-
-    #[test]
-    fn an_ignored_group_is_counted_and_has_no_finding() {
-        let verdict = group_with((Policy::IGNORE_CONFIG, "x, g*"), &[(1, of(Condition::Stalled))]);
-        let check = check(std::slice::from_ref(&verdict), true);
-        assert_eq!((ids(&verdict).len(), check.level, &*check.detail), (0, Level::Ok, "1 group ignored"));
-    }
-
-    #[test]
-    fn a_service_without_partitions_is_reported_although_its_pattern_matches_another_group() {
-        let policy = Policy::read(|key| (key == Policy::SERVICES_CONFIG).then_some("svc-*, shop")).unwrap();
-        let found = absent_services([("svc-a", true), ("svc-b", false), ("test", false)].into_iter(), &policy);
-        let ids = Vec::from_iter(found.iter().map(|finding| finding.id.to_string()));
-        assert_eq!(ids, ["group-stopped:svc-b", "group-stopped:shop"]);
-    }
-
-    #[test]
-    fn an_inactive_group_is_counted_and_has_no_finding() {
-        let verdict = group(&[(120_000, Assessment { should_run: false, ..of(Condition::Inactive) })]);
-        let check = check(std::slice::from_ref(&verdict), true);
-        assert_eq!((ids(&verdict).len(), check.level, &*check.detail), (0, Level::Ok, "1 group inactive"));
-    }
-
-    #[test]
-    fn a_failure_outranks_any_warning_and_names_the_topic_the_lag_and_the_limit() {
-        let late = failing(Condition::FallingBehind, Failure::Late);
-        let verdict = group_with((Policy::MAX_TIME_CONFIG, "1m"), &[(9_000, late), (1, of(Condition::HeldBack))]);
-        assert_eq!((ids(&verdict), verdict.level()), (vec!["high-lag:g".to_owned()], Level::Fail));
-        assert_eq!(verdict.findings[0].cause, "group g lags by 1m30s on t");
-        assert_eq!(verdict.findings[0].effects[..3], ["9,001 unread records on t", "lag time 1m30s", "limit 1m"]);
-    }
-
-    #[test]
-    fn a_stuck_group_keeps_the_id_of_its_warning() {
-        let [warning, failure] = [of(Condition::Stopped), failing(Condition::Stopped, Failure::Stuck)]
-            .map(|assessment| group(&[(5, assessment)]).findings.remove(0));
-        assert_eq!((warning.id, warning.severity, failure.severity), (failure.id, Severity::Warn, Severity::Fail));
-    }
-
-    #[test]
-    fn failing_verdicts_keep_their_released_metric_labels() {
-        use Condition::{FallingBehind, HeldBack, PastEnd, Rebalancing, Rewound, Stalled};
-        assert_eq!(
-            [Stalled, FallingBehind, Rebalancing, HeldBack, Rewound, PastEnd].map(Condition::label),
-            ["stalled", "falling behind", "rebalancing", "held back", "rewound", "past the log end"]
-        );
-    }
-}
+mod tests;

@@ -114,7 +114,9 @@ impl RecordLimits<'_> {
         let by_name = BTreeMap::from_iter(groups.iter().map(|group| (&*group.group, group)));
         let is_limited = |lag: &GroupLag| !self.is_notable(lag) || self.apply_to(lag, &by_name) == Some(true);
         let (limited, others): (Vec<_>, Vec<_>) = self.lags(measured, groups).into_iter().partition(is_limited);
-        let mut check = health::lag_check(Some(&limited), self.limits);
+        // A healthy backfill exceeds the default of the warning, and the verdicts warn of every unhealthy group.
+        let lag_warn = if self.reach == Reach::Default { self.limits.lag } else { self.limits.lag_warn };
+        let mut check = health::lag_check(Some(&limited), &Limits { lag_warn, ..*self.limits });
         let undecided = others.iter().find(|lag| self.apply_to(lag, &by_name).is_none());
         match (check.level, undecided, others.iter().max_by_key(|lag| lag.lag)) {
             (Level::Ok, Some(lag), _) => {

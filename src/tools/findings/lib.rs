@@ -27,6 +27,7 @@ mod finding;
 pub mod forecasts;
 pub mod group;
 pub mod group_lag;
+mod group_loss;
 mod id;
 mod inspect;
 pub mod notices;

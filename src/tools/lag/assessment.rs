@@ -7,7 +7,7 @@ use crate::{Condition, RebalanceLoop, Status};
 /// A symptom that has lasted for longer than the group's limit. The third failure is [`Assessment::lost`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Failure {
-    /// The oldest unread record has waited too long, and the backlog does not shrink.
+    /// The oldest unread record has waited too long, and the backlog does not drain in time.
     Late,
     /// Records wait, and the group has made no progress.
     Stuck,
@@ -48,6 +48,19 @@ pub enum Gap {
     History,
 }
 
+/// The reason why evidence could not be read.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ReadError {
+    /// A broker denied the request.
+    Denied,
+    /// No response came in time.
+    TimedOut,
+    /// The topic or the partition's leader is unavailable.
+    Unavailable,
+    /// A record could not be decoded.
+    Undecodable,
+}
+
 /// The verdict on a group in one partition.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub struct Assessment {
@@ -55,8 +68,14 @@ pub struct Assessment {
     pub condition: Condition,
     /// The symptom that makes it a failure.
     pub failure: Option<Failure>,
-    /// The number of records that were deleted before a group in use read them, now or recently.
+    /// Whether it is beyond its limit, and neither fails nor has evidence that it is healthy.
+    pub is_in_doubt: bool,
+    /// The number of records that a group in use has missed because deletion overtook it, now or recently.
     pub lost: Option<i64>,
+    /// The part of `lost` that the group has skipped, and that is still in the log.
+    pub recoverable: i64,
+    /// Whether the group's runs have shown that it is a service on this topic.
+    pub is_learned_service: bool,
     /// Whether the group should be running.
     pub should_run: bool,
     /// Whether a healthy consumer that commits rarely could still look the same.
@@ -65,6 +84,8 @@ pub struct Assessment {
     pub needs_sample: bool,
     /// What would decide a pending condition, or could explain a stall.
     pub gap: Option<Gap>,
+    /// The cause of the gap. Only the caller that tried to read the evidence can set it.
+    pub read_error: Option<ReadError>,
     /// Whether it shows that an earlier problem in this partition is over.
     pub is_recovered: bool,
     /// Whether the group has members.
@@ -81,6 +102,8 @@ pub struct Assessment {
     pub age: Option<Age>,
     /// Records produced and consumed per second, if a backlog was evaluated by them.
     pub rates: Option<(f64, f64)>,
+    /// The seconds in which its consumer drains the backlog of all its partitions at the measured rates.
+    pub drains_in_s: Option<f64>,
     /// The rebalance loop that is to blame.
     pub rebalance_loop: Option<RebalanceLoop>,
     /// The distance of a recent move backward, while the group is reading those records again.
@@ -98,10 +121,11 @@ impl Assessment {
 
     /// Returns what the condition and its duration mean for an operator.
     pub fn status(&self) -> Status {
-        match self.shown() {
+        let status = match self.shown() {
             _ if self.failure.is_some() => Status::Fail,
-            Condition::PastEnd | Condition::Rebalancing if !self.should_run => Status::Ok,
+            Condition::Rebalancing if !self.should_run => Status::Ok,
             condition => condition.status(),
-        }
+        };
+        if self.is_in_doubt { status.max(Status::Unknown) } else { status }
     }
 }

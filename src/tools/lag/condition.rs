@@ -68,7 +68,7 @@ conditions! {
     NoCommits = "no-commits", "no commits", Warn;
     /// The group should be running, and has a lag and no consumer.
     Stopped = "stopped", "stopped", Warn;
-    /// The group's backlog grows, or is older than the limit and does not shrink.
+    /// The group's backlog grows, or is older than the limit and does not drain in time.
     FallingBehind = "falling-behind", "falling behind", Warn;
     /// A committed offset moved back. No partition has this condition, only [`crate::Assessment::rewound`].
     Rewound = "rewound", "rewound", Warn;

@@ -2,6 +2,7 @@
 
 use std::cmp::Ordering;
 
+use crate::loss::Loss;
 use crate::partition::{PartitionState, Work};
 use crate::rhythm::{self, PROMPT_MS};
 use crate::topic::TopicState;
@@ -10,6 +11,8 @@ use crate::{
     ASSUMED_INTERVAL_MS, Age, AgeSource, Commits, GroupPoll, HISTORY_MS, NextRecord, Offsets, PartitionPoll, Role,
 };
 
+/// A group that has had no consumer for this time is abandoned, unless it is known to be a service.
+pub const ABANDONED_MS: i64 = 24 * HISTORY_MS;
 /// A frequent job is overdue after this many of its pauses.
 const MISSED_RUNS: i64 = 2;
 /// Members that leave after this time without progress were evicted: `max.poll.interval.ms` is five minutes by default.
@@ -39,6 +42,8 @@ pub(crate) enum Duty {
     Run { for_ms: i64 },
     /// It need not.
     Rest,
+    /// It has had no consumer for so long that it is no longer in use.
+    Abandoned,
     /// It has no consumer, and nothing shows whether it had one.
     Unknown,
 }
@@ -58,8 +63,9 @@ pub(crate) struct Trends {
 pub(crate) struct Evidence {
     pub(crate) work: Work,
     pub(crate) duty: Duty,
-    /// The time since the start of the latest run in which the group is not known to have had a consumer.
-    pub(crate) paused_ms: i64,
+    /// Whether the group's runs have shown that it is a service.
+    pub(crate) is_service: bool,
+    pub(crate) lag: i64,
     pub(crate) presence: Presence,
     /// Whether a member or a recent commit shows a consumer.
     pub(crate) has_consumer: bool,
@@ -71,6 +77,8 @@ pub(crate) struct Evidence {
     pub(crate) age: Option<Age>,
     /// How long the oldest record that the group must read has waited, at least.
     pub(crate) wait_ms: i64,
+    /// The part of that wait in which the group had to read it: since its run began, and since a rewind.
+    pub(crate) late_ms: i64,
     /// Whether it is known not to have waited much longer.
     pub(crate) is_wait_known: bool,
     /// How long records have waited without progress, at least.
@@ -91,7 +99,7 @@ pub(crate) struct Evidence {
     pub(crate) is_presumed: bool,
     /// The records that are gone, and that the group has not committed.
     pub(crate) deleted: i64,
-    pub(crate) recent_loss: Option<i64>,
+    pub(crate) recent_loss: Loss,
     pub(crate) rewound: Option<i64>,
 }
 
@@ -106,6 +114,8 @@ pub(crate) struct Case<'a> {
     pub(crate) job_pause_ms: Option<i64>,
     /// The commit interval that polls have seen.
     pub(crate) interval_ms: Option<i64>,
+    /// Whether the group has a committed offset in some partition.
+    pub(crate) has_commits: bool,
 }
 
 impl Evidence {
@@ -128,10 +138,15 @@ impl Evidence {
         let idle_ms = if let Duty::Run { for_ms } = duty { idle_ms.min(for_ms) } else { idle_ms };
         let trends = case.trends(idle_ms >= case.overdue_ms());
         let age = case.arrival_age().or_else(|| case.estimated_age(trends, idle_ms));
+        let wait_ms = if work == Work::Records { case.wait_ms(age) } else { 0 };
+        let paused_ms = case.topic.runs.last(at).map_or(0, |run| run.paused_ms + run.seen_ms);
+        let running_ms = if let Duty::Run { for_ms } = duty { for_ms - paused_ms } else { 0 };
+
         Evidence {
             work,
             duty,
-            paused_ms: case.topic.runs.last(at).map_or(0, |run| run.paused_ms + run.seen_ms),
+            is_service: case.topic.runs.is_service,
+            lag: offsets.lag,
             presence,
             has_consumer: case.has_consumer(),
             has_traffic: state.trend.first.end < offsets.end || seen.estimated_in_rate > Some(0.0),
@@ -141,7 +156,8 @@ impl Evidence {
                 Work::MaybeMarker => None,
                 Work::MaybeSkipped | Work::Records => age,
             },
-            wait_ms: if work == Work::Records { case.wait_ms(age) } else { 0 },
+            wait_ms,
+            late_ms: wait_ms.min(running_ms).min(state.replay_ms(at).unwrap_or(i64::MAX)),
             is_wait_known: match offsets.committed {
                 Some(_) => age.is_some(),
                 None => state.arrivals.max_age_ms(at).or(seen.logged.new_record_ms).is_some(),
@@ -215,7 +231,10 @@ impl Case<'_> {
         // The history may begin after the last progress of members that left as they should.
         let known_ms = self.seen.logged.commits.map(|commits| commits.unchanged_ms.max(at - self.state.first_at));
         let idle_ms = idle_ms.min(known_ms.unwrap_or(idle_ms));
+        // A script that reads without commits and leaves looks the same, but does not come back.
+        let is_expected = self.has_commits || expectation.role.is_some() || run.is_some_and(|run| run.paused_ms > 0);
         let was_evicted = self.presence == Presence::Left
+            && is_expected
             && run
                 .is_some_and(|run| idle_ms.min(run.started_ms) - run.seen_ms >= EVICTION_MS.min(expectation.limit_ms));
         let is_past_known =
@@ -227,9 +246,29 @@ impl Case<'_> {
             _ if self.has_consumer() => Duty::Run { for_ms: self.run_start_ms().unwrap_or(i64::MAX) },
             _ if was_evicted => Duty::Run { for_ms: run.map_or(0, |run| run.started_ms) },
             Some(Role::Job) => Duty::Rest,
+            None if self.unused_ms() >= ABANDONED_MS => Duty::Abandoned,
             None if is_past_known => Duty::Rest,
             None => Duty::Unknown,
         }
+    }
+
+    /// Returns how long the partition has had no consumer, by its commits or by the age of its unread records.
+    fn unused_ms(&self) -> i64 {
+        let at = self.poll.at;
+        // A single commit may be an offset reset.
+        if let Some(run) = self.topic.runs.last(at).filter(|run| run.started_ms > run.seen_ms) {
+            return run.seen_ms;
+        }
+
+        let watched_ms = at - self.state.first_at;
+        let logged_ms = self.seen.logged.commits.map_or(0, |commits| commits.unchanged_ms);
+
+        // Retention may be shorter than a day. The deleted records are taken to have arrived at the rate of the others.
+        let offsets = self.offsets();
+        let deleted_share = self.state.deleted(offsets) as f64 / offsets.lag.max(1) as f64;
+        let age_ms = self.timestamp_age().map_or(0.0, |age| age.ms as f64 * (1.0 + deleted_share));
+
+        watched_ms.max(logged_ms).max(age_ms as i64)
     }
 
     /// Returns the time since the latest run started, unless it may be older than the polls and the history.

@@ -73,7 +73,8 @@ impl GroupState {
 
     fn observe_members(&mut self, poll: &GroupPoll<'_>) {
         let unchanged_since = self.members.filter(|(count, _)| *count == poll.members).map(|(_, since)| since);
-        if self.members.is_none() || unchanged_since.is_some_and(|since| poll.at - since >= DEPLOYMENT_MS) {
+        let deployment_ms = DEPLOYMENT_MS.min(poll.expectation.limit_ms);
+        if self.members.is_none() || unchanged_since.is_some_and(|since| poll.at - since >= deployment_ms) {
             self.usual_members = poll.members;
         }
         match self.members {
@@ -112,8 +113,9 @@ impl GroupState {
                 continue;
             };
             let (_, state) = &mut topic.partitions[slot];
-            if state.deleted(offsets) > 0 {
-                state.add_loss(records, poll.at);
+            let ahead = records - state.recent_loss(poll.at).passed;
+            if ahead > 0 && state.deleted(offsets) > 0 {
+                state.add_loss(ahead, poll.at);
             }
         }
     }
@@ -123,6 +125,7 @@ impl GroupState {
     pub fn assess(&self, poll: &GroupPoll<'_>) -> Vec<Assessment> {
         let interval_ms = self.rhythm.interval_ms();
         let job_pause_ms = self.job_pause_ms();
+        let has_commits = poll.has_commits();
         let mut all = Vec::with_capacity(poll.partitions.len());
         for (partitions, membership) in self.by_topic(poll) {
             let topic = &*self.state_of(poll, partitions, membership);
@@ -130,7 +133,8 @@ impl GroupState {
             for (seen, (_, state)) in partitions.iter().zip(&topic.partitions) {
                 let presence =
                     if is_unsubscribed { Presence::Unsubscribed } else { self.presence(poll, seen, membership) };
-                all.push(Evidence::of(&Case { poll, seen, topic, state, presence, job_pause_ms, interval_ms }));
+                let case = Case { poll, seen, topic, state, presence, job_pause_ms, interval_ms, has_commits };
+                all.push(Evidence::of(&case));
             }
         }
         let mut consumers: BTreeMap<Option<usize>, Consumer> = BTreeMap::new();

@@ -50,7 +50,6 @@ struct Member {
 struct Departed {
     joined_ms: Option<i64>,
     left_ms: i64,
-    was_dedicated: bool,
 }
 
 /// The commits of a consumer that is not a member. The times are since the Unix epoch.
@@ -165,12 +164,7 @@ impl GroupHistory {
         let leaving = self.members.iter().filter(|(id, _)| has_left(id));
         let departed: Vec<_> = leaving
             .flat_map(|(_, member)| member.topics.iter().map(|topic| (topic, member.changed_ms)))
-            .map(|(topic, joined_ms)| {
-                (
-                    topic.clone(),
-                    Departed { joined_ms, left_ms, was_dedicated: self.subscription(topic) == Subscription::Dedicated },
-                )
-            })
+            .map(|(topic, joined_ms)| (topic.clone(), Departed { joined_ms, left_ms }))
             .collect();
         self.departed.extend(departed);
         self.members.retain(|id, _| !has_left(id));
@@ -191,7 +185,7 @@ impl GroupHistory {
         let joined_ms = departed.and_then(|member| member.joined_ms).map_or(i64::MIN, |ms| ms + TOGETHER_MS);
         let is_replaced =
             |ms: i64| self.members.values().any(|member| member.changed_ms >= Some(joined_ms.max(ms - DEPLOYMENT_MS)));
-        departed.is_some_and(|member| member.was_dedicated) || last_commit_ms.is_some_and(|ms| !is_replaced(ms))
+        last_commit_ms.is_some_and(|ms| !is_replaced(ms))
     }
 
     fn note_departure(&mut self, time_ms: i64) {

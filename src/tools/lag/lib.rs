@@ -10,12 +10,13 @@
 //! |---|---|
 //! | `poll` | The input: offsets and members at one time |
 //! | `history`, `logged` | What `__consumer_offsets` shows of the time before and between polls |
-//! | `policy` | The operator's limits, services, jobs and ignored groups |
+//! | `policy`, `supervision` | The operator's limits, services, jobs and ignored groups, and the role that applies |
 //! | `group`, `topic`, `partition` | The state, and how a poll changes it |
 //! | `runs` | When a topic had a consumer, and whether that is a service |
 //! | `readers` | Whether the group has left a topic, or its consumer has stopped |
 //! | `arrivals` | When the unread records arrived |
 //! | `progress` | Whether a commit is progress, a rewind or a repetition |
+//! | `loss` | How many records the group has lost or skipped |
 //! | `rhythm` | How long the group takes to commit |
 //! | `trend` | Whether a backlog grows |
 //! | `evidence` | The measurements that follow from the state |
@@ -28,6 +29,7 @@ mod evidence;
 mod group;
 mod history;
 mod logged;
+mod loss;
 mod partition;
 mod policy;
 mod poll;
@@ -36,11 +38,13 @@ mod readers;
 mod rhythm;
 mod rules;
 mod runs;
+mod supervision;
 mod topic;
 mod trend;
 
-pub use assessment::{Age, AgeSource, Assessment, Failure, Gap};
+pub use assessment::{Age, AgeSource, Assessment, Failure, Gap, ReadError};
 pub use condition::{Condition, Status};
+pub use evidence::ABANDONED_MS;
 pub use group::{GroupState, SavedGroup};
 pub use history::{CommitSchedule, GroupHistory, HISTORY_MS, Summary};
 pub use logged::{Commits, LastRun, Logged, RebalanceLoop};
@@ -48,6 +52,8 @@ pub use policy::{Expectation, Policy, Role};
 pub use poll::{GroupPoll, NextRecord, Offsets, Outage, PartitionPoll, is_rebalancing};
 pub use readers::Subscription;
 use rhythm::ASSUMED_INTERVAL_MS;
+pub use rhythm::PROMPT_MS;
+pub use supervision::{RoleSource, Supervision};
 
 #[cfg(test)]
 mod tests;

@@ -1,6 +1,7 @@
 //! What is remembered about a group in one partition, and how a poll changes it.
 
 use crate::arrivals::Arrivals;
+use crate::loss::Loss;
 use crate::progress::{Progress, Step};
 use crate::rhythm::PROMPT_MS;
 use crate::trend::{Sample, Trend};
@@ -8,8 +9,6 @@ use crate::{GroupPoll, NextRecord, Offsets, PartitionPoll};
 
 /// How long a rewind is reported, unless the group has read those records again.
 const REWIND_MS: i64 = 5 * 60_000;
-/// How long a loss is reported after the group has moved on.
-const LOSS_MS: i64 = 10 * 60_000;
 /// A longer time without offsets was an outage, which may have kept the consumer from committing too.
 const MAX_POLL_GAP_MS: i64 = 2 * 60_000;
 /// A consumer may have read this many times its usual rate since its last commit.
@@ -61,8 +60,7 @@ pub(crate) struct PartitionState {
 struct Events {
     /// The committed offsets before and after.
     rewind: Option<(i64, i64, i64)>,
-    /// The number of records.
-    loss: Option<(i64, i64)>,
+    loss: Option<Loss>,
     progress: Progress,
 }
 
@@ -121,18 +119,19 @@ impl PartitionState {
             Work::MaybeSkipped if previous.is_none() => {}
             _ => self.arrivals.add_idle(at),
         }
+        let has_jumped = has_moved && self.follow_loss(before, now, offsets, overdue_ms);
         let step = step.filter(|step| *step != Step::Repeat)?;
         self.moved_at = Some(at);
         if step == Step::Back && committed.is_some() {
             (self.trend, self.was_caught_up) = (Trend::new(now), false);
             return None;
         }
-        if idle_ms > expectation.limit_ms || committed.is_none() {
+        if idle_ms > expectation.limit_ms || committed.is_none() || has_jumped {
             self.trend = Trend::new(now);
         } else if idle_ms >= overdue_ms {
             self.trend.resume(now);
         }
-        self.was_caught_up = self.arrivals.max_age_ms(at).is_some() && self.arrivals.min_age_ms(at) <= PROMPT_MS;
+        self.was_caught_up = self.is_caught_up(at);
         self.trend.add_commit(now, !self.was_caught_up, expectation.window_ms());
         Some(SeenCommit { wait_ms: idle_ms.max(at - before.at) })
     }
@@ -168,6 +167,34 @@ impl PartitionState {
         }
     }
 
+    /// Applies a new committed offset to a recent loss. Returns whether the group has jumped to the log end.
+    fn follow_loss(&mut self, before: Sample, now: Sample, offsets: Offsets, overdue_ms: i64) -> bool {
+        let readable = self.trend.last_rate.unwrap_or(0.0) * overdue_ms as f64 / 1000.0;
+        let is_at_end = now.position >= before.end || self.is_caught_up(now.at);
+        let Some(loss) = self.events.as_mut().and_then(|events| events.loss.as_mut()) else { return false };
+
+        if now.position < before.position {
+            loss.rewind(now.position.max(offsets.start));
+            return false;
+        }
+        if loss.ahead == 0 || now.position < offsets.start {
+            return false;
+        }
+
+        let has_jumped = is_at_end && now.position.saturating_sub(offsets.start) as f64 > readable;
+        if has_jumped {
+            loss.jump(before.position, now.position);
+        } else {
+            loss.resume();
+        }
+        has_jumped
+    }
+
+    /// Returns whether all unread records have just arrived.
+    fn is_caught_up(&self, at: i64) -> bool {
+        self.arrivals.max_age_ms(at).is_some() && self.arrivals.min_age_ms(at) <= PROMPT_MS
+    }
+
     fn observe_markers(&mut self, seen: &PartitionPoll<'_>, offsets: Offsets, has_moved: bool) {
         let is_retained = offsets.lag > 0 && offsets.committed >= Some(offsets.start);
         if is_retained && self.work(seen, offsets) != Work::Records {
@@ -195,17 +222,27 @@ impl PartitionState {
         }
     }
 
+    /// Records that this many records ahead of the committed offset were deleted unread.
     pub(crate) fn add_loss(&mut self, records: i64, at: i64) {
-        let records = records.max(self.recent_loss(at).unwrap_or(0));
-        self.events.get_or_insert_default().loss = Some((at, records));
+        let mut loss = self.recent_loss(at);
+        loss.add_deleted(records, at);
+        self.events.get_or_insert_default().loss = Some(loss);
     }
 
-    pub(crate) fn recent_loss(&self, at: i64) -> Option<i64> {
-        self.events.as_ref()?.loss.filter(|(then, _)| at - then < LOSS_MS).map(|(_, records)| records)
+    /// Returns the losses that are still reported. They are zero if there are none.
+    pub(crate) fn recent_loss(&self, at: i64) -> Loss {
+        self.events.as_ref().and_then(|events| events.loss).filter(|loss| loss.is_recent(at)).unwrap_or_default()
+    }
+
+    /// Returns the time since a rewind, while the group is reading those records again.
+    pub(crate) fn replay_ms(&self, at: i64) -> Option<i64> {
+        let (then, from, _) = self.events.as_ref()?.rewind?;
+        let (now, _) = self.last?;
+        (now.position < from).then_some(at - then)
     }
 
     pub(crate) fn recent_rewind(&self, at: i64) -> Option<i64> {
-        let ((then, from, to), (now, _)) = (self.events.as_ref()?.rewind?, self.last?);
-        (at - then < REWIND_MS && now.position < from).then_some(from.saturating_sub(to))
+        let (_, from, to) = self.events.as_ref()?.rewind?;
+        (self.replay_ms(at)? < REWIND_MS).then_some(from.saturating_sub(to))
     }
 }

@@ -25,11 +25,13 @@ pub struct Expectation {
     pub limit_ms: i64,
     /// Without a role, the length of the group's runs decides.
     pub role: Option<Role>,
+    /// Whether the operator has set the limit. It then holds even while the backlog drains.
+    pub is_explicit: bool,
 }
 
 impl Default for Expectation {
     fn default() -> Expectation {
-        Expectation { limit_ms: DEFAULT_LIMIT_MS, role: None }
+        Expectation { limit_ms: DEFAULT_LIMIT_MS, role: None, is_explicit: false }
     }
 }
 
@@ -116,6 +118,7 @@ impl Policy {
         Expectation {
             limit_ms: limit.map_or(DEFAULT_LIMIT_MS, |(_, ms)| *ms),
             role: best_match(&self.roles, group).map(|(_, role)| *role).or(implied),
+            is_explicit: limit.is_some(),
         }
     }
 }

@@ -19,6 +19,13 @@ pub struct GroupPoll<'a> {
     pub partitions: Vec<PartitionPoll<'a>>,
 }
 
+impl GroupPoll<'_> {
+    /// Returns whether the group has a committed offset in some partition.
+    pub(crate) fn has_commits(&self) -> bool {
+        self.partitions.iter().any(|p| p.offsets.is_ok_and(|offsets| offsets.committed.is_some()))
+    }
+}
+
 /// A group in one partition.
 #[derive(Clone, Copy, Debug)]
 pub struct PartitionPoll<'a> {

@@ -20,10 +20,9 @@ pub enum Subscription {
     /// No member is known to subscribe to it.
     #[default]
     None,
-    /// A member does.
+    /// A member does. Older recordings have a second name for this.
+    #[serde(alias = "dedicated")]
     Shared,
-    /// A member subscribes to nothing else, and another does not subscribe to it. So that one cannot replace the first.
-    Dedicated,
     /// No member does, and the offsets topic shows that its consumer left without a replacement.
     Abandoned,
 }
@@ -31,25 +30,13 @@ pub enum Subscription {
 impl Subscription {
     /// Classifies a topic by the topics of each member.
     pub fn of<'a>(topic: &str, members: impl IntoIterator<Item = &'a [String]>) -> Subscription {
-        let mut is_read = false;
-        let mut has_own = false;
-        let mut has_other = false;
-        for topics in members {
-            let reads = topics.iter().any(|name| name == topic);
-            is_read |= reads;
-            has_own |= reads && topics.len() == 1;
-            has_other |= !reads && !topics.is_empty();
-        }
-        match (is_read, has_own && has_other) {
-            (false, _) => Subscription::None,
-            (true, false) => Subscription::Shared,
-            (true, true) => Subscription::Dedicated,
-        }
+        let is_read = members.into_iter().flatten().any(|name| name == topic);
+        if is_read { Subscription::Shared } else { Subscription::None }
     }
 
     /// Returns whether a member subscribes to the topic.
     pub const fn is_current(self) -> bool {
-        matches!(self, Subscription::Shared | Subscription::Dedicated)
+        matches!(self, Subscription::Shared)
     }
 }
 
@@ -60,7 +47,6 @@ pub(crate) enum Readers {
     Unseen,
     Present {
         usual_members: usize,
-        is_dedicated: bool,
     },
     /// They are gone, and the group has fewer members than before.
     Missing {
@@ -80,25 +66,18 @@ impl Readers {
     pub(crate) fn after(self, group: Membership, subscription: Subscription, has_history: bool, at: i64) -> Readers {
         match (group.reads_topic, self) {
             (None, _) => self,
-            (Some(true), _) => {
-                // Subscriptions are polled less often than assignments.
-                let was_dedicated = matches!(self, Readers::Present { is_dedicated: true, .. });
-                let is_dedicated =
-                    if subscription.is_current() { subscription == Subscription::Dedicated } else { was_dedicated };
-                Readers::Present { usual_members: group.usual_members, is_dedicated }
-            }
+            (Some(true), _) => Readers::Present { usual_members: group.usual_members },
             (_, Readers::Unseen | Readers::Unsubscribed { is_final: false }) => match subscription {
                 Subscription::Abandoned => Readers::Abandoned,
                 _ => Readers::Unsubscribed { is_final: has_history },
             },
-            (_, Readers::Present { is_dedicated: true, .. }) => Readers::Abandoned,
             (_, Readers::Missing { since, .. }) if at - since > DEPLOYMENT_MS => Readers::Abandoned,
-            (_, Readers::Present { usual_members, .. } | Readers::Missing { usual_members, .. })
+            (_, Readers::Present { usual_members } | Readers::Missing { usual_members, .. })
                 if group.members >= usual_members =>
             {
                 Readers::Unsubscribed { is_final: true }
             }
-            (_, Readers::Present { usual_members, .. }) => Readers::Missing { usual_members, since: at },
+            (_, Readers::Present { usual_members }) => Readers::Missing { usual_members, since: at },
             (_, Readers::Missing { .. } | Readers::Abandoned | Readers::Unsubscribed { .. }) => self,
         }
     }

@@ -9,7 +9,7 @@ pub(crate) const ASSUMED_INTERVAL_MS: i64 = 60_000;
 /// A longer pause between two commits is idle time or an incident, not a commit interval.
 pub(crate) const MAX_INTERVAL_MS: i64 = 15 * 60_000;
 /// Records may always stay uncommitted for this time: several times the default `auto.commit.interval.ms`.
-pub(crate) const PROMPT_MS: i64 = 30_000;
+pub const PROMPT_MS: i64 = 30_000;
 /// A commit is overdue after this many commit intervals.
 const MISSED_COMMITS: i64 = 3;
 /// The number of waits that are kept.

@@ -9,6 +9,9 @@ use crate::{
     Outage, PartitionPoll, Role, is_rebalancing,
 };
 
+/// With the default limit, a backlog that drains within this many limits is not late.
+const DRAIN_LIMITS: f64 = 4.0;
+
 /// What all partitions of a group have in common.
 #[derive(Clone, Copy)]
 #[expect(clippy::struct_excessive_bools, reason = "independent facts")]
@@ -27,7 +30,7 @@ impl Group {
         Group {
             expectation: poll.expectation,
             has_members: poll.members > 0,
-            has_commits: poll.partitions.iter().any(|p| p.offsets.is_ok_and(|offsets| offsets.committed.is_some())),
+            has_commits: poll.has_commits(),
             is_running: evidence.iter().any(|evidence| evidence.has_consumer),
             is_rebalancing: is_rebalancing(poll.state),
             is_share: poll.is_share,
@@ -38,15 +41,22 @@ impl Group {
 /// The backlog of one consumer over its partitions, which it takes in turn.
 #[derive(Default)]
 pub(crate) struct Consumer {
+    lag: i64,
     trends: Trends,
     /// Whether it makes progress on some of that backlog.
     is_busy: bool,
+    /// Whether the rate of some of that progress is unknown.
+    lacks_rate: bool,
 }
 
 impl Consumer {
     pub(crate) fn add(&mut self, partition: &Evidence) {
         if partition.has_consumer && !partition.keeps_up() {
-            self.is_busy |= partition.has_advanced && !partition.is_overdue();
+            let is_advancing = partition.has_advanced && !partition.is_overdue();
+            self.is_busy |= is_advancing;
+            self.lacks_rate |= is_advancing && partition.trends.is_none();
+            self.lag = self.lag.saturating_add(partition.lag);
+
             let Trends { recent, lasting } = partition.trends.unwrap_or_default();
             self.trends.recent.add(recent);
             self.trends.lasting.add(lasting);
@@ -71,15 +81,22 @@ pub(crate) fn assess(seen: &PartitionPoll<'_>, evidence: &Evidence, consumer: &C
         Condition::Ok => evidence.work == Work::Records && (trends.recent.shrinks() || !evidence.keeps_up()),
         _ => matches!(symptom, Condition::CatchingUp | Condition::FallingBehind),
     });
-    let rates = rates.map(|trends| if rules.is_over_limit() { trends.lasting } else { trends.recent });
+    let in_window = |trends: Trends| if rules.is_over_limit() { trends.lasting } else { trends.recent };
+    let rates = rates.map(in_window);
+    let failure = rules.failure(symptom);
+
     Assessment {
         condition,
-        failure: rules.failure(symptom),
+        failure,
+        is_in_doubt: failure.is_none() && rules.lacks_evidence(symptom),
         lost: rules.lost(symptom),
+        recoverable: seen.offsets.map_or(0, |offsets| evidence.recent_loss.recoverable(offsets.start)),
+        is_learned_service: evidence.is_service && symptom != Condition::Unsubscribed,
         should_run,
         is_presumed: evidence.is_presumed,
         needs_sample: rules.needs_sample(symptom),
         gap: rules.gap(condition),
+        read_error: None,
         is_recovered: rules.is_recovered(symptom),
         has_members: group.has_members,
         is_uncommitted: seen.offsets.is_ok_and(|offsets| offsets.committed.is_none()),
@@ -91,6 +108,7 @@ pub(crate) fn assess(seen: &PartitionPoll<'_>, evidence: &Evidence, consumer: &C
         idle_ms: evidence.idle_ms,
         age: evidence.age.or(rules.is_over_limit().then_some(Age { ms: evidence.wait_ms, source: AgeSource::Arrival })),
         rates: rates.map(|rates| (rates.produced, rates.consumed)),
+        drains_in_s: rates.and_then(|_| in_window(consumer.trends).drains_in_s(consumer.lag)),
         rebalance_loop: seen.logged.rebalance_loop.filter(|_| condition == Condition::Rebalancing),
         rewound: evidence.rewound.filter(|_| should_run),
     }
@@ -100,17 +118,37 @@ impl Rules<'_> {
     /// Decides whether a group fails. Only its limit and the measured times matter.
     fn failure(&self, condition: Condition) -> Option<Failure> {
         let evidence = self.evidence;
-        let limit_ms = self.group.expectation.limit_ms;
-        let Duty::Run { for_ms } = evidence.duty else { return None };
-        let is_measured = evidence.trends.is_some() && evidence.has_advanced || self.awaits_turn();
         match condition {
+            _ if !matches!(evidence.duty, Duty::Run { .. }) => None,
             _ if self.seen.offsets.is_err() || condition == Condition::Unsubscribed => None,
-            _ if evidence.idle_ms > limit_ms && !self.awaits_turn() => Some(Failure::Stuck),
-            _ if evidence.wait_ms.min(for_ms - evidence.paused_ms) > limit_ms && is_measured && !self.shrinks() => {
-                Some(Failure::Late)
-            }
+            _ if evidence.idle_ms > self.group.expectation.limit_ms && !self.awaits_turn() => Some(Failure::Stuck),
+            _ if self.is_late() => Some(Failure::Late),
             _ => None,
         }
+    }
+
+    fn is_late(&self) -> bool {
+        let evidence = self.evidence;
+        let expectation = self.group.expectation;
+        let is_measured = evidence.trends.is_some() && evidence.has_advanced || self.has_rate_of_consumer();
+        let is_excused = !expectation.is_explicit && self.drains_in_time();
+        evidence.late_ms > expectation.limit_ms && is_measured && !is_excused
+    }
+
+    /// Returns whether the group may be beyond its limit, and nothing shows that this is harmless.
+    fn lacks_evidence(&self, condition: Condition) -> bool {
+        let evidence = self.evidence;
+        let Expectation { limit_ms, role, .. } = self.group.expectation;
+        // Without the age of a record, the time since the last commit is all that is known of its wait.
+        let unchanged_ms = self.seen.logged.commits.map_or(0, |commits| commits.unchanged_ms);
+        let is_undated = evidence.work == Work::Records && evidence.age.is_none() && evidence.lag > 0;
+        let is_beyond_limit = self.is_over_limit() || is_undated && unchanged_ms > limit_ms;
+
+        let is_harmless = condition == Condition::Unsubscribed
+            || evidence.duty == Duty::Abandoned
+            || role == Some(Role::Job) && evidence.late_ms <= limit_ms
+            || evidence.has_consumer && self.drains_in_time();
+        is_beyond_limit && self.seen.offsets.is_ok() && !is_harmless
     }
 
     /// Returns the records that a group in use has lost. One that commits on time may have read the deleted ones.
@@ -118,7 +156,9 @@ impl Rules<'_> {
         let evidence = self.evidence;
         let is_in_use = matches!(evidence.duty, Duty::Run { .. }) || condition == Condition::BetweenRuns;
         let is_unread = evidence.deleted > 0 && (evidence.is_overdue() || evidence.presence == Presence::Left);
-        is_unread.then_some(evidence.deleted).max(evidence.recent_loss).filter(|_| is_in_use)
+        let ahead = if is_unread { evidence.deleted } else { 0 };
+        let records = evidence.recent_loss.passed.saturating_add(ahead.max(evidence.recent_loss.ahead));
+        (is_in_use && records > 0).then_some(records)
     }
 
     /// Explains what the group is doing.
@@ -133,14 +173,15 @@ impl Rules<'_> {
             (Ok(offsets), ..) if offsets.is_past_end() => Condition::PastEnd,
             (_, Work::None, _) => Condition::Ok,
             (_, Work::MaybeSkipped, _) => self.without_commit(),
-            (_, _, Duty::Rest) if self.group.is_running => Condition::Unsubscribed,
+            (_, _, Duty::Rest | Duty::Abandoned) if self.group.is_running => Condition::Unsubscribed,
             (_, _, Duty::Rest) if self.group.expectation.role == Some(Role::Job) => Condition::BetweenRuns,
-            (_, _, Duty::Rest) => Condition::Inactive,
+            (_, _, Duty::Rest | Duty::Abandoned) => Condition::Inactive,
+            // A consumer that uses `assign()` is no member, and these records are not due yet.
+            (_, Work::Records, Duty::Unknown) if self.seen.logged.is_standalone && self.is_prompt() => Condition::Ok,
             (_, _, Duty::Unknown) | (_, Work::MaybeMarker, _) => Condition::Pending,
             _ if evidence.presence == Presence::Left && self.is_between_runs() => Condition::BetweenRuns,
             _ if evidence.presence == Presence::Left => Condition::Stopped,
-            _ if !evidence.is_overdue() => self.with_progress(),
-            _ if self.awaits_turn() && evidence.idle_ms <= self.group.expectation.limit_ms => self.with_progress(),
+            _ if !evidence.is_overdue() || self.awaits_turn() => self.with_progress(),
             // A consumer that uses `assign()` may commit nothing while it waits for a transaction.
             _ if self.seen.is_held => Condition::HeldBack,
             _ if evidence.has_consumer => Condition::Stalled,
@@ -168,8 +209,9 @@ impl Rules<'_> {
         let grows = |own: Trends| [own.recent, own.lasting, consumer.recent].iter().all(|rates| rates.grows());
         match evidence.trends {
             _ if evidence.since_progress_ms.is_none() && evidence.wait_ms >= evidence.overdue_ms => Condition::Pending,
+            _ if self.is_over_limit() && self.awaits_turn() && self.consumer.lacks_rate => Condition::Pending,
             None if self.is_over_limit() && !self.awaits_turn() => Condition::Pending,
-            _ if self.is_over_limit() && self.shrinks() => Condition::CatchingUp,
+            _ if self.is_over_limit() && self.drains_in_s().is_some() && !self.is_late() => Condition::CatchingUp,
             _ if self.is_over_limit() => Condition::FallingBehind,
             _ if evidence.keeps_up() => Condition::Ok,
             Some(own) if own.recent.shrinks() || consumer.recent.shrinks() => Condition::CatchingUp,
@@ -190,9 +232,26 @@ impl Rules<'_> {
         self.evidence.wait_ms > self.group.expectation.limit_ms
     }
 
-    /// Returns whether the partition's backlog shrinks, or that of its consumer, which will get to it too.
-    fn shrinks(&self) -> bool {
-        self.evidence.trends.is_some_and(|own| own.lasting.shrinks()) || self.consumer.trends.lasting.shrinks()
+    fn is_prompt(&self) -> bool {
+        self.evidence.is_wait_known && self.evidence.wait_ms <= PROMPT_MS && !self.is_over_limit()
+    }
+
+    /// Returns the seconds in which the partition's backlog drains, or that of its consumer, which will get to it too.
+    fn drains_in_s(&self) -> Option<f64> {
+        let own = self.evidence.trends.and_then(|own| own.lasting.drains_in_s(self.evidence.lag));
+        let of_consumer = self.consumer.trends.lasting.drains_in_s(self.consumer.lag);
+        own.into_iter().chain(of_consumer).reduce(f64::min)
+    }
+
+    /// Returns whether the backlog drains within a few limits. A job may take as long as it needs.
+    fn drains_in_time(&self) -> bool {
+        let Expectation { limit_ms, role, .. } = self.group.expectation;
+        let max_s = DRAIN_LIMITS * limit_ms as f64 / 1000.0;
+        self.drains_in_s().is_some_and(|seconds| seconds <= max_s || role == Some(Role::Job))
+    }
+
+    const fn has_rate_of_consumer(&self) -> bool {
+        self.awaits_turn() && !self.consumer.lacks_rate
     }
 
     const fn awaits_turn(&self) -> bool {
@@ -226,7 +285,7 @@ impl Rules<'_> {
             Condition::BetweenRuns => evidence.duty == Duty::Rest || has_progress,
             Condition::Pending => evidence.work == Work::MaybeMarker,
             Condition::Ok if evidence.work == Work::None => true,
-            Condition::Ok => {
+            Condition::Ok | Condition::CatchingUp => {
                 has_progress && evidence.behind_ms() + evidence.interval_ms.min(limit_ms / 2) < limit_ms / 10 * 9
             }
             _ => false,

@@ -1,5 +1,8 @@
 //! Single polls and short samples, as `logbus lag` makes them. `logbus-alerts` simulates days of polls.
 
+mod limits;
+mod losses;
+
 use super::*;
 use Condition::*;
 
@@ -113,7 +116,7 @@ fn only_a_group_that_ran_for_longer_than_the_limit_should_be_running() {
         let verdict = GroupState::default().observe(&poll)[0];
         (verdict.condition, verdict.status())
     };
-    assert_eq!(after_run(LIMIT - 10, None), (Inactive, Status::Ok));
+    assert_eq!(after_run(LIMIT - 10, None), (Inactive, Status::Unknown));
     assert_eq!(after_run(LIMIT + 10, None), (Stopped, Status::Fail));
     assert_eq!(after_run(LIMIT + 10, Some(Role::Job)), (BetweenRuns, Status::Ok));
     assert_eq!(after_run(10, Some(Role::Service)), (Stopped, Status::Fail));
@@ -196,9 +199,8 @@ fn a_backfill_needs_a_sample_because_its_timestamps_show_no_traffic() {
     let backfill =
         PartitionPoll { estimated_in_rate: Some(0.0), ..partition(Group::Member, &regular(30, 20, 40), HOUR) };
     assert!(sampled(backfill, 250, 25).needs_sample);
-    assert!(
-        is_final(sampled(backfill, 1_000, 100), FallingBehind) && is_final(sampled(backfill, 1_000, 0), CatchingUp)
-    );
+    assert!(is_final(sampled(backfill, 1_000, 100), FallingBehind));
+    assert_eq!(sampled(backfill, 1_000, 0).drains_in_s, Some(9_000.0));
 }
 
 #[test]
@@ -427,7 +429,7 @@ fn a_topic_that_lost_its_member_is_stopped_unless_a_deployment_replaced_it() {
     let own = ("own", "t");
     assert_eq!(after_generations(false, &[(58, &[new])]), Stopped, "no member has joined");
     assert_eq!(after_generations(true, &[(300, &[old, new]), (58, &[new])]), Stopped, "they started together");
-    assert_eq!(after_generations(true, &[(300, &[own]), (90, &[own, new]), (58, &[new])]), Stopped);
+    assert_eq!(after_generations(true, &[(300, &[own]), (90, &[own, new]), (58, &[new])]), Unsubscribed);
     assert_eq!(after_generations(false, &[(90, &[old, new]), (58, &[new])]), Condition::Unsubscribed);
     assert_eq!(after_generations(false, &[(58, &[])]), Condition::Unsubscribed, "read while the group restarted");
     assert_eq!(after_generations(false, &[(58, &[]), (40, &[new])]), Condition::Unsubscribed);

@@ -44,6 +44,11 @@ impl Rates {
     pub(crate) fn shrinks(self) -> bool {
         self.consumed > self.produced * (1.0 + TOLERANCE)
     }
+
+    /// Returns the seconds in which a backlog drains, if it shrinks.
+    pub(crate) fn drains_in_s(self, lag: i64) -> Option<f64> {
+        self.shrinks().then(|| lag as f64 / (self.consumed - self.produced))
+    }
 }
 
 /// The commits at which the last two periods of some length began.

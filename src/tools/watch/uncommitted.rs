@@ -37,7 +37,7 @@ impl UncommittedGroups {
 }
 
 impl ClusterSnapshot {
-    /// Returns the groups that Kafka may delete although records wait for them, until an hour after they fail.
+    /// Returns the declared groups that Kafka may delete although records wait for them, until an hour after they fail.
     pub(super) fn evicted_groups(&self) -> Vec<GroupSample> {
         let is_evicted = |group: &&GroupSample| {
             let limit_ms = self.history.lag_policy.expectation(&group.id).limit_ms;
@@ -47,7 +47,8 @@ impl ClusterSnapshot {
             self.assessments(group).iter().any(is_awaited)
         };
         let is_bare = |group: &&GroupSample| group.offsets.iter().all(|offset| offset.committed.is_none());
-        self.snapshot.groups.iter().filter(is_bare).filter(is_evicted).cloned().collect()
+        let is_declared = |group: &&GroupSample| self.history.lag_policy.expectation(&group.id).role.is_some();
+        self.snapshot.groups.iter().filter(is_bare).filter(is_declared).filter(is_evicted).cloned().collect()
     }
 
     /// Keeps the last offsets of those of `evicted` for which the cluster reports none.

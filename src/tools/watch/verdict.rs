@@ -12,6 +12,7 @@ use super::snapshot::ClusterSnapshot;
 use logbus_findings::group::{GroupVerdict, PartitionState};
 use logbus_lag::{
     Assessment, Condition, Expectation, GroupPoll, GroupState, NextRecord, Offsets, Outage, PartitionPoll, Policy,
+    Supervision,
 };
 use logbus_ops::groups::Unavailable;
 use logbus_ops::health::Level;
@@ -136,8 +137,7 @@ impl ClusterSnapshot {
     #[doc(hidden)]
     pub fn inactive_groups(&self) -> BTreeSet<&str> {
         let candidates = self.snapshot.groups.iter().filter(|group| group.members == 0);
-        let inactive =
-            candidates.filter(|group| evaluate(group, &self.history, self.now, true).condition.is_inactive());
+        let inactive = candidates.filter(|group| evaluate(group, &self.history, self.now, true).is_inactive());
         inactive.map(|group| group.id.as_str()).collect()
     }
 
@@ -178,13 +178,19 @@ impl ClusterSnapshot {
 
 /// Evaluates a group from its history up to `now`. `is_trusted` is whether the cluster's metadata is fresh.
 pub(super) fn evaluate(group: &GroupSample, history: &History, now: i64, is_trusted: bool) -> GroupVerdict {
+    let policy = &history.lag_policy;
     let verdict = match &group.untold {
-        Some(since) => GroupVerdict::unknown(&group.id, format!("unknown {}: {}", format::since(since), since.why)),
-        None => GroupVerdict::of(&group.id, &partition_states(group, history, now), &history.lag_policy),
+        Some(since) => GroupVerdict {
+            supervision: Supervision::of(policy.expectation(&group.id), []),
+            ..GroupVerdict::unknown(&group.id, format!("unknown {}: {}", format::since(since), since.why))
+        },
+        None => GroupVerdict::of(&group.id, &partition_states(group, history, now), policy),
     };
-    let is_stale = verdict.level() == Level::Ok && !is_trusted;
-    let verdict = if is_stale { GroupVerdict::unknown(&group.id, "unknown".to_owned()) } else { verdict };
-    verdict.unless_ignored(&history.lag_policy)
+    if verdict.level() == Level::Ok && !is_trusted {
+        let unknown = GroupVerdict::unknown(&group.id, "unknown".to_owned());
+        return GroupVerdict { supervision: verdict.supervision, ..unknown }.unless_ignored(policy);
+    }
+    verdict.unless_ignored(policy)
 }
 
 pub(super) fn assessments(group: &GroupSample, history: &History, now: i64) -> Vec<Assessment> {

@@ -80,7 +80,6 @@ impl Scan {
         activity.is_standalone = style == Style::Assign;
         activity.members_left = world.members == 0 && (style == Style::Share || activity.members_left);
         activity.subscription = match (world.members > 0 && partition.is_subscribed, activity.subscription) {
-            (true, _) if world.has_own_member && slot == 0 => Subscription::Dedicated,
             (true, _) => Subscription::Shared,
             (false, logged) => logged,
         };

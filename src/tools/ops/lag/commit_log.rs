@@ -7,27 +7,52 @@ use std::collections::{BTreeMap, HashMap};
 use std::time::Duration;
 
 use bytes::Bytes;
-use tokio::time::{Instant, timeout_at};
+use tokio::time::{Instant, timeout};
 
 use super::rebalances::Timeline;
 use logbus_client::{
-    At, Cluster, Consumer, ConsumerConfig, ErrorKind, Isolation, OffsetAt, Permission, StartAt, Topics, assignor,
+    At, ClientError, Cluster, Consumer, ConsumerConfig, ErrorKind, Isolation, OffsetAt, Permission, StartAt, Topics,
+    assignor,
 };
-use logbus_lag::{GroupHistory, HISTORY_MS};
-use logbus_model::{CollectRows, OFFSETS_TOPIC, TimestampMs, partition_for_coordinator};
+use logbus_lag::{ABANDONED_MS, GroupHistory, HISTORY_MS, ReadError};
+use logbus_model::{CollectRows, ErrorCode, OFFSETS_TOPIC, TimestampMs, partition_for_coordinator};
 use logbus_wire::codec::Reader;
 use logbus_wire::records::consumer_group::{ConsumerGroupMemberMetadataValue, MemberKey};
 use logbus_wire::records::offsets::{GroupMetadataKey, GroupMetadataValue, OffsetCommitKey, OffsetCommitValue};
 use logbus_wire::schema::Message;
 
-/// How far back to look for the last run of a group that has no consumer.
-pub(super) const LAST_RUN_MS: i64 = 24 * HISTORY_MS;
-/// Limits on the number of records that are read, in total and per partition. A record has about 100 bytes.
-const MAX_RECORDS: i64 = 200_000;
-const MAX_RECORDS_PER_PARTITION: i64 = 50_000;
-/// Limit on a fetch response, so that the records are never all in memory at once.
-const FETCH_BYTES: i32 = 4 << 20;
+/// Limit on a fetch response, so that one arrives within the timeout on a slow link too.
+const FETCH_BYTES: i32 = 1 << 20;
+/// The time without progress after which a read is given up. The number of records limits its total time.
 const TIMEOUT: Duration = Duration::from_secs(3);
+
+/// How much of the offsets topic to read. A record has about 100 bytes.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Extent {
+    window_ms: i64,
+    max_per_partition: i64,
+    max_records: i64,
+}
+
+impl Extent {
+    /// The last hour, within a budget that all groups share.
+    const HOUR: Extent = Extent { window_ms: HISTORY_MS, max_per_partition: 50_000, max_records: 200_000 };
+    /// The same for the time in which a group without a consumer is not abandoned yet.
+    pub(super) const DAY: Extent = Extent { window_ms: ABANDONED_MS, ..Extent::HOUR };
+    /// The latest commits. A group's budget does not depend on the other groups, so neither does its verdict.
+    pub(super) const LATEST: Extent = Extent { window_ms: HISTORY_MS, max_per_partition: 4_000, max_records: i64::MAX };
+    /// The same for a group whose latest commits have not decided its verdict.
+    pub(super) const DEEP: Extent = Extent { window_ms: ABANDONED_MS, max_per_partition: 20_000, ..Extent::LATEST };
+}
+
+/// The result of a read.
+#[derive(Debug, Default)]
+pub(super) struct Histories {
+    /// The history of each group whose partition of the offsets topic was read to its end.
+    pub(super) complete: HashMap<String, GroupHistory>,
+    /// The reason why other groups have none.
+    pub(super) error: Option<ReadError>,
+}
 
 /// Record types, which are the first two bytes of a key.
 const LEGACY_OFFSET_COMMIT: i16 = 0;
@@ -44,20 +69,20 @@ struct Scan {
     covered_from_ms: Option<i64>,
 }
 
-/// Returns the history of each group whose partition of the offsets topic could be read to its end in time.
+/// Returns the history of each group whose partition of the offsets topic could be read to its end.
 pub(crate) async fn read(cluster: &Cluster, groups: &[&str]) -> HashMap<String, GroupHistory> {
-    read_back(cluster, groups, HISTORY_MS).await
+    read_back(cluster, groups, Extent::HOUR).await.complete
 }
 
-/// Like [`read`], for the last `window_ms`.
-pub(super) async fn read_back(cluster: &Cluster, groups: &[&str], window_ms: i64) -> HashMap<String, GroupHistory> {
-    let mut complete = HashMap::new();
-    if !groups.is_empty() {
-        // A group without a history is evaluated from the sample alone, so a failure here only makes verdicts unknown.
-        let deadline = Instant::now() + TIMEOUT;
-        let _ = timeout_at(deadline, read_into(cluster, groups, window_ms, &mut complete, &mut |_, _, _| {})).await;
+/// Like [`read`], for another extent.
+pub(super) async fn read_back(cluster: &Cluster, groups: &[&str], extent: Extent) -> Histories {
+    let mut histories = Histories::default();
+    if !groups.is_empty()
+        && let Err(error) = read_into(cluster, groups, extent, &mut histories, &mut |_, _, _| {}).await
+    {
+        histories.error = Some(error);
     }
-    complete
+    histories
 }
 
 /// Returns the recent rebalances of a group that reads `topics`, or `None` if its records cannot all be read.
@@ -66,43 +91,61 @@ pub async fn timeline(cluster: &Cluster, group: &str, topics: &[String]) -> Opti
     let names = metadata.topics.into_values().map(|topic| (topic.id, topic.name)).collect();
     let mut timeline = Timeline::default();
     let mut is_decoded = true;
-    let mut complete = HashMap::new();
+    let mut histories = Histories::default();
     let mut visit = |time_ms, key: &[u8], value: Option<&[u8]>| {
         is_decoded &= timeline.apply(group, &names, time_ms, key, value).is_some();
     };
-    timeout_at(Instant::now() + TIMEOUT, read_into(cluster, &[group], HISTORY_MS, &mut complete, &mut visit))
-        .await
-        .ok()??;
-    timeline.covered_from_ms = complete.get(group).filter(|_| is_decoded)?.covered_from_ms()?;
+    read_into(cluster, &[group], Extent::HOUR, &mut histories, &mut visit).await.ok()?;
+    timeline.covered_from_ms = histories.complete.get(group).filter(|_| is_decoded)?.covered_from_ms()?;
     Some(timeline)
 }
 
 /// A function that gets the time, the key and the value of each record.
 type Visitor<'a> = &'a mut (dyn FnMut(i64, &[u8], Option<&[u8]>) + Send);
 
+/// Waits for a request, and classifies its failure.
+async fn request<T>(cluster: &Cluster, response: impl Future<Output = Result<T, ClientError>>) -> Result<T, ReadError> {
+    match timeout(cluster.extend_for_latency(TIMEOUT), response).await {
+        Ok(Ok(value)) => Ok(value),
+        Ok(Err(error)) if error.kind() == ErrorKind::Denied => Err(ReadError::Denied),
+        Ok(Err(_)) => Err(ReadError::Unavailable),
+        Err(_) => Err(ReadError::TimedOut),
+    }
+}
+
 async fn read_into(
     cluster: &Cluster,
     groups: &[&str],
-    window_ms: i64,
-    complete: &mut HashMap<String, GroupHistory>,
+    extent: Extent,
+    result: &mut Histories,
     visit: Visitor<'_>,
-) -> Option<()> {
+) -> Result<(), ReadError> {
     if !super::unread::may_read(cluster, OFFSETS_TOPIC) {
-        return None;
+        return Err(ReadError::Denied);
     }
-    let metadata = cluster.metadata(Topics::Named(&[OFFSETS_TOPIC.to_owned()])).await.ok()?;
-    let partitions = &metadata.topics.get(OFFSETS_TOPIC)?.partitions;
-    let count = i32::try_from(partitions.len()).ok()?;
+
+    let metadata = request(cluster, cluster.metadata(Topics::Named(&[OFFSETS_TOPIC.to_owned()]))).await?;
+    let topic = metadata.topics.get(OFFSETS_TOPIC).ok_or(ReadError::Unavailable)?;
+    if topic.error == ErrorCode::TopicAuthorizationFailed {
+        return Err(ReadError::Denied);
+    }
+    let partitions = &topic.partitions;
+    let count = i32::try_from(partitions.len()).ok().filter(|count| *count > 0).ok_or(ReadError::Unavailable)?;
+
     let mut histories: BTreeMap<i32, HashMap<String, GroupHistory>> = BTreeMap::new();
     for &group in groups {
         let of_partition = histories.entry(partition_for_coordinator(group, count)).or_default();
         of_partition.insert(group.to_owned(), GroupHistory::default());
     }
     histories.retain(|index, _| partitions.iter().any(|p| p.index == *index && p.leader >= 0));
-    let mut scans = plan(cluster, histories.keys().copied().collect(), window_ms).await?;
+    let mut scans = plan(cluster, histories.keys().copied().collect(), extent).await?;
+    if groups.iter().any(|group| !scans.contains_key(&partition_for_coordinator(group, count))) {
+        result.error = Some(ReadError::Unavailable);
+    }
+
     let mut finish = |histories: Option<HashMap<String, GroupHistory>>, scan: &Scan| {
         let covered = histories.into_iter().flatten();
-        complete.extend(covered.map(|(group, history)| (group, history.covering(scan.covered_from_ms))));
+        result.complete.extend(covered.map(|(group, history)| (group, history.covering(scan.covered_from_ms))));
     };
     for (index, scan) in scans.iter().filter(|(_, scan)| scan.from >= scan.end) {
         finish(histories.remove(index), scan);
@@ -116,13 +159,18 @@ async fn read_into(
         max_wait: Duration::from_millis(50),
         ..ConsumerConfig::default()
     };
-    let mut consumer = Consumer::assign(cluster.clone(), config, starts).await.ok()?;
+    let mut consumer = request(cluster, Consumer::assign(cluster.clone(), config, starts)).await?;
+    let mut progressed = Instant::now();
     while !scans.is_empty() {
-        let polled = consumer.poll(Duration::from_millis(100)).await;
-        if polled.as_ref().is_err_and(|error| error.kind() == ErrorKind::Denied) {
+        if progressed.elapsed() > cluster.extend_for_latency(TIMEOUT) {
+            return Err(ReadError::TimedOut);
+        }
+        let polled = request(cluster, consumer.poll(Duration::from_millis(100))).await;
+        if matches!(polled, Err(ReadError::Denied)) {
             cluster.record_denial(Permission::ReadTopic(OFFSETS_TOPIC.to_owned()));
         }
-        for records in polled.ok()? {
+
+        for records in polled? {
             let index = records.partition;
             let (Some(scan), Some(groups)) = (scans.get_mut(&index), histories.get_mut(&index)) else { continue };
             let mut is_decoded = true;
@@ -135,33 +183,38 @@ async fn read_into(
             // A record that cannot be decoded may be a commit, so this partition proves nothing.
             if visited.is_err() || !is_decoded {
                 histories.remove(&index);
+                result.error = Some(ReadError::Undecodable);
             }
+            progressed = Instant::now();
         }
+
         let is_done = |(at, next): &(&At, i64)| scans.get(&at.1).is_some_and(|scan| *next >= scan.end);
         let done: Vec<i32> = consumer.positions().filter(is_done).map(|(at, _)| at.1).collect();
         for index in done {
             consumer.drop_partition(OFFSETS_TOPIC, index);
-            finish(histories.remove(&index), &scans.remove(&index)?);
+            if let Some(scan) = scans.remove(&index) {
+                finish(histories.remove(&index), &scan);
+            }
         }
     }
-    Some(())
+    Ok(())
 }
 
 fn offsets_partition(index: i32) -> At {
     (OFFSETS_TOPIC.to_owned(), index)
 }
 
-/// Chooses the offsets to read: those of the last `window_ms`, or the newest records if that is too much.
-async fn plan(cluster: &Cluster, partitions: Vec<i32>, window_ms: i64) -> Option<BTreeMap<i32, Scan>> {
-    let since = TimestampMs::now() + -window_ms;
+/// Chooses the offsets to read: those of the whole window, or the newest records if that is too much.
+async fn plan(cluster: &Cluster, partitions: Vec<i32>, extent: Extent) -> Result<BTreeMap<i32, Scan>, ReadError> {
+    let since = TimestampMs::now() + -extent.window_ms;
     let list = |at: OffsetAt| {
         let wanted: Vec<_> = partitions.iter().map(|index| (offsets_partition(*index), at)).collect();
-        cluster.list_offsets(wanted, Isolation::ReadUncommitted)
+        request(cluster, cluster.list_offsets(wanted, Isolation::ReadUncommitted))
     };
     // The end comes first, so that a record that is appended in between is not missed.
-    let ends = list(OffsetAt::Latest).await.ok()?;
-    let firsts = list(OffsetAt::Time(since)).await.ok()?;
-    let limit = (MAX_RECORDS / partitions.len().max(1) as i64).min(MAX_RECORDS_PER_PARTITION);
+    let ends = list(OffsetAt::Latest).await?;
+    let firsts = list(OffsetAt::Time(since)).await?;
+    let limit = (extent.max_records / partitions.len().max(1) as i64).min(extent.max_per_partition);
     let scan = |index: &i32| {
         let at = offsets_partition(*index);
         let first = firsts.get(&at)?.ok()?.offset;
@@ -170,7 +223,7 @@ async fn plan(cluster: &Cluster, partitions: Vec<i32>, window_ms: i64) -> Option
         let from = first.max(end - limit);
         Some((*index, Scan { from, end, covered_from_ms: (from == first).then_some(since.0) }))
     };
-    Some(partitions.iter().filter_map(scan).to_map())
+    Ok(partitions.iter().filter_map(scan).to_map())
 }
 
 /// Adds a record to the history of its group. Returns `None` if the record cannot be decoded.

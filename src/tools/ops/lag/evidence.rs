@@ -2,7 +2,8 @@
 
 use std::collections::{BTreeMap, HashMap};
 
-use super::{Activity, RebalanceLoop, commit_log};
+use super::commit_log::{self, Extent};
+use super::{Activity, RebalanceLoop};
 use crate::groups::{DescribedGroup, PartitionLag};
 use crate::{OpsError, Refusal, Result};
 use logbus_client::{At, Cluster, FoundOffset, Isolation, OffsetAt, Topics};
@@ -14,7 +15,7 @@ const ARRIVAL_WINDOW_MS: i64 = 60_000;
 const MIN_ARRIVAL_WINDOW_MS: i64 = 10_000;
 
 /// Returns whether a group's history can change its verdict: it has unread records, or no known partitions.
-pub(super) fn needs_history(rows: &[PartitionLag]) -> bool {
+fn needs_history(rows: &[PartitionLag]) -> bool {
     let has_unread = |row: &PartitionLag| row.lag > Some(0) || row.position().is_some_and(|p| p.deleted_unread() > 0);
     rows.is_empty() || rows.iter().any(has_unread)
 }
@@ -60,7 +61,7 @@ pub async fn scan_activities(
         commit_log::read(cluster, &Vec::from_iter(wanted.clone().map(|(group, _)| &*group.group))).await;
     if scan == Scan::First {
         let empty = wanted.filter(|(group, _)| group.members.is_empty()).map(|(group, _)| &*group.group);
-        histories.extend(commit_log::read_back(cluster, &Vec::from_iter(empty), commit_log::LAST_RUN_MS).await);
+        histories.extend(commit_log::read_back(cluster, &Vec::from_iter(empty), Extent::DAY).await.complete);
     }
     let all: Vec<_> = groups.iter().zip(rows).map(|(group, rows)| (group, rows.as_slice())).collect();
     let activities = summarize(cluster, &histories, &all, policy).await;

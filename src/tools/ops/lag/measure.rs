@@ -3,8 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::time::{Duration, Instant};
 
+use super::commit_log::{self, Extent};
 use super::sample::SampledGroup;
-use super::{AssessedLag, Lags, TopicDeliveries, commit_log, evidence, first_unread, held_back, missing_coordinators};
+use super::waiting::find_unread;
+use super::{AssessedLag, Lags, TopicDeliveries, evidence, held_back, missing_coordinators};
 use crate::groups::{self, Deliveries, DescribedGroup, ListedGroup, PartitionLag, ReportedDeliveries};
 use crate::{OpsError, Result};
 use logbus_client::{At, BoxFuture, Cluster};
@@ -18,7 +20,7 @@ const MIN_PAUSE: Duration = Duration::from_millis(250);
 const MAX_PAUSE: Duration = Duration::from_secs(1);
 /// A pause is at least this many times as long as a poll takes.
 const IDLE_FACTOR: u32 = 2;
-/// Up to this many groups are described at every poll, and have their history read even if they have no lag.
+/// Up to this many groups are described at every poll, and have their history read even if they keep up.
 const FEW_GROUPS: usize = 10;
 /// After a longer sample, the history is read again.
 const MAX_HISTORY_AGE: Duration = Duration::from_secs(2);
@@ -100,15 +102,24 @@ impl From<Measurement> for Lags {
 /// others.
 pub fn measure<'a>(cluster: &'a Cluster, query: Query<'a>) -> BoxFuture<'a, Result<Measurement>> {
     Box::pin(async move {
-        let (failures, groups, histories, polled_members, arrival) = Default::default();
-        let mut run = Run { cluster, query, failures, groups, histories, polled_members, arrival };
+        let mut run = Run {
+            cluster,
+            query,
+            failures: Vec::new(),
+            groups: Vec::new(),
+            histories: HashMap::new(),
+            polled_members: HashMap::new(),
+            arrival: BTreeMap::new(),
+            denied_topics: BTreeSet::new(),
+        };
         let started = run.first_poll().await?;
         run.sample(started).await?;
-        run.find_stopped_services().await;
-        let Run { groups, failures, arrival, .. } = run;
+        run.read_further_back().await;
+
+        let Run { groups, failures, arrival, denied_topics, .. } = run;
         let is_fixed = matches!(query.sample, Sample::Fixed(_));
         let without_topics = groups.iter().filter(|g| g.rows.is_empty()).map(|g| g.group.group.clone()).collect();
-        let rows = groups.into_iter().flat_map(|group| group.into_rows(&arrival, is_fixed));
+        let rows = groups.into_iter().flat_map(|group| group.into_rows(&arrival, &denied_topics, is_fixed));
         Ok(Measurement {
             rows: rows.filter(|row| query.topic.is_none_or(|topic| topic == row.topic)).collect(),
             failures,
@@ -127,6 +138,8 @@ struct Run<'a> {
     polled_members: HashMap<String, GroupHistory>,
     /// The estimate of records produced per second, by partition.
     arrival: BTreeMap<At, f64>,
+    /// The topics whose records may not be read.
+    denied_topics: BTreeSet<String>,
 }
 
 impl Run<'_> {
@@ -148,14 +161,31 @@ impl Run<'_> {
                 Err(error) => self.fail(&group.group, error),
             }
         }
-        let all = Vec::from_iter(0..self.groups.len());
-        self.note_members(&all);
-        self.read_histories(&all).await;
-        self.add_uncommitted(&all).await?;
-        let rows: Vec<&PartitionLag> = self.groups.iter().flat_map(|group| &group.rows).collect();
-        self.arrival = evidence::arrival_rates(self.cluster, &rows).await;
-        self.gather(&all, true).await;
+
+        let mut open = Vec::from_iter(0..self.groups.len());
+        self.note_members(&open);
+        if open.len() > FEW_GROUPS {
+            self.estimate_arrivals(&open).await;
+            self.gather(&open, true).await;
+            self.groups.iter_mut().for_each(SampledGroup::settle_if_prompt);
+            open.retain(|slot| !self.groups[*slot].is_settled);
+        }
+
+        self.read_histories(&open).await;
+        self.add_uncommitted(&open).await?;
+        self.estimate_arrivals(&open).await;
+        self.gather(&open, true).await;
         Ok(started)
+    }
+
+    /// Estimates the arrival rate of the groups' partitions that have no estimate yet.
+    async fn estimate_arrivals(&mut self, slots: &[usize]) {
+        let rows = slots.iter().flat_map(|slot| &self.groups[*slot].rows);
+        let rows = Vec::from_iter(rows.filter(|row| !self.arrival.contains_key(&row.at())));
+        if !rows.is_empty() {
+            let rates = evidence::arrival_rates(self.cluster, &rows).await;
+            self.arrival.extend(rates);
+        }
     }
 
     async fn describe(&mut self) -> Result<Vec<DescribedGroup>> {
@@ -192,14 +222,26 @@ impl Run<'_> {
     }
 
     async fn read_histories(&mut self, slots: &[usize]) {
-        let is_wanted = |sampled: &&SampledGroup| {
-            let is_needed = self.groups.len() <= FEW_GROUPS || evidence::needs_history(&sampled.rows);
-            self.query.reads_history && is_needed && !sampled.group.is_share()
-        };
-        let wanted = slots.iter().map(|slot| &self.groups[*slot]).filter(is_wanted);
-        let read = commit_log::read(self.cluster, &Vec::from_iter(wanted.map(|sampled| &*sampled.group.group))).await;
         self.histories.clone_from(&self.polled_members);
-        self.histories.extend(read);
+        self.read_commits(slots, Extent::LATEST).await;
+    }
+
+    /// Reads the offsets topic for the groups that need it, and returns those for which that has worked.
+    async fn read_commits(&mut self, slots: &[usize], extent: Extent) -> Vec<usize> {
+        let is_wanted = |slot: &usize| {
+            let sampled = &self.groups[*slot];
+            self.query.reads_history && !sampled.is_settled && !sampled.group.is_share()
+        };
+        let mut wanted = Vec::from_iter(slots.iter().copied().filter(is_wanted));
+        let names = Vec::from_iter(wanted.iter().map(|slot| &*self.groups[*slot].group.group));
+        let read = commit_log::read_back(self.cluster, &names, extent).await;
+
+        for slot in &wanted {
+            self.groups[*slot].history_error = read.error;
+        }
+        wanted.retain(|slot| read.complete.contains_key(&self.groups[*slot].group.group));
+        self.histories.extend(read.complete);
+        wanted
     }
 
     /// Gives rows to the groups that have no commit, and no subscription because they rebalance or have lost their members.
@@ -217,12 +259,16 @@ impl Run<'_> {
 
     /// Fetches the evidence about the current offsets, and applies both.
     async fn gather(&mut self, slots: &[usize], has_new_history: bool) {
+        if slots.is_empty() {
+            return;
+        }
+
         let rows: Vec<Vec<PartitionLag>> = slots.iter().map(|slot| self.groups[*slot].rows.clone()).collect();
         let groups = slots.iter().zip(&rows).map(|(slot, rows)| (&self.groups[*slot].group, rows.as_slice()));
         let groups = Vec::from_iter(groups.filter(|_| has_new_history));
         let (activities, unread, held) = tokio::join!(
             evidence::summarize(self.cluster, &self.histories, &groups, self.query.policy),
-            first_unread(self.cluster, &rows),
+            find_unread(self.cluster, &rows, &mut self.denied_topics),
             held_back(self.cluster, rows.iter().flatten()),
         );
         let now = TimestampMs::now().0;
@@ -232,16 +278,19 @@ impl Run<'_> {
         }
     }
 
-    /// Reads further back for the groups that seem inactive, but may be services that stopped earlier today.
-    async fn find_stopped_services(&mut self) {
-        let may_have_stopped = |slot: &usize| self.groups[*slot].may_have_stopped_within(commit_log::LAST_RUN_MS);
-        let slots = Vec::from_iter((0..self.groups.len()).filter(may_have_stopped));
-        if self.query.reads_history && !slots.is_empty() {
-            let names = Vec::from_iter(slots.iter().map(|slot| &*self.groups[*slot].group.group));
-            let histories = commit_log::read_back(self.cluster, &names, commit_log::LAST_RUN_MS).await;
-            self.histories.extend(histories);
-            self.gather(&slots, true).await;
-        }
+    /// Reads further back for the undecided groups. A few that the caller has named also get that read for their role.
+    async fn read_further_back(&mut self) {
+        let shows_role = self.query.groups.is_some_and(|names| names.len() <= FEW_GROUPS);
+        let is_wanted = |slot: &usize| {
+            let sampled = &self.groups[*slot];
+            let has_history =
+                self.histories.get(&sampled.group.group).is_some_and(|known| known.covered_from_ms().is_some());
+            has_history && (sampled.is_undecided() || shows_role && sampled.may_be_service())
+        };
+        let slots = Vec::from_iter((0..self.groups.len()).filter(is_wanted));
+
+        let read = self.read_commits(&slots, Extent::DEEP).await;
+        self.gather(&read, true).await;
     }
 
     async fn sample(&mut self, started: Instant) -> Result<()> {

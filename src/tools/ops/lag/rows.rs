@@ -8,7 +8,7 @@ use super::verdict::with_separators;
 use super::{Next, Verdict};
 use crate::OpsError;
 use crate::groups::{DescribedGroup, PartitionLag};
-use logbus_lag::{Assessment, Condition, Gap, is_rebalancing};
+use logbus_lag::{Assessment, Condition, Gap, Policy, ReadError, Supervision, is_rebalancing};
 use logbus_model::{OFFSETS_TOPIC, SortRows as _, plural};
 
 /// A group's lag on one topic.
@@ -182,11 +182,6 @@ impl Measured {
             verdict: Verdict::of(&self.assessment, row.offsets().ok(), row.reason(), self.held_by.as_deref()),
         }
     }
-
-    fn drains_in_s(&self) -> Option<f64> {
-        let (produced, consumed) = self.assessment.rates?;
-        (consumed > produced).then_some(self.row.lag? as f64 / (consumed - produced))
-    }
 }
 
 impl AssessedLag {
@@ -202,6 +197,8 @@ impl AssessedLag {
             existing.peek().filter(|_| is_complete)?;
             existing.map(rate).sum::<Option<f64>>().map(f64::abs)
         };
+        let is_draining =
+            matches!(verdict, Verdict::FallingBehind { percent: 100.. }) || condition == Condition::CatchingUp;
         let topic_lag = TopicLag {
             group: group.group.clone(),
             topic: partitions[0].topic.clone(),
@@ -212,12 +209,12 @@ impl AssessedLag {
             deleted_unread: partitions.iter().map(|p| p.deleted_unread).sum(),
             in_rate: total(|each| each.in_rate),
             out_rate: total(|each| each.out_rate),
-            // The topic is drained when its last partition is.
+            // The topic is drained when its last consumer has finished.
             drains_in_s: measured
                 .iter()
-                .filter_map(Measured::drains_in_s)
+                .filter_map(|each| each.assessment.drains_in_s)
                 .reduce(f64::max)
-                .filter(|_| condition == Condition::CatchingUp),
+                .filter(|_| is_draining),
             verdict,
             worst,
             partitions,
@@ -230,14 +227,19 @@ impl AssessedLag {
         self.partitions.iter().zip(&self.assessments)
     }
 
+    /// Returns the group's role on this topic, and its time limit.
+    pub fn supervision(&self, policy: &Policy) -> Supervision {
+        Supervision::of(policy.expectation(&self.group), &self.assessments)
+    }
+
     /// Like [`TopicLag::reason`], with the cases that only the assessments show.
     pub fn describe(&self) -> String {
         match self.condition {
             Condition::Unsubscribed => self.condition.label().to_owned(),
             Condition::Inactive => self.with_deleted("inactive: no consumer is running"),
             Condition::BetweenRuns => self.with_deleted("ok: between two runs of a job"),
-            Condition::Pending => match self.assessments.iter().find_map(|verdict| verdict.gap) {
-                Some(gap) => format!("{}; {}", self.reason(), gap_hint(gap, &self.topic)),
+            Condition::Pending => match self.assessments.iter().find_map(|verdict| gap_hint(verdict, &self.topic)) {
+                Some(hint) => format!("{}; {hint}", self.reason()),
                 None => self.reason(),
             },
             Condition::Idle if self.members > 0 => "no offset committed, and no new records".to_owned(),
@@ -255,12 +257,19 @@ impl AssessedLag {
     }
 }
 
-/// Names the ACL that would give the missing evidence about a group on a topic.
-pub fn gap_hint(gap: Gap, topic: &str) -> String {
-    match gap {
-        Gap::Record => format!("inspecting its next record needs the Read ACL on topic {topic}"),
-        Gap::History => format!("inspecting its recent commits needs the Read ACL on {OFFSETS_TOPIC}"),
-    }
+/// Describes the evidence that is missing about a group on a topic, and why. It names an ACL only after a denial.
+pub fn gap_hint(verdict: &Assessment, topic: &str) -> Option<String> {
+    let (evidence, source) = match verdict.gap? {
+        Gap::Record => ("its next record", format!("topic {topic}")),
+        Gap::History => ("its recent commits", OFFSETS_TOPIC.to_owned()),
+    };
+    Some(match verdict.read_error {
+        Some(ReadError::Denied) => format!("inspecting {evidence} needs the Read ACL on {source}"),
+        Some(ReadError::TimedOut) => format!("reading {evidence} from {source} timed out"),
+        Some(ReadError::Unavailable) => format!("{evidence} could not be read, because {source} is unavailable"),
+        Some(ReadError::Undecodable) => format!("{evidence} could not be read, because {source} has an invalid record"),
+        None => format!("{evidence} could not be read from {source}"),
+    })
 }
 
 fn places(topic: &str, partitions: &[i32]) -> Option<String> {

@@ -1,13 +1,16 @@
 //! One group during a measurement: its latest offsets and evidence, and its state machine.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::rows::{AssessedLag, Measured};
 use super::{Activity, Next, Unread};
 use crate::groups::{DescribedGroup, PartitionLag};
 use crate::transactions::HeldBack;
 use logbus_client::At;
-use logbus_lag::{Assessment, Condition, Expectation, GroupPoll, GroupState, NextRecord, PartitionPoll, Status};
+use logbus_lag::{
+    Assessment, Condition, Expectation, Gap, GroupPoll, GroupState, NextRecord, PROMPT_MS, PartitionPoll, ReadError,
+    Status, Supervision,
+};
 
 /// The default `auto.commit.interval.ms`. A shorter sample says nothing about the consume rate, unless it was requested.
 const MIN_RATE_SAMPLE_MS: i64 = 5_000;
@@ -28,6 +31,10 @@ pub(super) struct SampledGroup {
     pub(super) group: DescribedGroup,
     /// The rows of the last poll, sorted by topic and partition.
     pub(super) rows: Vec<PartitionLag>,
+    /// Whether the first poll has shown that it keeps up, so that its history is not read.
+    pub(super) is_settled: bool,
+    /// The reason why its history could not be read.
+    pub(super) history_error: Option<ReadError>,
     expectation: Expectation,
     polled_at: i64,
     first: (i64, Vec<PartitionLag>),
@@ -43,8 +50,29 @@ impl SampledGroup {
         rows: Vec<PartitionLag>,
         at: i64,
     ) -> SampledGroup {
-        let (evidence, state, verdicts) = Default::default();
-        SampledGroup { group, first: (at, rows.clone()), rows, expectation, polled_at: at, evidence, state, verdicts }
+        SampledGroup {
+            group,
+            first: (at, rows.clone()),
+            rows,
+            is_settled: false,
+            history_error: None,
+            expectation,
+            polled_at: at,
+            evidence: BTreeMap::new(),
+            state: GroupState::default(),
+            verdicts: Vec::new(),
+        }
+    }
+
+    /// Settles a group whose unread records have all just arrived. Any other one starts again, to get its history first.
+    pub(super) fn settle_if_prompt(&mut self) {
+        let is_prompt = |verdict: &Assessment| {
+            verdict.condition == Condition::Ok && verdict.age.is_some_and(|age| age.ms < PROMPT_MS)
+        };
+        self.is_settled = !self.verdicts.is_empty() && self.verdicts.iter().all(is_prompt);
+        if !self.is_settled {
+            self.state = GroupState::default();
+        }
     }
 
     /// Replaces the offsets. [`SampledGroup::observe`] applies them.
@@ -134,20 +162,42 @@ impl SampledGroup {
         })
     }
 
-    /// Returns whether it is inactive, but would fail if it had been a service until at most `window_ms` ago.
-    pub(super) fn may_have_stopped_within(&self, window_ms: i64) -> bool {
-        let inactive = self.verdicts.iter().filter(|verdict| verdict.condition == Condition::Inactive);
-        let oldest_ms = inactive.filter_map(|verdict| Some(verdict.age?.ms)).max();
-        oldest_ms.is_some_and(|ms| self.expectation.limit_ms < ms && ms < window_ms)
+    /// Returns whether older commits could decide its verdict, by showing that it is a service or abandoned.
+    pub(super) fn is_undecided(&self) -> bool {
+        let is_open = |verdict: &Assessment| {
+            verdict.is_in_doubt || verdict.condition == Condition::Pending && !verdict.should_run
+        };
+        self.lacks_role() && self.verdicts.iter().any(is_open)
     }
 
-    /// Returns one row per topic. `is_fixed` is whether the caller chose the length of the sample.
-    pub(super) fn into_rows(self, arrival: &BTreeMap<At, f64>, is_fixed: bool) -> Vec<AssessedLag> {
+    /// Returns whether it is running, and older commits could show that it is a service.
+    pub(super) fn may_be_service(&self) -> bool {
+        self.lacks_role() && self.verdicts.iter().any(|verdict| verdict.should_run)
+    }
+
+    fn lacks_role(&self) -> bool {
+        Supervision::of(self.expectation, &self.verdicts).role.is_none()
+    }
+
+    /// Returns one row per topic. `is_fixed` is whether the caller chose the length of the sample, and `denied` has the
+    /// topics that may not be read.
+    pub(super) fn into_rows(
+        self,
+        arrival: &BTreeMap<At, f64>,
+        denied: &BTreeSet<String>,
+        is_fixed: bool,
+    ) -> Vec<AssessedLag> {
         let measured = |(row, assessment): (&PartitionLag, &Assessment)| {
             let (known, (in_rate, out_rate)) = (self.evidence_at(row), self.rates(row, assessment, arrival, is_fixed));
             let next = known.and_then(|known| known.next);
             let held_by = known.and_then(|known| known.held_by.clone());
-            Measured { row: row.clone(), assessment: *assessment, next, held_by, in_rate, out_rate }
+            let read_error = match assessment.gap {
+                Some(Gap::Record) => denied.contains(&row.topic).then_some(ReadError::Denied),
+                Some(Gap::History) => self.history_error,
+                None => None,
+            };
+            let assessment = Assessment { read_error, ..*assessment };
+            Measured { row: row.clone(), assessment, next, held_by, in_rate, out_rate }
         };
         let all: Vec<Measured> = self.rows.iter().zip(&self.verdicts).map(measured).collect();
         all.chunk_by(|a, b| a.row.topic == b.row.topic).map(|topic| AssessedLag::new(&self.group, topic)).collect()

@@ -3,7 +3,7 @@
 //! Transaction markers and aborted records have offsets but are not delivered. A consumer that has read everything can
 //! therefore stay short of the log end offset forever.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use tokio::time::{Instant, timeout_at};
@@ -13,7 +13,7 @@ use crate::groups::PartitionLag;
 use logbus_client::{At, Cluster, Permission, Target};
 use logbus_model::{CollectRows as _, ErrorCode};
 use logbus_tasks::JoinSet;
-use logbus_wire::batch::BatchHeader;
+use logbus_wire::batch::{BatchHeader, HEADER_LEN};
 use logbus_wire::messages::fetch::{FetchPartition, FetchRequest, FetchTopic, PartitionData};
 
 /// Bytes per partition in successive fetches. The first holds a few markers; the later ones skip aborted batches.
@@ -26,7 +26,7 @@ const READ_COMMITTED: i8 = 1;
 
 /// Sets the lag to 0 in the partitions where only transaction markers and aborted records are left.
 pub(crate) async fn discount_markers(cluster: &Cluster, rows: &mut [PartitionLag]) {
-    let first = first_offsets(cluster, rows.iter()).await;
+    let first = first_offsets(cluster, rows.iter(), &mut BTreeSet::new()).await;
     for row in rows {
         if resume_position(row).and_then(|place| first.get(&place).copied()).is_some_and(|first| Some(first) >= row.end)
         {
@@ -44,15 +44,16 @@ pub(super) fn resume_position(row: &PartitionLag) -> Option<LogPosition> {
 /// Maps the position of each lagging row to an offset before which nothing is left to deliver.
 ///
 /// Only logs that end in a marker or an open transaction are scanned. A position that is not scanned, or not in time, is
-/// left out, so its offsets still count as lag.
+/// left out, so its offsets still count as lag. The topics that may not be read are added to `denied`.
 pub(super) async fn first_offsets<'a>(
     cluster: &Cluster,
     rows: impl Iterator<Item = &'a PartitionLag>,
+    denied: &mut BTreeSet<String>,
 ) -> BTreeMap<LogPosition, i64> {
     let deadline = Instant::now() + cluster.extend_for_latency(TIMEOUT);
     let lagging: BTreeMap<LogPosition, i64> = rows.filter_map(|row| Some((resume_position(row)?, row.end?))).to_map();
     let last: BTreeMap<At, i64> = lagging.iter().map(|((at, _), end)| (at.clone(), end - 1)).to_map();
-    let tails = fetch(cluster, last.into_iter().collect(), FETCH_BYTES[0], deadline).await;
+    let tails = fetch(cluster, last.into_iter().collect(), HEADER_LEN as i32, deadline, denied).await;
     let is_transactional = |(at, _): &&LogPosition| {
         tails.get(at).is_some_and(|tail| {
             tail.last_stable_offset < tail.high_watermark || headers(tail).next().is_some_and(|h| h.is_control())
@@ -63,7 +64,8 @@ pub(super) async fn first_offsets<'a>(
         let mut cursors: BTreeMap<At, (i64, i64)> = round.into_iter().map(|(at, from)| (at, (from, from))).to_map();
         for attempt in 0..MAX_FETCHES {
             let wanted = cursors.iter().map(|(at, (_, cursor))| (at.clone(), *cursor)).collect();
-            let fetched = fetch(cluster, wanted, FETCH_BYTES[attempt.min(FETCH_BYTES.len() - 1)], deadline).await;
+            let fetched =
+                fetch(cluster, wanted, FETCH_BYTES[attempt.min(FETCH_BYTES.len() - 1)], deadline, denied).await;
             cursors.retain(|at, (from, cursor)| {
                 let Some(data) = fetched.get(at) else { return false };
                 let is_final;
@@ -113,6 +115,7 @@ async fn fetch(
     wanted: Vec<LogPosition>,
     bytes: i32,
     deadline: Instant,
+    denied: &mut BTreeSet<String>,
 ) -> BTreeMap<At, PartitionData> {
     let wanted = wanted.into_iter().filter(|((topic, _), _)| may_read(cluster, topic));
     let (by_leader, _) = cluster.by_leader(wanted, |((topic, partition), _)| (topic, *partition));
@@ -131,6 +134,7 @@ async fn fetch(
     for topic in responses.flat_map(|response| response.responses) {
         if topic.partitions.iter().any(|data| data.error_code == ErrorCode::TopicAuthorizationFailed.code()) {
             cluster.record_denial(Permission::ReadTopic(topic.topic.clone()));
+            denied.insert(topic.topic.clone());
         }
         let served = topic.partitions.into_iter().filter(|data| data.error_code == 0);
         found.extend(served.map(|data| ((topic.topic.clone(), data.partition_index), data)));

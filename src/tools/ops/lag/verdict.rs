@@ -6,6 +6,9 @@ use super::Activity;
 use logbus_lag::{Assessment, Condition, Offsets};
 use logbus_model::plural;
 
+/// The consume rate is reported as at most this percentage of the arrival rate, which may be zero.
+const MAX_PERCENT: u32 = 1_000;
+
 /// A classification of a group's lag, with its reason, roughly from best to worst.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 #[serde(rename_all = "kebab-case", tag = "is", content = "why")]
@@ -31,7 +34,7 @@ pub enum Verdict {
         /// Duration of the sample.
         seconds: u64,
     },
-    /// The group consumes more slowly than records arrive.
+    /// The group consumes more slowly than records arrive, or too slowly to meet its time limit.
     FallingBehind {
         /// The consume rate as a percentage of the arrival rate.
         percent: u32,
@@ -92,7 +95,7 @@ impl Verdict {
             Condition::Stopped | Condition::BetweenRuns | Condition::Inactive => Verdict::Stopped,
             Condition::FallingBehind => {
                 let share = verdict.rates.map_or(0.0, |(produced, consumed)| consumed / produced);
-                Verdict::FallingBehind { percent: (share * 100.0).floor() as u32 }
+                Verdict::FallingBehind { percent: ((share * 100.0).floor() as u32).min(MAX_PERCENT) }
             }
             Condition::Rewound => Verdict::Rewound { records: verdict.rewound.unwrap_or(0) },
             Condition::Stalled => Verdict::Stalled,
@@ -164,6 +167,7 @@ impl std::fmt::Display for Verdict {
             Verdict::Untold { reason } => write!(f, "unknown: {reason}"),
             Verdict::NoCommits => f.write_str("no offset committed"),
             Verdict::NoCommitSeen { seconds } => write!(f, "unknown: no commit within {seconds}s"),
+            Verdict::FallingBehind { percent: 102.. } => f.write_str("falling behind: the backlog drains too slowly"),
             Verdict::FallingBehind { percent } => write!(f, "falling behind: consumes {percent}% of incoming records"),
             Verdict::Stopped => f.write_str("stopped: no active consumer"),
             Verdict::Stalled => f.write_str("stalled: has members but no commits"),

@@ -58,7 +58,16 @@ pub async fn since(cluster: &Cluster, groups: &[Vec<PartitionLag>]) -> Vec<BTree
 
 /// Returns, for each group, the first unread record of every partition in which it has a lag.
 pub async fn first_unread(cluster: &Cluster, groups: &[Vec<PartitionLag>]) -> Vec<BTreeMap<At, Unread>> {
-    let offsets = unread::first_offsets(cluster, groups.iter().flatten()).await;
+    find_unread(cluster, groups, &mut BTreeSet::new()).await
+}
+
+/// Like [`first_unread`], and adds the topics that may not be read to `denied`.
+pub(super) async fn find_unread(
+    cluster: &Cluster,
+    groups: &[Vec<PartitionLag>],
+    denied: &mut BTreeSet<String>,
+) -> Vec<BTreeMap<At, Unread>> {
+    let offsets = unread::first_offsets(cluster, groups.iter().flatten(), denied).await;
     let resumes_at = |row: &PartitionLag| {
         let place = unread::resume_position(row)?;
         let offset = offsets.get(&place).copied().unwrap_or(place.1);
@@ -66,7 +75,7 @@ pub async fn first_unread(cluster: &Cluster, groups: &[Vec<PartitionLag>]) -> Ve
     };
     let mut behind: BTreeMap<LogPosition, i64> =
         groups.iter().flatten().filter_map(resumes_at).filter(|(_, left)| *left > 0).to_map();
-    behind.retain(|((topic, _), _), _| unread::may_read(cluster, topic));
+    behind.retain(|((topic, _), _), _| unread::may_read(cluster, topic) && !denied.contains(topic));
     let mut found = peek(cluster, &behind).await;
     behind.retain(|place, _| !found.contains_key(place));
     let mut missing: Vec<(LogPosition, i64)> = behind.into_iter().collect();
@@ -78,7 +87,7 @@ pub async fn first_unread(cluster: &Cluster, groups: &[Vec<PartitionLag>]) -> Ve
     let (first, rest): (Vec<_>, Vec<_>) = missing.into_iter().partition(|(place, _)| largest.contains(place));
     let missing: BTreeSet<LogPosition> =
         first.into_iter().chain(rest).take(MAX_FETCHED_PARTITIONS).map(|(place, _)| place).to_set();
-    let deadline = Instant::now() + TIMEOUT;
+    let deadline = Instant::now() + cluster.extend_for_latency(TIMEOUT);
     for round in rounds(missing.iter()) {
         read(cluster, round.into_iter().collect(), deadline, &mut found).await;
     }

@@ -1,0 +1,131 @@
+use super::*;
+use logbus_lag::{Failure, Gap, ReadError};
+
+fn of(condition: Condition) -> Assessment {
+    let age = Some(Age { ms: 90_000, source: AgeSource::Arrival });
+    let rates = Some((2.0, 1.0));
+    Assessment { condition, rates, age, should_run: true, has_members: true, ..Assessment::default() }
+}
+
+fn failing(condition: Condition, failure: Failure) -> Assessment {
+    Assessment { failure: Some(failure), ..of(condition) }
+}
+
+fn group_with(config: (&str, &'static str), partitions: &[(u64, Assessment)]) -> GroupVerdict {
+    let state = |(partition, &(lag, assessment)): (i32, &(u64, Assessment))| PartitionState {
+        topic: "t",
+        partition,
+        lag,
+        assessment,
+        verdict: Verdict::of(&assessment, None, None, None),
+    };
+    let policy = Policy::read(|key| (key == config.0).then_some(config.1)).unwrap();
+    GroupVerdict::of("g", &Vec::from_iter((0..).zip(partitions).map(state)), &policy).unless_ignored(&policy)
+}
+
+fn group(partitions: &[(u64, Assessment)]) -> GroupVerdict {
+    group_with(("", ""), partitions)
+}
+
+fn ids(verdict: &GroupVerdict) -> Vec<String> {
+    verdict.findings.iter().map(|found| found.id.to_string()).collect()
+}
+
+#[test]
+fn a_stalled_partition_outranks_a_larger_lag() {
+    let verdict = group(&[(9_000, of(Condition::FallingBehind)), (1, of(Condition::Stalled))]);
+    assert_eq!(ids(&verdict), ["group-stalled:g"]);
+    assert_eq!(verdict.findings[0].cause, "group g is stalled: has members but no commits (t-1)");
+}
+
+#[test]
+fn an_offline_partition_hides_no_problem_of_another() {
+    let eventful = Assessment { rewound: Some(5), lost: Some(65), ..of(Condition::Ok) };
+    let verdict = group(&[(0, of(Condition::Offline)), (1, of(Condition::Stalled)), (1, eventful)]);
+    assert_eq!(verdict.text, "stalled: 1 partition offline; 65 records deleted unread");
+    assert_eq!(ids(&verdict), ["group-stalled:g", "group-rewound:g", "unread-deleted:g"]);
+    assert_eq!(verdict.outage.unwrap().cause, "group g is stalled: 1 partition offline");
+}
+
+#[test]
+fn the_check_passes_only_if_every_group_is_known_to_keep_up() {
+    let level = |condition, is_complete| check(&[group(&[(1, of(condition))])], is_complete).level;
+    assert_eq!(level(Condition::Ok, true), Level::Ok);
+    assert_eq!(level(Condition::Ok, false), Level::Unknown);
+    assert_eq!(level(Condition::Pending, true), Level::Unknown);
+    assert_eq!(level(Condition::Stalled, false), Level::Warn);
+}
+
+#[test]
+fn an_ignored_group_is_counted_and_has_no_finding() {
+    let verdict = group_with((Policy::IGNORE_CONFIG, "x, g*"), &[(1, of(Condition::Stalled))]);
+    let check = check(std::slice::from_ref(&verdict), true);
+    assert_eq!((ids(&verdict).len(), check.level, &*check.detail), (0, Level::Ok, "1 group ignored"));
+}
+
+#[test]
+fn a_service_without_partitions_is_reported_although_its_pattern_matches_another_group() {
+    let policy = Policy::read(|key| (key == Policy::SERVICES_CONFIG).then_some("svc-*, shop")).unwrap();
+    let found = absent_services([("svc-a", true), ("svc-b", false), ("test", false)].into_iter(), &policy);
+    let ids = Vec::from_iter(found.iter().map(|finding| finding.id.to_string()));
+    assert_eq!(ids, ["group-stopped:svc-b", "group-stopped:shop"]);
+}
+
+#[test]
+fn an_inactive_group_is_counted_and_has_no_finding() {
+    let verdict = group(&[(120_000, Assessment { should_run: false, ..of(Condition::Inactive) })]);
+    let check = check(std::slice::from_ref(&verdict), true);
+    assert_eq!((ids(&verdict).len(), check.level, &*check.detail), (0, Level::Ok, "1 group inactive"));
+}
+
+#[test]
+fn a_group_in_doubt_is_unknown_and_names_the_setting_that_decides() {
+    let doubtful = Assessment { should_run: false, is_in_doubt: true, ..of(Condition::Inactive) };
+    let verdict = group(&[(5, doubtful)]);
+    assert_eq!((verdict.level(), verdict.is_inactive()), (Level::Unknown, false));
+    assert!(verdict.doubt().unwrap().contains(Policy::SERVICES_CONFIG));
+    assert_eq!(group_with((Policy::IGNORE_CONFIG, "g"), &[(5, doubtful)]).doubt(), None);
+}
+
+#[test]
+fn a_jump_to_the_log_end_names_the_reset_that_recovers_it() {
+    let jumped = Assessment { lost: Some(8_000), recoverable: 7_300, ..of(Condition::Ok) };
+    let finding = group(&[(0, of(Condition::Ok)), (0, jumped)]).findings.remove(0);
+    assert_eq!(finding.cause, "group g skipped 8,000 records after deletion overtook it (t-1)");
+    let reset = "`logbus groups reset-offsets g --topic t:1 --to-earliest` to recover 7,300";
+    assert!(finding.effects[1].contains(reset), "{finding}");
+}
+
+#[test]
+fn an_acl_is_named_only_after_a_denial() {
+    let text =
+        |read_error| group(&[(5, Assessment { gap: Some(Gap::History), read_error, ..of(Condition::Pending) })]).text;
+    assert!(text(Some(ReadError::Denied)).contains("Read ACL"));
+    assert!(text(Some(ReadError::TimedOut)).ends_with("timed out"));
+    assert!(!text(None).contains("ACL"));
+}
+
+#[test]
+fn a_failure_outranks_any_warning_and_names_the_topic_the_lag_and_the_limit() {
+    let late = failing(Condition::FallingBehind, Failure::Late);
+    let verdict = group_with((Policy::MAX_TIME_CONFIG, "1m"), &[(9_000, late), (1, of(Condition::HeldBack))]);
+    assert_eq!((ids(&verdict), verdict.level()), (vec!["high-lag:g".to_owned()], Level::Fail));
+    assert_eq!(verdict.findings[0].cause, "group g lags by 1m30s on t");
+    assert_eq!(verdict.findings[0].effects[..3], ["9,001 unread records on t", "lag time 1m30s", "limit 1m"]);
+}
+
+#[test]
+fn a_stuck_group_keeps_the_id_of_its_warning() {
+    let [warning, failure] = [of(Condition::Stopped), failing(Condition::Stopped, Failure::Stuck)]
+        .map(|assessment| group(&[(5, assessment)]).findings.remove(0));
+    assert_eq!((warning.id, warning.severity, failure.severity), (failure.id, Severity::Warn, Severity::Fail));
+}
+
+#[test]
+fn failing_verdicts_keep_their_released_metric_labels() {
+    use Condition::{FallingBehind, HeldBack, PastEnd, Rebalancing, Rewound, Stalled};
+    assert_eq!(
+        [Stalled, FallingBehind, Rebalancing, HeldBack, Rewound, PastEnd].map(Condition::label),
+        ["stalled", "falling behind", "rebalancing", "held back", "rewound", "past the log end"]
+    );
+}

@@ -1,0 +1,110 @@
+//! Beyond its limit, a group is healthy only with evidence.
+
+use super::*;
+
+const DAY: i64 = 24 * HOUR;
+
+fn assess(expectation: Expectation, partitions: Vec<PartitionPoll<'static>>) -> Vec<Assessment> {
+    GroupState::default().observe(&GroupPoll { expectation, ..poll(0, partitions) })
+}
+
+#[test]
+fn a_group_without_a_consumer_is_in_doubt_beyond_its_limit_whatever_its_history() {
+    let clipped = history([]).covering(Some(-400_000));
+    for history in [GroupHistory::default(), clipped, history([])] {
+        assert!(!at_once(Group::Empty, &history, LIMIT - 1).is_in_doubt);
+
+        let verdict = at_once(Group::Empty, &history, LIMIT + 1);
+        assert_eq!((verdict.is_in_doubt, verdict.status()), (true, Status::Unknown));
+    }
+}
+
+#[test]
+fn a_declared_role_ends_the_doubt() {
+    let status = |role| {
+        let expectation = Expectation { role: Some(role), ..Expectation::default() };
+        let verdict = assess(expectation, vec![partition(Group::Empty, &history([]), HOUR)])[0];
+        (verdict.is_in_doubt, verdict.status())
+    };
+    assert_eq!([status(Role::Job), status(Role::Service)], [(false, Status::Ok), (false, Status::Fail)]);
+}
+
+#[test]
+fn old_records_show_an_abandoned_group_unless_it_has_had_a_consumer_since() {
+    for history in [GroupHistory::default(), history([(60, COMMITTED)])] {
+        let verdict = at_once(Group::Empty, &history, 2 * DAY);
+        assert_eq!((verdict.condition, verdict.status()), (Inactive, Status::Ok));
+    }
+    assert!(at_once(Group::Empty, &run(60, 5, 1_000, 100), 2 * DAY).is_in_doubt);
+}
+
+#[test]
+fn a_group_is_abandoned_although_retention_keeps_only_an_hour() {
+    let is_in_doubt = |deleted_hours: i64| {
+        let start = COMMITTED + deleted_hours * HOUR * 100;
+        let lag = HOUR * 100;
+        let offsets = Result::Ok(Offsets { committed: Some(COMMITTED), start, end: start + lag, lag });
+        let seen = PartitionPoll { offsets, ..partition(Group::Empty, &GroupHistory::default(), HOUR) };
+        assess(Expectation::default(), vec![seen])[0].is_in_doubt
+    };
+    assert_eq!([is_in_doubt(2), is_in_doubt(48)], [true, false]);
+}
+
+#[test]
+fn only_a_backlog_that_drains_within_a_few_default_limits_is_excused() {
+    let failure = |rate, is_explicit| {
+        let expectation = Expectation { is_explicit, ..Expectation::default() };
+        assess(expectation, vec![partition(Group::Member, &regular(30, 20, rate), HOUR)])[0].failure
+    };
+    assert_eq!(failure(500, false), None);
+    assert_eq!(failure(110, false), Some(Failure::Late));
+    assert_eq!(failure(500, true), Some(Failure::Late));
+}
+
+/// Returns the verdicts on a partition that is read at `rate`, and on one that waits for the same consumer.
+fn in_turn(rate: i64, estimated_in_rate: Option<f64>) -> Vec<Assessment> {
+    let read = PartitionPoll { estimated_in_rate, ..partition(Group::Member, &regular(5, 1, rate), HOUR) };
+    let waiting = partition(Group::Member, &regular(5, 2 * LIMIT, 100), HOUR);
+    assess(Expectation::default(), vec![read, PartitionPoll { partition: 1, estimated_in_rate, ..waiting }])
+}
+
+#[test]
+fn a_partition_may_wait_for_its_consumer_only_if_that_drains_both_in_time() {
+    let fast = in_turn(1_000, Some(100.0));
+    assert_eq!([fast[0].condition, fast[1].condition], [CatchingUp; 2]);
+    assert_eq!(fast[0].drains_in_s, Some(900.0));
+
+    assert_eq!(in_turn(250, Some(100.0))[1].failure, Some(Failure::Late));
+}
+
+#[test]
+fn a_waiting_partition_does_not_fail_without_a_measured_rate() {
+    let verdict = in_turn(1_000, None)[1];
+    assert_eq!((verdict.condition, verdict.failure, verdict.is_in_doubt), (Pending, None, true));
+}
+
+#[test]
+fn a_group_that_catches_up_has_recovered_once_it_is_within_its_limit() {
+    let verdict = at_once(Group::Member, &regular(5, 1, 500), LIMIT * 6 / 10);
+    assert_eq!((verdict.condition, verdict.is_recovered), (CatchingUp, true));
+}
+
+#[test]
+fn an_offset_past_the_end_warns_for_a_group_without_a_consumer() {
+    let offsets = Result::Ok(Offsets { committed: Some(300), start: 0, end: 100, lag: 0 });
+    let seen = PartitionPoll { offsets, ..partition(Group::Empty, &history([]), 0) };
+    let verdict = assess(Expectation::default(), vec![seen])[0];
+    assert_eq!((verdict.condition, verdict.status()), (PastEnd, Status::Warn));
+}
+
+#[test]
+fn a_role_is_declared_or_learned_from_a_long_run() {
+    let role = |role, length| {
+        let expectation = Expectation { role, ..Expectation::default() };
+        let verdicts = assess(expectation, vec![partition(Group::Member, &run(length, 5, 1, 100), 1)]);
+        Supervision::of(expectation, &verdicts).role_text()
+    };
+    assert_eq!(role(None, 60), "none yet");
+    assert_eq!(role(None, 2 * LIMIT), "service (learned)");
+    assert_eq!(role(Some(Role::Job), 2 * LIMIT), "job");
+}
