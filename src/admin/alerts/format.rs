@@ -29,6 +29,8 @@ const MIN_BURST: usize = 4;
 /// The limits of a summary, which keep it below the 28 kB that Teams accepts.
 const MAX_SUMMARY_LINES: usize = 50;
 const MAX_SUMMARY_LINE_BYTES: usize = 200;
+/// The first effects of a finding about a group are its unread records on a topic, and its lag time.
+const MAX_SUMMARY_EFFECTS: usize = 2;
 const LINK_TEXT: &str = "Open in the console";
 
 /// The type of a receiver.
@@ -135,17 +137,25 @@ impl Text {
         // A group's start stays before its end, and brokers stay visible among many groups.
         notices
             .sort_rows_by_key(|notice| matches!(notice.problem.id.subject, Subject::Group(_) | Subject::Connector(_)));
-        let line = |notice: &&Notice| {
-            let line = format!("{}: {}", heading(&notice.problem, notice.ended_at.is_some()).0, notice.problem.cause);
-            let end = line.floor_char_boundary(MAX_SUMMARY_LINE_BYTES);
-            if end < line.len() { format!("{}…", &line[..end]) } else { line }
-        };
         let more =
             Some(notices.len().saturating_sub(MAX_SUMMARY_LINES)).filter(|n| *n > 0).map(|n| format!("and {n} more"));
-        let details = notices.iter().take(MAX_SUMMARY_LINES).map(line).chain(more).collect();
+        let details = notices.iter().take(MAX_SUMMARY_LINES).copied().map(summary_line).chain(more).collect();
         let title = format!("In {}: {}", origin.cluster, Vec::from_iter(counts.into_iter().flatten()).join(", "));
         Text { title, details, command: None, link: origin.link(None), style }
     }
+}
+
+fn summary_line(notice: &Notice) -> String {
+    let problem = &notice.problem;
+    let (word, _) = heading(problem, notice.ended_at.is_some());
+    let mut line = format!("{word}: {}", problem.cause);
+    for effect in problem.effects.iter().take(MAX_SUMMARY_EFFECTS) {
+        line.push_str(", ");
+        line.push_str(effect);
+    }
+
+    let end = line.floor_char_boundary(MAX_SUMMARY_LINE_BYTES);
+    if end < line.len() { format!("{}…", &line[..end]) } else { line }
 }
 
 /// An emoji, and the colour's name in an Adaptive Card.

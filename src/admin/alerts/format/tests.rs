@@ -139,6 +139,14 @@ fn a_chat_gets_one_summary_of_a_burst_that_fits_its_limit() {
 }
 
 #[test]
+fn a_summary_names_the_topic_and_the_lag_of_each_group() {
+    let Message::Alert(mut notice) = stalled("billing", None) else { unreachable!() };
+    notice.problem.effects = ["1,200 unread records on orders", "lag time 17m", "limit 15m"].map(str::to_owned).into();
+    let text = Text::summary(&[Message::Alert(notice)], &ORIGIN);
+    assert_eq!(text.details, ["Failure: group billing is stalled, 1,200 unread records on orders, lag time 17m"]);
+}
+
+#[test]
 fn the_end_of_a_loss_is_not_called_resolved() {
     let Message::Alert(mut notice) = stalled("g", Some(START + 60_000)) else { unreachable!() };
     notice.problem.effects = vec!["the records remain lost".to_owned()];
