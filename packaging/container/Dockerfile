@@ -33,6 +33,7 @@ RUN apt-get update \
 COPY --from=binary /logbus /usr/local/bin/logbus
 COPY packaging/container/environment packaging/container/healthcheck packaging/container/init-scripts \
     packaging/container/run packaging/container/start packaging/container/write-config /usr/local/lib/logbus/
+COPY packaging/container/keytool /usr/local/bin/
 COPY packaging/container/apache /etc/kafka/docker
 COPY packaging/container/bitnami /opt/bitnami/scripts/kafka
 COPY packaging/container/confluent /etc/confluent/docker

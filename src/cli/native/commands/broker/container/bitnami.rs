@@ -168,9 +168,20 @@ pub(super) fn apply_defaults(
     directories: &Directories,
     properties: &mut Properties,
 ) -> Result<(), CliError> {
+    require_node_id(properties)?;
     apply_node_defaults(properties);
     tls::apply(variables, directories, properties)?;
     sasl::apply(variables, properties)
+}
+
+/// Fails if a node of a quorum with several voters has no ID. The default ID may be that of another node.
+fn require_node_id(properties: &Properties) -> Result<(), CliError> {
+    let has_id = properties.contains("node.id") || properties.contains("broker.id");
+    if !has_id && listeners::entries(properties, "controller.quorum.voters").count() > 1 {
+        return Err(CliError::failed("the controller quorum has several voters, but this node has no ID")
+            .with_hint("set KAFKA_CFG_NODE_ID to a different number on each node"));
+    }
+    Ok(())
 }
 
 fn apply_node_defaults(properties: &mut Properties) {
