@@ -18,6 +18,7 @@ import json
 import re
 import subprocess
 import sys
+import time
 from pathlib import Path
 from typing import Any
 
@@ -41,15 +42,20 @@ def parse_properties(source: str | dict[str, Any]) -> dict[str, str]:
     return dict(re.findall(r"^\s*([\w.]+)\s*=(.*)$", source, re.MULTILINE))
 
 
-def bootstrap_server(broker: Container, protocol: str) -> str:
-    """Returns an advertised address with this security protocol. Prefers one for clients on the host."""
+def bootstrap_server(brokers: list[Container], protocol: str) -> str:
+    """Returns the address of a listener with this protocol that all brokers have. Prefers one for clients on the host."""
+    broker = brokers[0]
     published = [str(port["published"]) for port in broker.service.get("ports", []) if "published" in port]
     protocols = dict(re.findall(r"(\w+):(\w+)", setting(broker, "LISTENER_SECURITY_PROTOCOL_MAP")))
     advertised = re.findall(r"(\w+)://([^:,]*):(\d+)", setting(broker, "ADVERTISED_LISTENERS"))
     if not advertised:
         return f"localhost:{published[0]}" if published else f"{broker.name}:9092"
 
-    addresses = [(host, port) for name, host, port in advertised if protocols.get(name, name) == protocol]
+    def is_suitable(name: str) -> bool:
+        is_shared = all(f"{name}://" in setting(other, "ADVERTISED_LISTENERS") for other in brokers)
+        return is_shared and protocols.get(name, name) == protocol
+
+    addresses = [(host, port) for name, host, port in advertised if is_suitable(name)]
     for host, port in addresses:
         if host in LOOPBACK and (port in published or broker.service.get("network_mode") == "host"):
             return f"{host}:{port}"
@@ -167,7 +173,7 @@ def check(project: Project, options: dict[str, Any]) -> None:
 
     properties = parse_properties(options.get("client-properties", {}))
     protocol = properties.get("security.protocol", "PLAINTEXT")
-    client = Client(project, brokers[0], options.get("bootstrap-server") or bootstrap_server(brokers[0], protocol))
+    client = Client(project, brokers[0], options.get("bootstrap-server") or bootstrap_server(brokers, protocol))
     client.configure(properties)
     check_cluster(project, client, brokers)
     check_topics(project, client, options.get("topics", []))
@@ -221,6 +227,8 @@ def main() -> None:
                 check(project, options)
         except CheckFailed as error:
             failure = error
+            # Containers that have just started may be about to log their own errors.
+            time.sleep(3)
 
         for container in project.containers.values():
             if (failure or args.logs) and container.log.exists():

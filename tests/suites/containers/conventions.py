@@ -1,6 +1,6 @@
 """Tests the image of build-image with the steps of Testcontainers, and with the volumes of other Kafka images.
 
-Takes the arguments of unittest. Needs root, buildah, iproute2 and the Python environment of `make setup`.
+Takes the arguments of unittest. Needs root, Podman, runc and the Python environment of `make setup`.
 """
 
 import itertools
@@ -19,7 +19,7 @@ from confluent_kafka import Consumer, Producer
 
 from tests.harness import TLS
 from tests.suites.containers.modules import MODULES, RUN, Module, advertise, settings
-from tests.suites.containers.sandbox import Container, Image, enter_namespaces, mounted_image, run
+from tests.suites.containers.podman import Container, Image, enter_namespaces, mounted_image, run
 
 NUMBERS = itertools.count(1)
 # Replaced by the address at which the host reaches a container.

@@ -20,6 +20,8 @@ IMAGE = os.environ.get("LOGBUS_TEST_IMAGE", "localhost/logbus-test")
 DEFAULT_NETWORK = "default-network"
 # Podman's own limits are above the hard limits of some machines.
 LIMITS = ["--ulimit=nofile=16384:16384", "--ulimit=nproc=4096:4096"]
+# Under Podman's common parent, all containers together would get the CPU share of one process on a busy machine.
+CGROUP = "--cgroup-parent=/"
 
 
 def run(*words: object) -> str:
@@ -96,7 +98,7 @@ class Container:
         self.service = service
         self.image = image
         self.work = work
-        self.hostname = service.get("hostname", f"{number:012x}")
+        self.hostname = service.get("hostname", f"c0de{number:08x}")
         self.log = work / f"{name}.log"
         self.pid_file = work / f"{name}.pid"
         self.process: subprocess.Popen[bytes] | None = None
@@ -171,7 +173,7 @@ class Container:
         # Podman schedules health checks with systemd, so `is_healthy` runs them instead.
         like_docker = ["--passwd=false", "--http-proxy=false", "--no-healthcheck"]
         options = [*LIMITS, *like_docker, *self.volume_options(), *self.network_options(), *self.process_options()]
-        identity = [f"--name={self.name}", f"--pidfile={self.pid_file}", "--pull=never"]
+        identity = [f"--name={self.name}", f"--pidfile={self.pid_file}", CGROUP, "--pull=never"]
         self.attach("run", *identity, *options, IMAGE, *(self.service.get("command") or []))
 
     def restart(self) -> None:
