@@ -141,6 +141,14 @@ describe("views", () => {
     await see("orders-0");
   });
 
+  test("a group's role and limit show whether it would page", async () => {
+    await go("/groups");
+    const row = page.getByRole("row").filter({ has: page.getByRole("link", { name: "billing", exact: true }) });
+    await row.getByRole("cell", { name: /^(None yet|Service)$/ }).waitFor();
+    await go("/groups/billing");
+    await page.getByText(/it fails if records wait for more than \d+[ms]/).waitFor();
+  });
+
   test("hostile names and values stay text, on the page and in exports", async () => {
     await go("/groups");
     await assertSound("long and hostile names", { widths: [LAPTOP] });

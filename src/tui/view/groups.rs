@@ -16,10 +16,12 @@ use logbus_watch::verdict::GroupStatus;
 
 const COLUMNS: &[Column] = &[
     Column::name("GROUP", 0, 12),
+    Column::text("ROLE", 4),
     Column::text("STATE", 6),
     Column::number("MEMBERS", 7),
     Column::number("LAG REC", 0),
     Column::number("LAG TIME", 1),
+    Column::number("LIMIT", 2),
     Column::number("IN/S", 5),
     Column::number("OUT/S", 3),
     Column::text("DRAINS IN", 4),
@@ -83,12 +85,15 @@ pub(super) fn table(model: &Model, rows: &[GroupRow], theme: &Theme, area: Rect,
         // Only a wide screen has space for the reason.
         let verdict = if area.width < 120 { r.verdict.short.clone() } else { r.verdict.text.clone() };
         let lag = |lag| format!("{}{}", if r.is_partial { "≥" } else { "" }, format::count(lag));
+        let (role, limit) = role_and_limit(model, &r.id);
         vec![
             Cell::from(r.id.clone()).styled(style),
+            role.into(),
             r.state.clone().into(),
             r.members.to_string().into(),
             Cell::from(format::or_dash(r.lag, lag)).styled(style),
             format::or_dash(r.lag_ms, format::duration_ms).into(),
+            format::or_dash(limit, format::duration_ms).into(),
             format::or_dash(r.rate_in, format::rate).into(),
             format::or_dash(r.rate_out, format::rate).into(),
             drains.into(),
@@ -98,6 +103,20 @@ pub(super) fn table(model: &Model, rows: &[GroupRow], theme: &Theme, area: Rect,
         ]
     };
     Table { columns: COLUMNS, rows, cells: &cells, selected, empty }.draw(theme, area, buf)
+}
+
+/// Returns a group's role, and its limit in milliseconds unless the group is ignored.
+fn role_and_limit(model: &Model, id: &str) -> (&'static str, Option<u64>) {
+    let cluster = &model.picture;
+    if cluster.ignores_group(id) {
+        return ("ignored", None);
+    }
+    let Some(group) = cluster.snapshot.groups.iter().find(|group| group.id == id) else {
+        return (format::EMPTY, None);
+    };
+
+    let supervision = cluster.group_verdict(group).supervision;
+    (supervision.role_name().unwrap_or(format::EMPTY), Some(supervision.limit_ms.unsigned_abs()))
 }
 
 fn draw_partitions(model: &Model, group: &str, theme: &Theme, area: Rect, buf: &mut Buffer) -> usize {

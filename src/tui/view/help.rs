@@ -12,6 +12,7 @@ const GLOSSARY: &[(&str, &str)] = &[
     ("IN/S", "records produced per second, over the last 10s"),
     ("OUT/S", "records committed by the group per second, over the last 10s"),
     ("LAG TIME", "age of the oldest unconsumed record, by its timestamp"),
+    ("ROLE LIMIT", "a group fails beyond its limit; only a service must keep running"),
     ("DRAINS IN", "time to catch up at the current rates: lag / (out - in)"),
     ("OUT", "replicas that are out of sync with the leader"),
 ];

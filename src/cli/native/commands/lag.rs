@@ -1,5 +1,6 @@
 //! `logbus lag`.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use serde::Serialize;
@@ -17,8 +18,8 @@ use logbus_client::{ClientError, Cluster, ErrorKind, Topics};
 use logbus_findings::forecasts::ExpiringBacklog;
 use logbus_findings::group::{delete_offsets, over_limit};
 use logbus_findings::{Finding, GROUP_SAMPLE, GroupVerdict};
-use logbus_lag::{AgeSource, Condition, Policy};
-use logbus_model::{ErrorCode, SortRows as _, SuggestedCommand, plural};
+use logbus_lag::{AgeSource, Condition, Policy, Supervision};
+use logbus_model::{ErrorCode, SortRows as _, SuggestedCommand, format, plural};
 use logbus_ops::OpsError;
 use logbus_ops::groups::Deliveries;
 use logbus_ops::lag::{
@@ -75,6 +76,8 @@ struct LagRow<'a> {
     findings: Vec<Finding>,
     /// The forecast that retention deletes the unread records.
     forecast: Option<Finding>,
+    #[serde(flatten)]
+    supervision: Supervision,
     #[serde(skip)]
     text: String,
 }
@@ -109,6 +112,7 @@ impl<'a> LagRow<'a> {
             finding: findings.first().cloned(),
             findings,
             forecast,
+            supervision: row.supervision(policy),
             text: Vec::from_iter(parts.into_iter().flatten()).join("; "),
         }
     }
@@ -177,7 +181,10 @@ impl Args {
             let names = || rows.iter().map(|r| r.group.clone()).collect();
             let shown: Vec<LagRow<'_>> =
                 rows.iter().map(|row| LagRow::new(row, &deliveries, &expiring, policy)).collect();
-            reporter.show("lag", &shown, names, |_, style| table(&shown, style))?;
+            reporter.show("lag", &shown, names, |is_wide, style| table(&shown, is_wide, style))?;
+            if self.output.is_table() && !self.output.is_wide() && !self.output.is_arranged() {
+                print_roles(&shown);
+            }
         }
         if self.output.is_table() {
             print_forecasts(&expiring);
@@ -266,6 +273,27 @@ async fn check_exists(cluster: &Cluster, topic: &str) -> Result<(), OpsError> {
     Ok(ClientError::check(code.code(), None, || format!("topic {topic}"))?)
 }
 
+/// Lists the groups by role and limit, because a default table with those columns would not fit a terminal.
+fn print_roles(rows: &[LagRow<'_>]) {
+    const MAX_NAMES: usize = 3;
+
+    let mut groups_by_role: BTreeMap<(&str, i64), Vec<&str>> = BTreeMap::new();
+    for LagRow { row, supervision, .. } in rows.iter().filter(|row| !row.ignored) {
+        let groups = groups_by_role.entry((supervision.role_text(), supervision.limit_ms)).or_default();
+        if !groups.contains(&row.group.as_str()) {
+            groups.push(&row.group);
+        }
+    }
+
+    for ((role, limit_ms), groups) in groups_by_role {
+        let mut names = groups[..groups.len().min(MAX_NAMES)].join(", ");
+        if groups.len() > MAX_NAMES {
+            names = format!("{names} and {} more (-o wide)", groups.len() - MAX_NAMES);
+        }
+        note!("{}: role {role}, limit {}", cell(&names), format::millis(limit_ms));
+    }
+}
+
 fn print_forecasts(expiring: &[ExpiringBacklog]) {
     const MAX_SHOWN: usize = 5;
     for Finding { cause, effects, .. } in expiring.iter().take(MAX_SHOWN).map(ExpiringBacklog::finding) {
@@ -290,10 +318,15 @@ fn or_at_least(exact: Option<i64>, min: Option<i64>, show: impl Fn(i64) -> Strin
     }
 }
 
-fn table(rows: &[LagRow<'_>], style: Style) -> Table {
-    let mut table = Table::new(&["GROUP", "TOPIC", ">LAG REC", ">LAG TIME", ">IN/S", ">OUT/S", "DRAINS IN", "VERDICT"]);
-    for LagRow { row, text, .. } in rows {
-        table.row([
+fn table(rows: &[LagRow<'_>], is_wide: bool, style: Style) -> Table {
+    let mut columns = vec!["GROUP", "TOPIC", ">LAG REC", ">LAG TIME", ">IN/S", ">OUT/S", "DRAINS IN", "VERDICT"];
+    if is_wide {
+        columns.extend(["ROLE", ">LIMIT"]);
+    }
+
+    let mut table = Table::new(&columns);
+    for LagRow { row, text, supervision, ignored, .. } in rows {
+        let mut cells = vec![
             row.group.clone(),
             row.topic.clone(),
             or_at_least(row.lag, Some(row.min_unread()), |n| style.count(n), style),
@@ -306,7 +339,14 @@ fn table(rows: &[LagRow<'_>], style: Style) -> Table {
                 None => display::EMPTY.into(),
             },
             text.clone(),
-        ]);
+        ];
+        if is_wide && *ignored {
+            cells.extend(["ignored".to_owned(), String::new()]);
+        } else if is_wide {
+            cells.push(supervision.role_name().unwrap_or_default().to_owned());
+            cells.push(style.duration(Duration::from_millis(supervision.limit_ms.unsigned_abs())));
+        }
+        table.row(cells);
     }
     table
 }

@@ -9,6 +9,7 @@ use serde_json::{Value, json};
 use super::{details, not_in_snapshot, unless_denied, view};
 use crate::ApiResult;
 use crate::clusters::Caller;
+use logbus_lag::Supervision;
 use logbus_model::SortRows as _;
 use logbus_ops::groups::{self, Member};
 use logbus_watch::ClusterSnapshot;
@@ -59,18 +60,38 @@ impl From<GroupRow> for GroupSummary {
     }
 }
 
+/// A group with what decides whether it would page.
+#[derive(Debug, Serialize)]
+pub(super) struct SupervisedGroup {
+    #[serde(flatten)]
+    summary: GroupSummary,
+    #[serde(flatten)]
+    supervision: Supervision,
+    is_ignored: bool,
+}
+
+impl SupervisedGroup {
+    fn new(snapshot: &ClusterSnapshot, row: GroupRow, supervision: Supervision) -> SupervisedGroup {
+        SupervisedGroup { is_ignored: snapshot.ignores_group(&row.id), summary: row.into(), supervision }
+    }
+}
+
 #[derive(Debug, Deserialize)]
 pub(super) struct GroupQuery {
     pub(super) id: String,
 }
 
-pub(super) async fn list_groups(Caller(state): Caller) -> Json<Vec<GroupSummary>> {
+pub(super) async fn list_groups(Caller(state): Caller) -> Json<Vec<SupervisedGroup>> {
     let list = |snapshot: &ClusterSnapshot| {
-        let mut groups = rows::groups(snapshot);
+        let mut groups = Vec::new();
+        for (row, verdict) in rows::groups(snapshot).into_iter().zip(snapshot.group_verdicts()) {
+            groups.push(SupervisedGroup::new(snapshot, row, verdict.supervision));
+        }
+
         let inactive = snapshot.inactive_groups();
         // The console keeps this order among the groups of one level.
-        groups.sort_rows_by_key(|group| (snapshot.ignores_group(&group.id), inactive.contains(&*group.id)));
-        groups.into_iter().map(GroupSummary::from).collect()
+        groups.sort_rows_by_key(|group| (group.is_ignored, inactive.contains(&*group.summary.id)));
+        groups
     };
     Json(view(&state, list).await)
 }
@@ -101,8 +122,9 @@ fn group_details(snapshot: &ClusterSnapshot, id: &str) -> ApiResult<Value> {
             "missing": row.untold,
         })
     };
+    let row = rows::groups(snapshot).swap_remove(at);
     Ok(json!({
-        "group": GroupSummary::from(rows::groups(snapshot).swap_remove(at)),
+        "group": SupervisedGroup::new(snapshot, row, snapshot.group_verdict(sample).supervision),
         "coordinator": sample.coordinator,
         "protocol": sample.kind,
         "deliveries": sample.deliveries(),

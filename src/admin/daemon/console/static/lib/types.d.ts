@@ -269,6 +269,13 @@ export interface Group {
   lags: number[];
 }
 
+export interface SupervisedGroup extends Group {
+  role: "service" | "job" | null;
+  role_source: "declared" | "learned" | null;
+  limit_ms: number;
+  is_ignored: boolean;
+}
+
 export interface Deliveries {
   in_flight: number;
   acquired: number;
@@ -277,7 +284,7 @@ export interface Deliveries {
 
 export interface GroupDetails {
   deliveries: Deliveries | null;
-  group: Group;
+  group: SupervisedGroup;
   coordinator: number | null;
   protocol: string;
   commit_interval_ms: number | null;

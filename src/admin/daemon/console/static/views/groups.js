@@ -11,7 +11,7 @@ import { explanationCard } from "./explanation.js";
 
 /** @import { Resource } from "../lib/api.js" */
 /** @import { Context } from "../lib/context.js" */
-/** @import { Group, GroupDetails, Members } from "../lib/types" */
+/** @import { Group, GroupDetails, Members, SupervisedGroup } from "../lib/types" */
 /** @import { Column } from "../ui/table.js" */
 
 /** @param {Group} group */
@@ -26,12 +26,30 @@ export function lagText({ lag, is_partial: isPartial }) {
   return (isPartial && lag !== null ? "≥ " : "") + count(lag);
 }
 
+/** @param {SupervisedGroup} group */
+function roleOf({ role, is_ignored: isIgnored }) {
+  return isIgnored ? "Ignored" : capitalized(role ?? "none yet");
+}
+
+/**
+ * Says when a group fails, which is also when it pages.
+ * @param {SupervisedGroup} group
+ */
+function supervisionNote({ role, role_source: source, limit_ms: limit, is_ignored: isIgnored }) {
+  if (isIgnored) return "Ignored: it has no findings and no alerts.";
+
+  const fails = `fails if records wait for more than ${duration(limit)}`;
+  if (role === "service") return `Service (${source}): it ${fails}, even without a consumer.`;
+  if (role === "job") return `Job (${source}): it ${fails} during a run.`;
+  return `No role yet: it ${fails} while it runs. Declare it a service to get an alert when it stops.`;
+}
+
 /** @param {Context} context */
 export function groupsView(context) {
-  /** @type {Resource<Group[]>} */
+  /** @type {Resource<SupervisedGroup[]>} */
   const groups = context.get("groups");
   const isKnown = context.get("status").data?.is_stale === false;
-  const list = (/** @type {Group[]} */ rows) =>
+  const list = (/** @type {SupervisedGroup[]} */ rows) =>
     table(context, {
       label: "groups",
       rows,
@@ -47,9 +65,11 @@ export function groupsView(context) {
           kind: "prose",
           sort: (group) => (group.level === "not_known" ? 0 : -SEVERITY[group.level]),
         },
+        { title: "Role", cell: roleOf, sort: roleOf, isOptional: true },
         numbers("Members", (group) => group.members, exact),
         { title: "Lag", cell: lagText, sort: (group) => group.lag, kind: "number" },
         numbers("Lag time", (group) => group.lag_ms, duration),
+        numbers("Limit", (group) => (group.is_ignored ? null : group.limit_ms), duration, true),
         { title: "Lag trend", cell: (group) => sparkline(group.lags), isOptional: true },
         numbers("In/s", (group) => group.records_in, rate, true),
         numbers("Out/s", (group) => group.records_out, rate, true),
@@ -210,5 +230,6 @@ export function groupView(context, id) {
     ];
   };
   const parent = /** @type {[string, string]} */ (["Consumer groups", context.link("groups")]);
-  return [pageHeader({ title: id, parent, badge: known && verdictOf(known), actions }), when(source, body)];
+  const note = known && supervisionNote(known);
+  return [pageHeader({ title: id, parent, badge: known && verdictOf(known), note, actions }), when(source, body)];
 }
