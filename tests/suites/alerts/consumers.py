@@ -183,7 +183,7 @@ class Fleet:
         self._logbus, self._cluster, self._limits, self._stack = logbus, cluster, limits, stack
         self._config = cluster.librdkafka_config() | {"log_level": 0}
         self._producer = Producer(self._config | {"queue.buffering.max.messages": 1_000_000, "batch.num.messages": 100})
-        self._laptop, self._texts = laptop, receivers.texts
+        self._laptop, self._texts, self._pages_received = laptop, receivers.texts, receivers.messages["/pager"]
         self._limit, self._expect = limits.lag, receivers.expect
         self._client_file = cluster.home / "operator.properties"
         own_limit = "" if limits.is_default else f"logbus.lag.max.time={limits.lag}s\n"
@@ -224,6 +224,11 @@ class Fleet:
         assert "fail" in levels, (name, condition, levels)
         repair()
         self._expect("resolved", finding)
+
+    def _never_pages(self, name: str) -> None:
+        time.sleep(self._limit + self._limits.delay + 40)
+        pages = [message for message in self._pages_received if message.endswith(f":{name}")]
+        assert not pages, pages
 
     def _check_health_reports(self, name: str) -> None:
         self._laptop.check_health_reports(name, ignored=[other for other in UNTIDY + BROKEN if other != name])
@@ -303,11 +308,11 @@ class Fleet:
         assert self._verdict("draining") == ("catching-up", [])
 
     def script(self) -> None:
-        """Subscribes without ever committing, for less time than an alert needs, and does not come back."""
+        """Subscribes without ever committing, for no longer than its limit, and does not come back."""
         application = self._application("script", config={"enable.auto.commit": False}).start(self._stack)
         time.sleep(min(330, self._limit))
         application.is_down = True
-        time.sleep(self._limit + self._limits.delay + 40)
+        self._never_pages("script")
 
     def rolled(self) -> None:
         """A rolling deployment moves it to another topic. The old topic still gets records."""
@@ -315,7 +320,7 @@ class Fleet:
         self._application("rolled").start(self._stack)
         time.sleep(20)
         old.is_down = True
-        time.sleep(self._limit + self._limits.delay + 40)
+        self._never_pages("rolled")
         assert self._verdict("rolled", "legacy") == ("unsubscribed", [])
 
     def crashed(self):
