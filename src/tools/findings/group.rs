@@ -138,9 +138,7 @@ impl<'a> Worst<'a> {
                 Some(hint) => format!("not known yet{places}; {hint}"),
                 None => format!("not known yet{places}"),
             },
-            _ if *status == Status::Unknown && example.assessment.is_in_doubt => {
-                format!("{}, but beyond its limit{places}", condition.label())
-            }
+            _ if condition.status() == Status::Ok => format!("{}{places}", condition.label()),
             Condition::Stalled if !example.assessment.has_members => {
                 format!("stalled: its consumer makes no progress{places}")
             }
@@ -258,13 +256,13 @@ fn describe_doubt(group: &str, states: &[PartitionState<'_>], supervision: Super
     Some(format!("group {group} {symptom}; {remedy}"))
 }
 
-/// Returns the remark on partitions of which one is stuck or late.
+/// Returns the remark on partitions of which one is stuck, late or in doubt.
 pub fn over_limit<'a>(
     mut partitions: impl Iterator<Item = &'a Assessment>,
     expectation: Expectation,
 ) -> Option<String> {
-    let fails = partitions.any(|verdict| verdict.failure.is_some());
-    fails.then(|| format!("over its limit of {}", format::millis(expectation.limit_ms)))
+    let is_over = partitions.any(|verdict| verdict.failure.is_some() || verdict.is_in_doubt);
+    is_over.then(|| format!("over its limit of {}", format::millis(expectation.limit_ms)))
 }
 
 /// Returns the age of the oldest unread record, without those that a running consumer has skipped. It is zero only if

@@ -140,7 +140,12 @@ impl Evidence {
         let age = case.arrival_age().or_else(|| case.estimated_age(trends, idle_ms));
         let wait_ms = if work == Work::Records { case.wait_ms(age) } else { 0 };
         let paused_ms = case.topic.runs.last(at).map_or(0, |run| run.paused_ms + run.seen_ms);
-        let running_ms = if let Duty::Run { for_ms } = duty { for_ms - paused_ms } else { 0 };
+        let running_ms = match (duty, case.topic.runs.last(at)) {
+            // A job's records are old by design, so only the known part of its run counts.
+            (Duty::Run { .. }, Some(run)) if poll.expectation.role == Some(Role::Job) => run.started_ms - paused_ms,
+            (Duty::Run { for_ms }, _) => for_ms - paused_ms,
+            _ => 0,
+        };
 
         Evidence {
             work,

@@ -285,6 +285,7 @@ impl Rules<'_> {
             Condition::BetweenRuns => evidence.duty == Duty::Rest || has_progress,
             Condition::Pending => evidence.work == Work::MaybeMarker,
             Condition::Ok if evidence.work == Work::None => true,
+            Condition::CatchingUp if evidence.age.is_none_or(|age| age.source != AgeSource::Arrival) => false,
             Condition::Ok | Condition::CatchingUp => {
                 has_progress && evidence.behind_ms() + evidence.interval_ms.min(limit_ms / 2) < limit_ms / 10 * 9
             }

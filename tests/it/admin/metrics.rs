@@ -71,7 +71,7 @@ fn add_lagging_group(bootstrap: &str, records: usize) {
 #[test]
 fn lag_and_health_are_reported_in_the_words_of_health_and_vanish_with_the_cluster() {
     let mut broker = Broker::start();
-    add_lagging_group(&broker.bootstrap(), 1_501);
+    add_lagging_group(&broker.bootstrap(), 100_002);
     // A service whose member has left is stopped at once.
     run(&broker.bootstrap(), "consume orders -g billing -n 1", "");
     let client_file = tempfile::NamedTempFile::new().unwrap();
@@ -83,11 +83,11 @@ fn lag_and_health_are_reported_in_the_words_of_health_and_vanish_with_the_cluste
         "logbus_cluster_up{cluster=\"default\"} 1\n",
         "logbus_broker_state{cluster=\"default\",broker=\"1\",state=\"up\"} 1\n",
         "kafka_controller_kafkacontroller_offlinepartitionscount{cluster=\"default\"} 0\n",
-        "logbus_group_lag_records{cluster=\"default\",group=\"billing\",topic=\"orders\"} 1500\n",
+        "logbus_group_lag_records{cluster=\"default\",group=\"billing\",topic=\"orders\"} 100001\n",
         "logbus_group_lag_seconds{cluster=\"default\",group=\"billing\",topic=\"orders\"} ",
         "logbus_group_verdict{cluster=\"default\",group=\"billing\",",
-        "logbus_health_check_value{cluster=\"default\",check=\"consumer lag\",unit=\"count\"} 1500\n",
-        "logbus_health_check_info{cluster=\"default\",check=\"consumer lag\",level=\"warn\",\
+        "logbus_health_check_value{cluster=\"default\",check=\"consumer lag\",unit=\"count\"} 100001\n",
+        "logbus_health_check_info{cluster=\"default\",check=\"consumer lag\",level=\"fail\",\
          detail=\"billing on orders\",next=\"logbus lag billing\"} 1\n",
     ]
     .map(|line| line.replace("\"default\"", &name));

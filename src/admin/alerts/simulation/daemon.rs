@@ -9,7 +9,7 @@ use super::world::{Partition, Setup, Style, World};
 use crate::Route;
 use crate::problem::Problem;
 use crate::state::{Policy, State};
-use logbus_findings::{Kind, Severity};
+use logbus_findings::{GroupVerdict, Kind, Severity};
 use logbus_ops::groups::Unavailable;
 use logbus_watch::parts::{Brokers, ByPartition, Groups, Node, Part, PartData, PollResult};
 use logbus_watch::samples::{BrokerStatus, GroupOffset, GroupSample, PartitionSample, TopicSample, Waiting};
@@ -51,6 +51,11 @@ impl Daemon {
         self.scan = None;
     }
 
+    /// Returns the verdict on the group after the last poll.
+    pub(super) fn verdict(&self) -> GroupVerdict {
+        self.cluster.group_verdicts().next().expect("the group is listed")
+    }
+
     pub(super) fn poll(&mut self, world: &World) {
         let at = ms(world.now);
         let is_due = self.scan.as_ref().is_none_or(|scan| world.now - scan.at >= SCAN_PAUSE);
@@ -87,6 +92,7 @@ fn snapshot(setup: Setup) -> ClusterSnapshot {
     let config = |key: &str| match key {
         "logbus.lag.max.time" => limit.as_deref(),
         "logbus.groups.jobs" if setup.style == Style::LongJob => Some("billing-*"),
+        "logbus.groups.services" if setup.is_declared => Some("billing-*"),
         _ => None,
     };
     let mut snapshot = ClusterSnapshot { interval: Duration::from_secs(setup.poll as u64), ..Default::default() };

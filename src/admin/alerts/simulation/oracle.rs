@@ -6,12 +6,17 @@ use std::collections::VecDeque;
 use std::ops::RangeInclusive;
 
 use super::daemon::DELAY;
-use super::world::{Partition, Process, Setup, World};
+use super::world::{Partition, Process, Setup, Style, World};
 
 /// The time for which a problem must be gone before its end is sent.
 const RESOLVE: i64 = 60;
 /// The time for which a loss stays on display.
 const LOSS_SHOWN: i64 = 600;
+
+/// Unless the operator has set the limit, a backlog that drains within the first number of limits needs no one. One
+/// that takes longer than the second does.
+const QUICK_DRAIN: f64 = 3.0;
+const SLOW_DRAIN: f64 = 6.0;
 
 /// What a message is about.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -53,8 +58,8 @@ pub(super) struct Oracle {
     incidents: Vec<Incident>,
     /// The unprocessed records in each of the last seconds, newest first.
     backlogs: VecDeque<i64>,
-    /// The time since which some unprocessed record has been older than the limit, and the backlog then.
-    late_since: Option<(i64, i64)>,
+    /// The time since which some unprocessed record has been older than the limit.
+    late_since: Option<i64>,
     /// The position in each partition, and the time at which it last changed.
     progress: Vec<(i64, i64)>,
     /// The time from which the daemon has been running.
@@ -119,22 +124,26 @@ impl Oracle {
         }
         self.backlogs.push_front(needed().map(|p| p.end - p.position).sum());
         self.backlogs.truncate(limit as usize);
-        self.late_since =
-            (unprocessed_wait > limit + self.slack()).then(|| self.late_since.unwrap_or((now, self.backlogs[0])));
+        self.late_since = (unprocessed_wait > limit + self.slack()).then(|| self.late_since.unwrap_or(now));
         let growth = |seconds: i64| self.backlogs[0] - self.backlogs.get(seconds as usize).copied().unwrap_or(0);
 
-        // A backlog that clearly shrinks needs no one.
         let one_burst = self.setup.batch * needed().count() as i64;
+        let drains_within = |limits: f64, seconds: i64, margin: i64| {
+            let gain_per_limit = (margin - growth(seconds)) as f64 * limit as f64 / seconds as f64;
+            let is_in_time = self.setup.style == Style::LongJob || gain_per_limit * limits > self.backlogs[0] as f64;
+            self.setup.own_limit.is_none() && gain_per_limit > 0.0 && is_in_time
+        };
+        let drains_quickly =
+            [limit / 3, limit / 3 * 2].iter().all(|span| drains_within(QUICK_DRAIN, *span, -one_burst));
         // A daemon that did not see a record arrive has only its timestamp. So has one whose group went back to it.
         let has_no_arrival = uncommitted_wait > now - self.daemon_started || needed().any(|p| p.replays.is_some());
         // Without subscriptions, as with a regular expression, nothing shows which topics an empty group had left.
         let hides_left_topic = world.members == 0 && world.partitions.iter().any(|p| !p.is_subscribed && !p.is_needed);
         let is_misled = (self.setup.skew < 0 || !self.setup.is_service() || hides_left_topic) && has_no_arrival;
-        let may_page =
-            (uncommitted_wait > limit || is_misled) && growth(limit / 3).max(growth(limit / 3 * 2)) >= -one_burst;
+        let may_page = (uncommitted_wait > limit || is_misled) && !drains_quickly;
         let is_dead = standstill > limit + DELAY + self.setup.commit_seconds() + self.slack();
-        let is_slow =
-            self.late_since.is_some_and(|(since, then)| now - since > limit && self.backlogs[0] - then > one_burst);
+        let is_slow = self.late_since.is_some_and(|since| now - since > limit)
+            && !drains_within(SLOW_DRAIN, limit / 3, one_burst);
         // A daemon that has just started needs the whole limit, unless it can rely on the records' timestamps.
         let has_timestamps =
             self.setup.may_read_records && self.setup.skew <= 0 && needed().all(|p| p.committed.is_some());
@@ -167,10 +176,16 @@ impl Oracle {
 
     fn follow(&mut self, about: About, now: i64, may_page: bool, must_page: bool, is_over: bool) {
         match self.open(about) {
-            Some(incident) if is_over => incident.end = Some(now),
-            Some(incident) if must_page => _ = incident.deadline.get_or_insert(now),
+            Some(incident) => {
+                if must_page {
+                    incident.deadline.get_or_insert(now);
+                }
+                if is_over {
+                    incident.end = Some(now);
+                }
+            }
             None if may_page => self.incidents.push(Incident { about, start: now, deadline: None, end: None }),
-            _ => {}
+            None => {}
         }
     }
 

@@ -1,14 +1,18 @@
 //! What happens in a day. The steps only change the world: the oracle decides which of them deserve a page.
 
 use super::Day;
+use super::daemon::Daemon;
 use super::oracle::About;
-use super::world::{Batch, Partition, Process, Style};
+use super::world::{Batch, Partition, Process, Style, World};
+use logbus_findings::Evidence;
+use logbus_ops::health::Level;
 
-pub(super) const NAMES: [&str; 31] = [
+pub(super) const NAMES: [&str; 34] = [
     "hang before the first commit",
-    "be evicted before the first commit",
     "crash in a loop before the first commit",
+    "be evicted before the first commit",
     "be abandoned",
+    "read without commits and vanish",
     "deploy",
     "roll a deployment during a catch-up",
     "burst",
@@ -32,13 +36,15 @@ pub(super) const NAMES: [&str; 31] = [
     "lose the member of one topic",
     "slow down",
     "read 97% of the traffic",
+    "crawl through a backlog",
     "open transaction",
     "expire while hung",
     "expire during a catch-up",
+    "jump to the end after a loss",
     "go offline",
 ];
 /// The number of those that happen only at the start of a day.
-const OPENINGS: usize = 4;
+const OPENINGS: usize = 5;
 
 /// The default `max.poll.interval.ms`, after which a hung consumer leaves its group.
 const MAX_POLL_INTERVAL: i64 = 300;
@@ -52,10 +58,14 @@ impl Day {
         let setup = self.world.setup;
         match setup.style {
             Style::Subscribe if self.dice.one_in(2) => {
-                let name = self.dice.pick(&NAMES[..3]);
+                // After an eviction, only its declaration distinguishes a service without commits from a script.
+                let name = self.dice.pick(if setup.is_declared { &NAMES[..3] } else { &NAMES[..2] });
                 self.take(name);
             }
-            Style::Debugging => self.take("be abandoned"),
+            Style::Debugging => {
+                let name = self.dice.pick(&NAMES[3..OPENINGS]);
+                self.take(name);
+            }
             _ => {}
         }
         // A frequent job needs many runs to show that it is a service.
@@ -92,8 +102,10 @@ impl Day {
             ("be evicted" | "rewind" | "expire while hung", _) => is_member,
             ("replay in a loop", _) => is_member && is_dense && setup.commit_seconds() <= 30,
             ("roll a deployment during a catch-up", _) => is_member && is_dense,
-            ("expire during a catch-up", style) => style != Style::Share && is_dense,
-            ("slow down" | "read 97% of the traffic" | "drain a large backlog", _) => is_dense,
+            ("expire during a catch-up" | "jump to the end after a loss", style) => style != Style::Share && is_dense,
+            ("slow down" | "read 97% of the traffic" | "drain a large backlog" | "crawl through a backlog", _) => {
+                is_dense
+            }
             _ => true,
         }
     }
@@ -115,6 +127,7 @@ impl Day {
                 self.wait_for_a_run();
                 self.world.process = Process::Hung;
                 self.outlast(About::Waiting);
+                self.check_single_run();
                 self.world.process = Process::Running;
             }
             "be evicted before the first commit" | "be evicted" => self.be_evicted(),
@@ -122,6 +135,7 @@ impl Day {
                 self.run_for_up_to(120);
                 return self.world.close();
             }
+            "read without commits and vanish" => return self.vanish(),
             "deploy" => {
                 self.world.close();
                 self.run_for_up_to(harmless);
@@ -185,11 +199,13 @@ impl Day {
             "hang in one partition" => {
                 self.world.partitions[VICTIM].is_paused = true;
                 self.outlast(About::Waiting);
+                self.check_single_run();
                 self.world.partitions[VICTIM].is_paused = false;
             }
             "crash" => {
                 self.world.stop();
                 self.outlast(About::Waiting);
+                self.check_single_run();
                 self.world.start();
             }
             "crash in a loop" | "crash in a loop before the first commit" => self.crash_in_a_loop(),
@@ -212,6 +228,13 @@ impl Day {
                 self.outlast(About::Waiting);
                 self.world.speed = full_speed;
             }
+            "crawl through a backlog" => {
+                self.add_backlog(setup.limit());
+                self.world.speed = 1.2;
+                self.outlast(About::Waiting);
+                self.world.speed = full_speed;
+            }
+            "jump to the end after a loss" => self.jump_to_the_end(),
             "expire while hung" => self.expire_while_hung(),
             "expire during a catch-up" => self.expire_during_a_catch_up(),
             "go offline" => {
@@ -265,6 +288,54 @@ impl Day {
                 until = self.world.now + self.dice.below(900);
             }
         }
+    }
+
+    /// Checks that a run of `health`, which remembers nothing, does not pass a service that is stuck.
+    fn check_single_run(&self) {
+        let World { setup, now, partitions, .. } = &self.world;
+        let has_commits = partitions.iter().all(|p| !p.is_needed || p.committed.is_some());
+        // docs/tools/lag.md states that a single run needs the records' timestamps.
+        if !setup.is_service() || !setup.may_read_records || setup.skew != 0 || !has_commits {
+            return;
+        }
+
+        let mut health = Daemon::new(*setup);
+        health.poll(&self.world);
+        let verdict = health.verdict();
+        assert!(verdict.level() == Level::Fail || verdict.doubt().is_some(), "at {now}: {verdict:?}\n{setup:?}");
+    }
+
+    /// A script subscribes without commits and closes. Kafka then deletes its group.
+    fn vanish(&mut self) {
+        self.world.process = Process::Hung;
+        self.run(MAX_POLL_INTERVAL);
+        self.run_for_up_to(300);
+        self.world.stop();
+        self.world.has_failed = false;
+
+        self.run_for_up_to(600);
+        self.world.is_forgotten = true;
+        self.run(2 * self.world.setup.limit());
+    }
+
+    /// Retention overtakes a consumer with `auto.offset.reset=latest`.
+    fn jump_to_the_end(&mut self) {
+        let setup = self.world.setup;
+        self.overtake();
+        let partition = &mut self.world.partitions[VICTIM];
+        let skipped = partition.end - partition.position;
+        partition.position = partition.end;
+
+        let seconds = 2 * (setup.commit_seconds() + setup.poll);
+        self.run(seconds);
+        let reported = self.daemon.verdict().findings.into_iter().find_map(|finding| match finding.evidence {
+            Evidence::DeletedUnread { records, .. } => Some(records),
+            _ => None,
+        });
+        // Commits do not show what the consumer read just before and after the jump.
+        let unseen = (self.world.speed as i64 * seconds / setup.period + 1) * setup.batch;
+        let is_right = reported.is_some_and(|records| (skipped..=skipped + unseen).contains(&records));
+        assert!(is_right, "at {}: {reported:?} of {skipped} records are reported\n{setup:?}", self.world.now);
     }
 
     /// Adds as many records to one partition as the consumer reads in `seconds`.
@@ -339,14 +410,13 @@ impl Day {
 
     /// The other members keep reading their topic.
     fn lose_member(&mut self) {
-        self.world.has_own_member = true;
         self.world.set_members(3);
-        self.run(60);
+        // A member that leaves soon after another one has joined is being replaced, as in `leave_topic`.
+        self.run(660);
         (self.world.partitions[0].is_assigned, self.world.partitions[0].is_subscribed) = (false, false);
         self.world.set_members(2);
         self.outlast(About::Waiting);
         (self.world.partitions[0].is_assigned, self.world.partitions[0].is_subscribed) = (true, true);
-        self.world.has_own_member = false;
     }
 
     fn add_partition(&mut self) {
@@ -383,13 +453,18 @@ impl Day {
         self.world.process = Process::Running;
     }
 
-    fn expire_during_a_catch_up(&mut self) {
+    /// Deletes half of a backlog while the consumer reads it.
+    fn overtake(&mut self) {
         let setup = self.world.setup;
         self.add_backlog(3_600 + 12 * setup.commit_seconds());
         self.run(60 + 4 * setup.commit_seconds());
         let partition = &mut self.world.partitions[VICTIM];
         partition.start = i64::midpoint(partition.position, partition.end);
         self.oracle.watch(&self.world);
+    }
+
+    fn expire_during_a_catch_up(&mut self) {
+        self.overtake();
         while !self.oracle.is_page_due(About::Loss) {
             self.run(1);
         }

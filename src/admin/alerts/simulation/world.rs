@@ -24,6 +24,8 @@ pub(super) struct Setup {
     pub(super) style: Style,
     /// The seconds that the operator lets a record wait, unless that is the default.
     pub(super) own_limit: Option<i64>,
+    /// Whether the operator has declared the group a service.
+    pub(super) is_declared: bool,
     pub(super) commit_ms: i64,
     /// Whether the consumer commits offsets that have not changed, as Java's does.
     pub(super) repeats_commits: bool,
@@ -72,6 +74,7 @@ impl Setup {
             may_read_commits: dice.one_in(2),
             may_read_records: !dice.one_in(4),
             poll: dice.pick(&[5, 12]),
+            is_declared: style == Subscribe && dice.one_in(3),
         }
     }
 
@@ -185,8 +188,6 @@ pub(super) struct World {
     pub(super) is_scheduled: bool,
     /// Whether the daemon has lost the Describe ACL on the group.
     pub(super) is_hidden: bool,
-    /// Whether one member reads the topic `old`, and nothing else.
-    pub(super) has_own_member: bool,
     /// Whether Kafka has deleted the group, because it has neither members nor offsets.
     pub(super) is_forgotten: bool,
     /// Whether the consumer last stopped because it hung.
@@ -227,7 +228,6 @@ impl World {
             log: CommitLog::default(),
             next_commit: 0,
             first_member: 0,
-            has_own_member: false,
         };
         world.speed = world.full_speed();
         match setup.schedule() {

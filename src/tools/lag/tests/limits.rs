@@ -85,8 +85,21 @@ fn a_waiting_partition_does_not_fail_without_a_measured_rate() {
 
 #[test]
 fn a_group_that_catches_up_has_recovered_once_it_is_within_its_limit() {
-    let verdict = at_once(Group::Member, &regular(5, 1, 500), LIMIT * 6 / 10);
-    assert_eq!((verdict.condition, verdict.is_recovered), (CatchingUp, true));
+    let mut state = GroupState::default();
+    // One record arrives each second. After 1,000 seconds, the consumer starts to read two.
+    let mut run = |seconds: std::ops::RangeInclusive<i64>| {
+        let verdicts = seconds.step_by(5).map(|second| {
+            let committed = 2 * (second - 1_000).max(0);
+            let lag = second - committed;
+            let offsets = Result::Ok(Offsets { committed: Some(committed), start: 0, end: second, lag });
+            let seen = PartitionPoll { offsets, ..partition(Group::Member, &GroupHistory::default(), lag) };
+            state.observe(&poll(second * 1_000, vec![seen]))[0]
+        });
+        let last = Vec::from_iter(verdicts).pop().unwrap();
+        (last.condition, last.is_recovered)
+    };
+    assert_eq!(run(0..=1_060), (CatchingUp, false));
+    assert_eq!(run(1_065..=1_400), (CatchingUp, true));
 }
 
 #[test]
