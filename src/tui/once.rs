@@ -13,7 +13,8 @@ use super::run::{Options, TopError};
 use super::update::{Event, update};
 use super::view::frame_as_text;
 use logbus_watch::connect;
-use logbus_watch::findings::{MissingData, missing_data, part_warnings};
+use logbus_watch::findings::{MissingData, missing_data, of_cluster, part_warnings};
+use logbus_watch::inventory::survey;
 use logbus_watch::load::{LoadResult, poll};
 use logbus_watch::parts::Part;
 use logbus_watch::poller::{Source, now_ms, poll_all};
@@ -53,6 +54,7 @@ pub(super) async fn poll_twice(
     }));
     let inventory_source = Arc::clone(source);
     let mut inventory = logbus_tasks::spawn(async move { inventory_source.inventory().await });
+    let surveying = source.survey_poller().map(|poller| logbus_tasks::spawn(poller.poll_once()));
     let wanted = source.load_source().zip(load::wanted(&model));
     let load = wanted.map(|(source, part)| logbus_tasks::spawn(async move { poll(&source, part).await }));
     for parts in [all, again] {
@@ -79,6 +81,15 @@ pub(super) async fn poll_twice(
         let result = connectors.await.unwrap_or_else(|error| Err(error.to_string()));
         // The frame keeps its time, so that a slow Connect does not make the brokers' data look stale.
         model.picture.take_connectors_of(cluster.as_deref(), result, model.picture.now);
+    }
+    if let Some(surveying) = surveying {
+        // A survey waits for the nodes that do not respond, and the frame names those already.
+        if of_cluster(&model.picture).iter().any(logbus_findings::Finding::hides_data) && !surveying.is_finished() {
+            surveying.abort();
+        } else {
+            let result = surveying.await.unwrap_or_else(|error| std::panic::resume_unwind(error.into_panic()));
+            survey::apply(&mut model.picture, result);
+        }
     }
     let mut missing_load = Vec::new();
     if let Some(load) = load {

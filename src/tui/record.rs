@@ -12,12 +12,15 @@ use std::time::{Duration, Instant};
 use tokio::sync::{mpsc, watch};
 
 use super::dialog::outcome_event;
-use super::run::{ConnectPoll, TopError, spawn_connect_poller, spawn_inventory_poller, spawn_pollers};
+use super::run::{
+    ConnectPoll, TopError, spawn_connect_poller, spawn_inventory_poller, spawn_pollers, spawn_survey_poller,
+};
 use super::terminal::stop_signal;
 use super::update::Event;
 use logbus_watch::events::Incident;
 use logbus_watch::format;
 use logbus_watch::inventory::Inventory;
+use logbus_watch::inventory::survey::{self, SurveyResult};
 use logbus_watch::parts::PollResult;
 use logbus_watch::poller::Source;
 use logbus_watch::recording::Recorder;
@@ -29,6 +32,7 @@ enum Entry {
     Polled(Box<PollResult>),
     Connectors(ConnectPoll),
     Inventory(Inventory, i64),
+    Survey(SurveyResult),
     Done(Incident),
     Interval(Duration),
 }
@@ -72,6 +76,11 @@ impl RecordingWriter {
         let _ = self.entries.try_send(Entry::Inventory(inventory, at));
     }
 
+    /// Records the costly facts.
+    pub(super) fn record_survey(&self, result: SurveyResult) {
+        let _ = self.entries.try_send(Entry::Survey(result));
+    }
+
     /// Records a change of the poll interval.
     pub(super) fn set_interval(&self, interval: Duration) {
         let _ = self.entries.try_send(Entry::Interval(interval));
@@ -107,6 +116,7 @@ fn write(mut file: File, mut recorder: Recorder, inbox: &Receiver<Entry>) -> io:
             Entry::Polled(polled) => recorder.take(*polled)?,
             Entry::Connectors((cluster, result, at)) => recorder.take_connectors_of(cluster.as_deref(), result, at)?,
             Entry::Inventory(inventory, at) => recorder.take_inventory(inventory, at)?,
+            Entry::Survey(result) => survey::record(&mut recorder, result)?,
             Entry::Done(incident) => recorder.note(incident)?,
             Entry::Interval(interval) => {
                 recorder.pace(interval)?;
@@ -133,12 +143,14 @@ pub(super) async fn run_headless(
     let mut pollers = spawn_pollers(source, &paced, None, on_result);
     let mut connectors = spawn_connect_poller(&**source, interval, &mut pollers);
     let mut inventories = spawn_inventory_poller(source, &paced, &mut pollers);
+    let mut surveys = spawn_survey_poller(&**source, &mut pollers);
     let mut stop = std::pin::pin!(stop_signal());
     while !writer.has_failed() {
         tokio::select! {
             () = &mut stop => break,
             Some(poll) = connectors.recv() => writer.record_connectors(poll),
             Some((inventory, at)) = inventories.recv() => writer.record_inventory(inventory, at),
+            Some(result) = surveys.recv() => writer.record_survey(result),
             event = inbox.recv() => match event {
                 Some(event) => writer.record(&event),
                 None => break,

@@ -25,6 +25,7 @@ use logbus_tasks::JoinSet;
 use logbus_watch::ClusterSnapshot;
 use logbus_watch::connect::{self, ConnectorsResult};
 use logbus_watch::findings::MissingData;
+use logbus_watch::inventory::survey::{self, SurveyResult};
 use logbus_watch::inventory::{self, Inventory};
 use logbus_watch::parts::{Part, PollResult};
 use logbus_watch::poller::{Source, now_ms, poll_forever, poll_while_wanted};
@@ -224,6 +225,18 @@ pub(super) fn spawn_inventory_poller(
     inbox
 }
 
+/// Refreshes the costly facts until `pollers` is dropped. Returns the results.
+pub(super) fn spawn_survey_poller(
+    source: &impl Source,
+    pollers: &mut JoinSet<()>,
+) -> mpsc::UnboundedReceiver<SurveyResult> {
+    let (results, inbox) = mpsc::unbounded_channel();
+    if let Some(poller) = source.survey_poller() {
+        pollers.spawn(poller.poll_forever(move |result| results.send(result).is_ok()));
+    }
+    inbox
+}
+
 async fn run_live(
     source: &Arc<impl Source>,
     mut model: Model,
@@ -242,6 +255,7 @@ async fn run_live(
     let mut pollers = spawn_pollers(source, &interval_rx, Some(active_part).filter(|_| tape.is_none()), on_result);
     let mut connectors = spawn_connect_poller(&**source, options.interval, &mut pollers);
     let mut inventories = spawn_inventory_poller(source, &interval_rx, &mut pollers);
+    let mut surveys = spawn_survey_poller(&**source, &mut pollers);
     source.connect_clients().iter().for_each(|client| model.picture.expect_connect_cluster(client.cluster()));
     // Data must go stale on screen even when no responses arrive.
     let mut clock = tokio::time::interval(Duration::from_secs(1));
@@ -307,6 +321,13 @@ async fn run_live(
                 tape.iter().for_each(|tape| tape.record_inventory(inventory.clone(), at));
                 if !model.ui.frozen {
                     model.picture.take_inventory(inventory, at);
+                    is_stale = true;
+                }
+            }
+            Some(result) = surveys.recv() => {
+                tape.iter().for_each(|tape| tape.record_survey(result.clone()));
+                if !model.ui.frozen {
+                    survey::apply(&mut model.picture, result);
                     is_stale = true;
                 }
             }

@@ -3,6 +3,8 @@
 
 use std::collections::BTreeMap;
 
+use serde::{Deserialize, Serialize};
+
 use crate::{Evidence, Finding, Impact, Kind, Outage, Severity, Subject};
 use logbus_model::format::grouped;
 use logbus_model::{SortRows as _, SuggestedCommand, plural};
@@ -23,7 +25,7 @@ pub struct DownBroker {
 }
 
 /// The storage of a running broker.
-#[derive(Debug)]
+#[derive(Debug, Serialize, Deserialize)]
 pub struct Storage {
     /// The broker.
     pub broker: i32,
@@ -45,7 +47,7 @@ impl Storage {
 }
 
 /// A partition that is offline, under min ISR or under-replicated.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub struct UnhealthyPartition {
     /// The out-of-sync replicas. Without a leader, that is all of them.
     pub out: Vec<i32>,

@@ -6,10 +6,11 @@ use std::collections::BTreeMap;
 
 use crate::cluster::count;
 use crate::group::{self, PartitionState};
+use crate::survey::Survey;
 use crate::{Evidence, Finding, GroupVerdict, Kind, Severity, Subject};
 use logbus_lag::{Assessment, Condition, Policy, Status};
 use logbus_model::{SortRows as _, SuggestedCommand};
-use logbus_ops::health::{self, Check, CheckId, GroupLag, Inspection, Level, Limits, Unit};
+use logbus_ops::health::{self, Check, CheckId, GroupLag, Level, Limits, Unit};
 
 /// The lags that the limits in records apply to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -104,10 +105,10 @@ impl RecordLimits<'_> {
     }
 
     /// Returns the check of the lags in records, and a finding for each group that fails only this check.
-    pub fn evaluate(&self, inspection: &Inspection, groups: &[GroupVerdict]) -> (Check, Vec<Finding>) {
-        let Some(measured) = &inspection.facts.lags else { return (health::lag_check(None, self.limits), Vec::new()) };
+    pub fn evaluate(&self, survey: &Survey, groups: &[GroupVerdict]) -> (Check, Vec<Finding>) {
+        let Some(measured) = &survey.lags else { return (health::lag_check(None, self.limits), Vec::new()) };
         let (check, findings) = self.compare(measured, groups);
-        (inspection.lag_coverage.qualify(check), findings)
+        (survey.lag_coverage.qualify(check), findings)
     }
 
     fn compare(&self, measured: &[GroupLag], groups: &[GroupVerdict]) -> (Check, Vec<Finding>) {

@@ -1,32 +1,36 @@
-//! Samples a cluster once and applies the rules.
+//! Fills a [`Snapshot`] from one sample of a cluster.
 
 mod reassignments;
 mod retention;
 mod storage_notices;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::join_all;
 
-pub use self::reassignments::reassignment_checks;
+use self::reassignments::reassignment_checks;
 pub use self::retention::expiring_backlogs;
-pub use self::storage_notices::{FetchedNotices, fetch_notices, notices_after_checks};
+pub use self::storage_notices::fetch_notices;
+use self::storage_notices::notices_after_checks;
 
-use crate::cluster::{self, DownBroker, Storage, UnhealthyPartition};
+use crate::cluster::{DownBroker, Storage, UnhealthyPartition};
 use crate::forecasts::ExpiringBacklog;
-use crate::group_lag::{self, Reach, RecordLimits};
-use crate::{Finding, GroupVerdict, Kind, Outage, Report, Unknown};
-use crate::{connectors, group, notices, remote_metadata, sampled, uploads};
-use logbus_client::{At, Cluster};
-use logbus_connect::ConnectClusters;
+use crate::group_lag::{Reach, RecordLimits};
+use crate::notices::Notices;
+use crate::snapshot::{ConnectFacts, GroupFacts, NoController, NodeFacts, Snapshot, TierFacts};
+use crate::survey::Survey;
+use crate::{Evaluation, Finding, GroupVerdict, Outage, Report, Unknown, connectors, group};
+use logbus_client::{At, BoxFuture, Cluster};
+use logbus_connect::{ConnectClusters, ConnectError};
 use logbus_lag::Policy;
-use logbus_model::{SortRows as _, TimestampMs};
+use logbus_model::TimestampMs;
 use logbus_ops::Result;
 use logbus_ops::causes::Cause;
 use logbus_ops::evidence::{Evidence, Missing};
-use logbus_ops::health::{self, Check, CheckId, Inspection, Level, Limits, Sampling};
-use logbus_ops::lag::{self, Measurement, Query, Sample};
+use logbus_ops::health::{self, CheckId, Facts, Inspection, Level, Limits, Sampling};
+use logbus_ops::lag::{self, Measurement, Query};
 use logbus_ops::tiering::{METADATA_TOPIC, Poller};
 use logbus_ops::wait;
 
@@ -41,13 +45,6 @@ pub enum Groups {
     Measure,
     /// The groups are not evaluated.
     Skip,
-    /// A poller, which has watched them for longer than a measurement would.
-    Polled {
-        /// The verdicts.
-        verdicts: Vec<GroupVerdict>,
-        /// The forecasts of records that will expire unread.
-        forecasts: Vec<Finding>,
-    },
 }
 
 /// The options of [`inspect`].
@@ -78,41 +75,92 @@ impl Default for Options {
 /// # Errors
 /// [`logbus_ops::OpsError`] if the cluster is unreachable.
 pub async fn inspect(cluster: &Cluster, connect: Option<&ConnectClusters>, options: &Options) -> Result<Report> {
-    let inspection = Box::pin(health::inspect(cluster, options.sampling, &options.limits)).await?;
-    let mut findings = of_cluster(&inspection, &options.limits);
-    let GroupReport { groups, checks: of_groups, findings: about_groups } =
-        Box::pin(evaluate_groups(cluster, &inspection, options)).await;
-    let Inspection { facts, mut checks, unprotected, .. } = inspection;
-    checks.extend(of_groups);
+    Ok(Box::pin(Sample::take(cluster, connect, options)).await?.report())
+}
+
+/// Measures only the costly facts, for a poller.
+///
+/// # Errors
+/// [`logbus_ops::OpsError`] if the cluster is unreachable.
+pub fn take_survey(cluster: &Cluster, sampling: Sampling) -> BoxFuture<'_, Result<Survey>> {
+    Box::pin(async move { Ok(measure(cluster, sampling, &Limits::default()).await?.survey) })
+}
+
+/// One sample of a cluster.
+#[derive(Debug)]
+pub struct Sample {
+    /// The input of the evaluation. A caller that also polls can fill in what needs history.
+    pub snapshot: Snapshot,
+    facts: Facts,
+    connect_errors: Vec<ConnectError>,
+}
+
+impl Sample {
+    /// Samples a cluster.
+    ///
+    /// # Errors
+    /// [`logbus_ops::OpsError`] if the cluster is unreachable.
+    pub async fn take(cluster: &Cluster, connect: Option<&ConnectClusters>, options: &Options) -> Result<Sample> {
+        let Measured { survey, facts, unregistered, notices } =
+            Box::pin(measure(cluster, options.sampling, &options.limits)).await?;
+        let (groups, forecasts) = Box::pin(sample_groups(cluster, &facts, &survey, options)).await;
+        let tiers = Box::pin(sample_tiers(cluster, facts.evidence.is_complete())).await;
+        let mut connect_errors = Vec::new();
+        let connect = match connect {
+            Some(clusters) => Some(sample_connectors(clusters, &mut connect_errors).await),
+            None => None,
+        };
+
+        let snapshot = Snapshot {
+            now_ms: TimestampMs::now().0,
+            limits: options.limits,
+            lag_reach: options.lag_reach,
+            policy: options.policy.clone(),
+            nodes: nodes(&facts, &unregistered),
+            groups,
+            notices,
+            tiers,
+            connect,
+            forecasts,
+            rewinds: Vec::new(),
+            survey: Some(Arc::new(survey)),
+        };
+        Ok(Sample { snapshot, facts, connect_errors })
+    }
+
+    /// Evaluates the sample.
+    pub fn report(self) -> Report {
+        let Sample { snapshot, facts, connect_errors } = self;
+        let Evaluation { findings, checks } = snapshot.evaluate();
+
+        let unknown = checks.iter().filter(|check| check.level == Level::Unknown);
+        let unknown = unknown.filter_map(|c| Some(Unknown { check: c.id()?, reason: c.detail.clone() })).collect();
+        let groups = if snapshot.groups.unchecked.is_none() { snapshot.groups.verdicts } else { Vec::new() };
+        Report { findings, unknown, checks, groups, facts, connect_errors }
+    }
+}
+
+/// A survey, and what else its requests have returned.
+struct Measured {
+    survey: Survey,
+    facts: Facts,
+    /// The brokers that only replica lists name.
+    unregistered: Vec<i32>,
+    notices: Notices,
+}
+
+async fn measure(cluster: &Cluster, sampling: Sampling, limits: &Limits) -> Result<Measured> {
+    let Inspection { mut checks, facts, unregistered, partitions, lag_coverage, unprotected } =
+        Box::pin(health::inspect(cluster, sampling, limits)).await?;
     let (fetched, of_plans) = tokio::join!(notices_after_checks(cluster, &facts), reassignment_checks(cluster, &facts));
     checks.extend(of_plans);
     checks.extend(unprotected.check(fetched.has_logbus_broker));
-    checks.extend(notices::checks(&fetched.notices));
-    findings.extend(notices::evaluate(&fetched.notices));
-    checks.extend(Box::pin(check_tiers(cluster, facts.evidence.is_complete(), &mut findings)).await);
-    let mut connect_errors = Vec::new();
-    if let Some(clusters) = connect {
-        let mut all = Vec::new();
-        let mut outages = Vec::new();
-        let results = join_all(clusters.clients().iter().map(|client| client.connectors())).await;
-        for (client, result) in clusters.clients().iter().zip(&results) {
-            match result {
-                Ok(connectors) => all.extend(connectors.iter().map(|each| each.in_cluster(client.cluster()))),
-                Err(error) => {
-                    outages.push(crate::connectors::health::Outage::of(client, error));
-                    connect_errors.push(error.clone());
-                }
-            }
-        }
-        findings.extend(all.iter().copied().filter_map(connectors::finding));
-        checks.push(crate::connectors::health::check(all, &outages));
-    }
-    checks.sort_rows_by_key(|check| check.level);
-    findings.extend(about_groups);
-    let findings = sampled::merge(findings, &sampled::evaluate(&facts, &checks, &options.limits));
-    let unknown = checks.iter().filter(|check| check.level == Level::Unknown);
-    let unknown = unknown.filter_map(|c| Some(Unknown { check: c.id()?, reason: c.detail.clone() })).collect();
-    Ok(Report { findings, unknown, checks, groups, facts, connect_errors })
+
+    let mut survey = Survey::of(&facts, checks);
+    survey.lag_coverage = lag_coverage;
+    survey.partitions = partitions;
+    survey.has_logbus_broker = fetched.has_logbus_broker;
+    Ok(Measured { survey, facts, unregistered, notices: fetched.notices })
 }
 
 /// Repeats the default checks of `logbus health`, for a caller that waits until they pass.
@@ -145,90 +193,89 @@ impl HealthPoller {
                 Level::Unknown => {}
             }
         }
-        let undecided = report.undecided_groups().filter(|group| !self.healthy_groups.contains(&group.group));
+        reasons.extend(report.doubts());
+        let undecided = report.undecided_groups().filter(|group| group.doubt().is_none());
+        let undecided = undecided.filter(|group| !self.healthy_groups.contains(&group.group));
         reasons.extend(undecided.map(GroupVerdict::sentence));
         Ok(wait::summarize(reasons))
     }
 }
 
-/// Returns the checks of the tiered topics and adds their findings, if the cluster uses tiered storage.
-async fn check_tiers(cluster: &Cluster, all_nodes_respond: bool, findings: &mut Vec<Finding>) -> Vec<Check> {
-    // The checks have just listed the topics.
-    let has_metadata_topic = cluster.leader(METADATA_TOPIC, 0).is_some();
-    let unknown = |reason: &str| Vec::from_iter(has_metadata_topic.then(|| Check::unknown(CheckId::Uploads, reason)));
-    if !all_nodes_respond {
-        return unknown("not checked while nodes do not respond");
-    }
-    match Poller::default().survey(cluster, None).await {
-        Ok(tiers) => {
-            findings.extend(uploads::evaluate(&tiers, TimestampMs::now().0));
-            findings.extend(remote_metadata::evaluate(&tiers));
-            let of_uploads = (has_metadata_topic || !tiers.topics.is_empty()).then(|| uploads::check(&tiers));
-            of_uploads.into_iter().chain(remote_metadata::check(&tiers)).collect()
-        }
-        Err(error) => unknown(&error.to_string()),
-    }
-}
+async fn sample_connectors(clusters: &ConnectClusters, errors: &mut Vec<ConnectError>) -> ConnectFacts {
+    let results = join_all(clusters.clients().iter().map(|client| client.connectors())).await;
 
-/// The verdicts on the groups, and what follows from them.
-struct GroupReport {
-    groups: Vec<GroupVerdict>,
-    checks: Vec<Check>,
-    findings: Vec<Finding>,
-}
-
-async fn evaluate_groups(cluster: &Cluster, inspection: &Inspection, options: &Options) -> GroupReport {
-    let Options { limits, lag_reach: reach, policy, .. } = options;
-    let in_records = RecordLimits { limits, reach: *reach, policy };
-    let report = |groups: Vec<GroupVerdict>, without_topics: &[String], is_complete: bool, forecasts: Vec<Finding>| {
-        let (lag_check, high_lags) = in_records.evaluate(inspection, &groups);
-        let is_complete = is_complete && inspection.lag_coverage.is_complete();
-        let mut checks = Vec::from_iter([lag_check].into_iter().chain(group_lag::checks(&groups, is_complete)));
-        let mut findings = Vec::from_iter(groups.iter().flat_map(|group| group.findings.clone()));
-        // Only the first findings fit on the page.
-        findings.sort_rows_by_key(|finding| finding.id.kind != Kind::UnreadDeleted);
-        findings.extend(high_lags.into_iter().chain(forecasts));
-        if is_complete {
-            let all = groups.iter().map(|group| (&*group.group, !group.topics.is_empty()));
-            let absent = group::absent_services(all.chain(without_topics.iter().map(|id| (&**id, false))), policy);
-            checks.iter_mut().for_each(|check| group::warn_of(check, &absent));
-            findings.extend(absent);
-        }
-        GroupReport { groups, checks, findings }
-    };
-    let unchecked = |why: &str, groups: &[GroupVerdict]| {
-        let (lag_check, findings) = in_records.evaluate(inspection, groups);
-        GroupReport { groups: Vec::new(), checks: vec![lag_check, Check::unknown(CheckId::Groups, why)], findings }
-    };
-    match &options.groups {
-        Groups::Polled { verdicts, forecasts } => report(verdicts.clone(), &[], true, forecasts.clone()),
-        Groups::Skip => unchecked("not checked", &[]),
-        // The requests would wait for the nodes that do not respond.
-        Groups::Measure if !inspection.facts.evidence.is_complete() => {
-            unchecked("not checked while nodes do not respond", &[])
-        }
-        Groups::Measure if options.sampling.sample.is_zero() => {
-            let notable = inspection.facts.lags.iter().flatten().filter(|lag| in_records.is_notable(lag));
-            let names = Vec::from_iter(BTreeSet::from_iter(notable.map(|lag| lag.group.clone())));
-            let query = Query { policy, ..Query::of(Some(&names), Sample::Fixed(Duration::ZERO)) };
-            let measured = if names.is_empty() { None } else { lag::measure(cluster, query).await.ok() };
-            unchecked("requires --sample", &verdicts(&measured.unwrap_or_default(), policy))
-        }
-        Groups::Measure => {
-            match lag::measure(cluster, Query { policy, ..Query::of(None, Sample::UntilDecided(GROUP_SAMPLE)) }).await {
-                Ok(measured) => {
-                    let forecasts = forecasts(cluster, &measured, policy).await;
-                    report(
-                        verdicts(&measured, policy),
-                        &measured.without_topics,
-                        measured.failures.is_empty(),
-                        forecasts,
-                    )
-                }
-                Err(error) => unchecked(&error.to_string(), &[]),
+    let mut all = Vec::new();
+    let mut outages = Vec::new();
+    for (client, result) in clusters.clients().iter().zip(&results) {
+        match result {
+            Ok(connectors) => all.extend(connectors.iter().map(|each| each.in_cluster(client.cluster()))),
+            Err(error) => {
+                outages.push(connectors::health::Outage::of(client, error));
+                errors.push(error.clone());
             }
         }
     }
+    ConnectFacts::new(all, outages)
+}
+
+async fn sample_tiers(cluster: &Cluster, all_nodes_respond: bool) -> TierFacts {
+    // The survey has just listed the topics.
+    let has_metadata_topic = cluster.leader(METADATA_TOPIC, 0).is_some();
+    let unknown = |reason: String| TierFacts { is_in_use: has_metadata_topic, last: None, unknown: Some(reason) };
+    if !all_nodes_respond {
+        return unknown("not checked while nodes do not respond".to_owned());
+    }
+
+    match Poller::default().survey(cluster, None).await {
+        Ok(tiers) => {
+            let is_in_use = has_metadata_topic || !tiers.topics.is_empty();
+            TierFacts { is_in_use, last: Some(Arc::new(tiers)), unknown: None }
+        }
+        Err(error) => unknown(error.to_string()),
+    }
+}
+
+/// Returns the state of the groups, and the forecasts about them.
+async fn sample_groups(
+    cluster: &Cluster,
+    facts: &Facts,
+    survey: &Survey,
+    options: &Options,
+) -> (GroupFacts, Vec<Finding>) {
+    let Options { limits, lag_reach, policy, .. } = options;
+    let unchecked = |why: &str, verdicts: Vec<GroupVerdict>| {
+        (GroupFacts { verdicts, unchecked: Some(why.to_owned()), ..GroupFacts::default() }, Vec::new())
+    };
+
+    if matches!(options.groups, Groups::Skip) {
+        return unchecked("not checked", Vec::new());
+    }
+    // The requests would wait for the nodes that do not respond.
+    if !facts.evidence.is_complete() {
+        return unchecked("not checked while nodes do not respond", Vec::new());
+    }
+    if options.sampling.sample.is_zero() {
+        let in_records = RecordLimits { limits, reach: *lag_reach, policy };
+        let notable = facts.lags.iter().flatten().filter(|lag| in_records.is_notable(lag));
+        let names = Vec::from_iter(BTreeSet::from_iter(notable.map(|lag| lag.group.clone())));
+        let query = Query { policy, ..Query::of(Some(&names), lag::Sample::Fixed(Duration::ZERO)) };
+        let measured = if names.is_empty() { None } else { lag::measure(cluster, query).await.ok() };
+        return unchecked("requires --sample", verdicts(&measured.unwrap_or_default(), policy));
+    }
+
+    let query = Query { policy, ..Query::of(None, lag::Sample::UntilDecided(GROUP_SAMPLE)) };
+    let measured = match lag::measure(cluster, query).await {
+        Ok(measured) => measured,
+        Err(error) => return unchecked(&error.to_string(), Vec::new()),
+    };
+    let is_complete = measured.failures.is_empty() && survey.lag_coverage.is_complete();
+    let mut groups = GroupFacts { verdicts: verdicts(&measured, policy), is_complete, ..GroupFacts::default() };
+    if is_complete {
+        let evaluated = groups.verdicts.iter().map(|group| (&*group.group, !group.topics.is_empty()));
+        let without_topics = measured.without_topics.iter().map(|id| (&**id, false));
+        groups.absent_services = group::absent_services(evaluated.chain(without_topics), policy);
+    }
+    (groups, forecasts(cluster, &measured, policy).await)
 }
 
 fn verdicts(measured: &Measurement, policy: &Policy) -> Vec<GroupVerdict> {
@@ -243,9 +290,9 @@ async fn forecasts(cluster: &Cluster, measured: &Measurement, policy: &Policy) -
     earliest.map(ExpiringBacklog::finding).collect()
 }
 
-fn of_cluster(Inspection { facts, unregistered, .. }: &Inspection, limits: &Limits) -> Vec<Finding> {
+fn nodes(facts: &Facts, unregistered: &[i32]) -> NodeFacts {
     let no_controller = facts.evidence.missing.iter().find_map(|missing| match missing {
-        Missing::Controller { why } => Some(cluster::no_controller(why, None)),
+        Missing::Controller { why } => Some(NoController { why: why.clone(), since: None }),
         Missing::Broker { .. } => None,
     });
     let down = |cause: &Cause| {
@@ -261,7 +308,12 @@ fn of_cluster(Inspection { facts, unregistered, .. }: &Inspection, limits: &Limi
     facts.under_replicated.iter().for_each(|(at, out)| partitions.entry(at).or_default().out.clone_from(out));
     facts.offline.iter().for_each(|at| partitions.entry(at).or_default().is_offline = true);
     facts.under_min_isr.iter().flatten().for_each(|at| partitions.entry(at).or_default().is_under_min_isr = true);
-    let (down, storage): (Vec<_>, Vec<_>) = (facts.causes.iter().map(down).collect(), Storage::of(facts));
-    let found = cluster::evaluate(&down, &storage, partitions.into_values(), limits.disk_percent);
-    no_controller.into_iter().chain(found).collect()
+
+    NodeFacts {
+        unreachable_since: None,
+        no_controller,
+        down: facts.causes.iter().map(down).collect(),
+        storage: Storage::of(facts),
+        partitions: partitions.into_values().collect(),
+    }
 }

@@ -1,7 +1,8 @@
 //! The verdicts on a cluster. `health`, `lag`, `top`, the console, REST, metrics and runbooks all get them here.
 //!
 //! `ops` measures, and this crate turns the measurements into [`Finding`]s: one for each cause, with a stable ID. The
-//! rules are pure. [`inspect`] feeds them from one sample, and `watch` from its polls.
+//! rules are pure, and [`Snapshot::findings`] applies all of them. [`inspect`] fills that [`Snapshot`] from one sample,
+//! and `watch` from its polls.
 //!
 //! | Module | Rules for |
 //! |---|---|
@@ -17,11 +18,12 @@
 //! | `remote_objects` | Objects that a logbus broker cannot read or delete, or that belong to no log |
 //! | [`notices`] | Records that a logbus broker has lost or set aside |
 //! | [`rewinds`] | End offsets that went backward |
-//! | [`sampled`] | What only the health checks measure, such as latency and transactions |
+//! | [`survey`] | The costly facts, such as latency and transactions |
 
 pub mod cluster;
 pub mod connectors;
 pub mod corrupt_segments;
+mod evaluation;
 pub mod explanation;
 mod finding;
 pub mod forecasts;
@@ -35,15 +37,17 @@ pub mod remote_metadata;
 mod remote_objects;
 mod report;
 pub mod rewinds;
-pub mod sampled;
+pub mod snapshot;
+pub mod survey;
 pub mod uploads;
 
+pub use evaluation::Evaluation;
 pub use finding::{Evidence, Finding, Impact, Outage, Severity};
 pub use group::{Condition, GroupVerdict};
 pub use id::{FindingId, Kind, Subject};
 pub use inspect::{
-    FetchedNotices, GROUP_SAMPLE, Groups, HealthPoller, Options, expiring_backlogs, fetch_notices, inspect,
-    notices_after_checks, reassignment_checks,
+    GROUP_SAMPLE, Groups, HealthPoller, Options, Sample, expiring_backlogs, fetch_notices, inspect, take_survey,
 };
 pub use logbus_ops::health::CheckId;
 pub use report::{Report, Unknown};
+pub use snapshot::Snapshot;

@@ -2,9 +2,8 @@
 
 use serde::Serialize;
 
-use crate::{Evidence, Finding, GroupVerdict, Kind, Outage, notices, sampled};
+use crate::{Evidence, Finding, GroupVerdict, Kind, Outage, survey};
 use logbus_connect::ConnectError;
-use logbus_model::SortRows as _;
 use logbus_ops::health::{Check, CheckId, Facts, Level, Unit};
 
 /// Something that could not be checked. Having no finding about it proves nothing.
@@ -81,7 +80,13 @@ impl Report {
         let worst = self.checks.iter().map(|check| check.level).min().unwrap_or(Level::Unknown);
         let may_hide = [CheckId::Hidden, CheckId::Connectors, CheckId::Uploads, CheckId::LostRecords];
         let may_hide = may_hide.into_iter().any(|id| self.unknown_about(id).is_some()) || self.may_hide_stall();
-        if worst == Level::Ok && may_hide { Level::Unknown } else { worst }
+        let is_unknown = may_hide || self.doubts().next().is_some();
+        if worst == Level::Ok && is_unknown { Level::Unknown } else { worst }
+    }
+
+    /// Returns a sentence for each group that is beyond its limit, and neither fails nor is known to be healthy.
+    pub fn doubts(&self) -> impl Iterator<Item = String> {
+        self.groups.iter().filter_map(GroupVerdict::doubt)
     }
 
     fn may_hide_stall(&self) -> bool {
@@ -93,28 +98,6 @@ impl Report {
     /// they reset it.
     pub fn undecided_groups(&self) -> impl Iterator<Item = &GroupVerdict> {
         self.groups.iter().filter(|group| group.level() == Level::Unknown && group.may_have_members)
-    }
-
-    /// Adds a check that the caller could not run.
-    pub fn add_unknown(&mut self, check: CheckId, reason: String) {
-        self.checks.push(Check::unknown(check, &reason));
-        self.unknown.push(Unknown { check, reason });
-    }
-
-    /// Adds the end offsets that went backward, of the findings of a caller that polls. One inspection cannot see them.
-    pub fn add_rewound(&mut self, polled: Vec<Finding>) {
-        let is_reported = |new: &Finding| self.of_kind(Kind::RecordsLost).any(|lost| lost.id.subject == new.id.subject);
-        let is_new = |finding: &Finding| finding.id.kind == Kind::EndOffsetRewound && !is_reported(finding);
-        let rewound = Vec::from_iter(polled.into_iter().filter(is_new));
-        let Some(first) = rewound.first() else { return };
-        let id = CheckId::LostRecords;
-        let position = self.checks.iter().position(|check| check.id() == Some(id));
-        let reported = position.and_then(|position| self.checks.remove(position).value).unwrap_or(0.0);
-        let mut check = notices::counting(id, Level::Fail, rewound.len(), first.cause.clone(), first.next.clone());
-        check.value = check.value.map(|value| value + reported);
-        self.checks.insert(0, check);
-        self.findings.extend(rewound);
-        self.findings.sort_rows_by_key(Finding::urgency);
     }
 }
 
@@ -143,28 +126,6 @@ fn check_of(finding: &Finding) -> CheckId {
         (Kind::RemoteDeletionOverdue, _) => CheckId::RemoteDeletions,
         (Kind::RemoteSegmentsOrphaned, _) => CheckId::OrphanedSegments,
         (_, Evidence::Connector { .. }) => CheckId::Connectors,
-        (kind, _) => sampled::KINDS.iter().find(|(_, known)| *known == kind).map_or(CheckId::Groups, |(id, _)| *id),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::rewinds::Rewind;
-
-    #[test]
-    fn end_offset_that_went_backward_fails_a_report_without_other_problems() {
-        let checks = vec![notices::counting(CheckId::Offline, Level::Ok, 0, String::new(), String::new())];
-        let (findings, unknown, groups, connect_errors) = Default::default();
-        let mut report = Report { findings, unknown, checks, groups, facts: Facts::default(), connect_errors };
-        report.add_rewound(Vec::new());
-        assert_eq!(report.level(), Level::Ok);
-
-        let rewind = Rewind { topic: "orders".to_owned(), partition: 0, from_offset: 90, to_offset: 40, at_ms: 0 };
-        report.add_rewound(vec![rewind.finding()]);
-        assert_eq!(report.level(), Level::Fail);
-        let check = report.check(CheckId::LostRecords).unwrap();
-        assert_eq!(check.value, Some(1.0));
-        assert_eq!(Vec::from_iter(report.of_check(check)), [&rewind.finding()]);
+        (kind, _) => survey::KINDS.iter().find(|(_, known)| *known == kind).map_or(CheckId::Groups, |(id, _)| *id),
     }
 }

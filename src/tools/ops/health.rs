@@ -48,7 +48,7 @@ pub struct Limits {
     pub lag: u64,
     /// Lag that causes a warning.
     pub lag_warn: u64,
-    /// 99th percentile of request latency, in milliseconds.
+    /// 99th percentile of request latency, in milliseconds beyond the shortest round trip.
     pub p99_ms: f64,
     /// ISR changes per minute.
     pub isr_changes: u64,
@@ -165,6 +165,8 @@ pub struct Inspection {
     pub facts: Facts,
     /// The brokers that only replica lists name.
     pub unregistered: Vec<i32>,
+    /// The number of partitions in the cluster.
+    pub partitions: usize,
     pub lag_coverage: LagCoverage,
     /// Its check is not in `checks`, because only the storage notices show whether a broker runs logbus.
     pub unprotected: UnprotectedPartitions,
@@ -191,7 +193,8 @@ pub async fn inspect(cluster: &Cluster, sampling: Sampling, limits: &Limits) -> 
     partial_view::qualify(&mut checks, &facts, visibility, cluster.supports(Capability::FencedBrokers).await?);
     checks.sort_rows_by_key(|check| check.level);
     let lag_coverage = LagCoverage::of(&facts, gaps, visibility);
-    Ok(Inspection { checks, facts, unregistered, lag_coverage, unprotected })
+    let partitions = metadata.topics.values().map(|topic| topic.partitions.len()).sum();
+    Ok(Inspection { checks, facts, unregistered, partitions, lag_coverage, unprotected })
 }
 
 /// Returns the worst level, ignoring unknown ones.

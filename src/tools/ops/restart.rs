@@ -228,7 +228,7 @@ pub async fn confirmed_quorum(cluster: &Cluster) -> Result<Option<Quorum>> {
 }
 
 /// Returns the reasons why a restarted broker has not recovered yet. It has recovered when it is live, all its replicas
-/// are in sync and, if it is a voter, it follows the metadata log.
+/// are in sync and have a leader and, if it is a voter, it follows the metadata log.
 pub async fn not_recovered(cluster: &Cluster, id: i32) -> Result<Vec<String>> {
     cluster.visibility().await?.ignoring_groups().require(&format!("cannot tell whether broker {id} has recovered"))?;
     let metadata = cluster.metadata(Topics::All).await?;
@@ -250,6 +250,11 @@ pub async fn not_recovered(cluster: &Cluster, id: i32) -> Result<Vec<String>> {
     let out = own.iter().filter(|p| !p.isr.contains(&id)).count();
     if out > 0 {
         problems.push(format!("{out} of {} out of sync", plural(own.len(), "replica")));
+    }
+    // The last in-sync replica stays in the ISR of an offline partition.
+    let offline = own.iter().filter(|p| p.leader < 0).count();
+    if offline > 0 {
+        problems.push(format!("{offline} of {} without a leader", plural(own.len(), "partition")));
     }
     if vote.is_some_and(|(quorum, voter)| !quorum.is_current(voter, MAX_VOTER_FETCH_AGE_MS)) {
         problems.push("it is not following the metadata quorum".to_owned());

@@ -11,7 +11,6 @@ use super::poller::now_ms;
 use super::samples::Since;
 use super::snapshot::ClusterSnapshot;
 use logbus_connect::{ConnectClient, Connector, ConnectorRef, State};
-use logbus_findings::Finding;
 use logbus_findings::connectors::health::{self, Outage};
 use logbus_grants::{Grants, Resource};
 use logbus_model::CollectRows;
@@ -254,16 +253,6 @@ fn has_new_failure(before: &Connector, now: &Connector) -> bool {
         || now.tasks_in(State::Failed).any(|task| before.tasks_in(State::Failed).all(|old| old.id != task.id))
 }
 
-/// Returns a finding for each connector with a problem.
-pub(super) fn findings(snapshot: &ClusterSnapshot) -> Vec<Finding> {
-    let outages = snapshot.connect_outages();
-    let finding = |connector: ConnectorRef<'_>| {
-        let stale = (!is_current(&connector, &outages)).then(|| "last known state".to_owned());
-        Some(Finding { effects: Vec::from_iter(stale), ..logbus_findings::connectors::finding(connector)? })
-    };
-    snapshot.all_connectors().filter_map(finding).collect()
-}
-
 fn is_current(connector: &ConnectorRef<'_>, outages: &[Outage]) -> bool {
     outages.iter().all(|outage| outage.connect_cluster.as_deref() != connector.connect_cluster)
 }
@@ -334,7 +323,7 @@ mod tests {
         assert_eq!(poll("cdc", Err("down".into())), Level::Fail);
         let events: Vec<&str> = snapshot.incidents.iter().map(|incident| &*incident.text).collect();
         assert_eq!(events, ["task 0 of connector etl/sink failed: Boom", "Connect cluster cdc: down"]);
-        let [finding] = &super::findings(&snapshot)[..] else { panic!("expected one finding") };
+        let [finding] = &crate::findings::of_cluster(&snapshot)[..] else { panic!("expected one finding") };
         assert_eq!((finding.id.to_string(), finding.effects.len()), ("connector-failed:etl/sink".to_owned(), 0));
         assert_eq!(Vec::from_iter(snapshot.current_connectors().map(|each| each.id())), ["etl/sink"]);
         let mut state = snapshot.connectors().unwrap().clone();

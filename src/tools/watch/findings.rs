@@ -1,9 +1,10 @@
-//! Feeds a snapshot to the rules of [`logbus_findings`], and describes the data that it lacks.
+//! Fills the input of [`logbus_findings`] from the polls, and describes the data that it lacks.
 
 use std::collections::BTreeSet;
 
 use super::connect;
 use super::format;
+use super::inventory::survey;
 use super::merge::{NOT_LISTED, find_group};
 use super::partition::{State, Trust};
 use super::parts::Part;
@@ -11,8 +12,10 @@ use super::rows::{GroupRow, Health};
 use super::samples::{BrokerSample, BrokerStatus, Since};
 use super::snapshot::ClusterSnapshot;
 use logbus_findings::cluster::{DownBroker, Storage, UnhealthyPartition};
-use logbus_findings::{self as rules, Outage, Severity};
-use logbus_model::{CollectRows as _, OFFSETS_TOPIC, SortRows as _};
+use logbus_findings::group_lag::Reach;
+use logbus_findings::snapshot::{ConnectFacts, GroupFacts, NoController, NodeFacts};
+use logbus_findings::{self as rules, GroupVerdict, Outage, Severity};
+use logbus_model::{CollectRows as _, OFFSETS_TOPIC};
 use logbus_ops::causes::{self, Cause, Placed};
 use logbus_ops::evidence::{Evidence, Missing};
 use logbus_ops::health::Limits;
@@ -74,7 +77,11 @@ fn broker_poll_warnings(snapshot: &ClusterSnapshot) -> Vec<String> {
             format::plural(n, "partition", "partitions")
         )
     });
+    let has_outage = !away.is_empty() || snapshot.snapshot.leaderless.is_some();
+    let survey_error = snapshot.history.survey.as_ref().and_then(|result| result.error.as_ref());
+    let survey_error = survey_error.filter(|_| !has_outage).map(|why| format!("cannot run the health checks: {why}"));
     failing
+        .chain(survey_error)
         .chain(gaps)
         .chain(hidden_groups)
         .chain(snapshot.uploads_missing())
@@ -119,23 +126,60 @@ pub const fn health_of(severity: Severity) -> Health {
 /// Returns all findings, the most severe first. With the rows, only the groups that have a problem are evaluated again.
 #[doc(hidden)]
 pub fn all(cluster: &ClusterSnapshot, groups: &[GroupRow]) -> Vec<rules::Finding> {
-    let mut found = of_cluster(cluster);
     let trust = Trust::of(cluster);
     let problems = groups.iter().filter(|row| row.verdict.is_problem());
     let problems = problems.filter_map(|row| find_group(&cluster.snapshot.groups, &row.id));
-    found.extend(problems.flat_map(|group| cluster.verdict_with(group, &trust).findings));
-    found.sort_rows_by_key(rules::Finding::urgency);
-    found
+    snapshot(cluster, problems.map(|group| cluster.verdict_with(group, &trust)).collect()).findings()
 }
 
 /// Returns the findings other than the verdicts on groups, the most severe first.
 #[doc(hidden)]
 pub fn of_cluster(cluster: &ClusterSnapshot) -> Vec<rules::Finding> {
-    let snapshot = &cluster.snapshot;
+    snapshot(cluster, Vec::new()).findings()
+}
+
+/// Returns the input of the evaluation. Verdicts are costly, so the caller passes only those that it needs.
+pub(crate) fn snapshot(cluster: &ClusterSnapshot, verdicts: Vec<GroupVerdict>) -> rules::Snapshot {
     let trust = Trust::of(cluster);
-    let mut found = Vec::new();
-    found.extend(cluster.seen.unreachable_since().map(|since| rules::cluster::unreachable(&format::since(since))));
-    found.extend(snapshot.leaderless.as_ref().map(controller_finding));
+    let nodes = nodes(cluster, &trust);
+    let survey = survey::current(cluster).cloned();
+
+    let mut notices = cluster.history.notices.as_deref().cloned().unwrap_or_default();
+    if survey.as_ref().is_some_and(|survey| survey.has_logbus_broker) {
+        // The poll of the notices does not know the fenced brokers.
+        let with_replicas = nodes.down.iter().filter(|down| down.cause.replicas > 0);
+        notices.down.extend(with_replicas.map(|down| down.cause.broker));
+    }
+
+    rules::Snapshot {
+        now_ms: cluster.now,
+        limits: Limits::default(),
+        lag_reach: Reach::Default,
+        policy: cluster.lag_policy().clone(),
+        nodes,
+        groups: groups(cluster, &trust, verdicts),
+        notices,
+        tiers: cluster.tier_facts(),
+        connect: cluster.connectors().map(|_| ConnectFacts::new(cluster.all_connectors(), cluster.connect_outages())),
+        forecasts: cluster.forecasts().collect(),
+        rewinds: cluster.history.rewinds.current(cluster.now).map(|(_, rewind)| rewind.clone()).collect(),
+        survey,
+    }
+}
+
+fn groups(cluster: &ClusterSnapshot, trust: &Trust, verdicts: Vec<GroupVerdict>) -> GroupFacts {
+    let is_complete = cluster.is_fresh(Part::Groups);
+    let mut absent_services = Vec::new();
+    if is_complete && cluster.seen.gaps_of(Part::Groups).is_empty() && trust.away.is_empty() {
+        let all = cluster.snapshot.groups.iter();
+        let all = all.map(|group| (&*group.id, group.untold.is_some() || !group.offsets.is_empty()));
+        absent_services = rules::group::absent_services(all, cluster.lag_policy());
+    }
+    GroupFacts { verdicts, is_complete, unchecked: None, absent_services, has_lost_groups: cluster.has_lost_groups() }
+}
+
+fn nodes(cluster: &ClusterSnapshot, trust: &Trust) -> NodeFacts {
+    let snapshot = &cluster.snapshot;
     let down: Vec<_> = broker_causes(cluster).into_iter().map(|cause| down_broker(&snapshot.brokers, cause)).collect();
     let storage: Vec<_> = snapshot.brokers.iter().filter(|b| b.standing == BrokerStatus::Serves).map(storage).collect();
     let partitions = snapshot.topics.iter().flat_map(|topic| topic.partitions.iter().map(move |p| (topic, p)));
@@ -147,23 +191,15 @@ pub fn of_cluster(cluster: &ClusterSnapshot) -> Vec<rules::Finding> {
             is_under_min_isr: state == State::UnderMinIsr,
         })
     });
-    found.extend(rules::cluster::evaluate(&down, &storage, unhealthy, Limits::default().disk_percent));
-    found.extend(cluster.hidden_groups_finding());
-    if cluster.is_fresh(Part::Groups) && cluster.seen.gaps_of(Part::Groups).is_empty() && trust.away.is_empty() {
-        let all = snapshot.groups.iter().map(|group| (&*group.id, group.untold.is_some() || !group.offsets.is_empty()));
-        found.extend(rules::group::absent_services(all, cluster.lag_policy()));
+    let no_controller = |since: &Since| NoController { why: since.why.clone(), since: Some(format::since(since)) };
+
+    NodeFacts {
+        unreachable_since: cluster.seen.unreachable_since().map(format::since),
+        no_controller: snapshot.leaderless.as_ref().map(no_controller),
+        down,
+        storage,
+        partitions: unhealthy.collect(),
     }
-    found.extend(connect::findings(cluster));
-    found.extend(cluster.forecasts());
-    found.extend(cluster.tier_findings());
-    found.extend(cluster.notice_findings());
-    // A broker that reports the loss itself has the exact offsets.
-    let lost = found.iter().filter(|finding| finding.id.kind == rules::Kind::RecordsLost);
-    let lost: BTreeSet<_> = lost.map(|finding| finding.id.subject.clone()).to_set();
-    let rewound = cluster.history.rewinds.current(cluster.now).map(|(_, rewind)| rewind.finding());
-    found.extend(rewound.filter(|finding| !lost.contains(&finding.id.subject)));
-    found.sort_rows_by_key(rules::Finding::urgency);
-    found
 }
 
 fn down_broker(brokers: &[BrokerSample], cause: Cause) -> DownBroker {
@@ -185,13 +221,9 @@ fn storage(broker: &BrokerSample) -> Storage {
     Storage { broker: broker.id, offline_dirs: broker.failed_dirs, used_percent }
 }
 
-fn controller_finding(since: &Since) -> rules::Finding {
-    rules::cluster::no_controller(&since.why, Some(&format::since(since)))
-}
-
 /// Formats the message for a missing controller.
 pub fn no_controller(since: &Since) -> String {
-    controller_finding(since).cause
+    rules::cluster::no_controller(&since.why, Some(&format::since(since))).cause
 }
 
 /// Formats a set of brokers: `broker 3`, `brokers 1, 2` or `7 brokers`.

@@ -7,7 +7,6 @@ use super::caveat::Caveat;
 use super::parts::Gap;
 use super::snapshot::ClusterSnapshot;
 use logbus_client::{Cluster, ErrorKind};
-use logbus_findings::{Finding, Kind, Severity, Subject};
 use logbus_lag::Policy;
 use logbus_ops::{Result, groups};
 
@@ -68,13 +67,5 @@ impl ClusterSnapshot {
     #[doc(hidden)]
     pub fn has_lost_groups(&self) -> bool {
         self.seen.gaps_of(super::parts::Part::Groups).iter().any(|gap| gap.text == GAP)
-    }
-
-    pub(super) fn hidden_groups_finding(&self) -> Option<Finding> {
-        self.has_lost_groups().then(|| {
-            let cause = "this principal has lost the Describe ACL on groups that it used to see".to_owned();
-            let finding = Finding::new(Kind::GroupsHidden, Subject::Cluster, Severity::Warn, cause, "logbus doctor");
-            Finding { effects: vec!["their problems are not reported".to_owned()], ..finding }
-        })
     }
 }

@@ -53,6 +53,7 @@ pub struct History {
     pub(super) forecasts: Forecasts,
     pub(super) tiers: Option<Arc<Tiers>>,
     pub(super) notices: Option<Arc<Notices>>,
+    pub(super) survey: Option<super::inventory::survey::SurveyResult>,
     pub(super) plans: PlanStatus,
     pub(super) rewinds: Rewinds,
     pub(super) lag_policy: logbus_lag::Policy,

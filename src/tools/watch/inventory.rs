@@ -5,6 +5,7 @@
 
 mod disks;
 mod poller;
+pub mod survey;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

@@ -5,8 +5,7 @@ use std::sync::Arc;
 use super::parts::Part;
 use super::samples::BrokerStatus;
 use super::snapshot::ClusterSnapshot;
-use logbus_findings::Finding;
-use logbus_findings::notices::{self, Notices};
+use logbus_findings::notices::Notices;
 
 impl ClusterSnapshot {
     /// Applies the result of a poll of the notices.
@@ -30,10 +29,6 @@ impl ClusterSnapshot {
         self.has_current_notices()
             && self.history.notices.as_ref().is_some_and(|notices| notices.unknown().is_none())
             && !down.any(|broker| has_replicas(&broker.id))
-    }
-
-    pub(super) fn notice_findings(&self) -> Vec<Finding> {
-        self.history.notices.as_deref().map(notices::evaluate).unwrap_or_default()
     }
 
     /// Describes a failed request to a broker that has no finding of its own.

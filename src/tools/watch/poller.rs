@@ -9,6 +9,7 @@ use tokio::sync::watch;
 
 use super::details::{DetailsRequest, DetailsResponse};
 use super::inventory::Inventory;
+use super::inventory::survey::SurveyPoller;
 use super::parts::{Part, PartData, PollResult};
 use super::search::{Progress, SearchRequest};
 use logbus_connect::ConnectClient;
@@ -74,6 +75,12 @@ pub trait Source: Send + Sync + 'static {
     #[doc(hidden)]
     fn notices(&self) -> impl Future<Output = Option<Arc<Notices>>> + Send {
         async { None }
+    }
+
+    /// Returns a poller of the costly facts, if the source has them.
+    #[doc(hidden)]
+    fn survey_poller(&self) -> Option<SurveyPoller> {
+        None
     }
 
     /// Returns the reassignment plans as of the last poll of [`Part::Moves`].

@@ -12,6 +12,7 @@ use super::caveat::Caveat;
 use super::details::{self, DetailsRequest, DetailsResponse};
 use super::group_listing::GroupListing;
 use super::hidden_groups::{self, HiddenGroups};
+use super::inventory::survey::SurveyPoller;
 use super::inventory::{DiskTrends, Inventory, InventoryPoller};
 use super::open_transactions;
 use super::parts::{Brokers, ByPartition, Disk, Gap, Groups, Node, Part, PartData, Sizes};
@@ -108,6 +109,8 @@ impl Leaders {
 /// A [`Source`] that polls a live cluster.
 pub struct ClusterSource {
     cluster: Cluster,
+    /// A survey waits for a slow broker as long as `logbus health` does.
+    survey_client: Cluster,
     metadata: Shared<Leaders>,
     groups: Shared<(Vec<DescribedGroup>, Vec<Vec<PartitionLag>>)>,
     waiting: tokio::sync::Mutex<WaitingPoller>,
@@ -149,19 +152,20 @@ impl ClusterSource {
     pub fn new(cluster: &Cluster) -> ClusterSource {
         let config = cluster.config().clone();
         let timeout = config.patience.map(|timeout| timeout.min(UNREACHABLE_AFTER));
-        ClusterSource::with_config(ClientConfig { patience: timeout, ..config })
+        ClusterSource::with_config(cluster, ClientConfig { patience: timeout, ..config })
     }
 
     /// Creates a source that waits for a slow broker as long as other commands do, because no later frame corrects a
     /// false alarm.
     #[doc(hidden)]
     pub fn for_one_frame(cluster: &Cluster) -> ClusterSource {
-        ClusterSource::with_config(cluster.config().clone())
+        ClusterSource::with_config(cluster, cluster.config().clone())
     }
 
-    fn with_config(config: ClientConfig) -> ClusterSource {
+    fn with_config(cluster: &Cluster, config: ClientConfig) -> ClusterSource {
         ClusterSource {
             cluster: Cluster::new(config.watching_progress()).for_polling(),
+            survey_client: cluster.for_polling(),
             metadata: Shared::default(),
             plans: Mutex::default(),
             groups: Shared::default(),
@@ -511,6 +515,10 @@ impl Source for ClusterSource {
 
     async fn inventory(&self) -> Option<Inventory> {
         self.inventory_boxed().await
+    }
+
+    fn survey_poller(&self) -> Option<SurveyPoller> {
+        Some(SurveyPoller::new(self.survey_client.clone()))
     }
 
     fn plans(&self) -> PlanStatus {

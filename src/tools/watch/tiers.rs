@@ -8,9 +8,9 @@ use super::merge::find_topic;
 use super::parts::Part;
 use super::snapshot::ClusterSnapshot;
 use logbus_client::Cluster;
-use logbus_findings::{CheckId, Finding, remote_metadata, uploads};
+use logbus_findings::snapshot::TierFacts;
+use logbus_findings::uploads;
 use logbus_model::CollectRows;
-use logbus_ops::health::Check;
 use logbus_ops::tiering::{self, Discovery, METADATA_TOPIC, PartitionTiers, TierSize, TieredTopic, Tiers};
 
 const POLL_TIMEOUT: Duration = Duration::from_secs(25);
@@ -102,14 +102,6 @@ impl ClusterSnapshot {
             || find_topic(&self.snapshot.topics, METADATA_TOPIC).is_some()
     }
 
-    /// Returns the health checks of the tiered topics, if the cluster uses tiered storage.
-    #[doc(hidden)]
-    pub fn tier_checks(&self) -> Vec<Check> {
-        let unknown = || Check::unknown(CheckId::Uploads, "not polled recently");
-        let of_uploads = self.uses_tiered_storage().then(|| self.current_tiers().map_or_else(unknown, uploads::check));
-        of_uploads.into_iter().chain(self.current_tiers().and_then(remote_metadata::check)).collect()
-    }
-
     /// Returns whether the lack of a finding about uploads is evidence.
     #[doc(hidden)]
     pub fn are_uploads_known(&self) -> bool {
@@ -118,9 +110,12 @@ impl ClusterSnapshot {
         self.current_tiers().is_some_and(|tiers| has_topics(tiers) && uploads::unknown(tiers).is_none())
     }
 
-    pub(super) fn tier_findings(&self) -> Vec<Finding> {
-        let Some(tiers) = self.tiers() else { return Vec::new() };
-        uploads::evaluate(tiers, self.now).into_iter().chain(remote_metadata::evaluate(tiers)).collect()
+    pub(super) fn tier_facts(&self) -> TierFacts {
+        TierFacts {
+            is_in_use: self.uses_tiered_storage(),
+            last: self.history.tiers.clone(),
+            unknown: self.current_tiers().is_none().then(|| "not polled recently".to_owned()),
+        }
     }
 
     /// Describes the uploads that cannot be verified.

@@ -13,6 +13,7 @@ use super::Live;
 use super::theme::Theme;
 use logbus_watch::findings::{findings, named, no_controller, part_warnings, poll_warnings};
 use logbus_watch::format;
+use logbus_watch::inventory::survey;
 use logbus_watch::partition::Trust;
 use logbus_watch::parts::Part as Source;
 use logbus_watch::rows::{Health, Sum, Totals};
@@ -168,8 +169,10 @@ fn status_line(model: &Model, theme: &Theme, t: &Totals) -> (Vec<Segment>, Vec<S
             1 => "1 group unknown".to_owned(),
             n => format!("{n} groups unknown"),
         };
-        let is_healthy =
-            t.groups_not_known == 0 && findings(&model.picture).is_empty() && poll_warnings(&model.picture).is_empty();
+        let is_healthy = survey::current(&model.picture).is_some()
+            && t.groups_not_known == 0
+            && findings(&model.picture).is_empty()
+            && poll_warnings(&model.picture).is_empty();
         if let Some(failure) = findings(&model.picture).into_iter().find(|found| found.health == Health::Broken) {
             let cause = Segment(0, format!("⚠ {}", failure.cause), theme.health(Health::Broken));
             return (vec![cause, Segment(1, all, theme.dim()), Segment(2, groups, theme.dim())], help);

@@ -9,7 +9,7 @@ use super::super::text::shorten;
 use super::header::{controls, section};
 use super::theme::Theme;
 use super::{findings as causes, groups, topics};
-use logbus_findings::Subject;
+use logbus_findings::{Evidence, Subject};
 use logbus_model::SortRows as _;
 use logbus_watch::events::Incident;
 use logbus_watch::findings::of_cluster;
@@ -32,6 +32,7 @@ pub(super) fn draw(model: &Model, shown: FrameRows, theme: &Theme, area: Rect, b
         let affects_partitions = found
             .iter()
             .filter(|f| !f.id.kind.is_about_tiers() && !f.id.kind.is_from_notices())
+            .filter(|f| !matches!(f.evidence, Evidence::Limit { .. }))
             .any(|f| f.forecast_ms().is_none() && matches!(f.id.subject, Subject::Cluster | Subject::Broker(_)));
         let hint = if affects_partitions { "press 3 then ! for the partitions" } else { "" };
         causes::draw(&lines, found.len(), hint, theme, problems_area, buf);

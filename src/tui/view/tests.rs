@@ -354,7 +354,13 @@ fn healthy(t: i64) -> Vec<Event> {
 
 #[test]
 fn stale_data_is_never_shown_as_healthy() {
-    let model = (0..30).flat_map(healthy).fold(Model::default(), update);
+    use logbus_watch::inventory::survey::{self, SurveyResult};
+
+    let mut model = (0..30).flat_map(healthy).fold(Model::default(), update);
+    assert!(frame_as_text(&model, 80, 24).contains("✓ all 27 partitions in sync"), "before the first survey");
+
+    let result = SurveyResult { expires_ms: i64::MAX, survey: Some(Default::default()), error: None };
+    survey::apply(&mut model.picture, result);
     let frame = frame_as_text(&model, 80, 24);
     assert!(frame.contains("✓ Healthy: all 27 partitions in sync  no groups behind"), "{frame}");
     for tab in ['1', '2', '3', '4', '5'] {

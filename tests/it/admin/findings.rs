@@ -1,6 +1,7 @@
 //! Every frontend gives the same verdict on an incident, and none raises an alarm without one.
 
 mod frontends;
+mod recorded;
 mod traffic;
 
 use std::time::{Duration, Instant};
@@ -106,6 +107,8 @@ fn a_young_hanging_transaction_is_named_everywhere() {
     let response = TestClient::connect(&broker.bootstrap()).send_version(&request, 11);
     assert_eq!(response.responses[0].partition_responses[0].error_code, 0);
     frontends.agree_on(&["warn group-held-back:g", "warn hanging-transaction:g-0"]);
+    let frame = frontends.run("top --once").out;
+    assert!(frame.contains("g-0 has a hanging transaction") && !frame.contains("Healthy"), "{frame}");
     let out = frontends.run("transactions find-hanging").out;
     assert!(out.starts_with("No hanging transactions older than 15m") && out.contains("g-0: producer 7"), "{out}");
     assert_eq!(frontends.daemon.get("/api/clusters/c/transactions").json()["rows"][0]["state"], "Hanging");

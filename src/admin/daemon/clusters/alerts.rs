@@ -3,10 +3,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::health::findings;
 use super::monitor::Monitor;
 use logbus_alerts::Alerter;
-use logbus_watch::rows;
+use logbus_watch::{findings, rows};
 
 const MIN_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -16,7 +15,7 @@ pub(super) async fn feed(monitor: Arc<Monitor>, alerter: Arc<Alerter>) {
         let report = monitor.health.latest();
         let checks = report.as_ref().and_then(|report| report.checks.as_deref().ok()).unwrap_or_default();
         let interval = monitor.read(|snapshot| {
-            alerter.observe(snapshot, findings(snapshot, &rows::groups(snapshot), report.as_deref()), checks);
+            alerter.observe(snapshot, findings::all(snapshot, &rows::groups(snapshot)), checks);
             snapshot.interval
         });
         tokio::select! {

@@ -150,7 +150,7 @@ impl Monitor {
             }
             Polling::Continuous => {
                 self.source();
-                self.health.run_continuously(self.snapshot.subscribe());
+                self.health.run_continuously(self.snapshot.clone());
             }
         }
     }
@@ -187,6 +187,11 @@ impl Monitor {
     /// Adds an event that polls cannot observe.
     pub(crate) fn note(&self, text: String) {
         self.snapshot.send_modify(|snapshot| snapshot.report_note(text, now_ms()));
+    }
+
+    /// Keeps the costly facts and the health checks fresh for a while.
+    pub(crate) fn keep_checking(&self) {
+        self.health.run_on_demand(self.snapshot.clone());
     }
 
     /// Returns a receiver of snapshots, without making polls more frequent.

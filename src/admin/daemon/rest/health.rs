@@ -16,12 +16,15 @@ use crate::error::ErrorBody;
 use crate::error::{ApiResult, Problem};
 use crate::{Daemon, Polling};
 use logbus_client::Topics;
+use logbus_findings::connectors::health::Outage;
 use logbus_findings::group_lag::Reach;
-use logbus_findings::{CheckId, Groups, Kind, Options};
+use logbus_findings::snapshot::ConnectFacts;
+use logbus_findings::{Groups, Kind, Options, Sample};
 use logbus_ops::evidence::Evidence;
 use logbus_ops::health::{Check, Level, Limits};
 use logbus_watch::ClusterSnapshot;
 use logbus_watch::document::Finding;
+use logbus_watch::inventory::survey::full_snapshot;
 use logbus_watch::parts::Part;
 
 /// Timeout of the readiness check. Orchestrators probe every few seconds and time out after one to five.
@@ -150,15 +153,11 @@ impl LimitsQuery {
     }
 }
 
-/// Returns the verdicts that the console and the alerts have, if they are current.
-fn polled_groups(snapshot: &ClusterSnapshot) -> Groups {
-    let is_current = |part| snapshot.is_fresh(part) && snapshot.seen.failing(part).is_none();
-    if !is_current(Part::Groups) || !is_current(Part::Waiting) {
-        return Groups::Measure;
-    }
-    let mut forecasts = logbus_watch::findings::of_cluster(snapshot);
-    forecasts.retain(|finding| finding.id.kind == Kind::UnreadExpiring);
-    Groups::Polled { verdicts: snapshot.group_verdicts().collect(), forecasts }
+/// Returns whether the verdicts that the console and the alerts have are current.
+fn has_current_groups(snapshot: &ClusterSnapshot) -> bool {
+    [Part::Groups, Part::Waiting]
+        .into_iter()
+        .all(|part| snapshot.is_fresh(part) && snapshot.seen.failing(part).is_none())
 }
 
 /// Runs the cluster health checks.
@@ -176,16 +175,28 @@ pub(crate) async fn check_health(
     let limits = limits.limits()?;
     let (cluster, _) = resolve_cluster(&state, &base, cluster_id_of(&path), Topics::None).await?;
     let is_polled = state.managed.config.polling == Polling::Continuous;
-    let groups = if is_polled { state.data.monitor.read(polled_groups) } else { Groups::Measure };
+    let (mut polled, is_current) = state.data.monitor.read(|all| (full_snapshot(all), has_current_groups(all)));
+    // The poller has watched the groups for longer than a sample would.
+    let uses_polled_groups = is_polled && is_current;
+    let groups = if uses_polled_groups { Groups::Skip } else { Groups::Measure };
     let policy = state.managed.config.lag_policy.clone();
     let options = Options { limits, lag_reach, policy, groups, ..Options::default() };
     let connect = state.connect_clusters().await;
     let client = connect.clone().unwrap_or_default().map(|client| client.with_timeout(CONNECT_TIMEOUT));
-    let mut report = logbus_findings::inspect(&state.cluster.for_polling(), client.as_ref(), &options).await?;
-    if let Err(reason) = connect {
-        report.add_unknown(CheckId::Connectors, reason);
+    let mut sample = Box::pin(Sample::take(&state.cluster.for_polling(), client.as_ref(), &options)).await?;
+
+    let snapshot = &mut sample.snapshot;
+    snapshot.rewinds = polled.rewinds;
+    if uses_polled_groups {
+        polled.forecasts.retain(|finding| finding.id.kind == Kind::UnreadExpiring);
+        snapshot.forecasts = polled.forecasts;
+        snapshot.groups = polled.groups;
     }
-    report.add_rewound(state.data.monitor.read(logbus_watch::findings::of_cluster));
+    if let Err(why) = connect {
+        snapshot.connect = Some(ConnectFacts::new([], vec![Outage { connect_cluster: None, why }]));
+    }
+
+    let report = sample.report();
     let data = ClusterHealth {
         cluster_id: cluster_id_of(&path).to_owned(),
         level: level_name(report.level()),

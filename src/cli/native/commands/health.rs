@@ -28,8 +28,9 @@ Examples:
   logbus health --lag 1000000 --disk 90      use custom limits
   logbus health --strict -o json             fail on warnings too, for monitoring
 
-Request latency is measured from this machine. Network usage is estimated from log growth, and is checked
-only if --network is given. Connectors are checked if --connect-url or the profile names Kafka Connect.")]
+Request latency is measured from this machine, without the shortest round trip. Network usage is estimated
+from log growth, and is checked only if --network is given. Connectors are checked if --connect-url or the
+profile names Kafka Connect.")]
 pub struct Args {
     /// Fail if more than this many partitions have no leader
     #[arg(long, value_name = "N", default_value_t = Limits::default().offline, help_heading = "Limits")]
@@ -43,7 +44,7 @@ pub struct Args {
     /// Fail if a group lags by more than this many records on a topic [default: 100000, if it should be running and does not keep up]
     #[arg(long, value_name = "RECORDS", help_heading = "Limits")]
     lag: Option<u64>,
-    /// Warn if a group lags by more than this many records on a topic [default: 1000, if it should be running and does not keep up]
+    /// Warn if a group lags by more than this many records on a topic [default: 1000, with --strict or --lag]
     #[arg(long, value_name = "RECORDS", help_heading = "Limits")]
     lag_warn: Option<u64>,
     /// Warn if an open transaction blocks read_committed consumers for longer than this
@@ -145,6 +146,8 @@ impl Args {
             } else if let Some(unknown) = report.unknown_about(CheckId::LostRecords) {
                 let fact = format!("it is unknown whether records were lost: {}", unknown.reason);
                 reporter.add(Shortfall::new(Part::Records, fact, "`logbus doctor` checks each broker"));
+            } else if let Some(doubt) = report.doubts().next() {
+                reporter.add(Shortfall::new(Part::Groups, doubt, "`logbus lag` shows each group's role and limit"));
             } else if let Some(group) = report.undecided_groups().next().filter(|_| self.strict) {
                 let hint = "`logbus wait --until healthy` waits for its verdict";
                 reporter.add(Shortfall::new(Part::Groups, group.sentence(), hint));

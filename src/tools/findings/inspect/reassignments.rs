@@ -13,7 +13,7 @@ use logbus_reassignment::{OpenPlan, Plans, Unread, has_throttle_rates};
 const TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Returns the checks that do not pass. It must follow the other checks, which have listed the topics.
-pub fn reassignment_checks<'a>(cluster: &'a Cluster, facts: &'a Facts) -> BoxFuture<'a, Vec<Check>> {
+pub(super) fn reassignment_checks<'a>(cluster: &'a Cluster, facts: &'a Facts) -> BoxFuture<'a, Vec<Check>> {
     Box::pin(async move {
         // The requests would wait for the nodes that do not respond, and other checks report those.
         if !facts.evidence.is_complete() {

@@ -15,11 +15,11 @@ const TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The result of requesting the notices.
 #[derive(Debug, Default)]
-pub struct FetchedNotices {
+pub(super) struct FetchedNotices {
     /// The notices.
-    pub notices: Notices,
+    pub(super) notices: Notices,
     /// Whether a response had the field for notices, which only logbus sends.
-    pub has_logbus_broker: bool,
+    pub(super) has_logbus_broker: bool,
 }
 
 /// Fetches the notices of `brokers`. Those in `down` get no request, because it would only wait.
@@ -46,7 +46,7 @@ async fn fetch_all(cluster: &Cluster, brokers: &[i32], down: BTreeSet<i32>) -> F
 }
 
 /// Like [`fetch_notices`], for the brokers that a run of the health checks has found.
-pub async fn notices_after_checks(cluster: &Cluster, facts: &Facts) -> FetchedNotices {
+pub(super) async fn notices_after_checks(cluster: &Cluster, facts: &Facts) -> FetchedNotices {
     let with_replicas = facts.causes.iter().filter(|cause| cause.replicas > 0).map(|cause| cause.broker);
     let live = Vec::from_iter(facts.live.iter().copied());
     fetch_all(cluster, &live, facts.evidence.silent().chain(with_replicas).collect()).await

@@ -301,7 +301,8 @@ fn request_latency(facts: &Facts, limits: &Limits) -> Check {
     const NAME: &str = CheckId::Latency.title();
     let p99 = |times: &[f64]| {
         let index = (times.len() * 99).div_ceil(100).checked_sub(1)?;
-        times.get(index).copied()
+        // The shortest round trip is the distance from this machine, which is no problem of the cluster.
+        Some(times.get(index)? - times.first()?)
     };
     let silent: Vec<i32> = facts.request_ms.iter().filter(|(_, times)| times.is_empty()).map(|(id, _)| *id).collect();
     if !silent.is_empty() {
@@ -312,7 +313,8 @@ fn request_latency(facts: &Facts, limits: &Limits) -> Check {
     let worst = facts.request_ms.iter().filter_map(|(id, times)| Some((p99(times)?, *id, times.len())));
     match worst.max_by(|a, b| a.0.total_cmp(&b.0)) {
         Some((ms, id, n)) => {
-            above(NAME, ms, limits.p99_ms, Unit::Ms, format!("broker {id}, {} from this machine", plural(n, "request")))
+            let detail = format!("broker {id}, {} without the shortest round trip", plural(n, "request"));
+            above(NAME, ms, limits.p99_ms, Unit::Ms, detail)
                 .with_next(SuggestedCommand::new("brokers describe").arg(id))
         }
         None => unknown(NAME, limits.p99_ms, Unit::Ms, "no broker was probed"),
@@ -498,8 +500,14 @@ mod tests {
         assert_eq!(level_of(&times(vec![]), "request p99"), (Level::Fail, None));
         let mut hundred = vec![1.0; 99];
         hundred.push(500.0);
-        assert_eq!(level_of(&times(hundred), "request p99"), (Level::Ok, Some(1.0)));
-        assert_eq!(level_of(&times(vec![1.0, 101.0]), "request p99"), (Level::Fail, Some(101.0)));
+        assert_eq!(level_of(&times(hundred), "request p99"), (Level::Ok, Some(0.0)));
+    }
+
+    #[test]
+    fn the_distance_to_a_broker_does_not_count_as_latency() {
+        let times = |times: Vec<f64>| Facts { request_ms: BTreeMap::from([(7, times)]), ..Facts::default() };
+        assert_eq!(level_of(&times(vec![120.0, 125.0]), "request p99"), (Level::Ok, Some(5.0)));
+        assert_eq!(level_of(&times(vec![120.0, 221.0]), "request p99"), (Level::Fail, Some(101.0)));
     }
 
     #[test]

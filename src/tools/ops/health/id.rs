@@ -17,6 +17,11 @@ macro_rules! check_ids {
         impl CheckId {
             const ALL: &[CheckId] = &[$(CheckId::$variant,)*];
 
+            /// Returns the check that has this title.
+            pub fn from_title(title: &str) -> Option<CheckId> {
+                CheckId::ALL.iter().copied().find(|id| id.title() == title)
+            }
+
             /// Returns the name in tables, JSON and metrics.
             pub const fn title(self) -> &'static str {
                 match self {
@@ -74,7 +79,7 @@ impl Check {
     /// Returns which check this is. The struct is released, so the ID cannot be a field.
     #[doc(hidden)]
     pub fn id(&self) -> Option<CheckId> {
-        CheckId::ALL.iter().copied().find(|id| id.title() == self.check)
+        CheckId::from_title(self.check)
     }
 
     /// Creates a counting check that has no result.

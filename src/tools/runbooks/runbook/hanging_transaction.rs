@@ -5,7 +5,7 @@ use std::time::Duration;
 use super::{Conclusion, Outcome, Result, Run, Runbook};
 use logbus_actions::transactions::AbortTransaction;
 use logbus_client::{At, Cluster, ErrorKind};
-use logbus_findings::{Finding, Kind, sampled};
+use logbus_findings::{Finding, Kind, survey};
 use logbus_model::{SuggestedCommand, TimestampMs, format, plural};
 use logbus_ops::health::{Facts, Limits};
 use logbus_ops::reassign::name;
@@ -121,7 +121,7 @@ impl HangingTransaction {
 
         let facts = Facts { held_back: Some(blocked), now_ms, ..Facts::default() };
         let older = |transaction, kind| {
-            let all = sampled::evaluate(&facts, &[], &Limits { transaction, ..Limits::default() });
+            let all = survey::Survey::of(&facts, Vec::new()).findings(&Limits { transaction, ..Limits::default() });
             all.into_iter().filter(move |finding| finding.id.kind == kind)
         };
         let findings =

@@ -6,7 +6,7 @@ use super::{Conclusion, Outcome, Result, Run, Runbook};
 use crate::hook::Hook;
 use logbus_actions::list;
 use logbus_client::{ClientError, Cluster, Connection, ErrorKind};
-use logbus_findings::{Kind, cluster::no_controller, sampled};
+use logbus_findings::{Kind, cluster::no_controller, survey};
 use logbus_model::plural;
 use logbus_ops::OpsError;
 use logbus_ops::cluster::Side;
@@ -124,7 +124,7 @@ fn report(run: &mut Run<'_>, survey: &Survey) {
     let state = if survey.quorum.is_some() {
         let facts = Facts { quorum: survey.quorum.clone(), ..Facts::default() };
         let limits = Limits::default();
-        let findings = sampled::evaluate(&facts, &health::evaluate(&facts, &limits), &limits);
+        let findings = survey::Survey::of(&facts, health::evaluate(&facts, &limits)).findings(&limits);
         run.findings.extend(findings.into_iter().filter(|finding| finding.id.kind == Kind::QuorumDegraded));
         "does not follow the leader"
     } else {

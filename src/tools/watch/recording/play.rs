@@ -79,6 +79,7 @@ impl Player {
         snapshot.incidents.clear();
         let history = &mut snapshot.history;
         (history.connect, history.forecasts, history.tiers, history.notices, history.lag_policy) = Default::default();
+        history.survey = None;
         snapshot.interval = found.interval.max(Duration::from_millis(1));
     }
 
@@ -114,6 +115,7 @@ fn apply_line(snapshot: &mut ClusterSnapshot, line: Line) -> serde_json::Result<
             "connect" => change(&mut snapshot.history.connect, patch)?,
             "forecasts" => change(&mut snapshot.history.forecasts, patch)?,
             "lag_policy" => change(&mut snapshot.history.lag_policy, patch)?,
+            "survey" => change(&mut snapshot.history.survey, patch)?,
             "tiers" => {
                 let mut tiers = snapshot.history.tiers.as_deref().cloned();
                 change(&mut tiers, patch)?;

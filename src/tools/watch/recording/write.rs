@@ -15,6 +15,7 @@ use crate::connect::{ConnectState, ConnectorsResult};
 use crate::events::{Incident, append};
 use crate::forecasts::Forecasts;
 use crate::inventory::Inventory;
+use crate::inventory::survey::SurveyResult;
 use crate::parts::{Part, PollResult, PollStatus};
 use crate::samples::Snapshot;
 use logbus_findings::notices::Notices;
@@ -67,6 +68,9 @@ pub struct Recorder {
     tiers: Option<Tiers>,
     notices: Option<Notices>,
     lag_policy: Policy,
+    /// The latest survey, and the one that was written last.
+    survey: Value,
+    written_survey: Value,
     /// Parts polled successfully since offsets were last written.
     updated_parts: BTreeSet<Part>,
     encoder: Encoder<'static, Vec<u8>>,
@@ -99,6 +103,8 @@ impl Recorder {
             tiers: None,
             notices: None,
             lag_policy: Policy::default(),
+            survey: Value::Null,
+            written_survey: Value::Null,
             updated_parts: BTreeSet::new(),
             encoder: encoder()?,
             chapter: None,
@@ -147,6 +153,12 @@ impl Recorder {
     #[doc(hidden)]
     pub fn take_inventory(&mut self, inventory: Inventory, at: i64) -> io::Result<Vec<u8>> {
         self.snapshot.take_inventory(inventory, at);
+        self.write_line(None)
+    }
+
+    pub(crate) fn take_survey(&mut self, result: SurveyResult) -> io::Result<Vec<u8>> {
+        self.survey = serde_json::to_value(&result)?;
+        self.snapshot.history.survey = Some(result);
         self.write_line(None)
     }
 
@@ -243,6 +255,7 @@ impl Recorder {
             ("forecasts", changed(&self.forecasts, &self.snapshot.history.forecasts)?),
             ("tiers", changed(&self.tiers, &tiers)?),
             ("notices", changed(&self.notices, &notices)?),
+            ("survey", changed(&self.written_survey, &self.survey)?),
             ("lag_policy", changed(&self.lag_policy, self.snapshot.lag_policy())?),
             ("cluster_id", changed(&old.cluster_id, &new.cluster_id)?),
             ("controller", changed(&old.controller, &new.controller)?),
@@ -264,6 +277,7 @@ impl Recorder {
         self.seen.clone_from(&self.snapshot.seen);
         (self.connect, self.tiers, self.notices) = (connect, tiers, notices);
         self.forecasts.clone_from(&self.snapshot.history.forecasts);
+        self.written_survey.clone_from(&self.survey);
         self.lag_policy.clone_from(self.snapshot.lag_policy());
         Ok(())
     }
@@ -285,6 +299,7 @@ impl Recorder {
         *self.encoder.get_mut() = ended;
         (self.written, self.seen, self.flushed_at) = (Snapshot::default(), PollStatus::default(), 0);
         (self.connect, self.forecasts, self.tiers, self.notices, self.lag_policy) = Default::default();
+        self.written_survey = Value::Null;
         Ok(())
     }
 }

@@ -41,7 +41,6 @@ impl Frontend {
     fn covers(self, finding: &str) -> bool {
         match self {
             Frontend::Lag => finding.contains(" group-") || finding.contains(" high-lag"),
-            Frontend::Top | Frontend::RestPicture => !finding.contains(" hanging-transaction"),
             _ => true,
         }
     }

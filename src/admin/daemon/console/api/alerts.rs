@@ -9,7 +9,6 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 
 use crate::access::audit::AuditNote;
-use crate::clusters::health::findings;
 use crate::clusters::{Caller, ClusterContext};
 use crate::http::routing::{delete, get, post};
 use crate::{ApiResult, Daemon, Problem};
@@ -19,7 +18,7 @@ use logbus_grants::{Privilege, Resource, Role};
 use logbus_model::acl::Operation;
 use logbus_ops::times::{parse_duration, parse_time, rfc3339};
 use logbus_watch::poller::now_ms;
-use logbus_watch::{ClusterSnapshot, rows};
+use logbus_watch::{ClusterSnapshot, findings, rows};
 
 const OPERATE: Privilege = Privilege::Change(Role::Operator);
 
@@ -47,8 +46,7 @@ async fn visible_report(state: &ClusterContext) -> ApiResult<Option<Report>> {
         state.data.monitor.read(|snapshot| {
             report.retain(|id| is_visible(snapshot, id));
             if state.grants.is_partial() {
-                let mut findings =
-                    findings(snapshot, &rows::groups(snapshot), state.data.monitor.health.latest().as_deref());
+                let mut findings = findings::all(snapshot, &rows::groups(snapshot));
                 findings.extend(snapshot.group_verdicts().filter_map(|verdict| verdict.outage));
                 report.retain_own(|subject| allows(state, Privilege::See, subject), &findings);
             }

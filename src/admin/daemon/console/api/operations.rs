@@ -7,6 +7,7 @@ use crate::clusters::{Caller, ClusterContext};
 use logbus_watch::ClusterSnapshot;
 use logbus_watch::document::Level;
 use logbus_watch::findings::part_warnings;
+use logbus_watch::inventory::survey;
 use logbus_watch::on_demand::{self, MoveRow, PlanStatus, TransactionRow};
 use logbus_watch::parts::Part;
 use logbus_watch::rows::Row as _;
@@ -61,11 +62,9 @@ pub(super) async fn list_transactions(Caller(state): Caller) -> Json<Value> {
         })
     };
     // No coordinator lists a hanging transaction. The health checks find those in the partitions.
-    let monitor = &state.data.monitor;
-    monitor.health.run_on_demand(monitor.subscribe());
-    let report = monitor.health.latest();
+    state.data.monitor.keep_checking();
     let rows = |snapshot: &ClusterSnapshot| {
-        let hanging = report.iter().flat_map(|report| &report.hanging).map(|held| {
+        let hanging = survey::current(snapshot).into_iter().flat_map(|survey| &survey.hanging).map(|held| {
             json!({
                 "level": Level::Warn,
                 "id": null,

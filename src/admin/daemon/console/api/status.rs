@@ -8,7 +8,6 @@ use serde::Serialize;
 use serde_json::{Value, json};
 
 use crate::access::Identity;
-use crate::clusters::health::{HealthReport, findings};
 use crate::clusters::monitor::ESSENTIAL_PARTS;
 use crate::clusters::{Caller, ClusterContext};
 use crate::history::Subject;
@@ -20,7 +19,7 @@ use logbus_records::Mask;
 use logbus_settings::Color;
 use logbus_watch::ClusterSnapshot;
 use logbus_watch::document::{Level, Totals};
-use logbus_watch::findings::{health_of, poll_warnings};
+use logbus_watch::findings::{self, health_of, poll_warnings};
 use logbus_watch::parts::Part;
 use logbus_watch::poller::now_ms;
 use logbus_watch::rows::{self, Row as _};
@@ -70,11 +69,11 @@ pub(super) struct Status {
 }
 
 impl Status {
-    fn evaluate(snapshot: &ClusterSnapshot, report: Option<&HealthReport>) -> Status {
+    fn evaluate(snapshot: &ClusterSnapshot) -> Status {
         let topics = rows::topics(snapshot);
         let groups = rows::groups(snapshot);
         let totals = rows::totals(snapshot, &topics, &groups);
-        let problems = problems(findings(snapshot, &groups, report));
+        let problems = problems(findings::all(snapshot, &groups));
 
         let mut missing = poll_warnings(snapshot);
         let is_reachable = snapshot.seen.unreachable_since().is_none();
@@ -103,8 +102,7 @@ impl Status {
     }
 
     fn of(state: &ClusterContext) -> Status {
-        let report = state.data.monitor.health.latest();
-        let status = state.data.monitor.read(|snapshot| Status::evaluate(snapshot, report.as_deref()));
+        let status = state.data.monitor.read(Status::evaluate);
         Status { is_partial: status.is_partial || state.hides_connectors(), ..status }
     }
 }
@@ -141,7 +139,7 @@ fn problems(mut found: Vec<Finding>) -> Vec<ClusterProblem> {
 pub(super) async fn get_status(Caller(state): Caller) -> Json<Status> {
     let monitor = &state.data.monitor;
     state.watch().await;
-    monitor.health.run_on_demand(monitor.subscribe());
+    monitor.keep_checking();
     Json(Status::of(&state))
 }
 
@@ -210,7 +208,7 @@ mod tests {
     #[test]
     fn a_cluster_is_healthy_only_with_fresh_data() {
         let mut snapshot = ClusterSnapshot::default();
-        let level = |snapshot: &ClusterSnapshot| Status::evaluate(snapshot, None).level;
+        let level = |snapshot: &ClusterSnapshot| Status::evaluate(snapshot).level;
         assert_eq!(level(&snapshot), Level::NotKnown, "before the first poll");
         for (part, data) in [
             (Part::Brokers, PartData::Brokers(Brokers { nodes: vec![Node::default()], ..Brokers::default() })),

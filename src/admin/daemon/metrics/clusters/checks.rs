@@ -5,7 +5,6 @@ use std::collections::BTreeSet;
 use super::Source::{Cluster, Total};
 use super::view::View;
 use super::{Family, gauge};
-use crate::clusters::health;
 use crate::metrics::prometheus::{Samples, flag};
 use logbus_findings::{CheckId, Finding, Kind, Subject};
 use logbus_model::CollectRows as _;
@@ -68,7 +67,7 @@ fn forecasts(view: &View<'_>, out: &mut Samples<'_>) {
 fn findings(view: &View<'_>, out: &mut Samples<'_>) {
     let groups = if view.is_current(Part::Groups) { rows::groups(view.cluster) } else { Vec::new() };
     let current_connectors: BTreeSet<String> = view.cluster.current_connectors().map(|each| each.id()).to_set();
-    for Finding { id, severity, .. } in health::findings(view.cluster, &groups, view.health.as_deref()) {
+    for Finding { id, severity, .. } in logbus_watch::findings::all(view.cluster, &groups) {
         // The last known state is not a measurement.
         let is_current = match &id.subject {
             Subject::Connector(id) => current_connectors.contains(id),
