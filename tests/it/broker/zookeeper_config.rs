@@ -83,7 +83,7 @@ fn brokers_that_follow_the_printed_lines_form_one_cluster() {
         for line in refusal.lines().map(str::trim).filter(|line| line.contains('=')) {
             match line.strip_prefix("controller.quorum.voters=") {
                 Some(voter) => voters.push(voter.to_owned()),
-                None => text += &format!("{}\n", line.replace("CONTROLLER://:", "CONTROLLER://127.0.0.1:")),
+                None => text += &format!("{line}\n"),
             }
         }
         texts.push(text);

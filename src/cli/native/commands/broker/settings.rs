@@ -35,6 +35,9 @@ pub(super) fn load(args: &Broker, variables: &Variables) -> Result<Loaded, CliEr
         apply_flags(args, &mut properties)?;
         zookeeper_config::refuse(&properties, Syntax::of_container())?;
         let volumes = volumes.insert(Volumes::find(&properties)?);
+        if volumes.is_new() {
+            container::defaults::refuse_several_replicas(&properties)?;
+        }
         container::defaults::apply(&mut properties)?;
         volumes.apply(&mut properties)?;
     } else {

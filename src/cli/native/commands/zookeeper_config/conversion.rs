@@ -58,6 +58,8 @@ impl Conversion {
         let protocols = old.protocol_map(&listeners);
         let protocol = entry(&protocols, inter_broker).unwrap_or(inter_broker);
         let host = voter_host(advertised.as_deref().unwrap_or(&listeners), inter_broker, is_container);
+        // The controller must not be reachable from more networks than the inter-broker listener.
+        let bound_host = host_of(&listeners, inter_broker);
         let port = CONTROLLER_PORTS + id.unwrap_or(0) % 100;
         let node_id = id.map_or(UNKNOWN_ID.to_owned(), |id| id.to_string());
         let voter = format!("{node_id}@{host}:{port}");
@@ -66,7 +68,7 @@ impl Conversion {
             ("process.roles", "broker,controller".to_owned()),
             ("node.id", node_id),
             ("controller.listener.names", "CONTROLLER".to_owned()),
-            ("listeners", format!("{listeners},CONTROLLER://:{port}")),
+            ("listeners", format!("{listeners},CONTROLLER://{bound_host}:{port}")),
             ("listener.security.protocol.map", format!("{protocols},CONTROLLER:{protocol}")),
         ];
         if protocol.starts_with("SASL") {
@@ -135,14 +137,22 @@ fn entry<'a>(list: &'a str, name: &str) -> Option<&'a str> {
     entries.find(|(key, _)| key.eq_ignore_ascii_case(name)).map(|(_, value)| value.trim())
 }
 
+/// Returns the host of a listener, which is empty for all interfaces.
+fn host_of<'a>(listeners: &'a str, name: &str) -> &'a str {
+    let address = entry(listeners, name).and_then(|address| address.strip_prefix("//"));
+    match address.and_then(|address| address.rsplit_once(':')) {
+        None | Some(("0.0.0.0", _)) => "",
+        Some((host, _)) => host,
+    }
+}
+
 /// Returns the host at which the other brokers reach this one.
 fn voter_host<'a>(advertised: &'a str, inter_broker: &str, is_container: bool) -> &'a str {
-    let address = entry(advertised, inter_broker).and_then(|address| address.strip_prefix("//"));
-    let host = address.and_then(|address| address.rsplit_once(':')).map_or("", |(host, _)| host);
+    let host = host_of(advertised, inter_broker);
 
     // A container that advertises its host's address does not publish the controller's port there.
     let is_outside_container = is_container && (host == "localhost" || host.contains('.'));
-    if host.is_empty() || host == "0.0.0.0" || is_outside_container { UNKNOWN_HOST } else { host }
+    if host.is_empty() || is_outside_container { UNKNOWN_HOST } else { host }
 }
 
 #[cfg(test)]
@@ -201,6 +211,7 @@ mod tests {
         let config = converted(text, true);
         let protocols = "SASL_PLAINTEXT:SASL_PLAINTEXT,CONTROLLER:SASL_PLAINTEXT";
         assert_eq!(config.raw("listener.security.protocol.map"), Some(protocols));
+        assert_eq!(config.raw("listeners"), Some("SASL_PLAINTEXT://k1:9092,CONTROLLER://k1:9901"));
         assert_eq!(config.raw("sasl.mechanism.controller.protocol"), Some("PLAIN"));
         assert_eq!(config.raw("authorizer.class.name"), Some(STANDARD_AUTHORIZER));
     }

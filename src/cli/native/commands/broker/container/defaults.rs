@@ -62,6 +62,20 @@ fn refuse_cluster_member(properties: &Properties) -> Result<(), CliError> {
     Ok(())
 }
 
+/// Fails if a node that would be alone expects other brokers, as in a file from which only ZooKeeper was removed.
+pub(in crate::commands::broker) fn refuse_several_replicas(properties: &Properties) -> Result<(), CliError> {
+    let factor = properties.get("offsets.topic.replication.factor").and_then(|text| text.trim().parse::<i16>().ok());
+    let has_quorum = properties.contains("process.roles") || properties.contains("controller.quorum.voters");
+    if has_quorum || factor.is_none_or(|factor| factor <= 1) {
+        return Ok(());
+    }
+    let problem = "offsets.topic.replication.factor needs several brokers, but this node would be a cluster of its own";
+    Err(CliError::failed(problem).with_hint(
+        "set KAFKA_PROCESS_ROLES and KAFKA_CONTROLLER_QUORUM_VOTERS on each broker, as in \
+         packaging/compose/three-nodes.yaml; for a single broker, set KAFKA_OFFSETS_TOPIC_REPLICATION_FACTOR=1",
+    ))
+}
+
 /// Files for `confluent-local` name their one controller, and rely on that image's default roles.
 fn is_only_voter(properties: &Properties) -> bool {
     let voters: Vec<&str> = entries(properties, "controller.quorum.voters").collect();
@@ -176,6 +190,14 @@ mod tests {
             "controller.quorum.voters=1@k:29093\nlisteners=PLAINTEXT://k:1,PLAINTEXT_HOST://:2,CONTROLLER://k:29093";
         assert_eq!(completed(text).unwrap().controller_quorum_voters(), ["1@k:29093"]);
         assert!(completed(&format!("{text}\nnode.id=2")).is_err());
+    }
+
+    #[test]
+    fn a_node_that_expects_other_brokers_needs_a_quorum() {
+        let check = |text: &str| refuse_several_replicas(&Properties::parse_str(text));
+        assert!(check("broker.id=2\noffsets.topic.replication.factor=3").is_err());
+        assert!(check("broker.id=2\noffsets.topic.replication.factor=1").is_ok());
+        assert!(check("process.roles=broker\noffsets.topic.replication.factor=3").is_ok());
     }
 
     #[test]

@@ -1,5 +1,6 @@
 //! Chooses the log directory, so that a node neither hides the data that a Kafka image left nor ignores its volume.
 
+use std::collections::BTreeSet;
 use std::fs;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
@@ -32,7 +33,7 @@ const DIRECTORIES: [&str; 5] = [BITNAMI, APACHE, APACHE_SINGLE_NODE, CONFLUENT, 
 /// Exists only in the image. On a host, the root file system is not temporary, and mounts may belong to other brokers.
 const IMAGE_DIRECTORY: &str = "/usr/local/lib/logbus";
 /// Marks the data of a node without `process.roles`, which forms its own quorum.
-const SINGLE_NODE_FILE: &str = ".logbus-single-node";
+const SINGLE_NODE_FILE: &str = "logbus-single-node";
 
 /// The state of the directories that a node may use.
 pub(in crate::commands::broker) struct Volumes {
@@ -69,6 +70,11 @@ impl Volumes {
         Ok(Volumes { mounts, with_data, of_single_node, has_roles: properties.contains("process.roles") })
     }
 
+    /// Returns whether no node has run on any of the directories.
+    pub(in crate::commands::broker) fn is_new(&self) -> bool {
+        self.with_data.is_empty()
+    }
+
     /// Sets `log.dirs` if it is missing, or if it would leave the mounted volume unused.
     pub(in crate::commands::broker) fn apply(&self, properties: &mut Properties) -> Result<(), CliError> {
         let configured = configured(properties).join(",");
@@ -82,7 +88,10 @@ impl Volumes {
                  KAFKA_LOG_DIRS={dir}"
             );
             properties.remove("log.dir");
-            properties.remove("metadata.log.dir");
+            let metadata_dir = entries(properties, "metadata.log.dir").next();
+            if metadata_dir.is_some_and(|dir| self.storage(dir) != Some(Storage::Volume)) {
+                properties.remove("metadata.log.dir");
+            }
         }
         properties.set("log.dirs", dir);
         Ok(())
@@ -98,15 +107,15 @@ impl Volumes {
         }
 
         let is_temporary = |dir: &&str| dir.starts_with('/') && self.storage(dir) == Some(Storage::Temporary);
-        let used: Vec<&str> = configured.into_iter().chain(metadata_dir).collect();
-        let is_new = !used.iter().any(|dir| self.has_data(dir));
+        let is_new = !configured.iter().any(|dir| self.has_data(dir));
         let is_declared = |dir: &&str| self.storage(dir) == Some(Storage::Anonymous);
         let Some(volume) = self.volume() else { return Ok(None) };
-        if is_new && used.iter().all(|dir| is_temporary(dir) || is_declared(dir)) {
+        if is_new && configured.iter().all(|dir| is_temporary(dir) || is_declared(dir)) {
             return Ok(Some(volume));
         }
-        if used.iter().all(is_temporary) {
-            let problem = format!("the data in {} is lost with the container, and {volume} is unused", used.join(","));
+        if configured.iter().all(is_temporary) {
+            let dirs = configured.join(",");
+            let problem = format!("the data in {dirs} is lost with the container, and {volume} is unused");
             return Err(
                 CliError::failed(problem).with_hint(format!("set KAFKA_LOG_DIRS={volume}, or remove the volume"))
             );
@@ -158,12 +167,12 @@ impl Volumes {
     /// Verifies that the node can write to its data, and warns about data that it does not serve or cannot keep.
     pub(in crate::commands::broker) fn check(&self, config: &BrokerConfig) -> Result<(), CliError> {
         let metadata_dir = resolve(&config.metadata_log_dir());
-        let used: Vec<_> = config.log_dirs().iter().chain([&metadata_dir]).map(|dir| resolve(dir)).collect();
+        let used: BTreeSet<_> = config.log_dirs().iter().chain([&metadata_dir]).map(|dir| resolve(dir)).collect();
         for dir in self.with_data.iter().filter(|dir| !used.contains(&resolve(Path::new(dir)))) {
             warn!("not using the Kafka data in {dir}: set KAFKA_LOG_DIRS={dir} to serve it");
         }
-        for dir in config.log_dirs() {
-            if self.storage(&dir) == Some(Storage::Temporary) {
+        for dir in &used {
+            if self.storage(dir) == Some(Storage::Temporary) {
                 warn!("the data in {} is lost with the container: mount a volume there to keep it", dir.display());
             }
         }
@@ -277,6 +286,17 @@ mod tests {
         assert_eq!(choose(container(&[], &[]), temporary), Ok(None));
         assert_eq!(choose(container(&[CONFLUENT, "/data"], &[]), "log.dir=/data/kafka"), Ok(None));
         assert_eq!(choose(container(&["/bitnami"], &[CONFLUENT]), "log.dirs=/var/lib/kafka/data/"), Ok(None));
+    }
+
+    #[test]
+    fn a_metadata_directory_on_the_volume_does_not_keep_the_records_outside_it() {
+        let text = "log.dirs=/var/lib/kafka/data\nmetadata.log.dir=/var/lib/kafka/metadata";
+        for with_data in [&[][..], &[BESIDE_CONFLUENT]] {
+            let mut properties = Properties::parse_str(text);
+            container(&["/var/lib/kafka"], with_data).apply(&mut properties).unwrap();
+            assert_eq!(properties.get("log.dirs"), Some(BESIDE_CONFLUENT));
+            assert_eq!(properties.get("metadata.log.dir"), Some("/var/lib/kafka/metadata"));
+        }
     }
 
     #[test]
