@@ -90,6 +90,7 @@ fn run_kafka_named_tools(site: &Site) {
     assert_eq!(refused.code, 1);
     assert!(refused.out.starts_with("Error while executing topic command : "), "{}", refused.out);
     assert!(refused.err.contains("InvalidReplicationFactorException"), "{}", refused.err);
+    assert!(refused.err.contains("logbus wait --until brokers="), "{}", refused.err);
     let created = site.run_ok(
         "kafka-topics.sh --bootstrap-server localhost:9092 --create --topic clicks --partitions 6 --replication-factor 1",
     );

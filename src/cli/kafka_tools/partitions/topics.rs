@@ -11,6 +11,7 @@ use serde_json::json;
 use self::describe::describe;
 use crate::action_error::ActionError;
 use crate::tool::{Grammar, Tool};
+use logbus_cli_common::terminal::print_err;
 use logbus_client::{Backoff, Cluster, Topics};
 use logbus_kafka_common::cluster::{Failure, STILL_UNRESOLVED, block_on, connect, warn_if_hidden, warn_if_incomplete};
 use logbus_kafka_common::grammar::jopt::{Opt, OptionError, Options, Type, parse};
@@ -335,7 +336,15 @@ async fn create(cluster: &Cluster, options: &Options, out: &mut dyn Write) -> Re
         let result = outcomes.into_iter().find(|outcome| outcome.name == name).map(|outcome| outcome.result);
         let lacks_brokers =
             matches!(&result, Some(Err(refusal)) if refusal.code == ErrorCode::InvalidReplicationFactor);
-        if !lacks_brokers || !backoff.pause().await {
+        if !lacks_brokers {
+            break result;
+        }
+        if !backoff.pause().await {
+            if !report::is_json() {
+                print_err(
+                    "hint: if brokers are still starting, run `logbus wait --until brokers=N` before this command\n",
+                );
+            }
             break result;
         }
     };
