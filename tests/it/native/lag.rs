@@ -44,6 +44,29 @@ fn commit(broker: &Broker, offset: i64) {
 }
 
 #[test]
+fn each_groups_role_and_limit_are_shown() {
+    let broker = Broker::start();
+    done(&broker, "topics create t -p 1");
+    commit(&broker, 0);
+    assert_eq!(run(&broker, "lag").err, "g: role none yet, limit 15m\n");
+
+    let directory = tempfile::tempdir().unwrap();
+    let file = directory.path().join("client.properties");
+    std::fs::write(&file, "logbus.lag.max.time=g=2m\n").unwrap();
+    let declared = |options: &str| run(&broker, &format!("lag {options} --command-config {}", file.display()));
+    assert_eq!(declared("g").err, "g: role service, limit 2m\n");
+
+    let csv = declared("-o csv").out;
+    assert!(csv.starts_with("GROUP,TOPIC,LAG REC,LAG TIME,IN/S,OUT/S,DRAINS IN,VERDICT,ROLE,LIMIT\n"), "{csv}");
+    assert!(csv.contains(",service,120"), "{csv}");
+
+    let document: Value = serde_json::from_str(&declared("-o json").out).unwrap();
+    let row = &document["data"][0];
+    assert_eq!([&row["role"], &row["role_source"]], ["service", "declared"]);
+    assert_eq!(row["limit_ms"], 120_000);
+}
+
+#[test]
 fn trimmed_records_are_reported_but_do_not_count_as_lag() {
     let broker = Broker::start();
     done(&broker, "topics create t -p 1");
@@ -159,14 +182,16 @@ fn health_and_wait_agree_on_time_limits_services_jobs_and_ignored_groups() {
         assert!(health.out.lines().all(|line| line.chars().count() <= 80), "{}", health.out);
         // `wait` has the default limits, which the test machine's disk may exceed.
         let waited = with_file("wait --until healthy --timeout 3s");
-        assert_eq!(waited.err.contains("group g"), health.code == 5, "{properties}: {}", waited.err);
+        assert_eq!(waited.err.contains("group g"), health.code != 0, "{properties}: {}", waited.err);
         health
     };
     assert_eq!(outcome("logbus.lag.max.time=1ms,g=1h").code, 0);
     let late = outcome("logbus.lag.max.time=1h,g=1ms");
     assert!(late.code == 5 && late.out.starts_with("1 finding:\nFAIL  group g is stopped"), "{}", late.out);
-    let inactive = outcome("logbus.lag.max.time=1ms");
+    let inactive = outcome("");
     assert!(inactive.code == 0 && inactive.out.contains("1 group inactive"), "{}", inactive.out);
+    let doubtful = outcome("logbus.lag.max.time=1ms");
+    assert!(doubtful.code == 4 && doubtful.err.contains("logbus.groups.services"), "{}{}", doubtful.out, doubtful.err);
     assert_eq!(outcome("logbus.lag.max.time=1ms\nlogbus.groups.services=g").code, 5);
     assert_eq!(outcome("logbus.lag.max.time=g=1ms\nlogbus.groups.jobs=g").code, 0);
     let absent = outcome("logbus.groups.services=ghost");
@@ -177,6 +202,30 @@ fn health_and_wait_agree_on_time_limits_services_jobs_and_ignored_groups() {
     done(&broker, "groups delete-offsets g --topic t --execute");
     let bare = outcome("logbus.groups.services=g*");
     assert!(bare.out.contains("WARN  g is declared a service"), "{}", bare.out);
+}
+
+#[test]
+fn abandoned_groups_pass_and_a_recent_one_has_the_same_verdict_alone_and_among_many() {
+    const HOUR_MS: i64 = 3_600_000;
+    let broker = Broker::start();
+    let client = TestClient::connect(&broker.bootstrap());
+    for (topic, age_ms) in [("old", 48 * HOUR_MS), ("t", HOUR_MS)] {
+        client.create(topic, 1, &[]);
+        assert_eq!(client.produce(topic, 0, batch_of(b"x", TimestampMs::now() + -age_ms)).error_code, 0);
+    }
+    tokio::runtime::Runtime::new().unwrap().block_on(async {
+        let cluster = Cluster::new(ClientConfig::new(vec![broker.bootstrap()]));
+        for number in 0..11 {
+            cluster.commit_offsets(&format!("old-{number}"), &[(("old".to_owned(), 0), 0)]).await.unwrap();
+        }
+    });
+    assert!(done(&broker, "health --disk 100 --p99 1h").contains("11 groups inactive"));
+
+    commit(&broker, 0);
+    assert_eq!(run(&broker, "health --disk 100 --p99 1h").code, 4);
+    let all: Value = serde_json::from_str(&done(&broker, "lag -o json")).unwrap();
+    let among_many = all["data"].as_array().unwrap().iter().find(|row| row["group"] == "g").unwrap();
+    assert_eq!(among_many["condition"], lag(&broker)["condition"]);
 }
 
 #[test]

@@ -182,7 +182,7 @@ impl Args {
             let shown: Vec<LagRow<'_>> =
                 rows.iter().map(|row| LagRow::new(row, &deliveries, &expiring, policy)).collect();
             reporter.show("lag", &shown, names, |is_wide, style| table(&shown, is_wide, style))?;
-            if self.output.is_table() && !self.output.is_wide() && !self.output.is_arranged() {
+            if !has_limit && self.output.is_table() && !self.output.is_wide() && !self.output.is_arranged() {
                 print_roles(&shown);
             }
         }
