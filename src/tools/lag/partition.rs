@@ -170,7 +170,8 @@ impl PartitionState {
     /// Applies a new committed offset to a recent loss. Returns whether the group has jumped to the log end.
     fn follow_loss(&mut self, before: Sample, now: Sample, offsets: Offsets, overdue_ms: i64) -> bool {
         let readable = self.trend.last_rate.unwrap_or(0.0) * overdue_ms as f64 / 1000.0;
-        let is_at_end = now.position >= before.end || self.is_caught_up(now.at);
+        // A transaction marker may follow the last record.
+        let is_at_end = now.position >= before.end - 1 || self.is_caught_up(now.at);
         let Some(loss) = self.events.as_mut().and_then(|events| events.loss.as_mut()) else { return false };
 
         if now.position < before.position {
