@@ -109,7 +109,8 @@ impl Leaders {
 /// A [`Source`] that polls a live cluster.
 pub struct ClusterSource {
     cluster: Cluster,
-    /// A survey waits for a slow broker as long as `logbus health` does.
+    /// A survey waits for a slow broker as long as `logbus health` does. It has its own connections, so that it neither
+    /// delays an action nor measures one.
     survey_client: Cluster,
     metadata: Shared<Leaders>,
     groups: Shared<(Vec<DescribedGroup>, Vec<Vec<PartitionLag>>)>,
@@ -165,7 +166,7 @@ impl ClusterSource {
     fn with_config(cluster: &Cluster, config: ClientConfig) -> ClusterSource {
         ClusterSource {
             cluster: Cluster::new(config.watching_progress()).for_polling(),
-            survey_client: cluster.for_polling(),
+            survey_client: Cluster::new(cluster.config().clone()).for_polling(),
             metadata: Shared::default(),
             plans: Mutex::default(),
             groups: Shared::default(),
