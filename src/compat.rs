@@ -1,5 +1,5 @@
-//! Released paths that lead from one crate into another that it does not depend on. The modules of `transfer` and
-//! `load_generator` list their released items, so that a new public item there does not enter the library.
+//! Released paths that lead from one crate into another that it does not depend on. The modules of `findings`,
+//! `transfer` and `load_generator` list their released items, so that a new public item there does not enter the library.
 
 #![allow(missing_docs, deprecated)]
 
@@ -60,9 +60,25 @@ pub mod ops {
         pub use logbus_transfer::fetch::{Batch, Chunk, Fetcher, batch_error};
     }
 
+    /// Cluster health checks, each with a value, a limit and a level.
+    pub mod health {
+        pub use logbus_findings::compat::{check, evaluate};
+        pub use logbus_ops::health::*;
+
+        #[deprecated(note = "use `evaluate`")]
+        pub fn judge(facts: &Facts, limits: &Limits) -> Vec<Check> {
+            evaluate(facts, limits)
+        }
+    }
+
     /// Reads a limited number of records.
     pub mod read {
         pub use logbus_transfer::read::{Bounds, Read, ReadRecord, parse_start, read};
+    }
+
+    /// Conditions that a program can wait for.
+    pub mod wait {
+        pub use logbus_findings::wait::{Condition, holds};
     }
 
     #[doc(hidden)]

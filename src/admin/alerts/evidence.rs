@@ -6,7 +6,7 @@ use crate::cause::family;
 use crate::problem::Problem;
 use logbus_connect::{State as ConnectorState, connector_id};
 use logbus_findings::connectors::health::Outage;
-use logbus_findings::{CheckId, Finding, Impact, Kind, Severity, Subject, survey};
+use logbus_findings::{CheckId, Finding, Impact, Kind, Severity, Subject};
 use logbus_lag::{Condition, Status};
 use logbus_model::{OFFSETS_TOPIC, partition_for_coordinator};
 use logbus_ops::health::{Check, Level};
@@ -237,7 +237,7 @@ impl<'a> Evidence<'a> {
     }
 
     fn clears_check(&self, kind: Kind, severity: Severity) -> bool {
-        let Some((id, _)) = survey::KINDS.into_iter().find(|(_, known)| *known == kind) else { return false };
+        let Some(id) = kind.check() else { return false };
         match self.check(id) {
             Some(check) => check.level != Level::Unknown && check.level > severity.level(),
             // Some checks appear only while they have something to report.
@@ -397,7 +397,7 @@ mod tests {
 
     #[test]
     fn what_only_the_checks_measure_is_unknown_without_them() {
-        for (_, kind) in survey::KINDS {
+        for kind in [Kind::QuorumDegraded, Kind::PlanStopped, Kind::SlowRequests, Kind::CertificateExpiring] {
             assert!(!is_absent(&healthy(), kind, Subject::Cluster), "{kind:?}");
         }
         let degraded = |severity| problem(Kind::QuorumDegraded, Subject::Cluster, severity);

@@ -5,7 +5,7 @@ use crate::rewinds::Rewind;
 use crate::snapshot::{ConnectFacts, Snapshot, TierFacts};
 use crate::survey::Survey;
 use crate::{Finding, Kind, Severity, Subject};
-use crate::{cluster, connectors, group, notices, remote_metadata, uploads};
+use crate::{checks, cluster, connectors, group, notices, remote_metadata, uploads};
 use logbus_connect::ConnectorRef;
 use logbus_model::SortRows as _;
 use logbus_ops::health::{Check, CheckId, Level};
@@ -57,7 +57,7 @@ impl Snapshot {
             let in_records = RecordLimits { limits: &self.limits, reach: self.lag_reach, policy: &self.policy };
             let (lag_check, high_lags) = in_records.evaluate(survey, &self.groups.verdicts);
             findings.extend(high_lags);
-            checks.extend(survey.checks.iter().cloned());
+            checks.extend(checks::derive(survey, &findings));
             checks.push(lag_check);
             checks.extend(self.group_checks(survey));
         }
@@ -153,25 +153,11 @@ fn tier_checks(tiers: &TierFacts) -> Vec<Check> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::group_lag::Reach;
 
     #[test]
     fn end_offset_that_went_backward_fails_the_check_for_lost_records() {
         let rewind = Rewind { topic: "orders".to_owned(), partition: 0, from_offset: 90, to_offset: 40, at_ms: 0 };
-        let snapshot = Snapshot {
-            now_ms: 0,
-            limits: Default::default(),
-            lag_reach: Reach::Default,
-            policy: Default::default(),
-            nodes: Default::default(),
-            groups: Default::default(),
-            notices: Default::default(),
-            tiers: Default::default(),
-            connect: None,
-            forecasts: Vec::new(),
-            rewinds: vec![rewind.clone()],
-            survey: None,
-        };
+        let snapshot = Snapshot { rewinds: vec![rewind.clone()], ..Snapshot::default() };
 
         let Evaluation { findings, checks } = snapshot.evaluate();
         assert_eq!(findings, [rewind.finding()]);

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 
 use crate::forecasts::{ExpiringBacklog, FillingDisk};
 use crate::notices::{LostRecords, SetAsideRecords};
@@ -10,10 +10,10 @@ use crate::remote_metadata::MissingMetadata;
 use crate::rewinds::Rewind;
 use crate::uploads::UploadBacklog;
 use crate::{FindingId, Kind, Subject};
-use logbus_ops::health::{Level, Unit};
+use logbus_ops::health::{CheckId, Level, Unit};
 
 /// The severity of a finding, worst first.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Severity {
     /// Clients or durability are affected.
@@ -70,6 +70,17 @@ impl Finding {
     pub fn new(kind: Kind, subject: Subject, severity: Severity, cause: String, next: impl Into<String>) -> Finding {
         let id = FindingId { kind, subject };
         Finding { id, severity, cause, effects: Vec::new(), next: next.into(), evidence: Evidence::None }
+    }
+
+    /// Returns the health check that it is listed under.
+    pub const fn check(&self) -> Option<CheckId> {
+        match (self.id.kind, &self.evidence) {
+            (_, Evidence::Broker { state: Outage::Unreachable | Outage::UnreachableFromHere, .. }) => {
+                Some(CheckId::UnreachableBrokers)
+            }
+            (Kind::HighLag, Evidence::Limit { unit: Unit::Count, .. }) => Some(CheckId::Lag),
+            (kind, _) => kind.check(),
+        }
     }
 
     /// Returns whether it is about a broker that is down, and not only unreachable from this machine.

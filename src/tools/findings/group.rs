@@ -453,10 +453,26 @@ pub fn absent_services<'a>(groups: impl Iterator<Item = (&'a str, bool)> + Clone
         let cause = format!("{glob} is declared a service, but no such group has offsets or a subscription");
         Finding::new(Kind::GroupStopped, Subject::Group(glob.to_owned()), Severity::Warn, cause, "logbus groups list")
     };
-    let is_service = |group: &&str| policy.expectation(group).role == Some(Role::Service) && !policy.ignores(group);
-    let bare = groups.clone().filter(|(_, has_partitions)| !has_partitions).map(|(group, _)| group).filter(is_service);
+    let empty = empty_services(groups.clone(), policy);
     let missing = policy.unmatched_services(groups.map(|(group, _)| group));
-    bare.map(finding).chain(missing.into_iter().map(finding)).collect()
+    empty.into_iter().map(finding).chain(missing.into_iter().map(finding)).collect()
+}
+
+/// Returns a sentence for each declared service that exists without partitions. Its consumer may have hung on its first
+/// record, and only a poller remembers what it should have read.
+pub(crate) fn service_doubts<'a>(groups: impl Iterator<Item = (&'a str, bool)>, policy: &Policy) -> Vec<String> {
+    let describe = |group: &str| {
+        format!(
+            "group {group} has neither members nor offsets, so its lag is unknown; start it, or remove it from {}",
+            Policy::SERVICES_CONFIG
+        )
+    };
+    empty_services(groups, policy).into_iter().map(describe).collect()
+}
+
+fn empty_services<'a>(groups: impl Iterator<Item = (&'a str, bool)>, policy: &Policy) -> Vec<&'a str> {
+    let is_service = |group: &&str| policy.expectation(group).role == Some(Role::Service) && !policy.ignores(group);
+    groups.filter(|(_, has_partitions)| !has_partitions).map(|(group, _)| group).filter(is_service).collect()
 }
 
 /// Makes the check of the groups warn of absent services, unless it has a problem already.

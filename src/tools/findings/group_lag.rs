@@ -10,14 +10,15 @@ use crate::survey::Survey;
 use crate::{Evidence, Finding, GroupVerdict, Kind, Severity, Subject};
 use logbus_lag::{Assessment, Condition, Policy, Status};
 use logbus_model::{SortRows as _, SuggestedCommand};
-use logbus_ops::health::{self, Check, CheckId, GroupLag, Level, Limits, Unit};
+use logbus_ops::health::{Check, CheckId, GroupLag, Level, Limits, Unit};
 
 /// The lags that the limits in records apply to.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Reach {
     /// The user chose the limits, so they apply to every topic that a group reads.
     All,
     /// Those of groups that should be running, and are not known to keep up.
+    #[default]
     Default,
     /// Those of all groups that are not known to keep up, including the inactive ones.
     Strict,
@@ -106,7 +107,7 @@ impl RecordLimits<'_> {
 
     /// Returns the check of the lags in records, and a finding for each group that fails only this check.
     pub fn evaluate(&self, survey: &Survey, groups: &[GroupVerdict]) -> (Check, Vec<Finding>) {
-        let Some(measured) = &survey.lags else { return (health::lag_check(None, self.limits), Vec::new()) };
+        let Some(measured) = &survey.lags else { return (lag_check(None, self.limits), Vec::new()) };
         let (check, findings) = self.compare(measured, groups);
         (survey.lag_coverage.qualify(check), findings)
     }
@@ -117,7 +118,7 @@ impl RecordLimits<'_> {
         let (limited, others): (Vec<_>, Vec<_>) = self.lags(measured, groups).into_iter().partition(is_limited);
         // A healthy backfill exceeds the default of the warning, and the verdicts warn of every unhealthy group.
         let lag_warn = if self.reach == Reach::Default { self.limits.lag } else { self.limits.lag_warn };
-        let mut check = health::lag_check(Some(&limited), &Limits { lag_warn, ..*self.limits });
+        let mut check = lag_check(Some(&limited), &Limits { lag_warn, ..*self.limits });
         let undecided = others.iter().find(|lag| self.apply_to(lag, &by_name).is_none());
         match (check.level, undecided, others.iter().max_by_key(|lag| lag.lag)) {
             (Level::Ok, Some(lag), _) => {
@@ -144,6 +145,43 @@ impl RecordLimits<'_> {
         let evidence = Evidence::Limit { value: Some(*lag as f64), limit: self.limits.lag as f64, unit: Unit::Count };
         Finding { evidence, ..Finding::new(Kind::HighLag, subject, Severity::Fail, cause, next) }
     }
+}
+
+/// Compares the lags with the limits. `None` means that no broker listed its groups.
+pub(crate) fn lag_check(lags: Option<&[GroupLag]>, limits: &Limits) -> Check {
+    let empty = Check { limit: limits.lag as f64, ..Check::unknown(CheckId::Lag, "") };
+    let Some(lags) = lags else {
+        return Check { detail: "no broker lists its groups".to_owned(), ..empty };
+    };
+
+    let level = |lag: &GroupLag| {
+        if lag.lag > limits.lag {
+            Level::Fail
+        } else if lag.lag > limits.lag_warn || lag.is_past_end {
+            Level::Warn
+        } else {
+            Level::Ok
+        }
+    };
+    let Some(worst) = lags.iter().min_by_key(|lag| (level(lag), std::cmp::Reverse(lag.lag))) else {
+        return Check { level: Level::Ok, value: Some(0.0), ..empty };
+    };
+
+    let more = lags.iter().filter(|lag| level(lag) <= Level::Warn).count().saturating_sub(1);
+    let mut detail = match worst {
+        GroupLag { group, topic, is_past_end: true, .. } => {
+            format!("{group} has an offset past the log end of {topic}")
+        }
+        GroupLag { lag: 0, .. } => String::new(),
+        GroupLag { group, topic, .. } => format!("{group} on {topic}"),
+    };
+    if more > 0 {
+        detail.push_str(&format!(" and {more} more"));
+    }
+
+    let level = level(worst);
+    let next = (level != Level::Ok).then(|| SuggestedCommand::new("lag").arg(&worst.group).into());
+    Check { level, value: Some(worst.lag as f64), detail, next, ..empty }
 }
 
 /// Returns the checks that sum up the verdicts. Unless `is_complete`, there may be other groups with a problem.

@@ -4,8 +4,10 @@ use std::fmt;
 
 use serde::{Serialize, Serializer};
 
+use logbus_ops::health::CheckId;
+
 macro_rules! kinds {
-    ($($(#[$doc:meta])* $variant:ident = $name:literal,)*) => {
+    ($($(#[$doc:meta])* $variant:ident = $name:literal $(in $check:ident)?,)*) => {
         /// A kind of problem.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
         pub enum Kind {
@@ -22,123 +24,132 @@ macro_rules! kinds {
                     $(Kind::$variant => $name,)*
                 }
             }
+
+            /// Returns the health check that its findings are listed under. Only pollers find the kinds without one.
+            pub const fn check(self) -> Option<CheckId> {
+                match self {
+                    $($(Kind::$variant => Some(CheckId::$check),)?)*
+                    _ => None,
+                }
+            }
         }
     };
 }
 
+// Each row is a kind, its name, and its health check.
 kinds! {
     /// No broker responds.
     ClusterUnreachable = "cluster-unreachable",
     /// No controller is active.
-    NoController = "no-controller",
+    NoController = "no-controller" in Controller,
     /// A broker is unreachable, fenced or not registered.
-    BrokerDown = "broker-down",
+    BrokerDown = "broker-down" in FencedBrokers,
     /// A broker has an offline log directory.
-    LogDirOffline = "log-dir-offline",
+    LogDirOffline = "log-dir-offline" in OfflineDirs,
     /// A partition has lost committed records.
-    RecordsLost = "records-lost",
+    RecordsLost = "records-lost" in LostRecords,
     /// A broker has set records aside for a reason that needs attention.
-    RecordsSetAside = "records-set-aside",
+    RecordsSetAside = "records-set-aside" in SetAside,
     /// A broker has detected corruption in its replica of a partition.
-    SegmentCorrupt = "segment-corrupt",
+    SegmentCorrupt = "segment-corrupt" in CorruptSegments,
     /// A partition's end offset went backward. Only a poller can see that.
-    EndOffsetRewound = "end-offset-rewound",
+    EndOffsetRewound = "end-offset-rewound" in LostRecords,
     /// A broker's disk usage is above the limit.
-    DiskFull = "disk-full",
+    DiskFull = "disk-full" in Disk,
     /// A broker's disk is forecast to be full.
     DiskFilling = "disk-filling",
     /// A running broker has out-of-sync replicas.
-    ReplicasLagging = "replicas-lagging",
+    ReplicasLagging = "replicas-lagging" in UnderReplicated,
     /// Partitions have no leader although their brokers are running.
-    PartitionsOffline = "partitions-offline",
+    PartitionsOffline = "partitions-offline" in Offline,
     /// The controller waits for replicas that may have more records, before it elects a running one.
-    RecoveryWaiting = "recovery-waiting",
+    RecoveryWaiting = "recovery-waiting" in UncleanRecovery,
     /// The controller cannot compare the replicas' logs after a power cut, although a node runs logbus.
-    PowerCutProtectionOff = "power-cut-protection-off",
+    PowerCutProtectionOff = "power-cut-protection-off" in PowerCutProtection,
     /// Partitions have fewer replicas than `min.insync.replicas`.
-    UnderMinIsr = "under-min-isr",
+    UnderMinIsr = "under-min-isr" in UnderMinIsr,
     /// ACLs hide groups that a poller used to see.
-    GroupsHidden = "groups-hidden",
+    GroupsHidden = "groups-hidden" in Groups,
     /// A poller has been unable to fetch a group's offsets for minutes.
-    GroupUnknown = "group-unknown",
+    GroupUnknown = "group-unknown" in Groups,
     /// A group has members and records to read, and has never committed. It may be healthy, so it starts no alert.
-    GroupNoCommits = "group-no-commits",
+    GroupNoCommits = "group-no-commits" in Groups,
     /// A group that should be running has a lag and no consumer.
-    GroupStopped = "group-stopped",
+    GroupStopped = "group-stopped" in Groups,
     /// A group consumes more slowly than records arrive.
-    GroupFallingBehind = "group-falling-behind",
+    GroupFallingBehind = "group-falling-behind" in Groups,
     /// A group has consumers and a lag, but does not advance.
-    GroupStalled = "group-stalled",
+    GroupStalled = "group-stalled" in Groups,
     /// Rebalances keep a group from catching up.
-    GroupRebalancing = "group-rebalancing",
+    GroupRebalancing = "group-rebalancing" in Groups,
     /// An open transaction blocks a group.
-    GroupHeldBack = "group-held-back",
+    GroupHeldBack = "group-held-back" in Groups,
     /// A group's committed offset moved back.
-    GroupRewound = "group-rewound",
+    GroupRewound = "group-rewound" in Groups,
     /// A group's committed offset is past the log end offset.
-    GroupPastEnd = "group-past-end",
+    GroupPastEnd = "group-past-end" in Groups,
     /// Retention is forecast to delete records that a group has not read.
-    UnreadExpiring = "unread-expiring",
+    UnreadExpiring = "unread-expiring" in Groups,
     /// Records were deleted before a group read them.
-    UnreadDeleted = "unread-deleted",
+    UnreadDeleted = "unread-deleted" in Groups,
     /// A connector or one of its tasks has failed.
-    ConnectorFailed = "connector-failed",
+    ConnectorFailed = "connector-failed" in Connectors,
     /// A connector has no worker, no status or no tasks.
-    ConnectorNotRunning = "connector-not-running",
+    ConnectorNotRunning = "connector-not-running" in Connectors,
     /// A Connect cluster does not respond. Only alerts have this kind; the other frontends report missing data.
     ConnectUnreachable = "connect-unreachable",
     /// A group's backlog is older than its limit and does not shrink, or is above the limit of `health` in records.
-    HighLag = "high-lag",
+    HighLag = "high-lag" in Groups,
     /// A transaction that no coordinator tracks blocks a partition.
-    HangingTransaction = "hanging-transaction",
+    HangingTransaction = "hanging-transaction" in HeldBack,
     /// A transaction has been open for longer than the limit.
-    LongTransaction = "long-transaction",
+    LongTransaction = "long-transaction" in HeldBack,
     /// Voters do not follow the quorum's leader.
-    QuorumDegraded = "quorum-degraded",
+    QuorumDegraded = "quorum-degraded" in Quorum,
     /// A coordinator failed to load its state.
-    CoordinatorUnavailable = "coordinator-unavailable",
+    CoordinatorUnavailable = "coordinator-unavailable" in Coordinators,
     /// Partitions are being reassigned.
-    Reassigning = "reassigning",
+    Reassigning = "reassigning" in Reassignments,
     /// A reassignment plan has moves left, and no process to start them.
-    PlanStopped = "plan-stopped",
+    PlanStopped = "plan-stopped" in StoppedPlan,
     /// Brokers have the throttle of a reassignment that has ended.
-    ThrottleLeft = "throttle-left",
+    ThrottleLeft = "throttle-left" in LeftoverThrottle,
     /// Too many partitions are not led by their preferred leader.
-    LeaderImbalance = "leader-imbalance",
+    LeaderImbalance = "leader-imbalance" in LeaderImbalance,
     /// All replicas of a partition are in one rack, although the cluster has several.
-    SingleRack = "single-rack",
+    SingleRack = "single-rack" in SingleRack,
     /// A partition has fewer replicas than others of its topic.
-    FewerReplicas = "fewer-replicas",
+    FewerReplicas = "fewer-replicas" in FewerReplicas,
     /// The log cleaner has given up on replicas.
-    CompactionFailed = "compaction-failed",
+    CompactionFailed = "compaction-failed" in Uncleanable,
     /// Request latency is above the limit.
-    SlowRequests = "slow-requests",
+    SlowRequests = "slow-requests" in Latency,
     /// ISRs change too often.
-    IsrFlapping = "isr-flapping",
+    IsrFlapping = "isr-flapping" in IsrChanges,
     /// Network usage is above the limit.
-    NetworkSaturated = "network-saturated",
+    NetworkSaturated = "network-saturated" in Network,
     /// A broker's certificate is invalid or expires soon.
-    CertificateExpiring = "certificate-expiring",
+    CertificateExpiring = "certificate-expiring" in Certificates,
     /// Uploads to remote storage fail or hang.
-    UploadsFailing = "uploads-failing",
+    UploadsFailing = "uploads-failing" in Uploads,
     /// Closed segments of tiered topics are waiting, and no upload is recorded.
-    UploadsNotStarting = "uploads-not-starting",
+    UploadsNotStarting = "uploads-not-starting" in Uploads,
     /// Uploads finish, but do not keep up.
-    UploadsSlow = "uploads-slow",
+    UploadsSlow = "uploads-slow" in Uploads,
     /// An open transaction keeps closed segments from being uploaded.
-    UploadsHeldBack = "uploads-held-back",
+    UploadsHeldBack = "uploads-held-back" in Uploads,
     /// `__remote_log_metadata` has no segment for records that are only in remote storage.
-    RemoteMetadataMissing = "remote-metadata-missing",
+    RemoteMetadataMissing = "remote-metadata-missing" in RemoteMetadata,
     /// A broker's bucket lacks the segments that the other brokers uploaded.
-    BucketNotShared = "bucket-not-shared",
+    BucketNotShared = "bucket-not-shared" in SharedBucket,
     /// A broker's requests to the bucket keep failing.
-    BucketUnreachable = "bucket-unreachable",
+    BucketUnreachable = "bucket-unreachable" in UnreachableBucket,
     /// An object of a remote segment is missing or cannot be read.
-    RemoteSegmentUnreadable = "remote-segment-unreadable",
+    RemoteSegmentUnreadable = "remote-segment-unreadable" in RemoteSegments,
     /// The deletion of remote segments keeps failing.
-    RemoteDeletionOverdue = "remote-deletion-overdue",
+    RemoteDeletionOverdue = "remote-deletion-overdue" in RemoteDeletions,
     /// Remote segments belong to no log, and nothing orders their deletion.
-    RemoteSegmentsOrphaned = "remote-segments-orphaned",
+    RemoteSegmentsOrphaned = "remote-segments-orphaned" in OrphanedSegments,
 }
 
 impl Kind {

@@ -4,35 +4,31 @@ mod reassignments;
 mod retention;
 mod storage_notices;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::join_all;
 
-use self::reassignments::reassignment_checks;
+use self::reassignments::inspect_plans;
 pub use self::retention::expiring_backlogs;
 pub use self::storage_notices::fetch_notices;
 use self::storage_notices::notices_after_checks;
 
-use crate::cluster::{DownBroker, Storage, UnhealthyPartition};
 use crate::forecasts::ExpiringBacklog;
 use crate::group_lag::{Reach, RecordLimits};
 use crate::notices::Notices;
-use crate::snapshot::{ConnectFacts, GroupFacts, NoController, NodeFacts, Snapshot, TierFacts};
+use crate::snapshot::{ConnectFacts, GroupFacts, NodeFacts, Snapshot, TierFacts};
 use crate::survey::Survey;
-use crate::{Evaluation, Finding, GroupVerdict, Outage, Report, Unknown, connectors, group};
-use logbus_client::{At, BoxFuture, Cluster};
+use crate::{Evaluation, Finding, GroupVerdict, Report, Unknown, connectors, group};
+use logbus_client::{BoxFuture, Cluster};
 use logbus_connect::{ConnectClusters, ConnectError};
 use logbus_lag::Policy;
 use logbus_model::TimestampMs;
 use logbus_ops::Result;
-use logbus_ops::causes::Cause;
-use logbus_ops::evidence::{Evidence, Missing};
-use logbus_ops::health::{self, CheckId, Facts, Inspection, Level, Limits, Sampling};
+use logbus_ops::health::{self, Facts, Inspection, Level, Limits, Sampling};
 use logbus_ops::lag::{self, Measurement, Query};
 use logbus_ops::tiering::{METADATA_TOPIC, Poller};
-use logbus_ops::wait;
 
 /// The longest sample of a group whose history is inconclusive. It is slightly longer than the default auto-commit
 /// interval of 5 s, so that every active consumer commits once.
@@ -116,7 +112,7 @@ impl Sample {
             limits: options.limits,
             lag_reach: options.lag_reach,
             policy: options.policy.clone(),
-            nodes: nodes(&facts, &unregistered),
+            nodes: NodeFacts::of(&facts, &unregistered),
             groups,
             notices,
             tiers,
@@ -136,7 +132,8 @@ impl Sample {
         let unknown = checks.iter().filter(|check| check.level == Level::Unknown);
         let unknown = unknown.filter_map(|c| Some(Unknown { check: c.id()?, reason: c.detail.clone() })).collect();
         let groups = if snapshot.groups.unchecked.is_none() { snapshot.groups.verdicts } else { Vec::new() };
-        Report { findings, unknown, checks, groups, facts, connect_errors }
+        let doubts = groups.iter().filter_map(GroupVerdict::doubt).chain(snapshot.groups.service_doubts).collect();
+        Report { findings, unknown, checks, groups, doubts, facts, connect_errors }
     }
 }
 
@@ -150,55 +147,14 @@ struct Measured {
 }
 
 async fn measure(cluster: &Cluster, sampling: Sampling, limits: &Limits) -> Result<Measured> {
-    let Inspection { mut checks, facts, unregistered, partitions, lag_coverage, unprotected } =
-        Box::pin(health::inspect(cluster, sampling, limits)).await?;
-    let (fetched, of_plans) = tokio::join!(notices_after_checks(cluster, &facts), reassignment_checks(cluster, &facts));
-    checks.extend(of_plans);
-    checks.extend(unprotected.check(fetched.has_logbus_broker));
+    let inspection = Box::pin(health::inspect(cluster, sampling)).await?;
+    let facts = &inspection.facts;
+    let (fetched, of_plans) = tokio::join!(notices_after_checks(cluster, facts), inspect_plans(cluster, facts));
 
-    let mut survey = Survey::of(&facts, checks);
-    survey.lag_coverage = lag_coverage;
-    survey.partitions = partitions;
-    survey.has_logbus_broker = fetched.has_logbus_broker;
+    let mut survey = Survey::of_inspection(&inspection, fetched.has_logbus_broker, limits);
+    survey.add(of_plans, facts);
+    let Inspection { facts, unregistered, .. } = inspection;
     Ok(Measured { survey, facts, unregistered, notices: fetched.notices })
-}
-
-/// Repeats the default checks of `logbus health`, for a caller that waits until they pass.
-#[derive(Debug, Default)]
-pub struct HealthPoller {
-    /// The groups that were healthy when last decided. Groups that commit rarely are seldom all decided at once.
-    healthy_groups: BTreeSet<String>,
-}
-
-impl HealthPoller {
-    /// Runs the checks once. The inner error says why the cluster is not known to be healthy.
-    ///
-    /// # Errors
-    /// [`logbus_ops::OpsError`] if the cluster is unreachable, or ACLs hide a part of it.
-    pub async fn poll(&mut self, cluster: &Cluster, policy: &Policy) -> Result<Result<(), String>> {
-        // This is quicker, and does not wait for nodes that are down.
-        let missing = Evidence::gather(cluster).await?.missing;
-        if !missing.is_empty() {
-            return Ok(wait::summarize(missing.iter().map(ToString::to_string).collect()));
-        }
-        let options = Options { policy: policy.clone(), ..Options::default() };
-        let report = Box::pin(inspect(cluster, None, &options)).await?;
-        let mut reasons = wait::failures(&report.checks)?;
-        let unknown = report.unknown_about(CheckId::LostRecords);
-        reasons.extend(unknown.map(|unknown| format!("it is unknown whether records were lost: {}", unknown.reason)));
-        for group in &report.groups {
-            match group.level() {
-                Level::Ok => _ = self.healthy_groups.insert(group.group.clone()),
-                Level::Warn | Level::Fail => _ = self.healthy_groups.remove(&group.group),
-                Level::Unknown => {}
-            }
-        }
-        reasons.extend(report.doubts());
-        let undecided = report.undecided_groups().filter(|group| group.doubt().is_none());
-        let undecided = undecided.filter(|group| !self.healthy_groups.contains(&group.group));
-        reasons.extend(undecided.map(GroupVerdict::sentence));
-        Ok(wait::summarize(reasons))
-    }
 }
 
 async fn sample_connectors(clusters: &ConnectClusters, errors: &mut Vec<ConnectError>) -> ConnectFacts {
@@ -273,7 +229,9 @@ async fn sample_groups(
     if is_complete {
         let evaluated = groups.verdicts.iter().map(|group| (&*group.group, !group.topics.is_empty()));
         let without_topics = measured.without_topics.iter().map(|id| (&**id, false));
-        groups.absent_services = group::absent_services(evaluated.chain(without_topics), policy);
+        let all = evaluated.chain(without_topics);
+        groups.absent_services = group::absent_services(all.clone(), policy);
+        groups.service_doubts = group::service_doubts(all, policy);
     }
     (groups, forecasts(cluster, &measured, policy).await)
 }
@@ -288,32 +246,4 @@ async fn forecasts(cluster: &Cluster, measured: &Measurement, policy: &Policy) -
     let mut seen = BTreeSet::new();
     let earliest = backlogs.iter().filter(|backlog| !policy.ignores(&backlog.group) && seen.insert(&backlog.group));
     earliest.map(ExpiringBacklog::finding).collect()
-}
-
-fn nodes(facts: &Facts, unregistered: &[i32]) -> NodeFacts {
-    let no_controller = facts.evidence.missing.iter().find_map(|missing| match missing {
-        Missing::Controller { why } => Some(NoController { why: why.clone(), since: None }),
-        Missing::Broker { .. } => None,
-    });
-    let down = |cause: &Cause| {
-        let state = match cause.broker {
-            _ if cause.is_unreachable_from_here() => Outage::UnreachableFromHere,
-            id if facts.evidence.silent().any(|silent| silent == id) => Outage::Unreachable,
-            id if unregistered.contains(&id) => Outage::NotRegistered,
-            _ => Outage::Fenced,
-        };
-        DownBroker { cause: cause.clone(), state, since: cause.since() }
-    };
-    let mut partitions: BTreeMap<&At, UnhealthyPartition> = BTreeMap::new();
-    facts.under_replicated.iter().for_each(|(at, out)| partitions.entry(at).or_default().out.clone_from(out));
-    facts.offline.iter().for_each(|at| partitions.entry(at).or_default().is_offline = true);
-    facts.under_min_isr.iter().flatten().for_each(|at| partitions.entry(at).or_default().is_under_min_isr = true);
-
-    NodeFacts {
-        unreachable_since: None,
-        no_controller,
-        down: facts.causes.iter().map(down).collect(),
-        storage: Storage::of(facts),
-        partitions: partitions.into_values().collect(),
-    }
 }

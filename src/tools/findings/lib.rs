@@ -2,7 +2,8 @@
 //!
 //! `ops` measures, and this crate turns the measurements into [`Finding`]s: one for each cause, with a stable ID. The
 //! rules are pure, and [`Snapshot::findings`] applies all of them. [`inspect`] fills that [`Snapshot`] from one sample,
-//! and `watch` from its polls.
+//! and `watch` from its polls. [`checks`] derives the health checks from the findings, and [`wait`] has the conditions
+//! that scripts wait for.
 //!
 //! | Module | Rules for |
 //! |---|---|
@@ -20,7 +21,9 @@
 //! | [`rewinds`] | End offsets that went backward |
 //! | [`survey`] | The costly facts, such as latency and transactions |
 
+pub mod checks;
 pub mod cluster;
+pub mod compat;
 pub mod connectors;
 pub mod corrupt_segments;
 mod evaluation;
@@ -33,6 +36,7 @@ mod group_loss;
 mod id;
 mod inspect;
 pub mod notices;
+mod reading;
 pub mod remote_metadata;
 mod remote_objects;
 mod report;
@@ -40,14 +44,14 @@ pub mod rewinds;
 pub mod snapshot;
 pub mod survey;
 pub mod uploads;
+pub mod wait;
 
 pub use evaluation::Evaluation;
 pub use finding::{Evidence, Finding, Impact, Outage, Severity};
 pub use group::{Condition, GroupVerdict};
 pub use id::{FindingId, Kind, Subject};
-pub use inspect::{
-    GROUP_SAMPLE, Groups, HealthPoller, Options, Sample, expiring_backlogs, fetch_notices, inspect, take_survey,
-};
+pub use inspect::{GROUP_SAMPLE, Groups, Options, Sample, expiring_backlogs, fetch_notices, inspect, take_survey};
 pub use logbus_ops::health::CheckId;
 pub use report::{Report, Unknown};
 pub use snapshot::Snapshot;
+pub use wait::HealthPoller;

@@ -2,9 +2,9 @@
 
 use serde::Serialize;
 
-use crate::{Evidence, Finding, GroupVerdict, Kind, Outage, survey};
+use crate::{Finding, GroupVerdict, Kind};
 use logbus_connect::ConnectError;
-use logbus_ops::health::{Check, CheckId, Facts, Level, Unit};
+use logbus_ops::health::{Check, CheckId, Facts, Level};
 
 /// Something that could not be checked. Having no finding about it proves nothing.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -26,6 +26,8 @@ pub struct Report {
     pub checks: Vec<Check>,
     /// The verdicts on the groups that have offsets or a subscription.
     pub groups: Vec<GroupVerdict>,
+    /// A sentence for each group that may be beyond its limit, and neither fails nor is known to be healthy.
+    pub doubts: Vec<String>,
     /// The measurements.
     pub facts: Facts,
     /// The error of each Connect cluster that did not return its connectors.
@@ -41,7 +43,7 @@ impl Report {
     /// Returns the findings that are listed under a check. Each finding is under exactly one.
     pub fn of_check(&self, check: &Check) -> impl Iterator<Item = &Finding> {
         let id = check.id();
-        self.findings.iter().filter(move |finding| Some(check_of(finding)) == id)
+        self.findings.iter().filter(move |finding| finding.check() == id)
     }
 
     /// Returns whether a check only repeats the cause or the effects of a finding.
@@ -58,7 +60,7 @@ impl Report {
             }
             Some(CheckId::Quorum | CheckId::LeaderImbalance | CheckId::IsrChanges | CheckId::Latency) => has_outage,
             Some(CheckId::Lag | CheckId::RebalanceLoops) => {
-                check.level != Level::Unknown && has(|finding| check_of(finding) == CheckId::Groups)
+                check.level != Level::Unknown && has(|finding| finding.check() == Some(CheckId::Groups))
             }
             _ => false,
         }
@@ -80,13 +82,8 @@ impl Report {
         let worst = self.checks.iter().map(|check| check.level).min().unwrap_or(Level::Unknown);
         let may_hide = [CheckId::Hidden, CheckId::Connectors, CheckId::Uploads, CheckId::LostRecords];
         let may_hide = may_hide.into_iter().any(|id| self.unknown_about(id).is_some()) || self.may_hide_stall();
-        let is_unknown = may_hide || self.doubts().next().is_some();
+        let is_unknown = may_hide || !self.doubts.is_empty();
         if worst == Level::Ok && is_unknown { Level::Unknown } else { worst }
-    }
-
-    /// Returns a sentence for each group that is beyond its limit, and neither fails nor is known to be healthy.
-    pub fn doubts(&self) -> impl Iterator<Item = String> {
-        self.groups.iter().filter_map(GroupVerdict::doubt)
     }
 
     fn may_hide_stall(&self) -> bool {
@@ -98,34 +95,5 @@ impl Report {
     /// they reset it.
     pub fn undecided_groups(&self) -> impl Iterator<Item = &GroupVerdict> {
         self.groups.iter().filter(|group| group.level() == Level::Unknown && group.may_have_members)
-    }
-}
-
-fn check_of(finding: &Finding) -> CheckId {
-    match (finding.id.kind, &finding.evidence) {
-        (Kind::NoController, _) => CheckId::Controller,
-        (_, Evidence::Broker { state: Outage::Unreachable | Outage::UnreachableFromHere, .. }) => {
-            CheckId::UnreachableBrokers
-        }
-        (Kind::BrokerDown, _) => CheckId::FencedBrokers,
-        (Kind::LogDirOffline, _) => CheckId::OfflineDirs,
-        (Kind::RecordsLost | Kind::EndOffsetRewound, _) => CheckId::LostRecords,
-        (Kind::RecordsSetAside, _) => CheckId::SetAside,
-        (Kind::SegmentCorrupt, _) => CheckId::CorruptSegments,
-        (Kind::DiskFull, _) => CheckId::Disk,
-        (Kind::ReplicasLagging, _) => CheckId::UnderReplicated,
-        (Kind::PartitionsOffline, _) => CheckId::Offline,
-        (Kind::UnderMinIsr, _) => CheckId::UnderMinIsr,
-        (Kind::HighLag, Evidence::Limit { unit: Unit::Count, .. }) => CheckId::Lag,
-        (_, Evidence::Transaction { .. }) => CheckId::HeldBack,
-        (_, Evidence::Uploads(_)) => CheckId::Uploads,
-        (_, Evidence::RemoteMetadata(_)) => CheckId::RemoteMetadata,
-        (Kind::BucketNotShared, _) => CheckId::SharedBucket,
-        (Kind::BucketUnreachable, _) => CheckId::UnreachableBucket,
-        (Kind::RemoteSegmentUnreadable, _) => CheckId::RemoteSegments,
-        (Kind::RemoteDeletionOverdue, _) => CheckId::RemoteDeletions,
-        (Kind::RemoteSegmentsOrphaned, _) => CheckId::OrphanedSegments,
-        (_, Evidence::Connector { .. }) => CheckId::Connectors,
-        (kind, _) => survey::KINDS.iter().find(|(_, known)| *known == kind).map_or(CheckId::Groups, |(id, _)| *id),
     }
 }

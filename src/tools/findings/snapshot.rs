@@ -1,5 +1,6 @@
 //! The input of the evaluation. A single run fills it from one sample, and a poller from its polls.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use crate::cluster::{DownBroker, Storage, UnhealthyPartition};
@@ -9,13 +10,16 @@ use crate::notices::Notices;
 use crate::rewinds::Rewind;
 use crate::survey::Survey;
 use crate::{Finding, GroupVerdict};
+use logbus_client::At;
 use logbus_connect::{Connector, ConnectorRef};
 use logbus_lag::Policy;
-use logbus_ops::health::Limits;
+use logbus_ops::causes::Cause;
+use logbus_ops::evidence::Missing;
+use logbus_ops::health::{Facts, Limits};
 use logbus_ops::tiering::Tiers;
 
 /// All that is known about a cluster at one time, and the limits that apply to it.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct Snapshot {
     /// The time, in milliseconds since the epoch.
     pub now_ms: i64,
@@ -58,6 +62,52 @@ pub struct NodeFacts {
     pub partitions: Vec<UnhealthyPartition>,
 }
 
+impl NodeFacts {
+    /// Converts one sample. `unregistered` are the brokers that only replica lists name.
+    pub(crate) fn of(facts: &Facts, unregistered: &[i32]) -> NodeFacts {
+        let no_controller = facts.evidence.missing.iter().find_map(|missing| match missing {
+            Missing::Controller { why } => Some(NoController { why: why.clone(), since: None }),
+            Missing::Broker { .. } => None,
+        });
+
+        let down = |cause: Cause| {
+            let state = match cause.broker {
+                _ if cause.is_unreachable_from_here() => crate::Outage::UnreachableFromHere,
+                id if facts.evidence.silent().any(|silent| silent == id) => crate::Outage::Unreachable,
+                id if unregistered.contains(&id) => crate::Outage::NotRegistered,
+                _ => crate::Outage::Fenced,
+            };
+            DownBroker { since: cause.since(), cause, state }
+        };
+        // Facts that a program has filled in may name a broker without its impact.
+        let mut causes = facts.causes.clone();
+        for broker in facts.evidence.silent().chain(facts.fenced.iter().flatten().copied()) {
+            if causes.iter().all(|cause| cause.broker != broker) {
+                causes.push(Cause { broker, ..Cause::default() });
+            }
+        }
+
+        let mut partitions: BTreeMap<&At, UnhealthyPartition> = BTreeMap::new();
+        for (at, out) in &facts.under_replicated {
+            partitions.entry(at).or_default().out.clone_from(out);
+        }
+        for at in &facts.offline {
+            partitions.entry(at).or_default().is_offline = true;
+        }
+        for at in facts.under_min_isr.iter().flatten() {
+            partitions.entry(at).or_default().is_under_min_isr = true;
+        }
+
+        NodeFacts {
+            unreachable_since: None,
+            no_controller,
+            down: causes.into_iter().map(down).collect(),
+            storage: Storage::of(facts),
+            partitions: partitions.into_values().collect(),
+        }
+    }
+}
+
 /// The lack of an active controller.
 #[derive(Debug)]
 pub struct NoController {
@@ -78,6 +128,8 @@ pub struct GroupFacts {
     pub unchecked: Option<String>,
     /// The declared services that have no partitions.
     pub absent_services: Vec<Finding>,
+    /// A sentence for each of those whose lag a single run cannot know.
+    pub service_doubts: Vec<String>,
     /// Whether ACLs hide groups that a poller used to see.
     pub has_lost_groups: bool,
 }

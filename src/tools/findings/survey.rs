@@ -1,52 +1,45 @@
 //! The costly facts about a cluster, which take many requests or a sample over time. A single run measures them once,
 //! and a poller refreshes them less often than its other data.
 
-mod stored_checks;
-
-use std::collections::BTreeMap;
+mod placement;
+mod readings;
+mod recovery;
+mod rules;
+mod stored_findings;
+mod tombstones;
+mod transactions;
+mod unclean;
 
 use serde::{Deserialize, Serialize};
 
-use crate::cluster::{self, Storage, count};
-use crate::{Evidence, Finding, Kind, Severity, Subject};
-use logbus_model::format;
-use logbus_ops::health::{self, Check, CheckId, Facts, GroupLag, LagCoverage, Limits, Unit};
+use self::transactions::OpenTransaction;
+use crate::checks::Coverage;
+use crate::cluster::{self, Storage};
+use crate::reading::{Outcome, Reading};
+use crate::{Evidence, Finding, Kind};
+use logbus_ops::health::{self, CheckId, Facts, GroupLag, Inspection, LagCoverage, Limits};
 use logbus_ops::transactions::HeldBack;
 
-/// The checks that are a finding as a whole.
-pub const KINDS: [(CheckId, Kind); 15] = [
-    (CheckId::UncleanRecovery, Kind::RecoveryWaiting),
-    (CheckId::PowerCutProtection, Kind::PowerCutProtectionOff),
-    (CheckId::Quorum, Kind::QuorumDegraded),
-    (CheckId::Coordinators, Kind::CoordinatorUnavailable),
-    (CheckId::Reassignments, Kind::Reassigning),
-    (CheckId::StoppedPlan, Kind::PlanStopped),
-    (CheckId::LeftoverThrottle, Kind::ThrottleLeft),
-    (CheckId::LeaderImbalance, Kind::LeaderImbalance),
-    (CheckId::SingleRack, Kind::SingleRack),
-    (CheckId::FewerReplicas, Kind::FewerReplicas),
-    (CheckId::Uncleanable, Kind::CompactionFailed),
-    (CheckId::Latency, Kind::SlowRequests),
-    (CheckId::IsrChanges, Kind::IsrFlapping),
-    (CheckId::Network, Kind::NetworkSaturated),
-    (CheckId::Certificates, Kind::CertificateExpiring),
-];
-
-/// The checks that one bad moment in a short sample can fail.
-const NOISY: [CheckId; 2] = [CheckId::Latency, CheckId::IsrChanges];
+/// The kinds that one bad moment in a short sample can cause.
+const NOISY: [Kind; 2] = [Kind::SlowRequests, Kind::IsrFlapping];
 
 /// The costly facts. Recordings store those that findings need.
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Survey {
-    /// The measured values, each compared with its limit.
-    #[serde(deserialize_with = "stored_checks::deserialize")]
-    pub(crate) checks: Vec<Check>,
-    /// The titles of the checks that are no finding: an outage explains them, or the next survey has to confirm them.
-    withheld: Vec<String>,
+    /// The findings about the whole cluster.
+    #[serde(deserialize_with = "stored_findings::deserialize")]
+    findings: Vec<Finding>,
     /// The fullest disk of each broker. A poll has only the total, which hides a single full one.
     disks: Vec<Storage>,
     transactions: Vec<OpenTransaction>,
+    /// The findings that only the checks show: an outage explains them, or the next survey has to confirm them.
+    #[serde(skip)]
+    pub(crate) withheld: Vec<Finding>,
+    #[serde(skip)]
+    pub(crate) readings: Vec<Reading>,
+    #[serde(skip)]
+    pub(crate) coverage: Coverage,
     /// The lags in records, unless no broker listed its groups.
     #[serde(skip)]
     pub(crate) lags: Option<Vec<GroupLag>>,
@@ -63,121 +56,111 @@ pub struct Survey {
     pub has_logbus_broker: bool,
 }
 
-/// A transaction that blocks `read_committed` consumers.
-#[derive(Debug, Serialize, Deserialize)]
-struct OpenTransaction {
-    /// A hanging transaction has none.
-    transactional_id: Option<String>,
-    topic: String,
-    partition: i32,
-    producer_id: i64,
-    open_ms: i64,
-}
-
 impl Survey {
-    /// Keeps the part of the measurements that the rules need.
-    pub fn of(facts: &Facts, checks: Vec<Check>) -> Survey {
-        let withheld = checks.iter().filter(|check| is_effect_of_outage(check, facts));
+    /// Applies the rules that need only these facts.
+    pub fn of(facts: &Facts, limits: &Limits) -> Survey {
         let held_back = || facts.held_back.iter().flat_map(|report| &report.held_back);
-        let open = |held: &HeldBack| {
-            Some(OpenTransaction {
-                transactional_id: held.transaction.as_ref().map(|transaction| transaction.transactional_id.clone()),
-                topic: held.topic.clone(),
-                partition: held.partition,
-                producer_id: held.producer.as_ref()?.producer_id,
-                open_ms: facts.now_ms - held.began_ms()?,
-            })
-        };
-
-        Survey {
-            withheld: withheld.map(|check| check.check.to_owned()).collect(),
+        let mut survey = Survey {
             disks: Storage::of(facts),
-            transactions: held_back().filter_map(open).collect(),
+            transactions: held_back().filter_map(|held| OpenTransaction::of(held, facts.now_ms)).collect(),
+            coverage: Coverage::of(facts),
             lags: facts.lags.clone(),
             hanging: held_back().filter(|held| held.is_hanging()).cloned().collect(),
-            checks,
             ..Survey::default()
-        }
+        };
+
+        // The checks keep this order.
+        let outcomes = [
+            Some(readings::controller(facts).into()),
+            Some(readings::unreachable_brokers(facts).into()),
+            Some(readings::offline(facts, limits).into()),
+            Some(readings::under_replicated(facts, limits).into()),
+            Some(readings::under_min_isr(facts, limits).into()),
+            Some(rules::reassignments(facts)),
+            Some(rules::leader_imbalance(facts, limits)),
+            Some(readings::fenced_brokers(facts).into()),
+            Some(rules::quorum(facts)),
+            Some(readings::offline_dirs(facts).into()),
+            rules::uncleanable(facts),
+            Some(readings::disk(facts, limits).into()),
+            Some(readings::held_back(facts, limits).into()),
+            Some(rules::request_latency(facts, limits)),
+            Some(rules::isr_changes(facts, limits)),
+            Some(rules::network(facts, limits)),
+            rules::expiring_certificates(facts, limits),
+        ];
+        survey.add(outcomes.into_iter().flatten(), facts);
+        survey
     }
 
-    /// Withholds the findings of noisy checks that passed in the previous survey.
-    pub fn confirm_with(&mut self, previous: Option<&Survey>) {
-        for id in NOISY {
-            if !previous.is_some_and(|survey| survey.exceeds(id)) {
-                self.withheld.push(id.title().to_owned());
+    /// Applies all rules for the costly facts.
+    pub(crate) fn of_inspection(inspection: &Inspection, has_logbus_broker: bool, limits: &Limits) -> Survey {
+        let Inspection { facts, metadata, .. } = inspection;
+        let mut survey = Survey {
+            coverage: Coverage::of_inspection(inspection),
+            lag_coverage: inspection.lag_coverage.clone(),
+            partitions: metadata.topics.values().map(|topic| topic.partitions.len()).sum(),
+            has_logbus_broker,
+            ..Survey::of(facts, limits)
+        };
+
+        survey.add(placement::evaluate(metadata, facts.moving.as_deref().unwrap_or_default()), facts);
+        if let Some(waiting) = recovery::evaluate(&inspection.recoveries, |id| facts.live.contains(&id)) {
+            survey.add([waiting], facts);
+        } else if let Some(offline) = survey.readings.iter_mut().find(|reading| reading.check == CheckId::Offline) {
+            unclean::advise(offline, facts, metadata);
+        }
+        survey.add(rules::coordinators(&inspection.unavailable_coordinators), facts);
+        survey.readings.extend(tombstones::reading(facts, inspection.compacted_topics.as_ref(), limits));
+        survey.add(rules::power_cuts(&inspection.unprotected, has_logbus_broker), facts);
+        survey
+    }
+
+    pub(crate) fn add(&mut self, outcomes: impl IntoIterator<Item = Outcome>, facts: &Facts) {
+        for Outcome { reading, finding } in outcomes {
+            self.readings.push(reading);
+            match finding {
+                Some(finding) if is_effect_of_outage(&finding, facts) => self.withheld.push(finding),
+                Some(finding) => self.findings.push(finding),
+                None => {}
             }
         }
     }
 
-    /// Returns whether a noisy check fails or warns, so that a second survey may confirm a finding.
-    pub fn needs_confirmation(&self) -> bool {
-        NOISY.into_iter().any(|id| self.exceeds(id))
+    /// Withholds the noisy findings that the previous survey did not have.
+    pub fn confirm_with(&mut self, previous: Option<&Survey>) {
+        let is_new = |kind: Kind| NOISY.contains(&kind) && !previous.is_some_and(|survey| survey.has(kind));
+        self.withheld.extend(self.findings.extract_if(.., |finding| is_new(finding.id.kind)));
     }
 
-    fn exceeds(&self, id: CheckId) -> bool {
-        self.checks.iter().any(|check| check.check == id.title() && Severity::of(check.level).is_some())
+    /// Returns whether a second survey may confirm a noisy finding.
+    pub fn needs_confirmation(&self) -> bool {
+        NOISY.into_iter().any(|kind| self.has(kind))
+    }
+
+    fn has(&self, kind: Kind) -> bool {
+        self.findings.iter().chain(&self.withheld).any(|finding| finding.id.kind == kind)
     }
 
     /// Returns the findings that these facts show.
     pub fn findings(&self, limits: &Limits) -> Vec<Finding> {
-        let reported = self.checks.iter().filter(|check| self.withheld.iter().all(|title| title != check.check));
         let mut disks = cluster::evaluate(&[], &self.disks, std::iter::empty(), limits.disk_percent);
         disks.retain(|finding| finding.id.kind == Kind::DiskFull);
-        reported.filter_map(of_check).chain(disks).chain(transactions(&self.transactions, limits)).collect()
+
+        let mut found = self.findings.clone();
+        found.extend(disks);
+        found.extend(transactions::evaluate(&self.transactions, limits));
+        found
     }
 }
 
-fn is_effect_of_outage(check: &Check, facts: &Facts) -> bool {
+fn is_effect_of_outage(finding: &Finding, facts: &Facts) -> bool {
     let is_down = |id: i32| facts.causes.iter().any(|cause| cause.broker == id);
-    match check.id() {
-        Some(CheckId::Quorum) => facts.quorum.iter().flat_map(health::voters_not_following).all(is_down),
-        Some(CheckId::IsrChanges | CheckId::LeaderImbalance) => !facts.causes.is_empty(),
-        Some(CheckId::Latency) => check.value.is_none() && !facts.causes.is_empty(),
+    let has_outage = !facts.causes.is_empty();
+    match finding.id.kind {
+        Kind::QuorumDegraded => facts.quorum.iter().flat_map(health::voters_not_following).all(is_down),
+        Kind::IsrFlapping | Kind::LeaderImbalance => has_outage,
+        Kind::SlowRequests => has_outage && matches!(finding.evidence, Evidence::Limit { value: None, .. }),
         _ => false,
     }
-}
-
-fn of_check(check: &Check) -> Option<Finding> {
-    let severity = Severity::of(check.level)?;
-    let id = check.id()?;
-    let (_, kind) = KINDS.into_iter().find(|(known, _)| *known == id)?;
-    let Check { check: title, value, limit, unit, .. } = *check;
-    let cause = match (value, unit) {
-        (Some(value), Unit::Ms) => format!("{title} is {value:.0} ms"),
-        (Some(value), Unit::Percent) => format!("{title} is at {value:.0}%"),
-        (Some(value), Unit::PerMinute) => format!("{value:.0} {title} per minute"),
-        (Some(value), Unit::Count) => format!("{title} ({})", format::grouped(value as u64)),
-        (None, _) => title.to_owned(),
-    };
-    Some(Finding {
-        effects: Some(check.detail.clone()).filter(|detail| !detail.is_empty()).into_iter().collect(),
-        evidence: Evidence::Limit { value, limit, unit },
-        ..Finding::new(kind, Subject::Cluster, severity, cause, check.next.as_deref().unwrap_or("logbus health"))
-    })
-}
-
-fn transactions(all: &[OpenTransaction], limits: &Limits) -> impl Iterator<Item = Finding> {
-    let mut open: BTreeMap<Subject, (i64, i64, usize)> = BTreeMap::new();
-    for held in all {
-        // A hanging transaction has no ID, and is aborted in each partition separately.
-        let subject = match &held.transactional_id {
-            Some(id) => Subject::Transaction(id.clone()),
-            None => Subject::Partition(held.topic.clone(), held.partition),
-        };
-        open.entry(subject).or_insert((held.producer_id, held.open_ms, 0)).2 += 1;
-    }
-    let max_open_ms = limits.transaction.as_millis() as i64;
-    let overdue = open.into_iter().filter(move |(_, (_, open_ms, _))| *open_ms > max_open_ms);
-    overdue.map(|(subject, (producer_id, open_ms, partitions))| {
-        let (kind, cause) = if matches!(subject, Subject::Partition(..)) {
-            (Kind::HangingTransaction, format!("{subject} has a hanging transaction of producer {producer_id}"))
-        } else {
-            (Kind::LongTransaction, format!("transaction {subject} is still open"))
-        };
-        Finding {
-            effects: vec![format!("{} held back for {}", count(partitions, "partition"), format::millis(open_ms))],
-            evidence: Evidence::Transaction { producer_id, open_ms, partitions },
-            ..Finding::new(kind, subject, Severity::Warn, cause, "logbus explain lso")
-        }
-    })
 }

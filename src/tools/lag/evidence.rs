@@ -150,7 +150,7 @@ impl Evidence {
         Evidence {
             work,
             duty,
-            is_service: case.topic.runs.is_service,
+            is_service: case.is_learned_service(),
             lag: offsets.lag,
             presence,
             has_consumer: case.has_consumer(),
@@ -227,19 +227,26 @@ impl Case<'_> {
         }
     }
 
+    /// Returns whether the group would be missed. A script that reads without commits and does not come back is not.
+    fn is_expected(&self) -> bool {
+        let has_restarted = self.topic.runs.last(self.poll.at).is_some_and(|run| run.paused_ms > 0);
+        self.has_commits || self.poll.expectation.role.is_some() || has_restarted
+    }
+
+    fn is_learned_service(&self) -> bool {
+        self.topic.runs.is_service && self.is_expected()
+    }
+
     /// Decides whether the group should be running, after `idle_ms` without progress.
     fn duty(&self, idle_ms: i64) -> Duty {
         let at = self.poll.at;
         let expectation = self.poll.expectation;
-        let runs = &self.topic.runs;
-        let run = runs.last(at);
+        let run = self.topic.runs.last(at);
         // The history may begin after the last progress of members that left as they should.
         let known_ms = self.seen.logged.commits.map(|commits| commits.unchanged_ms.max(at - self.state.first_at));
         let idle_ms = idle_ms.min(known_ms.unwrap_or(idle_ms));
-        // A script that reads without commits and leaves looks the same, but does not come back.
-        let is_expected = self.has_commits || expectation.role.is_some() || run.is_some_and(|run| run.paused_ms > 0);
         let was_evicted = self.presence == Presence::Left
-            && is_expected
+            && self.is_expected()
             && run
                 .is_some_and(|run| idle_ms.min(run.started_ms) - run.seen_ms >= EVICTION_MS.min(expectation.limit_ms));
         let is_past_known =
@@ -247,7 +254,7 @@ impl Case<'_> {
         match expectation.role {
             _ if self.presence == Presence::Unsubscribed => Duty::Rest,
             Some(Role::Service) => Duty::Run { for_ms: i64::MAX },
-            None if runs.is_service => Duty::Run { for_ms: i64::MAX },
+            None if self.is_learned_service() => Duty::Run { for_ms: i64::MAX },
             _ if self.has_consumer() => Duty::Run { for_ms: self.run_start_ms().unwrap_or(i64::MAX) },
             _ if was_evicted => Duty::Run { for_ms: run.map_or(0, |run| run.started_ms) },
             Some(Role::Job) => Duty::Rest,

@@ -123,11 +123,6 @@ pub(crate) mod groups_share {
 pub(crate) mod health {
     #[deprecated(note = "use `Sampling`")]
     pub type Look = crate::health::Sampling;
-
-    #[deprecated(note = "use `evaluate`")]
-    pub fn judge(facts: &crate::health::Facts, limits: &crate::health::Limits) -> Vec<crate::health::Check> {
-        crate::health::evaluate(facts, limits)
-    }
 }
 
 pub(crate) mod in_sync {

@@ -1,37 +1,28 @@
-//! Cluster health checks, each with a value, a limit and a level. They use only the Kafka protocol, so they work on any
-//! cluster.
+//! The measurements behind the health checks, and the types of their results. They use only the Kafka protocol, so they
+//! work on any cluster.
 //!
-//! `facts` queries the cluster, `checks` compares the results with the limits, and [`check`] combines the two.
-//! `certificates` decides when a certificate expires too soon.
+//! `logbus-findings` has the rules. `certificates` decides when a certificate expires too soon.
 
 pub mod certificates;
-mod checks;
 mod consumers;
-mod coordinators;
 mod facts;
 mod id;
+mod inspection;
 mod lags;
-mod partial_view;
-mod placement;
 mod power_cuts;
-mod recovery;
-mod tombstones;
-mod unclean;
 
 use std::time::Duration;
 
 use serde::Serialize;
 
-pub use checks::evaluate;
 pub use facts::{Facts, GroupLag, gather};
 #[doc(hidden)]
-pub use power_cuts::UnprotectedPartitions;
-#[doc(hidden)]
-pub use {checks::lag_check, checks::voters_not_following, consumers::LagCoverage, id::CheckId, partial_view::hidden};
-
-use crate::Result;
-use logbus_client::{Capability, Cluster};
-use logbus_model::SortRows as _;
+pub use {
+    consumers::LagCoverage,
+    id::CheckId,
+    inspection::{Inspection, UnavailableCoordinator, inspect, voters_not_following},
+    power_cuts::UnprotectedPartitions,
+};
 
 pub use crate::compat::health::*;
 
@@ -139,62 +130,6 @@ pub struct Check {
     /// The command that shows more detail.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub next: Option<String>,
-}
-
-/// Runs all checks and returns them worst first.
-///
-/// # Errors
-/// [`crate::OpsError`] if the cluster is unreachable. A value that it does not report gives a check of level unknown.
-pub async fn check(cluster: &Cluster, sampling: Sampling, limits: &Limits) -> Result<Vec<Check>> {
-    let Inspection { mut checks, facts, lag_coverage, unprotected, .. } = inspect(cluster, sampling, limits).await?;
-    checks.extend(unprotected.check(false));
-    checks.push(lag_coverage.qualify(lag_check(facts.lags.as_deref(), limits)));
-    if !sampling.sample.is_zero() {
-        let lags = facts.lags.as_deref().unwrap_or_default();
-        checks.extend(consumers::rebalancing(cluster, lags, &lag_coverage.gaps, limits).await);
-    }
-    checks.sort_rows_by_key(|check| check.level);
-    Ok(checks)
-}
-
-/// The measurements, and the checks other than those of groups. `logbus-findings` derives these from its verdicts.
-#[doc(hidden)]
-#[derive(Debug)]
-pub struct Inspection {
-    pub checks: Vec<Check>,
-    pub facts: Facts,
-    /// The brokers that only replica lists name.
-    pub unregistered: Vec<i32>,
-    /// The number of partitions in the cluster.
-    pub partitions: usize,
-    pub lag_coverage: LagCoverage,
-    /// Its check is not in `checks`, because only the storage notices show whether a broker runs logbus.
-    pub unprotected: UnprotectedPartitions,
-}
-
-/// Runs the checks other than those of groups, and also returns the measurements.
-#[doc(hidden)]
-pub async fn inspect(cluster: &Cluster, sampling: Sampling, limits: &Limits) -> Result<Inspection> {
-    let facts::Gathered { facts, gaps, unregistered, metadata, unprotected } =
-        facts::gather_with_gaps(cluster, sampling).await?;
-    let visibility = cluster.visibility().await?;
-    let mut checks = evaluate(&facts, limits);
-    checks.retain(|check| check.id() != Some(CheckId::Lag));
-    checks.extend(placement::evaluate(&metadata, facts.moving.as_deref().unwrap_or_default()));
-    match recovery::check(cluster, &facts).await {
-        Some(waiting) => checks.push(waiting),
-        None => unclean::advise(cluster, &facts, &mut checks).await,
-    }
-    if facts.evidence.has_controller() || facts.under_min_isr.is_some() {
-        let responding = facts.live.iter().copied().filter(|id| facts.evidence.silent().all(|silent| silent != *id));
-        checks.extend(coordinators::check(cluster, responding).await);
-        checks.extend(tombstones::waiting(cluster, &facts, limits).await);
-    }
-    partial_view::qualify(&mut checks, &facts, visibility, cluster.supports(Capability::FencedBrokers).await?);
-    checks.sort_rows_by_key(|check| check.level);
-    let lag_coverage = LagCoverage::of(&facts, gaps, visibility);
-    let partitions = metadata.topics.values().map(|topic| topic.partitions.len()).sum();
-    Ok(Inspection { checks, facts, unregistered, partitions, lag_coverage, unprotected })
 }
 
 /// Returns the worst level, ignoring unknown ones.

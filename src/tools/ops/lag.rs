@@ -23,11 +23,12 @@ pub use crate::groups::position::GroupPosition;
 pub use activity::Activity;
 pub use commit_log::timeline;
 pub use evidence::activities;
-pub(crate) use evidence::{missing_coordinators, rebalance_loops};
+pub(crate) use evidence::missing_coordinators;
 pub use held::held_back;
 pub use logbus_lag::{Commits, RebalanceLoop};
 pub use rows::{Lags, PartitionVerdict, TopicLag};
-pub(crate) use unread::discount_markers;
+#[doc(hidden)]
+pub use unread::discount_markers;
 pub use verdict::Verdict;
 pub use waiting::{Next, Unread, first_unread, since as waiting_since};
 #[doc(hidden)]

@@ -54,7 +54,6 @@ pub mod transactions;
 pub mod undo;
 #[doc(hidden)]
 pub mod usage;
-pub mod wait;
 pub mod workflows;
 
 pub use error::{OpsError, Outcome, Refusal, Result};

@@ -175,7 +175,8 @@ fn groups(cluster: &ClusterSnapshot, trust: &Trust, verdicts: Vec<GroupVerdict>)
         let all = all.map(|group| (&*group.id, group.untold.is_some() || !group.offsets.is_empty()));
         absent_services = rules::group::absent_services(all, cluster.lag_policy());
     }
-    GroupFacts { verdicts, is_complete, unchecked: None, absent_services, has_lost_groups: cluster.has_lost_groups() }
+    let has_lost_groups = cluster.has_lost_groups();
+    GroupFacts { verdicts, is_complete, absent_services, has_lost_groups, ..GroupFacts::default() }
 }
 
 fn nodes(cluster: &ClusterSnapshot, trust: &Trust) -> NodeFacts {

@@ -202,6 +202,7 @@ fn health_and_wait_agree_on_time_limits_services_jobs_and_ignored_groups() {
     done(&broker, "groups delete-offsets g --topic t --execute");
     let bare = outcome("logbus.groups.services=g*");
     assert!(bare.out.contains("WARN  g is declared a service"), "{}", bare.out);
+    assert!(bare.code == 4 && bare.err.contains("group g has neither members nor offsets"), "{}", bare.err);
 }
 
 #[test]

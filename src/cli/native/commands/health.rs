@@ -16,7 +16,7 @@ use crate::style::Style;
 use crate::table::Table;
 use logbus_findings::group_lag::Reach;
 use logbus_findings::{CheckId, Evidence, Finding, Groups, Options};
-use logbus_ops::health::{self, Check, Level, Limits, Sampling, Unit};
+use logbus_ops::health::{Check, Level, Limits, Sampling, Unit};
 use logbus_shortfall::{Part, Shortfall};
 
 /// Check cluster health; exit code 5 if a check fails
@@ -141,13 +141,17 @@ impl Args {
         let failed: Vec<&Check> = checks.iter().filter(is_failure).collect();
         report.connect_errors.iter().for_each(|error| reporter.add_error(Part::Connectors, error.clone()));
         if failed.is_empty() {
-            if let Some(gap) = health::hidden(checks) {
+            if let Some(gap) = logbus_findings::checks::hidden(checks) {
                 reporter.add_hidden(Part::Topics, gap, "check your own topics with `logbus isr` and `logbus lag`");
             } else if let Some(unknown) = report.unknown_about(CheckId::LostRecords) {
                 let fact = format!("it is unknown whether records were lost: {}", unknown.reason);
                 reporter.add(Shortfall::new(Part::Records, fact, "`logbus doctor` checks each broker"));
-            } else if let Some(doubt) = report.doubts().next() {
-                reporter.add(Shortfall::new(Part::Groups, doubt, "`logbus lag` shows each group's role and limit"));
+            } else if let Some(doubt) = report.doubts.first() {
+                reporter.add(Shortfall::new(
+                    Part::Groups,
+                    doubt.clone(),
+                    "`logbus lag` shows each group's role and limit",
+                ));
             } else if let Some(group) = report.undecided_groups().next().filter(|_| self.strict) {
                 let hint = "`logbus wait --until healthy` waits for its verdict";
                 reporter.add(Shortfall::new(Part::Groups, group.sentence(), hint));

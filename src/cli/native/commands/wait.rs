@@ -13,9 +13,9 @@ use crate::output::print_out;
 use logbus_cli_common::terminal::{line_for_err, supports_progress_bar};
 use logbus_client::Cluster;
 use logbus_findings::HealthPoller;
+use logbus_findings::wait::{self, Condition};
 use logbus_lag::Policy;
 use logbus_ops::OpsError;
-use logbus_ops::wait::{self, Condition};
 use logbus_runbooks::restart::{Failure, Status, Witness};
 
 /// Wait for a condition; exit code 5 on timeout

@@ -1,33 +1,37 @@
-//! Checks for a plan that no process runs, and for a throttle that has outlived its reassignment.
+//! Finds a plan that no process runs, and a throttle that has outlived its reassignment.
 
 use std::time::Duration;
 
+use crate::reading::{Outcome, Reading};
+use crate::{Kind, Severity};
 use logbus_client::{BoxFuture, Cluster, ErrorKind, PLAN_TOPIC, Permission};
 use logbus_model::{format, plural};
 use logbus_ops::Result;
-use logbus_ops::health::{Check, CheckId, Facts, Level, Unit};
+use logbus_ops::health::{CheckId, Facts, Unit};
 use logbus_ops::reassign::progress::Progress;
 use logbus_ops::reassign::{requests, throttle};
 use logbus_reassignment::{OpenPlan, Plans, Unread, has_throttle_rates};
 
 const TIMEOUT: Duration = Duration::from_secs(3);
 
-/// Returns the checks that do not pass. It must follow the other checks, which have listed the topics.
-pub(super) fn reassignment_checks<'a>(cluster: &'a Cluster, facts: &'a Facts) -> BoxFuture<'a, Vec<Check>> {
+/// Returns only what is a problem or unknown. It must follow the inspection, which has listed the topics.
+pub(super) fn inspect_plans<'a>(cluster: &'a Cluster, facts: &'a Facts) -> BoxFuture<'a, Vec<Outcome>> {
     Box::pin(async move {
-        // The requests would wait for the nodes that do not respond, and other checks report those.
+        // The requests would wait for the nodes that do not respond, and other rules report those.
         if !facts.evidence.is_complete() {
             return Vec::new();
         }
-        match tokio::time::timeout(cluster.extend_for_latency(TIMEOUT), checks(cluster, facts)).await {
-            Ok(Ok(checks)) => checks,
-            Ok(Err(error)) => vec![Check::unknown(CheckId::StoppedPlan, &error.to_string())],
-            Err(_) => vec![Check::unknown(CheckId::StoppedPlan, "the cluster did not respond in time")],
-        }
+
+        let why = match tokio::time::timeout(cluster.extend_for_latency(TIMEOUT), problems(cluster, facts)).await {
+            Ok(Ok(problems)) => return problems,
+            Ok(Err(error)) => error.to_string(),
+            Err(_) => "the cluster did not respond in time".to_owned(),
+        };
+        vec![Reading::unknown(CheckId::StoppedPlan, 0.0, Unit::Count, why).into()]
     })
 }
 
-async fn checks(cluster: &Cluster, facts: &Facts) -> Result<Vec<Check>> {
+async fn problems(cluster: &Cluster, facts: &Facts) -> Result<Vec<Outcome>> {
     let has_topic = cluster.leader(PLAN_TOPIC, 0).is_some();
     let plans =
         if has_topic { Plans::read(cluster, Duration::ZERO).await? } else { Plans::read_local(cluster).await? };
@@ -39,28 +43,22 @@ async fn checks(cluster: &Cluster, facts: &Facts) -> Result<Vec<Check>> {
     }
     plans.record_completion(cluster).await;
 
-    let mut checks = Vec::from_iter(plans.open.iter().find_map(stopped));
+    let mut problems = Vec::from_iter(plans.open.iter().find_map(stopped));
     let is_idle = |plan: &OpenPlan| plan.record.state.live_runner().is_none();
-    if checks.is_empty() && facts.moving.as_ref().is_some_and(Vec::is_empty) && plans.open.iter().all(is_idle) {
-        checks.extend(leftover_throttle(cluster, facts, &plans).await?);
+    if problems.is_empty() && facts.moving.as_ref().is_some_and(Vec::is_empty) && plans.open.iter().all(is_idle) {
+        problems.extend(leftover_throttle(cluster, facts, &plans).await?);
     }
-    Ok(checks)
+    Ok(problems)
 }
 
-fn warning(id: CheckId, count: usize, detail: String, next: &str) -> Check {
-    let value = Some(count as f64);
-    let next = Some(next.to_owned());
-    Check { check: id.title(), level: Level::Warn, value, limit: 0.0, unit: Unit::Count, detail, next }
-}
-
-fn stopped(plan: &OpenPlan) -> Option<Check> {
+fn stopped(plan: &OpenPlan) -> Option<Outcome> {
     let progress = Some(plan.progress(&Progress::default())).filter(|progress| progress.is_stopped)?;
-    let next = "logbus partitions reassign resume --dry-run";
-    Some(warning(CheckId::StoppedPlan, progress.not_started, progress.headline(), next))
+    let reading = Reading::count(CheckId::StoppedPlan, progress.not_started, 0, progress.headline());
+    Some(reading.with_next("logbus partitions reassign resume --dry-run").is(Kind::PlanStopped, Severity::Warn))
 }
 
 /// A rate without a wholly throttled topic limits nothing but the next reassignment.
-async fn leftover_throttle(cluster: &Cluster, facts: &Facts, plans: &Plans) -> Result<Option<Check>> {
+async fn leftover_throttle(cluster: &Cluster, facts: &Facts, plans: &Plans) -> Result<Option<Outcome>> {
     if cluster.was_denied(&Permission::DescribeBrokerConfigs) {
         return Ok(None);
     }
@@ -75,7 +73,7 @@ async fn leftover_throttle(cluster: &Cluster, facts: &Facts, plans: &Plans) -> R
     }
     let (limits, _) = throttle::available_limits(cluster).await?;
     let is_deliberate = !limits.whole_topics.is_empty() && limits.moved_topics.is_empty();
-    // A reassignment may have started since the other checks.
+    // A reassignment may have started since the inspection.
     let has_started = Plans::read(cluster, Duration::ZERO).await?.open.len() > plans.open.len()
         || !requests::moving(cluster, None).await?.is_empty();
     let Some(rate) = limits.brokers.values().min().filter(|_| !is_deliberate && !has_started) else { return Ok(None) };
@@ -86,5 +84,6 @@ async fn leftover_throttle(cluster: &Cluster, facts: &Facts, plans: &Plans) -> R
     );
     let is_from_plan = plans.open.iter().any(OpenPlan::manages_throttles) || !limits.moved_topics.is_empty();
     let next = if is_from_plan { "logbus partitions reassign status" } else { "logbus brokers throttle --clear" };
-    Ok(Some(warning(CheckId::LeftoverThrottle, limits.brokers.len(), detail, next)))
+    let reading = Reading::count(CheckId::LeftoverThrottle, limits.brokers.len(), 0, detail);
+    Ok(Some(reading.with_next(next).is(Kind::ThrottleLeft, Severity::Warn)))
 }

@@ -121,3 +121,19 @@ fn a_role_is_declared_or_learned_from_a_long_run() {
     assert_eq!(role(None, 2 * LIMIT), "service (learned)");
     assert_eq!(role(Some(Role::Job), 2 * LIMIT), "job");
 }
+
+#[test]
+fn a_long_run_makes_a_service_only_of_a_group_that_commits() {
+    let after_its_exit = |committed: Option<i64>| {
+        let offsets = Result::Ok(Offsets { committed, start: 0, end: COMMITTED + 100, lag: 100 });
+        let seen = |group| PartitionPoll { offsets, logged: Logged::default(), ..partition(group, &history([]), 1) };
+        let mut state = GroupState::default();
+        for seconds in (0..=2 * LIMIT).step_by(60) {
+            state.observe(&poll(seconds * 1000, vec![seen(Group::Member)]));
+        }
+        let verdict = state.observe(&poll((2 * LIMIT + 60) * 1000, vec![seen(Group::Empty)]))[0];
+        (verdict.is_learned_service, verdict.should_run)
+    };
+    assert_eq!(after_its_exit(Some(COMMITTED)), (true, true));
+    assert_eq!(after_its_exit(None), (false, false));
+}

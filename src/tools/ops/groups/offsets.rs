@@ -46,7 +46,8 @@ impl PartitionLag {
         Some(GroupPosition { committed: self.committed, start: self.start?, end: self.end? })
     }
 
-    pub(crate) fn at(&self) -> At {
+    #[doc(hidden)]
+    pub fn at(&self) -> At {
         (self.topic.clone(), self.partition)
     }
 

@@ -1,30 +1,23 @@
-//! Checks of consumer groups: lag that could not be measured, and rebalance loops.
+//! The lag that could not be measured.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
-use super::checks::mark_unknown;
-use super::{Check, CheckId, Facts, GroupLag, Level, Limits, Unit};
-use crate::lag::{self, RebalanceLoop};
-use logbus_client::{Cluster, Visibility};
-use logbus_model::SuggestedCommand;
-
-pub(super) const LAG_CHECK: &str = CheckId::Lag.title();
+use super::{Check, Facts, Level};
+use logbus_client::Visibility;
 
 /// The groups that the measured lags do not fully cover.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct LagGaps {
     /// Groups whose offsets, or the log end of one of whose partitions, could not be fetched.
     pub(super) incomplete: BTreeSet<String>,
     /// Whether there may be groups that no broker listed.
     pub(super) has_unlisted: bool,
-    /// Groups that have not committed any offset.
-    pub(super) uncommitted: Vec<String>,
 }
 
 /// How much of the cluster the measured lags cover.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub struct LagCoverage {
-    pub(super) gaps: LagGaps,
+    gaps: LagGaps,
     /// Whether some node, or the listing of the groups, has failed.
     has_outage: bool,
     /// Whether ACLs hide groups or topics.
@@ -45,7 +38,7 @@ impl LagCoverage {
     /// Returns a check of the measured lags, which passes only if they are all that there are.
     pub fn qualify(&self, mut check: Check) -> Check {
         if self.has_outage && check.level == Level::Ok {
-            mark_unknown(&mut check);
+            check.mark_incomplete();
         }
         qualify_lag(&mut check, &self.gaps);
         if self.is_partial_view && check.level == Level::Ok {
@@ -70,42 +63,15 @@ fn qualify_lag(check: &mut Check, gaps: &LagGaps) {
     }
 }
 
-/// Returns a warning if a group that lags, or has never committed, is in a rebalance loop.
-pub(super) async fn rebalancing(
-    cluster: &Cluster,
-    lags: &[GroupLag],
-    gaps: &LagGaps,
-    limits: &Limits,
-) -> Option<Check> {
-    let lagging = lags.iter().filter(|lag| lag.lag > limits.lag_warn).map(|lag| &lag.group);
-    let suspects: Vec<&str> = lagging.chain(&gaps.uncommitted).map(String::as_str).collect();
-    loop_check(&lag::rebalance_loops(cluster, &suspects).await)
-}
-
-fn loop_check(loops: &BTreeMap<String, RebalanceLoop>) -> Option<Check> {
-    let (group, worst) = loops.iter().max_by_key(|(_, found)| found.rejoins)?;
-    let more = if loops.len() > 1 { format!(", and {} more", loops.len() - 1) } else { String::new() };
-    Some(Check {
-        check: CheckId::RebalanceLoops.title(),
-        level: Level::Warn,
-        value: Some(loops.len() as f64),
-        limit: 0.0,
-        unit: Unit::Count,
-        detail: format!("{group}: members rejoined {} times{more}", worst.rejoins),
-        next: Some(SuggestedCommand::new("lag").arg(group).into()),
-    })
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::health::CheckId;
 
     #[test]
     fn an_incomplete_lag_can_fail_but_cannot_pass() {
         let qualified = |level| {
-            let detail = "g on t".to_owned();
-            let unit = Unit::Count;
-            let mut check = Check { check: LAG_CHECK, level, value: Some(18.0), limit: 9.0, unit, detail, next: None };
+            let mut check = Check { level, value: Some(18.0), limit: 9.0, ..Check::unknown(CheckId::Lag, "g on t") };
             qualify_lag(&mut check, &LagGaps { incomplete: ["g".to_owned()].into(), ..LagGaps::default() });
             (check.level, check.value)
         };

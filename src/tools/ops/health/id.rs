@@ -2,7 +2,7 @@
 
 use serde::Serialize;
 
-use super::{Check, Unit, checks};
+use super::{Check, Level, Unit};
 
 macro_rules! check_ids {
     ($($variant:ident = $title:literal,)*) => {
@@ -16,11 +16,6 @@ macro_rules! check_ids {
 
         impl CheckId {
             const ALL: &[CheckId] = &[$(CheckId::$variant,)*];
-
-            /// Returns the check that has this title.
-            pub fn from_title(title: &str) -> Option<CheckId> {
-                CheckId::ALL.iter().copied().find(|id| id.title() == title)
-            }
 
             /// Returns the name in tables, JSON and metrics.
             pub const fn title(self) -> &'static str {
@@ -79,12 +74,29 @@ impl Check {
     /// Returns which check this is. The struct is released, so the ID cannot be a field.
     #[doc(hidden)]
     pub fn id(&self) -> Option<CheckId> {
-        CheckId::from_title(self.check)
+        CheckId::ALL.iter().copied().find(|id| id.title() == self.check)
     }
 
     /// Creates a counting check that has no result.
     #[doc(hidden)]
     pub fn unknown(id: CheckId, why: &str) -> Check {
-        checks::unknown(id.title(), 0.0, Unit::Count, why)
+        let detail = why.to_owned();
+        Check {
+            check: id.title(),
+            level: Level::Unknown,
+            value: None,
+            limit: 0.0,
+            unit: Unit::Count,
+            detail,
+            next: None,
+        }
+    }
+
+    /// Makes a check unknown that has passed although some nodes did not respond.
+    #[doc(hidden)]
+    pub fn mark_incomplete(&mut self) {
+        self.level = Level::Unknown;
+        let known = if self.detail.is_empty() { String::new() } else { format!(": {}", self.detail) };
+        self.detail = format!("based on incomplete data{known}");
     }
 }

@@ -48,9 +48,6 @@ pub(super) async fn lags(cluster: &Cluster) -> Result<(Vec<GroupLag>, LagGaps)> 
             if is_complete {
                 gaps.incomplete.remove(&group);
             }
-            if offsets.as_ref().is_ok_and(BTreeMap::is_empty) {
-                gaps.uncommitted.push(group.clone());
-            }
             let known = offsets.into_iter().flatten().filter_map(|(at, c)| Some((at, c.ok()?.offset)));
             committed.push((group, known.filter(|(_, offset)| *offset >= 0).collect()));
         }

@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, HashMap};
 
+use super::Activity;
 use super::commit_log::{self, Extent};
-use super::{Activity, RebalanceLoop};
 use crate::groups::{DescribedGroup, PartitionLag};
 use crate::{OpsError, Refusal, Result};
 use logbus_client::{At, Cluster, FoundOffset, Isolation, OffsetAt, Topics};
@@ -136,13 +136,6 @@ pub(super) async fn arrival_rates(cluster: &Cluster, rows: &[&PartitionLag]) -> 
         Some((at, arrived as f64 * 1000.0 / age_ms.clamp(MIN_ARRIVAL_WINDOW_MS, ARRIVAL_WINDOW_MS) as f64))
     };
     first_records_from(cluster, &times).await.into_iter().filter_map(rate).to_map()
-}
-
-/// Returns those of `groups` that are in a rebalance loop.
-pub(crate) async fn rebalance_loops(cluster: &Cluster, groups: &[&str]) -> BTreeMap<String, RebalanceLoop> {
-    let histories = commit_log::read(cluster, groups).await;
-    let now_ms = TimestampMs::now().0;
-    histories.into_iter().filter_map(|(group, history)| Some((group, history.rebalance_loop(now_ms)?))).to_map()
 }
 
 /// Reports partitions of the offsets topic without a leader. No broker lists their groups, and none returns an error.

@@ -25,7 +25,7 @@ const TIMEOUT: Duration = Duration::from_secs(2);
 const READ_COMMITTED: i8 = 1;
 
 /// Sets the lag to 0 in the partitions where only transaction markers and aborted records are left.
-pub(crate) async fn discount_markers(cluster: &Cluster, rows: &mut [PartitionLag]) {
+pub async fn discount_markers(cluster: &Cluster, rows: &mut [PartitionLag]) {
     let first = first_offsets(cluster, rows.iter(), &mut BTreeSet::new()).await;
     for row in rows {
         if resume_position(row).and_then(|place| first.get(&place).copied()).is_some_and(|first| Some(first) >= row.end)

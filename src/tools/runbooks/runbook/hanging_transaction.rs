@@ -121,7 +121,8 @@ impl HangingTransaction {
 
         let facts = Facts { held_back: Some(blocked), now_ms, ..Facts::default() };
         let older = |transaction, kind| {
-            let all = survey::Survey::of(&facts, Vec::new()).findings(&Limits { transaction, ..Limits::default() });
+            let limits = Limits { transaction, ..Limits::default() };
+            let all = survey::Survey::of(&facts, &limits).findings(&limits);
             all.into_iter().filter(move |finding| finding.id.kind == kind)
         };
         let findings =

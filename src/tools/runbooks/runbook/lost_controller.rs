@@ -11,7 +11,7 @@ use logbus_model::plural;
 use logbus_ops::OpsError;
 use logbus_ops::cluster::Side;
 use logbus_ops::evidence::Evidence;
-use logbus_ops::health::{self, Facts, Limits, voters_not_following};
+use logbus_ops::health::{Facts, Limits, voters_not_following};
 use logbus_ops::quorum::{Quorum, QuorumNode, describe_soon};
 
 /// Time that a voter has to accept a connection.
@@ -124,7 +124,7 @@ fn report(run: &mut Run<'_>, survey: &Survey) {
     let state = if survey.quorum.is_some() {
         let facts = Facts { quorum: survey.quorum.clone(), ..Facts::default() };
         let limits = Limits::default();
-        let findings = survey::Survey::of(&facts, health::evaluate(&facts, &limits)).findings(&limits);
+        let findings = survey::Survey::of(&facts, &limits).findings(&limits);
         run.findings.extend(findings.into_iter().filter(|finding| finding.id.kind == Kind::QuorumDegraded));
         "does not follow the leader"
     } else {

@@ -8,12 +8,12 @@ use crate::hook::Hook;
 use logbus_actions::groups::{Reset, ResetOffsets, Selection};
 use logbus_actions::{ActionError, Context, Preview};
 use logbus_client::Cluster;
+use logbus_findings::wait::{self, Condition};
 use logbus_model::{SuggestedCommand, plural};
 use logbus_ops::groups::reset::{ClampReason, ResetTo, Scope};
 use logbus_ops::groups::saved;
 use logbus_ops::undo;
 use logbus_ops::usage::Committing;
-use logbus_ops::wait::{self, Condition};
 
 /// Resets a group's offsets.
 pub struct OffsetReset {

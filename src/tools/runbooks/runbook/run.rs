@@ -9,10 +9,10 @@ use super::{Conclusion, Line, LineKind, Outcome, Report, Result, Runbook};
 use crate::hook::Hook;
 use logbus_actions::{Action, ActionError, Context, Preview, Undo, with_connection_options};
 use logbus_client::{Cluster, ErrorKind, LocalBoxFuture};
+use logbus_findings::wait::{self, Condition};
 use logbus_findings::{Finding, FindingId, Kind, Subject};
 use logbus_model::{SuggestedCommand, format};
 use logbus_ops::evidence::{Evidence, Missing};
-use logbus_ops::wait::{self, Condition};
 
 /// Pause between two checks of a step's result.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);

@@ -4,11 +4,11 @@ use super::{Conclusion, LineKind, Outcome, Result, Run, Runbook, inspect, leader
 use crate::hook::Hook;
 use logbus_actions::list;
 use logbus_actions::partitions::ChangeThrottles;
+use logbus_findings::wait::Condition;
 use logbus_findings::{Evidence, Finding, Kind, Outage, Subject};
 use logbus_model::{SuggestedCommand, plural};
 use logbus_ops::log_dirs::FULL_PERCENT;
 use logbus_ops::reassign::{requests, throttle};
-use logbus_ops::wait::Condition;
 use logbus_reassignment::inherited_rates;
 
 const GOAL: &str = "every replica is in sync";

@@ -5,10 +5,10 @@ use std::time::Duration;
 use crate::connection::ConnectionArgs;
 use logbus_actions::partitions::throttle::{cleared_line, down_broker_lines};
 use logbus_client::Cluster;
+use logbus_findings::wait::{self, Condition};
 use logbus_model::plural;
 use logbus_ops::OpsError;
 use logbus_ops::reassign::progress::Progress;
-use logbus_ops::wait::{self, Condition};
 use logbus_reassignment::Plans;
 
 /// Checks the condition once. Between two batches of a plan, nothing may be moving, so the plans are read first.

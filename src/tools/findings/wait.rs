@@ -1,25 +1,24 @@
 //! Conditions that a script can wait for. Each check runs once, and returns the reason if the condition does not hold.
 
+mod healthy;
+
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use super::evidence::Evidence;
-use super::groups::{self, PartitionLag};
-use super::health::{self, Level, Limits, Sampling};
-use super::in_sync;
-use super::lag::{self, AssessedLag, GroupPosition, Query, Sample, Verdict, discount_markers};
-use super::reassign::progress;
-use super::restart;
-use crate::{OpsError, Result};
-use logbus_client::{At, ClientError, Cluster, ErrorKind, Topics};
-use logbus_lag::{Assessment, Status};
-use logbus_model::ErrorCode;
-use logbus_model::plural;
+pub use self::healthy::HealthPoller;
+use logbus_client::{At, Cluster, ErrorKind, Topics};
+use logbus_lag::Policy;
+use logbus_model::{ErrorCode, plural};
+use logbus_ops::evidence::Evidence;
+use logbus_ops::groups::{self, PartitionLag};
+use logbus_ops::lag::{self, AssessedLag, GroupPosition, Query, Sample, Verdict, discount_markers};
+use logbus_ops::reassign::progress;
+use logbus_ops::{OpsError, Result, in_sync, restart};
 
 /// A condition to wait for.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Condition {
-    /// No check of [`health::check`] fails, and no group has a failing verdict.
+    /// No health check fails, and no group is in doubt.
     Healthy,
     /// The topics exist, and every partition has a leader.
     TopicReady(Vec<String>),
@@ -60,7 +59,7 @@ pub async fn holds(cluster: &Cluster, condition: &Condition) -> Result<Result<()
 
 async fn evaluate(cluster: &Cluster, condition: &Condition) -> Result<Result<(), String>> {
     match condition {
-        Condition::Healthy => healthy(cluster).await,
+        Condition::Healthy => Box::pin(healthy::check_once(cluster, Policy::DEFAULT)).await,
         Condition::TopicReady(topics) => topics_ready(cluster, topics).await,
         Condition::TopicGone(topics) => topics_gone(cluster, topics).await,
         Condition::InSync(topics) => in_sync(cluster, topics).await,
@@ -88,38 +87,13 @@ async fn evaluate(cluster: &Cluster, condition: &Condition) -> Result<Result<(),
     }
 }
 
-fn denied(subject: String, why: &str) -> OpsError {
-    ClientError::refused(subject, ErrorCode::ClusterAuthorizationFailed, Some(why.to_owned())).into()
-}
-
 /// Joins the reasons why a condition does not hold.
-#[doc(hidden)]
-pub fn summarize(all: Vec<String>) -> Result<(), String> {
+fn summarize(all: Vec<String>) -> Result<(), String> {
     match all.len() {
         0 => Ok(()),
         1..=3 => Err(all.join(", ")),
         n => Err(format!("{} and {} more", all[..3].join(", "), n - 3)),
     }
-}
-
-/// Describes the checks that fail. It is an error if ACLs hide a part of the cluster.
-#[doc(hidden)]
-pub fn failures(checks: &[health::Check]) -> Result<Vec<String>> {
-    if let Some(hidden) = health::hidden(checks) {
-        return Err(denied("cannot tell whether the cluster is healthy".to_owned(), hidden));
-    }
-    let failed = checks.iter().filter(|check| check.level == Level::Fail);
-    Ok(failed.map(|check| format!("{}: {}", check.check, check.detail)).collect())
-}
-
-async fn healthy(cluster: &Cluster) -> Result<Result<(), String>> {
-    let sampling = Sampling { sample: Duration::ZERO, network: None };
-    let failed = failures(&health::check(cluster, sampling, &Limits::default()).await?)?;
-    let groups = lag::measure(cluster, Query::of(None, Sample::Fixed(Duration::ZERO))).await?.rows;
-    let fails = |verdict: &Assessment| verdict.status() == Status::Fail || verdict.lost.is_some();
-    let groups = groups.iter().filter(|row| row.assessments.iter().any(fails));
-    let groups = groups.map(|row| format!("group {}: {}", row.group, row.describe()));
-    Ok(summarize(failed.into_iter().chain(groups).collect()))
 }
 
 async fn topics_ready(cluster: &Cluster, topics: &[String]) -> Result<Result<(), String>> {

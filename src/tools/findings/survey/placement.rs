@@ -1,19 +1,19 @@
-//! Checks for partitions that one failure takes offline sooner than their topic suggests.
+//! Partitions that one failure takes offline sooner than their topic suggests.
 
 use std::collections::BTreeSet;
 
-use super::{Check, CheckId, Level, Unit};
+use crate::reading::{Outcome, Reading, abbreviated_list};
+use crate::{Kind, Severity};
 use logbus_client::{At, Metadata};
 use logbus_model::SuggestedCommand;
+use logbus_ops::health::CheckId;
 
-/// The number of partitions that a check names.
-const MAX_NAMED: usize = 3;
-
-/// Returns the checks that find something. A topic that is being reassigned is left out.
-pub(super) fn evaluate(metadata: &Metadata, moving: &[At]) -> Vec<Check> {
+/// Returns only what is a problem. A topic that is being reassigned is left out.
+pub(super) fn evaluate(metadata: &Metadata, moving: &[At]) -> Vec<Outcome> {
     let rack = |id: &i32| metadata.brokers.get(id).and_then(|broker| broker.rack.as_ref());
     let has_racks = BTreeSet::from_iter(metadata.brokers.keys().filter_map(rack)).len() > 1;
     let moving = BTreeSet::from_iter(moving.iter().map(|(topic, _)| topic));
+
     let mut in_one_rack = Vec::new();
     let mut with_fewer = Vec::new();
     let mut raise = None;
@@ -33,20 +33,15 @@ pub(super) fn evaluate(metadata: &Metadata, moving: &[At]) -> Vec<Check> {
             }
         }
     }
-    let check = |id: CheckId, names: Vec<String>, next: Option<String>| {
-        let more = names.len().checked_sub(MAX_NAMED).filter(|more| *more > 0).map(|more| format!(" and {more} more"));
-        let detail = names[..names.len().min(MAX_NAMED)].join(", ") + &more.unwrap_or_default();
-        let value = Some(names.len() as f64);
-        (!names.is_empty()).then(|| Check {
-            check: id.title(),
-            level: Level::Warn,
-            value,
-            limit: 0.0,
-            unit: Unit::Count,
-            detail,
-            next,
-        })
-    };
-    let spread = check(CheckId::SingleRack, in_one_rack, Some("logbus brokers rebalance".to_owned()));
-    spread.into_iter().chain(check(CheckId::FewerReplicas, with_fewer, raise)).collect()
+
+    let mut outcomes = Vec::new();
+    if !in_one_rack.is_empty() {
+        let reading = Reading::count(CheckId::SingleRack, in_one_rack.len(), 0, abbreviated_list(&in_one_rack));
+        outcomes.push(reading.with_next("logbus brokers rebalance").is(Kind::SingleRack, Severity::Warn));
+    }
+    if let Some(command) = raise {
+        let reading = Reading::count(CheckId::FewerReplicas, with_fewer.len(), 0, abbreviated_list(&with_fewer));
+        outcomes.push(reading.with_next(command).is(Kind::FewerReplicas, Severity::Warn));
+    }
+    outcomes
 }

@@ -1,21 +1,22 @@
 //! Offline partitions that no broker can restore by returning, so that they need an unclean election.
 
-use super::checks::{MAX_NAMED, OFFLINE};
-use super::{Check, Facts, Level};
-use logbus_client::{Cluster, Partition, Topics};
+use crate::reading::{MAX_NAMED, Reading};
+use logbus_client::{Metadata, Partition};
 use logbus_model::{SuggestedCommand, plural};
+use logbus_ops::health::Facts;
 
-/// Adds the unclean election and its risk to a failed check for offline partitions.
-pub(super) async fn advise(cluster: &Cluster, facts: &Facts, checks: &mut [Check]) {
-    let failed = checks.iter_mut().find(|check| check.check == OFFLINE && check.level == Level::Fail);
+/// Adds the unclean election and its risk to the reading of the offline partitions.
+pub(super) fn advise(offline: &mut Reading, facts: &Facts, metadata: &Metadata) {
     // Stale metadata must not lead to advice that can lose records.
-    let Some(check) = failed.filter(|_| facts.evidence.is_complete()) else { return };
-    let Ok(metadata) = cluster.metadata(Topics::All).await else { return };
+    if !offline.is_above_limit() || !facts.evidence.is_complete() {
+        return;
+    }
+
     let partitions = metadata.topics.iter().flat_map(|(name, t)| t.partitions.iter().map(move |p| (name.as_str(), p)));
     let live: Vec<i32> = facts.live.iter().copied().filter(|id| metadata.brokers.contains_key(id)).collect();
     if let Some((text, command)) = advice(partitions, &live) {
-        check.detail = format!("{}; {text}", check.detail);
-        check.next = Some(command.into());
+        offline.detail = format!("{}; {text}", offline.detail);
+        offline.next = Some(command.into());
     }
 }
 

@@ -1,22 +1,13 @@
 //! Offline partitions that have a running replica, and whose controller waits for others that may have more records.
 
-use super::checks::{MAX_NAMED, id_list};
-use super::{Check, CheckId, Facts, Level, Unit};
-use crate::recoveries;
-use logbus_client::Cluster;
+use crate::reading::{MAX_NAMED, Outcome, Reading, abbreviated_list};
+use crate::{Kind, Severity};
 use logbus_model::{CollectRows as _, SuggestedCommand, format};
+use logbus_ops::health::CheckId;
 use logbus_wire::messages::describe_recoveries::PartitionRecovery;
 
-/// Returns a failed check while the controller waits. The offline partitions fail their own check in any case, so a
-/// failed request adds nothing.
-pub(super) async fn check(cluster: &Cluster, facts: &Facts) -> Option<Check> {
-    if facts.offline.is_empty() || !facts.evidence.has_controller() {
-        return None;
-    }
-    evaluate(&recoveries::describe(cluster).await.ok()??, |id| facts.live.contains(&id))
-}
-
-fn evaluate(recoveries: &[PartitionRecovery], is_running: impl Fn(i32) -> bool) -> Option<Check> {
+/// Returns a failure while the controller waits.
+pub(super) fn evaluate(recoveries: &[PartitionRecovery], is_running: impl Fn(i32) -> bool) -> Option<Outcome> {
     let is_waiting = |recovery: &&PartitionRecovery| {
         recovery.candidate >= 0 && recovery.replicas.iter().any(|replica| replica.is_awaited)
     };
@@ -25,9 +16,10 @@ fn evaluate(recoveries: &[PartitionRecovery], is_running: impl Fn(i32) -> bool) 
     let awaited = replicas.filter(|replica| replica.is_awaited).map(|replica| replica.broker_id).to_set();
     let brokers = match awaited.len() {
         0 => return None,
-        1 => format!("broker {}", id_list(&awaited)),
-        _ => format!("brokers {}", id_list(&awaited)),
+        1 => format!("broker {}", abbreviated_list(&awaited)),
+        _ => format!("brokers {}", abbreviated_list(&awaited)),
     };
+
     let is_limited = waiting.iter().all(|recovery| recovery.remaining_ms >= 0);
     let limit = match waiting.iter().map(|recovery| recovery.remaining_ms).max() {
         Some(ms) if is_limited => format!(" up to {}", format::millis(ms)),
@@ -36,6 +28,7 @@ fn evaluate(recoveries: &[PartitionRecovery], is_running: impl Fn(i32) -> bool) 
     let running = awaited.iter().find(|id| is_running(**id));
     let remark = running
         .map(|id| format!(". Broker {id} is running: if the wait lasts, its log says why it cannot open the replica"));
+
     let command = SuggestedCommand::new("partitions elect");
     let command = if waiting.len() > MAX_NAMED {
         command.flag("--all")
@@ -44,19 +37,14 @@ fn evaluate(recoveries: &[PartitionRecovery], is_running: impl Fn(i32) -> bool) 
             .iter()
             .fold(command, |command, recovery| command.arg(format!("{}:{}", recovery.topic, recovery.partition)))
     };
-    Some(Check {
-        check: CheckId::UncleanRecovery.title(),
-        level: Level::Fail,
-        value: Some(waiting.len() as f64),
-        limit: 0.0,
-        unit: Unit::Count,
-        detail: format!(
-            "the controller waits{limit} for {brokers}, which may have more records; an unclean election would end \
-             the wait and lose them{}",
-            remark.unwrap_or_default()
-        ),
-        next: Some(command.flag("--unclean --dry-run").into()),
-    })
+
+    let detail = format!(
+        "the controller waits{limit} for {brokers}, which may have more records; an unclean election would end the \
+         wait and lose them{}",
+        remark.unwrap_or_default()
+    );
+    let reading = Reading::count(CheckId::UncleanRecovery, waiting.len(), 0, detail);
+    Some(reading.with_next(command.flag("--unclean --dry-run")).is(Kind::RecoveryWaiting, Severity::Fail))
 }
 
 #[cfg(test)]
@@ -76,12 +64,12 @@ mod tests {
 
     #[test]
     fn the_check_names_the_awaited_brokers_and_a_limit_only_if_every_wait_has_one() {
-        let limited = evaluate(&[awaiting(3, 1, 20_000)], |_| false).unwrap();
+        let limited = evaluate(&[awaiting(3, 1, 20_000)], |_| false).unwrap().reading;
         assert!(
             limited.detail.starts_with(&format!("the controller waits up to {} for broker 3,", format::millis(20_000)))
         );
         assert_eq!(limited.next.as_deref(), Some("logbus partitions elect t:0 --unclean --dry-run"));
-        let unlimited = evaluate(&[awaiting(3, 1, 20_000), awaiting(2, 1, -1)], |id| id == 2).unwrap();
+        let unlimited = evaluate(&[awaiting(3, 1, 20_000), awaiting(2, 1, -1)], |id| id == 2).unwrap().reading;
         assert!(unlimited.detail.contains("Broker 2 is running") && !limited.detail.contains("is running"));
         assert!(unlimited.detail.starts_with("the controller waits for brokers 2"), "{}", unlimited.detail);
     }

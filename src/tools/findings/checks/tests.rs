@@ -1,0 +1,189 @@
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use super::*;
+use crate::compat::evaluate;
+use crate::{Kind, Subject};
+use logbus_client::At;
+use logbus_model::ErrorCode;
+use logbus_ops::Refusal;
+use logbus_ops::health::{GroupLag, Limits, certificates};
+use logbus_ops::log_dirs::LogDirDescription;
+use logbus_ops::transactions::{HeldBack, HeldBackReport, Producer};
+
+fn level_of(facts: &Facts, name: &str) -> (Level, Option<f64>) {
+    let checks = evaluate(facts, &Limits::default());
+    let check = checks.iter().find(|c| c.check == name).unwrap();
+    (check.level, check.value)
+}
+
+#[test]
+fn lag_warns_first_and_fails_later() {
+    let of = |lag, is_past_end| GroupLag { group: "g".into(), topic: "t".into(), lag, is_past_end };
+    let with = |lag| Facts { lags: Some(vec![of(lag, false)]), ..Facts::default() };
+    assert_eq!(level_of(&with(1_000), "consumer lag").0, Level::Ok);
+    assert_eq!(level_of(&with(1_001), "consumer lag").0, Level::Warn);
+    assert_eq!(level_of(&with(100_001), "consumer lag"), (Level::Fail, Some(100_001.0)));
+    let recreated = Facts { lags: Some(vec![of(900, false), of(3, true)]), ..Facts::default() };
+    assert_eq!(level_of(&recreated, "consumer lag"), (Level::Warn, Some(3.0)), "the offset belongs to an earlier log");
+    assert_eq!(level_of(&Facts::default(), "consumer lag").0, Level::Unknown);
+}
+
+#[test]
+fn unreported_values_are_unknown() {
+    let dir = |total_bytes, usable_bytes| LogDirDescription {
+        path: "/data".into(),
+        error: ErrorCode::None,
+        total_bytes,
+        usable_bytes,
+        replicas: Vec::new(),
+    };
+    let with = |dir| Facts { log_dirs: BTreeMap::from([(1, vec![dir])]), ..Facts::default() };
+    assert_eq!(level_of(&with(dir(None, None)), "disk"), (Level::Unknown, None));
+    assert_eq!(level_of(&with(dir(Some(100), Some(15))), "disk"), (Level::Ok, Some(85.0)));
+    assert_eq!(level_of(&with(dir(Some(100), Some(14))), "disk"), (Level::Fail, Some(86.0)));
+}
+
+#[test]
+fn isr_change_rate_fails_only_after_enough_changes() {
+    let with = |changes, seconds| Facts {
+        isr_changes: Some(vec![("t".into(), 0); changes]),
+        watched: Duration::from_secs(seconds),
+        ..Facts::default()
+    };
+    assert_eq!(level_of(&with(0, 1), "ISR changes"), (Level::Ok, Some(0.0)));
+    assert_eq!(level_of(&with(1, 1), "ISR changes"), (Level::Warn, Some(60.0)));
+    assert_eq!(level_of(&with(11, 1), "ISR changes"), (Level::Fail, Some(660.0)));
+    assert_eq!(level_of(&with(11, 60), "ISR changes"), (Level::Fail, Some(11.0)));
+    assert_eq!(level_of(&with(11, 120), "ISR changes"), (Level::Ok, Some(5.5)));
+}
+
+#[test]
+fn reassignments_and_leader_imbalance_only_warn() {
+    let with = |moving: usize, lost| Facts {
+        moving: Some(vec![("t".into(), 0); moving]),
+        preferred: BTreeMap::from([(1, (20, 0)), (2, (20, lost))]),
+        ..Facts::default()
+    };
+    assert_eq!(level_of(&with(0, 2), "partitions being moved"), (Level::Ok, Some(0.0)));
+    assert_eq!(level_of(&with(3, 2), "partitions being moved"), (Level::Warn, Some(3.0)));
+    assert_eq!(level_of(&with(0, 2), "leader imbalance"), (Level::Ok, Some(10.0)));
+    assert_eq!(level_of(&with(0, 3), "leader imbalance"), (Level::Warn, Some(15.0)));
+    assert_eq!(level_of(&Facts::default(), "partitions being moved").0, Level::Unknown);
+}
+
+#[test]
+fn warns_about_long_blocking_transactions() {
+    let held = |began| HeldBack {
+        topic: "t".into(),
+        partition: 0,
+        stable_offset: 5,
+        end_offset: 9,
+        producer: Some(Producer {
+            producer_id: 7,
+            producer_epoch: 0,
+            coordinator_epoch: 0,
+            last_sequence: 0,
+            last_timestamp_ms: began,
+            transaction_start: Some(5),
+        }),
+        transaction: None,
+    };
+    let after = |now_ms, unreported: &[At]| {
+        let unreported = unreported
+            .iter()
+            .map(|at| (at.clone(), Refusal { code: ErrorCode::NotLeaderOrFollower, message: None }))
+            .collect();
+        let response = HeldBackReport { held_back: vec![held(1_000)], untold: unreported };
+        level_of(&Facts { held_back: Some(response), now_ms, ..Facts::default() }, "partitions held back")
+    };
+    assert_eq!(after(61_000, &[]), (Level::Ok, Some(0.0)));
+    assert_eq!(after(61_001, &[]), (Level::Warn, Some(1.0)));
+    assert_eq!(after(61_000, &[("t".into(), 1)]), (Level::Unknown, None));
+    assert_eq!(level_of(&Facts::default(), "partitions held back").0, Level::Unknown);
+}
+
+#[test]
+fn an_unreachable_broker_fails_the_latency_check() {
+    let times = |times: Vec<f64>| Facts { request_ms: BTreeMap::from([(7, times)]), ..Facts::default() };
+    assert_eq!(level_of(&times(vec![]), "request p99"), (Level::Fail, None));
+    let mut hundred = vec![1.0; 99];
+    hundred.push(500.0);
+    assert_eq!(level_of(&times(hundred), "request p99"), (Level::Ok, Some(0.0)));
+}
+
+#[test]
+fn the_distance_to_a_broker_does_not_count_as_latency() {
+    let times = |times: Vec<f64>| Facts { request_ms: BTreeMap::from([(7, times)]), ..Facts::default() };
+    assert_eq!(level_of(&times(vec![120.0, 125.0]), "request p99"), (Level::Ok, Some(5.0)));
+    assert_eq!(level_of(&times(vec![120.0, 221.0]), "request p99"), (Level::Fail, Some(101.0)));
+}
+
+#[test]
+fn expiring_certificates_warn_and_expired_ones_fail() {
+    use logbus_client::security::{Certificate, CertificateProblem, ProblemKind};
+    let day = 24 * 3600;
+    let seen = |broker, days: i64| certificates::Seen {
+        broker,
+        certificate: Ok(Certificate {
+            subject: "CN=b".into(),
+            issuer: "CN=ca".into(),
+            not_before: -365 * day,
+            not_after: days * day,
+            dns_names: Vec::new(),
+            ip_addresses: Vec::new(),
+        }),
+    };
+    let with = |seen: Vec<certificates::Seen>| Facts { certificates: Some(seen), ..Facts::default() };
+    let level = |facts: &Facts| level_of(facts, "certificates to replace");
+    assert_eq!(level(&with(vec![seen(1, 300), seen(2, 200)])), (Level::Ok, Some(0.0)));
+    assert_eq!(level(&with(vec![seen(1, 300), seen(2, 13)])), (Level::Warn, Some(1.0)));
+    let text = "the certificate of CN=b expired at noon".to_owned();
+    let expired =
+        certificates::Seen { broker: 3, certificate: Err(CertificateProblem { kind: ProblemKind::Expired, text }) };
+    assert_eq!(level(&with(vec![seen(2, 13), expired])), (Level::Fail, Some(2.0)));
+    assert!(evaluate(&Facts::default(), &Limits::default()).iter().all(|c| !c.check.contains("certificates")));
+}
+
+#[test]
+fn a_fenced_broker_warns_and_its_partitions_fail_beyond_their_limit() {
+    let under_replicated = vec![(("t".to_owned(), 0), vec![3]), (("t".to_owned(), 1), vec![3])];
+    let facts = Facts { fenced: Some(vec![3]), under_replicated, ..Facts::default() };
+    assert_eq!(level_of(&facts, "fenced brokers"), (Level::Warn, Some(1.0)));
+    assert_eq!(level_of(&facts, "under-replicated partitions"), (Level::Fail, Some(2.0)));
+
+    let tolerant = evaluate(&facts, &Limits { under_replicated: 2, ..Limits::default() });
+    assert_eq!(logbus_ops::health::worst(&tolerant), Level::Warn);
+}
+
+#[test]
+fn a_check_follows_a_finding_that_is_newer_than_its_reading() {
+    let survey = Survey::of(&Facts::default(), &Limits::default());
+    let cause = "no active controller".to_owned();
+    let finding = Finding::new(Kind::NoController, Subject::Cluster, Severity::Fail, cause, "logbus quorum describe");
+
+    let check = derive(&survey, &[finding]).remove(0);
+    assert_eq!((check.id(), check.level), (Some(CheckId::Controller), Level::Fail));
+    assert_eq!(check.detail, "no active controller");
+}
+
+#[test]
+fn a_reading_above_its_limit_never_passes() {
+    let facts = Facts { offline: vec![("t".into(), 0)], ..Facts::default() };
+    let checks = derive(&Survey::of(&facts, &Limits::default()), &[]);
+    assert_eq!(checks.iter().find(|check| check.id() == Some(CheckId::Offline)).unwrap().level, Level::Unknown);
+}
+
+#[test]
+fn a_partial_view_keeps_failures_and_withholds_passes() {
+    let facts = Facts { offline: vec![("mine".into(), 0)], under_min_isr: Some(Vec::new()), ..Facts::default() };
+    let mut survey = Survey::of(&facts, &Limits::default());
+    survey.coverage =
+        Coverage { has_hidden_topics: true, hidden: Some("some topics".to_owned()), ..Coverage::default() };
+    let partitions = crate::snapshot::NodeFacts::of(&facts, &[]).partitions;
+
+    let checks = derive(&survey, &crate::cluster::evaluate(&[], &[], partitions.into_iter(), 85.0));
+    let level = |name| checks.iter().find(|check| check.check == name).unwrap().level;
+    assert_eq!((level("offline partitions"), level("under-replicated partitions")), (Level::Fail, Level::Unknown));
+    assert_eq!(hidden(&checks), Some("some topics"));
+}

@@ -1,0 +1,38 @@
+//! The released functions of `logbus::ops::health`, which return only the checks.
+
+use std::sync::Arc;
+
+use crate::group_lag::{Reach, lag_check};
+use crate::snapshot::NodeFacts;
+use crate::survey::Survey;
+use crate::{Options, Snapshot, checks, inspect};
+use logbus_client::Cluster;
+use logbus_ops::Result;
+use logbus_ops::health::{Check, CheckId, Facts, Level, Limits, Sampling};
+
+/// Runs all checks and returns them worst first.
+///
+/// # Errors
+/// [`logbus_ops::OpsError`] if the cluster is unreachable. A value that it does not report gives a check of level unknown.
+pub async fn check(cluster: &Cluster, sampling: Sampling, limits: &Limits) -> Result<Vec<Check>> {
+    let options = Options { sampling, limits: *limits, lag_reach: Reach::All, ..Options::default() };
+    let mut checks = inspect(cluster, None, &options).await?.checks;
+    checks.retain(|check| check.id() != Some(CheckId::Groups));
+    Ok(checks)
+}
+
+/// Returns every check, in a fixed order.
+pub fn evaluate(facts: &Facts, limits: &Limits) -> Vec<Check> {
+    let survey = Arc::new(Survey::of(facts, limits));
+    let nodes = NodeFacts::of(facts, &[]);
+    let snapshot = Snapshot { limits: *limits, nodes, survey: Some(Arc::clone(&survey)), ..Snapshot::default() };
+    let mut checks = checks::derive(&survey, &snapshot.findings());
+
+    let mut lag = lag_check(facts.lags.as_deref(), limits);
+    if lag.level == Level::Ok && !facts.evidence.is_complete() {
+        lag.mark_incomplete();
+    }
+    let position = checks.iter().position(|check| check.id() == Some(CheckId::HeldBack));
+    checks.insert(position.unwrap_or(checks.len()), lag);
+    checks
+}

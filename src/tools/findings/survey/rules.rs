@@ -1,0 +1,192 @@
+//! The rules for the costly facts that need only a few lines each.
+
+use crate::reading::{Outcome, Reading, abbreviated_list, partition_list};
+use crate::{Kind, Severity};
+use logbus_model::{CollectRows as _, SortRows as _, SuggestedCommand, plural};
+use logbus_ops::health::{
+    CheckId, Facts, Level, Limits, UnavailableCoordinator, Unit, UnprotectedPartitions, certificates,
+    voters_not_following,
+};
+
+pub(super) fn reassignments(facts: &Facts) -> Outcome {
+    const CHECK: CheckId = CheckId::Reassignments;
+    let Some(moving) = &facts.moving else {
+        return Reading::unknown(CHECK, 0.0, Unit::Count, "the controller does not list them").into();
+    };
+    Reading::count(CHECK, moving.len(), 0, partition_list(moving))
+        .with_next("logbus partitions reassign status")
+        .above_limit_is(Kind::Reassigning, Severity::Warn)
+}
+
+/// Evaluates the share of non-preferred leaders on the worst affected broker.
+pub(super) fn leader_imbalance(facts: &Facts, limits: &Limits) -> Outcome {
+    let percent = |own: usize, lost: usize| lost as f64 / own as f64 * 100.0;
+    let brokers = facts.preferred.iter().map(|(id, (own, lost))| (percent(*own, *lost), *id, *own, *lost));
+    let (percent, id, own, lost) = brokers.max_by(|a, b| a.0.total_cmp(&b.0)).unwrap_or_default();
+
+    let detail = if lost == 0 {
+        String::new()
+    } else {
+        format!("broker {id} does not lead {lost} of its {}", plural(own, "preferred partition"))
+    };
+    Reading::new(CheckId::LeaderImbalance, percent, limits.imbalance_percent, Unit::Percent, detail)
+        .with_next("logbus partitions elect --all")
+        .above_limit_is(Kind::LeaderImbalance, Severity::Warn)
+}
+
+pub(super) fn quorum(facts: &Facts) -> Outcome {
+    const CHECK: CheckId = CheckId::Quorum;
+    let Some(quorum) = &facts.quorum else {
+        return Reading::unknown(CHECK, 0.0, Unit::Count, "the cluster does not describe its quorum").into();
+    };
+
+    let silent = voters_not_following(quorum);
+    let detail = if silent.is_empty() { String::new() } else { format!("node {}", abbreviated_list(&silent)) };
+    let can_lose_another = quorum.voters.len().saturating_sub(silent.len()) > quorum.majority();
+    let severity = if can_lose_another { Severity::Warn } else { Severity::Fail };
+    Reading::count(CHECK, silent.len(), 0, detail)
+        .with_next("logbus quorum describe")
+        .above_limit_is(Kind::QuorumDegraded, severity)
+}
+
+/// Finds uncleanable replicas, which grow without limit. Apache Kafka's brokers do not report them, so there is no
+/// reading without one.
+pub(super) fn uncleanable(facts: &Facts) -> Option<Outcome> {
+    let dirs = facts.log_dirs.iter().flat_map(|(id, dirs)| dirs.iter().map(move |dir| (id, dir)));
+    let replicas = dirs.flat_map(|(id, dir)| dir.replicas.iter().map(move |replica| (id, dir, replica)));
+    let found: Vec<_> = replicas.filter(|(.., replica)| replica.is_uncleanable).collect();
+    let (_, dir, first) = found.first()?;
+
+    let next = SuggestedCommand::new("dump-log").arg(format!("{}/{}-{}", dir.path, first.topic, first.partition));
+    let names = found.iter().map(|(id, _, replica)| format!("{}-{} on broker {id}", replica.topic, replica.partition));
+    let reading = Reading::count(CheckId::Uncleanable, found.len(), 0, abbreviated_list(names)).with_next(next);
+    Some(reading.is(Kind::CompactionFailed, Severity::Warn))
+}
+
+pub(super) fn request_latency(facts: &Facts, limits: &Limits) -> Outcome {
+    const CHECK: CheckId = CheckId::Latency;
+    let silent = Vec::from_iter(facts.request_ms.iter().filter(|(_, times)| times.is_empty()).map(|(id, _)| id));
+    if !silent.is_empty() {
+        let why = format!("no response from broker {}", abbreviated_list(silent));
+        return Reading::unknown(CHECK, limits.p99_ms, Unit::Ms, why)
+            .with_next("logbus brokers api-versions")
+            .is(Kind::SlowRequests, Severity::Fail);
+    }
+
+    let p99 = |times: &[f64]| {
+        let index = (times.len() * 99).div_ceil(100).checked_sub(1)?;
+        // The shortest round trip is the distance from this machine, which is no problem of the cluster.
+        Some(times.get(index)? - times.first()?)
+    };
+    let brokers = facts.request_ms.iter().filter_map(|(id, times)| Some((p99(times)?, *id, times.len())));
+    let Some((ms, id, requests)) = brokers.max_by(|a, b| a.0.total_cmp(&b.0)) else {
+        return Reading::unknown(CHECK, limits.p99_ms, Unit::Ms, "no broker was probed").into();
+    };
+
+    let detail = format!("broker {id}, {} without the shortest round trip", plural(requests, "request"));
+    Reading::new(CHECK, ms, limits.p99_ms, Unit::Ms, detail)
+        .with_next(SuggestedCommand::new("brokers describe").arg(id))
+        .above_limit_is(Kind::SlowRequests, Severity::Fail)
+}
+
+pub(super) fn isr_changes(facts: &Facts, limits: &Limits) -> Outcome {
+    const CHECK: CheckId = CheckId::IsrChanges;
+    let limit = limits.isr_changes as f64;
+    let Some(changed) = &facts.isr_changes else {
+        return Reading::unknown(CHECK, limit, Unit::PerMinute, "requires --sample").into();
+    };
+
+    let seconds = facts.watched.as_secs_f64().max(1.0);
+    let detail = match changed.len() {
+        0 => String::new(),
+        changes => format!("{changes} in {seconds:.0}s: {}", partition_list(changed.iter().to_set())),
+    };
+    let reading = Reading::new(CHECK, changed.len() as f64 * 60.0 / seconds, limit, Unit::PerMinute, detail);
+
+    // One change in a second is a rate of 60 per minute, but does not prove that the rate continues.
+    if changed.len() as f64 > limit {
+        reading.with_next("logbus isr").above_limit_is(Kind::IsrFlapping, Severity::Fail)
+    } else {
+        reading.with_next("logbus health --sample 1m").above_limit_is(Kind::IsrFlapping, Severity::Warn)
+    }
+}
+
+pub(super) fn network(facts: &Facts, limits: &Limits) -> Outcome {
+    const CHECK: CheckId = CheckId::Network;
+    let limit = limits.network_percent;
+    let unknown = |why: &str| Reading::unknown(CHECK, limit, Unit::Percent, why).into();
+    let Some(capacity) = facts.network.filter(|capacity| *capacity > 0) else {
+        return unknown("specify the brokers' network capacity with --network");
+    };
+    let Some((id, rate)) = facts.growth.iter().max_by(|a, b| a.1.total_cmp(b.1)) else {
+        return unknown("requires --sample, and brokers that report their log sizes");
+    };
+
+    let detail = format!("broker {id}, estimated from log growth");
+    Reading::new(CHECK, rate / capacity as f64 * 100.0, limit, Unit::Percent, detail)
+        .above_limit_is(Kind::NetworkSaturated, Severity::Fail)
+}
+
+/// Finds certificates that are invalid or expire soon. There is a reading only with TLS.
+pub(super) fn expiring_certificates(facts: &Facts, limits: &Limits) -> Option<Outcome> {
+    const CHECK: CheckId = CheckId::Certificates;
+    let seen = facts.certificates.as_ref()?;
+    if seen.is_empty() {
+        return Some(Reading::unknown(CHECK, 0.0, Unit::Count, "no broker presented a certificate").into());
+    }
+
+    let now = facts.now_ms.div_euclid(1000);
+    let mut ending = Vec::new();
+    for certificates::Seen { broker, certificate } in seen {
+        let (level, words) = match certificate {
+            Ok(shown) => (certificates::level(shown, now, limits.certificate), certificates::words(shown, now)),
+            Err(problem) => (Level::Fail, problem.text.clone()),
+        };
+        if let Some(severity) = Severity::of(level) {
+            ending.push((severity, format!("broker {broker}: {words}")));
+        }
+    }
+    ending.sort_rows();
+
+    let detail = abbreviated_list(ending.iter().map(|(_, words)| words));
+    let reading = Reading::count(CHECK, ending.len(), 0, detail).with_next("logbus doctor");
+    Some(match ending.first() {
+        Some((worst, _)) => reading.is(Kind::CertificateExpiring, *worst),
+        None => reading.into(),
+    })
+}
+
+pub(super) fn coordinators(unavailable: &[UnavailableCoordinator]) -> Option<Outcome> {
+    let (first, others) = unavailable.split_first()?;
+    let more = if others.is_empty() { String::new() } else { format!(", and {} more", others.len()) };
+    let detail = format!("broker {}: {}{more}", first.broker, first.problem);
+    let reading = Reading::count(CheckId::Coordinators, unavailable.len(), 0, detail);
+    Some(reading.is(Kind::CoordinatorUnavailable, Severity::Fail))
+}
+
+/// Warns of partitions whose most complete replica may not be elected after a power cut. A cluster of Apache Kafka alone
+/// gets no warning, because it never has this protection.
+pub(super) fn power_cuts(partitions: &UnprotectedPartitions, has_logbus_broker: bool) -> Option<Outcome> {
+    if partitions.count == 0 || !(has_logbus_broker || partitions.has_logbus_controller) {
+        return None;
+    }
+    let reading = Reading::count(CheckId::PowerCutProtection, partitions.count, 0, partitions.why.clone());
+    Some(reading.with_next(partitions.next).is(Kind::PowerCutProtectionOff, Severity::Warn))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_kafka_controller_causes_a_warning_about_power_cuts_only_beside_a_logbus_broker() {
+        let severity = |count, has_logbus_controller, has_logbus_broker| {
+            let partitions = UnprotectedPartitions { count, has_logbus_controller, ..Default::default() };
+            Some(power_cuts(&partitions, has_logbus_broker)?.finding?.severity)
+        };
+        assert_eq!(severity(6, false, false), None);
+        assert_eq!(severity(6, false, true), Some(Severity::Warn));
+        assert_eq!(severity(6, true, false), Some(Severity::Warn));
+        assert_eq!(severity(0, true, true), None);
+    }
+}

@@ -1,0 +1,119 @@
+//! Collects the facts, and those for which that released struct has no field.
+
+use std::collections::BTreeSet;
+
+use super::facts::{Gathered, gather_with_gaps};
+use super::{Facts, LagCoverage, Sampling, UnprotectedPartitions};
+use crate::coordinators::unready;
+use crate::quorum::Quorum;
+use crate::{Result, configs, recoveries};
+use logbus_client::{Capability, Cluster, Metadata, Visibility};
+use logbus_model::{CollectRows as _, ErrorCode, SortRows as _};
+use logbus_tasks::JoinSet;
+use logbus_wire::messages::describe_recoveries::PartitionRecovery;
+
+/// A voter that has not fetched for this many milliseconds is not following the leader.
+const MAX_VOTER_FETCH_AGE_MS: i64 = 10_000;
+
+/// All measurements of one sample.
+#[doc(hidden)]
+#[derive(Debug)]
+pub struct Inspection {
+    pub facts: Facts,
+    /// The metadata at the end of the sample.
+    pub metadata: Metadata,
+    /// The brokers that only replica lists name.
+    pub unregistered: Vec<i32>,
+    pub lists_fenced_brokers: bool,
+    pub visibility: Visibility,
+    pub lag_coverage: LagCoverage,
+    pub unprotected: UnprotectedPartitions,
+    /// The controller's unclean recoveries, if partitions are offline.
+    pub recoveries: Vec<PartitionRecovery>,
+    /// Sorted by broker.
+    pub unavailable_coordinators: Vec<UnavailableCoordinator>,
+    /// The compacted topics that have under-replicated partitions. `None` if their configs cannot be read.
+    pub compacted_topics: Option<BTreeSet<String>>,
+}
+
+/// A coordinator that has failed to load its state.
+#[doc(hidden)]
+#[derive(Debug)]
+pub struct UnavailableCoordinator {
+    pub broker: i32,
+    pub problem: String,
+}
+
+/// Samples a cluster.
+#[doc(hidden)]
+pub async fn inspect(cluster: &Cluster, sampling: Sampling) -> Result<Inspection> {
+    let Gathered { facts, gaps, unregistered, metadata, unprotected } = gather_with_gaps(cluster, sampling).await?;
+    let visibility = cluster.visibility().await?;
+    let lists_fenced_brokers = cluster.supports(Capability::FencedBrokers).await?;
+    let recoveries = recoveries(cluster, &facts).await;
+
+    let mut unavailable_coordinators = Vec::new();
+    let mut compacted_topics = None;
+    // Otherwise these requests would time out.
+    if facts.evidence.has_controller() || facts.under_min_isr.is_some() {
+        unavailable_coordinators = coordinators(cluster, &facts).await;
+        compacted_topics = compacted(cluster, &facts).await;
+    }
+
+    let lag_coverage = LagCoverage::of(&facts, gaps, visibility);
+    Ok(Inspection {
+        facts,
+        metadata,
+        unregistered,
+        lists_fenced_brokers,
+        visibility,
+        lag_coverage,
+        unprotected,
+        recoveries,
+        unavailable_coordinators,
+        compacted_topics,
+    })
+}
+
+/// Returns the voters that have not fetched from the leader recently.
+#[doc(hidden)]
+pub fn voters_not_following(quorum: &Quorum) -> Vec<i32> {
+    quorum.voters.iter().filter(|v| !quorum.is_current(v, MAX_VOTER_FETCH_AGE_MS)).map(|v| v.id).collect()
+}
+
+/// The offline partitions are a failure in any case, so a failed request hides nothing.
+async fn recoveries(cluster: &Cluster, facts: &Facts) -> Vec<PartitionRecovery> {
+    if facts.offline.is_empty() || !facts.evidence.has_controller() {
+        return Vec::new();
+    }
+    recoveries::describe(cluster).await.ok().flatten().unwrap_or_default()
+}
+
+/// Leaves out the brokers that do not respond, which are a finding of their own.
+async fn coordinators(cluster: &Cluster, facts: &Facts) -> Vec<UnavailableCoordinator> {
+    let mut requests = JoinSet::new();
+    for broker in facts.live.iter().copied().filter(|id| facts.evidence.silent().all(|silent| silent != *id)) {
+        let cluster = cluster.clone();
+        requests.spawn(async move { (broker, unready(&cluster, broker).await.unwrap_or_default()) });
+    }
+
+    let mut unavailable = Vec::new();
+    for (broker, found) in requests.join_all().await {
+        let failed = found.iter().filter(|unready| unready.error == ErrorCode::CoordinatorNotAvailable);
+        unavailable.extend(failed.map(|unready| UnavailableCoordinator { broker, problem: unready.to_string() }));
+    }
+    unavailable.sort_rows_by_key(|coordinator| coordinator.broker);
+    unavailable
+}
+
+async fn compacted(cluster: &Cluster, facts: &Facts) -> Option<BTreeSet<String>> {
+    let topics: BTreeSet<&str> = facts.under_replicated.iter().map(|((topic, _), _)| topic.as_str()).to_set();
+
+    let mut found = BTreeSet::new();
+    for (topic, policy) in configs::topic_values(cluster, &Vec::from_iter(topics), "cleanup.policy").await.ok()? {
+        if policy.ok()?.is_some_and(|policy| policy.contains("compact")) {
+            found.insert(topic);
+        }
+    }
+    Some(found)
+}
