@@ -107,6 +107,8 @@ fn a_lost_broker_is_a_failure_until_it_is_back() {
         ran.code == 5 && value("under-replicated partitions") >= 3.0 && value("fenced brokers") == 1.0
     };
     assert!(crate::support::harness::wait_until(shrunk));
+    let recovered = cluster.try_tool("wait --until recovered=3 --timeout 5s");
+    assert!(recovered.code == 5 && recovered.err.contains("partitions without a leader"), "{}", recovered.err);
     // A leaderless partition appears as a row with an error, and does not hide the others.
     let described = cluster.try_tool("groups describe g -o csv --columns topic,committed,end,lag --no-headers");
     assert_eq!((described.code, described.err.lines().next()), (4, Some("error: group g: lone-0: no leader")));

@@ -50,7 +50,7 @@ fn the_tools_work_on_a_newer_cluster() {
         ("brokers api-versions", "250"),
         ("quorum describe", "leader"),
         ("features describe", "mirror.version"),
-        ("health --p99 1m", "checks passed"),
+        ("health --p99 1m --disk 100", "checks passed"),
         ("top --once -i 100ms", "clicks"),
         ("export", "clicks"),
         ("kafka-features describe", "UNKNOWN [40]"),

@@ -251,3 +251,11 @@ fn a_single_frame_waits_for_a_paused_broker_as_long_as_the_timeout_allows() {
     let shown = command_result(top.wait_with_output().unwrap());
     assert!(shown.code == 0 && !shown.out.contains("unreachable"), "{shown:?}");
 }
+
+/// Format 21 adds the survey to a recording. In this one, broker 1 has just restarted.
+#[test]
+fn a_recording_of_format_21_replays_the_findings_of_its_survey() {
+    let recording = crate::support::harness::repository().join("tests/data/fixtures/recordings/format-21.jsonl.zst");
+    let frame = command_result(logbus(["top", "--once", "--replay"]).arg(recording).output().unwrap());
+    assert!(frame.out.contains("broker 1 does not lead 3 of its 3 preferred partitions"), "{frame:?}");
+}

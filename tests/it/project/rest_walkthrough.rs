@@ -35,7 +35,8 @@ fn curl_walkthrough_runs_as_documented() {
     let id = ask("GET", "/v3/clusters", "").json()["data"][0]["cluster_id"].as_str().unwrap().to_owned();
     let at = format!("/v3/clusters/{id}");
     let record = |time: &str| format!(r#"{{"value": {{"type": "STRING", "data": "v"}}, "timestamp": "{time}"}}"#);
-    let records = format!("{}{}", record("-2h").repeat(10), record("-1m").repeat(5));
+    // Records of this age show that the group without consumers is abandoned, so that it is not in doubt.
+    let records = format!("{}{}", record("-48h").repeat(10), record("-1m").repeat(5));
     let sent = ask("POST", &format!("{at}/topics/orders/records"), &records);
     assert_eq!((sent.status, sent.body.lines().count()), (200, 15), "{}", sent.body);
     cluster.tool("groups reset-offsets billing --topic orders --to-offset 2 --execute");
@@ -44,6 +45,9 @@ fn curl_walkthrough_runs_as_documented() {
     // Relax the health limits, whose defaults assume an otherwise idle machine.
     let script = script("## Common on-call tasks with curl").replace("localhost:8082", &admin);
     let script = script.replace("$at/health\"", "$at/health?disk_percent=100&p99_ms=60000\"");
+    // A loop of the script must not outlast the test.
+    let script = script.replace("do sleep 1; done", "do sleep 1; [ $((tries += 1)) -lt 120 ]; done");
+    let script = format!("tries=0\n{script}");
     let run = command_result(Command::new("sh").args(["-euc", &script]).stdin(Stdio::null()).output().unwrap());
     let lines: Vec<&str> = run.out.lines().collect();
     assert_eq!(run.code, 0, "{}{}", run.out, run.err);

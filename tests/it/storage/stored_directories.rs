@@ -32,6 +32,8 @@
 //!
 //! Format 20 (the commit that added `logbus-fenced-brokers`): `orders` has three records, and a second replica on broker 2.
 //! That broker stopped before the third record, so the file lists it.
+//!
+//! Format 21 adds only the empty file `logbus-single-node` to a directory. Its recording is in `fixtures/recordings`.
 
 use std::fs;
 use std::process::Command;
@@ -179,6 +181,14 @@ fn format_20_directory_keeps_its_fenced_brokers() {
     let read = || command_result(logbus(consume).output().unwrap()).out;
     assert!(wait_until(|| read() == "a\nb\nc\n"), "{}", broker.log());
     assert_eq!(read_fenced_brokers(&broker.data()).unwrap(), stored);
+}
+
+#[test]
+fn format_21_directory_of_a_container_opens_on_a_host() {
+    let directory = unpack("format-1.tar.gz");
+    fs::write(directory.path().join("data/logbus-single-node"), "").unwrap();
+    let broker = Broker::in_directory(directory, &[]);
+    assert_format_1_data(&broker.bootstrap(), "");
 }
 
 #[test]

@@ -113,9 +113,6 @@ impl Plan {
         let threads: i32 = options.number("threads").map_err(to_stop)?.unwrap_or(1);
         let properties = properties(options)?;
         let bootstrap = options.value("bootstrap-server").map_err(to_stop)?;
-        let construct = |_| to_stop("Failed to construct Kafka share consumer");
-        let client = resolved(bootstrap, &properties).map_err(construct)?.patient();
-        let share = ShareConfig::from_properties(&properties).map_err(construct)?;
         let name = if options.has("messages") { "messages" } else { "num-records" };
         let records = options.number(name).map_err(to_stop)?.unwrap_or_default();
         let timeout = options.number("timeout").map_err(to_stop)?.unwrap_or_default();
@@ -130,6 +127,10 @@ impl Plan {
         let pattern = options.value("date-format").map_err(to_stop)?.unwrap_or_default();
         let dates =
             DateFormat::new(pattern).map_err(|why| to_stop(format!("java.lang.IllegalArgumentException: {why}")))?;
+
+        let construct = |_| to_stop("Failed to construct Kafka share consumer");
+        let client = resolved(bootstrap, &properties).map_err(construct)?.patient();
+        let share = ShareConfig::from_properties(&properties).map_err(construct)?;
         Ok(Plan {
             client,
             share,

@@ -419,6 +419,18 @@ impl LogDirs {
         Ok(dirs)
     }
 
+    /// Opens the directories of a node that a test has dropped. Its flusher keeps them locked until a sync has finished.
+    #[cfg(test)]
+    pub(crate) fn open_when_released(paths: &[PathBuf], node: BrokerId) -> LogDirs {
+        let deadline = std::time::Instant::now() + std::time::Duration::from_secs(60);
+        loop {
+            match LogDirs::open(paths, &paths[0], node, "c") {
+                Err(LogDirError::InUse(_)) if std::time::Instant::now() < deadline => std::thread::yield_now(),
+                result => return result.unwrap(),
+            }
+        }
+    }
+
     /// Like [`LogDirs::open`], but keeps the clean shutdown markers until [`LogDirs::allow_writes`].
     pub(crate) fn open_keeping_markers(
         paths: &[PathBuf],

@@ -24,7 +24,7 @@ fn open(root: &Path) -> Arc<Replicas> {
     let meta =
         MetaProperties { cluster_id: "c".to_owned(), node_id: ME, directory_id: Some(Uuid(1000)), other: Vec::new() };
     meta.write(root).unwrap();
-    Replicas::new(ME, LogDirs::open(&[root.to_owned()], root, ME, "c").unwrap(), None)
+    Replicas::new(ME, LogDirs::open_when_released(&[root.to_owned()], ME), None)
 }
 
 /// Opens two log directories, of which only those in `available` exist.
@@ -38,7 +38,7 @@ fn open_two(root: &Path, available: &[&str]) -> Arc<Replicas> {
             MetaProperties { cluster_id: "c".to_owned(), node_id: ME, directory_id: Some(Uuid(id)), other: Vec::new() };
         meta.write(path).unwrap();
     }
-    Replicas::new(ME, LogDirs::open(&paths, &paths[0], ME, "c").unwrap(), None)
+    Replicas::new(ME, LogDirs::open_when_released(&paths, ME), None)
 }
 
 fn config() -> Arc<PartitionConfig> {

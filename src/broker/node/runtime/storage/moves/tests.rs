@@ -95,7 +95,7 @@ fn start(root: &std::path::Path) -> Mover {
             MetaProperties { cluster_id: "c".to_owned(), node_id: ME, directory_id: Some(id), other: Vec::new() };
         meta.write(path).unwrap();
     }
-    let replicas = Replicas::new(ME, LogDirs::open(&paths, &paths[0], ME, "c").unwrap(), None);
+    let replicas = Replicas::new(ME, LogDirs::open_when_released(&paths, ME), None);
     let metadata = MetadataCache::new("c".to_owned(), MetadataImage::default());
     Mover { me: ME, replicas, metadata, news: Arc::<DirectoryReports>::default() }
 }

@@ -113,7 +113,7 @@ impl Node {
     fn start(&mut self, deleted: Option<Uuid>) {
         self.running = None;
         let paths = DIRS.map(|(name, _)| self.root.path().join(name));
-        let replicas = Replicas::new(self.id, LogDirs::open(&paths, &paths[0], self.id, "c").unwrap(), None);
+        let replicas = Replicas::new(self.id, LogDirs::open_when_released(&paths, self.id), None);
         if let Some(deleted) = deleted {
             self.place(&replicas, deleted);
             replicas.remove(deleted, 0, true);
