@@ -3,6 +3,7 @@
 pub mod admin_daemon;
 pub mod apache_kafka;
 pub mod browser;
+pub mod certificates;
 pub mod faults;
 pub mod harness;
 pub mod http;

@@ -24,15 +24,21 @@ impl TieredBroker {
 
     /// With more than one replica, the broker cannot create the metadata topic.
     pub fn with_metadata_replicas(replicas: usize) -> TieredBroker {
+        TieredBroker::with(&[&format!("rlmm.config.remote.log.metadata.topic.replication.factor={replicas}")])
+    }
+
+    /// Starts a broker with more config overrides, each as `name=value`.
+    pub fn with(overrides: &[&str]) -> TieredBroker {
         let directory = tempfile::tempdir().unwrap();
         std::fs::create_dir(directory.path().join("bucket")).unwrap();
-        let broker = Broker::with(&[
+        let defaults = [
             "remote.log.storage.system.enable=true",
             &format!("logbus.remote.storage.url=file://{}/bucket", directory.path().display()),
             "remote.log.manager.task.interval.ms=100",
             "log.retention.check.interval.ms=100",
-            &format!("rlmm.config.remote.log.metadata.topic.replication.factor={replicas}"),
-        ]);
+            "rlmm.config.remote.log.metadata.topic.replication.factor=1",
+        ];
+        let broker = Broker::with(&[&defaults, overrides].concat());
         TieredBroker { client: TestClient::connect(&broker.bootstrap()), broker, directory }
     }
 
@@ -70,6 +76,21 @@ impl TieredBroker {
 
     fn bucket(&self) -> PathBuf {
         self.directory.path().join("bucket")
+    }
+
+    /// Returns the `.log` objects in the bucket, by partition and base offset.
+    pub fn objects(&self) -> Vec<PathBuf> {
+        let mut objects = Vec::new();
+        let mut paths = vec![self.bucket()];
+        while let Some(path) = paths.pop() {
+            if path.is_dir() {
+                paths.extend(std::fs::read_dir(path).unwrap().map(|entry| entry.unwrap().path()));
+            } else if path.extension().is_some_and(|extension| extension == "log") {
+                objects.push(path);
+            }
+        }
+        objects.sort();
+        objects
     }
 
     /// Makes uploads fail, and returns the shell command that repairs the bucket.

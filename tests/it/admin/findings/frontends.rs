@@ -3,9 +3,11 @@
 use std::collections::BTreeSet;
 use std::process::{Child, Stdio};
 
+use logbus_findings::Kind;
 use serde_json::Value;
 use tempfile::NamedTempFile;
 
+use super::incidents::frontends_of;
 use crate::support::admin_daemon::AdminDaemon;
 use crate::support::harness::{CommandResult, command_result, logbus, wait_until};
 use crate::support::mock_connect::MockConnect;
@@ -13,8 +15,11 @@ use crate::support::mock_connect::MockConnect;
 /// Findings as `LEVEL ID`.
 type Verdict = BTreeSet<String>;
 
-/// The findings that describe the test machine.
-const OF_THE_MACHINE: [&str; 2] = [" slow-requests", " disk-"];
+/// The result of an incident, or `None` if it was skipped.
+pub type Outcome = Option<Compared>;
+
+/// The kinds that the test machine may cause. They are compared only in their own incidents.
+const OF_THE_MACHINE: [Kind; 3] = [Kind::SlowRequests, Kind::DiskFull, Kind::DiskFilling];
 
 /// The runbook for each kind of finding that has one.
 const RUNBOOKS: [(&str, &str); 3] = [
@@ -23,7 +28,7 @@ const RUNBOOKS: [(&str, &str); 3] = [
     ("broker-down", "under-replicated-partitions"),
 ];
 
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Frontend {
     Console,
     Metrics,
@@ -32,17 +37,20 @@ pub enum Frontend {
     Health,
     RestHealth,
     Lag,
+    Alerts,
 }
 
 impl Frontend {
     pub const POLLING: [Frontend; 4] = [Frontend::Console, Frontend::Metrics, Frontend::RestPicture, Frontend::Top];
     pub const SAMPLING: [Frontend; 3] = [Frontend::Health, Frontend::RestHealth, Frontend::Lag];
+}
 
-    fn covers(self, finding: &str) -> bool {
-        match self {
-            Frontend::Lag => finding.contains(" group-") || finding.contains(" high-lag"),
-            _ => true,
-        }
+/// The kinds on which the frontends have agreed. Only [`Frontends::agree_on`] creates it.
+pub struct Compared(Vec<Kind>);
+
+impl Compared {
+    pub fn includes(&self, kind: Kind) -> bool {
+        self.0.contains(&kind)
     }
 }
 
@@ -52,6 +60,7 @@ pub struct Frontends {
     pub daemon: AdminDaemon,
     bootstrap: String,
     client_file: NamedTempFile,
+    health_command: String,
     top: Child,
 }
 
@@ -62,14 +71,32 @@ impl Frontends {
 
     /// Like [`Frontends::start`], with these client properties.
     pub fn with(bootstrap: &str, properties: &str) -> Frontends {
+        Frontends::with_daemon_options(bootstrap, properties, &[])
+    }
+
+    /// Like [`Frontends::with`], with more options for the daemon.
+    pub fn with_daemon_options(bootstrap: &str, properties: &str, options: &[&str]) -> Frontends {
         let (connect, client_file) = (MockConnect::start(), NamedTempFile::new().unwrap());
         std::fs::write(client_file.path(), properties).unwrap();
         let (url, file) = (connect.url(), client_file.path().to_str().unwrap());
         let connection = ["-b", bootstrap, "--connect-url", &url, "--command-config", file];
-        let daemon = AdminDaemon::start(&[&connection[..], &["--name", "c"]].concat());
+        let daemon = AdminDaemon::start(&[&connection[..], &["--name", "c"], options].concat());
         let mut top = logbus(["top"].into_iter().chain(connection).chain(["--record"]));
         top.arg(daemon.directory().join("top")).stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
-        Frontends { connect, daemon, bootstrap: bootstrap.to_owned(), client_file, top: top.spawn().unwrap() }
+        Frontends {
+            connect,
+            daemon,
+            bootstrap: bootstrap.to_owned(),
+            client_file,
+            health_command: "health -o json".to_owned(),
+            top: top.spawn().unwrap(),
+        }
+    }
+
+    /// Adds options to the runs of `health`.
+    pub fn with_health_options(mut self, options: &str) -> Frontends {
+        self.health_command += &format!(" {options}");
+        self
     }
 
     pub fn run(&self, words: &str) -> CommandResult {
@@ -79,8 +106,18 @@ impl Frontends {
         command_result(command.output().unwrap())
     }
 
-    /// Returns a frontend's findings, or `None` if it has no result.
+    /// Runs a command, and asserts that it succeeds.
+    pub fn tool(&self, words: &str) {
+        let result = self.run(words);
+        assert_eq!(result.code, 0, "{words}: {result:?}");
+    }
+
+    /// Returns a frontend's findings without those of the test machine, or `None` if it has no result.
     pub fn read(&self, frontend: Frontend) -> Option<Verdict> {
+        self.read_without(frontend, &OF_THE_MACHINE)
+    }
+
+    fn read_without(&self, frontend: Frontend, ignored: &[Kind]) -> Option<Verdict> {
         let list = |text: String, at: &str| serde_json::from_str::<Value>(&text).ok()?.pointer(at)?.as_array().cloned();
         let found: Vec<Value> = match frontend {
             Frontend::Console => list(self.daemon.get("/api/clusters/c/status").body, "/problems")?,
@@ -93,35 +130,61 @@ impl Frontends {
                 list(command_result(output).out, "/data/findings")?
             }
             Frontend::Health => {
-                let checks = list(self.run("health -o json").out, "/data")?;
+                let checks = list(self.run(&self.health_command).out, "/data")?;
                 checks.iter().flat_map(|check| check["findings"].as_array().unwrap().clone()).collect()
             }
             Frontend::Lag => {
                 let rows = list(self.run("lag -o json").out, "/data")?;
-                rows.iter().map(|row| row["finding"].clone()).filter(|finding| !finding.is_null()).collect()
+                let findings = rows.iter().flat_map(|row| row["findings"].as_array().unwrap());
+                let forecasts = rows.iter().map(|row| &row["forecast"]).filter(|forecast| !forecast.is_null());
+                findings.chain(forecasts).cloned().collect()
             }
+            Frontend::Alerts => list(self.daemon.get("/api/clusters/c/alerts").body, "/report/alerts")?,
         };
         let lines = found.iter().map(|f| format!("{} {}", f["level"].as_str().unwrap(), f["id"].as_str().unwrap()));
-        Some(lines.filter(|line| !OF_THE_MACHINE.iter().any(|kind| line.contains(kind))).collect())
+        Some(lines.filter(|line| !ignored.contains(&kind_of(line))).collect())
     }
 
-    /// Waits until each frontend reports exactly those of the findings that it covers.
-    pub fn agree_on(&self, findings: &[&str]) {
-        for frontend in Frontend::POLLING.into_iter().chain(Frontend::SAMPLING) {
-            let expected: Verdict = findings.iter().filter(|f| frontend.covers(f)).map(|f| (*f).to_owned()).collect();
+    /// Waits until each frontend reports exactly those of the findings that the table of incidents assigns to it.
+    pub fn agree_on(&self, findings: &[&str]) -> Compared {
+        let kinds = Vec::from_iter(findings.iter().map(|finding| kind_of(finding)));
+        let ignored = Vec::from_iter(OF_THE_MACHINE.into_iter().filter(|kind| !kinds.contains(kind)));
+        let share_of = |frontend: Frontend| -> Verdict {
+            let own = findings.iter().filter(|finding| frontends_of(kind_of(finding)).contains(&frontend));
+            own.map(|finding| (*finding).to_owned()).collect()
+        };
+        // Alerts have their own delays and exceptions, so they are read only for a kind that needs them.
+        let alerts = (!share_of(Frontend::Alerts).is_empty()).then_some(Frontend::Alerts);
+        let all = Vec::from_iter(alerts.into_iter().chain(Frontend::POLLING).chain(Frontend::SAMPLING));
+
+        for &frontend in &all {
+            // A sample of an unreachable cluster is an error.
+            let has_result = !(kinds.contains(&Kind::ClusterUnreachable) && Frontend::SAMPLING.contains(&frontend));
+            let expected = has_result.then(|| share_of(frontend));
             let mut last = None;
             let agrees = wait_until(|| {
                 std::thread::sleep(std::time::Duration::from_millis(500));
-                last = self.read(frontend);
-                last.as_ref() == Some(&expected)
+                last = self.read_without(frontend, &ignored);
+                last == expected
             });
-            assert!(agrees, "{frontend:?} reports {last:?} instead of {expected:?}");
+            let describe = |other: &Frontend| format!("\n{other:?}: {:?}", self.read_without(*other, &ignored));
+            assert!(
+                agrees,
+                "{frontend:?} reports {last:?} instead of {expected:?}{}",
+                String::from_iter(all.iter().map(describe))
+            );
         }
-        for id in findings.iter().filter_map(|finding| Some(finding.split_once(' ')?.1)) {
-            let Some((_, runbook)) = RUNBOOKS.iter().find(|(prefix, _)| id.starts_with(prefix)) else { continue };
-            let ran = self.run(&format!("runbook {runbook} -o json"));
-            assert!(ran.code == 5 && ran.out.contains(&format!("\"{id}\"")), "{runbook} lacks {id}: {ran:?}");
+
+        for finding in share_of(Frontend::Health) {
+            self.check_runbook(id_of(&finding));
         }
+        Compared(kinds)
+    }
+
+    fn check_runbook(&self, id: &str) {
+        let Some((_, runbook)) = RUNBOOKS.iter().find(|(prefix, _)| id.starts_with(prefix)) else { return };
+        let ran = self.run(&format!("runbook {runbook} -o json"));
+        assert!(ran.code == 5 && ran.out.contains(&format!("\"{id}\"")), "{runbook} lacks {id}: {ran:?}");
     }
 }
 
@@ -130,6 +193,15 @@ impl Drop for Frontends {
         let _ = self.top.kill();
         let _ = self.top.wait();
     }
+}
+
+fn id_of(finding: &str) -> &str {
+    finding.split_once(' ').unwrap().1
+}
+
+fn kind_of(finding: &str) -> Kind {
+    let name = id_of(finding).split(':').next().unwrap();
+    *Kind::ALL.iter().find(|kind| kind.name() == name).unwrap_or_else(|| panic!("{finding} has an unknown kind"))
 }
 
 fn finding_in_metric(line: &str) -> Option<Value> {

@@ -1,4 +1,4 @@
-//! A producer and a group member whose offsets follow a script.
+//! Producers and group members that run in the background.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 use logbus::client::{ClientConfig, Cluster, Consumer, ConsumerConfig};
 use logbus::model::TimestampMs;
 use logbus::wire::batch::{BatchBuilder, BuilderOptions, RecordToWrite};
+use tokio::runtime::Runtime;
 
 use crate::support::test_client::TestClient;
 
@@ -39,9 +40,24 @@ impl Traffic {
     /// Creates a topic and a group, both with this name, on a single broker.
     pub fn start(bootstrap: &str, name: &'static str, script: Script) -> Traffic {
         TestClient::connect(bootstrap).create(name, 1, &[]);
+        let bootstrap = bootstrap.to_owned();
+        Traffic::spawn(move |stop| run(&bootstrap, name, script, stop))
+    }
+
+    /// Repeats a step, with a pause of one tick.
+    pub fn repeat(mut step: impl FnMut() + Send + 'static) -> Traffic {
+        Traffic::spawn(move |stop| {
+            while !stop.load(Ordering::Relaxed) {
+                step();
+                std::thread::sleep(TICK);
+            }
+        })
+    }
+
+    fn spawn(run: impl FnOnce(&AtomicBool) + Send + 'static) -> Traffic {
         let stop = Arc::new(AtomicBool::new(false));
-        let (bootstrap, stopped) = (bootstrap.to_owned(), Arc::clone(&stop));
-        Traffic { stop, thread: Some(std::thread::spawn(move || run(bootstrap, name, script, &stopped))) }
+        let stopped = Arc::clone(&stop);
+        Traffic { stop, thread: Some(std::thread::spawn(move || run(&stopped))) }
     }
 }
 
@@ -53,6 +69,46 @@ impl Drop for Traffic {
     }
 }
 
+/// A group member that commits nothing by itself.
+pub struct Member {
+    consumer: Consumer,
+    runtime: Runtime,
+}
+
+impl Member {
+    /// Joins a group, and waits for the assignment.
+    pub fn join(bootstrap: &str, group: &str, topic: &str) -> Member {
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+        let consumer = runtime.block_on(async {
+            let config =
+                ConsumerConfig { group: Some(group.to_owned()), auto_commit: None, ..ConsumerConfig::default() };
+            let cluster = Cluster::new(ClientConfig::new(vec![bootstrap.to_owned()]));
+            let mut consumer = Consumer::subscribe(cluster, config, vec![topic.to_owned()]).unwrap();
+            while consumer.positions().next().is_none() {
+                consumer.poll(TICK).await.unwrap();
+            }
+            consumer
+        });
+        Member { consumer, runtime }
+    }
+
+    /// Polls once, and then sends heartbeats for a tick.
+    pub fn poll(&mut self) {
+        self.runtime.block_on(async {
+            self.consumer.poll(Duration::from_millis(10)).await.unwrap();
+            tokio::time::sleep(TICK).await;
+        });
+    }
+
+    pub fn commit(&mut self, topic: &str, offset: i64) {
+        self.runtime.block_on(self.consumer.commit_at(&[((topic.to_owned(), 0), offset)])).unwrap();
+    }
+
+    pub fn leave(self) {
+        self.runtime.block_on(self.consumer.close()).unwrap();
+    }
+}
+
 pub fn batch(options: BuilderOptions, records: i64, age_ms: i64) -> Vec<u8> {
     let (mut batch, timestamp) = (BatchBuilder::new(options), TimestampMs::now() + -age_ms);
     for _ in 0..records {
@@ -61,18 +117,9 @@ pub fn batch(options: BuilderOptions, records: i64, age_ms: i64) -> Vec<u8> {
     batch.build().unwrap()
 }
 
-fn run(bootstrap: String, name: &str, script: Script, stop: &AtomicBool) {
-    let producer = TestClient::connect(&bootstrap);
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
-    let mut member = runtime.block_on(async {
-        let config = ConsumerConfig { group: Some(name.to_owned()), auto_commit: None, ..ConsumerConfig::default() };
-        let cluster = Cluster::new(ClientConfig::new(vec![bootstrap]));
-        let mut member = Consumer::subscribe(cluster, config, vec![name.to_owned()]).unwrap();
-        while member.positions().next().is_none() {
-            member.poll(TICK).await.unwrap();
-        }
-        member
-    });
+fn run(bootstrap: &str, name: &str, script: Script, stop: &AtomicBool) {
+    let producer = TestClient::connect(bootstrap);
+    let mut member = Member::join(bootstrap, name, name);
     let (started, mut end, mut position, mut before, mut next_commit) = (Instant::now(), 0, 0.0, 0.0, 0.0);
     while !stop.load(Ordering::Relaxed) {
         let now = started.elapsed().as_secs_f64();
@@ -82,14 +129,11 @@ fn run(bootstrap: String, name: &str, script: Script, stop: &AtomicBool) {
             assert_eq!(producer.produce(name, 0, batch(BuilderOptions::default(), due, script.age_ms)).error_code, 0);
             end += due;
         }
-        runtime.block_on(async {
-            if now >= next_commit {
-                member.commit_at(&[((name.to_owned(), 0), position as i64)]).await.unwrap();
-                next_commit = now + script.commit_interval_s;
-            }
-            member.poll(Duration::from_millis(10)).await.unwrap();
-            tokio::time::sleep(TICK).await;
-        });
+        if now >= next_commit {
+            member.commit(name, position as i64);
+            next_commit = now + script.commit_interval_s;
+        }
+        member.poll();
     }
-    runtime.block_on(member.close()).unwrap();
+    member.leave();
 }

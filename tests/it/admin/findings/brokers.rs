@@ -1,0 +1,166 @@
+//! Incidents of brokers and controllers.
+
+use std::hash::{BuildHasher as _, RandomState};
+use std::process::Command;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::Duration;
+
+use logbus::wire::api::ApiKey;
+use logbus::wire::messages::api_versions::ApiVersionsRequest;
+use logbus::wire::messages::metadata::MetadataRequest;
+
+use super::frontends::{Frontends, Outcome};
+use super::nodes::{self, Nodes};
+use super::start;
+use super::traffic::{STEADY, Script, Traffic};
+use crate::support::apache_kafka::ApacheKafka;
+use crate::support::certificates::certificate;
+use crate::support::faults::{proxied_broker, rewrite_responses};
+use crate::support::harness::{TinyDisk, free_port, skip};
+use crate::support::local_cluster::LocalCluster;
+use crate::support::node::{CLUSTER, Node};
+use crate::support::node_cluster::NodeCluster;
+use crate::support::test_client::TestClient;
+
+pub fn a_dead_cluster_is_unreachable() -> Outcome {
+    let (mut broker, frontends) = start();
+    frontends.agree_on(&[]);
+    broker.kill();
+    Some(frontends.agree_on(&["fail cluster-unreachable"]))
+}
+
+pub fn the_only_controller_dies() -> Outcome {
+    let mut nodes = Nodes::start(1, &[""]);
+    let frontends = Frontends::start(&nodes.bootstrap);
+    frontends.agree_on(&[]);
+    nodes.controllers[0].kill();
+    Some(frontends.agree_on(&["fail no-controller"]))
+}
+
+pub fn one_of_three_controllers_dies() -> Outcome {
+    let mut nodes = Nodes::start(3, &[""]);
+    let frontends = Frontends::start(&nodes.bootstrap);
+    nodes.controllers[0].kill();
+    Some(frontends.agree_on(&["fail quorum-degraded"]))
+}
+
+pub fn a_dead_broker_is_one_finding() -> Outcome {
+    let cluster = LocalCluster::start(3, &[]);
+    cluster.tool("topics create clicks -p 12 -r 3");
+    cluster.tool("topics create lone --assignment 3");
+    cluster.tool("groups reset-offsets g --topic lone --to-earliest --execute");
+    cluster.wait_until_in_sync();
+    let frontends = Frontends::start(cluster.bootstrap());
+    cluster.run_ok("kill 3");
+    let compared = frontends.agree_on(&["fail broker-down:3"]);
+    let isr = frontends.run("isr").out;
+    assert!(isr.lines().count() == 3 && isr.contains("topics: clicks (12), lone (1), __consumer_offsets"), "{isr}");
+    assert_eq!(frontends.run("isr clicks -o wide").out.lines().count(), 13);
+    Some(compared)
+}
+
+pub fn a_throttled_follower_lags() -> Outcome {
+    // If the test machine's disk were nearly full, that would be reported as the cause of the lag.
+    let disk = TinyDisk::mount("a lagging follower", 100)?;
+    let mut nodes = Nodes::start(1, &["", &format!("log.dirs={}", disk.path().display())]);
+    let frontends = Frontends::start(&nodes.bootstrap);
+    frontends.tool("topics create t --assignment 1:2 -c min.insync.replicas=1");
+    frontends.tool("brokers throttle --rate 1kB");
+
+    nodes.brokers[1].stop();
+    frontends.tool("bench produce t -n 20000 -s 1000");
+    nodes.brokers[1].restart();
+    Some(frontends.agree_on(&["fail replicas-lagging:2"]))
+}
+
+pub fn a_node_stays_down_after_a_crash_of_all_nodes() -> Outcome {
+    let mut cluster = NodeCluster::start(3, "min.insync.replicas=2");
+    cluster.tool("topics create t --assignment 0:1:2");
+    cluster.produce(0, "t", b"a");
+
+    // Stop all nodes first, so that no controller sees another node die.
+    let pids = cluster.nodes.iter().map(|node| node.pid().to_string());
+    assert!(Command::new("sh").args(["-c", "kill -STOP $*", "sh"]).args(pids).status().unwrap().success());
+    cluster.nodes.iter_mut().for_each(Node::kill);
+    cluster.nodes[..2].iter_mut().for_each(Node::restart);
+    cluster.nodes[..2].iter().for_each(|node| node.wait_for_status("ready"));
+    Some(Frontends::start(cluster.address(0)).agree_on(&["fail recovery-waiting", "fail broker-down:2"]))
+}
+
+pub fn a_logbus_broker_joins_a_kafka_controller() -> Outcome {
+    let controller = format!("127.0.0.1:{}", free_port());
+    let quorum = format!("controller.quorum.bootstrap.servers={controller}");
+    let listeners = format!("listeners=PLAINTEXT://127.0.0.1:{{port}},CONTROLLER://{controller}");
+    let directory = tempfile::tempdir().unwrap();
+    let kafka = ApacheKafka::start_with("a Kafka controller", directory, &[&listeners, &quorum], &["-t", CLUSTER])?;
+    let (broker, _) = nodes::start_broker(2, &quorum);
+    broker.wait_for_status("ready");
+
+    let frontends = Frontends::start(&kafka.bootstrap());
+    frontends.tool("topics create t --assignment 1:2");
+    Some(frontends.agree_on(&["warn power-cut-protection-off"]))
+}
+
+/// Since Kafka 3.7, all replicas are always enough. The proxy makes the broker look older.
+pub fn an_old_broker_has_fewer_replicas_than_min_isr() -> Outcome {
+    let older = rewrite_responses::<ApiVersionsRequest>(|response| {
+        for api in response.api_keys.iter_mut().filter(|api| api.api_key == ApiKey::DescribeCluster.code()) {
+            api.max_version = 0;
+        }
+    });
+    let (_broker, proxy) = proxied_broker(&[], vec![older]);
+    TestClient::connect(&proxy).create("t", 1, &["min.insync.replicas=2"]);
+    Some(Frontends::start(&proxy).agree_on(&["fail under-min-isr"]))
+}
+
+/// A constant delay would count as distance, so the proxy delays only some responses.
+pub fn some_responses_are_delayed() -> Outcome {
+    let responses = AtomicUsize::new(0);
+    let delay = rewrite_responses::<ApiVersionsRequest>(move |_| {
+        if responses.fetch_add(1, Ordering::Relaxed).is_multiple_of(3) {
+            std::thread::sleep(Duration::from_millis(200));
+        }
+    });
+    let (_broker, proxy) = proxied_broker(&[], vec![delay]);
+    let frontends = Frontends::start(&proxy).with_health_options("--p99 100ms");
+    Some(frontends.agree_on(&["fail slow-requests"]))
+}
+
+/// A real follower cannot be made to flap within every sample, so the proxy adds one to random ISRs.
+pub fn isrs_differ_in_every_response() -> Outcome {
+    let flap = rewrite_responses::<MetadataRequest>(|response| {
+        let random = RandomState::new();
+        for partition in response.topics.iter_mut().flat_map(|topic| &mut topic.partitions) {
+            if random.hash_one(partition.partition_index).is_multiple_of(2) {
+                partition.isr_nodes.push(2);
+            }
+        }
+    });
+    let (_broker, proxy) = proxied_broker(&[], vec![flap]);
+    TestClient::connect(&proxy).create("t", 60, &[]);
+    Some(Frontends::start(&proxy).agree_on(&["fail isr-flapping"]))
+}
+
+pub fn producers_exceed_the_network_capacity() -> Outcome {
+    let (broker, frontends) = start();
+    let script = Script { produced: |s| 2_000.0 * s, capacity: 1e6, ..STEADY };
+    let _traffic = Traffic::start(&broker.bootstrap(), "g", script);
+    Some(frontends.with_health_options("--network 1kB").agree_on(&["fail network-saturated"]))
+}
+
+pub fn a_certificate_has_five_days_left() -> Outcome {
+    let files = tempfile::tempdir().unwrap();
+    let Some(keystore) = certificate(files.path(), 5) else {
+        skip("an expiring certificate", "no openssl");
+        return None;
+    };
+    let port = free_port();
+    let listeners = format!("PLAINTEXT://127.0.0.1:{},SSL://localhost:{port}", free_port());
+    let config = format!("listeners={listeners}\nssl.keystore.type=PEM\nssl.keystore.location={}", keystore.display());
+    let _nodes = Nodes::start(1, &[&config]);
+
+    let trusted = files.path().join("short.crt");
+    let client =
+        format!("security.protocol=SSL\nssl.truststore.type=PEM\nssl.truststore.location={}", trusted.display());
+    Some(Frontends::with(&format!("localhost:{port}"), &client).agree_on(&["warn certificate-expiring"]))
+}

@@ -1,0 +1,181 @@
+//! Incidents of consumer groups.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use logbus::client::{ClientConfig, Cluster};
+use logbus::model::{ErrorCode, TimestampMs};
+use logbus::wire::messages::offset_fetch::OffsetFetchRequest;
+
+use super::frontends::{Frontend, Frontends, Outcome};
+use super::traffic::{Member, STEADY, Script, Traffic};
+use super::{HOUR_MS, start, start_with};
+use crate::support::faults::{proxied_broker, rewrite_responses, when_enabled};
+use crate::support::harness::{Broker, wait_until};
+use crate::support::test_client::{TestClient, batch_of};
+
+const SERVICE: &str = "logbus.groups.services=g";
+
+/// Creates the topic `t` with ten records of 1 kB.
+fn fill(bootstrap: &str, configs: &[&str]) {
+    let client = TestClient::connect(bootstrap);
+    client.create("t", 1, configs);
+    for _ in 0..10 {
+        assert_eq!(client.produce("t", 0, batch_of(&[b'x'; 1_000], TimestampMs::now())).error_code, 0);
+    }
+}
+
+/// Commits an offset of `t` for the group `g`.
+fn commit(bootstrap: &str, offset: i64) {
+    tokio::runtime::Runtime::new().unwrap().block_on(async {
+        let cluster = Cluster::new(ClientConfig::new(vec![bootstrap.to_owned()]));
+        cluster.commit_offsets("g", &[(("t".to_owned(), 0), offset)]).await.unwrap();
+    });
+}
+
+/// Lets a member of `g` commit each offset of `t` up to this one, and leave.
+fn consume_and_leave(bootstrap: &str, end: i64) {
+    let mut member = Member::join(bootstrap, "g", "t");
+    for offset in 1..=end {
+        member.poll();
+        member.commit("t", offset);
+    }
+    member.leave();
+}
+
+#[test]
+#[ignore = "slow: make test-full"]
+fn a_backfill_with_old_timestamps_falls_behind() {
+    let (broker, frontends) = start();
+    let _traffic = Traffic::start(&broker.bootstrap(), "g", Script { capacity: 40.0, age_ms: HOUR_MS, ..STEADY });
+    frontends.agree_on(&["warn group-falling-behind:g"]);
+}
+
+pub fn a_surge_falls_behind() -> Outcome {
+    let (broker, frontends) = start();
+    let _traffic = Traffic::start(&broker.bootstrap(), "g", Script { capacity: 10.0, ..STEADY });
+    Some(frontends.agree_on(&["warn group-falling-behind:g"]))
+}
+
+pub fn a_slow_group_is_late_once_its_records_wait_for_longer_than_its_limit() -> Outcome {
+    let (broker, frontends) = start_with("logbus.lag.max.time=10s");
+    let _traffic = Traffic::start(&broker.bootstrap(), "g", Script { capacity: 10.0, ..STEADY });
+    Some(frontends.agree_on(&["fail high-lag:g"]))
+}
+
+pub fn a_stalled_group_fails_however_small_its_lag() -> Outcome {
+    let (broker, frontends) = start_with("logbus.lag.max.time=10s");
+    let _traffic = Traffic::start(&broker.bootstrap(), "g", Script { produced: |_| 9.0, stuck_at: 6.0, ..STEADY });
+    let compared = frontends.agree_on(&["fail group-stalled:g"]);
+    let health = frontends.run("health --disk 100");
+    assert!(health.code == 5 && health.out.contains("group g is stalled"), "{}", health.out);
+    Some(compared)
+}
+
+pub fn a_stopped_service_stays_stopped_after_a_reset() -> Outcome {
+    let (broker, frontends) = start_with(SERVICE);
+    let traffic = Traffic::start(&broker.bootstrap(), "g", Script { produced: |_| 9.0, stuck_at: 6.0, ..STEADY });
+    assert!(wait_until(|| frontends.run("groups describe g -o csv --columns committed --no-headers").out == "6\n"));
+    drop(traffic);
+    let compared = frontends.agree_on(&["warn group-stopped:g"]);
+    assert_eq!(frontends.run("groups reset-offsets g --topic g --to-offset 7 --execute").code, 0);
+    for frontend in Frontend::SAMPLING.into_iter().chain(Frontend::POLLING) {
+        assert_eq!(frontends.read(frontend), Some(["warn group-stopped:g".to_owned()].into()), "{frontend:?}");
+    }
+    Some(compared)
+}
+
+pub fn a_service_with_an_offset_past_the_log_end_warns() -> Outcome {
+    let (broker, frontends) = start_with(SERVICE);
+    TestClient::connect(&broker.bootstrap()).create("t", 1, &[]);
+    commit(&broker.bootstrap(), 50);
+    Some(frontends.agree_on(&["warn group-past-end:g"]))
+}
+
+pub fn a_member_skips_the_backlog_and_never_commits() -> Outcome {
+    let broker = Broker::start();
+    fill(&broker.bootstrap(), &[]);
+    // A member that joins soon after a record was produced may have read it.
+    std::thread::sleep(Duration::from_secs(6));
+    let mut member = Member::join(&broker.bootstrap(), "g", "t");
+    let _polls = Traffic::repeat(move || member.poll());
+
+    let frontends = Frontends::start(&broker.bootstrap());
+    Some(frontends.agree_on(&["warn group-no-commits:g"]))
+}
+
+pub fn a_member_crashes_in_a_loop() -> Outcome {
+    let broker = Broker::with(&["group.initial.rebalance.delay.ms=0"]);
+    let bootstrap = broker.bootstrap();
+    fill(&bootstrap, &[]);
+    consume_and_leave(&bootstrap, 8);
+    let frontends = Frontends::with(&bootstrap, SERVICE);
+    let _restarts = Traffic::repeat(move || {
+        let member = Member::join(&bootstrap, "g", "t");
+        std::thread::sleep(Duration::from_secs(5));
+        member.leave();
+    });
+
+    // Until its next commit is overdue, the group looks healthy whenever it has a member.
+    std::thread::sleep(Duration::from_secs(35));
+    Some(frontends.agree_on(&["warn group-rebalancing:g"]))
+}
+
+pub fn a_service_is_reset_to_an_earlier_offset() -> Outcome {
+    let (broker, frontends) = start_with(SERVICE);
+    fill(&broker.bootstrap(), &[]);
+    consume_and_leave(&broker.bootstrap(), 8);
+    frontends.agree_on(&["warn group-stopped:g"]);
+
+    frontends.tool("groups reset-offsets g --topic t --to-offset 2 --execute");
+    Some(frontends.agree_on(&["warn group-rewound:g", "warn group-stopped:g"]))
+}
+
+pub fn a_backlog_exceeds_the_retention_size() -> Outcome {
+    let (broker, frontends) = start_with(SERVICE);
+    fill(&broker.bootstrap(), &["retention.bytes=5000"]);
+    consume_and_leave(&broker.bootstrap(), 1);
+    Some(frontends.agree_on(&["warn unread-expiring:g", "warn group-stopped:g"]))
+}
+
+pub fn a_backlog_is_trimmed() -> Outcome {
+    let (broker, frontends) = start_with(SERVICE);
+    fill(&broker.bootstrap(), &[]);
+    consume_and_leave(&broker.bootstrap(), 2);
+    frontends.tool("topics trim t --offset 6 --yes");
+    Some(frontends.agree_on(&["fail unread-deleted:g", "warn group-stopped:g"]))
+}
+
+pub fn an_acl_hides_a_group() -> Outcome {
+    let broker = Broker::with(&[
+        "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+        "allow.everyone.if.no.acl.found=true",
+    ]);
+    fill(&broker.bootstrap(), &[]);
+    consume_and_leave(&broker.bootstrap(), 2);
+    let frontends = Frontends::with(&broker.bootstrap(), SERVICE);
+    frontends.agree_on(&["warn group-stopped:g"]);
+
+    frontends.tool("acls add --deny User:ANONYMOUS --group g");
+    Some(frontends.agree_on(&["warn groups-hidden"]))
+}
+
+pub fn offsets_cannot_be_fetched_for_five_minutes() -> Outcome {
+    let is_failing = Arc::new(AtomicBool::new(false));
+    let fail = rewrite_responses::<OffsetFetchRequest>(|response| {
+        for group in &mut response.groups {
+            group.error_code = ErrorCode::UnknownServerError.code();
+            group.topics.clear();
+        }
+    });
+    let (_broker, proxy) = proxied_broker(&[], vec![when_enabled(&is_failing, fail)]);
+    fill(&proxy, &[]);
+    commit(&proxy, 10);
+    let frontends = Frontends::start(&proxy);
+    frontends.agree_on(&[]);
+
+    is_failing.store(true, Ordering::Relaxed);
+    std::thread::sleep(Duration::from_secs(300));
+    Some(frontends.agree_on(&["warn group-unknown:g"]))
+}
