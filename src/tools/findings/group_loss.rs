@@ -19,7 +19,8 @@ pub(crate) fn evaluate(group: &str, states: &[PartitionState<'_>]) -> Option<(Fi
     let (what, short) = if skipping.is_empty() {
         (format!("lost {lost} to deletion before it read them"), format!("{lost} deleted unread"))
     } else {
-        (format!("skipped {lost} after deletion overtook it"), format!("{lost} skipped"))
+        // A consumer that reads its whole backlog between two commits looks the same.
+        (format!("may have skipped {lost} after deletion overtook it"), format!("up to {lost} skipped"))
     };
     let cause = format!("group {group} {what} ({topic}-{partition}{more})");
 
@@ -39,5 +40,6 @@ fn describe_reset(group: &str, states: &[&PartitionState<'_>]) -> String {
     let partitions = format!("{}:{}", states[0].topic, indexes.join(","));
     let reset =
         SuggestedCommand::new("groups reset-offsets").arg(group).option("--topic", &partitions).flag("--to-earliest");
-    format!("stop its consumers and run `{reset}` to recover {}", count(records as usize, "skipped record"))
+    let skipped = count(records as usize, "skipped record");
+    format!("if its auto.offset.reset is latest, stop its consumers and run `{reset}` to recover {skipped}")
 }

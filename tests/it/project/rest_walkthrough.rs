@@ -4,7 +4,7 @@ use std::process::{Command, Stdio};
 
 use serde_json::Value;
 
-use crate::support::harness::{command_result, repository, skip, wait_until};
+use crate::support::harness::{command_result, logbus_bin, repository, skip, wait_until};
 use crate::support::http::send_to;
 use crate::support::local_cluster::LocalCluster;
 
@@ -35,8 +35,7 @@ fn curl_walkthrough_runs_as_documented() {
     let id = ask("GET", "/v3/clusters", "").json()["data"][0]["cluster_id"].as_str().unwrap().to_owned();
     let at = format!("/v3/clusters/{id}");
     let record = |time: &str| format!(r#"{{"value": {{"type": "STRING", "data": "v"}}, "timestamp": "{time}"}}"#);
-    // Records of this age show that the group without consumers is abandoned, so that it is not in doubt.
-    let records = format!("{}{}", record("-48h").repeat(10), record("-1m").repeat(5));
+    let records = format!("{}{}", record("-2h").repeat(10), record("-1m").repeat(5));
     let sent = ask("POST", &format!("{at}/topics/orders/records"), &records);
     assert_eq!((sent.status, sent.body.lines().count()), (200, 15), "{}", sent.body);
     cluster.tool("groups reset-offsets billing --topic orders --to-offset 2 --execute");
@@ -45,8 +44,10 @@ fn curl_walkthrough_runs_as_documented() {
     // Relax the health limits, whose defaults assume an otherwise idle machine.
     let script = script("## Common on-call tasks with curl").replace("localhost:8082", &admin);
     let script = script.replace("$at/health\"", "$at/health?disk_percent=100&p99_ms=60000\"");
+    let consume = format!("'{}' consume orders -g billing -n 13 -b {}", logbus_bin().display(), cluster.bootstrap());
+    let script = script.replace("# Start the consumers again", &format!("{consume} >/dev/null\n#"));
     // A loop of the script must not outlast the test.
-    let script = script.replace("do sleep 1; done", "do sleep 1; [ $((tries += 1)) -lt 120 ]; done");
+    let script = script.replace("do sleep 1; done", "do sleep 1; [ $((tries += 1)) -lt 60 ]; done");
     let script = format!("tries=0\n{script}");
     let run = command_result(Command::new("sh").args(["-euc", &script]).stdin(Stdio::null()).output().unwrap());
     let lines: Vec<&str> = run.out.lines().collect();

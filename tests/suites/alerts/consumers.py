@@ -371,6 +371,8 @@ class Fleet:
     def split(self):
         """Each member reads a topic of its own, and one of them crashes."""
         self._application("split").start(self._stack)
+        # If the other member joined first, this one could be its replacement, as in `rolled`.
+        time.sleep(20)
         application = self._service(self._application("refunds", group="split"))
         application.is_down = True
         self._pages("split", ["group-stopped"], application.restart, topic="refunds")

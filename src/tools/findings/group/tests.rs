@@ -91,7 +91,7 @@ fn a_group_in_doubt_is_unknown_and_names_the_setting_that_decides() {
 fn a_jump_to_the_log_end_names_the_reset_that_recovers_it() {
     let jumped = Assessment { lost: Some(8_000), recoverable: 7_300, ..of(Condition::Ok) };
     let finding = group(&[(0, of(Condition::Ok)), (0, jumped)]).findings.remove(0);
-    assert_eq!(finding.cause, "group g skipped 8,000 records after deletion overtook it (t-1)");
+    assert_eq!(finding.cause, "group g may have skipped 8,000 records after deletion overtook it (t-1)");
     let reset = "`logbus groups reset-offsets g --topic t:1 --to-earliest` to recover 7,300";
     assert!(finding.effects[1].contains(reset), "{finding}");
 }

@@ -175,6 +175,12 @@ impl Run<'_> {
         self.add_uncommitted(&open).await?;
         self.estimate_arrivals(&open).await;
         self.gather(&open, true).await;
+
+        // Among busy groups, the latest commits may not reach back to the departure of a topic's consumer.
+        open.retain(|slot| self.groups[*slot].may_have_lost_consumer());
+        let read = self.read_commits(&open, Extent::DEEP).await;
+        read.iter().for_each(|slot| self.groups[*slot].start_again());
+        self.gather(&read, true).await;
         Ok(started)
     }
 

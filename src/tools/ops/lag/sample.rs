@@ -8,8 +8,8 @@ use crate::groups::{DescribedGroup, PartitionLag};
 use crate::transactions::HeldBack;
 use logbus_client::At;
 use logbus_lag::{
-    Assessment, Condition, Expectation, Gap, GroupPoll, GroupState, NextRecord, PROMPT_MS, PartitionPoll, ReadError,
-    Status, Supervision,
+    ABANDONED_MS, Assessment, Condition, Expectation, Gap, GroupPoll, GroupState, NextRecord, PROMPT_MS, PartitionPoll,
+    ReadError, Status, Supervision,
 };
 
 /// The default `auto.commit.interval.ms`. A shorter sample says nothing about the consume rate, unless it was requested.
@@ -71,7 +71,7 @@ impl SampledGroup {
         };
         self.is_settled = !self.verdicts.is_empty() && self.verdicts.iter().all(is_prompt);
         if !self.is_settled {
-            self.state = GroupState::default();
+            self.start_again();
         }
     }
 
@@ -168,6 +168,19 @@ impl SampledGroup {
             verdict.is_in_doubt || verdict.condition == Condition::Pending && !verdict.should_run
         };
         self.lacks_role() && self.verdicts.iter().any(is_open)
+    }
+
+    /// Returns whether a topic that no member reads has overdue records, and its consumer may have left within a day.
+    pub(super) fn may_have_lost_consumer(&self) -> bool {
+        let is_recent_backlog = |ms: i64| (self.expectation.limit_ms..ABANDONED_MS).contains(&ms);
+        self.verdicts.iter().any(|verdict| {
+            verdict.condition == Condition::Unsubscribed && verdict.age.is_some_and(|age| is_recent_backlog(age.ms))
+        })
+    }
+
+    /// Forgets the polls so far. Only the first history that it gets shows why a topic has no member.
+    pub(super) fn start_again(&mut self) {
+        self.state = GroupState::default();
     }
 
     /// Returns whether it is running, and older commits could show that it is a service.

@@ -158,8 +158,9 @@ impl Frontends {
         let all = Vec::from_iter(alerts.into_iter().chain(Frontend::POLLING).chain(Frontend::SAMPLING));
 
         for &frontend in &all {
-            // A sample of an unreachable cluster is an error.
-            let has_result = !(kinds.contains(&Kind::ClusterUnreachable) && Frontend::SAMPLING.contains(&frontend));
+            // A sample of an unreachable cluster is an error, and so is every route below `/v3/clusters/{id}`.
+            let needs_cluster = Frontend::SAMPLING.contains(&frontend) || frontend == Frontend::RestPicture;
+            let has_result = !(needs_cluster && kinds.contains(&Kind::ClusterUnreachable));
             let expected = has_result.then(|| share_of(frontend));
             let mut last = None;
             let agrees = wait_until(|| {

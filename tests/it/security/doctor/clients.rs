@@ -1,12 +1,8 @@
 //! Problems between a client and a node that has one listener of each kind.
 
 use std::fs;
-use std::path::{Path, PathBuf};
-use std::process::Command;
 
-use logbus::credentials::format_time;
-use logbus::model::TimestampMs;
-
+use crate::support::certificates::certificate;
 use crate::support::harness::{CommandResult, command_result, free_port, logbus, skip, wait_until};
 use crate::support::node::Node;
 use crate::support::tls_proxy::fixture;
@@ -250,34 +246,4 @@ fn health_warns_about_a_certificate_that_expires_soon() {
     assert!(check["detail"].as_str().unwrap().starts_with("broker 1: CN=short expires in "), "{check}");
     assert_eq!(health("--strict").0, 5);
     assert_eq!(health("--certificate 1h").1["level"], "ok");
-}
-
-/// The config file for `openssl ca`.
-const CA_CONFIG: &str = "[ca]\ndefault_ca=own\n[own]\ndatabase=index.txt\nserial=serial\nnew_certs_dir=.\ndefault_md=sha256\n\
-                         policy=any\nx509_extensions=names\n[any]\ncommonName=supplied\n[names]\n\
-                         subjectAltName=DNS:localhost\n[req]\ndistinguished_name=dn\n[dn]\n";
-
-/// Creates a keystore with a self-signed certificate for `localhost` that is 100 days old and expires in `days` days.
-fn certificate(directory: &Path, days: i64) -> Option<PathBuf> {
-    let run = |words: &str| {
-        let made = Command::new("openssl").args(words.split(' ')).current_dir(directory).output().ok()?;
-        assert!(made.status.success(), "{words}\n{}", String::from_utf8_lossy(&made.stderr));
-        Some(())
-    };
-    let day = |days: i64| {
-        let seconds = TimestampMs::now().0 / 1000 + days * 24 * 3600;
-        format_time(seconds).replace(['-', ' ', ':'], "")
-    };
-    fs::write(directory.join("ca.cnf"), CA_CONFIG).unwrap();
-    fs::write(directory.join("index.txt"), "").unwrap();
-    let key = "-newkey ec -pkeyopt ec_paramgen_curve:prime256v1 -nodes -keyout short.key";
-    run(&format!("req -config ca.cnf -new {key} -subj /CN=short -out short.csr"))?;
-    let (from, to) = (day(-100), day(days));
-    run(&format!(
-        "ca -batch -config ca.cnf -selfsign -keyfile short.key -in short.csr -out short.crt -notext -create_serial \
-         -startdate {from} -enddate {to}"
-    ))?;
-    let text = ["short.key", "short.crt"].map(|name| fs::read_to_string(directory.join(name)).unwrap()).concat();
-    fs::write(directory.join("short.pem"), text).unwrap();
-    Some(directory.join("short.pem"))
 }
