@@ -99,11 +99,21 @@ impl Properties {
 
     /// Returns the text that `Properties.store` writes, without its comment lines: one escaped ASCII entry per line.
     pub fn to_text(&self) -> String {
+        self.render(Field::Value)
+    }
+
+    /// Like [`Properties::to_text`], without the escapes that a value does not need. A script can then search for it.
+    #[doc(hidden)]
+    pub fn to_editable_text(&self) -> String {
+        self.render(Field::EditableValue)
+    }
+
+    fn render(&self, values: Field) -> String {
         let mut out = String::new();
         for (key, value) in self.iter() {
-            escape(&mut out, key, true);
+            escape(&mut out, key, Field::Key);
             out.push('=');
-            escape(&mut out, value, false);
+            escape(&mut out, value, values);
             out.push('\n');
         }
         out
@@ -199,14 +209,23 @@ fn unescape(text: &str) -> String {
     String::from_utf16_lossy(&units)
 }
 
-fn escape(out: &mut String, text: &str, is_key: bool) {
+/// The part of a line that is written, which decides its escapes.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Field {
+    Key,
+    Value,
+    EditableValue,
+}
+
+fn escape(out: &mut String, text: &str, field: Field) {
     for (at, c) in text.chars().enumerate() {
         match c {
-            ' ' if is_key || at == 0 => out.push_str("\\ "),
+            ' ' if field == Field::Key || at == 0 => out.push_str("\\ "),
             '\t' => out.push_str("\\t"),
             '\n' => out.push_str("\\n"),
             '\r' => out.push_str("\\r"),
             '\u{c}' => out.push_str("\\f"),
+            '=' | ':' | '#' | '!' if field == Field::EditableValue => out.push(c),
             '\\' | '=' | ':' | '#' | '!' => {
                 out.push('\\');
                 out.push(c);
@@ -243,6 +262,13 @@ mod tests {
         assert_eq!(p.get("list"), Some("a,b,#c"));
         assert_eq!(p.get("end"), Some("1\\"));
         assert_eq!(p.len(), 2);
+    }
+
+    #[test]
+    fn editable_text_keeps_the_punctuation_of_values() {
+        let p = Properties::from_iter([("a:b", r#"=SSL://h:1 user="x#!" \"#)]);
+        assert_eq!(p.to_editable_text(), concat!(r#"a\:b==SSL://h:1 user="x#!" \\"#, "\n"));
+        assert_eq!(Properties::parse_str(&p.to_editable_text()), p);
     }
 
     #[test]

@@ -17,9 +17,8 @@ services:
       - bash
       - -ec
       - |
-        /etc/confluent/docker/configure
-        sed -i s/unknown.invalid/localhost/ /etc/kafka/kafka.properties
-        echo authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer >> /etc/kafka/kafka.properties
+        KAFKA_AUTHORIZER_CLASS_NAME=org.apache.kafka.metadata.authorizer.StandardAuthorizer /etc/confluent/docker/configure
+        sed -i s,://unknown.invalid:9092,://localhost:9092, /etc/kafka/kafka.properties
         echo super.users=User:ANONYMOUS >> /etc/kafka/kafka.properties
         /etc/confluent/docker/ensure
         exec /etc/confluent/docker/launch

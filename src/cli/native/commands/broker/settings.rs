@@ -73,7 +73,7 @@ pub(super) fn load(args: &Broker, variables: &Variables) -> Result<Loaded, CliEr
 /// Writes a config file. Only its owner can read a new one, because it may contain passwords.
 fn write(path: &Path, properties: &Properties) -> std::io::Result<()> {
     let mut file = fs::File::options().write(true).create(true).truncate(true).mode(0o600).open(path)?;
-    file.write_all(properties.to_text().as_bytes())
+    file.write_all(properties.to_editable_text().as_bytes())
 }
 
 fn read(file: Option<&Path>) -> Result<Properties, CliError> {
