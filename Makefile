@@ -21,6 +21,12 @@ export AWS_EC2_METADATA_DISABLED := true
 
 ##@ Every day
 
+# With --examples, Cargo selects the same features as for the tests, so that both share one build.
+demo: ## Build logbus without optimization, and try it on three temporary brokers
+	@echo "This build is not optimized. For real use, run: cargo install --locked --path ."
+	cargo build --profile quick --bin logbus --examples
+	@$(QUICK) demo
+
 run: ## Start a broker on 127.0.0.1:9092, with its data in ./logbus-data
 	cargo run --release -- broker
 
@@ -38,7 +44,12 @@ check: lint-scripts clippy ## Run the linters and unit tests incrementally, for 
 # The stages never overlap, so that a test does not compete with a compiler or a browser.
 test: ## Run the quick tier, which every change must pass; installs what it needs
 	@rm -f $(LOGBUS_TEST_SKIP_LOG)
-	@scripts/stages test-prepare test-rust test-tools test-console
+	@scripts/stages test-prepare test-rust-quick test-console
+	@scripts/skip --summary
+
+test-slow: ## Run the slow tests that every change must also pass; installs what it needs
+	@rm -f $(LOGBUS_TEST_SKIP_LOG)
+	@scripts/stages test-prepare test-rust-slow test-tools
 	@scripts/skip --summary
 
 lint: ## Check formatting, lints, types and the library's API; installs what it needs
@@ -48,7 +59,7 @@ golden: ## Regenerate the committed generated files; review the diff before you 
 	UPDATE_GOLDEN=1 INSTA_UPDATE=always cargo test --profile quick
 
 test-full: export LOGBUS_TEST_NO_SKIPS = 1
-test-full: setup test lint test-release test-timing test-disk-failure $(SUITES:%=test-%) test-portable cross-check flights sim \
+test-full: setup test test-slow lint test-release test-timing test-disk-failure $(SUITES:%=test-%) test-portable cross-check flights sim \
 	chaos-xfs histories test-dist package-test
 test-full: ## Run both tiers, as root (several hours)
 	cargo test --profile quick --doc
@@ -67,7 +78,7 @@ setup: ## Install the tools of both tiers: kcat, the Python clients, Apache Kafk
 help: ## List the targets
 	@scripts/make-help
 
-##@ Parts of `make test`
+##@ Parts of `make test` and `make test-slow`
 
 setup-quick: ## Install only the tools of the quick tier
 	@scripts/setup/test-env quick
@@ -82,9 +93,15 @@ test-prepare: ## Run `setup-quick` and `test-build`
 
 # With a fixed seed, a property test cannot fail by chance. `make soak` tries other seeds.
 test-rust: export PROPTEST_RNG_SEED ?= 1
-test-rust: ## Run the quick tier's Rust tests, after `make test-prepare` (ARGS=NAME for those whose name contains NAME)
+test-rust: ## Run the Rust tests of both, after `make test-prepare` (ARGS=NAME for those whose name contains NAME)
 	TMPDIR=$$(scripts/test-tmpdir) && export TMPDIR && \
 	PATH="$$PATH:$(CURDIR)/.cache/nextest/bin" cargo nextest run --cargo-profile quick --test-threads $(TEST_THREADS) $(ARGS)
+
+test-rust-quick: ## Run those of `make test`
+	@$(MAKE) --no-print-directory test-rust ARGS="--profile quick-tier"
+
+test-rust-slow: ## Run those of `make test-slow`
+	@$(MAKE) --no-print-directory test-rust ARGS="--profile quick-tier --ignore-default-filter -E 'not default()'"
 
 test-tools: ## Run the quick parts of the suites, after `make test-prepare`
 	@$(MAKE) --no-print-directory --output-sync -j3 parity-stored commands-quick planner-quick sql-quick versions-coverage

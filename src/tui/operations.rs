@@ -131,6 +131,12 @@ pub trait Operator: Send + Sync + 'static {
         false
     }
 
+    /// Returns the lines to show below every screen.
+    #[doc(hidden)]
+    fn banner(&self) -> &[String] {
+        &[]
+    }
+
     /// Adds the options that select this cluster to a suggested command.
     #[doc(hidden)]
     fn with_connection_options(&self, command: &str) -> String {

@@ -295,8 +295,12 @@ async fn run_live(
         load_poller.sync(&model);
         if is_urgent || is_stale && Instant::now() >= next {
             let mut rows = 0;
-            let live =
-                Live { color: operator.color(), is_read_only: operator.is_read_only(), search: searcher.progress() };
+            let live = Live {
+                color: operator.color(),
+                is_read_only: operator.is_read_only(),
+                search: searcher.progress(),
+                banner: operator.banner(),
+            };
             terminal.draw(|frame| rows = draw_live(&model, live, &theme, frame.area(), frame.buffer_mut()))?;
             model = update(model, Event::Drawn(rows));
             (next, is_urgent, is_stale) = (Instant::now() + REDRAW_INTERVAL, false, false);

@@ -47,6 +47,8 @@ pub(super) struct Live<'a> {
     pub(super) is_read_only: bool,
     /// The search whose records are listed.
     pub(super) search: Option<&'a Progress>,
+    /// The lines below every screen.
+    pub(super) banner: &'a [String],
 }
 
 /// Draws the whole screen and returns how many rows fit in its main table. Works at any size: content that does not fit
@@ -56,7 +58,7 @@ pub fn draw(model: &Model, theme: &Theme, area: Rect, buf: &mut Buffer) -> usize
 }
 
 pub(super) fn draw_live(model: &Model, live: Live<'_>, theme: &Theme, area: Rect, buf: &mut Buffer) -> usize {
-    let area = area.intersection(buf.area);
+    let area = footer::draw_banner(live.banner, theme, area.intersection(buf.area), buf);
     let shown = FrameRows::new(model);
     let totals = totals(&model.picture, &shown.topics, &shown.groups);
     let body = header::draw(model, live, &totals, theme, area, buf);

@@ -14,6 +14,7 @@ mod connect;
 mod copy;
 mod dashboards;
 mod degraded_cluster;
+mod demo;
 mod doctor;
 mod dump_log_url;
 mod exit_codes;

@@ -10,10 +10,10 @@ use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::{ArgMatches, Args as _, CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
 
 use super::commands::{
-    acls, backup, bench, broker, brokers, clients, cluster, complete, configs, connectors, consume, copy, docs, doctor,
-    dump_log, explain, features, groups, health, isr, lag, links, log_dirs, manifest, metadata, metrics, migrate,
-    offsets, partitions, produce, producers, profiles, quorum, quotas, report, runbook, schemas, sim, sql, storage,
-    tokens, top, topics, transactions, undo, users, wait,
+    acls, backup, bench, broker, brokers, clients, cluster, complete, configs, connectors, consume, copy, demo, docs,
+    doctor, dump_log, explain, features, groups, health, isr, lag, links, log_dirs, manifest, metadata, metrics,
+    migrate, offsets, partitions, produce, producers, profiles, quorum, quotas, report, runbook, schemas, sim, sql,
+    storage, tokens, top, topics, transactions, undo, users, wait,
 };
 use super::error::{CliError, Exit};
 use super::{examples, kafka, nearest, overview, watch};
@@ -21,12 +21,12 @@ use super::{examples, kafka, nearest, overview, watch};
 const WELCOME: &str = "\
 logbus: a Kafka-compatible broker and the operator's toolbox, in one binary
 
+  logbus demo                            try it on three temporary brokers
   logbus broker                          start a broker on 127.0.0.1:9092
   logbus topics create clicks            create a topic
   logbus produce clicks < events.jsonl   produce one record per line
   logbus consume clicks --from-beginning read the records
   logbus lag                             show consumer lag
-  logbus topics describe clicks          show partitions, replicas and configs
 
 `logbus --help` lists every command, `logbus COMMAND --help` explains one.
 ";
@@ -42,6 +42,8 @@ pub struct Cli {
 
 #[derive(Debug, Subcommand)]
 enum Command {
+    /// Try logbus on three temporary brokers with live traffic
+    Demo(demo::Args),
     /// Start a broker
     Broker(broker::Broker),
     /// Serve the web console, REST API and metrics for any cluster
@@ -185,6 +187,7 @@ enum Command {
 impl Command {
     fn run(self) -> Result<Exit, CliError> {
         match self {
+            Command::Demo(args) => args.run(),
             Command::Broker(broker) => broker.run(),
             Command::Admin(args) => args.run(),
             Command::Cluster(verb) => verb.run(),

@@ -14,6 +14,7 @@ pub(crate) mod configs;
 pub(crate) mod connectors;
 pub(crate) mod consume;
 pub(crate) mod copy;
+pub(crate) mod demo;
 pub mod docs;
 pub(crate) mod doctor;
 pub mod dump_log;

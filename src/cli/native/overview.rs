@@ -21,7 +21,7 @@ const GROUPS: &[(&str, &[&str])] = &[
     ("Configuration", &["configs", "quotas", "export", "plan", "apply", "undo"]),
     ("Security", &["acls", "users", "tokens"]),
     ("Running a broker and reading its files", &["broker", "storage", "dump-log", "metadata", "bench"]),
-    ("Setup", &["profiles", "links", "completions", "man"]),
+    ("Setup", &["demo", "profiles", "links", "completions", "man"]),
 ];
 
 const FOOTER: &str = "\

@@ -47,6 +47,20 @@ pub(super) fn draw_notice(model: &Model, theme: &Theme, area: Rect, buf: &mut Bu
     }
 }
 
+/// Draws these lines at the bottom, unless the screen is too short. Returns the area above them.
+pub(super) fn draw_banner(lines: &[String], theme: &Theme, area: Rect, buf: &mut Buffer) -> Rect {
+    let height = area.height.saturating_sub(u16::try_from(lines.len()).unwrap_or(u16::MAX));
+    if height < MIN_HEIGHT || area.width < 2 {
+        return area;
+    }
+
+    let max_width = usize::from(area.width) - 1;
+    for (y, line) in (area.y + height..).zip(lines) {
+        buf.set_stringn(area.x + 1, y, shorten(&visible_line(line), max_width), max_width, theme.heading());
+    }
+    Rect { height, ..area }
+}
+
 /// Returns the outcome of the last operation, if it is recent.
 fn notice(model: &Model, theme: &Theme) -> Option<(String, Style)> {
     let notice = model.notice.as_ref().filter(|notice| model.picture.now - notice.at < NOTICE_MS)?;

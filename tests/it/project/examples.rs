@@ -41,6 +41,7 @@ const HANDLING: &[(&str, Handling)] = &[
     ("logbus brokers rebalance", Handling::ExitCodes(&[0, 5])),
     ("logbus brokers restart", Handling::ExitCodes(&[0, 5])),
     ("logbus cluster kill 2", Handling::Cleanup("logbus cluster start 2")),
+    ("logbus demo", Handling::Skip("native::demo runs it with and without a terminal")),
     ("logbus cluster start", Handling::Skip("this test starts a cluster itself")),
     ("logbus cluster stop 3", Handling::Cleanup("logbus cluster start")),
     ("logbus copy '*' 'standby.*'", Handling::LongRunning),

@@ -16,7 +16,7 @@ from tests.suites.commands import sandbox, shell
 PROGRAMS = {"logbus", "echo", "printf", "seq", "sed", "jq", "head", "tail", "grep"}
 # An example that matches one of these cannot run here.
 SKIPPED = {
-    "starts a server": r"logbus (broker|admin|cluster (start|stop|kill)|sim|bench)(?![\w-])|&$",
+    "starts a server": r"logbus (broker|admin|demo|cluster (start|stop|kill)|sim|bench)(?![\w-])|&$",
     "has a placeholder": r"\$[\w({]|`|…|\.\.\.|\s[A-Z][A-Z_]+(\s|$)(?!.*['\"])",
     "names another host": r"://(?!(localhost|127\.0\.0\.1):8082)|[\w.-]:\d{4,5}\b(?<!localhost:9092)"
     r"(?<!127\.0\.0\.1:9092)(?<!localhost:8082)(?<!127\.0\.0\.1:8082)|--ssh|--proxy",

@@ -81,6 +81,9 @@ pub struct Args {
     /// Replication throttle per broker, in bytes per second, for a drain that is started from top
     #[arg(long, value_name = "RATE", default_value = "50MB", value_parser = execute::parse_rate)]
     throttle: u64,
+    /// A line to show below the dashboard, for `logbus demo`
+    #[arg(long, hide = true)]
+    banner: Vec<String>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
@@ -210,6 +213,7 @@ impl Args {
         let source = source.with_decoder(self.decoding.decoder(&self.connect)?.with_mask(mask));
         let source = source.with_lag_policy(self.connect.lag_policy()?);
         let runner = actions::Dialogs::new(context, self.throttle, Arc::clone(&switch), source.decoder());
+        let runner = runner.with_banner(self.banner);
         let result = match self.output {
             OutputFormat::Table => crate::note::with_client_warnings_deferred(|| {
                 runtime.block_on(tui::run_view(source, runner, options, opens_clients))

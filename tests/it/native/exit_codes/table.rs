@@ -42,6 +42,7 @@ pub(crate) const TABLE: &[Row] = &[
             ("--dir /dev/null/cluster", "cannot create /dev/null/cluster: "),
         ],
     ),
+    row("demo", "", false, &[]),
     row("cluster describe", "", true, &[]),
     row("cluster health", "--sample 0 --disk 100", true, &[]),
     row("cluster id", "", true, &[]),

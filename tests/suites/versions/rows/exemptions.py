@@ -10,7 +10,7 @@ BY_REASON = {
     "reads /metrics of a logbus broker": "metrics get, metrics list, metrics watch",
     "runs or controls logbus processes on this machine": """
         broker, bench null-broker, cluster kill, cluster pause, cluster resume, cluster start, cluster status,
-        cluster stop, kafka-server-start, kafka-server-stop""",
+        cluster stop, demo, kafka-server-start, kafka-server-stop""",
     "works on local files": """
         admin explain, backup list, backup prune, backup verify, bench floor, cluster history, completions,
         kafka-metadata, kafka-metadata-shell, kafka-storage, links install, links list, links remove, man,

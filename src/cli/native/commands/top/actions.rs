@@ -31,11 +31,16 @@ pub(super) struct Dialogs {
     pending: Mutex<Vec<(Preview, Confirm)>>,
     profiles: Arc<ProfileSwitch>,
     decoder: Arc<Decoder>,
+    banner: Vec<String>,
 }
 
 impl Dialogs {
     pub(super) fn new(context: Context, throttle: u64, profiles: Arc<ProfileSwitch>, decoder: Arc<Decoder>) -> Dialogs {
-        Dialogs { context, throttle, pending: Mutex::default(), profiles, decoder }
+        Dialogs { context, throttle, pending: Mutex::default(), profiles, decoder, banner: Vec::new() }
+    }
+
+    pub(super) fn with_banner(self, banner: Vec<String>) -> Dialogs {
+        Dialogs { banner, ..self }
     }
 
     fn action(&self, operation: Operation) -> Result<Box<dyn AnyAction>, String> {
@@ -80,6 +85,10 @@ impl Operator for Dialogs {
 
     fn color(&self) -> Option<Color> {
         self.profiles.color
+    }
+
+    fn banner(&self) -> &[String] {
+        &self.banner
     }
 
     fn is_read_only(&self) -> bool {

@@ -1,0 +1,73 @@
+//! `logbus demo` shows the product, and leaves nothing behind.
+
+use std::io::{BufRead as _, BufReader};
+use std::path::Path;
+use std::process::{Command, Stdio};
+
+use rustix::process::{Pid, Signal, kill_process};
+
+use crate::support::harness::{command_result, logbus, repository, wait_until};
+use crate::support::terminal::Terminal;
+
+/// Returns the command for a user whose home and temporary files are in `home`, and who has exported another cluster.
+fn demo(home: &Path) -> Command {
+    let mut command = logbus(["demo"]);
+    command.env("TMPDIR", home).env("HOME", home).current_dir(home);
+    command.env("LOGBUS_PROFILE", "production").env("LOGBUS_UNDO_DIR", home.join("undo"));
+    command
+}
+
+/// Returns the files in `home`, and the command lines of the processes that name it.
+fn leftovers(home: &Path) -> Vec<String> {
+    let files = std::fs::read_dir(home).unwrap().map(|entry| entry.unwrap().path().display().to_string());
+    let processes = command_result(Command::new("ps").args(["-A", "-ww", "-o", "args="]).output().unwrap()).out;
+    let own = processes.lines().filter(|line| line.contains(home.to_str().unwrap()) && line.contains("logbus-demo-"));
+    files.chain(own.map(str::to_owned)).collect()
+}
+
+#[test]
+fn without_a_terminal_it_plays_the_incident_of_the_readme() {
+    let home = tempfile::tempdir().unwrap();
+    let played = command_result(demo(home.path()).output().unwrap());
+    assert_eq!(played.code, 0, "{played:?}");
+
+    // The demo uses free ports, and prints one frame of `top`.
+    let commands = |text: &str| -> Vec<String> {
+        let lines = text.lines().filter_map(|line| line.strip_prefix("$ "));
+        let lines = lines.map(|line| line.trim_end_matches(" --base-port 9092").trim_end_matches(" --once"));
+        lines.map(|line| line.split("=127.0.0.1").next().unwrap().to_owned()).collect()
+    };
+    assert_eq!(commands(&played.out), commands(&std::fs::read_to_string(repository().join("README.md")).unwrap()));
+    for text in ["broker 3 is fenced", "the group will replay 60,000 records", "stopped node 1"] {
+        assert!(played.out.contains(text), "{text}: {}", played.out);
+    }
+    assert_eq!(leftovers(home.path()), [""; 0]);
+}
+
+#[test]
+fn a_signal_leaves_no_process_and_no_file() {
+    let home = tempfile::tempdir().unwrap();
+    let mut child = demo(home.path()).stdout(Stdio::piped()).stderr(Stdio::null()).spawn().unwrap();
+    let mut lines = BufReader::new(child.stdout.take().unwrap()).lines();
+    assert!(lines.any(|line| line.unwrap().contains("logbus produce")));
+    assert!(leftovers(home.path()).len() > 3);
+
+    kill_process(Pid::from_child(&child), Signal::HUP).unwrap();
+    assert_eq!(child.wait().unwrap().code(), Some(1));
+    assert_eq!(leftovers(home.path()), [""; 0]);
+}
+
+#[test]
+fn on_a_terminal_it_opens_top_with_traffic_and_things_to_try() {
+    let home = tempfile::tempdir().unwrap();
+    let Some(terminal) = Terminal::of("the demo on a terminal", &demo(home.path())) else { return };
+    let screen = terminal.wait_for_text("Console: http://127.0.0.1:");
+    assert!(screen.contains("to crash broker 3"), "{screen}");
+
+    terminal.press("4");
+    terminal.wait_for_text("analytics");
+    terminal.wait_for_text("falling behind");
+
+    terminal.press("q");
+    assert!(wait_until(|| leftovers(home.path()).is_empty()), "{:?}", leftovers(home.path()));
+}
