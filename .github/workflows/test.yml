@@ -25,4 +25,5 @@ jobs:
         with:
           tool: cargo-nextest
       - run: make test
+      - run: make test-slow
       - run: make lint
