@@ -1,5 +1,7 @@
 //! Lists brokers and their API versions.
 
+mod release;
+
 use std::collections::BTreeMap;
 
 use serde::Serialize;
@@ -11,6 +13,8 @@ use logbus_client::{BrokerVersions, ClientError, Cluster, Target, Topics};
 use logbus_model::SortRows as _;
 use logbus_wire::api::ApiKey;
 
+#[doc(hidden)]
+pub use self::release::releases;
 pub use crate::compat::brokers::*;
 
 /// A cluster and its brokers.

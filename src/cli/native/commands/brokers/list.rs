@@ -1,5 +1,7 @@
 //! `logbus brokers list`.
 
+use std::collections::BTreeMap;
+
 use super::load;
 use super::viewed::Viewed;
 use crate::connection::ConnectionArgs;
@@ -31,6 +33,9 @@ struct Listed<'a> {
     /// The brokers that accept no new replicas.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     cordoned: Vec<i32>,
+    /// The release of each broker that reveals it, for the wide table.
+    #[serde(skip)]
+    releases: BTreeMap<i32, String>,
 }
 
 impl Args {
@@ -39,30 +44,37 @@ impl Args {
     }
 
     fn report(self, reporter: &mut Reporter) -> Result<(), CliError> {
-        // Only the wide table has the load, because an estimate takes a second.
-        let has_load = self.output.is_wide() || self.output.is_arranged() || self.output.format == Format::Csv;
+        // Only the wide table has the load and the release, because they need more requests.
+        let is_wide = self.output.is_wide() || self.output.is_arranged() || self.output.format == Format::Csv;
         let timeout = self.connect.timeout();
         let operation = |cluster: Cluster| async move {
-            let loads = if has_load { load::alongside(&cluster, timeout, None).await } else { BrokerLoads::default() };
+            let loads = if is_wide { load::alongside(&cluster, timeout, None).await } else { BrokerLoads::default() };
             let summary = brokers::list(&cluster).await?;
             let responding =
                 summary.brokers.iter().filter(|broker| !broker.log_dirs.is_empty()).map(|broker| broker.id);
             let cordons = log_dirs::cordons(&cluster, &Vec::from_iter(responding)).await.into_iter();
             let cordoned = Vec::from_iter(cordons.filter(|(_, cordon)| cordon.is_whole).map(|(id, _)| id));
-            Ok::<_, OpsError>((summary, cordoned, loads, cluster.visibility().await?))
+            let releases = if is_wide { releases(&cluster, &summary).await } else { BTreeMap::new() };
+            Ok::<_, OpsError>((summary, cordoned, releases, loads, cluster.visibility().await?))
         };
-        let ((mut cluster, cordoned, loads, visibility), evidence) =
+        let ((mut cluster, cordoned, releases, loads, visibility), evidence) =
             self.connect.run_with_evidence("querying all brokers", operation)?;
         // In KRaft mode, Metadata names a random broker.
         cluster.controller = evidence.controller.unwrap_or(-1);
         let names = || cluster.brokers.iter().map(|b| b.id.to_string()).collect();
-        let listed = Listed { cluster: &cluster, cordoned };
+        let listed = Listed { cluster: &cluster, cordoned, releases };
         let shown = Viewed::new(&listed, visibility, reporter);
         let is_verified = evidence.has_controller() && !shown.partial_view;
         reporter.show("brokers", &shown, names, |wide, style| table(&listed, &loads, is_verified, wide, style))?;
         load::report_missing(reporter, &loads.notes, &loads.missing, &evidence);
         Ok(())
     }
+}
+
+/// Returns the releases of the brokers that have responded.
+async fn releases(cluster: &Cluster, summary: &ClusterSummary) -> BTreeMap<i32, String> {
+    let responding = summary.brokers.iter().filter(|broker| !broker.fenced && broker.silent.is_none());
+    brokers::releases(cluster, &Vec::from_iter(responding.map(|broker| broker.id))).await
 }
 
 /// Returns the STATE cell. Without an active controller the ISR is unknown, so no broker is "ok".
@@ -77,7 +89,7 @@ fn state(broker: &BrokerSummary, is_verified: bool) -> String {
 }
 
 fn table(
-    Listed { cluster, cordoned }: &Listed<'_>,
+    Listed { cluster, cordoned, releases }: &Listed<'_>,
     loads: &BrokerLoads,
     is_verified: bool,
     wide: bool,
@@ -87,6 +99,7 @@ fn table(
     if wide {
         columns.push("LOG DIRS");
         columns.extend(load::COLUMNS);
+        columns.push("RELEASE");
     }
     let mut table = Table::new(&columns);
     for b in &cluster.brokers {
@@ -104,6 +117,7 @@ fn table(
         if wide {
             row.push(b.log_dirs.iter().map(|d| d.path.as_str()).collect::<Vec<_>>().join(","));
             row.extend(load::cells(loads.of(b.id), style));
+            row.push(releases.get(&b.id).cloned().unwrap_or_default());
         }
         table.row(row);
     }
