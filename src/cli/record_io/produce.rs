@@ -93,6 +93,26 @@ impl Sender<'_> {
         Box::pin(self.read_and_send(producer, encoders, max_request_size, sent))
     }
 
+    /// Sends one record with this value, in place of the lines. The caller flushes the producer.
+    pub fn send_value<'f>(
+        &'f self,
+        value: &'f [u8],
+        producer: &'f mut Producer,
+        encoders: &'f Encoders,
+        sent: &'f mut Totals,
+    ) -> LocalBoxFuture<'f, Result<(), ActionError>> {
+        Box::pin(async move {
+            self.send_text(self.split(value, 1)?, &self.added_headers(), producer, encoders).await?;
+            sent.records += 1;
+            sent.bytes += value.len() as u64;
+            Ok(())
+        })
+    }
+
+    fn added_headers(&self) -> Vec<Header<'_>> {
+        self.headers.iter().map(|(name, value)| (name.as_bytes(), Some(value.as_bytes()))).collect()
+    }
+
     async fn read_and_send(
         &self,
         producer: &mut Producer,
@@ -103,7 +123,7 @@ impl Sender<'_> {
         let file = self.file;
         let mut input = lines::read(file, max_request_size)
             .map_err(|e| ActionError::file("open", file.unwrap_or(Path::new("stdin")), &e))?;
-        let headers: Vec<Header<'_>> = self.headers.iter().map(|(k, v)| (k.as_bytes(), Some(v.as_bytes()))).collect();
+        let headers = self.added_headers();
         let mut all_text = true;
         loop {
             let chunk = tokio::select! {
@@ -132,6 +152,10 @@ impl Sender<'_> {
                     (self.note)(format_args!("hint: use -f FILE or a pipe for longer lines"));
                     sent.truncated += 1;
                     continue;
+                }
+                if line_number == 1 && matches!(line.trim_ascii(), b"{" | b"[") && !self.is_json {
+                    (self.note)(format_args!("warning: the input looks like indented JSON, but each line is a record"));
+                    (self.note)(format_args!("hint: --one-record sends the whole input as one record"));
                 }
                 if all_text && !is_text && std::str::from_utf8(line).is_err() {
                     all_text = false;

@@ -1,6 +1,7 @@
 //! `logbus produce`.
 
 mod encoding;
+mod one_record;
 
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
@@ -25,6 +26,12 @@ pub struct Args {
     /// Read this file instead of stdin; lines may end with LF, CR or CRLF
     #[arg(short, long, value_name = "FILE")]
     file: Option<PathBuf>,
+    /// Send the whole file or stdin as one record, with its bytes unchanged
+    #[arg(long, conflicts_with = "key_separator")]
+    one_record: bool,
+    /// Send one record with this value, and read no input
+    #[arg(long, value_name = "TEXT", conflicts_with_all = ["file", "one_record", "key_separator"])]
+    value: Option<String>,
     /// Format of the lines
     #[arg(long, value_enum, value_name = "FORMAT", default_value = "text")]
     input_format: InputFormat,
@@ -99,6 +106,9 @@ impl Args {
         if self.input_format == InputFormat::Json && (self.key_separator.is_some() || self.null.is_some()) {
             return Err(CliError::usage("--key-separator and --null apply only to --input-format text"));
         }
+        if self.input_format == InputFormat::Json && (self.one_record || self.value.is_some()) {
+            return Err(CliError::usage("--one-record and --value apply only to --input-format text"));
+        }
         self.connect.set_extra(&self.properties);
         let (mut client, mut properties) = self.connect.settings()?;
         if self.quiet {
@@ -127,8 +137,14 @@ impl Args {
             properties.remove(TRANSACTIONAL_ID);
         }
         let config = ProducerConfig::from_properties(&properties)?;
+        let only_value = match &self.value {
+            Some(text) => Some(text.clone().into_bytes()),
+            None if self.one_record => Some(one_record::read(self.file.as_deref(), config.max_request_size)?),
+            None => None,
+        };
+
         let started = Instant::now();
-        let sent = block_on(self.send_all(Cluster::new(client), config))??;
+        let sent = block_on(self.send_all(Cluster::new(client), config, only_value.as_deref()))??;
         if !self.quiet {
             note!(
                 "sent {} ({}) in {}",
@@ -165,7 +181,8 @@ impl Args {
         Ok(ReplayCheck::new(partitions, expiry, TimestampMs::now()))
     }
 
-    async fn send_all(&self, cluster: Cluster, config: ProducerConfig) -> Result<Totals, CliError> {
+    /// Sends a record with `only_value`, or else the lines of the input.
+    async fn send_all(&self, cluster: Cluster, config: ProducerConfig, only_value: Option<&[u8]>) -> Result<Totals, CliError> {
         let max_request_size = config.max_request_size;
         let mut producer = Producer::new(cluster.clone(), config);
         self.prepare(&cluster, &mut producer).await?;
@@ -192,8 +209,11 @@ impl Args {
             quiet: self.quiet,
             note: note::line,
         };
-        let read =
-            sender.send_lines(&mut producer, &mut encoders, max_request_size, &mut sent).await.map_err(CliError::from);
+        let sending = match only_value {
+            Some(value) => sender.send_value(value, &mut producer, &encoders, &mut sent),
+            None => sender.send_lines(&mut producer, &mut encoders, max_request_size, &mut sent),
+        };
+        let read = sending.await.map_err(CliError::from);
         if sent.changed > 1 {
             note!(
                 "warning: {} records are sent with other bytes than were consumed",
