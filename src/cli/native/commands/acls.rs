@@ -3,6 +3,7 @@
 mod add;
 mod explain;
 mod list;
+mod others;
 mod remove;
 
 use clap::{Args, Subcommand};

@@ -1,6 +1,6 @@
 //! `logbus acls list`.
 
-use super::{Resources, names, parse_principal, table};
+use super::{Resources, names, others, parse_principal, table};
 use crate::connection::{ConnectionArgs, Controllers, block_on};
 use crate::error::{CliError, Exit};
 use crate::output::Listing;
@@ -35,7 +35,8 @@ impl Args {
     fn report(self, reporter: &mut Reporter) -> Result<(), CliError> {
         let (cluster, side) = self.connect.cluster_or_controllers(&self.controllers)?;
         let pattern = if self.applying { PatternType::Match } else { PatternType::Any };
-        let mut filters: Vec<Filter> = self.resources.patterns(pattern).iter().map(Filter::about).collect();
+        let resources = self.resources.patterns(pattern);
+        let mut filters: Vec<Filter> = resources.iter().map(Filter::about).collect();
         if filters.is_empty() {
             filters.push(Filter::default());
         }
@@ -46,6 +47,11 @@ impl Args {
         found.retain(|acl| self.principals.is_empty() || self.principals.contains(&acl.entry.principal));
         found.sort_rows();
         found.dedup();
-        reporter.show("acls", &found, || names(&found), |_, _| table(&found))
+        reporter.show("acls", &found, || names(&found), |_, _| table(&found))?;
+
+        if !self.applying {
+            others::report(&cluster, side, &resources, &self.principals);
+        }
+        Ok(())
     }
 }

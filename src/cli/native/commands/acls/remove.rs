@@ -1,6 +1,6 @@
 //! `logbus acls remove`.
 
-use super::{AclChange, Resources, parse_principal};
+use super::{AclChange, Resources, others, parse_principal};
 use crate::connection::{ConnectionArgs, Controllers};
 use crate::error::{CliError, Exit};
 use crate::output::Output;
@@ -46,11 +46,22 @@ pub struct Args {
 impl Args {
     pub(super) fn run(self) -> Result<Exit, CliError> {
         let change = AclChange::Delete(self.filters()?);
-        super::change(self.connect.context_on(&self.controllers)?, &self.output, change, !self.execute, true)
+        let (context, side) = self.connect.context_on(&self.controllers)?;
+        let cluster = context.cluster.clone();
+        let exit = super::change((context, side), &self.output, change, !self.execute, true)?;
+
+        if exit == Exit::Done {
+            others::report(&cluster, side, &self.resources.patterns(self.pattern_type()), self.principal.as_slice());
+        }
+        Ok(exit)
+    }
+
+    const fn pattern_type(&self) -> PatternType {
+        if self.prefixed { PatternType::Prefixed } else { PatternType::Literal }
     }
 
     fn filters(&self) -> Result<Vec<Filter>, CliError> {
-        let pattern = if self.prefixed { PatternType::Prefixed } else { PatternType::Literal };
+        let pattern = self.pattern_type();
         let mut filters: Vec<Filter> = self.resources.patterns(pattern).iter().map(Filter::about).collect();
         if filters.is_empty() {
             if self.principal.is_none() {
