@@ -13,6 +13,8 @@ pub(super) enum NameKind {
     Profile,
     /// Config names of the resource that the command line refers to.
     ConfigKey,
+    /// The changes that `undo` can revert.
+    Change,
 }
 
 /// The source of dynamic candidates.
@@ -286,6 +288,7 @@ pub(super) fn name_kind(path: &[&str], arg: &Arg) -> Option<NameKind> {
         (_, "TOPIC" | "TOPIC[:PARTITION]" | "TOPIC:PARTITION") | ("topic" | "topics", _) => Some(NameKind::Topic),
         (_, "GROUP") | ("group" | "groups", _) => Some(NameKind::Group),
         ("broker" | "brokers" | "broker_logger", _) => Some(NameKind::Broker),
+        (_, "CHANGE") => Some(NameKind::Change),
         ("configs", _) => Some(NameKind::ConfigKey),
         ("pairs" | "names", _) if is_under("configs") => Some(NameKind::ConfigKey),
         _ => None,
@@ -320,6 +323,7 @@ mod tests {
             ("logbus consume -b a:1 ", NameKind::Topic),
             ("logbus partitions elect ", NameKind::Topic),
             ("logbus lag ", NameKind::Group),
+            ("logbus undo ", NameKind::Change),
         ] {
             assert_eq!(at(line).values, Values::Live(wanted), "{line}");
         }

@@ -9,6 +9,8 @@ use clap::Parser;
 use super::Candidate;
 use super::line::{CompletionContext, NameKind};
 use crate::connection::{ConnectionArgs, block_on};
+use logbus_actions::undo::{ClusterIdentity, Journal};
+use logbus_cli_common::terminal::cell;
 use logbus_client::{Cluster, Topics};
 use logbus_log::files::{FileClass, replace_file};
 use logbus_machine::profiles::Profiles;
@@ -20,6 +22,8 @@ use logbus_ops::groups;
 const TIMEOUT: Duration = Duration::from_millis(900);
 /// Time to cache names, so that pressing Tab again responds at once.
 const CACHE_TTL: Duration = Duration::from_secs(5);
+/// Maximum number of changes to offer after `undo`.
+const MAX_CHANGES: usize = 20;
 
 /// The connection options, parsed the same way as in real commands.
 #[derive(Debug, Parser)]
@@ -35,7 +39,8 @@ pub(super) fn candidates(kind: NameKind, context: &CompletionContext) -> Vec<Can
     }
     let Some(cluster) = cluster(context) else { return Vec::new() };
     let resource = config_resource(context);
-    let path = cache_path(&cluster, kind, resource.as_ref());
+    // A cached list would lack the change that the user has just made.
+    let path = if kind == NameKind::Change { None } else { cache_path(&cluster, kind, resource.as_ref()) };
     if let Some(cached) = path.as_deref().and_then(read_cache) {
         return cached;
     }
@@ -130,8 +135,21 @@ async fn fetch(cluster: &Cluster, kind: NameKind, resource: Option<Resource>) ->
                     .collect(),
             )
         }
+        NameKind::Change => changes(cluster).await,
         NameKind::Profile => None,
     }
+}
+
+/// Returns `last`, and the numbers of the newest changes that can still be reverted.
+async fn changes(cluster: &Cluster) -> Option<Vec<Candidate>> {
+    let identity = ClusterIdentity::of(cluster).await.ok()?;
+    let (entries, _) = Journal::of_user()?.of_cluster(&identity).ok()?;
+
+    let mut found = vec![Candidate::new("last", "the newest change")];
+    for entry in entries.iter().filter(|entry| entry.undone_ms.is_none() && entry.is_revertible()).take(MAX_CHANGES) {
+        found.push(Candidate::new(entry.id.to_string(), &cell(&entry.title)));
+    }
+    Some(found)
 }
 
 /// Returns the cache file for a cluster and a kind of name.
