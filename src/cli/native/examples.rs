@@ -34,7 +34,9 @@ pub const EXAMPLES: &[(&str, &str)] = &[
     ),
     (
         "topics delete",
-        "logbus topics delete old-clicks                  show what would be deleted\nlogbus topics delete old-clicks --execute",
+        "logbus topics delete old-clicks                  show what would be deleted\n\
+         logbus topics delete 'old-*'                     the same for a pattern\n\
+         logbus topics delete old-clicks --execute",
     ),
     (
         "topics trim",
@@ -43,6 +45,8 @@ pub const EXAMPLES: &[(&str, &str)] = &[
     (
         "produce",
         "logbus produce clicks < events.jsonl\nprintf 'k1:v1\\n' | logbus produce clicks -k :\nlogbus produce clicks -f events.jsonl -z zstd\n\
+         logbus produce clicks --key k1 --value hello\n\
+         logbus produce clicks -f shipment.avsc --one-record   the whole file\n\
          logbus produce shipments --subject shipments-value < shipments.jsonl\n\
          logbus consume orders --from -1 --until end -f json | logbus produce mirror --input-format json",
     ),
@@ -173,7 +177,7 @@ pub const EXAMPLES: &[(&str, &str)] = &[
     ("users list", "logbus users list"),
     ("users set-scram", "printf secret | logbus users set-scram alice"),
     ("users delete-scram", "logbus users delete-scram alice"),
-    ("brokers list", "logbus brokers list\nlogbus brokers list -o wide                      with traffic and latency"),
+    ("brokers list", "logbus brokers list\nlogbus brokers list -o wide                      with traffic, latency and release"),
     ("brokers api-versions", "logbus brokers api-versions 1"),
     ("brokers describe", "logbus brokers describe 1"),
     ("brokers load", "logbus brokers load\nlogbus brokers load 1 -o wide"),

@@ -1,15 +1,23 @@
 //! `logbus topics delete`.
 
+use std::collections::BTreeSet;
+
 use crate::actions::Actions;
 use crate::connection::ConnectionArgs;
 use crate::error::{CliError, Exit};
 use crate::output::Output;
 use logbus_actions::topics::DeleteTopics;
+use logbus_client::{Metadata, Topic, Topics, glob_matches};
+use logbus_ops::topic_patterns::is_pattern;
+
+const NO_MATCH_HINT: &str =
+    "a pattern is not a regular expression: * matches any text, and ? one character; `logbus topics list` shows the topics";
 
 /// Delete topics and their records
 #[derive(Debug, clap::Args)]
 pub struct Args {
-    /// Topics to delete
+    /// Topics to delete, by name or by a pattern with * and ?. A pattern never matches an internal topic, or a name
+    /// that starts with _
     #[arg(required = true, value_name = "TOPIC")]
     names: Vec<String>,
     /// Apply the change; without this flag, only show it
@@ -18,7 +26,7 @@ pub struct Args {
     /// Only show the change (the default)
     #[arg(long, conflicts_with = "execute")]
     dry_run: bool,
-    /// Do not fail if a topic does not exist
+    /// Do not fail if a topic does not exist, or if a pattern matches none
     #[arg(long)]
     if_exists: bool,
     #[command(flatten)]
@@ -30,7 +38,42 @@ pub struct Args {
 impl Args {
     pub(super) fn run(self) -> Result<Exit, CliError> {
         let actions = Actions::new(&self.output, "delete", "topic", !self.execute)?;
-        let action = DeleteTopics { names: self.names, if_exists: self.if_exists };
+        let names = self.selected_topics()?;
+        if names.is_empty() {
+            return actions.finish("no topic matches");
+        }
+
+        let action = DeleteTopics { names, if_exists: self.if_exists };
         actions.finish_with(&self.connect.act(action, !self.execute)?.0, "add --execute to delete")
     }
+
+    /// Returns the typed names, followed by the other topics that the patterns match.
+    fn selected_topics(&self) -> Result<Vec<String>, CliError> {
+        let (patterns, mut names): (Vec<_>, Vec<_>) = self.names.iter().cloned().partition(|name| is_pattern(name));
+        if patterns.is_empty() {
+            return Ok(names);
+        }
+
+        let metadata = self.connect.run(|cluster| async move { cluster.metadata(Topics::All).await })?;
+        let mut matched = BTreeSet::new();
+        for pattern in &patterns {
+            let found = matching(&metadata, pattern);
+            if found.is_empty() && !self.if_exists {
+                return Err(CliError::failed(format!("no topic matches {pattern}")).with_hint(NO_MATCH_HINT));
+            }
+            matched.extend(found);
+        }
+
+        matched.retain(|name| !names.contains(name));
+        names.extend(matched);
+        Ok(names)
+    }
+}
+
+/// Returns the topics that a pattern selects. Services keep their state in topics such as `_schemas`, which brokers do
+/// not mark as internal.
+fn matching(metadata: &Metadata, pattern: &str) -> Vec<String> {
+    let is_selected =
+        |topic: &&Topic| !topic.internal && !topic.name.starts_with('_') && glob_matches(pattern, &topic.name);
+    metadata.topics.values().filter(is_selected).map(|topic| topic.name.clone()).collect()
 }
