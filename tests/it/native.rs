@@ -20,6 +20,7 @@ mod exit_codes;
 mod explain_throttle;
 mod flink;
 mod group_offsets;
+mod guessing;
 mod health;
 mod internal_names;
 mod lag;

@@ -6,7 +6,6 @@ use std::ffi::OsString;
 use std::process::ExitCode;
 use std::time::Duration;
 
-use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::{ArgMatches, Args as _, CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
 
 use super::commands::{
@@ -16,6 +15,7 @@ use super::commands::{
     tokens, top, topics, transactions, undo, users, wait,
 };
 use super::error::{CliError, Exit};
+use super::usage::{self, Parsed};
 use super::{examples, kafka, nearest, overview, watch};
 
 const WELCOME: &str = "\
@@ -266,13 +266,16 @@ pub fn main(args: impl IntoIterator<Item = OsString>) -> ExitCode {
         return complete::run(&args[2..]);
     }
     if let Some(broker) = parse_broker(&args) {
-        return broker.run().map_or_else(|e| e.or_help_of("logbus broker").report(), ExitCode::from);
+        return broker.run().map_or_else(|e| usage::report("logbus broker", e), ExitCode::from);
     }
     let mut definition = command();
-    let parsed = definition.try_get_matches_from_mut(&args).and_then(|m| Ok((Cli::from_arg_matches(&m)?, m)));
-    let (cli, matches) = match parsed {
+    let Parsed { matches, path } = match usage::parse(&mut definition, &args) {
         Ok(parsed) => parsed,
-        Err(e) => return report_parse_error(&args, &e),
+        Err(exit) => return exit,
+    };
+    let cli = match Cli::from_arg_matches(&matches) {
+        Ok(cli) => cli,
+        Err(e) => return usage::report(&path, CliError::usage(e.kind().to_string())),
     };
     super::follow_up::remember(definition, &matches);
     let Some(command) = cli.command else {
@@ -283,7 +286,7 @@ pub fn main(args: impl IntoIterator<Item = OsString>) -> ExitCode {
         let title: Vec<_> = args.iter().skip(1).map(|word| word.to_string_lossy()).collect();
         let mut next = Some(command);
         return watch::repeat(period, &format!("logbus {}", title.join(" ")), || match next.take() {
-            Some(command) => command.run().map_err(|e| e.or_help_of(&command_path(&args))),
+            Some(command) => command.run().map_err(|e| e.or_help_of(&path)),
             // The arguments parsed once, so they parse again.
             None => match Cli::from_arg_matches(&matches).ok().and_then(|cli| cli.command) {
                 Some(command) => command.run(),
@@ -293,7 +296,7 @@ pub fn main(args: impl IntoIterator<Item = OsString>) -> ExitCode {
     }
     let exit = match command.run() {
         Ok(exit) => exit.into(),
-        Err(e) => e.or_help_of(&command_path(&args)).report(),
+        Err(e) => usage::report(&path, e),
     };
     if exit != ExitCode::SUCCESS {
         nearest::suggest(&self::command(), &matches);
@@ -313,57 +316,6 @@ fn parse_broker(args: &[OsString]) -> Option<broker::Broker> {
 fn watch_interval(matches: &ArgMatches) -> Option<Duration> {
     let own = matches.try_get_one::<Duration>(watch::OPTION).ok().flatten().copied();
     own.or_else(|| watch_interval(matches.subcommand()?.1))
-}
-
-/// Reports a usage error as one line and a hint, or prints the requested help.
-fn report_parse_error(args: &[OsString], error: &clap::Error) -> ExitCode {
-    let is_help = error.kind() == ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand || !error.use_stderr();
-    if is_help {
-        let _ = error.print();
-        return ExitCode::from(if error.use_stderr() { 2 } else { 0 });
-    }
-    if let Some(ContextValue::String(word)) = error.get(ContextKind::InvalidSubcommand)
-        && error.kind() == ErrorKind::InvalidSubcommand
-    {
-        return unknown_command(&command_path(args), word).report();
-    }
-    let (message, mut tip) = condense_clap_error(&error.render().to_string());
-    let names_broker = ["'-b'", "'--bootstrap-server'"].iter().any(|option| message.contains(option));
-    if names_broker && command_path(args).starts_with("logbus schemas") {
-        tip = Some("pass --schema-registry URL instead (port 8082 of a logbus broker)".to_owned());
-    }
-    let error = CliError::usage(message);
-    tip.into_iter().fold(error, CliError::with_hint).or_help_of(&command_path(args)).report()
-}
-
-fn unknown_command(path: &str, word: &str) -> CliError {
-    let root = command();
-    let parent = path.split(' ').skip(1).try_fold(&root, |command, name| command.find_subcommand(name));
-    let error = CliError::usage(format!("`{path} {word}` is not a command"));
-    match parent.and_then(|parent| nearest::subcommand(parent, word)) {
-        Some(nearest) => error.with_hint(format!("did you mean `{path} {nearest}`?")),
-        None => error.with_hint(format!("`{path} --help` lists the commands")),
-    }
-}
-
-/// Extracts clap's message and optional tip as one line each. Drops the usage line, which `--help` also shows.
-fn condense_clap_error(rendered: &str) -> (String, Option<String>) {
-    let joined = |text: &str| text.split_whitespace().collect::<Vec<_>>().join(" ");
-    let message = rendered.split("\n\n").next().unwrap_or_default();
-    let tip = rendered.lines().find_map(|line| line.trim().strip_prefix("tip: "));
-    (joined(message.trim_start_matches("error: ")), tip.map(joined))
-}
-
-/// Returns the longest command path that the arguments name, such as `logbus topics list`.
-fn command_path(args: &[OsString]) -> String {
-    let mut command = command();
-    let mut path = "logbus".to_owned();
-    for word in args.iter().skip(1) {
-        let Some(sub) = word.to_str().and_then(|word| command.find_subcommand(word)).cloned() else { break };
-        path = format!("{path} {}", sub.get_name());
-        command = sub;
-    }
-    path
 }
 
 #[cfg(test)]
@@ -392,28 +344,6 @@ mod tests {
     #[test]
     fn command_definition_is_consistent() {
         command().debug_assert();
-    }
-
-    #[test]
-    fn usage_errors_are_one_line() {
-        let parse_error = |words: &[&str]| {
-            condense_clap_error(&Cli::command().try_get_matches_from(words).unwrap_err().render().to_string())
-        };
-        let (message, tip) = parse_error(&["logbus", "topics", "list", "-o", "jso"]);
-        assert_eq!(
-            message,
-            "invalid value 'jso' for '--output <FORMAT>' [possible values: table, wide, json, yaml, csv, name]"
-        );
-        assert_eq!(tip.as_deref(), Some("a similar value exists: 'json'"));
-        let (message, tip) = parse_error(&["logbus", "consume"]);
-        assert_eq!((message.as_str(), tip), ("the following required arguments were not provided: <TOPIC>...", None));
-    }
-
-    #[test]
-    fn hint_names_the_intended_command() {
-        let of = |words: &[&str]| command_path(&words.iter().map(OsString::from).collect::<Vec<_>>());
-        assert_eq!(of(&["logbus", "topics", "list", "--frob"]), "logbus topics list");
-        assert_eq!(of(&["/usr/bin/logbus", "frob"]), "logbus");
     }
 
     #[test]

@@ -177,7 +177,10 @@ pub const EXAMPLES: &[(&str, &str)] = &[
     ("users list", "logbus users list"),
     ("users set-scram", "printf secret | logbus users set-scram alice"),
     ("users delete-scram", "logbus users delete-scram alice"),
-    ("brokers list", "logbus brokers list\nlogbus brokers list -o wide                      with traffic, latency and release"),
+    (
+        "brokers list",
+        "logbus brokers list\nlogbus brokers list -o wide                      with traffic, latency and release",
+    ),
     ("brokers api-versions", "logbus brokers api-versions 1"),
     ("brokers describe", "logbus brokers describe 1"),
     ("brokers load", "logbus brokers load\nlogbus brokers load 1 -o wide"),

@@ -1,7 +1,8 @@
 //! The native commands. `commands` has one module for each, and `app` lists them.
 //!
 //! The other modules are shared, such as `connection` (connection options), `output`, `actions` (the output of a change)
-//! and `error` (exit codes and hints). Loops over records are in the crate `record_io`.
+//! and `error` (exit codes and hints). `usage` parses the command line, with `guess` for the words of other tools and
+//! `help` for the layout of `--help`. Loops over records are in the crate `record_io`.
 
 #[macro_use]
 mod note;
@@ -14,9 +15,12 @@ mod compat;
 mod confirm;
 mod connection;
 mod decoding;
+mod effect;
 mod error;
 mod examples;
 mod follow_up;
+mod guess;
+mod help;
 mod interrupt;
 mod nearest;
 mod output;
@@ -24,6 +28,7 @@ mod overview;
 mod progress;
 mod reporter;
 mod route;
+mod usage;
 mod watch;
 mod wrap;
 

@@ -6,6 +6,8 @@ use clap::{ArgMatches, Command};
 use parking_lot::Mutex;
 
 use super::connection::block_on;
+use super::effect::Effect;
+use super::guess::is_read_verb;
 use logbus_client::{ClientConfig, Cluster, Topics};
 use logbus_config::table::nearest_of;
 use logbus_ops::groups;
@@ -32,9 +34,10 @@ pub(crate) fn one_of(known: &[&str], text: &str) -> Result<String, String> {
     found.map(|name| (*name).to_owned()).ok_or_else(|| format!("expected one of {}", known.join(", ")))
 }
 
-/// Returns the subcommand of `command` that is most similar to `word`.
+/// Returns the subcommand of `command` that is most similar to `word`. For a verb that reads, it only reads too.
 pub(crate) fn subcommand<'a>(command: &'a Command, word: &str) -> Option<&'a str> {
-    let names = || command.get_subcommands().filter(|sub| !sub.is_hide_set()).map(Command::get_name);
+    let is_offered = |sub: &&Command| !sub.is_hide_set() && (!is_read_verb(word) || Effect::of(sub) == Effect::Reads);
+    let names = || command.get_subcommands().filter(is_offered).map(Command::get_name);
     let is_shuffled = |name: &&str| name.len() == word.len() && name.chars().all(|c| word.contains(c));
     let is_started = |name: &&str| word.len() > 1 && name.starts_with(word);
     nearest_of(word, names()).or_else(|| names().find(is_shuffled)).or_else(|| names().find(is_started))

@@ -26,6 +26,7 @@ const GROUPS: &[(&str, &[&str])] = &[
 
 const FOOTER: &str = "\
 Run `logbus COMMAND --help` for a command's options and examples.
+`logbus help options` explains the connection and output options.
 Kafka's tools work under their own names, as in `logbus kafka-topics --list`.";
 
 /// Replaces the flat command list in the help of `root`.

@@ -9,13 +9,13 @@ use logbus_route::{ADDRESS_MAP_CONFIG, PROXY_CONFIG, SSH_CONFIG};
 #[derive(Clone, Debug, Default, clap::Args)]
 pub(crate) struct RouteOptions {
     /// Connect through this SSH host, with your own ssh and its config
-    #[arg(long, value_name = "[USER@]HOST", help_heading = "Cluster", hide_short_help = true)]
+    #[arg(long, value_name = "[USER@]HOST", help_heading = "Cluster")]
     ssh: Option<String>,
     /// Connect through this SOCKS proxy: socks5h://HOST:PORT
-    #[arg(long, value_name = "URL", help_heading = "Cluster", hide_short_help = true, conflicts_with = "ssh")]
+    #[arg(long, value_name = "URL", help_heading = "Cluster", conflicts_with = "ssh")]
     proxy: Option<String>,
     /// Use another address in place of an advertised one; may be repeated
-    #[arg(long, value_name = "ADVERTISED=LOCAL", help_heading = "Cluster", hide_short_help = true)]
+    #[arg(long, value_name = "ADVERTISED=LOCAL", help_heading = "Cluster")]
     map_address: Vec<String>,
 }
 

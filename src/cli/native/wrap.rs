@@ -2,7 +2,8 @@
 
 use logbus_cli_common::terminal::cell;
 
-const LINE_WIDTH: usize = 80;
+/// The width of a narrow terminal.
+pub(crate) const LINE_WIDTH: usize = 80;
 
 /// Escapes text and breaks it at spaces. The first line starts with `label`, and the others with `indent` spaces.
 pub(crate) fn wrapped(label: &str, text: &str, indent: usize) -> String {

@@ -62,8 +62,8 @@ fn run(words: &str) -> CommandResult {
     command_result(logbus(words).stdin(Stdio::null()).output().unwrap())
 }
 
-/// Runs command lines concurrently. Checks each one's exit code, that stderr has only an error and a hint, and the
-/// start of the error.
+/// Runs command lines concurrently. Checks each one's exit code, that stderr has only an error, a hint and perhaps
+/// examples, and the start of the error.
 fn assert_failures(lines: Vec<(String, i32, String)>) {
     let mut wrong = Vec::new();
     // Run in small batches: a broker that gets all requests at once responds slowly, and the commands time out.
@@ -74,7 +74,8 @@ fn assert_failures(lines: Vec<(String, i32, String)>) {
         });
         for ((words, code, beginning), ran) in some.iter().zip(all) {
             // A broker also logs to stderr. Its lines start with a timestamp.
-            let stderr: Vec<&str> = ran.err.lines().filter(|line| !line.starts_with("20")).collect();
+            let before_examples = ran.err.split("\nExamples:\n").next().unwrap_or_default();
+            let stderr: Vec<&str> = before_examples.lines().filter(|line| !line.starts_with("20")).collect();
             let is_expected = matches!(*stderr, [error, hint]
                 if error.strip_prefix("error: ").is_some_and(|error| error.starts_with(beginning.as_str()))
                     && hint.strip_prefix("hint: ").is_some_and(|hint| !hint.is_empty()));

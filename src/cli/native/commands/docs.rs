@@ -4,6 +4,9 @@
 use std::io::Write as _;
 use std::path::{Path, PathBuf};
 
+use clap::Arg;
+use clap::builder::Resettable;
+
 use super::complete::scripts::{Shell, script};
 use crate::app::command;
 use crate::error::{CliError, Exit};
@@ -72,7 +75,11 @@ pub fn pages() -> Result<Vec<(String, String)>, CliError> {
 fn collect(command: &clap::Command, name: &str, pages: &mut Vec<(String, String)>) -> Result<(), CliError> {
     let mut out = Vec::new();
     let title: &'static str = name.to_owned().leak();
-    let page = clap_mangen::Man::new(command.clone().name(title)).title(title).manual("logbus");
+    // clap's long text says that `-h` is shorter than `--help`, but both print the same.
+    let with_plain_help =
+        |arg: Arg| if arg.get_id() == "help" { arg.help("Print help").long_help(Resettable::Reset) } else { arg };
+    let page =
+        clap_mangen::Man::new(command.clone().name(title).mut_args(with_plain_help)).title(title).manual("logbus");
     page.render(&mut out)?;
     out.flush()?;
     pages.push((format!("{name}.1"), space_alternatives(&String::from_utf8_lossy(&out))));

@@ -182,7 +182,12 @@ impl Args {
     }
 
     /// Sends a record with `only_value`, or else the lines of the input.
-    async fn send_all(&self, cluster: Cluster, config: ProducerConfig, only_value: Option<&[u8]>) -> Result<Totals, CliError> {
+    async fn send_all(
+        &self,
+        cluster: Cluster,
+        config: ProducerConfig,
+        only_value: Option<&[u8]>,
+    ) -> Result<Totals, CliError> {
         let max_request_size = config.max_request_size;
         let mut producer = Producer::new(cluster.clone(), config);
         self.prepare(&cluster, &mut producer).await?;

@@ -178,5 +178,5 @@ fn a_first_version_is_validated_and_its_error_names_the_file() {
 #[test]
 fn a_bootstrap_server_gets_a_hint_about_the_registry() {
     let error = Sandbox::new().exits(2, "schemas list -b @B").err;
-    assert!(error.contains("pass --schema-registry URL"), "{error}");
+    assert!(error.contains("use `logbus schemas list --schema-registry URL`"), "{error}");
 }

@@ -10,8 +10,7 @@ use logbus_actions::topics::DeleteTopics;
 use logbus_client::{Metadata, Topic, Topics, glob_matches};
 use logbus_ops::topic_patterns::is_pattern;
 
-const NO_MATCH_HINT: &str =
-    "a pattern is not a regular expression: * matches any text, and ? one character; `logbus topics list` shows the topics";
+const NO_MATCH_HINT: &str = "a pattern is not a regular expression: * matches any text, and ? one character; `logbus topics list` shows the topics";
 
 /// Delete topics and their records
 #[derive(Debug, clap::Args)]
