@@ -117,7 +117,7 @@ fn choose(choices: Vec<(char, Operation)>, at: usize, key: Key) -> Transition {
         _ => None,
     };
     match (chosen, key) {
-        (Some((_, Operation::ResetOffsets(group, ResetTo::Time(_)))), _) => {
+        (Some((_, Operation::ResetOffsets(group, ResetTo::Time(time)))), _) if time.is_empty() => {
             (Some(Dialog::Time { group: group.clone(), text: String::new() }), None)
         }
         (Some((_, act)), _) => start_preview(act.clone()),

@@ -22,9 +22,9 @@ const MAX_CLIPBOARD_BYTES: usize = 72 << 10;
 /// The topic, partition and offset of a record.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct RecordId {
-    topic: String,
-    partition: i32,
-    offset: i64,
+    pub(super) topic: String,
+    pub(super) partition: i32,
+    pub(super) offset: i64,
 }
 
 /// What the user wants to take out of `top`.
@@ -60,7 +60,8 @@ pub(super) fn requested(model: &Model, key: Key) -> Option<Result<Export, String
     })
 }
 
-fn selected_record(model: &Model) -> Option<RecordId> {
+/// Returns the record that is open or under the cursor.
+pub(super) fn selected_record(model: &Model) -> Option<RecordId> {
     let (reading, key) = match model.ui.open.as_ref()? {
         Open::Records(reading) => (reading, rows::selected_key(model)?),
         Open::Record(reading, key) => (reading, key.clone()),

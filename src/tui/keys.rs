@@ -125,7 +125,7 @@ pub(super) const BINDINGS: &[Binding] = &[
     Binding {
         mode: Mode::Live,
         label: "a P",
-        description: "actions: elect, reset, cancel moves, drain, delete; next profile",
+        description: "actions: elect, reset, skip, cancel, drain, delete; next profile",
         keys: &[(Key::Char('a'), Action::OpenMenu), (Key::Char('P'), Action::NextProfile)],
     },
     Binding {

@@ -11,6 +11,7 @@
 mod compat;
 mod dialog;
 mod export;
+mod json;
 mod keys;
 mod load;
 mod menu;
@@ -19,6 +20,7 @@ mod navigation;
 mod once;
 pub mod operations;
 mod play;
+mod position;
 mod record;
 mod replay;
 mod rows;

@@ -2,14 +2,19 @@
 
 use super::load::CLIENTS;
 use super::model::{Model, Open, Screen};
-use super::operations::{Operation, ResetTo};
+use super::operations::{Operation, ResetTo, SkipRecord};
+use super::{export, search};
+use logbus_watch::details::DetailsResponse;
 
 /// Returns the available operations, the least destructive first.
 pub(super) fn choices(model: &Model) -> Vec<(char, Operation)> {
     let ui = &model.ui;
     let row = ui.cursor[ui.screen.index()].key.clone();
     match &ui.open {
-        Some(CLIENTS | Open::Records(_) | Open::Record(..)) => return Vec::new(),
+        Some(CLIENTS) => return Vec::new(),
+        Some(Open::Records(_) | Open::Record(..)) => {
+            return Vec::from_iter(skip(model).map(|skip| ('s', skip.into_operation())));
+        }
         Some(Open::Broker(id)) => return vec![('d', Operation::Drain(*id)), ('t', Operation::ClearThrottles)],
         Some(Open::Group(_) | Open::Topic(_)) | None => {}
     }
@@ -35,6 +40,41 @@ pub(super) fn choices(model: &Model) -> Vec<(char, Operation)> {
     }
 }
 
+/// Returns the group from whose partitions the records on screen were opened.
+pub(super) fn group_of_records(model: &Model) -> Option<&str> {
+    if !matches!(model.ui.open, Some(Open::Records(_) | Open::Record(..))) {
+        return None;
+    }
+
+    model.ui.trail.iter().rev().find_map(|place| match &place.open {
+        Some(Open::Group(group)) => Some(group.as_str()),
+        _ => None,
+    })
+}
+
+/// Returns the skip of the selected record, if that is the next one for its group.
+pub(super) fn skip(model: &Model) -> Option<SkipRecord> {
+    let group = group_of_records(model)?;
+    let export::RecordId { topic, partition, offset } = export::selected_record(model)?;
+
+    let offsets = &model.picture.snapshot.groups.iter().find(|sample| sample.id == group)?.offsets;
+    let committed = offsets.iter().find(|each| each.topic == topic && each.partition == partition)?.committed?;
+
+    let is_next = offset == committed || first_listed_from(model, committed) == Some(offset);
+    is_next.then(|| SkipRecord { group: group.to_owned(), topic, partition, offset, committed })
+}
+
+/// Returns the offset of the first record from `start` on, if the list cannot have left out an earlier one.
+fn first_listed_from(model: &Model, start: i64) -> Option<i64> {
+    let Some(Open::Records(reading) | Open::Record(reading, _)) = &model.ui.open else { return None };
+    let Some(Ok(DetailsResponse::Records(records))) = &model.details.as_ref()?.answer else { return None };
+    if reading.from? > start || search::is_running(model) {
+        return None;
+    }
+
+    records.iter().map(|record| record.offset).filter(|offset| *offset >= start).min()
+}
+
 fn group_choices(group: String) -> Vec<(char, Operation)> {
     let reset = |to| Operation::ResetOffsets(group.clone(), to);
     vec![
@@ -57,4 +97,68 @@ fn partition_choices(model: &Model, key: &str) -> Option<Vec<(char, Operation)>>
     }
     choices.push(('d', Operation::DeleteTopic(topic)));
     Some(choices)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::update::{Effect, Event, Key, update};
+    use super::*;
+    use logbus_watch::details::ReadRecord;
+    use logbus_watch::samples::{GroupOffset, GroupSample};
+
+    fn press(model: Model, keys: &str) -> Model {
+        let key = |c| if c == '\n' { Key::Enter } else { Key::Char(c) };
+        keys.chars().fold(model, |model, c| update(model, Event::Key(key(c))))
+    }
+
+    /// Completes the pending read with records at these offsets.
+    fn listed(model: Model, offsets: &[i64]) -> Model {
+        let request = model.details.as_ref().unwrap().question.clone();
+        let records = offsets.iter().map(|&offset| ReadRecord { offset, ..Default::default() }).collect();
+        update(model, Event::Told(request, Ok(DetailsResponse::Records(records))))
+    }
+
+    /// Opens the records of a group whose committed offset is 17.
+    fn blocked_group(offsets: &[i64]) -> Model {
+        let position = GroupOffset { topic: "orders".into(), committed: Some(17), lag: Some(9), ..Default::default() };
+        let mut model = Model::default();
+        model.picture.snapshot.groups =
+            vec![GroupSample { id: "billing".into(), offsets: vec![position], ..Default::default() }];
+        listed(press(model, "4\nm"), offsets)
+    }
+
+    fn previewed_skip(model: Model, keys: &str) -> Option<SkipRecord> {
+        match press(model, keys).effects.last() {
+            Some(Effect::Foresee(operation)) => SkipRecord::of(operation),
+            _ => None,
+        }
+    }
+
+    #[test]
+    fn the_blocking_record_can_be_skipped_from_the_list_and_when_it_is_open() {
+        let expected =
+            SkipRecord { group: "billing".into(), topic: "orders".into(), partition: 0, offset: 17, committed: 17 };
+
+        for keys in ["as", "\nas", "\njja\n"] {
+            assert_eq!(previewed_skip(blocked_group(&[17, 18]), keys), Some(expected.clone()), "{keys:?}");
+        }
+    }
+
+    #[test]
+    fn the_record_after_a_transaction_marker_blocks_the_group() {
+        let skip = previewed_skip(blocked_group(&[18, 19]), "as").unwrap();
+        assert_eq!((skip.committed, skip.offset), (17, 18));
+    }
+
+    #[test]
+    fn no_skip_passes_over_other_records() {
+        let second = press(blocked_group(&[17, 18]), "ja");
+        assert!(second.dialog.is_none() && second.notice.unwrap().text.contains("committed offset"));
+
+        let filtered = press(blocked_group(&[17, 18]), "Fkey:7\n");
+        assert_eq!(skip(&listed(filtered, &[20])), None);
+
+        let later = press(blocked_group(&[17, 18]), "o20\n");
+        assert_eq!(skip(&listed(later, &[20])), None);
+    }
 }

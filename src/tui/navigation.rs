@@ -5,7 +5,7 @@ use super::load::CLIENTS;
 use super::model::{Cursor, Details, Model, Open, Place, Screen, Sort};
 use super::text::split_by_width;
 use super::update::{Effect, move_cursor};
-use super::{replay, rows};
+use super::{json, replay, rows};
 use logbus_model::visible_line;
 use logbus_ops::health::Level;
 use logbus_watch::details::{DetailsRequest, DetailsResponse, MAX_VALUE_BYTES, ReadRecord, Reading};
@@ -206,7 +206,8 @@ fn format_record(record: &ReadRecord) -> Vec<String> {
         return texts.iter().flat_map(|text| wrap_line(text)).collect();
     };
     texts.push(format!("value ({}):", format::bytes(record.value_bytes as u64)));
-    texts.extend(value.lines().map(str::to_owned));
+    let indented = json::indent(value);
+    texts.extend(indented.as_ref().unwrap_or(value).lines().map(str::to_owned));
     if value.len() >= MAX_VALUE_BYTES && (value.len() > MAX_VALUE_BYTES || record.value_bytes > MAX_VALUE_BYTES) {
         texts.push(format!("… truncated to the first {}; w saves all of it", format::bytes(value.len() as u64)));
     }
@@ -316,6 +317,16 @@ mod tests {
         assert_eq!(model.ui.open, Some(Open::Records(reading(None, Some(42)))));
         let wanted = DetailsRequest::Records(reading(None, Some(42)));
         assert!(matches!(model.effects.last(), Some(Effect::Inquire(question)) if *question == wanted));
+    }
+
+    #[test]
+    fn thirteen_digits_are_a_time_unless_a_partition_has_reached_them() {
+        let keys = "2mo1798725600000\n";
+        assert_eq!(press(cluster(), keys).ui.filter, r#"find: from:"@1798725600000""#);
+
+        let mut model = cluster();
+        model.picture.snapshot.topics[0].partitions[1].end = Some(1_798_725_600_001);
+        assert_eq!(press(model, keys).ui.open, Some(Open::Records(reading(None, Some(1_798_725_600_000)))));
     }
 
     #[test]

@@ -38,9 +38,55 @@ pub enum ResetTo {
     Time(String),
 }
 
+/// A reset that moves a group past the one record that blocks it.
+///
+/// The released enums cannot grow, so it is passed as a [`ResetTo::Time`] with a text that is not a time.
+#[doc(hidden)]
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct SkipRecord {
+    /// The group.
+    pub group: String,
+    /// The topic of the record.
+    pub topic: String,
+    /// The partition of the record.
+    pub partition: i32,
+    /// The offset of the record.
+    pub offset: i64,
+    /// The group's committed offset. It is lower than `offset` if it is that of a transaction marker or a deleted record.
+    pub committed: i64,
+}
+
+impl SkipRecord {
+    /// Separates the fields in the text. No prompt accepts it, and no topic name has it.
+    const SEPARATOR: &str = "\t";
+
+    pub(super) fn into_operation(self) -> Operation {
+        let fields = [self.topic, self.partition.to_string(), self.offset.to_string(), self.committed.to_string()];
+        Operation::ResetOffsets(self.group, ResetTo::Time(fields.join(SkipRecord::SEPARATOR)))
+    }
+
+    /// Returns the skip that an operation stands for, if it is one.
+    pub fn of(operation: &Operation) -> Option<SkipRecord> {
+        let Operation::ResetOffsets(group, ResetTo::Time(text)) = operation else { return None };
+        let mut fields = text.split(SkipRecord::SEPARATOR);
+
+        Some(SkipRecord {
+            group: group.clone(),
+            topic: fields.next()?.to_owned(),
+            partition: fields.next()?.parse().ok()?,
+            offset: fields.next()?.parse().ok()?,
+            committed: fields.next()?.parse().ok()?,
+        })
+    }
+}
+
 impl Operation {
     /// Returns a short description.
     pub fn text(&self) -> String {
+        if let Some(SkipRecord { group, topic, partition, offset, .. }) = SkipRecord::of(self) {
+            return format!("skip offset {offset} of {topic}-{partition} for group {group}");
+        }
+
         match self {
             Operation::Elect(topic, None) => format!("elect preferred leaders for {topic}"),
             Operation::Elect(topic, Some(partition)) => format!("elect the preferred leader for {topic}-{partition}"),

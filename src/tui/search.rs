@@ -82,6 +82,18 @@ pub(super) fn start_at_time(model: &mut Model, time: &str) {
     sort_by_time(model, true);
 }
 
+/// Returns the typed time, if the list is one that [`start_at_time`] has started.
+pub(super) fn start_time(model: &Model) -> Option<&str> {
+    let conditions = model.ui.filter.strip_prefix(Scope::Existing.prefix())?;
+    let time = conditions.strip_prefix("from:\"")?.strip_suffix('"')?;
+    (!time.contains('"')).then_some(time)
+}
+
+/// Returns whether the listed records are the result of a search.
+pub(super) fn is_running(model: &Model) -> bool {
+    wanted(model).is_some()
+}
+
 fn sort_by_time(model: &mut Model, is_oldest_first: bool) {
     let at = model.ui.screen.index();
     model.ui.sort[at] = Sort { column: 0, reversed: is_oldest_first };

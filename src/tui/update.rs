@@ -7,7 +7,7 @@ use super::dialog::{self, Dialog, edit};
 use super::keys::{Action, action};
 use super::model::{Model, Screen};
 use super::operations::{Operation, OperationResult, Preview};
-use super::{menu, navigation, replay, rows, search, sort_keys};
+use super::{menu, navigation, position, replay, rows, search, sort_keys};
 use logbus_watch::ClusterSnapshot;
 use logbus_watch::details::{DetailsRequest, DetailsResponse};
 use logbus_watch::parts::PollResult;
@@ -94,7 +94,7 @@ pub fn update(mut model: Model, event: Event) -> Model {
             let effect;
             (model.dialog, effect) = model.dialog.take().map_or((None, None), |dialog| dialog::press(dialog, key));
             match effect {
-                Some(Effect::Inquire(DetailsRequest::Records(reading))) => navigation::read(&mut model, reading),
+                Some(Effect::Inquire(DetailsRequest::Records(reading))) => position::go_to_number(&mut model, reading),
                 Some(Effect::Go(time)) if model.replay.is_none() => search::start_at_time(&mut model, &time),
                 Some(Effect::Go(text)) => replay::seek_to_text(&mut model, &text),
                 effect => model.effects.extend(effect),
@@ -192,6 +192,10 @@ fn handle_action(model: &mut Model, action: Action) {
             move_cursor(model, |index, _| index);
             let choices = menu::choices(model);
             model.notice = None;
+            if choices.is_empty() && menu::group_of_records(model).is_some() {
+                let reason = "only the record at the group's committed offset can be skipped";
+                replay::notify(model, reason.to_owned(), true);
+            }
             model.dialog = (!choices.is_empty()).then_some(Dialog::Choose { choices, at: 0 });
         }
         Action::EditFilter => ui.editing_filter = true,

@@ -56,6 +56,12 @@ impl Progress {
     pub fn failed(problem: String) -> Progress {
         Progress { problem: Some(problem), stage: Stage::Over, ..Progress::default() }
     }
+
+    /// Returns whether the search has ended without a problem.
+    #[doc(hidden)]
+    pub const fn is_complete(&self) -> bool {
+        matches!(self.stage, Stage::Over) && self.problem.is_none()
+    }
 }
 
 impl fmt::Display for Progress {

@@ -6,6 +6,7 @@ use ratatui::style::Style;
 
 use super::super::dialog::Dialog;
 use super::super::load::CLIENTS;
+use super::super::menu;
 use super::super::model::{Model, Open, Screen};
 use super::super::search::{self, Scope};
 use super::super::text::{shorten, width};
@@ -80,6 +81,10 @@ fn keys(model: &Model) -> &'static str {
         Some(Open::Records(_)) if search::scope(model) == Some(Scope::New) => {
             return "Space pause, resume  / filter  Enter details  C copy  w save  Esc stop";
         }
+        Some(Open::Records(_)) if menu::skip(model).is_some() => {
+            return "Enter details  a skip  t follow  F find  o go to  C copy  w save  Esc back  / filter";
+        }
+        Some(Open::Record(..)) if menu::skip(model).is_some() => return "↑ ↓ scroll  a skip  C copy  w save  Esc back",
         Some(Open::Records(_)) => return "Enter details  t follow  F find  o go to  C copy  w save  Esc back  / filter",
         Some(Open::Record(..)) => return "↑ ↓ scroll  C copy  w save  Esc back",
         Some(Open::Topic(_)) => return "Esc back  Enter messages  a elect leader, cancel move, delete topic  / filter",

@@ -2,11 +2,12 @@
 
 use ratatui::buffer::Buffer;
 use ratatui::layout::Rect;
+use ratatui::style::Style;
 
 use super::super::model::Model;
 use super::super::search::{self, Scope};
 use super::super::text::wrap;
-use super::super::{navigation, rows};
+use super::super::{navigation, position, rows};
 use super::groups::selected;
 use super::header::{controls, section};
 use super::table::{Cell, Column, Table};
@@ -64,6 +65,11 @@ pub(super) fn draw(
     };
     let title = format!("Messages of {place}, {from} ({})", rows.len());
     let body = section(&title, &controls(model), theme, area, buf);
+    if let Some(sentences) = position::beyond_end(model, reading, progress) {
+        draw_sentences(&sentences, body, buf);
+        return usize::from(body.height);
+    }
+
     let empty = match model.details.as_ref().and_then(|details| details.answer.as_ref()) {
         None => "reading …".to_owned(),
         Some(Err(why)) => format!("cannot read: {why}"),
@@ -74,6 +80,16 @@ pub(super) fn draw(
     };
     Table { columns: COLUMNS, rows: &rows, cells: &cells, selected: selected(model, &rows), empty: &empty }
         .draw(theme, body, buf)
+}
+
+/// Draws sentences in place of the table.
+fn draw_sentences(sentences: &[String], area: Rect, buf: &mut Buffer) {
+    let max_width = usize::from(area.width).saturating_sub(1);
+    let lines = sentences.iter().flat_map(|text| wrap(&[visible_line(text).into_owned()], max_width));
+
+    for (line, y) in lines.zip(area.y..area.bottom()) {
+        buf.set_stringn(area.x + 1, y, line, max_width, Style::new());
+    }
 }
 
 /// Draws the state of a search at the bottom, and returns the area above it.

@@ -45,7 +45,7 @@ pub(super) fn table(
         let mut cells = vec![
             r.name.clone().into(),
             r.partitions.to_string().into(),
-            r.replication.to_string().into(),
+            replication_factor(model, r).into(),
             format::or_dash(r.records, format::count).into(),
             format::or_dash(r.size, format::bytes).into(),
             format::or_dash(r.rate_in, format::rate).into(),
@@ -59,6 +59,18 @@ pub(super) fn table(
     };
     Table { columns: &with_tiers(COLUMNS, SIZE, 3, is_tiered), rows, cells: &cells, selected, empty: "no topics" }
         .draw(theme, area, buf)
+}
+
+/// Returns the replication factor, or a range as in `topics list` if the partitions differ and none is being reassigned.
+fn replication_factor(model: &Model, row: &TopicRow) -> String {
+    let topics = &model.picture.snapshot.topics;
+    let position = topics.binary_search_by(|topic| topic.name.cmp(&row.name));
+    let lowest = position.ok().and_then(|at| topics[at].partitions.iter().map(|p| p.replicas.len()).min());
+
+    match lowest {
+        Some(lowest) if lowest < row.replication && row.tally.moving == 0 => format!("{lowest}-{}", row.replication),
+        _ => row.replication.to_string(),
+    }
 }
 
 pub(super) fn is_tiered(model: &Model, topic: &str) -> bool {
@@ -87,4 +99,28 @@ fn state(r: &TopicRow) -> String {
     ];
     let words: Vec<String> = parts.iter().filter(|(n, _)| *n > 0).map(|(n, what)| format!("{n} {what}")).collect();
     if words.is_empty() { t.worst.text().to_owned() } else { words.join(", ") }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use logbus_watch::rows;
+    use logbus_watch::samples::{PartitionSample, TopicSample};
+
+    #[test]
+    fn a_mixed_replication_factor_is_a_range_unless_replicas_are_being_added() {
+        let shown = |adding: Vec<i32>| {
+            let partitions = vec![
+                PartitionSample { replicas: vec![1], ..Default::default() },
+                PartitionSample { index: 1, replicas: vec![1, 2, 3], made: adding, ..Default::default() },
+            ];
+            let mut model = Model::default();
+            model.picture.snapshot.topics =
+                vec![TopicSample { name: "orders".into(), partitions, ..Default::default() }];
+            replication_factor(&model, &rows::topics(&model.picture)[0])
+        };
+
+        assert_eq!(shown(Vec::new()), "1-3");
+        assert_eq!(shown(vec![3]), "3");
+    }
 }

@@ -1,4 +1,4 @@
-//! The records in `logbus top`: following a topic, jumping to a time, copying and saving, and a profile's marks.
+//! The records in `logbus top`: following a topic, jumping to a time, copying, saving and skipping, and a profile's marks.
 
 use std::path::Path;
 
@@ -98,6 +98,81 @@ fn jumps_to_a_time_and_copies_and_saves_a_whole_record_with_its_mask() {
     assert_eq!(serde_json::from_str::<Value>(&saved).unwrap()["offset"], 2);
     top.type_text("w");
     top.wait_for_text("orders-0-2.json already exists");
+}
+
+#[test]
+fn reports_an_offset_or_a_time_beyond_the_end() {
+    let (broker, home) = (Broker::start(), tempfile::tempdir().unwrap());
+    let Some(top) = top_on_orders(&broker, home.path(), &[]) else { return };
+    produce(&broker, &[], "only\n");
+    let go_to = |position: &str, expected: &str| {
+        top.type_text(&format!("o{position}"));
+        top.press("Enter");
+        top.wait_for_text(expected)
+    };
+    top.type_text("m");
+
+    let screen = go_to("1700000000", "offset 1700000000 is beyond the end: the highest end offset is 1");
+    assert!(screen.contains("type @1700000000"), "{screen}");
+
+    go_to("1700000000000", "1 found in 1 record");
+
+    let screen = go_to("2999-01-01", "2999-01-01 is beyond the end");
+    assert!(screen.contains("is in the future"), "{screen}");
+}
+
+#[test]
+fn skips_only_the_blocking_record_and_only_while_the_group_is_at_it() {
+    let (broker, home) = (Broker::start(), tempfile::tempdir().unwrap());
+    let address = broker.bootstrap();
+    let command = |line: &str| {
+        let mut command = logbus(line.split(' '));
+        command.args(["-b", &address]).env("XDG_STATE_HOME", home.path());
+        command
+    };
+    let run = |line: &str| {
+        let ran = command_result(command(line).output().unwrap());
+        assert_eq!(ran.code, 0, "{line}: {}", ran.err);
+        ran.out
+    };
+    let offsets = || run("groups reset-offsets billing --topic orders --to-current --export");
+
+    run("topics create orders -p 2");
+    produce(&broker, &["-p", "0"], "done\n{\"id\":1.10}\nnext\nlast\n");
+    produce(&broker, &["-p", "1"], "done\n");
+    run("groups reset-offsets billing --topic orders --to-offset 1 --execute");
+
+    let Some(top) = Terminal::of("skipping in top", &command("top -s groups")) else { return };
+    top.wait_for_text("▸billing");
+    top.press("Enter");
+    top.wait_for_text("m next messages");
+    top.type_text("m");
+    top.wait_for_text("a skip");
+    top.press("Enter");
+    top.wait_for_text("  \"id\": 1.10");
+
+    top.type_text("as");
+    top.wait_for_text("would skip 1 record in 1 partition");
+    top.type_text("y");
+    top.wait_for_text("logbus undo");
+    assert_eq!(offsets(), "orders,0,2\norders,1,1\n");
+
+    run("undo last --execute");
+    assert_eq!(offsets(), "orders,0,1\norders,1,1\n");
+
+    // `top` may still show the skipped offset, so the menu is opened until it offers the record again.
+    top.type_text("x");
+    assert!(wait_until(|| {
+        top.type_text("a");
+        top.text().contains("skip offset 1 of orders-0 for group billing")
+    }));
+    top.type_text("s");
+    top.wait_for_text("press y to confirm");
+
+    run("groups reset-offsets billing --topic orders:0 --to-offset 3 --execute");
+    top.type_text("y");
+    top.wait_for_text("the committed offset of orders-0 has moved from 1 to 3");
+    assert_eq!(offsets(), "orders,0,3\norders,1,1\n");
 }
 
 #[test]

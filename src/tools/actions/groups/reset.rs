@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
 use std::path::PathBuf;
 
-use super::{OffsetChange, OffsetChanges, check_group_name, hidden_offsets, with_topics};
-use crate::{Action, Context, Purpose, Report, Resources, Result, Role, Undo, list};
+use super::{OffsetChange, OffsetChanges, check_group_name, hidden_offsets, offsets_hint, with_topics};
+use crate::{Action, ActionError, Context, Purpose, Report, Resources, Result, Role, Undo, list};
 use logbus_client::{Cluster, Isolation, OffsetAt, Topics};
 use logbus_grants::Resource;
 use logbus_model::{SuggestedCommand, TimestampMs};
@@ -27,12 +27,27 @@ pub struct ResetOffsets {
     pub evict: bool,
     /// The undo file. The default is a new file in the undo directory.
     pub undo_file: Option<PathBuf>,
+    /// The committed offset that the selected partitions must still have, if the target was chosen from it.
+    pub expected_offset: Option<i64>,
 }
 
 impl ResetOffsets {
     /// Creates a reset that requires the group to be empty.
     pub const fn new(group: String, scope: Scope, to: ResetTo) -> ResetOffsets {
-        ResetOffsets { group, scope, to, evict: false, undo_file: None }
+        ResetOffsets { group, scope, to, evict: false, undo_file: None, expected_offset: None }
+    }
+
+    /// Fails if the group has moved away from the expected offset.
+    fn check_expected_offset(&self, plan: &ResetPlan) -> Result<()> {
+        let Some(expected) = self.expected_offset else { return Ok(()) };
+        let Some(moved) = plan.moves.iter().find(|planned| planned.committed != Some(expected)) else { return Ok(()) };
+
+        let change = match moved.committed {
+            Some(offset) => format!("has moved from {expected} to {offset}"),
+            None => "was deleted".to_owned(),
+        };
+        let message = format!("the committed offset of {}-{} {change}", moved.topic, moved.partition);
+        Err(ActionError::blocked(message, offsets_hint(&self.group)))
     }
 
     const fn time(&self) -> Option<i64> {
@@ -125,6 +140,7 @@ impl Action for ResetOffsets {
         let group = &self.group;
         check_group_name(cluster, group).await?;
         let plan = offset_reset::plan(cluster, group, &self.scope, &self.to).await?;
+        self.check_expected_offset(&plan)?;
         let offsets = |m: &OffsetReset| Restored {
             topic: m.topic.clone(),
             partition: m.partition,

@@ -147,7 +147,8 @@ impl Args {
         };
         let empty = ResetPlan { group: self.group.clone(), state: String::new(), moves: Vec::new() };
         self.output.validate(&empty, |_, _| Table::new(&Reset::COLUMNS))?;
-        let action = ResetOffsets { group: empty.group, scope, to, evict: self.evict, undo_file: self.backup.clone() };
+        let reset = ResetOffsets::new(empty.group, scope, to);
+        let action = ResetOffsets { evict: self.evict, undo_file: self.backup.clone(), ..reset };
         let runs = self.yes || self.execute && !self.evict;
         let (mut report, reset) = self.connect.act(action, !runs)?;
         let plan = &reset.plan;

@@ -17,7 +17,7 @@ use logbus_ops::elections::ElectionType;
 use logbus_ops::groups::reset::{self, Scope};
 use logbus_records::Decoder;
 use logbus_settings::Color;
-use logbus_tui::operations::{Operation, OperationResult, Operator, Plan, Preview, ResetTo, Sheet};
+use logbus_tui::operations::{Operation, OperationResult, Operator, Plan, Preview, ResetTo, Sheet, SkipRecord};
 
 /// Maximum number of previews that are kept. The preview of a closed dialog may arrive after that of the open one.
 const MAX_PENDING: usize = 8;
@@ -39,6 +39,12 @@ impl Dialogs {
     }
 
     fn action(&self, operation: Operation) -> Result<Box<dyn AnyAction>, String> {
+        if let Some(skip) = SkipRecord::of(&operation) {
+            let scope = Scope::Topics(vec![(skip.topic, Some(vec![skip.partition]))]);
+            let reset = ResetOffsets::new(skip.group, scope, reset::ResetTo::Offset(skip.offset.saturating_add(1)));
+            return Ok(Box::new(ResetOffsets { expected_offset: Some(skip.committed), ..reset }));
+        }
+
         Ok(match operation {
             Operation::Elect(topic, index) => {
                 Box::new(ElectLeaders(ElectionType::Preferred, Partitions(Some(vec![(topic, index)]))))
