@@ -315,31 +315,58 @@ impl Decoder {
         if !has_id && self.is_unconfigured(part, configured) {
             return (Content { bytes: data, encoding: Encoding::Plain }, Fidelity::Complete);
         }
-        let mut reader = Reader { decoder: self, topic: &topic, json: buffer, tags };
+        let (encoding, fidelity) = self.read(&topic, source, buffer, tags);
+        if is_masked && let Some(masked) = self.masked(source, &encoding, buffer, tags) {
+            *buffer = masked.into_bytes();
+            return (Content { bytes: buffer, encoding }, Fidelity::Lossy);
+        }
+        (Content { bytes: if matches!(encoding, Encoding::Decoded(_)) { buffer } else { data }, encoding }, fidelity)
+    }
+
+    /// Returns whether the mask hides any part of a key or value.
+    #[doc(hidden)]
+    pub fn hides(&self, source: &Source<'_>) -> bool {
+        if self.mask.is_empty() {
+            return false;
+        }
+
+        let mut json = Vec::new();
+        let mut tags = Tags::default();
+        tags.reset(true);
+        let (encoding, _) = self.read(&self.topic(source.topic), source, &mut json, &mut tags);
+        self.masked(source, &encoding, &json, &mut tags).is_some()
+    }
+
+    /// Decodes a key or value into `json`, without the mask.
+    #[inline]
+    fn read(&self, topic: &Topic, source: &Source<'_>, json: &mut Vec<u8>, tags: &mut Tags) -> (Encoding, Fidelity) {
+        let part = source.part;
+        let configured = topic.formats[part as usize];
+        let mut reader = Reader { decoder: self, topic, json, tags };
         let outcome = match self.chosen[part as usize] {
-            Some(chosen) if is_masked && chosen != configured => reader.read_chosen(chosen, configured, source),
+            Some(chosen) if !self.mask.is_empty() && chosen != configured => {
+                reader.read_chosen(chosen, configured, source)
+            }
             Some(chosen) => reader.read(chosen, source),
             None => reader.read(configured, source),
         };
-        let (encoding, fidelity) = match outcome {
+
+        match outcome {
             Ok(None) => (Encoding::Plain, Fidelity::Complete),
             Ok(Some(Parsed { id, kind, message, format, fidelity })) => {
                 (Encoding::Decoded(SchemaInfo { id, kind: Some(kind), message, format }), fidelity)
             }
             Err(failure) => (self.fail(part, *failure), Fidelity::Complete),
-        };
-        if is_masked {
-            let masked = match encoding {
-                Encoding::Plain => self.mask.apply_to_plain(part, data),
-                Encoding::Decoded(_) => self.mask.apply_to_decoded(buffer, tags),
-                Encoding::Undecodable(..) => Some(Mask::WITHHELD.into()),
-            };
-            if let Some(masked) = masked {
-                *buffer = masked.into_bytes();
-                return (Content { bytes: buffer, encoding }, Fidelity::Lossy);
-            }
         }
-        (Content { bytes: if matches!(encoding, Encoding::Decoded(_)) { buffer } else { data }, encoding }, fidelity)
+    }
+
+    /// Returns the text to show instead of a key or value that was read, if the mask hides any part of it.
+    fn masked(&self, source: &Source<'_>, encoding: &Encoding, json: &[u8], tags: &mut Tags) -> Option<String> {
+        match encoding {
+            Encoding::Plain => self.mask.apply_to_plain(source.part, source.data),
+            Encoding::Decoded(_) => self.mask.apply_to_decoded(json, tags),
+            Encoding::Undecodable(..) => Some(Mask::WITHHELD.into()),
+        }
     }
 
     fn topic(&self, name: &str) -> Cow<'_, Arc<Topic>> {

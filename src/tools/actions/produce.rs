@@ -33,7 +33,7 @@ pub struct ProduceRecord {
 }
 
 /// The bytes of a record.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub struct Encoded {
     /// The key and the value.
     data: [Option<Vec<u8>>; 2],

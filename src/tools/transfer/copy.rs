@@ -25,7 +25,7 @@ pub use copier::{Copier, Flow, Remarks};
 pub use filter::Filter;
 pub use foreign::ForeignRecords;
 pub use job::{CopyProgress, Counts, Job, Options, Report, Until};
-pub use route::{Partitioning, Route};
+pub use route::{Origin, Partitioning, Route};
 pub use run::{Outcome, run, run_with};
 pub use state::{Resume, check_progress};
 pub use topics::{

@@ -1,5 +1,6 @@
 //! The console's requests to resend or delete records, to delete offsets, to reassign partitions, and to manage users.
 
+use std::collections::BTreeSet;
 use std::path::PathBuf;
 
 use serde::{Deserialize, Serialize};
@@ -39,9 +40,14 @@ pub(crate) enum Maintenance {
         topic: String,
         partition: i32,
         offset: i64,
+        /// The topic of the copy. It may be the origin of a dead letter, and defaults to `topic`.
+        to: Option<String>,
         key: Option<String>,
         value: Option<String>,
         headers: Option<Vec<Header>>,
+        /// The positions of the original's headers that stay in addition to `headers`.
+        #[serde(default)]
+        kept_headers: BTreeSet<usize>,
     },
     /// Deletes a group's committed offsets for one topic.
     DeleteOffsets { group: String, topic: String },
@@ -94,8 +100,8 @@ impl Maintenance {
     pub(super) fn names(&self) -> Vec<&String> {
         match self {
             Maintenance::DeleteOffsets { group, topic } => vec![group, topic],
-            Maintenance::ResendRecord { topic, headers, .. } => {
-                headers.iter().flatten().map(|header| &header.name).chain([topic]).collect()
+            Maintenance::ResendRecord { topic, to, headers, .. } => {
+                headers.iter().flatten().map(|header| &header.name).chain([topic]).chain(to).collect()
             }
             Maintenance::DeleteRecords { topic, .. }
             | Maintenance::SetReplicationFactor { topic, .. }
@@ -115,9 +121,10 @@ impl Maintenance {
             Maintenance::ResendRecord { offset: ..0, .. } => {
                 return Err(ActionError::usage("the offset must not be negative"));
             }
-            Maintenance::ResendRecord { topic, partition, offset, key, value, headers } => {
+            Maintenance::ResendRecord { topic, partition, offset, to, key, value, headers, kept_headers } => {
+                let destination = to.unwrap_or_else(|| topic.clone());
                 let headers = headers.map(|all| all.into_iter().map(|header| (header.name, header.value)).collect());
-                Box::new(ResendRecord { topic, partition, offset, key, value, headers })
+                Box::new(ResendRecord { topic, partition, offset, destination, key, value, headers, kept_headers })
             }
             Maintenance::DeleteOffsets { group, topic } => {
                 Box::new(DeleteOffsets { group, topics: vec![(topic, None)] })
@@ -178,7 +185,8 @@ impl Maintenance {
 
     /// Returns the command whose output the equivalent command reads, if there is one.
     pub(super) fn command_input(&self) -> Option<SuggestedCommand> {
-        let Maintenance::ResendRecord { topic, partition, offset, key: None, value: None, headers: None } = self else {
+        let Maintenance::ResendRecord { topic, partition, offset, key: None, value: None, headers: None, .. } = self
+        else {
             return None;
         };
         let consume = SuggestedCommand::new("consume").arg(topic).option("-p", partition).option("--from", offset);

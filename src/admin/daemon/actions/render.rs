@@ -10,11 +10,14 @@ use crate::clusters::undo_files::{self, ON_DAEMON_HOST};
 use crate::error::one_line;
 use crate::{ApiResult, Problem};
 use logbus_actions::{ActionError, Confirm, Context, Risk, Undo, with_connection_options};
+use logbus_client::Isolation;
 use logbus_grants::{Privilege, Resource};
 use logbus_model::{SuggestedCommand, shell_word};
 use logbus_planner::BrokerImpact;
-use logbus_records::Mask;
+use logbus_records::{Mask, Part, Source};
 use logbus_text::table::{self, Side};
+use logbus_transfer::read;
+use logbus_wire::batch::Record;
 
 /// Previews the action of a request. The run is returned beside the preview, whose own plan stays empty. So is
 /// the effect of a reassignment on each broker.
@@ -22,8 +25,8 @@ pub(crate) async fn preview(
     caller: &ClusterContext,
     request: &Request,
 ) -> ApiResult<(Preview, Option<Run>, Vec<BrokerImpact>)> {
-    check_resend(caller, request)?;
     let action = request.clone().parse(&caller.managed.undo_files)?;
+    check_resend(caller, request).await?;
     let context = context(caller, request)?;
     // The command for the audit log lacks the record. The one in the dialog has its key and headers among the options.
     let content =
@@ -78,13 +81,38 @@ pub(crate) async fn preview(
     Ok((preview, dialog.confirm.map(|confirm| plan(caller, context, request.clone(), confirm)), report.brokers))
 }
 
-/// Checks that the caller may see the record, if the request sends one again.
-fn check_resend(caller: &ClusterContext, request: &Request) -> ApiResult<()> {
-    let Request::Maintenance(resend @ Maintenance::ResendRecord { topic, .. }) = request else { return Ok(()) };
+/// Checks that the caller may see the record, if the request sends one again. To edit it, they must see all of its key
+/// and value: an edit could store a placeholder, and another header could make the mask miss a field of the copy.
+async fn check_resend(caller: &ClusterContext, request: &Request) -> ApiResult<()> {
+    let Request::Maintenance(resend @ Maintenance::ResendRecord { topic, partition, offset, to, .. }) = request else {
+        return Ok(());
+    };
     caller.grants.check(Privilege::ReadRecords, Resource::Topic(topic)).map_err(Problem::forbidden)?;
-    // Another header could make the mask miss a field of the copy.
-    if resend.edits_record() && !Mask::from_properties(&caller.managed.config.properties).is_empty() {
-        return Err(Problem::forbidden("fields are masked, so a record can only be sent again unchanged"));
+    if !resend.edits_record() || Mask::from_properties(&caller.managed.config.properties).is_empty() {
+        return Ok(());
+    }
+
+    // Each topic may have a format of its own, in which the mask finds other fields.
+    let topics = Vec::from_iter(to.iter().chain([topic]).cloned());
+    let decoder = caller.decoder()?;
+    let has_hidden_field = move |record: &Record<'_>| {
+        let parts =
+            topics.iter().flat_map(|topic| [Part::Key, Part::Value].map(|part| Source::of(topic, part, record)));
+        parts.flatten().any(|source| decoder.hides(&source))
+    };
+
+    // The decoder blocks while it fetches a schema.
+    let runtime = tokio::runtime::Handle::current();
+    let cluster = caller.cluster.clone();
+    let at = (topic.clone(), *partition);
+    let offset = *offset;
+    let inspection = logbus_tasks::spawn_blocking(move || {
+        runtime.block_on(read::one(&cluster, &at, offset, Isolation::ReadCommitted, &has_hidden_field))
+    });
+
+    let is_masked = inspection.await.map_err(|_| Problem::internal("internal error: the record was not read"))??;
+    if is_masked {
+        return Err(Problem::forbidden("this record has masked fields, so it can only be sent unchanged"));
     }
     Ok(())
 }

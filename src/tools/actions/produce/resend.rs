@@ -1,5 +1,7 @@
 //! Produces a copy of an existing record. The parts that the user has not edited keep their bytes.
 
+use std::collections::BTreeSet;
+
 use super::{Encoded, send};
 use crate::command::Optional as _;
 use crate::{Action, ActionError, Context, Purpose, Report, Resources, Result, Role, topics};
@@ -7,32 +9,41 @@ use logbus_client::Isolation;
 use logbus_grants::{Privilege, Resource};
 use logbus_model::{SuggestedCommand, partition_for_key};
 use logbus_ops::configs;
+use logbus_ops::tiering::protection;
 use logbus_records::framing::{Frame, is_id_header};
 use logbus_records::{Encoder, Part};
 use logbus_registry::SchemaId;
+use logbus_transfer::copy::Origin;
 use logbus_transfer::read;
-use logbus_wire::batch::Record;
+use logbus_wire::batch::{Header, Record};
 
-/// Produces a record again: to the same partition, or with a new key to the partition of that key.
+/// Produces a record again: to its own partition, or a dead letter to the one that it came from. A copy with a new key
+/// goes to the partition of that key.
 pub struct ResendRecord {
-    /// The topic.
+    /// The topic of the original.
     pub topic: String,
     /// The partition of the original.
     pub partition: i32,
     /// The offset of the original.
     pub offset: i64,
+    /// The topic of the copy: that of the original, or the origin that its headers name.
+    pub destination: String,
     /// The new key, if it was edited: JSON if the original has a schema, and otherwise text.
     pub key: Option<String>,
     /// The new value, likewise.
     pub value: Option<String>,
     /// The new headers, if they were edited.
     pub headers: Option<Vec<(String, Option<String>)>>,
+    /// The positions of the original's headers that stay among the new ones, with their bytes.
+    pub kept_headers: BTreeSet<usize>,
 }
 
 /// The copy, and where it goes.
 pub struct Resend {
     record: Encoded,
     partition: i32,
+    /// Whether a new key has selected another partition.
+    is_moved_by_key: bool,
     /// Whether the default partitioner has placed a new key, although it does not explain the original's partition.
     is_partitioner_in_doubt: bool,
 }
@@ -43,8 +54,44 @@ impl ResendRecord {
         parts.into_iter().filter(|(_, is_edited)| *is_edited).map(|(name, _)| name).collect()
     }
 
+    fn is_to_origin(&self) -> bool {
+        self.destination != self.topic
+    }
+
+    /// Returns the origin of the record, which must be the destination.
+    fn origin(&self, original: &Encoded) -> Result<Origin> {
+        let headers = original.headers.iter().map(|(name, value)| Header { key: name, value: value.as_deref() });
+        let origin = Origin::of(&Vec::from_iter(headers)).filter(|origin| origin.topic == self.destination);
+
+        origin.ok_or_else(|| {
+            ActionError::usage(format!("the record's headers do not name {} as its origin", self.destination))
+                .with_hint("`logbus copy` sends records to any topic")
+        })
+    }
+
+    /// Returns the original with the edits.
+    async fn edit(&self, context: &Context, original: &Encoded) -> Result<Encoded> {
+        let mut copy = original.clone();
+        for (part, edit) in [(Part::Key, &self.key), (Part::Value, &self.value)] {
+            if let Some(edit) = edit {
+                copy.data[part as usize] = Some(self.encode(context, part, edit, original).await?);
+            }
+        }
+
+        if let Some(headers) = &self.headers {
+            copy.set_headers(headers);
+            for &position in &self.kept_headers {
+                let missing = || ActionError::usage(format!("the record has no header at position {position}"));
+                let header = original.headers.get(position).ok_or_else(missing)?;
+                copy.headers.insert(position.min(copy.headers.len()), header.clone());
+            }
+        }
+        Ok(copy)
+    }
+
     async fn may_be_compacted(&self, context: &Context) -> bool {
-        let described = configs::describe(&context.cluster, &[configs::Resource::topic(&self.topic)], false).await;
+        let topic = configs::Resource::topic(&self.destination);
+        let described = configs::describe(&context.cluster, &[topic], false).await;
         let mut entries = described.into_iter().flatten().flat_map(|topic| topic.result).flatten();
         let policy = entries.find(|entry| entry.name == "cleanup.policy").and_then(|entry| entry.value);
         policy.is_none_or(|policy| policy.contains("compact"))
@@ -66,7 +113,7 @@ impl ResendRecord {
             _ => return Err(refusal("it is binary")),
         };
         let registry = context.registry.as_ref().ok_or_else(|| refusal("no Schema Registry is configured"))?;
-        let definition = registry.by_id(SchemaId::Id(id), Some(&part.subject(&self.topic))).await?;
+        let definition = registry.by_id(SchemaId::Id(id), Some(&part.subject(&self.destination))).await?;
         let definition = definition.ok_or_else(|| refusal(&format!("the registry has no schema {id}")))?;
         let encoder = Encoder::like(registry, &definition, id, &frame).await?;
         let text = edit.as_bytes();
@@ -86,7 +133,13 @@ impl Action for ResendRecord {
     type Output = ();
 
     fn title(&self) -> String {
-        format!("send offset {} of {}-{} again", self.offset, self.topic, self.partition)
+        let place = if self.is_to_origin() { format!("to {}", self.destination) } else { "again".to_owned() };
+        let title = format!("send offset {} of {}-{} {place}", self.offset, self.topic, self.partition);
+
+        match &self.edited_parts()[..] {
+            [] => title,
+            parts => format!("{title} (edited: {})", parts.join(", ")),
+        }
     }
 
     fn role(&self) -> Role {
@@ -98,52 +151,60 @@ impl Action for ResendRecord {
     }
 
     fn targets<'a>(&'a self, _: Option<&'a Resend>) -> Vec<Resource<'a>> {
-        vec![Resource::Topic(&self.topic)]
+        vec![Resource::Topic(&self.destination)]
     }
 
-    fn commands(&self, _: Option<&Resend>) -> Vec<SuggestedCommand> {
-        let command = SuggestedCommand::new("produce").arg(&self.topic).option("--input-format", "json");
+    fn commands(&self, resend: Option<&Resend>) -> Vec<SuggestedCommand> {
+        let command = SuggestedCommand::new("produce").arg(&self.destination).option("--input-format", "json");
+        if self.is_to_origin() {
+            return vec![command.options("--partition", resend.map(|resend| resend.partition))];
+        }
         vec![command.flag_if(self.key.is_some(), "--repartition")]
     }
 
     async fn plan(&self, context: &Context, _: Purpose) -> Result<Resend> {
         let at = (self.topic.clone(), self.partition);
-        let mut record = read::one(&context.cluster, &at, self.offset, Isolation::ReadCommitted, &copy_of).await?;
-        let old_key = record.data[Part::Key as usize].clone();
-        for (part, edit) in [(Part::Key, &self.key), (Part::Value, &self.value)] {
-            if let Some(edit) = edit {
-                record.data[part as usize] = Some(self.encode(context, part, edit, &record).await?);
-            }
-        }
-        if let Some(headers) = &self.headers {
-            record.set_headers(headers);
+        let original = read::one(&context.cluster, &at, self.offset, Isolation::ReadCommitted, &copy_of).await?;
+        let old_key = original.data[Part::Key as usize].as_deref();
+
+        let mut origin = None;
+        if self.is_to_origin() {
+            origin = Some(self.origin(&original)?);
+            protection::check_destination(&self.destination)?;
         }
 
-        let new_key = record.data[Part::Key as usize].as_ref().filter(|key| Some(*key) != old_key.as_ref());
-        let Some(new_key) = new_key else {
-            return Ok(Resend { record, partition: self.partition, is_partitioner_in_doubt: false });
-        };
+        // The producer would create a topic that does not exist.
+        let count = topics::fetch(&context.cluster, &self.destination).await?.partitions.len() as i32;
+        let old_partition = origin.map_or(self.partition, |origin| origin.partition(count, self.partition, old_key));
+
+        let record = self.edit(context, &original).await?;
+        let new_key = record.data[Part::Key as usize].as_deref().filter(|key| Some(*key) != old_key);
+
         // Later records and tombstones with the new key must reach the copy.
-        let count = topics::fetch(&context.cluster, &self.topic).await?.partitions.len() as i32;
-        let partition = partition_for_key(new_key, count);
-        let is_partitioner_in_doubt = old_key.is_some_and(|key| partition_for_key(&key, count) != self.partition);
-        Ok(Resend { record, partition, is_partitioner_in_doubt })
+        let partition = new_key.map_or(old_partition, |key| partition_for_key(key, count));
+        let is_partitioner_in_doubt =
+            new_key.is_some() && old_key.is_some_and(|key| partition_for_key(key, count) != old_partition);
+        Ok(Resend { record, partition, is_moved_by_key: partition != old_partition, is_partitioner_in_doubt })
     }
 
     fn resources(&self, _: &Resend) -> Resources {
-        Resources::topics([&self.topic])
+        Resources::topics([&self.topic, &self.destination])
     }
 
     async fn preview(&self, context: &Context, resend: &Resend) -> Result<(Report, ())> {
-        let Resend { record, partition, is_partitioner_in_doubt } = resend;
-        let mut report = record.preview(&self.topic, Some(*partition));
+        let Resend { record, partition, is_moved_by_key, is_partitioner_in_doubt } = resend;
+        let mut report = record.preview(&self.destination, Some(*partition));
         report.lines.push(match &self.edited_parts()[..] {
             [] => format!("it is an exact copy of offset {}, with a new timestamp", self.offset),
             parts => format!("it is a copy of offset {}, with your {}", self.offset, parts.join(" and ")),
         });
-        if *partition != self.partition {
+        if *is_moved_by_key {
             report.lines.push(format!("the new key belongs to partition {partition}"));
         }
+        if self.is_to_origin() {
+            report.lines.push(format!("the dead letter stays in {}, so a later redrive also sends it", self.topic));
+        }
+
         if *is_partitioner_in_doubt {
             report.warnings.push(format!(
                 "the original is not in the partition that Java's default partitioner chooses for its key; if the \
@@ -159,11 +220,11 @@ impl Action for ResendRecord {
     }
 
     fn difference(&self, previewed: &Resend, current: &Resend) -> Option<String> {
-        (previewed.partition != current.partition).then(|| format!("topic {} got more partitions", self.topic))
+        (previewed.partition != current.partition).then(|| format!("topic {} got more partitions", self.destination))
     }
 
     async fn run(&self, context: &Context, resend: &Resend) -> Result<(Report, ())> {
-        Ok((send(context, &self.topic, Some(resend.partition), &resend.record).await?, ()))
+        Ok((send(context, &self.destination, Some(resend.partition), &resend.record).await?, ()))
     }
 
     async fn verify(&self, _: &Context, _: &Resend, (): &()) -> Result<bool> {

@@ -1,7 +1,8 @@
 //! Chooses the destination topic and partition of a record.
 
-use logbus_model::partition_for_key;
-use logbus_wire::batch::Record;
+use logbus_model::{TopicName, partition_for_key};
+use logbus_records::ORIGIN_HEADERS;
+use logbus_wire::batch::{Header, Record};
 
 /// The rule for choosing the destination topic.
 #[derive(Clone, Debug)]
@@ -28,41 +29,70 @@ impl Route {
     pub(super) fn topic<'a>(&'a self, record: &Record<'a>) -> Option<&'a str> {
         match self {
             Route::Topic(topic) => Some(topic),
-            Route::Header(names) => origin(names, record).map(|(_, topic)| topic),
+            Route::Header(names) => origin(names, record.headers).map(|(_, topic)| topic),
         }
     }
 }
 
-/// Returns the last value of a header. A record that has failed twice has one from each failure.
-fn header<'a>(record: &Record<'a>, name: &str) -> Option<&'a [u8]> {
-    record.headers.filter(|header| header.key == name.as_bytes()).last()?.value
+/// The place that a dead letter came from, according to the headers that `logbus redrive` reads by default.
+pub struct Origin {
+    /// The topic.
+    pub topic: String,
+    partition: Option<i32>,
 }
 
-/// Returns the record's last header that has one of these names and names a topic, and that topic.
-pub(super) fn origin<'n, 'a>(names: &'n [String], record: &Record<'a>) -> Option<(&'n str, &'a str)> {
-    let origins = record.headers.filter_map(|header| {
-        let name = names.iter().find(|name| name.as_bytes() == header.key)?;
+impl Origin {
+    /// Returns the origin of a record with these headers, if they name a valid topic.
+    pub fn of(headers: &[Header<'_>]) -> Option<Origin> {
+        let (_, topic) = origin(&ORIGIN_HEADERS, headers.iter().copied())?;
+        TopicName::new(topic).ok()?;
+
+        let partition = original_partition(&ORIGIN_HEADERS, headers.iter().copied(), topic);
+        Some(Origin { topic: topic.to_owned(), partition })
+    }
+
+    /// Returns the partition, out of `count`, to which a record of the dead-letter partition `from` returns.
+    pub fn partition(&self, count: i32, from: i32, key: Option<&[u8]>) -> i32 {
+        Partitioning::ByKey.target(count, from, key, self.partition)
+    }
+}
+
+/// Returns the last header that has one of these names and names a topic, and that topic.
+pub(super) fn origin<'n, 'a>(
+    names: &'n [impl AsRef<str>],
+    headers: impl Iterator<Item = Header<'a>>,
+) -> Option<(&'n str, &'a str)> {
+    let origins = headers.filter_map(|header| {
+        let name = names.iter().map(AsRef::as_ref).find(|name| name.as_bytes() == header.key)?;
         let topic = std::str::from_utf8(header.value?).ok()?;
-        (!topic.is_empty()).then_some((name.as_str(), topic))
+        (!topic.is_empty()).then_some((name, topic))
     });
     origins.last()
 }
 
 /// Returns the partition of `topic` that a dead letter came from. Clients hash keys in different ways, so only its
 /// header shows it. Spring writes the number as four bytes, and Kafka Connect as text.
-pub(super) fn original_partition(names: &[String], record: &Record<'_>, topic: &str) -> Option<i32> {
-    let (name, _) = origin(names, record).filter(|(_, origin)| *origin == topic)?;
-    let value = header(record, &format!("{}partition", name.strip_suffix("topic")?))?;
+pub(super) fn original_partition<'a>(
+    names: &[impl AsRef<str>],
+    headers: impl Iterator<Item = Header<'a>> + Clone,
+    topic: &str,
+) -> Option<i32> {
+    let (name, _) = origin(names, headers.clone()).filter(|(_, origin)| *origin == topic)?;
+    let name = format!("{}partition", name.strip_suffix("topic")?);
+
+    // A record that has failed twice has a header from each failure.
+    let value = headers.filter(|header| header.key == name.as_bytes()).last()?.value?;
     let as_text = std::str::from_utf8(value).ok().and_then(|text| text.parse().ok());
     as_text.or_else(|| Some(i32::from_be_bytes(value.try_into().ok()?)))
 }
 
 impl Partitioning {
     /// Returns the destination partition. This must be deterministic, because recovery uses it to find records that
-    /// were copied before a kill.
-    pub(super) fn target(self, count: i32, from: i32, key: Option<&[u8]>) -> i32 {
+    /// were copied before a kill. `original` is the partition that a dead letter came from.
+    pub(super) fn target(self, count: i32, from: i32, key: Option<&[u8]>, original: Option<i32>) -> i32 {
         match (self, key) {
             (Partitioning::Keep, _) => from,
+            _ if let Some(original) = original.filter(|original| (0..count).contains(original)) => original,
             (Partitioning::ByKey, Some(key)) => partition_for_key(key, count),
             (Partitioning::ByKey, None) => from % count.max(1),
         }

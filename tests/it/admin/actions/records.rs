@@ -1,9 +1,12 @@
 //! Deleting records, and sending them again.
 
+use logbus::model::base64_encode;
 use serde_json::{Value, json};
 
+use super::roles::HASH;
 use super::{Console, Setup, assert_says, paste};
 use crate::support::admin_daemon::AdminDaemon;
+use crate::support::harness::wait_until;
 
 fn delete(fields: Value) -> Value {
     let mut action = json!({"type": "delete_records", "topic": "orders"});
@@ -85,20 +88,29 @@ fn a_compacted_topic_and_invalid_input_delete_no_records() {
 }
 
 #[test]
-fn a_record_is_sent_again_only_by_a_reader_and_only_unchanged_under_a_mask() {
+fn a_record_is_sent_again_only_by_a_reader_and_only_unchanged_if_it_has_masked_fields() {
     let setup = Setup::start(&[]).with_orders();
-    let resend = json!({"type": "resend_record", "topic": "orders", "partition": 0, "offset": 0});
+    setup.tool_with_input("produce orders -p 1 --header original-topic=counts", "{\"pin\":1}\nplain\n");
+    setup.tool("topics create counts");
+    let resend = json!({"type": "resend_record", "topic": "orders", "partition": 1, "offset": 0});
     let mut edited = resend.clone();
     edited["headers"] = json!([]);
     let directory = setup.daemon.directory();
     let bootstrap = setup.broker.bootstrap();
 
     let file = directory.join("masked.properties");
-    std::fs::write(&file, "logbus.mask.fields=pin").unwrap();
+    std::fs::write(&file, "logbus.mask.fields=pin\nlogbus.value.formats=counts=long").unwrap();
     let daemon = AdminDaemon::start(&["--name", "prod", "-b", &bootstrap, "--command-config", file.to_str().unwrap()]);
     let console = Console::new(daemon.authority(), "prod");
     assert!(console.refusal(&edited, 403).contains("masked"));
     assert_says(&console.apply(&resend), "lines", "Produced 1 record");
+
+    edited["offset"] = json!(1);
+    assert_says(&console.apply(&edited), "lines", "Produced 1 record");
+
+    // The origin's format cannot decode the value, so the mask withholds it there.
+    edited["to"] = json!("counts");
+    assert!(console.refusal(&edited, 403).contains("masked"));
 
     let daemon = AdminDaemon::start(&["--name", "prod", "-b", &bootstrap, "--anonymous-role", "operator"]);
     assert!(Console::new(daemon.authority(), "prod").refusal(&resend, 403).contains("read"));
@@ -128,4 +140,81 @@ fn a_record_with_a_new_key_is_sent_to_the_partition_of_that_key() {
     assert_says(&setup.console.preview(&resend(new, 1, "cust-43")), "warnings", "another partitioner");
     setup.console.apply(&resend(new, 1, "cust-42"));
     assert_eq!(keys(new), "cust-43\ncust-42\ncust-42\n");
+}
+
+/// Writes a dead letter as Spring does, which came from partition 1 of `origin`.
+fn produce_dead_letter(setup: &Setup, origin: &str) {
+    let headers = json!([
+        {"name": "kafka_dlt-original-topic", "value": origin},
+        {"name": "kafka_dlt-original-partition", "value": "\0\0\0\u{1}"},
+        {"name": "try", "value": "1"},
+    ]);
+    let record = json!({"value": "poison", "headers": headers});
+    setup.tool_with_input("produce dead --input-format json", &record.to_string());
+}
+
+fn send_dead_letter(offset: i64, to: &str) -> Value {
+    json!({"type": "resend_record", "topic": "dead", "partition": 0, "offset": offset, "to": to})
+}
+
+#[test]
+fn a_dead_letter_goes_only_to_the_topic_and_partition_in_its_headers() {
+    let setup = Setup::start(&[]).with_orders();
+    let console = &setup.console;
+    setup.tool("topics create dead");
+    for origin in ["orders", "gone", "__remote_log_metadata"] {
+        produce_dead_letter(&setup, origin);
+    }
+
+    let preview = console.preview(&send_dead_letter(0, "orders"));
+    assert_says(&preview, "lines", "to orders-1");
+    assert_says(&preview, "lines", "redrive");
+    console.run(&preview);
+    paste(&preview);
+    assert_eq!(setup.tool("consume orders -p 1 --from 0 --until end"), "poison\npoison\n");
+
+    assert!(console.refusal(&send_dead_letter(1, "orders"), 400).contains("do not name orders as its origin"));
+    assert!(console.refusal(&send_dead_letter(1, "gone"), 404).contains("gone"));
+    assert_eq!(console.preview(&send_dead_letter(2, "__remote_log_metadata"))["token"], json!(null));
+
+    let mut edited = send_dead_letter(0, "orders");
+    edited["headers"] = json!([]);
+    edited["kept_headers"] = json!([3]);
+    assert!(console.refusal(&edited, 400).contains("no header at position 3"));
+}
+
+#[test]
+fn the_grants_and_the_audit_line_of_a_dead_letter_are_those_of_its_origin() {
+    let setup = Setup::start(&[]).with_orders();
+    setup.tool("topics create dead payments");
+    for origin in ["orders", "payments"] {
+        produce_dead_letter(&setup, origin);
+    }
+
+    let home = setup.daemon.directory();
+    let bootstrap = setup.broker.bootstrap();
+    let config = format!(
+        "clusters: [{{name: prod, bootstrap_servers: '{bootstrap}'}}]\n\
+         audit_file: audit.json\n\
+         access:\n  \
+           password_file: users\n  \
+           users: {{ann: [{{read_records: true}}, {{topics: orders, produce: true}}]}}\n"
+    );
+    std::fs::write(home.join("users"), format!("ann:{HASH}\n")).unwrap();
+    std::fs::write(home.join("admin.yaml"), config).unwrap();
+    let daemon = AdminDaemon::start(&["--config", home.join("admin.yaml").to_str().unwrap()]);
+    let mut console = Console::new(daemon.authority(), "prod");
+    console.headers += &format!("Authorization: Basic {}\r\n", base64_encode(b"ann:secret"));
+
+    assert_eq!(console.preview(&send_dead_letter(1, "payments"))["token"], json!(null));
+    assert_eq!(console.preview(&send_dead_letter(0, "dead"))["token"], json!(null));
+
+    let mut edited = send_dead_letter(0, "orders");
+    edited["value"] = json!("repaired");
+    console.apply(&edited);
+
+    let audit = || std::fs::read_to_string(home.join("audit.json")).unwrap();
+    let description = "Send offset 0 of dead-0 to orders (edited: value): logbus produce orders";
+    assert!(wait_until(|| audit().contains(description)), "{}", audit());
+    assert!(!audit().contains("repaired"), "{}", audit());
 }

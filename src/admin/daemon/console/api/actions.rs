@@ -97,7 +97,9 @@ async fn preview(
     action.check_limits().map_err(Problem::bad_request)?;
     let client_change = match action {
         Request::Editor(action) => Some(action.client_change()),
-        Request::Maintenance(Maintenance::ResendRecord { topic, .. }) => Some(ClientChange::Records(topic.clone())),
+        Request::Maintenance(Maintenance::ResendRecord { topic, to, .. }) => {
+            Some(ClientChange::Records(to.as_ref().unwrap_or(topic).clone()))
+        }
         _ => action.public().and_then(client_change),
     };
     authorize_service(caller, client_change.as_ref()).await?;

@@ -13,7 +13,9 @@ use logbus_client::StartAt;
 use logbus_model::{TimestampMs, base64_encode};
 use logbus_records::{Encoding, SchemaInfo, header_number};
 use logbus_transfer::browse::{self, Cursor, Field, Limits, PageRecord, Position, Start, View};
+use logbus_transfer::copy::Origin;
 use logbus_transfer::read::parse_start;
+use logbus_wire::batch;
 
 /// The size to which a key or value is truncated.
 const MAX_FIELD_BYTES: usize = 256 << 10;
@@ -65,6 +67,9 @@ struct Record {
     key: Option<Content>,
     value: Option<Content>,
     headers: Vec<Header>,
+    /// The topic that a dead letter came from.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    origin: Option<String>,
 }
 
 #[derive(Debug, Serialize)]
@@ -126,6 +131,15 @@ impl From<Field> for Content {
     }
 }
 
+/// Returns the origin that the headers name as they are shown, so that it reveals no masked header.
+fn origin_of(record: &PageRecord) -> Option<String> {
+    let headers = record.headers.iter().map(|(name, value)| {
+        let whole = value.as_ref().filter(|field| !field.is_truncated);
+        batch::Header { key: name.as_bytes(), value: whole.map(|field| &field.bytes[..]) }
+    });
+    Origin::of(&Vec::from_iter(headers)).map(|origin| origin.topic)
+}
+
 impl From<PageRecord> for Record {
     fn from(record: PageRecord) -> Record {
         let header = |(name, value): (String, Option<Field>)| {
@@ -134,6 +148,7 @@ impl From<PageRecord> for Record {
             Header { name, value: value.map(|field| Content { number, ..field.into() }) }
         };
         Record {
+            origin: origin_of(&record),
             partition: record.partition,
             offset: record.offset,
             timestamp: record.timestamp_ms,

@@ -5,7 +5,7 @@ use std::ops::Range;
 use super::{BadOrigin, Copier, Result};
 use crate::copy::foreign::ForeignRecords;
 use crate::copy::job::{Job, Options};
-use crate::copy::route::{Partitioning, original_partition};
+use crate::copy::route::original_partition;
 use crate::fetch;
 use crate::transfer::preflight::{self, Configs};
 use crate::transfer::{Ack, Position, QueueId, TransferError, Writer, WriterOptions};
@@ -124,9 +124,8 @@ impl Copier {
         if count == 0 {
             return Err(ClientError::refused(topic, ErrorCode::UnknownTopicOrPartition, None).into());
         }
-        let original = original_partition(&self.options.origin_headers, record, topic)
-            .filter(|original| self.job.partitioning == Partitioning::ByKey && (0..count as i32).contains(original));
-        let partition = original.unwrap_or_else(|| self.job.partitioning.target(count as i32, from, record.key));
+        let original = original_partition(&self.options.origin_headers, record.headers, topic);
+        let partition = self.job.partitioning.target(count as i32, from, record.key, original);
         Ok(self.queue(topic, partition).ok_or_else(|| too_few_partitions(&self.job.from, from, topic, count))?)
     }
 

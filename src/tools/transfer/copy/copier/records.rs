@@ -175,7 +175,7 @@ impl Copier {
         self.note_sent(index, offset..offset + 1, bytes);
         if self.job.keeps_rest {
             *self.redriven.entry(topic.to_owned()).or_default() += 1;
-            let origin = origin(&self.options.origin_headers, record).map(|(_, origin)| origin);
+            let origin = origin(&self.options.origin_headers, record.headers).map(|(_, origin)| origin);
             if origin != Some(topic) {
                 let filter = (!self.job.filter.is_empty()).then(|| self.filter_checksum());
                 let earlier = self.state.diversion.take().filter(|earlier| earlier.topic == topic);

@@ -499,6 +499,8 @@ export interface KafkaRecord {
   key: Content | null;
   value: Content | null;
   headers: { name: string; value: Content | null }[];
+  /** The topic that a dead letter came from. */
+  origin?: string;
 }
 
 export interface RecordPage {

@@ -243,32 +243,60 @@ function isEditable(content) {
 }
 
 /**
- * Returns the headers as lines of `NAME=VALUE`, unless that would change one of them.
- * @param {KafkaRecord["headers"]} headers
+ * Returns whether a line of `NAME=VALUE` can hold a header without changing it.
+ * @param {KafkaRecord["headers"][number]} header
  */
-function headerLines(headers) {
+function fitsLine({ name, value }) {
   const isPlain = (text = "") => text === text.trim() && !/\p{Cc}/u.test(text);
-  const fits = (/** @type {KafkaRecord["headers"][number]} */ { name, value }) =>
-    /^[^=…]+$/.test(name) && isPlain(name) && isEditable(value) && isPlain(value?.data);
-  return headers.every(fits) ? headers.map(({ name, value }) => `${name}=${value?.data}`).join("\n") : undefined;
+  return /^[^=…\uFFFD]+$/.test(name) && isPlain(name) && isEditable(value) && isPlain(value?.data);
+}
+
+/**
+ * Returns the field that chooses between the origin of a dead letter and its own topic.
+ * @param {string} topic
+ * @param {string} origin
+ * @returns {Field}
+ */
+function destination(topic, origin) {
+  return {
+    name: "to",
+    label: "Send to",
+    options: [
+      [origin, `${origin} (its origin)`],
+      [topic, `${topic} (this topic)`],
+    ],
+    help: `To send all dead letters back, run: logbus redrive ${topic}`,
+  };
 }
 
 /**
  * The daemon copies the bytes of each part that the user does not change.
  * @param {string} topic
  * @param {KafkaRecord} record
- * @param {boolean} isMasked Whether the page shows placeholders instead of some fields.
+ * @param {boolean} hasMask Whether the page may show placeholders instead of some fields.
  * @returns {Form}
  */
-export function resend(topic, record, isMasked) {
-  const { partition, offset } = record;
+export function resend(topic, record, hasMask) {
+  const { partition, offset, origin } = record;
+  const isHidden = (/** @type {Content | null} */ content) => hasMask && Boolean(content?.data.includes("[hidden"));
+  const isMasked = isHidden(record.key) || isHidden(record.value);
+
+  // The daemon also copies each header that the text field cannot hold.
+  const lines = record.headers.filter((header) => fitsLine(header) && !isHidden(header.value));
+  const kept = record.headers.filter((header) => !lines.includes(header));
+  const keptNames = [...new Set(kept.map((header) => header.name))].join(", ");
+  const keptNote = kept.length ? ` These keep their bytes: ${keptNames}.` : "";
+  const hasAllHeaders = !record.headers.at(-1)?.name.startsWith("… and ");
+  const headerText = lines.map(({ name, value }) => `${name}=${value?.data}`).join("\n");
+
   const textOf = (/** @type {Content | null} */ content) => (isEditable(content) ? content?.data : undefined);
   /** @type {Record<string, string | undefined>} */
   const shown = isMasked
     ? {}
-    : { key: textOf(record.key), value: textOf(record.value), headers: headerLines(record.headers) };
+    : { key: textOf(record.key), value: textOf(record.value), headers: hasAllHeaders ? headerText : undefined };
+
   /** @type {Field[]} */
-  const fields = [
+  const parts = [
     {
       name: "key",
       label: "Key",
@@ -277,15 +305,23 @@ export function resend(topic, record, isMasked) {
       help: "A new key selects its own partition.",
     },
     { name: "value", label: "Value", type: "lines", value: shown.value },
-    { name: "headers", label: "Headers", type: "lines", value: shown.headers, help: "One NAME=VALUE per line." },
+    {
+      name: "headers",
+      label: "Headers",
+      type: "lines",
+      value: shown.headers,
+      help: `One NAME=VALUE per line.${keptNote}`,
+    },
   ];
-  const fixed = fields.filter((field) => field.value === undefined).map((field) => field.name);
-  const reason = isMasked ? "fields are masked" : "null, binary or truncated";
+  const editable = parts.filter((field) => field.value !== undefined);
+  const fixed = parts.filter((field) => field.value === undefined).map((field) => field.name);
+  const reason = isMasked ? "the record has masked fields" : "null, binary or truncated";
+
   return {
     actionType: "resend_record",
     title: `Send offset ${offset} of ${topic}-${partition} again`,
     note: fixed.length ? `Sent unchanged (${reason}): ${fixed.join(", ")}.` : undefined,
-    fields: fields.filter((field) => field.value !== undefined),
+    fields: origin && origin !== topic ? [destination(topic, origin), ...editable] : editable,
     toAction: (values) => {
       const isEdited = (/** @type {string} */ name) => values[name] !== shown[name];
       const edit = (/** @type {string} */ part) => (isEdited(part) ? values[part] : undefined);
@@ -295,9 +331,11 @@ export function resend(topic, record, isMasked) {
         topic,
         partition,
         offset,
+        to: values.to,
         key: edit("key"),
         value: edit("value"),
         headers: isEdited("headers") ? headers() : undefined,
+        kept_headers: kept.map((header) => record.headers.indexOf(header)),
       };
     },
   };
