@@ -242,14 +242,12 @@ fn describe_doubt(group: &str, states: &[PartitionState<'_>], supervision: Super
         Some(age) => format!("lags by {} on {topic}, over its limit of {limit}", format::millis(age.ms)),
         None => format!("has unread records on {topic}, and no progress within its limit of {limit}"),
     };
-    let remedy = match (supervision.role, assessment.age) {
-        (None, _) => {
+    let remedy = match assessment.age {
+        _ if supervision.role.is_none() && !assessment.should_run => {
             format!("add it to {} if it should always run, or else to {}", Policy::SERVICES_CONFIG, Policy::JOBS_CONFIG)
         }
-        (Some(_), None) => {
-            gap_hint(assessment, topic).unwrap_or_else(|| "the age of its records is unknown".to_owned())
-        }
-        (Some(_), Some(_)) => {
+        None => gap_hint(assessment, topic).unwrap_or_else(|| "the age of its records is unknown".to_owned()),
+        Some(_) => {
             format!("it is not known to catch up in time; raise {} if this lag is acceptable", Policy::MAX_TIME_CONFIG)
         }
     };

@@ -267,13 +267,13 @@ impl Case<'_> {
     /// Returns how long the partition has had no consumer, by its commits or by the age of its unread records.
     fn unused_ms(&self) -> i64 {
         let at = self.poll.at;
-        // A single commit may be an offset reset.
-        if let Some(run) = self.topic.runs.last(at).filter(|run| run.started_ms > run.seen_ms) {
+        // A single commit may be an offset reset, which polls and the offsets topic show at slightly different times.
+        if let Some(run) = self.topic.runs.last(at).filter(|run| run.started_ms - run.seen_ms >= PROMPT_MS) {
             return run.seen_ms;
         }
 
         let watched_ms = at - self.state.first_at;
-        let logged_ms = self.seen.logged.commits.map_or(0, |commits| commits.unchanged_ms);
+        let logged_ms = self.state.unchanged_since.map_or(0, |then| at - then);
 
         // Retention may be shorter than a day. The deleted records are taken to have arrived at the rate of the others.
         let offsets = self.offsets();

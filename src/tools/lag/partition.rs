@@ -42,6 +42,8 @@ pub(crate) struct PartitionState {
     pub(crate) first_at: i64,
     /// The last poll that saw the committed offset change.
     pub(crate) moved_at: Option<i64>,
+    /// The earliest time since which the offsets topic has shown no progress. A later scan may not reach as far back.
+    pub(crate) unchanged_since: Option<i64>,
     /// Whether the last commit left only records that had just arrived.
     pub(crate) was_caught_up: bool,
     pub(crate) arrivals: Arrivals,
@@ -100,6 +102,9 @@ impl PartitionState {
         self.last = Some((now, offsets.committed));
         let idle_ms = self.arrivals.min_age_ms(at).min(self.moved_at.map_or(i64::MAX, |then| at - then));
         let has_moved = committed != offsets.committed;
+        let logged_since = seen.logged.commits.map(|commits| at - commits.unchanged_ms);
+        self.unchanged_since =
+            if has_moved { None } else { self.unchanged_since.into_iter().chain(logged_since).min() };
         if committed.is_some() {
             self.observe_deletion(before, offsets, at);
         }

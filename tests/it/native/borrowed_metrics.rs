@@ -217,7 +217,7 @@ fn a_replica_that_a_reassignment_adds_has_lag_but_is_not_under_replicated() {
     cluster.tool("brokers throttle --rate 1");
 
     let partitions = vec![ReassignablePartition { replicas: Some(vec![1, 2]), ..ReassignablePartition::default() }];
-    let topics = vec![ReassignableTopic { name: "orders".to_owned(), partitions, ..ReassignableTopic::default() }];
+    let topics = vec![ReassignableTopic { name: "orders".to_owned(), partitions }];
     let response = client.send(&AlterPartitionReassignmentsRequest { topics, ..Default::default() });
     assert_eq!(response.responses[0].partitions[0].error_code, 0);
 

@@ -21,10 +21,7 @@ pub(super) fn unreachable_brokers(facts: &Facts) -> Reading {
     let silent: BTreeSet<i32> = facts.evidence.silent().to_set();
     let detail = impacts(facts.causes.iter().filter(|cause| silent.contains(&cause.broker)));
     let first = facts.evidence.missing.iter().find(|missing| matches!(missing, Missing::Broker { .. }));
-    Reading {
-        next: first.map(|missing| missing.next().into()),
-        ..Reading::count(CheckId::UnreachableBrokers, silent.len(), 0, detail)
-    }
+    Reading { next: first.map(Missing::next), ..Reading::count(CheckId::UnreachableBrokers, silent.len(), 0, detail) }
 }
 
 pub(super) fn fenced_brokers(facts: &Facts) -> Reading {

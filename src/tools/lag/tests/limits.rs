@@ -137,3 +137,19 @@ fn a_long_run_makes_a_service_only_of_a_group_that_commits() {
     assert_eq!(after_its_exit(Some(COMMITTED)), (true, true));
     assert_eq!(after_its_exit(None), (false, false));
 }
+
+#[test]
+fn an_abandoned_group_stays_so_when_a_later_scan_covers_only_an_hour() {
+    let day = history([]).covering(Some(-DAY * 1000));
+    let mut state = GroupState::default();
+    assert!(!state.observe(&poll(0, vec![partition(Group::Empty, &day, HOUR)]))[0].is_in_doubt);
+    assert!(!state.observe(&poll(5_000, vec![partition(Group::Empty, &history([]), HOUR)]))[0].is_in_doubt);
+}
+
+#[test]
+fn a_reset_that_two_scans_date_differently_is_no_run() {
+    let reset = history([(60, COMMITTED)]);
+    let mut state = GroupState::default();
+    state.observe(&poll(0, vec![partition(Group::Empty, &reset, 2 * DAY)]));
+    assert!(!state.observe(&poll(1_000, vec![partition(Group::Empty, &reset, 2 * DAY)]))[0].is_in_doubt);
+}

@@ -317,11 +317,13 @@ impl Run<'_> {
             if open.is_empty() {
                 break;
             }
+
+            // A group that is decided stays in the sample, so that its offsets are as recent as its history at the end.
+            sampled.extend(open);
             tokio::time::sleep_until((started + limit.min(elapsed + pause)).into()).await;
             elapsed = started.elapsed();
-            self.poll(&open).await?;
+            self.poll(&Vec::from_iter(sampled.iter().copied())).await?;
             pause = (elapsed / 2).clamp(MIN_PAUSE, MAX_PAUSE).max((started.elapsed() - elapsed) * IDLE_FACTOR);
-            sampled.extend(open);
         }
         let sampled = Vec::from_iter(sampled);
         let is_stale = elapsed >= MAX_HISTORY_AGE;
