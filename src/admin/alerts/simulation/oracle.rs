@@ -58,7 +58,7 @@ pub(super) struct Oracle {
     incidents: Vec<Incident>,
     /// The unprocessed records in each of the last seconds, newest first.
     backlogs: VecDeque<i64>,
-    /// The time since which some unprocessed record has been older than the limit.
+    /// The time since which some unprocessed record has been older than the limit, and the backlog has not drained quickly.
     late_since: Option<i64>,
     /// The position in each partition, and the time at which it last changed.
     progress: Vec<(i64, i64)>,
@@ -124,7 +124,6 @@ impl Oracle {
         }
         self.backlogs.push_front(needed().map(|p| p.end - p.position).sum());
         self.backlogs.truncate(limit as usize);
-        self.late_since = (unprocessed_wait > limit + self.slack()).then(|| self.late_since.unwrap_or(now));
         let growth = |seconds: i64| self.backlogs[0] - self.backlogs.get(seconds as usize).copied().unwrap_or(0);
 
         let one_burst = self.setup.batch * needed().count() as i64;
@@ -135,6 +134,8 @@ impl Oracle {
         };
         let drains_quickly =
             [limit / 3, limit / 3 * 2].iter().all(|span| drains_within(QUICK_DRAIN, *span, -one_burst));
+        let is_late = unprocessed_wait > limit + self.slack() && !drains_quickly;
+        let late_since = is_late.then(|| self.late_since.unwrap_or(now));
         // A daemon that did not see a record arrive has only its timestamp. So has one whose group went back to it.
         let has_no_arrival = uncommitted_wait > now - self.daemon_started || needed().any(|p| p.replays.is_some());
         // Without subscriptions, as with a regular expression, nothing shows which topics an empty group had left.
@@ -142,8 +143,9 @@ impl Oracle {
         let is_misled = (self.setup.skew < 0 || !self.setup.is_service() || hides_left_topic) && has_no_arrival;
         let may_page = (uncommitted_wait > limit || is_misled) && !drains_quickly;
         let is_dead = standstill > limit + DELAY + self.setup.commit_seconds() + self.slack();
-        let is_slow = self.late_since.is_some_and(|since| now - since > limit)
-            && !drains_within(SLOW_DRAIN, limit / 3, one_burst);
+        let is_slow =
+            late_since.is_some_and(|since| now - since > limit) && !drains_within(SLOW_DRAIN, limit / 3, one_burst);
+        self.late_since = late_since;
         // A daemon that has just started needs the whole limit, unless it can rely on the records' timestamps.
         let has_timestamps =
             self.setup.may_read_records && self.setup.skew <= 0 && needed().all(|p| p.committed.is_some());
@@ -163,7 +165,8 @@ impl Oracle {
         let lost_since = self.open(About::Loss).map(|incident| incident.start);
         let must_page = lost_since.is_some_and(|since| now - since > DELAY + self.slack()) && watched > limit;
         let is_past = needed().all(|p| p.committed >= Some(p.start));
-        self.follow(About::Loss, now, is_losing, must_page, must_page && is_past && is_well);
+        let is_due = must_page || self.is_page_due(About::Loss);
+        self.follow(About::Loss, now, is_losing, must_page, is_due && is_past && is_well);
 
         let offline_since = self.open(About::Broker).map(|incident| incident.start);
         let must_page = offline_since.is_some_and(|since| now - since > DELAY + self.slack());
