@@ -150,26 +150,26 @@ describe("topics", () => {
 
   test("a dead letter is sent to its origin, and an edit keeps its binary headers", async (sandbox) => {
     const { run, go } = await sharedCluster(sandbox);
-    await run("topics create invoices invoices.DLT -p 2");
+    await run("topics create receipts receipts.DLT -p 2");
     const headers = [
-      { name: "kafka_dlt-original-topic", value: "invoices" },
+      { name: "kafka_dlt-original-topic", value: "receipts" },
       { name: "kafka_dlt-original-partition", value: "\0\0\0\x01" },
       { name: "kafka_dlt-exception-stacktrace", value: "Exception\n\tat Billing.charge" },
     ];
     const record = { partition: 0, value: "poison", headers: [...headers, { name: "try", value: "1" }] };
-    await run("produce invoices.DLT --input-format json", JSON.stringify(record));
+    await run("produce receipts.DLT --input-format json", JSON.stringify(record));
 
-    await go("/topics/invoices.DLT/records");
+    await go("/topics/receipts.DLT/records");
     await page.locator("button.record").click();
     await press("Send again…");
-    await see("logbus redrive invoices.DLT", dialog());
+    await see("logbus redrive receipts.DLT", dialog());
     await assertSound("dead-letter-form");
-    await preview({ headers: "kafka_dlt-original-topic=invoices\ntry=2" }, /to invoices-1.*with your headers/s);
+    await preview({ headers: "kafka_dlt-original-topic=receipts\ntry=2" }, /to receipts-1.*with your headers/s);
     await confirm();
     await done();
 
-    const copy = JSON.parse(await run("consume invoices --from-beginning --until end -o json"));
-    const original = JSON.parse(await run("consume invoices.DLT --from-beginning --until end -o json"));
+    const copy = JSON.parse(await run("consume receipts --from-beginning --until end -o json"));
+    const original = JSON.parse(await run("consume receipts.DLT --from-beginning --until end -o json"));
     assert.equal(copy.partition, 1);
     assert.deepEqual(copy.headers, [...original.headers.slice(0, 3), { name: "try", value: "2" }]);
   });
