@@ -30,7 +30,7 @@ fn banner(nodes: &[Node]) -> Result<Vec<String>, CliError> {
     let build = if cfg!(debug_assertions) { "  (not optimized)" } else { "" };
     Ok(vec![
         format!("Console: http://{console}  Kafka: {kafka}{build}"),
-        "Try: 1. Press 4 and Enter to see why the group billing falls behind.".to_owned(),
+        "Try: 1. Press 4 and Enter to see how far the group billing is behind.".to_owned(),
         "     2. Press 2 and t to follow the records of a topic.".to_owned(),
         format!("     3. Run `kill -9 {}` in another terminal to crash broker {}.", process.pid, last.id),
     ])
