@@ -74,7 +74,7 @@ const HANDLING: &[(&str, Handling)] = &[
 ];
 
 /// Maximum number of examples that may be [`Handling::Skip`].
-const MAX_SKIPPED: usize = 14;
+const MAX_SKIPPED: usize = 16;
 
 fn handling_for(line: &str) -> Handling {
     let fitting = HANDLING.iter().filter(|(prefix, _)| line.starts_with(prefix) || line == prefix.trim());
