@@ -65,7 +65,7 @@ impl SkipRecord {
         Operation::ResetOffsets(self.group, ResetTo::Time(fields.join(SkipRecord::SEPARATOR)))
     }
 
-    /// Returns the skip that an operation stands for, if it is one.
+    /// Returns the skip that an operation encodes, if it is one.
     pub fn of(operation: &Operation) -> Option<SkipRecord> {
         let Operation::ResetOffsets(group, ResetTo::Time(text)) = operation else { return None };
         let mut fields = text.split(SkipRecord::SEPARATOR);

@@ -1,4 +1,4 @@
-//! Finds the commands that the first words of a command line may stand for.
+//! Finds the commands that the first words of a command line may mean.
 
 use clap::Command;
 

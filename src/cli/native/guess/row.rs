@@ -9,7 +9,7 @@ pub(super) struct Row {
     pub scope: &'static str,
     /// The spellings that a user may type, separated by `|`.
     pub typed: &'static str,
-    /// Our words. `{}` stands for a value that the user has typed.
+    /// Our words. `{}` is replaced by a value that the user has typed.
     pub ours: &'static str,
     /// Whether both mean exactly the same.
     pub is_exact: bool,

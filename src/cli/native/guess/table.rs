@@ -66,7 +66,7 @@ const ALTER: &str = "alter|set|update|edit|modify|change";
 const LAST: &str = "--from -N starts N records before the end, and -n stops after N records";
 const TOTAL: &str = "--partitions is the new total";
 
-/// Commands. The scope is the noun, `*` for every noun, or empty if there is none. An empty spelling stands for a
+/// Commands. The scope is the noun, `*` for every noun, or empty if there is none. An empty spelling means a
 /// missing verb. Each `{}` takes the next positional argument. The first row whose result parses is used.
 pub(super) const COMMANDS: &[Row] = &[
     // Commands without a noun.
