@@ -21,7 +21,7 @@ use self::reachability::Advertised;
 use self::retries::{Failure, Retries};
 use self::zookeeper::ZooKeeperProbe;
 use super::denials::{Denials, Permission};
-use super::metadata::{Broker, Metadata, Topic, Topics};
+use super::metadata::{Broker, Metadata, Partition, Topic, Topics};
 use super::routing::{Routed, found_no_controller, is_leader_error};
 use super::unresponsive::{NO_FALLBACK_FACTOR, UnresponsiveBrokers, describe_quorum_request};
 use super::{Backoff, BoxFuture, ClientConfig, ClientError, Connection, Result};
@@ -451,6 +451,13 @@ impl Cluster {
         leader_of(self.inner.cache.lock().topics.get(topic)?, partition)
     }
 
+    /// Returns the cached leader epoch of a partition, or -1 if it is unknown.
+    pub(crate) fn leader_epoch(&self, topic: &str, partition: i32) -> i32 {
+        let cache = self.inner.cache.lock();
+        let found = cache.topics.get(topic).and_then(|topic| partition_of(topic, partition));
+        found.map_or(-1, |found| found.leader_epoch)
+    }
+
     /// Refreshes the leaders of these topics, ignoring per-topic errors.
     ///
     /// # Errors
@@ -508,11 +515,14 @@ impl Cluster {
 }
 
 fn leader_of(topic: &Topic, partition: i32) -> Option<i32> {
+    partition_of(topic, partition).map(|found| found.leader).filter(|leader| *leader >= 0)
+}
+
+fn partition_of(topic: &Topic, partition: i32) -> Option<&Partition> {
     // Partitions are sorted and nearly always contiguous, so try direct indexing first. A producer calls this
     // repeatedly for thousands of partitions.
     let direct = topic.partitions.get(usize::try_from(partition).ok()?).filter(|p| p.index == partition);
-    let found = direct.or_else(|| topic.partitions.iter().find(|p| p.index == partition))?;
-    (found.leader >= 0).then_some(found.leader)
+    direct.or_else(|| topic.partitions.iter().find(|p| p.index == partition))
 }
 
 #[cfg(test)]

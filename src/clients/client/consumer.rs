@@ -5,10 +5,12 @@
 
 mod config;
 mod fetches;
+mod new_partitions;
 mod positions;
 mod protocol;
 #[cfg(test)]
 mod tests;
+mod warning;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
@@ -16,21 +18,22 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 
 pub use config::{ConsumerConfig, GroupProtocol, StartAt};
+use new_partitions::NewPartitions;
 use positions::Position;
 pub use positions::Stall;
 use protocol::ConsumerMember;
+pub use warning::ReadWarning;
 
 use super::committed::Committer;
 use super::group_member::{GroupMember, Timing};
 use super::offsets::At;
 use super::outage::Outage;
 use super::records::{AbortedTransactions, for_each_record};
-use super::{ClientError, Cluster, CommittedOffset, Result};
+use super::{ClientError, Cluster, CommittedOffset, Fetched, Result};
 use crate::BoxFuture;
 use logbus_model::{CollectRows, ErrorCode};
 use logbus_tasks::JoinSet;
 use logbus_wire::batch::Record;
-use logbus_wire::messages::fetch::FetchResponse;
 
 /// A change to a member's assignment (`ConsumerRebalanceListener`).
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -98,7 +101,12 @@ enum Member {
     Consumer(ConsumerMember),
 }
 
-type Fetched = (i32, BTreeMap<At, i64>, Result<FetchResponse>);
+/// A fetch that has finished.
+struct CompletedFetch {
+    leader: i32,
+    partitions: Vec<At>,
+    result: Result<Fetched>,
+}
 
 /// A Kafka consumer.
 #[derive(Debug)]
@@ -106,7 +114,7 @@ pub struct Consumer {
     cluster: Cluster,
     config: ConsumerConfig,
     positions: BTreeMap<At, Position>,
-    fetches: JoinSet<Fetched>,
+    fetches: JoinSet<CompletedFetch>,
     busy: BTreeSet<i32>,
     member: Option<Member>,
     outage: Outage,
@@ -120,6 +128,8 @@ pub struct Consumer {
     next_offset_lookup: Option<Instant>,
     time_rebalancing: Duration,
     rebalances: Vec<Rebalance>,
+    warnings: Vec<ReadWarning>,
+    new_partitions: Option<NewPartitions>,
 }
 
 impl Consumer {
@@ -187,6 +197,8 @@ impl Consumer {
             next_offset_lookup: None,
             time_rebalancing: Duration::ZERO,
             rebalances: Vec::new(),
+            warnings: Vec::new(),
+            new_partitions: None,
         }
     }
 
@@ -199,6 +211,12 @@ impl Consumer {
     /// set.
     pub fn take_rebalances(&mut self) -> Vec<Rebalance> {
         std::mem::take(&mut self.rebalances)
+    }
+
+    /// Takes the warnings since the last call. They precede the records of the poll that raised them.
+    #[doc(hidden)]
+    pub fn take_warnings(&mut self) -> Vec<ReadWarning> {
+        std::mem::take(&mut self.warnings)
     }
 
     /// Returns the assigned partitions, each with the offset of the next record to deliver, or -1 if the start offset
@@ -227,6 +245,9 @@ impl Consumer {
 
     /// Waits up to `timeout` for records. The result is empty if none arrived in time or the group is temporarily
     /// unreachable. Group members must poll more often than the session timeout.
+    ///
+    /// After a log truncation, the consumer continues where the log diverges (KIP-320). Without a reset policy, it
+    /// fails with OFFSET_OUT_OF_RANGE instead.
     pub async fn poll(&mut self, timeout: Duration) -> Result<Vec<PartitionRecords>> {
         self.poll_boxed(timeout).await
     }
@@ -271,6 +292,7 @@ impl Consumer {
 
     /// Does any due group maintenance, then sends fetches unless a rebalance must be reported first.
     async fn prepare_poll(&mut self) -> Result<()> {
+        self.check_for_new_partitions();
         self.maintain_membership().await?;
         if self.rebalances.is_empty() {
             self.resolve_start_offsets().await?;
@@ -390,8 +412,13 @@ impl Consumer {
             if offsets.is_empty() {
                 return Ok(());
             }
-            let offsets: Vec<(At, CommittedOffset)> =
-                offsets.iter().map(|(at, offset)| (at.clone(), CommittedOffset::at(*offset))).collect();
+            // The epoch lets the next member notice a truncation.
+            let with_epoch = |(at, offset): &(At, i64)| {
+                let read = self.positions.get(at).map(|position| position.fetch).filter(|read| *offset <= read.offset);
+                let leader_epoch = read.map_or(-1, |read| read.batch_epoch);
+                (at.clone(), CommittedOffset { leader_epoch, ..CommittedOffset::at(*offset) })
+            };
+            let offsets: Vec<(At, CommittedOffset)> = offsets.iter().map(with_epoch).collect();
             let mut tries = 3;
             let codes = loop {
                 let (group, identity) = match &*member {

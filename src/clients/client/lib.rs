@@ -21,6 +21,7 @@ mod consumer;
 mod denials;
 mod error;
 mod error_kind;
+mod fetch;
 mod group_member;
 mod guard;
 mod known_configs;
@@ -81,10 +82,14 @@ pub use {
     capabilities::Capability,
     config::route,
     connection::{SetupStep, SetupSteps},
-    consumer::Stall,
+    consumer::{ReadWarning, Stall},
     denials::Permission,
     error::{ROUTE_HINT, is_unreachable_from_here, unreachable_from_here},
     error_kind::{ErrorKind, error_text},
+    fetch::{
+        FetchOptions, FetchOutcome, FetchPosition, Fetched, LastRecords, LastRecordsStart, PartitionFetch,
+        PositionCheck, Validation,
+    },
     guard::check_grant,
     known_configs::{is_known_config, may_be_part_of_value},
     read_error::{READ_HINT, fetch_error, is_leader_missing, is_unreadable_log, lookup_error},

@@ -1,14 +1,14 @@
 //! Looks up the timestamps at given offsets in many partitions, by fetching only batch headers.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::offsets::At;
-use super::{Cluster, Target};
+use super::{Cluster, FetchOptions, PartitionFetch};
 use crate::BoxFuture;
 use logbus_tasks::JoinSet;
 use logbus_wire::batch::{BatchHeader, HEADER_LEN, TimestampType};
-use logbus_wire::messages::fetch::{FetchPartition, FetchRequest, FetchResponse, FetchTopic};
+use logbus_wire::messages::fetch::FetchResponse;
 
 /// Maximum number of partitions per request.
 const MAX_PARTITIONS_PER_REQUEST: usize = 2_000;
@@ -32,25 +32,29 @@ impl Cluster {
     /// This relies on the broker returning the start of a batch that exceeds the fetch size, as Apache Kafka does. A
     /// broker that sends only whole batches yields one partition per response.
     pub async fn peek_times(&self, wanted: &[(At, i64)]) -> BTreeMap<At, Peeked> {
-        self.peek_times_boxed(wanted).await
+        times(wanted, &self.peek_headers(wanted).await)
     }
 
-    fn peek_times_boxed<'f>(&'f self, wanted: &'f [(At, i64)]) -> BoxFuture<'f, BTreeMap<At, Peeked>> {
+    /// Returns the header of the batch at one offset of each partition. Omits the partitions that cannot be read.
+    #[doc(hidden)]
+    pub fn peek_headers<'f>(&'f self, wanted: &'f [(At, i64)]) -> BoxFuture<'f, BTreeMap<At, BatchHeader>> {
         Box::pin(async move {
-            let (by_leader, _) = self.by_leader(wanted.iter().cloned(), |((topic, partition), _)| (topic, *partition));
+            let options = FetchOptions { max_bytes: MAX_BYTES, timeout: Some(REQUEST_TIMEOUT), ..Default::default() };
+            let fetches = wanted.iter().map(|(at, offset)| PartitionFetch::new(at.clone(), *offset, HEADER_LEN as i32));
+            let (by_leader, _) = self.by_leader(fetches, |fetch| (&fetch.at.0, fetch.at.1));
+
             let mut requests = JoinSet::new();
-            for (leader, items) in by_leader {
-                for chunk in items.chunks(MAX_PARTITIONS_PER_REQUEST) {
+            for (leader, fetches) in by_leader {
+                for chunk in fetches.chunks(MAX_PARTITIONS_PER_REQUEST) {
                     let cluster = self.clone();
-                    let request = request(chunk);
                     let chunk = chunk.to_vec();
                     requests.spawn(async move {
-                        let connection = cluster.connection(Target::Broker(leader)).await.ok()?;
-                        let response = connection.send_within(&request, REQUEST_TIMEOUT).await.ok()?;
-                        Some(times(&chunk, &response))
+                        let response = cluster.fetch_once(leader, &chunk, options).await.ok()?;
+                        Some(headers(&response))
                     });
                 }
             }
+
             let mut found = BTreeMap::new();
             while let Some(done) = requests.join_next().await {
                 found.extend(done.ok().flatten().unwrap_or_default());
@@ -60,45 +64,32 @@ impl Cluster {
     }
 }
 
-fn request(items: &[(At, i64)]) -> FetchRequest {
-    let mut topics: BTreeMap<&str, Vec<FetchPartition>> = BTreeMap::new();
-    for ((topic, partition), offset) in items {
-        topics.entry(topic).or_default().push(FetchPartition {
-            partition: *partition,
-            fetch_offset: *offset,
-            partition_max_bytes: HEADER_LEN as i32,
-            ..Default::default()
-        });
-    }
-    let topic = |(name, partitions): (&str, _)| FetchTopic { topic: name.into(), partitions, ..Default::default() };
-    FetchRequest {
-        max_wait_ms: 0,
-        min_bytes: 0,
-        max_bytes: MAX_BYTES,
-        topics: topics.into_iter().map(topic).collect(),
-        ..Default::default()
-    }
-}
-
-fn times(items: &[(At, i64)], response: &FetchResponse) -> BTreeMap<At, Peeked> {
-    let wanted: HashMap<&At, i64> = items.iter().map(|(at, offset)| (at, *offset)).collect();
+fn headers(response: &FetchResponse) -> BTreeMap<At, BatchHeader> {
     let mut found = BTreeMap::new();
     for topic in &response.responses {
         for partition in &topic.partitions {
-            let at = (topic.topic.clone(), partition.partition_index);
-            let header = partition.records.as_ref().filter(|_| partition.error_code == 0);
-            let header = header.and_then(|records| BatchHeader::parse(records.get(..HEADER_LEN)?).ok());
-            if let (Some(&offset), Some(header)) = (wanted.get(&at), header) {
-                let peeked = if header.is_control() {
-                    Peeked::Marker(header.last_offset().next().get())
-                } else {
-                    Peeked::Written(time_at(&header, offset))
-                };
-                // Records of magic 0 have no timestamp.
-                if !matches!(peeked, Peeked::Written(..0)) {
-                    found.insert(at, peeked);
-                }
+            let records = partition.records.as_ref().filter(|_| partition.error_code == 0);
+            if let Some(header) = records.and_then(|records| BatchHeader::parse(records.get(..HEADER_LEN)?).ok()) {
+                found.insert((topic.topic.clone(), partition.partition_index), header);
             }
+        }
+    }
+    found
+}
+
+fn times(items: &[(At, i64)], headers: &BTreeMap<At, BatchHeader>) -> BTreeMap<At, Peeked> {
+    let mut found = BTreeMap::new();
+    for (at, offset) in items {
+        let Some(header) = headers.get(at) else { continue };
+        let peeked = if header.is_control() {
+            Peeked::Marker(header.last_offset().next().get())
+        } else {
+            Peeked::Written(time_at(header, *offset))
+        };
+
+        // Records of magic 0 have no timestamp.
+        if !matches!(peeked, Peeked::Written(..0)) {
+            found.insert(at.clone(), peeked);
         }
     }
     found
@@ -140,15 +131,15 @@ mod tests {
         builder.build().unwrap()
     }
 
-    fn fetch_response(records: Vec<u8>, error_code: i16) -> FetchResponse {
+    fn fetch_headers(records: Vec<u8>, error_code: i16) -> BTreeMap<At, BatchHeader> {
         let partitions = vec![PartitionData { records: Some(records.into()), error_code, ..Default::default() }];
         let topic = FetchableTopicResponse { topic: "t".into(), partitions, ..Default::default() };
-        FetchResponse { responses: vec![topic], ..Default::default() }
+        headers(&FetchResponse { responses: vec![topic], ..Default::default() })
     }
 
     #[test]
     fn interpolates_timestamps_from_the_batch_header() {
-        let truncated = fetch_response(batch()[..HEADER_LEN].to_vec(), 0);
+        let truncated = fetch_headers(batch()[..HEADER_LEN].to_vec(), 0);
         for (offset, time) in [(12, 10_000), (40, 10_000), (41, 11_000), (42, 12_000)] {
             let items = [(("t".to_owned(), 0), offset)];
             assert_eq!(
@@ -167,7 +158,7 @@ mod tests {
             ..BuilderOptions::default()
         });
         builder.append(&RecordToWrite { timestamp: TimestampMs(10_000), ..RecordToWrite::default() });
-        let found = times(&[(("t".to_owned(), 0), 0)], &fetch_response(builder.build().unwrap(), 0));
+        let found = times(&[(("t".to_owned(), 0), 0)], &fetch_headers(builder.build().unwrap(), 0));
         assert_eq!(found.into_values().collect::<Vec<_>>(), [Peeked::Written(90_000)]);
     }
 
@@ -178,14 +169,14 @@ mod tests {
         let epoch = ProducerEpoch(0);
         let marker = end_txn_batch(id, epoch, end, TimestampMs(9), Offset(43), LeaderEpoch(0));
         let items = [(("t".to_owned(), 0), 43)];
-        assert_eq!(times(&items, &fetch_response(marker, 0)).into_values().collect::<Vec<_>>(), [Peeked::Marker(44)]);
+        assert_eq!(times(&items, &fetch_headers(marker, 0)).into_values().collect::<Vec<_>>(), [Peeked::Marker(44)]);
     }
 
     #[test]
     fn ignores_short_failed_and_unrequested_partitions() {
         let items = [(("t".to_owned(), 0), 40)];
-        assert!(times(&items, &fetch_response(batch()[..HEADER_LEN - 1].to_vec(), 0)).is_empty());
-        assert!(times(&items, &fetch_response(batch(), 6)).is_empty());
-        assert!(times(&[], &fetch_response(batch(), 0)).is_empty());
+        assert!(times(&items, &fetch_headers(batch()[..HEADER_LEN - 1].to_vec(), 0)).is_empty());
+        assert!(times(&items, &fetch_headers(batch(), 6)).is_empty());
+        assert!(times(&[], &fetch_headers(batch(), 0)).is_empty());
     }
 }

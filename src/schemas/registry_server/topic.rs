@@ -6,12 +6,11 @@ use bytes::Bytes;
 
 use crate::TOPIC;
 use crate::error::{Code, Error, Result};
-use logbus_client::{ClientError, Cluster, Connection, OffsetAt, Target, Topics};
+use logbus_client::{ClientError, Cluster, Connection, FetchOptions, OffsetAt, PartitionFetch, Target, Topics};
 use logbus_model::{ErrorCode, Uuid, plural};
 use logbus_wire::messages::create_topics::{CreatableTopic, CreatableTopicConfig, CreateTopicsRequest};
 use logbus_wire::messages::describe_configs::{DescribeConfigsRequest, DescribeConfigsResource};
 use logbus_wire::messages::describe_groups::DescribeGroupsRequest;
-use logbus_wire::messages::fetch::{FetchPartition, FetchRequest, FetchTopic};
 use logbus_wire::messages::list_offsets::{ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic};
 use logbus_wire::messages::metadata::{MetadataRequest, MetadataRequestTopic};
 use logbus_wire::messages::produce::{PartitionProduceData, ProduceRequest, TopicProduceData};
@@ -86,14 +85,11 @@ pub async fn offset(cluster: &Cluster, location: Location, at: OffsetAt) -> Resu
 
 /// Returns the batches from an offset on, or `None` if the log does not contain that offset.
 pub async fn fetch(cluster: &Cluster, location: Location, fetch_offset: i64) -> Result<Option<Bytes>> {
-    let partition = FetchPartition {
-        current_leader_epoch: location.leader_epoch,
-        fetch_offset,
-        partition_max_bytes: FETCH_BYTES,
-        ..Default::default()
-    };
-    let topics = vec![FetchTopic { topic: TOPIC.into(), topic_id: location.id, partitions: vec![partition] }];
-    let request = FetchRequest { max_bytes: FETCH_BYTES, topics, ..Default::default() };
+    let wanted =
+        PartitionFetch::new((TOPIC.into(), 0), fetch_offset, FETCH_BYTES).in_leader_epoch(location.leader_epoch);
+    let mut request = FetchOptions { max_bytes: FETCH_BYTES, ..Default::default() }.request(&[wanted]);
+    request.topics.iter_mut().for_each(|topic| topic.topic_id = location.id);
+
     within(LONG_TIMEOUT, "read", async {
         let connection = cluster.connection(Target::Broker(location.leader)).await?;
         let response = send_by_id(&connection, &request, location.id).await?;

@@ -13,11 +13,11 @@ use crate::Result;
 use crate::log_dirs::{self, Directories};
 use crate::remote_metadata::MetadataReader;
 use crate::remote_metadata::coverage::coverage;
-use logbus_client::{At, Cluster, FoundOffset, Isolation, OffsetAt};
+use logbus_client::{At, Cluster, FetchOptions, FoundOffset, Isolation, OffsetAt, PartitionFetch};
 use logbus_model::{CollectRows, ErrorCode};
 use logbus_tasks::JoinSet;
 use logbus_wire::batch::batches;
-use logbus_wire::messages::fetch::{FetchPartition, FetchRequest, FetchTopic, PartitionData};
+use logbus_wire::messages::fetch::PartitionData;
 
 /// Size of a sample of records. A broker returns a larger first batch in full.
 const SAMPLE_BYTES: i32 = 256 << 10;
@@ -105,7 +105,7 @@ impl PartitionLog {
         Some((self.end? - self.start?).max(0))
     }
 
-    fn local_records(&self) -> Option<i64> {
+    pub(crate) fn local_records(&self) -> Option<i64> {
         Some((self.end? - self.local_start?).max(0))
     }
 }
@@ -278,18 +278,9 @@ pub(crate) async fn sample_record_bytes(cluster: &Cluster, positions: Vec<(At, i
 }
 
 /// Fetches a few records at an offset that may be in remote storage. Returns `None` if the leader does not respond.
-pub(crate) async fn fetch_at(cluster: &Cluster, (topic, partition): &At, fetch_offset: i64) -> Option<PartitionData> {
-    let wanted =
-        FetchPartition { partition: *partition, fetch_offset, partition_max_bytes: SAMPLE_BYTES, ..Default::default() };
-    let request = FetchRequest {
-        max_wait_ms: SAMPLE_WAIT.as_millis() as i32,
-        min_bytes: 1,
-        topics: vec![FetchTopic { topic: topic.clone(), partitions: vec![wanted], ..Default::default() }],
-        ..Default::default()
-    };
-    let timeout = SAMPLE_WAIT + cluster.config().request_timeout;
-    let response = cluster.send_to(cluster.leader(topic, *partition)?, &request, timeout).await.ok()?;
-    response.responses.into_iter().next()?.partitions.into_iter().next()
+pub(crate) async fn fetch_at(cluster: &Cluster, at: &At, offset: i64) -> Option<PartitionData> {
+    let options = FetchOptions { max_wait: SAMPLE_WAIT, min_bytes: 1, ..Default::default() };
+    cluster.sample(PartitionFetch::new(at.clone(), offset, SAMPLE_BYTES), options).await
 }
 
 async fn sample(cluster: &Cluster, at: &At, offset: i64) -> Option<f64> {

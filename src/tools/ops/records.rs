@@ -5,10 +5,11 @@ use std::collections::BTreeMap;
 use serde::Serialize;
 
 use crate::{OpsError, Result, offsets};
-use logbus_client::{At, Cluster, Isolation, OffsetAt, Peeked, Target, Topics, lookup_error};
+use logbus_client::{
+    At, Cluster, FetchOptions, Isolation, OffsetAt, PartitionFetch, Peeked, Target, Topics, lookup_error,
+};
 use logbus_model::{CollectRows as _, ErrorCode, TimestampMs};
 use logbus_wire::messages::delete_records::{DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsTopic};
-use logbus_wire::messages::fetch::{FetchPartition, FetchRequest, FetchTopic};
 
 pub use crate::compat::records::*;
 
@@ -204,14 +205,13 @@ async fn fetch_high_watermark(cluster: &Cluster, topic: &str, partition: i32, st
     let described = cluster.topic(topic, false).await?;
     let leader = described.partitions.iter().find(|p| p.index == partition && p.leader >= 0).map(|p| p.leader);
     let leader = leader.ok_or_else(|| lookup_error(&name, ErrorCode::LeaderNotAvailable))?;
-    let wanted = FetchPartition { partition, fetch_offset: start, partition_max_bytes: 1, ..Default::default() };
-    let topics = vec![FetchTopic { topic: topic.into(), partitions: vec![wanted], ..Default::default() }];
-    let request = FetchRequest { max_wait_ms: 0, min_bytes: 0, topics, ..Default::default() };
-    let response = cluster.connection(Target::Broker(leader)).await?.send(&request).await?;
+
+    let wanted = [PartitionFetch::new((topic.to_owned(), partition), start, 1)];
+    let response = cluster.fetch_once(leader, &wanted, FetchOptions::default()).await?;
     let code = match response.responses.iter().flat_map(|topic| &topic.partitions).next() {
         Some(data) if data.error_code == 0 => return Ok(data.high_watermark),
         Some(data) => ErrorCode::from_code(data.error_code),
-        None => ErrorCode::from_code(response.error_code),
+        None => ErrorCode::ThrottlingQuotaExceeded,
     };
     Err(OpsError::blocked(
         format!("the high watermark of {name} has not caught up, and a fetch cannot read it: {}", code.message()),

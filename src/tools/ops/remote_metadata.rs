@@ -10,12 +10,15 @@ use tokio::time::{Instant, timeout_at};
 
 pub(crate) use self::replay::{Attempts, Key, Replay};
 
-use logbus_client::{At, ClientError, Cluster, ErrorKind, Isolation, OffsetAt, Permission, Topic, Topics};
+use logbus_client::{
+    At, ClientError, Cluster, ErrorKind, FetchOptions, FetchOutcome, FetchPosition, Isolation, OffsetAt,
+    PartitionFetch, Permission, Topic, Topics,
+};
 use logbus_model::{CollectRows, ErrorCode, Uuid, format};
 use logbus_tasks::JoinSet;
 use logbus_tiering::{Event, METADATA_TOPIC, metadata_partition};
 use logbus_wire::batch::{BatchError, RecordsIter, batches, validate_crc};
-use logbus_wire::messages::fetch::{FetchPartition, FetchRequest, FetchTopic, PartitionData};
+use logbus_wire::messages::fetch::PartitionData;
 
 /// Time limit of one read. The next read continues where it ended.
 const READ_TIMEOUT: Duration = Duration::from_secs(5);
@@ -37,8 +40,8 @@ type Reason = String;
 pub(crate) struct MetadataReader {
     pub(crate) replay: Replay,
     topic_id: Uuid,
-    /// The next offset of each partition.
-    positions: BTreeMap<i32, i64>,
+    /// The position in each partition.
+    positions: BTreeMap<i32, FetchPosition>,
     /// The partitions in which deleted records were skipped.
     trimmed: BTreeSet<i32>,
     too_large_at: Option<Instant>,
@@ -141,27 +144,31 @@ impl MetadataReader {
     ) -> Result<BTreeSet<i32>, Reason> {
         let (by_leader, leaderless) = cluster.by_leader(pending, |index| (METADATA_TOPIC, *index));
         read.unread.extend(leaderless.into_iter().map(|index| (index, reason_of_code(ErrorCode::LeaderNotAvailable))));
+        let options =
+            FetchOptions { max_bytes: MAX_RESPONSE_BYTES, timeout: Some(2 * READ_TIMEOUT), ..Default::default() };
         let mut requests = JoinSet::new();
         for (leader, indexes) in by_leader {
             let cluster = cluster.clone();
-            let request = self.request(&indexes);
-            requests.spawn(async move { (indexes, cluster.send_to(leader, &request, 2 * READ_TIMEOUT).await) });
+            let wanted = indexes.iter().map(|index| self.next_fetch(*index)).collect();
+            requests.spawn(async move { (indexes, cluster.fetch(leader, wanted, options).await) });
         }
         let mut more = BTreeSet::new();
         while let Some(Ok((indexes, response))) = requests.join_next().await {
             let partitions = match response {
-                Ok(response) => response.responses.into_iter().flat_map(|topic| topic.partitions),
+                Ok(fetched) => fetched.partitions,
                 Err(error) => {
                     read.unread.extend(indexes.into_iter().map(|index| (index, reason_of(&error))));
                     continue;
                 }
             };
-            for data in partitions {
-                let index = data.partition_index;
-                let is_complete = match ErrorCode::from_code(data.error_code) {
-                    ErrorCode::None => self.apply(&data),
-                    ErrorCode::OffsetOutOfRange => self.skip_deleted(cluster, index).await.map(|()| false),
-                    code => {
+            for ((_, index), outcome) in partitions {
+                let is_complete = match outcome {
+                    FetchOutcome::Records { data, position } => self.apply(&data, position),
+                    FetchOutcome::Truncated(_) => Err(self.start_over()),
+                    FetchOutcome::Failed(ErrorCode::OffsetOutOfRange) => {
+                        self.skip_deleted(cluster, index).await.map(|()| false)
+                    }
+                    FetchOutcome::Failed(code) => {
                         if ErrorKind::of(code) == ErrorKind::Denied {
                             cluster.record_denial(read_permission());
                         }
@@ -179,48 +186,52 @@ impl MetadataReader {
         Ok(more)
     }
 
-    fn position(&self, index: i32) -> i64 {
-        self.positions.get(&index).copied().unwrap_or(0)
+    fn position(&self, index: i32) -> FetchPosition {
+        self.positions.get(&index).copied().unwrap_or(FetchPosition::new(0))
     }
 
-    fn request(&self, indexes: &[i32]) -> FetchRequest {
-        let partition = |&partition: &i32| FetchPartition {
-            partition,
-            fetch_offset: self.position(partition),
-            partition_max_bytes: MAX_PARTITION_BYTES,
-            ..Default::default()
-        };
-        let partitions = indexes.iter().map(partition).collect();
-        let topics = vec![FetchTopic { topic: METADATA_TOPIC.to_owned(), partitions, ..Default::default() }];
-        FetchRequest { max_bytes: MAX_RESPONSE_BYTES, topics, ..Default::default() }
+    fn next_fetch(&self, index: i32) -> PartitionFetch {
+        let position = self.position(index);
+        let at = (METADATA_TOPIC.to_owned(), index);
+        PartitionFetch { at, offset: position.offset, max_bytes: MAX_PARTITION_BYTES, position }
+    }
+
+    /// Forgets all records, because an unclean election has removed some that were already applied.
+    fn start_over(&mut self) -> Reason {
+        *self = MetadataReader { topic_id: self.topic_id, ..MetadataReader::default() };
+        TRUNCATED.to_owned()
     }
 
     /// Applies the fetched records, and returns whether the partition has been read to its end.
-    fn apply(&mut self, data: &PartitionData) -> Result<bool, Reason> {
+    fn apply(&mut self, data: &PartitionData, from: FetchPosition) -> Result<bool, Reason> {
         let index = data.partition_index;
         let mut scratch = Vec::new();
-        let position = self.positions.entry(index).or_default();
+        let position = self.positions.entry(index).or_insert(from);
+        *position = from;
+
         let invalid =
             |offset: i64, error: &dyn std::fmt::Display| format!("partition {index}, offset {offset}: {error}");
         for batch in batches(data.records.as_deref().unwrap_or_default()) {
             let (header, bytes) = match batch {
                 Err(BatchError::Truncated { .. }) => break,
-                batch => batch.map_err(|error| invalid(*position, &error))?,
+                batch => batch.map_err(|error| invalid(position.offset, &error))?,
             };
             if !header.is_control() {
-                validate_crc(bytes).map_err(|error| invalid(*position, &error))?;
+                validate_crc(bytes).map_err(|error| invalid(position.offset, &error))?;
                 let records = RecordsIter::of(&header, bytes, &mut scratch, MAX_DECOMPRESSED_BYTES);
-                for record in records.map_err(|error| invalid(*position, &error))? {
-                    let record = record.map_err(|error| invalid(*position, &error))?;
-                    if let Some(value) = record.value.filter(|_| record.offset.0 >= *position) {
+                for record in records.map_err(|error| invalid(position.offset, &error))? {
+                    let record = record.map_err(|error| invalid(position.offset, &error))?;
+                    if let Some(value) = record.value.filter(|_| record.offset.0 >= position.offset) {
                         self.replay.apply(Event::decode(value).map_err(|error| invalid(record.offset.0, &error))?);
-                        *position = record.offset.0.saturating_add(1);
+                        position.offset = record.offset.0.saturating_add(1);
+                        position.batch_epoch = header.leader_epoch.0;
                     }
                 }
             }
-            *position = header.next_offset().0.max(*position);
+            position.offset = header.next_offset().0.max(position.offset);
+            position.batch_epoch = header.leader_epoch.0;
         }
-        Ok(*position >= data.high_watermark)
+        Ok(position.offset >= data.high_watermark)
     }
 
     /// Continues at the log start offset. Sizes stay exact only if the remaining records cover the whole remote log.
@@ -229,12 +240,10 @@ impl MetadataReader {
         let found =
             cluster.list_offsets(wanted, Isolation::ReadUncommitted).await.map_err(|error| reason_of(&error))?;
         let start = found.into_values().next().unwrap_or(Err(ErrorCode::UnknownServerError)).map_err(reason_of_code)?;
-        if start.offset <= self.position(index) {
-            // An unclean election has removed records that were already applied.
-            *self = MetadataReader { topic_id: self.topic_id, ..MetadataReader::default() };
-            return Err(TRUNCATED.to_owned());
+        if start.offset <= self.position(index).offset {
+            return Err(self.start_over());
         }
-        self.positions.insert(index, start.offset);
+        self.positions.insert(index, FetchPosition::new(start.offset));
         self.trimmed.insert(index);
         Ok(())
     }

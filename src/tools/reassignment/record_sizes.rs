@@ -9,10 +9,10 @@ use futures_util::future::join_all;
 use tokio::time::{Instant, timeout_at};
 
 use crate::traffic::TIMEOUT;
-use logbus_client::{At, Cluster};
+use logbus_client::{At, Cluster, FetchOptions, PartitionFetch};
 use logbus_model::SortRows as _;
 use logbus_wire::batch::BatchHeader;
-use logbus_wire::messages::fetch::{FetchPartition, FetchRequest, FetchResponse, FetchTopic};
+use logbus_wire::messages::fetch::FetchResponse;
 
 /// The number of a topic's busiest partitions that are sampled.
 const PARTITIONS_PER_TOPIC: usize = 3;
@@ -27,16 +27,20 @@ pub(crate) async fn sample(cluster: &Cluster, recent: &[(&At, Range<i64>)]) -> B
     for topic in recent.chunk_by(|a, b| a.0.0 == b.0.0) {
         let mut busiest = Vec::from_iter(topic.iter().filter(|(_, offsets)| !offsets.is_empty()));
         busiest.sort_rows_by_key(|(_, offsets)| Reverse(offsets.end - offsets.start));
-        let newest =
-            |(at, offsets): &(&At, Range<i64>)| ((*at).clone(), offsets.start.max(offsets.end - OFFSETS_PER_PARTITION));
+        let newest = |(at, offsets): &(&At, Range<i64>)| {
+            let offset = offsets.start.max(offsets.end - OFFSETS_PER_PARTITION);
+            PartitionFetch::new((*at).clone(), offset, BYTES_PER_PARTITION)
+        };
         chosen.extend(busiest.into_iter().take(PARTITIONS_PER_TOPIC).map(newest));
     }
-    let (by_leader, _) = cluster.by_leader(chosen, |((topic, partition), _)| (topic, *partition));
+    let (by_leader, _) = cluster.by_leader(chosen, |fetch| (&fetch.at.0, fetch.at.1));
+    let max_bytes = BYTES_PER_PARTITION * PARTITIONS_PER_REQUEST as i32;
+    let options = FetchOptions { max_bytes, timeout: Some(TIMEOUT), ..Default::default() };
     let deadline = Instant::now() + TIMEOUT;
-    let from_leader = async |(leader, partitions): (i32, Vec<(At, i64)>)| {
+    let from_leader = async |(leader, partitions): (i32, Vec<PartitionFetch>)| {
         let mut found = Vec::new();
         for chunk in partitions.chunks(PARTITIONS_PER_REQUEST) {
-            let Ok(Ok(response)) = timeout_at(deadline, cluster.send_to(leader, &request(chunk), TIMEOUT)).await else {
+            let Ok(Ok(response)) = timeout_at(deadline, cluster.fetch_once(leader, chunk, options)).await else {
                 break;
             };
             found.extend(totals(&response));
@@ -50,22 +54,6 @@ pub(crate) async fn sample(cluster: &Cluster, recent: &[(&At, Range<i64>)]) -> B
     }
     let known = sums.into_iter().filter(|(_, (_, records))| *records > 0);
     known.map(|(topic, (bytes, records))| (topic, bytes as f64 / records as f64)).collect()
-}
-
-fn request(partitions: &[(At, i64)]) -> FetchRequest {
-    let partition = |((_, partition), fetch_offset): &(At, i64)| FetchPartition {
-        partition: *partition,
-        fetch_offset: *fetch_offset,
-        partition_max_bytes: BYTES_PER_PARTITION,
-        ..Default::default()
-    };
-    let topic = |of_topic: &[(At, i64)]| FetchTopic {
-        topic: of_topic[0].0.0.clone(),
-        partitions: of_topic.iter().map(partition).collect(),
-        ..Default::default()
-    };
-    let topics = partitions.chunk_by(|a, b| a.0.0 == b.0.0).map(topic).collect();
-    FetchRequest { max_bytes: BYTES_PER_PARTITION * PARTITIONS_PER_REQUEST as i32, topics, ..Default::default() }
 }
 
 fn totals(response: &FetchResponse) -> Vec<(String, (usize, usize))> {

@@ -19,13 +19,14 @@ pub use self::cursor::{Cursor, Start};
 pub use self::merge::{Field, Limits, PageRecord};
 pub use self::view::View;
 
+use self::cursor::Truncation;
 use self::gaps::Gaps;
 use self::merge::Merge;
-use self::requests::Reply;
+use self::requests::{LogOffsets, Offsets, Reply};
 use self::scan::{MAX_FETCH_BYTES, Scan};
 use crate::bounded::{Extent, Outage};
-use logbus_client::{BoxFuture, ClientError, Cluster, StartAt, Topic};
-use logbus_model::{ErrorCode, TimestampMs};
+use logbus_client::{At, BoxFuture, ClientError, Cluster, PositionCheck, StartAt, Topic};
+use logbus_model::{CollectRows as _, ErrorCode, TimestampMs};
 use logbus_ops::{OpsError, Result};
 use logbus_tasks::JoinSet;
 use logbus_wire::messages::fetch::FetchResponse;
@@ -123,7 +124,7 @@ async fn read(cluster: &Cluster, topic: &Topic, cursor: Cursor, limits: Limits, 
         gaps.keep_held_back_of(waited);
     }
     page.missing.splice(0..0, gaps.report(&topic.name, page.cursor.as_mut()));
-    page.warnings = view.decoder.take_warnings();
+    page.warnings.extend(view.decoder.take_warnings());
     // A field is known to be in no record only if one page has covered the whole search.
     if !page.has_more && cursor.positions.iter().all(Option::is_none) {
         page.warnings.extend(view.unusable_fields());
@@ -161,6 +162,9 @@ async fn read_once(
         requests: JoinSet::new(),
         waiting: BTreeMap::new(),
         failed: BTreeMap::new(),
+        epochs: topic.partitions.iter().map(|partition| (partition.index, partition.leader_epoch)).to_map(),
+        beyond_end: BTreeSet::new(),
+        truncations: Vec::new(),
         notes: Vec::new(),
     };
     let result = reader.run(topic).await;
@@ -186,6 +190,11 @@ struct Reader<'a> {
     waiting: BTreeMap<i32, Vec<i32>>,
     /// The partitions that cannot be read, with the cause.
     failed: BTreeMap<i32, Outage>,
+    /// The leader epoch of each partition when the page began.
+    epochs: BTreeMap<i32, i32>,
+    /// The partitions whose log ends before the offset or the time at which the read starts.
+    beyond_end: BTreeSet<i32>,
+    truncations: Vec<Truncation>,
     notes: Vec<String>,
     /// Whether a search has used up its time slice.
     is_sliced: bool,
@@ -204,7 +213,12 @@ impl Reader<'_> {
             let partitions = self.waiting.remove(&leader).unwrap_or_default();
             let has_records = matches!(reply, Ok(Reply::Records(_)));
             match reply {
-                Ok(Reply::Offsets(offsets)) => self.start_scans(&partitions, &offsets)?,
+                Ok(Reply::Offsets(offsets)) if let Some(count) = self.records_to_count(&partitions) => {
+                    responded.insert(leader);
+                    self.request_count(leader, partitions, offsets, count);
+                    continue;
+                }
+                Ok(Reply::Offsets(offsets) | Reply::Counted(offsets)) => self.start_scans(&partitions, &offsets)?,
                 Ok(Reply::Records(response)) => self.read_records(response)?,
                 Err(error) => {
                     let cause = format!("broker {leader} is unavailable ({})", error.reason());
@@ -235,26 +249,66 @@ impl Reader<'_> {
         for (&leader, partitions) in &self.waiting {
             let is_unresolved = |index: &i32| self.cursor.position(*index).is_none();
             let time = self.cursor.start.time().filter(|_| partitions.iter().any(is_unresolved));
-            let request = requests::offsets(self.cluster.clone(), leader, self.topic.into(), partitions.clone(), time);
+            let check = |&index: &i32| PositionCheck {
+                at: (self.topic.to_owned(), index),
+                position: self.cursor.fetch_position(index),
+                current_epoch: self.epochs[&index],
+            };
+            let request = requests::offsets(self.cluster.clone(), leader, partitions.iter().map(check).collect(), time);
             self.requests.spawn(async move { (leader, request.await) });
         }
     }
 
-    fn start_scans(&mut self, partitions: &[i32], offsets: &requests::Offsets) -> Result<()> {
+    /// Returns the number of last records that the read starts with, unless all these partitions have a position.
+    fn records_to_count(&self, partitions: &[i32]) -> Option<i64> {
+        let Start::At(StartAt::BeforeEnd(count)) = self.cursor.start else { return None };
+        partitions.iter().any(|index| self.cursor.position(*index).is_none()).then_some(count)
+    }
+
+    fn request_count(&mut self, leader: i32, partitions: Vec<i32>, offsets: Offsets, count: i64) {
+        let unresolved = partitions.iter().filter(|index| self.cursor.position(**index).is_none());
+        let unresolved: Vec<At> = unresolved.map(|index| (self.topic.to_owned(), *index)).collect();
+
+        let request = requests::count(self.cluster.clone(), offsets, unresolved, count);
+        self.waiting.insert(leader, partitions);
+        self.requests.spawn(async move { (leader, Ok(request.await)) });
+    }
+
+    /// Returns whether the log ends before the offset or the time at which a partition has yet to start.
+    fn starts_beyond_end(&self, index: i32, log: &LogOffsets, high_watermark: i64) -> bool {
+        let saved = self.cursor.position(index);
+        match self.cursor.start {
+            Start::At(StartAt::Offset(offset)) => saved.is_none_or(|saved| saved == offset) && offset > high_watermark,
+            Start::At(StartAt::Time(_)) => saved.is_none() && log.found.is_none() && log.end == high_watermark,
+            _ => false,
+        }
+    }
+
+    fn start_scans(&mut self, partitions: &[i32], offsets: &Offsets) -> Result<()> {
         for &index in partitions {
-            let (extent, log) = match offsets.of(&(self.topic.to_owned(), index)) {
+            let at = (self.topic.to_owned(), index);
+            let (extent, log) = match offsets.of(&at) {
                 Ok(found) => found,
                 Err(code) => {
                     self.fail(index, code)?;
                     continue;
                 }
             };
+
             let start = self.cursor.start;
             let saved = self.cursor.position(index);
-            let position = start.position_in(&log, saved);
-            if saved.is_some_and(|saved| saved > position) && start != Start::Newest {
-                self.notes.push(format!("partition {index} was truncated to offset {position}"));
+            let divergence = offsets.divergence(&at);
+            let position = start.position_in(&log, divergence.or(saved));
+            if (divergence.is_some() || saved.is_some_and(|saved| saved > position)) && start != Start::Newest {
+                self.truncations.push(Truncation { partition: index, offset: divergence.unwrap_or(position) });
             }
+            if self.starts_beyond_end(index, &log, extent.high_watermark) {
+                self.beyond_end.insert(index);
+            }
+            if offsets.is_estimate(&at) {
+                self.notes.push(format!("the last records of partition {index} could not all be counted"));
+            }
+
             let wanted =
                 if let (None, Start::At(StartAt::Offset(offset))) = (saved, start) { Some(offset) } else { saved };
             if let Some(wanted) = wanted.filter(|wanted| *wanted < log.start && start != Start::Newest) {
@@ -277,12 +331,12 @@ impl Reader<'_> {
         partitions.retain(|index| !self.failed.contains_key(index) && self.scans.get(index).is_some_and(needs_data));
         let mut fetches = Vec::new();
         let mut bytes = 0;
-        for scan in partitions.iter().filter_map(|index| self.scans.get(index)) {
+        for (index, scan) in partitions.iter().filter_map(|index| self.scans.get_key_value(index)) {
             bytes += scan.fetch_bytes();
             if bytes > self.max_request_bytes && !fetches.is_empty() {
                 break;
             }
-            fetches.push(scan.next_fetch());
+            fetches.push(scan.next_fetch(self.topic).in_leader_epoch(self.epochs[index]));
         }
         if fetches.is_empty() {
             return;
@@ -290,7 +344,7 @@ impl Reader<'_> {
         // The partitions that did not fit come first next time.
         partitions.rotate_left(fetches.len());
         self.waiting.insert(leader, partitions);
-        let request = requests::records(self.cluster.clone(), leader, self.topic.into(), fetches);
+        let request = requests::records(self.cluster.clone(), leader, fetches);
         self.requests.spawn(async move { (leader, request.await) });
     }
 
@@ -322,8 +376,38 @@ impl Reader<'_> {
         Ok(())
     }
 
-    /// Returns the page without its report of gaps and warnings.
+    /// Returns a warning if no partition has reached the start of the read.
+    fn beyond_end_warning(&self) -> Option<String> {
+        if self.beyond_end.len() < self.cursor.positions.len() {
+            return None;
+        }
+
+        let topic = self.topic;
+        let name = self.cursor.partition.map_or_else(|| topic.to_owned(), |index| format!("{topic}-{index}"));
+        Some(match self.cursor.start {
+            Start::At(StartAt::Offset(offset)) => format!("offset {offset} is beyond the end of {name}"),
+            _ => format!("the start time is after the last record of {name}"),
+        })
+    }
+
+    /// Adds a note for each truncation. Without a new one, it repeats the last, which a live view would show only briefly.
+    fn note_truncations(&mut self) {
+        let last = &mut self.cursor.history.last_truncation;
+        if self.truncations.is_empty() {
+            self.truncations.extend(*last);
+        }
+        *last = self.truncations.last().copied();
+
+        for Truncation { partition, offset } in &self.truncations {
+            self.notes.push(format!("partition {partition} was truncated to offset {offset}"));
+        }
+    }
+
+    /// Returns the page without its report of gaps and the warnings of its view.
     fn into_page(mut self) -> (Page, Gaps) {
+        let warnings = Vec::from_iter(self.beyond_end_warning());
+        self.note_truncations();
+
         let mut has_more = self.merge.has_overflowed();
         for (leader, partitions) in self.waiting {
             for index in partitions {
@@ -348,7 +432,10 @@ impl Reader<'_> {
         for (index, scan) in &self.scans {
             let (done, left) = scan.progress(&self.merge);
             (scanned, remaining) = (scanned + done, remaining + left);
-            self.cursor.set_position(*index, scan.resume_at(&self.merge));
+            let position = scan.resume_at(&self.merge);
+            let is_unreached =
+                self.beyond_end.contains(index) && self.cursor.start == Start::At(StartAt::Offset(position));
+            self.cursor.set_position(*index, position, if is_unreached { -1 } else { self.epochs[index] });
         }
         let is_complete = self.cursor.start == Start::Newest && !has_more && self.failed.is_empty();
         let is_backward = self.cursor.start == Start::Newest;
@@ -360,6 +447,6 @@ impl Reader<'_> {
         let gaps = Gaps::new(self.topic, self.held, self.failed, self.cursor.skipped, is_backward);
         let records = self.merge.into_records();
         let cursor = (!is_complete).then_some(self.cursor);
-        (Page { records, cursor, has_more, missing: self.notes, warnings: Vec::new(), scanned, remaining }, gaps)
+        (Page { records, cursor, has_more, missing: self.notes, warnings, scanned, remaining }, gaps)
     }
 }

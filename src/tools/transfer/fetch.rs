@@ -1,7 +1,8 @@
 //! Fetches fixed offset ranges as committed batches, without decoding them.
 //!
 //! Unlike a consumer, the fetcher bounds its memory for any number of brokers, reports ranges that retention has
-//! deleted, and fails if it stops making progress.
+//! deleted, and fails if it stops making progress. It also fails if a log is truncated below its position, because its
+//! caller has already used the lost records.
 
 mod batches;
 
@@ -11,15 +12,15 @@ use std::time::{Duration, Instant};
 
 pub use self::batches::Batch;
 pub(crate) use self::batches::append_record;
-use crate::transfer::Position;
+use crate::transfer::{Position, describe_truncations};
 use logbus_client::{
-    At, Backoff, BoxFuture, ClientError, Cluster, FoundOffset, Isolation, OffsetAt, READ_HINT, lookup_error,
+    At, Backoff, BoxFuture, ClientError, Cluster, FetchOptions, FetchOutcome, FetchPosition, Fetched, FoundOffset,
+    Isolation, OffsetAt, PartitionFetch, READ_HINT, lookup_error,
 };
 use logbus_model::{CollectRows as _, ErrorCode};
 use logbus_ops::{OpsError, Result};
 use logbus_tasks::JoinSet;
 use logbus_wire::batch::{BatchError, BatchHeader, Record};
-use logbus_wire::messages::fetch::{FetchPartition, FetchRequest, FetchResponse, FetchTopic, PartitionData};
 
 /// Maximum number of requests in flight. Each goes to a different leader.
 const MAX_IN_FLIGHT: usize = 4;
@@ -27,6 +28,7 @@ const MAX_PARTITIONS_PER_REQUEST: usize = 500;
 const MAX_RESPONSE_BYTES: i32 = 4 << 20;
 const MAX_PARTITION_BYTES: i32 = 1 << 20;
 const MAX_WAIT: Duration = Duration::from_millis(200);
+const TRUNCATION_HINT: &str = "check for an unclean leader election, then run the command again";
 
 /// The committed batches in a range of offsets.
 #[derive(Clone, Debug)]
@@ -45,8 +47,25 @@ pub struct Chunk {
     pub end: Option<Position>,
 }
 
-/// A partition and its offsets that remain to be fetched.
-type Cursor = (At, Range<i64>);
+/// The progress in one partition.
+struct Cursor {
+    at: At,
+    /// The offsets that remain to be fetched.
+    offsets: Range<i64>,
+    /// The end of the batches that were read.
+    position: FetchPosition,
+}
+
+impl Cursor {
+    fn new((at, offsets): (At, Range<i64>)) -> Cursor {
+        Cursor { at, position: FetchPosition::new(offsets.start), offsets }
+    }
+
+    fn next_fetch(&self) -> PartitionFetch {
+        let offset = self.offsets.start;
+        PartitionFetch { at: self.at.clone(), offset, max_bytes: MAX_PARTITION_BYTES, position: self.position }
+    }
+}
 
 /// Fetches ranges of many partitions, each in offset order.
 pub struct Fetcher {
@@ -56,11 +75,12 @@ pub struct Fetcher {
     waiting: Vec<Cursor>,
     retry_at: Instant,
     last_error: Option<OpsError>,
-    in_flight: JoinSet<(i32, Vec<Cursor>, Result<FetchResponse, ClientError>)>,
+    in_flight: JoinSet<(i32, Vec<Cursor>, Result<Fetched, ClientError>)>,
     busy_leaders: BTreeSet<i32>,
     /// Whether a batch that begins before its range is rewritten without the earlier records.
     trims_batches: bool,
     isolation: Isolation,
+    truncation_hint: &'static str,
 }
 
 impl Fetcher {
@@ -68,7 +88,7 @@ impl Fetcher {
     pub fn new(cluster: &Cluster, ranges: Vec<(At, Range<i64>)>) -> Fetcher {
         Fetcher {
             cluster: cluster.clone(),
-            ready: ranges.into_iter().filter(|(_, offsets)| !offsets.is_empty()).collect(),
+            ready: ranges.into_iter().filter(|(_, offsets)| !offsets.is_empty()).map(Cursor::new).collect(),
             waiting: Vec::new(),
             retry_at: Instant::now(),
             last_error: None,
@@ -76,7 +96,18 @@ impl Fetcher {
             busy_leaders: BTreeSet::new(),
             trims_batches: true,
             isolation: Isolation::ReadCommitted,
+            truncation_hint: TRUNCATION_HINT,
         }
+    }
+
+    /// Continues an earlier read that ended at `positions`. `hint` says what to do if a log was truncated below them.
+    pub(crate) fn after(mut self, positions: &BTreeMap<At, Position>, hint: &'static str) -> Fetcher {
+        for cursor in &mut self.ready {
+            if let Some(position) = positions.get(&cursor.at) {
+                cursor.position = FetchPosition::after_batch(position.offset, position.leader_epoch);
+            }
+        }
+        Fetcher { truncation_hint: hint, ..self }
     }
 
     pub(crate) fn with_whole_batches(self) -> Fetcher {
@@ -106,10 +137,10 @@ impl Fetcher {
                         let (leader, cursors, result) = joined.map_err(|e| OpsError::task_failed(&e))?;
                         self.busy_leaders.remove(&leader);
                         // A quota slows the fetch down, but does not stall it.
-                        if result.as_ref().is_ok_and(|response| response.throttle_time_ms > 0) {
+                        if result.as_ref().is_ok_and(|fetched| fetched.is_throttled) {
                             deadline = Instant::now() + timeout;
                         }
-                        chunks = self.handle_response(leader, cursors, result).await?;
+                        chunks = self.handle_response(cursors, result).await?;
                     }
                     None if self.waiting.is_empty() => return Ok(None),
                     None => tokio::time::sleep_until(self.retry_at.into()).await,
@@ -130,7 +161,7 @@ impl Fetcher {
 
     fn stall_error(&mut self) -> OpsError {
         let stalled = self.waiting.iter().chain(&self.ready).take(10);
-        let names: Vec<String> = stalled.map(|((topic, partition), _)| format!("{topic}-{partition}")).collect();
+        let names: Vec<String> = stalled.map(|cursor| format!("{}-{}", cursor.at.0, cursor.at.1)).collect();
         match self.last_error.take() {
             Some(error) => error,
             None if self.ready.is_empty() => OpsError::Leaderless { partitions: names.join(",") },
@@ -152,7 +183,7 @@ impl Fetcher {
         if self.waiting.is_empty() || Instant::now() < self.retry_at {
             return Ok(());
         }
-        let topics: BTreeSet<String> = self.waiting.iter().map(|(at, _)| at.0.clone()).to_set();
+        let topics: BTreeSet<String> = self.waiting.iter().map(|cursor| cursor.at.0.clone()).to_set();
         self.ready.extend(self.waiting.drain(..));
         match self.cluster.refresh_leaders(&topics.into_iter().collect::<Vec<_>>()).await {
             Err(e) if e.is_unreachable() => self.last_error = Some(e.into()),
@@ -164,7 +195,7 @@ impl Fetcher {
     fn send_requests(&mut self) {
         let mut requests: BTreeMap<i32, Vec<Cursor>> = BTreeMap::new();
         for cursor in std::mem::take(&mut self.ready) {
-            let Some(leader) = self.cluster.leader(&cursor.0.0, cursor.0.1) else {
+            let Some(leader) = self.cluster.leader(&cursor.at.0, cursor.at.1) else {
                 self.retry_later(cursor);
                 continue;
             };
@@ -176,12 +207,19 @@ impl Fetcher {
                 None => self.ready.push_back(cursor),
             }
         }
+
+        let options = FetchOptions {
+            max_wait: MAX_WAIT,
+            min_bytes: 1,
+            max_bytes: MAX_RESPONSE_BYTES,
+            isolation: self.isolation,
+            timeout: None,
+        };
         for (leader, cursors) in requests {
             let cluster = self.cluster.clone();
-            let isolation = self.isolation;
             self.in_flight.spawn(async move {
-                let timeout = MAX_WAIT + cluster.config().request_timeout;
-                let result = cluster.send_to(leader, &request(&cursors, isolation), timeout).await;
+                let wanted = cursors.iter().map(Cursor::next_fetch).collect();
+                let result = cluster.fetch(leader, wanted, options).await;
                 (leader, cursors, result)
             });
         }
@@ -189,11 +227,10 @@ impl Fetcher {
 
     async fn handle_response(
         &mut self,
-        leader: i32,
         cursors: Vec<Cursor>,
-        result: Result<FetchResponse, ClientError>,
+        result: Result<Fetched, ClientError>,
     ) -> Result<Vec<Chunk>> {
-        let response = match result {
+        let fetched = match result {
             Err(e) if e.is_unreachable() => {
                 self.last_error = Some(e.into());
                 cursors.into_iter().for_each(|cursor| self.retry_later(cursor));
@@ -201,41 +238,64 @@ impl Fetcher {
             }
             result => result?,
         };
-        ClientError::check(response.error_code, None, || format!("cannot fetch from broker {leader}"))?;
-        let mut partitions: BTreeMap<(&str, i32), &PartitionData> = BTreeMap::new();
-        for topic in &response.responses {
-            partitions.extend(topic.partitions.iter().map(|data| ((topic.topic.as_str(), data.partition_index), data)));
-        }
+        let mut outcomes: BTreeMap<At, FetchOutcome> = fetched.partitions.into_iter().to_map();
+
         let mut chunks = Vec::new();
         let mut served = Vec::new();
-        for (at, offsets) in cursors {
-            let data = partitions.get(&(at.0.as_str(), at.1));
-            let code = data.map_or(ErrorCode::None, |data| ErrorCode::from_code(data.error_code));
-            let (batches, next) = match (data, code) {
-                (None, _) => (Vec::new(), offsets.start),
-                (Some(data), ErrorCode::None) => batches::committed(&at, data, &offsets, self.trims_batches)?,
-                (_, ErrorCode::OffsetOutOfRange) => (Vec::new(), self.log_start_after(&at, offsets.start).await?),
-                _ => {
-                    let error = logbus_client::fetch_error(&at, offsets.start, code).into();
+        for mut cursor in cursors {
+            let start = cursor.offsets.start;
+            let mut chunk = Chunk {
+                at: cursor.at.clone(),
+                offsets: start..start,
+                batches: Vec::new(),
+                was_deleted: false,
+                end: None,
+            };
+
+            match outcomes.remove(&cursor.at) {
+                None => {}
+                Some(FetchOutcome::Records { data, position }) => {
+                    let (batches, next) = batches::committed(&cursor.at, &data, &cursor.offsets, self.trims_batches)?;
+                    chunk.batches = batches;
+                    chunk.offsets.end = next.min(cursor.offsets.end);
+                    chunk.end = batches::end_below(&data, chunk.offsets.end);
+
+                    cursor.position = position;
+                    if let Some(end) = chunk.end {
+                        cursor.position.offset = end.offset;
+                        cursor.position.batch_epoch = end.leader_epoch;
+                    }
+                }
+                Some(FetchOutcome::Truncated(divergence)) => {
+                    let truncation = describe_truncations(&BTreeMap::from([(cursor.at, divergence.offset)]));
+                    return Err(OpsError::blocked(format!("{truncation} while it was read"), self.truncation_hint));
+                }
+                Some(FetchOutcome::Failed(ErrorCode::OffsetOutOfRange)) => {
+                    chunk.offsets.end = self.log_start_after(&cursor.at, start).await?.min(cursor.offsets.end);
+                    chunk.was_deleted = true;
+                }
+                Some(FetchOutcome::Failed(code)) => {
+                    let error = logbus_client::fetch_error(&cursor.at, start, code).into();
                     if !Cluster::is_leadership_error(code) {
                         return Err(error);
                     }
                     self.last_error = Some(error);
-                    self.retry_later((at, offsets));
+                    self.retry_later(cursor);
                     continue;
                 }
-            };
-            let next = next.min(offsets.end);
-            if next == offsets.start {
-                self.ready.push_back((at, offsets));
+            }
+
+            if chunk.offsets.is_empty() {
+                self.ready.push_back(cursor);
                 continue;
             }
-            if next < offsets.end {
-                served.push((at.clone(), next..offsets.end));
+            cursor.offsets.start = chunk.offsets.end;
+            if !cursor.offsets.is_empty() {
+                served.push(cursor);
             }
-            let end = data.and_then(|data| batches::end_below(data, next));
-            chunks.push(Chunk { at, offsets: offsets.start..next, batches, was_deleted: !code.is_ok(), end });
+            chunks.push(chunk);
         }
+
         // A broker fills the response in request order, so the partitions that were served go last.
         self.ready.extend(served);
         Ok(chunks)
@@ -249,30 +309,8 @@ impl Fetcher {
         }
         Err(OpsError::blocked(
             format!("{}-{} was truncated or recreated while it was read: offset {offset} no longer exists", at.0, at.1),
-            "check for an unclean leader election, then run the command again",
+            TRUNCATION_HINT,
         ))
-    }
-}
-
-fn request(cursors: &[Cursor], isolation: Isolation) -> FetchRequest {
-    let partition = |(at, offsets): &Cursor| FetchPartition {
-        partition: at.1,
-        fetch_offset: offsets.start,
-        partition_max_bytes: MAX_PARTITION_BYTES,
-        ..Default::default()
-    };
-    let topics = cursors.chunk_by(|one, other| one.0.0 == other.0.0).map(|cursors| FetchTopic {
-        topic: cursors[0].0.0.clone(),
-        partitions: cursors.iter().map(partition).collect(),
-        ..Default::default()
-    });
-    FetchRequest {
-        max_wait_ms: MAX_WAIT.as_millis() as i32,
-        min_bytes: 1,
-        max_bytes: MAX_RESPONSE_BYTES,
-        isolation_level: isolation as i8,
-        topics: topics.collect(),
-        ..Default::default()
     }
 }
 

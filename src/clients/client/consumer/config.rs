@@ -15,7 +15,7 @@ pub enum StartAt {
     Latest,
     /// A given offset.
     Offset(i64),
-    /// This many records before the end.
+    /// This many records before the end. Markers, aborted records and the gaps of compaction do not count.
     BeforeEnd(i64),
     /// The first record at or after a timestamp, or the end of the log if there is none.
     Time(TimestampMs),

@@ -3,15 +3,15 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Instant;
 
-use super::{Consumer, Fetched, PartitionRecords};
+use super::{CompletedFetch, Consumer, PartitionRecords, ReadWarning};
 use crate::offsets::At;
 use crate::read_error::{fetch_error, no_records_error};
 use crate::records::{AbortedTransactions, batch_error};
 use crate::routing::is_leader_error;
-use crate::{ClientError, Isolation, Result, Target};
+use crate::{ClientError, FetchOptions, FetchOutcome, FetchPosition, Isolation, PartitionFetch, Result};
 use logbus_model::{CollectRows as _, ErrorCode};
 use logbus_wire::batch::{BatchError, batches};
-use logbus_wire::messages::fetch::{FetchPartition, FetchRequest, FetchTopic};
+use logbus_wire::messages::fetch::PartitionData;
 
 impl Consumer {
     pub(super) async fn send_fetches(&mut self) -> Result<()> {
@@ -26,150 +26,90 @@ impl Consumer {
                 _ => self.stale = false,
             }
         }
-        let mut by_leader: BTreeMap<i32, BTreeMap<At, i64>> = BTreeMap::new();
+
+        let mut by_leader: BTreeMap<i32, Vec<PartitionFetch>> = BTreeMap::new();
         for (at, position) in self.positions.iter_mut().filter(|(_, p)| !p.busy && p.start.is_none()) {
             match self.cluster.leader(&at.0, at.1) {
                 Some(leader) if self.busy.contains(&leader) => {}
-                Some(leader) => drop(by_leader.entry(leader).or_default().insert(at.clone(), position.fetch)),
+                Some(leader) => {
+                    position.busy = true;
+                    by_leader.entry(leader).or_default().push(PartitionFetch {
+                        at: at.clone(),
+                        offset: position.fetch.offset,
+                        max_bytes: self.config.max_partition_bytes,
+                        position: position.fetch,
+                    });
+                }
                 None => {
-                    position.record_stall(fetch_error(at, position.fetch, ErrorCode::LeaderNotAvailable));
+                    position.record_stall(fetch_error(at, position.fetch.offset, ErrorCode::LeaderNotAvailable));
                     self.stale = true;
                     self.pause_until = Some(Instant::now() + self.cluster.config().retry_backoff);
                 }
             }
         }
+
+        let options = FetchOptions {
+            max_wait: self.config.max_wait,
+            min_bytes: self.config.min_bytes,
+            max_bytes: self.config.max_bytes,
+            isolation: self.config.isolation,
+            timeout: None,
+        };
         for (leader, wanted) in by_leader {
-            for at in wanted.keys() {
-                if let Some(position) = self.positions.get_mut(at) {
-                    position.busy = true;
-                }
-            }
             self.busy.insert(leader);
-            let request = self.request(&wanted);
-            let wait = self.config.max_wait + self.cluster.config().request_timeout;
             let cluster = self.cluster.clone();
             self.fetches.spawn(async move {
-                let result = match cluster.connection(Target::Broker(leader)).await {
-                    Ok(connection) => connection.send_within(&request, wait).await,
-                    Err(e) => Err(e),
-                };
-                (leader, wanted, result)
+                let partitions = wanted.iter().map(|fetch| fetch.at.clone()).collect();
+                let result = cluster.fetch(leader, wanted, options).await;
+                CompletedFetch { leader, partitions, result }
             });
         }
         Ok(())
     }
 
-    fn request(&self, wanted: &BTreeMap<At, i64>) -> FetchRequest {
-        let mut topics: BTreeMap<&str, Vec<FetchPartition>> = BTreeMap::new();
-        for ((topic, partition), offset) in wanted {
-            topics.entry(topic).or_default().push(FetchPartition {
-                partition: *partition,
-                fetch_offset: *offset,
-                partition_max_bytes: self.config.max_partition_bytes,
-                ..Default::default()
-            });
-        }
-        let topic = |(name, partitions): (&str, _)| FetchTopic { topic: name.into(), partitions, ..Default::default() };
-        FetchRequest {
-            max_wait_ms: self.config.max_wait.as_millis() as i32,
-            min_bytes: self.config.min_bytes,
-            max_bytes: self.config.max_bytes,
-            isolation_level: self.config.isolation as i8,
-            topics: topics.into_iter().map(topic).collect(),
-            ..Default::default()
-        }
-    }
-
-    pub(super) async fn handle_fetch_response(
-        &mut self,
-        (leader, wanted, result): Fetched,
-    ) -> Result<Vec<PartitionRecords>> {
-        self.busy.remove(&leader);
-        for at in wanted.keys() {
+    pub(super) async fn handle_fetch_response(&mut self, completed: CompletedFetch) -> Result<Vec<PartitionRecords>> {
+        self.busy.remove(&completed.leader);
+        for at in &completed.partitions {
             if let Some(position) = self.positions.get_mut(at) {
                 position.busy = false;
             }
         }
-        let response = match result {
-            Ok(response) if response.error_code == 0 => response,
-            Ok(response) => {
-                let code = ErrorCode::from_code(response.error_code);
-                return Err(ClientError::refused(format!("cannot fetch from broker {leader}"), code, None));
-            }
-            Err(e) if e.is_outage() => {
-                for at in wanted.keys() {
-                    if let Some(position) = self.positions.get_mut(at) {
-                        position.record_stall(e.clone());
-                    }
-                }
-                self.stale = true;
-                self.pause_until = Some(Instant::now() + self.cluster.config().retry_backoff);
+
+        let fetched = match completed.result {
+            Ok(fetched) => fetched,
+            Err(error) if error.is_outage() => {
+                completed.partitions.iter().for_each(|at| self.retry_after_refresh(at, error.clone()));
                 return Ok(Vec::new());
             }
-            Err(e) => return Err(e),
+            Err(error) => return Err(error),
         };
-        let mut records = Vec::new();
-        let committed = self.config.isolation == Isolation::ReadCommitted;
+
         // A quota, or the records of other partitions, can leave a healthy partition without any.
-        let mut partitions = response.responses.iter().flat_map(|topic| &topic.partitions);
-        let is_empty =
-            response.throttle_time_ms == 0 && partitions.all(|p| p.records.as_ref().is_none_or(|raw| raw.is_empty()));
+        let has_records = |(_, outcome): &(At, FetchOutcome)| match outcome {
+            FetchOutcome::Records { data, .. } => data.records.as_ref().is_some_and(|raw| !raw.is_empty()),
+            _ => false,
+        };
+        let is_empty = !fetched.is_throttled && !fetched.partitions.iter().any(has_records);
+
+        let mut records = Vec::new();
         let mut out_of_range = Vec::new();
         let mut failed = None;
-        for topic in response.responses {
-            for p in topic.partitions {
-                let at = (topic.topic.clone(), p.partition_index);
-                let Some(position) = self.positions.get_mut(&at) else { continue };
-                match ErrorCode::from_code(p.error_code) {
-                    ErrorCode::None => {}
-                    ErrorCode::OffsetOutOfRange => {
-                        out_of_range.push(at);
-                        continue;
-                    }
-                    code if is_leader_error(code) => {
-                        position.record_stall(fetch_error(&at, position.fetch, code));
-                        self.stale = true;
-                        self.pause_until = Some(Instant::now() + self.cluster.config().retry_backoff);
-                        continue;
-                    }
-                    code => {
-                        failed = Some(fetch_error(&at, position.fetch, code));
-                        continue;
-                    }
+        for (at, outcome) in fetched.partitions {
+            let Some(offset) = self.positions.get(&at).map(|position| position.fetch.offset) else { continue };
+            match outcome {
+                FetchOutcome::Records { data, position } => match self.advance(at, data, position, is_empty) {
+                    Ok(new) => records.extend(new),
+                    Err(error) => failed = Some(error),
+                },
+                FetchOutcome::Truncated(divergence) => failed = self.rewind(at, divergence).err().or(failed),
+                FetchOutcome::Failed(ErrorCode::OffsetOutOfRange) => out_of_range.push(at),
+                FetchOutcome::Failed(code) if is_leader_error(code) => {
+                    self.retry_after_refresh(&at, fetch_error(&at, offset, code));
                 }
-                let end = if committed { p.last_stable_offset } else { p.high_watermark };
-                let raw = p.records.unwrap_or_default();
-                let from = position.fetch;
-                let next = match next_offset(&raw, from) {
-                    Ok(next) if next > from => next,
-                    Ok(_) => {
-                        if from >= end {
-                            position.stall = None;
-                        } else if is_empty && position.stall.is_none() {
-                            position.record_stall(no_records_error(&at, from));
-                        }
-                        continue;
-                    }
-                    Err(source) => {
-                        failed = Some(batch_error(&format!("{}-{}", at.0, at.1), from, source));
-                        continue;
-                    }
-                };
-                position.fetch = next;
-                position.consumed = next;
-                position.stall = None;
-                self.dirty = true;
-                records.push(PartitionRecords {
-                    topic: at.0,
-                    partition: at.1,
-                    end,
-                    bytes: raw.len(),
-                    from,
-                    raw,
-                    aborted: AbortedTransactions::new(p.aborted_transactions.as_deref().unwrap_or_default()),
-                });
+                FetchOutcome::Failed(code) => failed = Some(fetch_error(&at, offset, code)),
             }
         }
+
         if !out_of_range.is_empty()
             && let Err(error) = self.reset(&out_of_range).await
         {
@@ -183,15 +123,86 @@ impl Consumer {
             }
         }
     }
+
+    /// Records the failure of a partition, and pauses until the metadata is refreshed.
+    fn retry_after_refresh(&mut self, at: &At, error: ClientError) {
+        if let Some(position) = self.positions.get_mut(at) {
+            position.record_stall(error);
+        }
+        self.stale = true;
+        self.pause_until = Some(Instant::now() + self.cluster.config().retry_backoff);
+    }
+
+    /// Moves a position past the fetched records, and returns them. `is_empty` describes the whole response.
+    fn advance(
+        &mut self,
+        at: At,
+        data: PartitionData,
+        from: FetchPosition,
+        is_empty: bool,
+    ) -> Result<Option<PartitionRecords>> {
+        let Some(position) = self.positions.get_mut(&at) else { return Ok(None) };
+        let end = match self.config.isolation {
+            Isolation::ReadCommitted => data.last_stable_offset,
+            Isolation::ReadUncommitted => data.high_watermark,
+        };
+        let raw = data.records.unwrap_or_default();
+        position.fetch = position_after(&raw, from)
+            .map_err(|source| batch_error(&format!("{}-{}", at.0, at.1), from.offset, source))?;
+
+        if position.fetch.offset == from.offset {
+            if from.offset >= end {
+                position.stall = None;
+            } else if is_empty && position.stall.is_none() {
+                position.record_stall(no_records_error(&at, from.offset));
+            }
+            return Ok(None);
+        }
+
+        position.consumed = position.fetch.offset;
+        position.stall = None;
+        self.dirty = true;
+        Ok(Some(PartitionRecords {
+            topic: at.0,
+            partition: at.1,
+            end,
+            bytes: raw.len(),
+            from: from.offset,
+            raw,
+            aborted: AbortedTransactions::new(data.aborted_transactions.as_deref().unwrap_or_default()),
+        }))
+    }
+
+    /// Moves a position back to where a truncated log diverges. Like the Java consumer, it fails without a reset policy.
+    fn rewind(&mut self, at: At, divergence: FetchPosition) -> Result<()> {
+        let Some(position) = self.positions.get_mut(&at) else { return Ok(()) };
+        let from = position.fetch.offset;
+        let to = divergence.offset;
+        if self.config.reset.is_none() {
+            let text = format!("the log was truncated from offset {from} to {to}, and no offset reset policy is set");
+            return Err(ClientError::refused(format!("{}-{}", at.0, at.1), ErrorCode::OffsetOutOfRange, Some(text)));
+        }
+
+        position.fetch = divergence;
+        position.consumed = position.consumed.min(to);
+        position.stall = None;
+        self.dirty = true;
+        self.warnings.push(ReadWarning::Truncated { at, from, to });
+        Ok(())
+    }
 }
 
-/// Returns the offset after the complete batches of a response. An invalid batch is an error only if it prevents all
+/// Returns the position after the complete batches of a response. An invalid batch is an error only if it prevents all
 /// progress. Otherwise the caller gets the error when it decodes the records.
-fn next_offset(raw: &[u8], from: i64) -> Result<i64, BatchError> {
+fn position_after(raw: &[u8], from: FetchPosition) -> Result<FetchPosition, BatchError> {
     let mut next = from;
     for batch in batches(raw) {
         match batch {
-            Ok((header, _)) => next = next.max(header.next_offset().0),
+            Ok((header, _)) if header.next_offset().0 > next.offset => {
+                next.offset = header.next_offset().0;
+                next.batch_epoch = header.leader_epoch.0;
+            }
+            Ok(_) => {}
             Err(BatchError::Truncated { .. }) => break,
             Err(error) if next == from => return Err(error),
             Err(_) => break,
@@ -208,7 +219,7 @@ mod tests {
     use crate::{ConsumerConfig, StartAt, scripted};
     use logbus_wire::api::ApiKey;
     use logbus_wire::batch::{BatchBuilder, BuilderOptions, RecordToWrite};
-    use logbus_wire::messages::fetch::{FetchResponse, FetchableTopicResponse, PartitionData};
+    use logbus_wire::messages::fetch::{FetchResponse, FetchableTopicResponse};
 
     /// Returns a response with a record for the first partition and OFFSET_OUT_OF_RANGE for the second.
     fn fetch_response() -> FetchResponse {

@@ -1,14 +1,17 @@
 //! Initial positions, and offset reset when a position is out of range.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
-use super::{Consumer, StartAt};
+use super::{Consumer, ReadWarning, StartAt};
 use crate::offsets::At;
 use crate::read_error::start_offset_error;
 use crate::routing::is_leader_error;
-use crate::{ClientError, FoundOffset, OffsetAt, Result, committed};
+use crate::{ClientError, FetchPosition, FoundOffset, LastRecords, OffsetAt, Result, committed};
 use logbus_model::{CollectRows, ErrorCode};
+
+/// The time limit for counting the last records of the partitions.
+const COUNT_TIMEOUT: Duration = Duration::from_secs(10);
 
 type FoundOffsets = BTreeMap<At, Result<FoundOffset, ErrorCode>>;
 
@@ -24,7 +27,7 @@ pub struct Stall {
 /// The consumer's position in a partition.
 #[derive(Debug)]
 pub(super) struct Position {
-    pub(super) fetch: i64,
+    pub(super) fetch: FetchPosition,
     pub(super) consumed: i64,
     pub(super) busy: bool,
     /// The start position, until the leader has resolved it to an offset.
@@ -35,10 +38,14 @@ pub(super) struct Position {
 
 impl Position {
     const fn at(offset: i64) -> Position {
-        Position { fetch: offset, consumed: offset, busy: false, start: None, stall: None }
+        Position::after(FetchPosition::new(offset))
     }
 
-    fn unknown(start: StartAt) -> Position {
+    const fn after(fetch: FetchPosition) -> Position {
+        Position { fetch, consumed: fetch.offset, busy: false, start: None, stall: None }
+    }
+
+    pub(super) fn unknown(start: StartAt) -> Position {
         Position { start: Some(start), ..Position::at(-1) }
     }
 
@@ -51,7 +58,7 @@ impl Position {
 
 impl Consumer {
     /// Resolves the positions of manually assigned partitions. Each must exist and have a leader.
-    pub(super) async fn resolve(&self, wanted: Vec<(At, StartAt)>) -> Result<BTreeMap<At, Position>> {
+    pub(super) async fn resolve(&mut self, wanted: Vec<(At, StartAt)>) -> Result<BTreeMap<At, Position>> {
         let mut by_topic: BTreeMap<&String, Vec<i32>> = BTreeMap::new();
         wanted.iter().for_each(|((topic, partition), _)| by_topic.entry(topic).or_default().push(*partition));
         self.cluster.refresh_leaders(&Vec::from_iter(by_topic.keys().copied().cloned())).await?;
@@ -78,10 +85,15 @@ impl Consumer {
         let committed = committed::fetch(&self.cluster, group, Some(assignment)).await?;
         for at in assignment {
             let position = match committed.get(at) {
-                Some(Ok(found)) if found.offset >= 0 => Position::at(found.offset),
+                Some(Ok(found)) if found.offset >= 0 => {
+                    Position::after(FetchPosition::after_batch(found.offset, found.leader_epoch))
+                }
                 Some(Err(code)) => {
                     let subject = format!("cannot read the committed offset of {}-{}", at.0, at.1);
                     return Err(ClientError::refused(subject, *code, None));
+                }
+                _ if self.new_partitions.as_ref().is_some_and(|new| new.contains(at)) => {
+                    Position::unknown(StartAt::Earliest)
                 }
                 _ => Position::unknown(self.config.reset.ok_or_else(|| {
                     let text = "there is no committed offset and auto.offset.reset=none".to_owned();
@@ -99,7 +111,8 @@ impl Consumer {
         for at in out_of_range {
             let Some(position) = self.positions.get_mut(at) else { continue };
             position.start = Some(self.config.reset.ok_or_else(|| {
-                let text = format!("offset {} is out of range, and no offset reset policy is set", position.fetch);
+                let offset = position.fetch.offset;
+                let text = format!("offset {offset} is out of range, and no offset reset policy is set");
                 ClientError::refused(format!("{}-{}", at.0, at.1), ErrorCode::OffsetOutOfRange, Some(text))
             })?);
         }
@@ -127,7 +140,12 @@ impl Consumer {
         let resolved = self.resolve_offsets(with_leader).await?;
         for (at, offset) in resolved.into_iter().chain(leaderless) {
             match offset {
-                Ok(offset) => drop(self.positions.insert(at, Position::at(offset))),
+                Ok(to) => {
+                    let old = self.positions.insert(at.clone(), Position::at(to));
+                    if let Some(from) = old.map(|old| old.fetch.offset).filter(|from| *from > to) {
+                        self.warnings.push(ReadWarning::BeyondEnd { at, from, to });
+                    }
+                }
                 Err(code) if is_leader_error(code) => {
                     if let Some(position) = self.positions.get_mut(&at) {
                         position.record_stall(start_offset_error(&at, code));
@@ -142,7 +160,7 @@ impl Consumer {
     }
 
     /// Resolves each start position to an offset, or to the leader's error code.
-    async fn resolve_offsets(&self, wanted: Vec<(At, StartAt)>) -> Result<BTreeMap<At, Result<i64, ErrorCode>>> {
+    async fn resolve_offsets(&mut self, wanted: Vec<(At, StartAt)>) -> Result<BTreeMap<At, Result<i64, ErrorCode>>> {
         let spec = |start: StartAt| match start {
             StartAt::Earliest => Some(OffsetAt::Earliest),
             StartAt::Latest | StartAt::BeforeEnd(_) => Some(OffsetAt::Latest),
@@ -157,18 +175,34 @@ impl Consumer {
             _ => None,
         };
         let bounds = self.list_offsets(wanted.iter().filter_map(need_more).collect()).await?;
-        let offset = |(at, start): (At, StartAt)| {
+
+        let mut offsets = BTreeMap::new();
+        let mut to_count = Vec::new();
+        for (at, start) in wanted {
             let offset_in =
                 |responses: &FoundOffsets| responses.get(&at).map_or(Ok(-1), |found| found.map(|found| found.offset));
-            let offset = match start {
-                StartAt::Offset(offset) => Ok(offset),
-                StartAt::BeforeEnd(n) => offset_in(&found).and_then(|end| Ok((end - n).max(offset_in(&bounds)?))),
-                StartAt::Time(_) if offset_in(&found).is_ok_and(|offset| offset < 0) => offset_in(&bounds),
-                _ => offset_in(&found),
+            let offset = match (start, offset_in(&found), offset_in(&bounds)) {
+                (StartAt::Offset(offset), ..) => Ok(offset),
+                (StartAt::BeforeEnd(count), Ok(end), Ok(log_start)) => {
+                    to_count.push(LastRecords { at, log: log_start..end, count });
+                    continue;
+                }
+                (StartAt::BeforeEnd(_), Ok(_), Err(code)) => Err(code),
+                (StartAt::Time(_), Ok(..0), end) => end,
+                (_, offset, _) => offset,
             };
-            (at, offset)
-        };
-        Ok(wanted.into_iter().map(offset).to_map())
+            offsets.insert(at, offset);
+        }
+
+        let starts = self.cluster.find_last_records(to_count.clone(), self.config.isolation, COUNT_TIMEOUT).await;
+        for LastRecords { at, count, .. } in to_count {
+            let Some(start) = starts.get(&at) else { continue };
+            if !start.is_exact {
+                self.warnings.push(ReadWarning::NotCounted { at: at.clone(), count });
+            }
+            offsets.insert(at, Ok(start.offset));
+        }
+        Ok(offsets)
     }
 
     async fn list_offsets(&self, specs: Vec<(At, OffsetAt)>) -> Result<FoundOffsets> {

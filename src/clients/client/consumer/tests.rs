@@ -3,7 +3,7 @@ use crate::scripted::{self, MockRequest, NODE};
 use crate::{ClientConfig, assignor};
 use logbus_wire::api::ApiKey;
 use logbus_wire::batch::{BatchBuilder, BuilderOptions, RecordToWrite};
-use logbus_wire::messages::fetch::{FetchableTopicResponse, PartitionData};
+use logbus_wire::messages::fetch::{FetchResponse, FetchableTopicResponse, PartitionData};
 use logbus_wire::messages::heartbeat::HeartbeatResponse;
 use logbus_wire::messages::join_group::JoinGroupResponse;
 use logbus_wire::messages::offset_fetch::OffsetFetchResponse;

@@ -10,11 +10,11 @@ use tokio::time::{Instant, timeout_at};
 
 use super::waiting::{LogPosition, rounds};
 use crate::groups::PartitionLag;
-use logbus_client::{At, Cluster, Permission, Target};
+use logbus_client::{At, Cluster, FetchOptions, Isolation, PartitionFetch, Permission};
 use logbus_model::{CollectRows as _, ErrorCode};
 use logbus_tasks::JoinSet;
 use logbus_wire::batch::{BatchHeader, HEADER_LEN};
-use logbus_wire::messages::fetch::{FetchPartition, FetchRequest, FetchTopic, PartitionData};
+use logbus_wire::messages::fetch::PartitionData;
 
 /// Bytes per partition in successive fetches. The first holds a few markers; the later ones skip aborted batches.
 const FETCH_BYTES: [i32; 3] = [512, 32 << 10, 2 << 20];
@@ -22,7 +22,6 @@ const MAX_RESPONSE_BYTES: i32 = 8 << 20;
 const PARTITIONS_PER_REQUEST: usize = 2_000;
 const MAX_FETCHES: usize = 32;
 const TIMEOUT: Duration = Duration::from_secs(2);
-const READ_COMMITTED: i8 = 1;
 
 /// Sets the lag to 0 in the partitions where only transaction markers and aborted records are left.
 pub async fn discount_markers(cluster: &Cluster, rows: &mut [PartitionLag]) {
@@ -118,17 +117,20 @@ async fn fetch(
     denied: &mut BTreeSet<String>,
 ) -> BTreeMap<At, PartitionData> {
     let wanted = wanted.into_iter().filter(|((topic, _), _)| may_read(cluster, topic));
-    let (by_leader, _) = cluster.by_leader(wanted, |((topic, partition), _)| (topic, *partition));
+    let wanted = wanted.map(|(at, offset)| PartitionFetch::new(at, offset, bytes));
+    let (by_leader, _) = cluster.by_leader(wanted, |fetch| (&fetch.at.0, fetch.at.1));
+    let options =
+        FetchOptions { max_bytes: MAX_RESPONSE_BYTES, isolation: Isolation::ReadCommitted, ..Default::default() };
+
     let mut requests = JoinSet::new();
-    for (leader, places) in by_leader {
-        for places in places.chunks(PARTITIONS_PER_REQUEST) {
+    for (leader, fetches) in by_leader {
+        for chunk in fetches.chunks(PARTITIONS_PER_REQUEST) {
             let cluster = cluster.clone();
-            let request = request(places, bytes);
-            requests.spawn(timeout_at(deadline, async move {
-                cluster.connection(Target::Broker(leader)).await.ok()?.send(&request).await.ok()
-            }));
+            let chunk = chunk.to_vec();
+            requests.spawn(timeout_at(deadline, async move { cluster.fetch_once(leader, &chunk, options).await.ok() }));
         }
     }
+
     let responses = requests.join_all().await.into_iter().filter_map(|response| response.ok().flatten());
     let mut found = BTreeMap::new();
     for topic in responses.flat_map(|response| response.responses) {
@@ -145,21 +147,6 @@ async fn fetch(
 /// Returns `false` if a poller has just been denied the topic's records.
 pub(super) fn may_read(cluster: &Cluster, topic: &str) -> bool {
     !cluster.was_denied(&Permission::ReadTopic(topic.to_owned()))
-}
-
-fn request(places: &[LogPosition], partition_max_bytes: i32) -> FetchRequest {
-    let mut topics: BTreeMap<&str, Vec<FetchPartition>> = BTreeMap::new();
-    for &((ref topic, partition), fetch_offset) in places {
-        let wanted = FetchPartition { partition, fetch_offset, partition_max_bytes, ..Default::default() };
-        topics.entry(topic).or_default().push(wanted);
-    }
-    let topic = |(name, partitions): (&str, _)| FetchTopic { topic: name.into(), partitions, ..Default::default() };
-    FetchRequest {
-        max_bytes: MAX_RESPONSE_BYTES,
-        isolation_level: READ_COMMITTED,
-        topics: topics.into_iter().map(topic).collect(),
-        ..Default::default()
-    }
 }
 
 #[cfg(test)]

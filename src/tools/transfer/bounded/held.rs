@@ -6,9 +6,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
-use logbus_client::{At, Cluster, Isolation};
+use logbus_client::{At, Cluster, FetchOptions, PartitionFetch};
 use logbus_wire::batch::{BatchHeader, ControlRecordType, RecordsIter, batches};
-use logbus_wire::messages::fetch::{FetchPartition, FetchRequest, FetchTopic};
 
 /// Size of the sample from the start of the held range.
 const SAMPLE_BYTES: i32 = 1 << 20;
@@ -48,20 +47,9 @@ pub(crate) async fn held_since(cluster: &Cluster, at: &At, held: &Range<i64>) ->
     Some(HeldSince { opened_ms, hiding_ms: opened_ms.max(committed_ms) })
 }
 
-async fn fetch_uncommitted(cluster: &Cluster, (topic, partition): &At, fetch_offset: i64) -> Option<bytes::Bytes> {
-    let wanted =
-        FetchPartition { partition: *partition, fetch_offset, partition_max_bytes: SAMPLE_BYTES, ..Default::default() };
-    let request = FetchRequest {
-        max_wait_ms: 0,
-        min_bytes: 0,
-        max_bytes: SAMPLE_BYTES,
-        isolation_level: Isolation::ReadUncommitted as i8,
-        topics: vec![FetchTopic { topic: topic.clone(), partitions: vec![wanted], ..Default::default() }],
-        ..Default::default()
-    };
-    let leader = cluster.leader(topic, *partition)?;
-    let mut response = cluster.send_to(leader, &request, cluster.config().request_timeout).await.ok()?;
-    response.responses.pop()?.partitions.pop().filter(|data| data.error_code == 0)?.records
+async fn fetch_uncommitted(cluster: &Cluster, at: &At, offset: i64) -> Option<bytes::Bytes> {
+    let data = cluster.sample(PartitionFetch::new(at.clone(), offset, SAMPLE_BYTES), FetchOptions::default()).await;
+    data.filter(|data| data.error_code == 0)?.records
 }
 
 /// Returns the first batch outside a transaction, or the marker of a transaction that both begins and commits before

@@ -24,7 +24,12 @@ pub enum Leaders<'a> {
     /// The current leader of each partition. A lookup is retried during an election.
     All(&'a Cluster),
     /// One broker, without retries.
-    One(&'a Connection),
+    One {
+        /// The connection to it.
+        connection: &'a Connection,
+        /// The leader epoch that each partition must be in.
+        epochs: &'a BTreeMap<At, i32>,
+    },
 }
 
 impl Leaders<'_> {
@@ -41,9 +46,9 @@ impl Leaders<'_> {
                 let found = cluster.list_offsets(wanted, isolation).await?;
                 found.into_iter().map(|(at, found)| (at, found.map(|found| found.offset))).to_map()
             }
-            Leaders::One(connection) => {
+            Leaders::One { connection, epochs } => {
                 let mut found = BTreeMap::new();
-                for topic in connection.send(&request(partitions, kind, isolation)).await?.topics {
+                for topic in connection.send(&request(partitions, epochs, kind, isolation)).await?.topics {
                     for partition in topic.partitions {
                         let code = ErrorCode::from_code(partition.error_code);
                         let offset = if code.is_ok() { Ok(partition.offset) } else { Err(code) };
@@ -57,9 +62,12 @@ impl Leaders<'_> {
     }
 }
 
-fn request(partitions: &[At], kind: OffsetAt, isolation: Isolation) -> ListOffsetsRequest {
-    let partition =
-        |at: &At| ListOffsetsPartition { partition_index: at.1, timestamp: kind.timestamp(), ..Default::default() };
+fn request(partitions: &[At], epochs: &BTreeMap<At, i32>, kind: OffsetAt, isolation: Isolation) -> ListOffsetsRequest {
+    let partition = |at: &At| ListOffsetsPartition {
+        partition_index: at.1,
+        current_leader_epoch: epochs.get(at).copied().unwrap_or(-1),
+        timestamp: kind.timestamp(),
+    };
     let topic =
         |all: &[At]| ListOffsetsTopic { name: all[0].0.clone(), partitions: all.iter().map(partition).collect() };
     ListOffsetsRequest {

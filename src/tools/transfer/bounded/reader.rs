@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 
 use crate::fetch::{Chunk, Fetcher};
+use crate::transfer::Position;
 use logbus_client::{At, BoxFuture, Cluster};
 use logbus_model::CollectRows as _;
 use logbus_ops::Result;
@@ -20,6 +21,11 @@ impl Reader {
     pub fn new(cluster: &Cluster, mut ranges: Vec<(At, Range<i64>)>) -> Reader {
         ranges.retain(|(_, offsets)| !offsets.is_empty());
         Reader { unread: ranges.iter().cloned().to_map(), fetcher: Fetcher::new(cluster, ranges) }
+    }
+
+    /// See [`Fetcher::after`].
+    pub(crate) fn after(self, positions: &BTreeMap<At, Position>, hint: &'static str) -> Reader {
+        Reader { fetcher: self.fetcher.after(positions, hint), ..self }
     }
 
     /// Passes on whole batches, so that none is decompressed here. The caller skips the records before a chunk's range.

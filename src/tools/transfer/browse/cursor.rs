@@ -6,13 +6,15 @@ use std::str::FromStr;
 use super::MAX_PARTITIONS;
 use super::requests::LogOffsets;
 use crate::bounded::Gap;
-use logbus_client::{StartAt, Topic};
+use logbus_client::{FetchPosition, StartAt, Topic};
 use logbus_model::{TimestampMs, base64_decode, base64_encode};
 
 /// The version of the encoding.
 const VERSION: i64 = 1;
 /// Starts a cursor that has [`Skipped`] before its version.
 const WITH_SKIPPED: i64 = 2;
+/// Starts a cursor that has a [`History`] before everything else.
+const WITH_HISTORY: i64 = 3;
 /// The encoding of an absent offset or partition.
 const NONE: i64 = -1;
 
@@ -40,9 +42,7 @@ impl Start {
             (Start::At(StartAt::Offset(offset)), _) if saved.is_none_or(|saved| saved == offset) => offset,
             (_, Some(saved)) => saved.min(log.end),
             (Start::At(StartAt::Earliest), None) => log.start,
-            (Start::At(StartAt::BeforeEnd(count)), None) => log.end.saturating_sub(count),
-            (Start::At(StartAt::Time(_)), None) => log.at_time.unwrap_or(log.end),
-            (_, None) => log.end,
+            (_, None) => log.found.unwrap_or(log.end),
         };
         position.max(log.start)
     }
@@ -74,7 +74,56 @@ impl Skipped {
     }
 }
 
-/// The position of a read in each of its partitions. Its text needs no escaping in a URL, and has about 2 to 7
+/// A partition that was truncated below the position of a read.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Truncation {
+    pub(super) partition: i32,
+    pub(super) offset: i64,
+}
+
+/// The state with which a forward read notices a truncation, and reports it on later pages.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(super) struct History {
+    /// For each position, a leader epoch in which the log had reached it, or -1. Later ones may be missing.
+    epochs: Vec<i32>,
+    pub(super) last_truncation: Option<Truncation>,
+}
+
+impl History {
+    fn epoch(&self, slot: usize) -> i32 {
+        self.epochs.get(slot).copied().unwrap_or(-1)
+    }
+
+    fn set_epoch(&mut self, slot: usize, epoch: i32) {
+        if self.epochs.len() <= slot {
+            self.epochs.resize(slot + 1, -1);
+        }
+        self.epochs[slot] = epoch;
+    }
+
+    fn to_numbers(&self) -> Vec<i64> {
+        let mut numbers = match self.last_truncation {
+            Some(Truncation { partition, offset }) => vec![partition.into(), offset],
+            None => vec![NONE, NONE],
+        };
+        numbers.push(self.epochs.len() as i64);
+        numbers.extend(self.epochs.iter().copied().map(i64::from));
+        numbers
+    }
+
+    /// Returns the history at the start of `numbers`, and the rest.
+    fn from_numbers(numbers: &[i64]) -> Option<(History, &[i64])> {
+        let (&[partition, offset, count], rest) = numbers.split_first_chunk()?;
+        let (epochs, rest) = rest.split_at_checked(usize::try_from(count).ok()?)?;
+
+        let epochs = epochs.iter().map(|epoch| i32::try_from(*epoch).ok()).collect::<Option<_>>()?;
+        let partition = i32::try_from(partition).ok()?;
+        let last_truncation = (partition >= 0).then_some(Truncation { partition, offset });
+        Some((History { epochs, last_truncation }, rest))
+    }
+}
+
+/// The position of a read in each of its partitions. Its text needs no escaping in a URL, and has about 3 to 9
 /// characters per partition.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Cursor {
@@ -86,6 +135,7 @@ pub struct Cursor {
     /// been looked up.
     pub(super) positions: Vec<Option<i64>>,
     pub(super) skipped: Skipped,
+    pub(super) history: History,
 }
 
 fn checksum(topic: &Topic) -> i64 {
@@ -95,7 +145,14 @@ fn checksum(topic: &Topic) -> i64 {
 impl Cursor {
     pub(super) fn new(topic: &Topic, partition: Option<i32>, start: Start) -> Cursor {
         let count = if partition.is_some() { 1 } else { topic.partitions.len() };
-        Cursor { topic: checksum(topic), start, partition, positions: vec![None; count], skipped: Skipped::default() }
+        Cursor {
+            topic: checksum(topic),
+            start,
+            partition,
+            positions: vec![None; count],
+            skipped: Skipped::default(),
+            history: History::default(),
+        }
     }
 
     /// Returns the partition that is read, or `None` for all partitions.
@@ -106,16 +163,17 @@ impl Cursor {
     /// Moves a forward read on, until about `left` offsets remain before `end`. Returns the number that it has skipped.
     #[doc(hidden)]
     pub fn skip_towards(&mut self, end: &Cursor, left: usize) -> u64 {
-        let pairs = self.positions.iter_mut().zip(&end.positions);
-        let pairs = pairs.filter_map(|(position, end)| Some((position.as_mut()?, (*end)?)));
-        let behind = Vec::from_iter(pairs.filter(|(position, end)| **position < *end));
+        let lag = |slot: usize| Some((*end.positions.get(slot)?)? - self.positions[slot]?).filter(|lag| *lag > 0);
+        let behind = Vec::from_iter((0..self.positions.len()).filter_map(|slot| Some((slot, lag(slot)?))));
         let share = i64::try_from(left / behind.len().max(1)).unwrap_or(i64::MAX).max(1);
-        let skip = |(position, end): (&mut i64, i64)| {
-            let skipped = (end - *position - share).max(0);
-            *position += skipped;
-            skipped.unsigned_abs()
-        };
-        behind.into_iter().map(skip).sum()
+
+        let mut skipped = 0;
+        for (slot, lag) in behind.into_iter().filter(|(_, lag)| *lag > share) {
+            self.positions[slot] = end.positions[slot].map(|end| end - share);
+            self.history.set_epoch(slot, end.history.epoch(slot));
+            skipped += lag.abs_diff(share);
+        }
+        skipped
     }
 
     /// Checks that the cursor belongs to the topic, and adds the partitions that were created since.
@@ -149,13 +207,28 @@ impl Cursor {
         self.positions[self.slot(partition)?]
     }
 
-    pub(super) fn set_position(&mut self, partition: i32, position: i64) {
-        if let Some(slot) = self.slot(partition) {
-            self.positions[slot] = Some(position);
+    /// Returns the position of a partition with its leader epoch, for validation.
+    pub(super) fn fetch_position(&self, partition: i32) -> FetchPosition {
+        let validated_in = self.slot(partition).map_or(-1, |slot| self.history.epoch(slot));
+        FetchPosition { validated_in, ..FetchPosition::new(self.position(partition).unwrap_or(0)) }
+    }
+
+    /// Moves a partition to a position that its log has reached in `epoch`, which may be -1.
+    pub(super) fn set_position(&mut self, partition: i32, position: i64, epoch: i32) {
+        let Some(slot) = self.slot(partition) else { return };
+        self.positions[slot] = Some(position);
+
+        // A truncation cannot make a backward read miss or repeat a record.
+        if self.start != Start::Newest {
+            self.history.set_epoch(slot, epoch);
         }
     }
 
     fn from_numbers(numbers: &[i64]) -> Option<Cursor> {
+        let (history, numbers) = match numbers {
+            [WITH_HISTORY, rest @ ..] => History::from_numbers(rest)?,
+            _ => (History::default(), numbers),
+        };
         let (skipped, numbers) = match numbers {
             [WITH_SKIPPED, rest @ ..] => {
                 let (skipped, rest) = rest.split_first_chunk()?;
@@ -185,7 +258,7 @@ impl Cursor {
             position = position.wrapping_add(*delta);
             (position >= 0).then_some(position)
         });
-        Some(Cursor { topic, start, partition, positions: positions.collect(), skipped })
+        Some(Cursor { topic, start, partition, positions: positions.collect(), skipped, history })
     }
 }
 
@@ -202,6 +275,10 @@ impl fmt::Display for Cursor {
         let partition = self.partition.map_or(NONE, i64::from);
         let count = self.positions.len() as i64;
         let mut bytes = Vec::new();
+        if self.history != History::default() {
+            write_varint(&mut bytes, WITH_HISTORY);
+            self.history.to_numbers().into_iter().for_each(|number| write_varint(&mut bytes, number));
+        }
         if self.skipped != Skipped::default() {
             [WITH_SKIPPED]
                 .into_iter()
@@ -262,10 +339,14 @@ mod tests {
             positions in prop::collection::vec(prop::option::of(0..=i64::MAX), 1..20),
             time in 0..=i64::MAX,
             offsets in 0..3_u64,
+            epochs in prop::collection::vec(-1..=i32::MAX, 0..3),
         ) {
             let mut skipped = Skipped { has_uncompared: offsets == 2, ..Skipped::default() };
             skipped.deleted.add(4, offsets);
-            let cursor = Cursor { topic: 7, start: Start::At(StartAt::Time(TimestampMs(time))), partition: None, positions, skipped };
+            let last_truncation = (offsets == 1).then_some(Truncation { partition: 4, offset: time });
+            let history = History { epochs, last_truncation };
+            let start = Start::At(StartAt::Time(TimestampMs(time)));
+            let cursor = Cursor { topic: 7, start, partition: None, positions, skipped, history };
             let text = cursor.to_string();
             prop_assert!(text.bytes().all(|b| b.is_ascii_alphanumeric() || b"-_".contains(&b)));
             prop_assert_eq!(text.parse(), Ok(cursor));
@@ -276,24 +357,21 @@ mod tests {
     #[test]
     fn the_longest_cursor_fits_in_a_url() {
         let positions = (0..MAX_PARTITIONS).map(|n| Some(if n % 2 == 0 { i64::MAX } else { 0 })).collect();
-        assert!(
-            Cursor { topic: 7, start: Start::Newest, partition: None, positions, skipped: Skipped::default() }
-                .to_string()
-                .len()
-                < 60_000
-        );
+        let history = History { epochs: vec![50; MAX_PARTITIONS], last_truncation: None };
+        let start = Start::At(StartAt::Earliest);
+        let cursor = Cursor { topic: 7, start, partition: None, positions, skipped: Skipped::default(), history };
+        assert!(cursor.to_string().len() < 60_000);
     }
 
     #[test]
     fn a_position_stays_within_the_log_unless_it_is_the_requested_offset() {
-        let log = LogOffsets { start: 10, end: 20, at_time: None };
+        let log = LogOffsets { start: 10, end: 20, found: None };
         let position = |start, saved| Start::At(start).position_in(&log, saved);
         assert_eq!(
             [None, Some(3), Some(15), Some(30)].map(|saved| position(StartAt::Earliest, saved)),
             [10, 10, 15, 20]
         );
         assert_eq!([None, Some(30), Some(31)].map(|saved| position(StartAt::Offset(30), saved)), [30, 30, 20]);
-        assert_eq!([3, i64::MAX].map(|count| position(StartAt::BeforeEnd(count), None)), [17, 10]);
         assert_eq!(position(StartAt::Time(TimestampMs(5)), None), 20);
     }
 }

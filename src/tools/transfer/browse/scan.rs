@@ -7,8 +7,8 @@ use std::collections::VecDeque;
 
 use super::merge::Merge;
 use super::requests::LogOffsets;
-use logbus_client::{AbortedTransactions, ClientError, for_each_record};
-use logbus_wire::messages::fetch::{FetchPartition, PartitionData};
+use logbus_client::{AbortedTransactions, ClientError, PartitionFetch, for_each_record};
+use logbus_wire::messages::fetch::PartitionData;
 
 /// The first fetch size. It holds two batches of the Java producer's default size.
 const MIN_FETCH_BYTES: usize = 32 << 10;
@@ -87,13 +87,9 @@ impl Scan {
         self.window.map_or(self.position, |window| self.position.saturating_sub(window).max(self.limit))
     }
 
-    pub(super) fn next_fetch(&self) -> FetchPartition {
-        FetchPartition {
-            partition: self.partition,
-            fetch_offset: self.fetch_offset(),
-            partition_max_bytes: i32::try_from(self.fetch_bytes).unwrap_or(i32::MAX),
-            ..Default::default()
-        }
+    pub(super) fn next_fetch(&self, topic: &str) -> PartitionFetch {
+        let max_bytes = i32::try_from(self.fetch_bytes).unwrap_or(i32::MAX);
+        PartitionFetch::new((topic.to_owned(), self.partition), self.fetch_offset(), max_bytes)
     }
 
     fn grow_fetch(&mut self) {
@@ -212,10 +208,10 @@ mod tests {
     }
 
     /// Responds as a broker does to the first partition of a request.
-    fn fetch(log: &[Batch], request: &FetchPartition) -> PartitionData {
+    fn fetch(log: &[Batch], request: &PartitionFetch) -> PartitionData {
         let mut bytes = Vec::new();
-        for (_, batch) in log.iter().filter(|(offsets, _)| offsets.end > request.fetch_offset) {
-            if !bytes.is_empty() && bytes.len() + batch.len() > request.partition_max_bytes as usize {
+        for (_, batch) in log.iter().filter(|(offsets, _)| offsets.end > request.offset) {
+            if !bytes.is_empty() && bytes.len() + batch.len() > request.max_bytes as usize {
                 break;
             }
             bytes.extend(batch);
@@ -231,10 +227,10 @@ mod tests {
         let mut position = if is_backward { end } else { 0 };
         loop {
             let mut merge = Merge::new(limits, is_backward);
-            let mut scan = Scan::new(0, position, &LogOffsets { start: 0, end, at_time: None }, 1, &merge);
+            let mut scan = Scan::new(0, position, &LogOffsets { start: 0, end, found: None }, 1, &merge);
             let mut fetches = 0;
             while scan.needs_data(&merge) {
-                scan.read("t", &fetch(log, &scan.next_fetch()), true, &mut merge).unwrap();
+                scan.read("t", &fetch(log, &scan.next_fetch("t")), true, &mut merge).unwrap();
                 fetches += 1;
                 assert!(fetches < 1_000, "{scan:?}");
             }

@@ -6,12 +6,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 
 use crate::fetch;
-use logbus_client::{At, Backoff, ClientError, Cluster, Metadata, OffsetAt, Topic, Topics};
+use logbus_client::{
+    At, Backoff, ClientError, Cluster, FetchPosition, Metadata, OffsetAt, PositionCheck, Topic, Topics, Validation,
+};
 use logbus_model::{CollectRows as _, ErrorCode};
 use logbus_ops::{OpsError, Result};
-use logbus_wire::messages::offset_for_leader_epoch::{
-    OffsetForLeaderEpochRequest, OffsetForLeaderPartition, OffsetForLeaderTopic,
-};
 
 /// Maximum number of partitions that a message names.
 const MAX_LISTED: usize = 3;
@@ -83,21 +82,65 @@ impl Position {
 /// # Errors
 /// Fails if a partition has no leader, or its leader does not respond.
 pub async fn find_truncations(cluster: &Cluster, positions: &BTreeMap<At, Position>) -> Result<BTreeMap<At, i64>> {
-    let ends = fetch::found_offsets(cluster, &positions.keys().cloned().collect::<Vec<_>>(), OffsetAt::Latest).await?;
-    let had_election = |(at, position): &(&At, &Position)| {
-        position.leader_epoch >= 0 && ends.get(*at).is_some_and(|end| end.leader_epoch != position.leader_epoch)
-    };
-    let epochs: Vec<(At, i32)> =
-        positions.iter().filter(had_election).map(|(at, position)| (at.clone(), position.leader_epoch)).collect();
-    let epoch_ends = epoch_ends(cluster, epochs).await?;
-    let truncation = |(at, position): (&At, &Position)| {
-        let latest = ends.get(at)?;
-        // Epochs start again only in a new log.
-        let is_replaced = (0..position.leader_epoch).contains(&latest.leader_epoch);
-        let end = if is_replaced { 0 } else { epoch_ends.get(at).copied().unwrap_or(latest.offset) };
-        (end < position.offset).then(|| (at.clone(), end))
-    };
-    Ok(positions.iter().filter_map(truncation).to_map())
+    let mut truncations = BTreeMap::new();
+    let mut pending: Vec<At> = positions.keys().cloned().collect();
+    let mut backoff = Backoff::new(cluster.config());
+
+    loop {
+        pending = check_positions(cluster, positions, &pending, &mut truncations).await?;
+        let Some((topic, partition)) = pending.first() else { return Ok(truncations) };
+        if !backoff.pause().await {
+            return Err(OpsError::Leaderless { partitions: format!("{topic}-{partition}") });
+        }
+
+        let topics: BTreeSet<String> = pending.iter().map(|at| at.0.clone()).to_set();
+        cluster.refresh_leaders(&Vec::from_iter(topics)).await?;
+    }
+}
+
+/// Adds the truncations of `partitions` to `truncations`. Returns the partitions whose leader has changed meanwhile.
+async fn check_positions(
+    cluster: &Cluster,
+    positions: &BTreeMap<At, Position>,
+    partitions: &[At],
+    truncations: &mut BTreeMap<At, i64>,
+) -> Result<Vec<At>> {
+    let ends = fetch::found_offsets(cluster, partitions, OffsetAt::Latest).await?;
+    let checks = ends.iter().filter_map(|(at, end)| {
+        let Position { offset, leader_epoch } = *positions.get(at)?;
+        let position = FetchPosition::after_batch(offset, leader_epoch);
+        Some(PositionCheck { at: at.clone(), position, current_epoch: end.leader_epoch })
+    });
+    let (by_leader, mut retry) = cluster.by_leader(checks, |check| (&check.at.0, check.at.1));
+
+    for (leader, checks) in by_leader {
+        let validations = match cluster.validate_positions(leader, &checks).await {
+            Err(error) if error.is_unreachable() => {
+                vec![Validation::Failed(ErrorCode::BrokerNotAvailable); checks.len()]
+            }
+            validations => validations?,
+        };
+        for (check, validation) in checks.into_iter().zip(validations) {
+            let end = match validation {
+                // Epochs start again only in a new log.
+                _ if (0..check.position.batch_epoch).contains(&check.current_epoch) => 0,
+                Validation::Truncated(divergence) => divergence.offset,
+                Validation::Valid(_) => ends[&check.at].offset,
+                Validation::Failed(code) if Cluster::is_leadership_error(code) => {
+                    retry.push(check);
+                    continue;
+                }
+                Validation::Failed(code) => {
+                    let subject = format!("cannot check the leader epoch of {}-{}", check.at.0, check.at.1);
+                    return Err(ClientError::refused(subject, code, None).into());
+                }
+            };
+            if end < check.position.offset {
+                truncations.insert(check.at, end);
+            }
+        }
+    }
+    Ok(retry.into_iter().map(|check| check.at).collect())
 }
 
 /// Describes the result of [`find_truncations`], as in `orders-0 was truncated to offset 100`.
@@ -109,56 +152,4 @@ pub fn describe_truncations(truncations: &BTreeMap<At, i64>) -> String {
         listed.push(format!("and so were {} more partitions", truncations.len() - MAX_LISTED));
     }
     listed.join(", ")
-}
-
-/// Returns the offset at which each leader epoch ended, for the leaders that know it.
-async fn epoch_ends(cluster: &Cluster, mut pending: Vec<(At, i32)>) -> Result<BTreeMap<At, i64>> {
-    let mut ends = BTreeMap::new();
-    let mut backoff = Backoff::new(cluster.config());
-    while !pending.is_empty() {
-        let (by_leader, mut retry) = cluster.by_leader(pending, |((topic, partition), _)| (topic, *partition));
-        for (leader, epochs) in by_leader {
-            let response = match cluster.send_to(leader, &request(&epochs), cluster.config().request_timeout).await {
-                Err(error) if error.is_unreachable() => {
-                    retry.extend(epochs);
-                    continue;
-                }
-                response => response?,
-            };
-            let mut unanswered: BTreeMap<At, i32> = epochs.into_iter().to_map();
-            for (topic, found) in response.topics.iter().flat_map(|t| t.partitions.iter().map(move |p| (&t.topic, p))) {
-                let at = (topic.clone(), found.partition);
-                if Cluster::is_leadership_error(ErrorCode::from_code(found.error_code)) {
-                    continue;
-                }
-                let subject = || format!("cannot check the leader epoch of {topic}-{}", at.1);
-                ClientError::check(found.error_code, None, subject)?;
-                unanswered.remove(&at);
-                ends.extend((found.end_offset >= 0).then_some((at, found.end_offset)));
-            }
-            retry.extend(unanswered);
-        }
-        if let Some(((topic, partition), _)) = retry.first() {
-            if !backoff.pause().await {
-                return Err(OpsError::Leaderless { partitions: format!("{topic}-{partition}") });
-            }
-            let topics: BTreeSet<String> = retry.iter().map(|(at, _)| at.0.clone()).to_set();
-            cluster.refresh_leaders(&topics.into_iter().collect::<Vec<_>>()).await?;
-        }
-        pending = retry;
-    }
-    Ok(ends)
-}
-
-fn request(epochs: &[(At, i32)]) -> OffsetForLeaderEpochRequest {
-    let partition = |(at, leader_epoch): &(At, i32)| OffsetForLeaderPartition {
-        partition: at.1,
-        current_leader_epoch: -1,
-        leader_epoch: *leader_epoch,
-    };
-    let topics = epochs.chunk_by(|one, other| one.0.0 == other.0.0).map(|epochs| OffsetForLeaderTopic {
-        topic: epochs[0].0.0.clone(),
-        partitions: epochs.iter().map(partition).collect(),
-    });
-    OffsetForLeaderEpochRequest { replica_id: -1, topics: topics.collect() }
 }

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::time::{Duration, Instant};
 
-use super::position::{Position, describe_truncations, find_truncations};
+use super::position::Position;
 use crate::bounded::Reader;
 use crate::fetch::Chunk;
 use logbus_client::{At, Cluster, Topics};
@@ -14,13 +14,12 @@ use logbus_ops::{OpsError, Result};
 /// Time for which a topic ID is trusted. Fetch requests name their topics, so they do not notice a new one.
 const ID_LIFETIME: Duration = Duration::from_secs(1);
 
-/// A [`Reader`] that checks topic IDs and leader epochs.
+/// A [`Reader`] that continues an earlier read, and checks topic IDs.
 pub struct SourceReader {
     cluster: Cluster,
     reader: Reader,
     /// The ID of each topic that has one, and the time at which it was last confirmed.
     ids: BTreeMap<String, (String, Option<Instant>)>,
-    positions: BTreeMap<At, Position>,
     hint: &'static str,
 }
 
@@ -34,7 +33,8 @@ impl SourceReader {
         hint: &'static str,
     ) -> SourceReader {
         let ids = ids.into_iter().map(|(topic, id)| (topic, (id, None))).to_map();
-        SourceReader { cluster: cluster.clone(), reader: Reader::new(cluster, ranges), ids, positions, hint }
+        let reader = Reader::new(cluster, ranges).after(&positions, hint);
+        SourceReader { cluster: cluster.clone(), reader, ids, hint }
     }
 
     /// See [`Reader::with_whole_batches`].
@@ -50,19 +50,6 @@ impl SourceReader {
     pub async fn next(&mut self) -> Result<Option<Vec<Chunk>>> {
         let Some(chunks) = self.reader.next().await? else { return Ok(None) };
         self.confirm_ids(&chunks).await?;
-        // Records that replace truncated ones always have a later epoch.
-        let after_election = |chunk: &Chunk| {
-            let position = *self.positions.get(&chunk.at)?;
-            (position.leader_epoch >= 0 && chunk.end?.leader_epoch > position.leader_epoch)
-                .then(|| (chunk.at.clone(), position))
-        };
-        let to_check: BTreeMap<At, Position> = chunks.iter().filter_map(after_election).to_map();
-        let truncations = find_truncations(&self.cluster, &to_check).await?;
-        if !truncations.is_empty() {
-            let message = format!("{} while it was read", describe_truncations(&truncations));
-            return Err(OpsError::blocked(message, self.hint));
-        }
-        self.positions.extend(chunks.iter().filter_map(|chunk| Some((chunk.at.clone(), chunk.end?))));
         Ok(Some(chunks))
     }
 

@@ -8,11 +8,10 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::Target;
-use logbus_client::{self as client, AbortedTransactions, Cluster, for_each_record};
+use logbus_client::{self as client, AbortedTransactions, Cluster, FetchOptions, PartitionFetch, for_each_record};
 use logbus_model::TimestampMs;
 use logbus_ops::Refusal;
 use logbus_wire::batch::{BatchBuilder, BuilderOptions, RecordToWrite};
-use logbus_wire::messages::fetch::{FetchPartition, FetchRequest, FetchTopic};
 use logbus_wire::messages::produce::{PartitionProduceData, ProduceRequest, TopicProduceData};
 
 /// The time that the leader waits for its followers.
@@ -20,7 +19,7 @@ const REPLICATION_TIMEOUT_MS: i32 = 5_000;
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(6);
 /// The time after which an acknowledged record counts as lost. It covers a failover of the leader.
 const LOST_AFTER: Duration = Duration::from_secs(30);
-const FETCH_WAIT_MS: i32 = 500;
+const FETCH_WAIT: Duration = Duration::from_millis(500);
 const FETCH_BYTES: i32 = 1 << 10;
 const RETRY_DELAY: Duration = Duration::from_millis(200);
 
@@ -84,23 +83,13 @@ pub(super) async fn consume(
 
 /// Returns whether the record at an offset has this value, or `None` if there is none yet.
 async fn fetch(client: &Cluster, topic: &str, from: Target, offset: i64, value: &str) -> Result<Option<bool>, String> {
-    let partition = FetchPartition {
-        partition: from.partition,
-        fetch_offset: offset,
-        partition_max_bytes: FETCH_BYTES,
-        ..Default::default()
-    };
-    let request = FetchRequest {
-        max_wait_ms: FETCH_WAIT_MS,
-        min_bytes: 1,
-        topics: vec![FetchTopic { topic: topic.to_owned(), partitions: vec![partition], ..Default::default() }],
-        ..Default::default()
-    };
-    let response = client.send_to(from.broker, &request, REQUEST_TIMEOUT).await.map_err(|error| error.to_string())?;
-    let check = |code| Refusal::check(code, None).map_err(|refusal| refusal.text().to_owned());
-    check(response.error_code)?;
+    let wanted = [PartitionFetch::new((topic.to_owned(), from.partition), offset, FETCH_BYTES)];
+    let options =
+        FetchOptions { max_wait: FETCH_WAIT, min_bytes: 1, timeout: Some(REQUEST_TIMEOUT), ..Default::default() };
+    let response = client.fetch_once(from.broker, &wanted, options).await.map_err(|error| error.to_string())?;
     let Some(data) = response.responses.into_iter().flat_map(|topic| topic.partitions).next() else { return Ok(None) };
-    check(data.error_code)?;
+    Refusal::check(data.error_code, None).map_err(|refusal| refusal.text().to_owned())?;
+
     let mut is_same = None;
     let records = data.records.unwrap_or_default();
     for_each_record(topic, &records, offset, &AbortedTransactions::default(), |record| {

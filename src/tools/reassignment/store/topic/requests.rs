@@ -4,7 +4,9 @@ use std::time::Duration;
 
 use bytes::Bytes;
 
-use logbus_client::{ClientConfig, ClientError, Cluster, ErrorKind, OffsetAt, PLAN_TOPIC, Target, Topics};
+use logbus_client::{
+    ClientConfig, ClientError, Cluster, ErrorKind, FetchOptions, OffsetAt, PLAN_TOPIC, PartitionFetch, Target, Topics,
+};
 use logbus_model::ErrorCode;
 use logbus_ops::{OpsError, Result};
 use logbus_wire::messages::create_topics::{
@@ -12,7 +14,6 @@ use logbus_wire::messages::create_topics::{
 };
 use logbus_wire::messages::delete_records::{DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsTopic};
 use logbus_wire::messages::delete_topics::{DeleteTopicState, DeleteTopicsRequest};
-use logbus_wire::messages::fetch::{FetchPartition, FetchRequest, FetchTopic};
 use logbus_wire::messages::list_offsets::{ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic};
 use logbus_wire::messages::metadata::{MetadataRequest, MetadataRequestTopic};
 use logbus_wire::messages::produce::{PartitionProduceData, ProduceRequest, TopicProduceData};
@@ -118,15 +119,9 @@ impl Leader {
 
     /// Returns the batch with this offset. A broker sends the first batch whole, whatever the limit.
     pub async fn fetch(&self, fetch_offset: i64) -> Result<Bytes> {
-        let partition = FetchPartition {
-            partition: self.partition,
-            current_leader_epoch: self.epoch,
-            fetch_offset,
-            partition_max_bytes: 1,
-            ..Default::default()
-        };
-        let topics = vec![FetchTopic { topic: PLAN_TOPIC.into(), partitions: vec![partition], ..Default::default() }];
-        let response = self.send(&FetchRequest { max_bytes: 1, topics, ..Default::default() }).await?;
+        let wanted =
+            PartitionFetch::new((PLAN_TOPIC.into(), self.partition), fetch_offset, 1).in_leader_epoch(self.epoch);
+        let response = self.send(&FetchOptions { max_bytes: 1, ..Default::default() }.request(&[wanted])).await?;
         check(response.error_code, None)?;
         let partition = only(response.responses.into_iter().flat_map(|topic| topic.partitions))?;
         let records = partition.records.unwrap_or_default();

@@ -13,7 +13,7 @@ use crate::copy::tail::Tail;
 use crate::copy::{Partitioning, Resume, Route, Until, is_same_cluster};
 use crate::fetch;
 use crate::transfer::{OffsetMap, Position, TopicIdentity, describe_truncations, find_truncations};
-use logbus_client::{At, Cluster, ErrorKind, Isolation, OffsetAt, StartAt, Topic, Topics};
+use logbus_client::{At, Cluster, ErrorKind, Isolation, LastRecords, OffsetAt, StartAt, Topic, Topics};
 use logbus_model::{CollectRows as _, ErrorCode, SuggestedCommand, TimestampMs};
 use logbus_ops::OpsError;
 
@@ -343,8 +343,15 @@ impl Copier {
         }
         let new: Vec<At> =
             extents.known().map(|(at, _)| at.clone()).filter(|at| !self.state.done.contains_key(&at.1)).collect();
-        let by_time = match job.start {
+        let found = match job.start {
             StartAt::Time(time) => fetch::log_offsets(&job.source, &new, OffsetAt::Time(time)).await?,
+            StartAt::BeforeEnd(count) => {
+                let last = |at: &At| Some(LastRecords { at: at.clone(), log: extents.of(at).ok()?.readable(), count });
+                let wanted = new.iter().filter_map(last).collect();
+                let timeout = job.source.config().api_timeout;
+                let starts = job.source.find_last_records(wanted, Isolation::ReadCommitted, timeout).await;
+                starts.into_iter().map(|(at, start)| (at, start.offset)).to_map()
+            }
             _ => BTreeMap::new(),
         };
         for (at, extent) in extents.known() {
@@ -354,9 +361,8 @@ impl Copier {
                 StartAt::Earliest => extent.start,
                 StartAt::Latest => extent.end,
                 StartAt::Offset(offset) => offset,
-                StartAt::BeforeEnd(count) => (extent.end - count).max(extent.start),
-                StartAt::Time(_) => {
-                    by_time.get(at).copied().filter(|found| *found >= 0).unwrap_or(extent.end).min(extent.end)
+                StartAt::BeforeEnd(_) | StartAt::Time(_) => {
+                    found.get(at).copied().filter(|found| *found >= 0).unwrap_or(extent.end).min(extent.end)
                 }
             };
             self.has_gap |= saved.is_none() && next > extent.start;
