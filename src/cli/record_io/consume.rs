@@ -92,6 +92,13 @@ impl Printer<'_> {
         }
     }
 
+    /// Ends a partition no later than `offset`.
+    pub fn end_at(&mut self, at: &At, offset: i64) {
+        if let Some(end) = self.ends.get_mut(at) {
+            *end = offset.min(*end);
+        }
+    }
+
     /// Counts the offsets that the poll skipped because they were deleted, and closes a partition that has none left.
     pub fn after_poll(&mut self, consumer: &mut Consumer, polled: &[PartitionRecords]) {
         if self.ends.is_empty() {

@@ -340,6 +340,9 @@ async fn poll_loop(
             _ = &mut interrupted => return Ok(()),
         };
         let fetched = fetched.map_err(|error| ConsumeError::Poll(Failure::from_ops_error(&error.into(), "fetch")))?;
+        for warning in consumer.take_warnings() {
+            log4j("WARN", warning, streams.err)?;
+        }
         if fetched.is_empty() {
             streams.out.flush()?;
             report::flush();

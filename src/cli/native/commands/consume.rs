@@ -18,11 +18,12 @@ use crate::decoding::{Decoding, print_warnings};
 use crate::display;
 use crate::error::{CliError, Exit};
 use crate::interrupt::interrupted;
+use crate::note;
 use crate::output::Output;
 use crate::reporter::Reporter;
 use logbus_actions::Context;
 use logbus_actions::undo::Journal;
-use logbus_client::{At, Cluster, Consumer, ConsumerConfig, Isolation, StartAt};
+use logbus_client::{At, Cluster, Consumer, ConsumerConfig, Isolation, ReadWarning, StartAt};
 use logbus_model::{TimestampMs, plural};
 use logbus_record_io::consume::format::Formatter;
 use logbus_record_io::consume::{Printer, Stop, Totals};
@@ -267,6 +268,10 @@ impl Args {
             }
             Consumer::assign(cluster, config, wanted).await.map_err(ends::read_error)?
         };
+        if self.partitions.is_empty() && self.until.is_none() {
+            consumer.follow_new_partitions(partitions);
+        }
+
         let mut printer = Printer {
             format: &self.format,
             decoder,
@@ -303,6 +308,7 @@ impl Args {
                 Ok(batches) => batches,
                 Err(e) => break Err(e.into()),
             };
+            self.handle_warnings(&mut consumer, &mut printer);
             printer.after_poll(&mut consumer, &batches);
             match printer.print(&batches, &mut consumer, &mut out) {
                 Ok(()) => {}
@@ -321,11 +327,28 @@ impl Args {
             }
         };
         printer.progress.finish_and_clear();
+        if outcome.is_ok() {
+            self.handle_warnings(&mut consumer, &mut printer);
+        }
         ends.deleted = printer.deleted;
         let closed = consumer.close().await;
         outcome?;
         closed?;
         Ok(ends)
+    }
+
+    /// Prints the consumer's warnings, and moves the end of a truncated partition.
+    fn handle_warnings(&self, consumer: &mut Consumer, printer: &mut Printer<'_>) {
+        for warning in consumer.take_warnings() {
+            printer.progress.suspend(|| note::warn(&[warning.to_string()]));
+
+            // The records from the divergence on were written after the read began.
+            if let ReadWarning::Truncated { at, to, .. } = &warning
+                && !matches!(self.until, Some(Until::Offset(_)))
+            {
+                printer.end_at(at, *to);
+            }
+        }
     }
 }
 

@@ -1,11 +1,11 @@
 //! Lists topics with summary figures.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::Serialize;
 
-use crate::log_size::{self, LogSize, PartitionLog, RemoteTier};
-use crate::{Result, in_sync, log_dirs};
+use crate::log_size::{self, LogSize, Logs, PartitionLog, RemoteTier};
+use crate::{Result, configs, in_sync, log_dirs};
 use logbus_client::{At, Cluster, Isolation, Metadata, OffsetAt, Topics};
 use logbus_model::CollectRows as _;
 
@@ -55,6 +55,18 @@ pub struct SizedTopic {
     /// The lowest and the highest replica count, if the partitions differ and none is being reassigned.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub replica_counts: Option<(usize, usize)>,
+    /// Whether the topic is known to be compacted or transactional, so that some offsets may have no record.
+    #[doc(hidden)]
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub is_records_upper_bound: bool,
+}
+
+/// The figures of a topic that Metadata does not provide.
+#[derive(Default)]
+struct Measured {
+    detail: TopicDetail,
+    remote: Option<RemoteTier>,
+    is_records_upper_bound: bool,
 }
 
 impl SizedTopic {
@@ -82,7 +94,8 @@ pub async fn list_with_tiers(cluster: &Cluster, include_internal: bool, detail: 
     let adding = in_sync::adding_replicas(cluster, &metadata).await;
     let shown = metadata.topics.into_values().filter(|t| include_internal || !t.internal);
     let listed = shown.map(|t| {
-        let (detail, remote) = details.get_mut(&t.name).map(std::mem::take).unwrap_or_default();
+        let Measured { detail, remote, is_records_upper_bound } =
+            details.get_mut(&t.name).map(std::mem::take).unwrap_or_default();
         let counts = || t.partitions.iter().map(|p| p.replicas.len());
         let is_moving = t.partitions.iter().any(|p| adding.contains_key(&(t.name.clone(), p.index)));
         let replica_counts = counts().min().zip(counts().max()).filter(|(min, max)| min < max && !is_moving);
@@ -96,16 +109,13 @@ pub async fn list_with_tiers(cluster: &Cluster, include_internal: bool, detail: 
             detail,
             name: t.name,
         };
-        SizedTopic { topic, remote, replica_counts }
+        SizedTopic { topic, remote, replica_counts, is_records_upper_bound }
     });
     Ok(listed.collect())
 }
 
 /// Returns the details of each topic. A figure is omitted if that of any partition is missing.
-async fn details(
-    cluster: &Cluster,
-    metadata: &Metadata,
-) -> Result<BTreeMap<String, (TopicDetail, Option<RemoteTier>)>> {
+async fn details(cluster: &Cluster, metadata: &Metadata) -> Result<BTreeMap<String, Measured>> {
     let topics = || metadata.topics.values().filter(|topic| !topic.partitions.is_empty());
     let all: Vec<At> = topics().flat_map(|t| t.partitions.iter().map(|p| (t.name.clone(), p.index))).collect();
     let brokers: Vec<i32> = metadata.brokers.keys().copied().collect();
@@ -116,15 +126,47 @@ async fn details(
     );
     let logs = logs?;
     let newest = newest?;
+    let with_gaps = topics_with_gaps(cluster, &logs).await;
+
     let details = topics().map(|topic| {
         let size = logs.topic_size(&topic.name);
         let records = logs.of_topic(&topic.name).map(|(_, log)| log.records()).sum();
         let mut times =
             logs.of_topic(&topic.name).map(|(at, log)| last_record_ms(log, newest.get(at)?.ok()?.timestamp));
         let last_record_ms = times.try_fold(-1, |last, time| Some(time?.max(last))).filter(|last| *last >= 0);
-        (topic.name.clone(), (TopicDetail { bytes: size.local_bytes, records, last_record_ms }, size.remote))
+
+        let detail = TopicDetail { bytes: size.local_bytes, records, last_record_ms };
+        let is_records_upper_bound = detail.records.is_some() && with_gaps.contains(&topic.name);
+        (topic.name.clone(), Measured { detail, remote: size.remote, is_records_upper_bound })
     });
     Ok(details.to_map())
+}
+
+/// Returns the topics that are compacted, or whose last batch belongs to a transaction. It inspects one partition of
+/// each topic that has local records, and ignores what the user may not read.
+async fn topics_with_gaps(cluster: &Cluster, logs: &Logs) -> BTreeSet<String> {
+    let mut topics = BTreeSet::new();
+    let mut last_offsets = BTreeMap::new();
+    for (at, log) in logs.partitions.iter().filter(|(_, log)| log.records() > Some(0)) {
+        topics.insert(at.0.as_str());
+        if let Some(end) = log.end.filter(|_| log.local_records() > Some(0)) {
+            last_offsets.entry(&at.0).or_insert_with(|| (at.clone(), end - 1));
+        }
+    }
+
+    let topics = Vec::from_iter(topics);
+    let last_offsets = Vec::from_iter(last_offsets.into_values());
+    let (policies, last_batches) =
+        tokio::join!(configs::topic_values(cluster, &topics, "cleanup.policy"), cluster.peek_headers(&last_offsets));
+
+    let mut found = BTreeSet::new();
+    for (topic, policy) in policies.unwrap_or_default() {
+        if policy.ok().flatten().is_some_and(|policy| policy.contains("compact")) {
+            found.insert(topic);
+        }
+    }
+    found.extend(last_batches.into_iter().filter(|(_, header)| header.is_transactional()).map(|(at, _)| at.0));
+    found
 }
 
 /// Returns the largest timestamp of a partition, or -1 if it has no record. ListOffsets covers only the local segments.

@@ -12,6 +12,9 @@ use logbus_text::display;
 /// The numbers with 13 digits, which may be times in milliseconds.
 const EPOCH_MS: Range<i64> = 1_000_000_000_000..10_000_000_000_000;
 
+/// The numbers with 10 digits, which may be times in seconds.
+const EPOCH_SECONDS: Range<i64> = 1_000_000_000..10_000_000_000;
+
 /// Returns where each partition starts, and where the read ends. A number that no log has reached may be a time.
 pub(super) async fn resolve(
     cluster: &Cluster,
@@ -38,14 +41,26 @@ pub(super) async fn resolve(
     }
     let mut starts = BTreeMap::from_iter(partitions.iter().map(|partition| (partition.clone(), from)));
     match from {
-        StartAt::Time(time) => note::time(time.0, false),
+        StartAt::Time(time) => {
+            note::time(time.0, false);
+
+            // A read without an end just waits for records, and a time in the future has its own warning.
+            if until.is_some() && time <= TimestampMs::now() {
+                let found = offsets(OffsetAt::Time(time)).await;
+                if found.len() == partitions.len() && found.values().all(|offset| *offset < 0) {
+                    note!("note: no record has a timestamp of {} or later", display::rfc3339(time.0));
+                }
+            }
+        }
         StartAt::Offset(wanted) => {
             let (first, last) = tokio::join!(offsets(OffsetAt::Earliest), offsets(OffsetAt::Latest));
             let later = Vec::from_iter(first.into_iter().filter(|(_, start)| *start > wanted));
             starts.extend(later.iter().map(|(partition, _)| (partition.clone(), StartAt::Earliest)));
-            let shorter = last.into_iter().filter(|(_, end)| *end < wanted);
-            starts.extend(shorter.map(|(partition, end)| (partition, StartAt::Offset(end))));
             warn_of_later_starts(wanted, &later);
+
+            let shorter = Vec::from_iter(last.into_iter().filter(|(_, end)| *end < wanted));
+            starts.extend(shorter.iter().map(|(partition, end)| (partition.clone(), StartAt::Offset(*end))));
+            warn_of_earlier_starts(wanted, &shorter);
         }
         _ => {}
     }
@@ -53,10 +68,26 @@ pub(super) async fn resolve(
 }
 
 fn warn_of_later_starts(wanted: i64, later: &[(At, i64)]) {
-    let place = |((topic, index), start): &(At, i64)| format!("{topic}-{index} at {}", display::grouped(*start));
     if !later.is_empty() {
         let wanted = display::grouped(wanted);
-        let places = logbus_actions::list(later.iter().map(place));
-        note::warn(&[format!("offset {wanted} was deleted, so the read starts later: {places}")]);
+        note::warn(&[format!("offset {wanted} was deleted, so the read starts later: {}", places(later))]);
     }
+}
+
+fn warn_of_earlier_starts(wanted: i64, ends: &[(At, i64)]) {
+    if ends.is_empty() {
+        return;
+    }
+
+    let offset = display::grouped(wanted);
+    note::warn(&[format!("offset {offset} is beyond the end, so the read starts at the end: {}", places(ends))]);
+    if EPOCH_SECONDS.contains(&wanted) {
+        note!("hint: for a Unix time, write --from @{wanted}");
+    }
+}
+
+/// Lists an offset of each partition, as in `orders-0 at 40`.
+fn places(offsets: &[(At, i64)]) -> String {
+    let place = |((topic, index), offset): &(At, i64)| format!("{topic}-{index} at {}", display::grouped(*offset));
+    logbus_actions::list(offsets.iter().map(place))
 }

@@ -46,6 +46,9 @@ impl Args {
         if listed.iter().any(|topic| topic.size().is_estimate() && topic.size().bytes().is_some()) {
             note!("~ marks an estimate: __remote_log_metadata cannot be read, or lacks some remote segments");
         }
+        if listed.iter().any(|topic| topic.is_records_upper_bound) && self.output.is_table() {
+            note!("≤ marks an upper bound: the count includes transaction markers and compacted records");
+        }
         Ok(())
     }
 }
@@ -68,12 +71,13 @@ fn table(listed: &[SizedTopic], is_complete: bool, wide: bool, style: Style) -> 
     let mut table = Table::new(&columns);
     let now = TimestampMs::now().0;
     for sized @ SizedTopic { topic, .. } in listed {
+        let bound = if sized.is_records_upper_bound && !style.is_exact() { "≤" } else { "" };
         let mut row = vec![
             topic.name.clone(),
             topic.partitions.to_string(),
             sized.replica_counts.map_or(topic.replication_factor.to_string(), |(min, max)| format!("{min}-{max}")),
             style.estimated_size(sized.size().bytes(), sized.size().is_estimate()),
-            display::or_empty(topic.detail.records, |n| style.count(n)),
+            display::or_empty(topic.detail.records, |n| format!("{bound}{}", style.count(n))),
             display::or_empty(topic.detail.last_record_ms, |ms| style.ago(ms, now)),
             state(topic, is_complete),
         ];
