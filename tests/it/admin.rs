@@ -10,7 +10,7 @@ mod findings;
 mod forecasts;
 mod memory;
 mod metrics;
-mod records;
+pub mod records;
 mod rest;
 mod tier_guards;
 mod tiers;

@@ -2,7 +2,7 @@
 
 mod backpressure;
 mod bombs;
-mod clients;
+pub mod clients;
 mod config;
 mod config_usage;
 mod config_warnings;

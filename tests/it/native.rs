@@ -33,6 +33,7 @@ mod newer_kafka;
 mod output_formats;
 mod profiles;
 mod questions;
+mod readers;
 mod rebalance;
 mod record_warnings;
 mod released_scripts;

@@ -53,7 +53,7 @@ impl Writer {
 }
 
 /// Requests records from the daemon's only cluster.
-pub(super) fn get_records(daemon: &AdminDaemon, topic: &str, query: &str) -> HttpResponse {
+pub fn get_records(daemon: &AdminDaemon, topic: &str, query: &str) -> HttpResponse {
     let clusters = daemon.get("/api/clusters").json();
     let name = clusters["clusters"][0]["name"].as_str().unwrap();
     daemon.get(&format!("/api/clusters/{name}/topics/{topic}/records?{query}"))

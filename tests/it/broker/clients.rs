@@ -184,7 +184,7 @@ fn consume_with_logbus(bootstrap: &str, group: &str, topics: &[String], per_topi
 }
 
 /// Returns the Python interpreter that has the clients, or prints a skip message and returns `None`.
-fn python(test: &str) -> Option<PathBuf> {
+pub fn python(test: &str) -> Option<PathBuf> {
     let venv = repository().join(".cache/venv");
     if !venv.join("wanted").exists() {
         skip(test, "no Python clients");
