@@ -36,6 +36,8 @@ use crate::Problem;
 
 /// How long a client may leave a response unread before its connection is closed.
 const SEND_TIMEOUT: Duration = Duration::from_secs(60);
+/// How long a client may go on sending a request that already has its response.
+const LINGER_TIMEOUT: Duration = Duration::from_secs(25);
 
 /// Limits on client connections.
 #[derive(Clone, Copy, Debug)]
@@ -139,7 +141,7 @@ impl Shared {
         }
     }
 
-    async fn serve_http(self, stream: Box<dyn Transport>, info: ConnectionInfo, slot: &Arc<Slot>) {
+    async fn serve_http(self, mut stream: Box<dyn Transport>, info: ConnectionInfo, slot: &Arc<Slot>) {
         let (Shared { router, limits, mut stopping, .. }, slot) = (self, Arc::clone(slot));
         let service = service_fn(move |mut request: Request<Incoming>| {
             request.extensions_mut().insert(ConnectInfo(info.clone()));
@@ -156,15 +158,30 @@ impl Shared {
         });
         let mut builder = http1::Builder::new();
         builder.timer(TokioTimer::new()).header_read_timeout(limits.head_timeout);
-        let mut connection = pin!(builder.serve_connection(TokioIo::new(stream), service));
+        let served = {
+            let mut connection = pin!(builder.serve_connection(TokioIo::new(&mut stream), service));
+            tokio::select! {
+                served = connection.as_mut() => served,
+                _ = stopping.changed() => {
+                    connection.as_mut().graceful_shutdown();
+                    let _ = connection.await;
+                    return;
+                }
+            }
+        };
+
         // An error here is a client that left, timed out or did not speak HTTP.
-        tokio::select! {
-            _ = connection.as_mut() => return,
-            _ = stopping.changed() => {}
+        if served.is_ok() {
+            drop(stopping);
+            linger(stream).await;
         }
-        connection.as_mut().graceful_shutdown();
-        let _ = connection.await;
     }
+}
+
+/// Discards what the client still sends. A refusal or a replay does not read the body of its request, and closing the
+/// socket with unread input would reset the connection before the client has read the response.
+async fn linger(mut stream: Box<dyn Transport>) {
+    let _ = timeout(LINGER_TIMEOUT, tokio::io::copy(&mut stream, &mut tokio::io::sink())).await;
 }
 
 /// Whether the body of a request failed to arrive. Every request has it as an extension.
@@ -299,6 +316,17 @@ mod tests {
         }
         let whole = "POST /echo HTTP/1.1\r\nConnection: close\r\nContent-Length: 5\r\n\r\nwhole";
         assert!(until_closed(send(address, whole).await).await.ends_with("whole"));
+    }
+
+    #[tokio::test]
+    async fn a_client_can_finish_sending_a_request_that_already_has_its_response() {
+        let address = start(NO_TIMEOUTS, None).await;
+        let mut stream = send(address, "POST /absent HTTP/1.1\r\nContent-Length: 20000000\r\n\r\n").await;
+        stream.readable().await.unwrap();
+
+        stream.write_all(&vec![b'x'; 20_000_000]).await.unwrap();
+
+        assert!(until_closed(stream).await.starts_with("HTTP/1.1 404"));
     }
 
     #[tokio::test]
