@@ -1,21 +1,21 @@
-//! Looks up the timestamps at given offsets in many partitions, by fetching only batch headers.
+//! Looks at single batches in many partitions, to find the timestamps at given offsets.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
+
+use bytes::Bytes;
+use tokio::time::{Instant, timeout_at};
 
 use super::offsets::At;
 use super::{Cluster, FetchOptions, PartitionFetch};
 use crate::BoxFuture;
 use logbus_tasks::JoinSet;
 use logbus_wire::batch::{BatchHeader, HEADER_LEN, TimestampType};
-use logbus_wire::messages::fetch::FetchResponse;
 
-/// Maximum number of partitions per request.
-const MAX_PARTITIONS_PER_REQUEST: usize = 2_000;
-/// Maximum response size.
-const MAX_BYTES: i32 = 8 << 20;
-/// Timeout for each request.
-const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
+/// Maximum number of batches that are fetched at once. Each can have a megabyte.
+const MAX_BATCHES_IN_MEMORY: usize = 200;
+/// Timeout for the requests that are sent at once.
+const TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The information that a batch header gives about an offset.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -28,71 +28,52 @@ pub enum Peeked {
 
 impl Cluster {
     /// Returns the timestamps of the records at these offsets, in milliseconds, interpolated linearly within a batch.
-    ///
-    /// This relies on the broker returning the start of a batch that exceeds the fetch size, as Apache Kafka does. A
-    /// broker that sends only whole batches yields one partition per response.
+    /// Omits the partitions that cannot be read.
     pub async fn peek_times(&self, wanted: &[(At, i64)]) -> BTreeMap<At, Peeked> {
-        times(wanted, &self.peek_headers(wanted).await)
+        let mut found = BTreeMap::new();
+        for chunk in wanted.chunks(MAX_BATCHES_IN_MEMORY) {
+            for ((at, offset), batch) in self.peek_batches(chunk).await {
+                found.extend(Peeked::in_batch(&batch, offset).map(|peeked| (at, peeked)));
+            }
+        }
+        found
     }
 
-    /// Returns the header of the batch at one offset of each partition. Omits the partitions that cannot be read.
+    /// Returns the batch at each of these offsets. Omits those that cannot be read.
+    ///
+    /// A broker returns only whole batches, and exceeds the fetch size only for the first one of a response (KIP-74).
+    /// Each offset therefore has a request of its own. They are pipelined, so that all take one round trip.
     #[doc(hidden)]
-    pub fn peek_headers<'f>(&'f self, wanted: &'f [(At, i64)]) -> BoxFuture<'f, BTreeMap<At, BatchHeader>> {
+    pub fn peek_batches<'f>(&'f self, wanted: &'f [(At, i64)]) -> BoxFuture<'f, BTreeMap<(At, i64), Bytes>> {
         Box::pin(async move {
-            let options = FetchOptions { max_bytes: MAX_BYTES, timeout: Some(REQUEST_TIMEOUT), ..Default::default() };
-            let fetches = wanted.iter().map(|(at, offset)| PartitionFetch::new(at.clone(), *offset, HEADER_LEN as i32));
-            let (by_leader, _) = self.by_leader(fetches, |fetch| (&fetch.at.0, fetch.at.1));
-
+            let deadline = Instant::now() + self.extend_for_latency(TIMEOUT);
             let mut requests = JoinSet::new();
-            for (leader, fetches) in by_leader {
-                for chunk in fetches.chunks(MAX_PARTITIONS_PER_REQUEST) {
-                    let cluster = self.clone();
-                    let chunk = chunk.to_vec();
-                    requests.spawn(async move {
-                        let response = cluster.fetch_once(leader, &chunk, options).await.ok()?;
-                        Some(headers(&response))
-                    });
-                }
+            for (at, offset) in wanted.iter().cloned() {
+                let cluster = self.clone();
+                requests.spawn(timeout_at(deadline, async move {
+                    let data =
+                        cluster.sample(PartitionFetch::new(at.clone(), offset, 1), FetchOptions::default()).await?;
+                    let batch = data.records.filter(|records| data.error_code == 0 && !records.is_empty())?;
+                    Some(((at, offset), batch))
+                }));
             }
 
-            let mut found = BTreeMap::new();
-            while let Some(done) = requests.join_next().await {
-                found.extend(done.ok().flatten().unwrap_or_default());
-            }
-            found
+            requests.join_all().await.into_iter().filter_map(|batch| batch.ok().flatten()).collect()
         })
     }
 }
 
-fn headers(response: &FetchResponse) -> BTreeMap<At, BatchHeader> {
-    let mut found = BTreeMap::new();
-    for topic in &response.responses {
-        for partition in &topic.partitions {
-            let records = partition.records.as_ref().filter(|_| partition.error_code == 0);
-            if let Some(header) = records.and_then(|records| BatchHeader::parse(records.get(..HEADER_LEN)?).ok()) {
-                found.insert((topic.topic.clone(), partition.partition_index), header);
-            }
+impl Peeked {
+    /// Reads the header of a batch. Returns `None` if it is cut off or has no timestamp, as in magic 0.
+    fn in_batch(batch: &[u8], offset: i64) -> Option<Peeked> {
+        let header = BatchHeader::parse(batch.get(..HEADER_LEN)?).ok()?;
+        if header.is_control() {
+            return Some(Peeked::Marker(header.last_offset().next().get()));
         }
-    }
-    found
-}
 
-fn times(items: &[(At, i64)], headers: &BTreeMap<At, BatchHeader>) -> BTreeMap<At, Peeked> {
-    let mut found = BTreeMap::new();
-    for (at, offset) in items {
-        let Some(header) = headers.get(at) else { continue };
-        let peeked = if header.is_control() {
-            Peeked::Marker(header.last_offset().next().get())
-        } else {
-            Peeked::Written(time_at(header, *offset))
-        };
-
-        // Records of magic 0 have no timestamp.
-        if !matches!(peeked, Peeked::Written(..0)) {
-            found.insert(at.clone(), peeked);
-        }
+        let time = time_at(&header, offset);
+        (time >= 0).then_some(Peeked::Written(time))
     }
-    found
 }
 
 /// Returns the interpolated timestamp at an offset in a batch, or that of the first record if the offset precedes the
@@ -115,7 +96,6 @@ mod tests {
     use super::*;
     use logbus_model::{LeaderEpoch, Offset, ProducerEpoch, ProducerId, TimestampMs};
     use logbus_wire::batch::{BatchBuilder, BuilderOptions, EndTxnMarker, RecordToWrite, end_txn_batch};
-    use logbus_wire::messages::fetch::{FetchableTopicResponse, PartitionData};
 
     /// Returns a batch with records at offsets 40, 41 and 42, one second apart.
     fn batch() -> Vec<u8> {
@@ -131,22 +111,10 @@ mod tests {
         builder.build().unwrap()
     }
 
-    fn fetch_headers(records: Vec<u8>, error_code: i16) -> BTreeMap<At, BatchHeader> {
-        let partitions = vec![PartitionData { records: Some(records.into()), error_code, ..Default::default() }];
-        let topic = FetchableTopicResponse { topic: "t".into(), partitions, ..Default::default() };
-        headers(&FetchResponse { responses: vec![topic], ..Default::default() })
-    }
-
     #[test]
     fn interpolates_timestamps_from_the_batch_header() {
-        let truncated = fetch_headers(batch()[..HEADER_LEN].to_vec(), 0);
         for (offset, time) in [(12, 10_000), (40, 10_000), (41, 11_000), (42, 12_000)] {
-            let items = [(("t".to_owned(), 0), offset)];
-            assert_eq!(
-                times(&items, &truncated).into_values().collect::<Vec<_>>(),
-                [Peeked::Written(time)],
-                "{offset}"
-            );
+            assert_eq!(Peeked::in_batch(&batch(), offset), Some(Peeked::Written(time)), "{offset}");
         }
     }
 
@@ -158,8 +126,7 @@ mod tests {
             ..BuilderOptions::default()
         });
         builder.append(&RecordToWrite { timestamp: TimestampMs(10_000), ..RecordToWrite::default() });
-        let found = times(&[(("t".to_owned(), 0), 0)], &fetch_headers(builder.build().unwrap(), 0));
-        assert_eq!(found.into_values().collect::<Vec<_>>(), [Peeked::Written(90_000)]);
+        assert_eq!(Peeked::in_batch(&builder.build().unwrap(), 0), Some(Peeked::Written(90_000)));
     }
 
     #[test]
@@ -168,15 +135,11 @@ mod tests {
         let id = ProducerId(7);
         let epoch = ProducerEpoch(0);
         let marker = end_txn_batch(id, epoch, end, TimestampMs(9), Offset(43), LeaderEpoch(0));
-        let items = [(("t".to_owned(), 0), 43)];
-        assert_eq!(times(&items, &fetch_headers(marker, 0)).into_values().collect::<Vec<_>>(), [Peeked::Marker(44)]);
+        assert_eq!(Peeked::in_batch(&marker, 43), Some(Peeked::Marker(44)));
     }
 
     #[test]
-    fn ignores_short_failed_and_unrequested_partitions() {
-        let items = [(("t".to_owned(), 0), 40)];
-        assert!(times(&items, &fetch_headers(batch()[..HEADER_LEN - 1].to_vec(), 0)).is_empty());
-        assert!(times(&items, &fetch_headers(batch(), 6)).is_empty());
-        assert!(times(&[], &fetch_headers(batch(), 0)).is_empty());
+    fn ignores_a_header_that_is_cut_off() {
+        assert_eq!(Peeked::in_batch(&batch()[..HEADER_LEN - 1], 40), None);
     }
 }

@@ -29,6 +29,7 @@ pub use logbus_lag::{Commits, RebalanceLoop};
 pub use rows::{Lags, PartitionVerdict, TopicLag};
 #[doc(hidden)]
 pub use unread::discount_markers;
+pub(crate) use unread::transactional_partitions;
 pub use verdict::Verdict;
 pub use waiting::{Next, Unread, first_unread, since as waiting_since};
 #[doc(hidden)]

@@ -13,9 +13,11 @@ use crate::groups::PartitionLag;
 use logbus_client::{At, Cluster, FetchOptions, Isolation, PartitionFetch, Permission};
 use logbus_model::{CollectRows as _, ErrorCode};
 use logbus_tasks::JoinSet;
-use logbus_wire::batch::{BatchHeader, HEADER_LEN};
+use logbus_wire::batch::BatchHeader;
 use logbus_wire::messages::fetch::PartitionData;
 
+/// The size of a transaction marker. A broker returns only whole batches, so a smaller fetch would miss it.
+const MARKER_BYTES: i32 = 78;
 /// Bytes per partition in successive fetches. The first holds a few markers; the later ones skip aborted batches.
 const FETCH_BYTES: [i32; 3] = [512, 32 << 10, 2 << 20];
 const MAX_RESPONSE_BYTES: i32 = 8 << 20;
@@ -52,14 +54,10 @@ pub(super) async fn first_offsets<'a>(
     let deadline = Instant::now() + cluster.extend_for_latency(TIMEOUT);
     let lagging: BTreeMap<LogPosition, i64> = rows.filter_map(|row| Some((resume_position(row)?, row.end?))).to_map();
     let last: BTreeMap<At, i64> = lagging.iter().map(|((at, _), end)| (at.clone(), end - 1)).to_map();
-    let tails = fetch(cluster, last.into_iter().collect(), HEADER_LEN as i32, deadline, denied).await;
-    let is_transactional = |(at, _): &&LogPosition| {
-        tails.get(at).is_some_and(|tail| {
-            tail.last_stable_offset < tail.high_watermark || headers(tail).next().is_some_and(|h| h.is_control())
-        })
-    };
+    let transactional = ending_in_transactions(cluster, last.into_iter().collect(), deadline, denied).await;
+
     let mut found = BTreeMap::new();
-    for round in rounds(lagging.keys().filter(is_transactional)) {
+    for round in rounds(lagging.keys().filter(|(at, _)| transactional.contains(at))) {
         let mut cursors: BTreeMap<At, (i64, i64)> = round.into_iter().map(|(at, from)| (at, (from, from))).to_map();
         for attempt in 0..MAX_FETCHES {
             let wanted = cursors.iter().map(|(at, (_, cursor))| (at.clone(), *cursor)).collect();
@@ -78,6 +76,26 @@ pub(super) async fn first_offsets<'a>(
         }
     }
     found
+}
+
+/// Returns the partitions that have an open transaction, or a marker at the given offset, which is their last.
+pub(crate) async fn transactional_partitions(cluster: &Cluster, last_offsets: Vec<LogPosition>) -> BTreeSet<At> {
+    let deadline = Instant::now() + cluster.extend_for_latency(TIMEOUT);
+    ending_in_transactions(cluster, last_offsets, deadline, &mut BTreeSet::new()).await
+}
+
+async fn ending_in_transactions(
+    cluster: &Cluster,
+    last_offsets: Vec<LogPosition>,
+    deadline: Instant,
+    denied: &mut BTreeSet<String>,
+) -> BTreeSet<At> {
+    let is_transactional = |tail: &PartitionData| {
+        tail.last_stable_offset < tail.high_watermark || headers(tail).next().is_some_and(|header| header.is_control())
+    };
+
+    let tails = fetch(cluster, last_offsets, MARKER_BYTES, deadline, denied).await;
+    tails.into_iter().filter(|(_, tail)| is_transactional(tail)).map(|(at, _)| at).to_set()
 }
 
 /// Returns the headers in a fetch response, including that of a truncated last batch.

@@ -5,11 +5,11 @@ use std::time::{Duration, Instant};
 
 use super::unread;
 use crate::groups::PartitionLag;
-use logbus_client::{At, Cluster, Consumer, ConsumerConfig, Peeked, StartAt};
+use logbus_client::{AbortedTransactions, At, Cluster, Consumer, ConsumerConfig, StartAt, for_each_record};
 use logbus_model::{CollectRows as _, SortRows as _};
 
-/// Maximum number of partitions to fetch a record from when batch headers do not give its timestamp. Each group's
-/// largest lag on a topic comes first, so that as many groups as possible get an age.
+/// Maximum number of positions to fetch a record from. Each group's largest lag on a topic comes first, so that as many
+/// groups as possible get an age.
 const MAX_FETCHED_PARTITIONS: usize = 200;
 /// Timeout for these fetches.
 const TIMEOUT: Duration = Duration::from_secs(3);
@@ -76,8 +76,6 @@ pub(super) async fn find_unread(
     let mut behind: BTreeMap<LogPosition, i64> =
         groups.iter().flatten().filter_map(resumes_at).filter(|(_, left)| *left > 0).to_map();
     behind.retain(|((topic, _), _), _| unread::may_read(cluster, topic) && !denied.contains(topic));
-    let mut found = peek(cluster, &behind).await;
-    behind.retain(|place, _| !found.contains_key(place));
     let mut missing: Vec<(LogPosition, i64)> = behind.into_iter().collect();
     let topics = groups.iter().filter(|_| missing.len() > MAX_FETCHED_PARTITIONS);
     let topics = topics.flat_map(|rows| rows.chunk_by(|a, b| a.topic == b.topic));
@@ -85,12 +83,16 @@ pub(super) async fn find_unread(
         topics.filter_map(|rows| Some(resumes_at(rows.iter().max_by_key(|row| row.lag)?)?.0)).collect();
     missing.sort_rows_by_key(|(_, lag)| std::cmp::Reverse(*lag));
     let (first, rest): (Vec<_>, Vec<_>) = missing.into_iter().partition(|(place, _)| largest.contains(place));
-    let missing: BTreeSet<LogPosition> =
+    let mut missing: BTreeSet<LogPosition> =
         first.into_iter().chain(rest).take(MAX_FETCHED_PARTITIONS).map(|(place, _)| place).to_set();
+
     let deadline = Instant::now() + cluster.extend_for_latency(TIMEOUT);
+    let mut found = peek(cluster, &missing).await;
+    missing.retain(|place| !found.contains_key(place));
     for round in rounds(missing.iter()) {
         read(cluster, round.into_iter().collect(), deadline, &mut found).await;
     }
+
     let of_row = |row: &PartitionLag| {
         let (place, left) = resumes_at(row)?;
         let next = if left > 0 { found.get(&place).copied() } else { Some(Next::Nothing) };
@@ -99,15 +101,23 @@ pub(super) async fn find_unread(
     groups.iter().map(|rows| rows.iter().filter_map(of_row).collect()).collect()
 }
 
-/// Returns the timestamps that batch headers give. A position that starts with a marker is left to [`read`].
-async fn peek(cluster: &Cluster, places: &BTreeMap<LogPosition, i64>) -> BTreeMap<LogPosition, Next> {
+/// Returns the timestamps in the batches at these positions. A position that starts with a marker, or that the broker
+/// must first fetch from remote storage, is left to [`read`].
+async fn peek(cluster: &Cluster, places: &BTreeSet<LogPosition>) -> BTreeMap<LogPosition, Next> {
+    let places = Vec::from_iter(places.iter().cloned());
+
     let mut found = BTreeMap::new();
-    for round in rounds(places.keys()) {
-        let peeked = cluster.peek_times(&round).await;
-        for place in round {
-            if let Some(&Peeked::Written(time)) = peeked.get(&place.0) {
-                found.insert(place, Next::Written(time));
-            }
+    for (place, batch) in cluster.peek_batches(&places).await {
+        let ((topic, _), offset) = &place;
+        let mut timestamp = None;
+        // The age stays unknown if the batch is corrupt.
+        let _ = for_each_record(topic, &batch, *offset, &AbortedTransactions::default(), |record| {
+            timestamp = Some(record.timestamp.0);
+            false
+        });
+
+        if let Some(time @ 0..) = timestamp {
+            found.insert(place, Next::Written(time));
         }
     }
     found

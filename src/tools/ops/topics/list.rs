@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::Serialize;
 
 use crate::log_size::{self, LogSize, Logs, PartitionLog, RemoteTier};
-use crate::{Result, configs, in_sync, log_dirs};
+use crate::{Result, configs, in_sync, lag, log_dirs};
 use logbus_client::{At, Cluster, Isolation, Metadata, OffsetAt, Topics};
 use logbus_model::CollectRows as _;
 
@@ -61,6 +61,15 @@ pub struct SizedTopic {
     pub is_records_upper_bound: bool,
 }
 
+/// The figures that a listing requests in addition to Metadata.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Figures {
+    None,
+    Sizes,
+    /// Also finds the topics in which some offsets have no record.
+    SizesAndGaps,
+}
+
 /// The figures of a topic that Metadata does not provide.
 #[derive(Default)]
 struct Measured {
@@ -81,17 +90,24 @@ impl SizedTopic {
 /// # Errors
 /// [`crate::OpsError`] if the cluster is unreachable. Missing details are not errors.
 pub async fn list(cluster: &Cluster, include_internal: bool, detail: bool) -> Result<Vec<ListedTopic>> {
-    Ok(list_with_tiers(cluster, include_internal, detail).await?.into_iter().map(|sized| sized.topic).collect())
+    let figures = if detail { Figures::Sizes } else { Figures::None };
+    Ok(list_with(cluster, include_internal, figures).await?.into_iter().map(|sized| sized.topic).collect())
 }
 
-/// Like [`list`], and also returns the remote tier of each topic.
+/// Like [`list`], and also returns the remote tier of each topic, and whether its record count is an upper bound.
 ///
 /// # Errors
 /// As for [`list`].
 pub async fn list_with_tiers(cluster: &Cluster, include_internal: bool, detail: bool) -> Result<Vec<SizedTopic>> {
+    list_with(cluster, include_internal, if detail { Figures::SizesAndGaps } else { Figures::None }).await
+}
+
+async fn list_with(cluster: &Cluster, include_internal: bool, figures: Figures) -> Result<Vec<SizedTopic>> {
     let metadata = cluster.metadata(Topics::All).await?;
-    let mut details = if detail { details(cluster, &metadata).await? } else { BTreeMap::new() };
-    let adding = in_sync::adding_replicas(cluster, &metadata).await;
+    let (details, adding) =
+        tokio::join!(details(cluster, &metadata, figures), in_sync::adding_replicas(cluster, &metadata));
+    let mut details = details?;
+
     let shown = metadata.topics.into_values().filter(|t| include_internal || !t.internal);
     let listed = shown.map(|t| {
         let Measured { detail, remote, is_records_upper_bound } =
@@ -115,7 +131,11 @@ pub async fn list_with_tiers(cluster: &Cluster, include_internal: bool, detail: 
 }
 
 /// Returns the details of each topic. A figure is omitted if that of any partition is missing.
-async fn details(cluster: &Cluster, metadata: &Metadata) -> Result<BTreeMap<String, Measured>> {
+async fn details(cluster: &Cluster, metadata: &Metadata, figures: Figures) -> Result<BTreeMap<String, Measured>> {
+    if figures == Figures::None {
+        return Ok(BTreeMap::new());
+    }
+
     let topics = || metadata.topics.values().filter(|topic| !topic.partitions.is_empty());
     let all: Vec<At> = topics().flat_map(|t| t.partitions.iter().map(|p| (t.name.clone(), p.index))).collect();
     let brokers: Vec<i32> = metadata.brokers.keys().copied().collect();
@@ -126,7 +146,8 @@ async fn details(cluster: &Cluster, metadata: &Metadata) -> Result<BTreeMap<Stri
     );
     let logs = logs?;
     let newest = newest?;
-    let with_gaps = topics_with_gaps(cluster, &logs).await;
+    let with_gaps =
+        if figures == Figures::SizesAndGaps { topics_with_gaps(cluster, &logs).await } else { BTreeSet::new() };
 
     let details = topics().map(|topic| {
         let size = logs.topic_size(&topic.name);
@@ -156,8 +177,10 @@ async fn topics_with_gaps(cluster: &Cluster, logs: &Logs) -> BTreeSet<String> {
 
     let topics = Vec::from_iter(topics);
     let last_offsets = Vec::from_iter(last_offsets.into_values());
-    let (policies, last_batches) =
-        tokio::join!(configs::topic_values(cluster, &topics, "cleanup.policy"), cluster.peek_headers(&last_offsets));
+    let (policies, transactional) = tokio::join!(
+        configs::topic_values(cluster, &topics, "cleanup.policy"),
+        lag::transactional_partitions(cluster, last_offsets)
+    );
 
     let mut found = BTreeSet::new();
     for (topic, policy) in policies.unwrap_or_default() {
@@ -165,7 +188,7 @@ async fn topics_with_gaps(cluster: &Cluster, logs: &Logs) -> BTreeSet<String> {
             found.insert(topic);
         }
     }
-    found.extend(last_batches.into_iter().filter(|(_, header)| header.is_transactional()).map(|(at, _)| at.0));
+    found.extend(transactional.into_iter().map(|(topic, _)| topic));
     found
 }
 

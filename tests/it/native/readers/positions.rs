@@ -42,6 +42,27 @@ fn write_transactions(bootstrap: &str, values: &[&str]) {
     assert!(wait_until(|| offsets().ends_with(&last_offset)));
 }
 
+/// Writes one transaction to each of three partitions of `tx`.
+fn write_to_three_partitions(bootstrap: &str) {
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+    let config = ProducerConfig { transactional_id: Some("writer".into()), ..ProducerConfig::default() };
+    let mut producer = Producer::new(Cluster::new(ClientConfig::new(vec![bootstrap.to_owned()])), config);
+
+    runtime.block_on(async {
+        producer.init_transactions().await.unwrap();
+        producer.begin_transaction().unwrap();
+        for partition in 0..3 {
+            let record =
+                ProducerRecord { topic: "tx", partition: Some(partition), value: Some(b"v"), ..Default::default() };
+            producer.send(&record).await.unwrap();
+        }
+        producer.commit_transaction().await.unwrap();
+    });
+
+    let committed = || run(bootstrap, "consume tx --from-beginning --until end --read-committed", "").out;
+    assert!(wait_until(|| committed() == "v\nv\nv\n"));
+}
+
 /// Returns the RECORDS cell of a topic, and whether JSON marks the count as an upper bound.
 fn listed_records(bootstrap: &str, topic: &str) -> (String, bool) {
     let table = run(bootstrap, "topics list --columns topic,records", "").out;
@@ -74,6 +95,25 @@ fn the_last_records_of_a_transactional_topic_exclude_markers_and_aborted_records
 
     assert_eq!(listed_records(&bootstrap, "tx"), ("≤10".to_owned(), true));
     assert_eq!(listed_records(&bootstrap, "plain"), ("2".to_owned(), false));
+}
+
+#[test]
+fn samples_cover_every_partition_of_a_broker() {
+    let broker = Broker::with(&QUICK);
+    let bootstrap = broker.bootstrap();
+    run(&bootstrap, "topics create tx --partitions 3", "");
+    write_to_three_partitions(&bootstrap);
+
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+    let cluster = Cluster::new(ClientConfig::new(vec![bootstrap.clone()]));
+    let starts = [0, 1, 2].map(|partition| (("tx".to_owned(), partition), 0));
+    runtime.block_on(cluster.topic("tx", true)).unwrap();
+    assert_eq!(runtime.block_on(cluster.peek_times(&starts)).len(), 3);
+
+    // Only the markers are left to read.
+    run(&bootstrap, "groups reset-offsets g --topic tx --to-offset 1 --execute", "");
+    run(&bootstrap, "lag g --max 0", "");
+    run(&bootstrap, "wait --until lag-below=0 g --timeout 20s", "");
 }
 
 #[test]
@@ -112,6 +152,9 @@ fn a_position_beyond_the_end_is_reported() {
     );
     assert!(search.contains("--from @1798924032"), "{search}");
     assert!(!run(&bootstrap, "consume t --from 2 --until end", "").err.contains("beyond"));
+
+    let waiting = Reader::start(&bootstrap, "consume t --from-beginning --until 3");
+    waiting.expect_message("offset 3 is beyond the end, so the read waits for more records: t-0 at 2");
 
     let daemon = AdminDaemon::start(&["-b", &bootstrap]);
     for (from, warnings) in [

@@ -39,6 +39,11 @@ pub(super) async fn resolve(
     {
         until = Some(Until::Time(n));
     }
+    if let Some(Until::Offset(wanted)) = until {
+        let shorter = Vec::from_iter(offsets(OffsetAt::Latest).await.into_iter().filter(|(_, end)| *end < wanted));
+        note_of_waiting(wanted, &shorter);
+    }
+
     let mut starts = BTreeMap::from_iter(partitions.iter().map(|partition| (partition.clone(), from)));
     match from {
         StartAt::Time(time) => {
@@ -83,6 +88,13 @@ fn warn_of_earlier_starts(wanted: i64, ends: &[(At, i64)]) {
     note::warn(&[format!("offset {offset} is beyond the end, so the read starts at the end: {}", places(ends))]);
     if EPOCH_SECONDS.contains(&wanted) {
         note!("hint: for a Unix time, write --from @{wanted}");
+    }
+}
+
+fn note_of_waiting(wanted: i64, ends: &[(At, i64)]) {
+    if !ends.is_empty() {
+        let wanted = display::grouped(wanted);
+        note!("note: offset {wanted} is beyond the end, so the read waits for more records: {}", places(ends));
     }
 }
 
