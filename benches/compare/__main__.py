@@ -26,6 +26,7 @@ BENCHMARKS = {
     "large-cluster": ("scenarios.large_cluster", "`health` and `brokers rebalance` with 1,000 mock brokers"),
     "partitions": ("scenarios.partitions", "Three nodes with 100,000 replicated partitions: queries, stops and restarts"),
     "recovery": ("scenarios.recovery", "Two logbus binaries: the time until all partitions are writable after a crash"),
+    "round-trips": ("scenarios.round_trips", "The round trips and bytes of each command, 80 ms from its cluster"),
     "schemas": ("scenarios.schemas", "Avro decoding, key search and loading a registry"),
     "sql": ("scenarios.sql", "The speed and memory of `logbus sql`"),
     "tiering": ("scenarios.tiering", "Remote reads, and a new replica of a tiered partition"),

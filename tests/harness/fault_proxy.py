@@ -7,9 +7,9 @@ import struct
 import threading
 import time
 from collections import Counter, deque
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
-from typing import Self
+from typing import Protocol, Self
 
 from .processes import free_port
 
@@ -28,11 +28,20 @@ class Failure(enum.Enum):
     LOSE_RESPONSES = "lose-responses"
 
 
+class Observer(Protocol):
+    """Sees the data of one connection as the client does: when it is sent, and when it arrives."""
+
+    def sent(self, data: bytes) -> None: ...
+
+    def received(self, data: bytes) -> None: ...
+
+
 class FaultProxy:
     """Forwards connections from `address` to a loopback port. `failure` may be set at any time.
 
     `affected` counts the connections that each failure has hit, except those that the kernel refused. `host` is for a
-    test that has a network namespace of its own. `round_trip_ms` delays data without limiting its rate.
+    test that has a network namespace of its own. `round_trip_ms` delays data without limiting its rate. `observe` may be
+    set at any time, and is called for each new connection.
     """
 
     def __init__(self, target_port: int, host: str = "127.0.0.1", round_trip_ms: int = 0) -> None:
@@ -40,6 +49,7 @@ class FaultProxy:
         self.address = f"{host}:{self.port}"
         self.affected: Counter[Failure] = Counter()
         self.bytes_up = self.bytes_down = 0
+        self.observe: Callable[[], Observer] | None = None
         self._bind, self._target = (host, self.port), ("127.0.0.1", target_port)
         self._delay_s = round_trip_ms / 2000
         self._failure: Failure | None = None
@@ -101,6 +111,7 @@ class FaultProxy:
     def _relay(self, client: socket.socket, server: socket.socket) -> None:
         """Returns when both sides have closed. Raises `OSError` to reset the connection."""
         peers = {client: server, server: client}
+        observer = self.observe() if self.observe else None
         poller = select.poll()
         for side in peers:
             side.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
@@ -115,6 +126,8 @@ class FaultProxy:
                 raise ConnectionResetError
             for source in [side for side in peers if side.fileno() in ready]:
                 data = source.recv(BUFFER_BYTES)
+                if observer and source is client:
+                    observer.sent(data)
                 in_flight.append((time.monotonic() + self._delay_s, peers[source], data))
                 if not data:
                     poller.unregister(source)
@@ -124,6 +137,8 @@ class FaultProxy:
                 _, target, data = in_flight.popleft()
                 if data:
                     self._admit(len(data), is_response=target is client)
+                    if observer and target is client:
+                        observer.received(data)
                     target.sendall(data)
                 else:
                     target.shutdown(socket.SHUT_WR)
