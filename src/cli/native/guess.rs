@@ -9,11 +9,11 @@ mod table;
 #[cfg(test)]
 mod tests;
 mod translation;
+mod values;
 
 use clap::Command;
 
 use self::translation::Translation;
-use crate::effect::Effect;
 use logbus_model::shell_word;
 
 /// The result of a translation. Its words start with `logbus`.
@@ -36,7 +36,7 @@ pub(crate) fn guess(root: &mut Command, words: &[String]) -> Option<Guess> {
 
     for translation in &translations {
         match root.try_get_matches_from_mut(translation.words()) {
-            Ok(_) if translation.is_exact() && translation.effect != Effect::Destroys => {
+            Ok(_) if translation.is_exact() && translation.is_safe => {
                 return Some(Guess::Replace(translation.words()));
             }
             Ok(_) => return Some(suggestion(translation)),

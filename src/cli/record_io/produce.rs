@@ -318,7 +318,7 @@ impl Sender<'_> {
                 Err(ActionError::failed(format!(
                     "line {number} has no key: separator `{separator}` not found in `{shown}`"
                 ))
-                .with_hint("check --key-separator, or omit it if the lines have no keys"))
+                .with_hint("check --key-separator (-k), or use --key to give all records the same key"))
             }
         }
     }

@@ -58,6 +58,18 @@ fn a_signal_leaves_no_process_and_no_file() {
 }
 
 #[test]
+fn a_closed_pipe_leaves_no_process_and_no_file() {
+    let home = tempfile::tempdir().unwrap();
+    let mut child = demo(home.path()).stdout(Stdio::piped()).spawn().unwrap();
+    let mut lines = BufReader::new(child.stdout.take().unwrap()).lines();
+    assert!(lines.any(|line| line.unwrap().contains("logbus topics create")));
+    drop(lines);
+
+    assert_eq!(child.wait().unwrap().code(), Some(0));
+    assert_eq!(leftovers(home.path()), [""; 0]);
+}
+
+#[test]
 fn on_a_terminal_it_opens_top_with_traffic_and_things_to_try() {
     let home = tempfile::tempdir().unwrap();
     let Some(terminal) = Terminal::of("the demo on a terminal", &demo(home.path())) else { return };

@@ -118,7 +118,8 @@ impl Args {
         if self.read_committed {
             config.isolation = Isolation::ReadCommitted;
         }
-        if self.from_beginning {
+        // A group starts where its reset policy says. Any other read keeps `auto.offset.reset=none`.
+        if self.from_beginning && (config.group.is_some() || config.reset.is_some()) {
             config.reset = Some(StartAt::Earliest);
         }
         let query = self.conditions.query();

@@ -32,7 +32,7 @@ impl Args {
         let result = if has_terminal { live::run(&mut sandbox) } else { incident::play(&mut sandbox) };
         sandbox.remove()?;
         match result {
-            Ok(()) => Ok(Exit::Done),
+            Ok(()) | Err(Stop::OutputClosed) => Ok(Exit::Done),
             // A signal is a usual way to leave `top`, but it cuts the incident short.
             Err(Stop::Signal) if has_terminal => Ok(Exit::Done),
             Err(Stop::Signal) => Err(CliError::failed("the demo was interrupted, and its cluster was removed")),

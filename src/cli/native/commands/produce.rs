@@ -100,6 +100,11 @@ fn report_left_out(sent: &Totals, is_quiet: bool) {
     }
 }
 
+/// Returns whether a key separator looks like a key.
+fn is_word(separator: &str) -> bool {
+    separator.starts_with(|c: char| c.is_alphanumeric())
+}
+
 impl Args {
     /// Runs the command.
     pub fn run(mut self) -> Result<Exit, CliError> {
@@ -109,6 +114,12 @@ impl Args {
         if self.input_format == InputFormat::Json && (self.one_record || self.value.is_some()) {
             return Err(CliError::usage("--one-record and --value apply only to --input-format text"));
         }
+        // In kcat and rpk, -k is the key.
+        if let Some(separator) = self.key_separator.as_ref().filter(|text| is_word(text)) {
+            let key = logbus_model::shell_word(separator);
+            note!("warning: each line is split at `{separator}`; if that is the key, use --key {key}");
+        }
+
         self.connect.set_extra(&self.properties);
         let (mut client, mut properties) = self.connect.settings()?;
         if self.quiet {

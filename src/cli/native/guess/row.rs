@@ -1,7 +1,5 @@
 //! A row of the table of guesses, and the notation of its columns.
 
-use crate::display;
-
 /// Words of another tool, and our words for them.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Row {
@@ -57,21 +55,5 @@ impl Row {
         let Some(companions) = self.companions else { return true };
         let mut parts = words.iter().flat_map(|word| word.split('='));
         parts.any(|part| companions.split('|').any(|companion| companion == part))
-    }
-}
-
-/// Returns whether an option's value has the form that a spelling requires, as `5` has for `--tail N`.
-pub(super) fn value_fits(form: &str, value: &str) -> bool {
-    let is_number = |text: &str| !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit());
-    match form {
-        "X" => true,
-        "N" => is_number(value),
-        "-N" => value.strip_prefix('-').is_some_and(is_number),
-        "DURATION" => !is_number(value) && display::parse_duration(value).is_ok(),
-        "HOST:PORT" => value.contains(':'),
-        "NAME" => !value.contains(':'),
-        // Kafka's tools also accept `a=1,b=2` and `a=[x,y]`, which logbus would take for one value.
-        "KEY=VALUE" => value.matches('=').count() == 1 && !value.contains('['),
-        literal => value == literal,
     }
 }

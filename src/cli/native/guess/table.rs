@@ -157,6 +157,11 @@ pub(super) const COMMANDS: &[Row] = &[
     same("broker", LIST, "brokers list"),
     same("broker", READ_VERBS, "brokers describe"),
     similar("broker", "start|run", "broker"),
+    same("brokers|broker", "alter-config|update-config", "configs unset --broker {}")
+        .beside("--delete-config|--delete"),
+    same("brokers|broker", "alter-config|update-config|set-config|config set|configs set", "configs set --broker {}"),
+    same("brokers|broker", "unset-config|delete-config|config unset|config delete", "configs unset --broker {}"),
+    same("brokers|broker", "config get|config describe|get-config|describe-config", "configs describe --broker {}"),
     same("brokers|broker", "config|configs", "configs describe --broker {}"),
     same("brokers", "describe|info", "brokers list"),
     same("brokers", "logdirs|disks|disk-usage", "brokers log-dirs"),
@@ -223,11 +228,14 @@ const CREATE: &str = "topics create";
 const CREATE_OR_ALTER: &str = "topics create|topics alter";
 const RESET: &str = "groups reset-offsets";
 const PRINT_KEYS: &str = "--print-keys|--print-key|--show-keys|--show-key|--keys|-k";
+const PRINT_HEADERS: &str = "--print-headers|--show-headers|--headers";
+const PRINT_MORE: &str =
+    "--print-timestamps|--print-offsets|--print-partitions|--metadata|--meta|--pretty|--verbose|-v";
 const ADDRESS: &str = "-b X|--bootstrap-server X|--bootstrap-servers X|--brokers X";
 
 /// Options. The scope is the start of a command, or empty for all. A row applies only where the command has our option.
 ///
-/// A spelling names the form of its value; see `row::value_fits`. If the command has the typed option itself, only a
+/// A spelling names the form of its value; see `values::translate`. If the command has the typed option itself, only a
 /// row with a narrower form than `X` applies. In our words, one that follows no option is a positional argument.
 pub(super) const OPTIONS: &[Row] = &[
     // Where `consume` starts and stops.
@@ -253,11 +261,17 @@ pub(super) const OPTIONS: &[Row] = &[
     same(CONSUME, "--isolation-level read_committed", "--read-committed"),
     same(CONSUME, "--isolation-level read_uncommitted", ""),
     same(CONSUME, "-J|-o jsonl|--output jsonl|--format jsonl", "--format json"),
+    same(CONSUME, "-f KCAT-FORMAT|--format KCAT-FORMAT", "--format {}"),
     same(CONSUME, PRINT_KEYS, "").beside("json|--json"),
+    same(CONSUME, PRINT_HEADERS, "").beside("json|--json"),
+    similar(CONSUME, PRINT_KEYS, "--format json").beside(PRINT_MORE),
+    similar(CONSUME, PRINT_HEADERS, "--format json").beside(PRINT_MORE),
+    similar(CONSUME, PRINT_MORE, "--format json"),
+    same(CONSUME, PRINT_KEYS, r"--format {headers}\t{key}\t{value}").beside(PRINT_HEADERS),
+    same(CONSUME, PRINT_HEADERS, r"--format {headers}\t{key}\t{value}").beside(PRINT_KEYS),
+    same(CONSUME, PRINT_HEADERS, r"--format {headers}\t{value}"),
     same(CONSUME, PRINT_KEYS, r"--format {key}\t{value}"),
     same(CONSUME, "-K X|--key-separator X", "--format {key}{}{value}"),
-    similar(CONSUME, "--print-headers|--show-headers|--headers|--print-timestamps|--print-offsets", "--format json"),
-    similar(CONSUME, "--print-partitions|--metadata|--meta|--pretty|--verbose|-v", "--format json"),
     similar(CONSUME, "--filter X|--search X|--match X|--contains X", "--grep {}"),
     similar(CONSUME, "--avro|--protobuf|--decode|--use-schema-registry", "--schema-registry URL"),
     // Producing.
@@ -291,7 +305,10 @@ pub(super) const OPTIONS: &[Row] = &[
     similar("topics alter", "--partition X", "--partitions {}").note(TOTAL),
     similar("topics delete", "--pattern X|--match X", "{}"),
     similar("topics delete", "--prefix X", "{}*"),
-    similar("topics delete", "--regex|-r", "").note("write the pattern with * and ?, as in 'test-*'"),
+    similar("topics delete", "--regex REGEX|-r REGEX", "{}"),
+    similar("topics delete", "--regex X|-r X", "PATTERN").note("a pattern has only * and ?, as in 'test-*'"),
+    similar("topics delete", "--regex|-r", "")
+        .note("first rewrite each regular expression with * and ?, as in 'test-*'"),
     same("topics trim", "--before-offset N|--to-offset N|-o N", "--offset {}"),
     same("topics trim", "--older-than DURATION", "--time -{}"),
     same("topics trim", "--before X|--to-datetime X", "--time {}"),

@@ -66,6 +66,7 @@ fn sample_of_option(row: &Row, spelling: &str) -> String {
         "X" if has(&["--until", "--at", "--time", "--to-datetime"]) => "now",
         "X" if has(&["--property", "--config", "NAME=VALUE"]) || option == "--config" => "a=1,b=2",
         "X" if has(&["--output"]) => "json",
+        "X" if has(&["PATTERN"]) => "a|b",
         "X" if has(&["--operation"]) => "read",
         "X" if has(&["--state"]) => "Stable",
         "X" if has(&["--type"]) => "avro",
@@ -75,6 +76,8 @@ fn sample_of_option(row: &Row, spelling: &str) -> String {
         "DURATION" => "1h",
         "HOST:PORT" => "kafka:9092",
         "NAME" => "alice",
+        "KCAT-FORMAT" => "%k:%s",
+        "REGEX" => "a.*",
         "KEY=VALUE" => "a=1",
         literal => literal,
     };
@@ -225,6 +228,8 @@ fn a_destructive_command_is_only_shown() {
         delete topic t => topics delete t
         topics delete --topic t --execute => topics delete t --execute
         topics delete --prefix test- --yes => topics delete 'test-*'
+        topics delete --regex old-.* => topics delete 'old-*'
+        groups reset-offsets --group g --to-latest => groups reset-offsets g --to-latest
         topics purge t => topics trim t --all
         topics alter --delete-config a t => configs unset a --topic t
         groups seek g --to start --topics t => groups reset-offsets g --to-earliest --topic t

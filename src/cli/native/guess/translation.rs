@@ -5,9 +5,12 @@ use std::collections::VecDeque;
 use clap::{Arg, Command};
 
 use super::commands::Reading;
-use super::row::{Row, value_fits};
+use super::row::Row;
 use super::table::OPTIONS;
+use super::values;
 use crate::effect::Effect;
+
+const EXECUTE_OPTIONS: [&str; 3] = ["--execute", "--yes", "-y"];
 
 /// A command line in our words.
 #[derive(Debug)]
@@ -15,6 +18,8 @@ pub(super) struct Translation {
     /// The name of the command, such as `topics list`.
     pub path: String,
     pub effect: Effect,
+    /// Whether it destroys nothing: its command never does, or the user has named that command and gets its preview.
+    pub is_safe: bool,
     /// The rows that were used.
     pub rows: Vec<&'static Row>,
     /// Whether it has an option that neither the command nor the table knows, or one that lacks its value.
@@ -43,6 +48,7 @@ impl Translation {
         let mut translation = Translation {
             path: path.join(" "),
             effect: Effect::of(command),
+            is_safe: false,
             rows: Vec::from_iter(reading.row),
             has_invalid_option: false,
             has_verb: reading.has_verb,
@@ -54,9 +60,15 @@ impl Translation {
         translation.add_template(command, &Vec::from_iter(template));
         translation.positionals.append(&mut translation.appended);
 
+        let destroys = translation.effect == Effect::Destroys;
+        let executes = |option: &Vec<String>| EXECUTE_OPTIONS.contains(&option[0].as_str());
+        let is_dry_run = translation.options.iter().any(|option| option[0] == "--dry-run");
+        translation.is_safe =
+            !destroys || reading.row.is_none() && is_dry_run && !translation.options.iter().any(executes);
+
         // The user has not agreed to what our command does differently, so the hint leads to its preview.
-        if translation.effect == Effect::Destroys && !translation.is_exact() {
-            translation.options.retain(|option| !["--execute", "--yes", "-y"].contains(&option[0].as_str()));
+        if destroys && !translation.is_exact() {
+            translation.options.retain(|option| !executes(option));
         }
         translation
     }
@@ -107,14 +119,16 @@ impl Translation {
         let next = following.front().filter(|next| !next.starts_with("--")).cloned();
         let value = attached.or(next.as_deref());
         let is_own = find_option(command, name).is_some();
-        let fits = |spelling: &&str| match spelling.split_once(' ') {
-            Some((_, "X")) | None if is_own => false,
-            Some((option, form)) => option == name && value.is_some_and(|value| value_fits(form, value)),
-            None => *spelling == name && attached.is_none(),
+        let our_value = |spelling: &str| match spelling.split_once(' ') {
+            Some((_, "X")) | None if is_own => None,
+            Some((option, form)) if option == name => values::translate(form, value?),
+            None if spelling == name && attached.is_none() => Some(String::new()),
+            _ => None,
         };
 
         for row in OPTIONS {
-            let Some(spelling) = row.spellings().find(fits) else { continue };
+            let found = row.spellings().find_map(|spelling| Some((spelling, our_value(spelling)?)));
+            let Some((spelling, value)) = found else { continue };
             if !applies_to(row, &self.path, command) || !row.has_companion_in(line) {
                 continue;
             }
@@ -122,7 +136,7 @@ impl Translation {
             if spelling.contains(' ') && attached.is_none() {
                 following.pop_front();
             }
-            self.add_row(command, row, value.unwrap_or_default());
+            self.add_row(command, row, &value);
             return true;
         }
         false

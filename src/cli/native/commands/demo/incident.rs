@@ -4,7 +4,6 @@ use std::time::{Duration, Instant};
 
 use super::sandbox::{Echo, Sandbox, Stop};
 use crate::error::CliError;
-use crate::output::print_out;
 use logbus_client::{ClientConfig, Cluster, Topics};
 
 const KILLED_BROKER: i32 = 3;
@@ -27,7 +26,7 @@ const AFTER_THE_CRASH: [&str; 5] = [
 
 pub(super) fn play(sandbox: &mut Sandbox) -> Result<(), Stop> {
     sandbox.start_cluster(Echo::Shown)?;
-    print_out(&format!("$ export LOGBUS_BOOTSTRAP_SERVER={}\n", sandbox.bootstrap().join(",")))?;
+    super::sandbox::print(&format!("$ export LOGBUS_BOOTSTRAP_SERVER={}\n", sandbox.bootstrap().join(",")))?;
     for line in BEFORE_THE_CRASH {
         sandbox.run(line, Echo::Shown)?;
     }

@@ -2,7 +2,7 @@
 //! variables, and leave no file outside it.
 
 use std::fs::{self, DirBuilder};
-use std::io;
+use std::io::{self, Write as _};
 use std::os::unix::fs::{DirBuilderExt as _, symlink};
 use std::os::unix::process::CommandExt as _;
 use std::path::{Path, PathBuf};
@@ -16,6 +16,7 @@ use tokio::runtime::{Handle, Runtime};
 use tokio::signal::unix::{SignalKind, signal};
 
 use crate::error::CliError;
+use logbus_cli_common::terminal;
 use logbus_client::{ClientConfig, Cluster};
 use logbus_machine::local_cluster::{LocalError, Node, Signal, nodes, process_of, send, wait_for_end};
 use logbus_model::TimestampMs;
@@ -30,6 +31,8 @@ const KILL_TIMEOUT: Duration = Duration::from_secs(30);
 /// The reason why the demo ends early.
 pub(super) enum Stop {
     Signal,
+    /// The reader of the output has left, as `head` does.
+    OutputClosed,
     Error(CliError),
 }
 
@@ -113,7 +116,7 @@ impl Sandbox {
         wait: impl FnOnce(&mut Child) -> Result<ExitStatus, Stop>,
     ) -> Result<(), Stop> {
         if matches!(echo, Echo::Shown) {
-            crate::output::print_out(&format!("$ {line}\n"))?;
+            print(&format!("$ {line}\n"))?;
         }
 
         let path = self.dir.join("output");
@@ -130,7 +133,7 @@ impl Sandbox {
             return Err(error.with_details(output.lines().map(str::to_owned).collect()).into());
         }
         if matches!(echo, Echo::Shown) {
-            crate::output::print_out(&output)?;
+            print(&output)?;
         }
         Ok(())
     }
@@ -222,6 +225,16 @@ impl Drop for Sandbox {
     /// Covers a panic or a failed creation. Otherwise the caller has removed it, and has reported any error.
     fn drop(&mut self) {
         let _ = self.remove();
+    }
+}
+
+/// Writes to stdout. Unlike the output of other commands, this does not exit on a closed pipe, which would leave the
+/// brokers running.
+pub(super) fn print(text: &str) -> Result<(), Stop> {
+    let mut out = io::stdout().lock();
+    match out.write_all(terminal::for_out(text).as_bytes()).and_then(|()| out.flush()) {
+        Err(error) if error.kind() == io::ErrorKind::BrokenPipe => Err(Stop::OutputClosed),
+        written => Ok(written?),
     }
 }
 
