@@ -22,7 +22,7 @@ use logbus_client_files::{FileError, Problem, Translated};
 use logbus_java_regex::JavaRegex;
 use logbus_model::{CollectRows as _, ErrorCode};
 use logbus_ops::configs::{self, Resource};
-use logbus_ops::evidence::Evidence;
+use logbus_ops::evidence::PendingEvidence;
 use logbus_ops::topics::DescribedTopic;
 use logbus_ops::{OpsError, Refusal};
 use logbus_wire::api::ApiKey;
@@ -251,12 +251,26 @@ fn option_value<'a>(options: &'a Options, name: &'a str) -> Result<Option<&'a st
 /// # Errors
 /// Fails if the output cannot be written.
 pub async fn warn_if_incomplete(cluster: &Cluster, streams: &mut Streams<'_>) -> Result<(), Stop> {
+    warn_of_missing_nodes(start_evidence(cluster), streams).await
+}
+
+/// Starts the check of [`warn_if_incomplete`], so that it runs while the tool queries the cluster.
+#[doc(hidden)]
+pub fn start_evidence(cluster: &Cluster) -> PendingEvidence {
+    // The tool's own client would wait for each missing node.
+    PendingEvidence::start(cluster.config().clone().impatient())
+}
+
+/// Completes the check that [`start_evidence`] has started.
+///
+/// # Errors
+/// Fails if the output cannot be written.
+#[doc(hidden)]
+pub async fn warn_of_missing_nodes(evidence: PendingEvidence, streams: &mut Streams<'_>) -> Result<(), Stop> {
     streams.out.flush()?;
 
-    // The tool's own client would wait for each missing node.
-    let impatient = Cluster::new(cluster.config().clone().impatient());
     let limit = if report::is_strict() { Duration::MAX } else { EVIDENCE_TIMEOUT };
-    let warnings = match tokio::time::timeout(limit, Evidence::gather(&impatient)).await {
+    let warnings = match tokio::time::timeout(limit, evidence.finish()).await {
         Ok(Ok(evidence)) => evidence.missing.iter().map(ToString::to_string).collect(),
         Ok(Err(error)) => vec![error.to_string()],
         Err(_) => vec![format!(

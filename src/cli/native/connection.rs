@@ -14,14 +14,16 @@ use super::{client_file, confirm, display, nearest, note, progress};
 use logbus_actions::undo::Journal;
 use logbus_actions::{Action, Context, Report};
 use logbus_cli_common::run_future::run_future;
+use logbus_client::LocalBoxFuture;
 use logbus_client::{ClientConfig, Cluster, Guard, Properties, is_same_address, parse_bootstrap};
 use logbus_client_files::Draft;
 use logbus_connect::ConnectClusters;
 use logbus_lag::Policy;
 use logbus_machine::profiles::Profiles;
 use logbus_model::{shell_quoted, shell_word};
+use logbus_ops::OpsError;
 use logbus_ops::cluster::Side;
-use logbus_ops::evidence::Evidence;
+use logbus_ops::evidence::{Evidence, PendingEvidence};
 use logbus_registry::{self as registry, RegistryClient};
 use logbus_settings::{
     BOOTSTRAP, BOOTSTRAP_VARIABLE, Inputs, Layer, PROFILE_VARIABLE, ProfileChoice, Service, ServiceInput, Settings,
@@ -54,6 +56,9 @@ pub struct ConnectionArgs {
     /// The cluster that was queried since evidence was last gathered. Clones share it.
     #[arg(skip)]
     unverified: Arc<Mutex<Option<ClientConfig>>>,
+    /// The evidence that a command's queries gather on the side. Clones share it.
+    #[arg(skip)]
+    early_evidence: Arc<Mutex<EarlyEvidence>>,
 }
 
 /// The default for `--timeout`. An unresponsive broker uses up a second or two of it.
@@ -73,6 +78,7 @@ impl ConnectionArgs {
             extra: Vec::new(),
             are_controllers_confirmed: false,
             unverified: Arc::default(),
+            early_evidence: Arc::default(),
         }
     }
 
@@ -269,7 +275,24 @@ impl ConnectionArgs {
         CliError: From<E>,
     {
         let cluster = self.cluster()?;
-        Ok(block_on(operation(cluster))??)
+        let wants_evidence = matches!(*self.early_evidence.lock(), EarlyEvidence::Wanted);
+
+        let result = block_on(async {
+            let pending = wants_evidence.then(|| PendingEvidence::start(cluster.config().clone()));
+            let result = operation(cluster).await;
+            if let Some(pending) = pending.filter(|_| result.is_ok()) {
+                self.keep_evidence(pending).await;
+            }
+            result
+        });
+        Ok(result??)
+    }
+
+    fn keep_evidence(&self, pending: PendingEvidence) -> LocalBoxFuture<'_, ()> {
+        Box::pin(async move {
+            let evidence = pending.finish().await;
+            *self.early_evidence.lock() = EarlyEvidence::Gathered(evidence);
+        })
     }
 }
 
@@ -299,10 +322,35 @@ impl ConnectionArgs {
         Ok(Context { command_options: self.typed_options(), ..Context::new(Cluster::new(config)) })
     }
 
+    /// Has the next query gather the evidence for [`ConnectionArgs::remaining_evidence`] on the side.
+    pub(crate) fn expect_evidence(&self) {
+        *self.early_evidence.lock() = EarlyEvidence::Wanted;
+    }
+
     /// Finds out which nodes respond, unless the command has done so itself or has never contacted a broker.
     pub(crate) fn remaining_evidence(&self) -> Result<Evidence, CliError> {
+        let early = std::mem::take(&mut *self.early_evidence.lock());
         let Some(config) = self.unverified.lock().take() else { return Ok(Evidence::default()) };
-        Ok(block_on(Evidence::gather(&Cluster::new(config)))??)
+        match early {
+            EarlyEvidence::Gathered(evidence) => Ok(evidence?),
+            _ => Ok(block_on(Evidence::gather(&Cluster::new(config)))??),
+        }
+    }
+
+    /// Like [`ConnectionArgs::run_with_spinner`], for an operation that gathers the evidence itself.
+    pub(crate) fn run_verified<T, E, F>(
+        &self,
+        activity: &str,
+        operation: impl FnOnce(Cluster) -> F,
+    ) -> Result<T, CliError>
+    where
+        F: Future<Output = Result<T, E>>,
+        CliError: From<E>,
+    {
+        *self.early_evidence.lock() = EarlyEvidence::Unwanted;
+        let result = self.run_with_spinner(activity, operation);
+        *self.unverified.lock() = None;
+        result
     }
 
     /// Like [`ConnectionArgs::run_with_spinner`], for output that describes the cluster's state. Also returns the evidence of
@@ -316,8 +364,7 @@ impl ConnectionArgs {
         F: Future<Output = Result<T, E>>,
         CliError: From<E>,
     {
-        self.run_with_spinner::<_, CliError, _>(activity, |cluster| async move {
-            *self.unverified.lock() = None;
+        self.run_verified::<_, CliError, _>(activity, |cluster| async move {
             let evidence = Evidence::gather(&cluster).await?;
             Ok((operation(cluster).await?, evidence))
         })
@@ -331,6 +378,15 @@ impl ConnectionArgs {
     {
         self.run(|cluster| progress::with_spinner(activity, operation(cluster)))
     }
+}
+
+/// The evidence that is gathered while a command's first query runs.
+#[derive(Debug, Default)]
+enum EarlyEvidence {
+    #[default]
+    Unwanted,
+    Wanted,
+    Gathered(Result<Evidence, OpsError>),
 }
 
 /// Resolves settings with the user's profiles, and prints the warnings.

@@ -66,6 +66,7 @@ impl Reporter {
         connect: ConnectionArgs,
         command: impl FnOnce(&mut Reporter) -> Result<(), CliError>,
     ) -> Result<Exit, CliError> {
+        connect.expect_evidence();
         let evidence = command(&mut self).and_then(|()| connect.remaining_evidence());
         if let Ok(evidence) = &evidence {
             self.add_evidence(evidence);

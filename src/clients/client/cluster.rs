@@ -1,9 +1,11 @@
 //! A handle to a cluster: one connection per broker, request routing and retries.
 
 mod connections;
+mod coordinators;
 mod expiring_map;
 mod outage_retries;
 mod reachability;
+mod recent;
 mod retries;
 mod round_trip;
 mod zookeeper;
@@ -18,12 +20,13 @@ use parking_lot::Mutex;
 use self::expiring_map::ExpiringMap;
 pub(crate) use self::outage_retries::OutagePolicy;
 use self::reachability::Advertised;
+use self::recent::MetadataTimes;
 use self::retries::{Failure, Retries};
 use self::zookeeper::ZooKeeperProbe;
 use super::denials::{Denials, Permission};
 use super::metadata::{Broker, Metadata, Partition, Topic, Topics};
 use super::routing::{Routed, found_no_controller, is_leader_error};
-use super::unresponsive::{NO_FALLBACK_FACTOR, UnresponsiveBrokers, describe_quorum_request};
+use super::unresponsive::{NO_FALLBACK_FACTOR, UnresponsiveBrokers, describe_quorum_request, is_metadata_change};
 use super::{Backoff, BoxFuture, ClientConfig, ClientError, Connection, Result};
 use logbus_model::ErrorCode;
 use logbus_wire::api::ApiKey;
@@ -69,6 +72,7 @@ struct MetadataCache {
     /// Whether a broker has failed to forward a request to the controller.
     must_find_controller: bool,
     min_round_trip: Option<Duration>,
+    times: MetadataTimes,
 }
 
 struct Inner {
@@ -199,6 +203,9 @@ impl Cluster {
                 // Controllers do not serve Metadata, which is the other source of samples.
                 if R::KEY == ApiKey::DescribeCluster {
                     self.record_round_trip(sent_at.elapsed());
+                }
+                if is_metadata_change(R::KEY) {
+                    self.expire_metadata();
                 }
                 self.note_response(R::KEY, &response);
                 break;
@@ -405,6 +412,7 @@ impl Cluster {
                 cache.topics.insert(name.clone(), topic.clone());
             }
         }
+        cache.times.record(topics, &metadata, sent_at);
         Ok(metadata)
     }
 

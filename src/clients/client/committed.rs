@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use super::offsets::At;
 use super::routing::is_transient;
 use super::{ClientError, Cluster, ErrorKind, Permission, Result, Target};
-use crate::BoxFuture;
+use crate::{BoxFuture, side_by_side};
 use logbus_model::{CollectRows, ErrorCode};
 use logbus_wire::messages::offset_commit::{
     OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic,
@@ -200,10 +200,16 @@ impl Cluster {
             } else {
                 one_by_one = groups;
             }
+
+            let mut requests: Vec<BoxFuture<'_, _>> = Vec::new();
             for group in one_by_one {
-                let result = fetch(self, &group, None).await;
-                results.push((group, result));
+                requests.push(Box::pin(async move {
+                    let result = fetch(self, &group, None).await;
+                    (group, result)
+                }));
             }
+            results.extend(side_by_side(requests).await);
+
             for (group, result) in &results {
                 if result.as_ref().is_err_and(|error| error.kind() == ErrorKind::Denied) {
                     self.record_denial(permission(group));

@@ -128,6 +128,7 @@ pub struct Connection {
     shared: Arc<Shared>,
     versions: Arc<BrokerVersions>,
     setup_time: Duration,
+    opened_at: Instant,
     _reader: Arc<ReaderTask>,
 }
 
@@ -184,6 +185,12 @@ impl Connection {
     #[doc(hidden)]
     pub const fn setup_time(&self) -> Duration {
         self.setup_time
+    }
+
+    /// Returns when the connection was established. The broker has responded since then.
+    #[doc(hidden)]
+    pub const fn opened_at(&self) -> Instant {
+        self.opened_at
     }
 
     /// Returns the correlation ID of the next request, which changes whenever the connection is used.

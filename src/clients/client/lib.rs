@@ -40,6 +40,7 @@ pub mod scripted;
 mod secret;
 pub mod security;
 mod share;
+mod side_by_side;
 pub mod text_file;
 mod unresponsive;
 mod visibility;
@@ -94,6 +95,7 @@ pub use {
     known_configs::{is_known_config, may_be_part_of_value},
     read_error::{READ_HINT, fetch_error, is_leader_missing, is_unreadable_log, lookup_error},
     secret::Secret,
+    side_by_side::side_by_side,
     visibility::Visibility,
     warning::set_warning_handler,
 };

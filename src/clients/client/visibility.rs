@@ -126,25 +126,33 @@ impl Cluster {
     }
 
     async fn probe_visibility(&self) -> Result<Visibility> {
-        let cluster = self.may_describe_cluster().await?;
-        let mut topics = vec![PROBE_NAME.to_owned()];
-        let mut groups = vec![PROBE_NAME.to_owned()];
-        if cluster {
-            let Some(names) = self.names_with_acls().await? else { return Ok(Visibility::COMPLETE) };
-            for (kind, name) in names {
-                match ResourceType::from_code(kind) {
-                    ResourceType::Topic if TopicName::new(&name).is_ok() => topics.push(name),
-                    ResourceType::Group => groups.push(name),
-                    _ => {}
-                }
-            }
-        } else {
+        let probe = [PROBE_NAME.to_owned()];
+        let (cluster, hidden_topic, hides_group) =
+            tokio::try_join!(self.may_describe_cluster(), self.first_hidden_topic(&probe), self.hides_a_group(&probe))?;
+        let by_wildcard = Visibility { cluster, all_topics: hidden_topic.is_none(), all_groups: !hides_group };
+        if !cluster {
             self.record_denial(Permission::DescribeCluster);
+            return Ok(by_wildcard);
         }
-        let all_topics = self.first_hidden_topic(&topics[..1]).await?.is_none()
-            && self.first_hidden_topic(&topics[1..]).await?.is_none();
-        let all_groups = !self.hides_a_group(&groups[..1]).await? && !self.hides_a_group(&groups[1..]).await?;
-        Ok(Visibility { cluster, all_topics, all_groups })
+
+        let Some(names) = self.names_with_acls().await? else { return Ok(Visibility::COMPLETE) };
+        let mut topics = Vec::new();
+        let mut groups = Vec::new();
+        for (kind, name) in names {
+            match ResourceType::from_code(kind) {
+                ResourceType::Topic if by_wildcard.all_topics && TopicName::new(&name).is_ok() => topics.push(name),
+                ResourceType::Group if by_wildcard.all_groups => groups.push(name),
+                _ => {}
+            }
+        }
+
+        let (hidden_topic, hides_group) =
+            tokio::try_join!(self.first_hidden_topic(&topics), self.hides_a_group(&groups))?;
+        Ok(Visibility {
+            cluster,
+            all_topics: by_wildcard.all_topics && hidden_topic.is_none(),
+            all_groups: by_wildcard.all_groups && !hides_group,
+        })
     }
 
     /// Returns whether the principal has Describe on the cluster, without making a broker log a denial.

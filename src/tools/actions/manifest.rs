@@ -192,7 +192,7 @@ impl ApplyManifest {
 
 /// Fails if the manifest is for a different cluster.
 async fn check_cluster_id(cluster: &Cluster, declared: &Declared) -> Result<()> {
-    let actual = cluster.metadata(Topics::None).await?.cluster_id;
+    let actual = cluster.recent_metadata(&[]).await?.cluster_id;
     let Some(wanted) = declared.cluster.as_ref().filter(|_| declared.cluster != actual) else { return Ok(()) };
     Err(ActionError::blocked(
         format!(

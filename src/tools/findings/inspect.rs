@@ -79,7 +79,11 @@ pub async fn inspect(cluster: &Cluster, connect: Option<&ConnectClusters>, optio
 /// # Errors
 /// [`logbus_ops::OpsError`] if the cluster is unreachable.
 pub fn take_survey(cluster: &Cluster, sampling: Sampling) -> BoxFuture<'_, Result<Survey>> {
-    Box::pin(async move { Ok(measure(cluster, sampling, &Limits::default()).await?.survey) })
+    Box::pin(async move {
+        let inspection = Box::pin(health::inspect(cluster, sampling)).await?;
+        let (survey, _) = Box::pin(complete_survey(cluster, &inspection, &Limits::default())).await;
+        Ok(survey)
+    })
 }
 
 /// One sample of a cluster.
@@ -97,10 +101,13 @@ impl Sample {
     /// # Errors
     /// [`logbus_ops::OpsError`] if the cluster is unreachable.
     pub async fn take(cluster: &Cluster, connect: Option<&ConnectClusters>, options: &Options) -> Result<Sample> {
-        let Measured { survey, facts, unregistered, notices } =
-            Box::pin(measure(cluster, options.sampling, &options.limits)).await?;
-        let (groups, forecasts) = Box::pin(sample_groups(cluster, &facts, &survey, options)).await;
-        let tiers = Box::pin(sample_tiers(cluster, facts.evidence.is_complete())).await;
+        let inspection = Box::pin(health::inspect(cluster, options.sampling)).await?;
+        let ((survey, notices), (groups, forecasts), tiers) = tokio::join!(
+            Box::pin(complete_survey(cluster, &inspection, &options.limits)),
+            Box::pin(sample_groups(cluster, &inspection, options)),
+            Box::pin(sample_tiers(cluster, inspection.facts.evidence.is_complete()))
+        );
+        let Inspection { facts, unregistered, .. } = inspection;
         let mut connect_errors = Vec::new();
         let connect = match connect {
             Some(clusters) => Some(sample_connectors(clusters, &mut connect_errors).await),
@@ -137,24 +144,14 @@ impl Sample {
     }
 }
 
-/// A survey, and what else its requests have returned.
-struct Measured {
-    survey: Survey,
-    facts: Facts,
-    /// The brokers that only replica lists name.
-    unregistered: Vec<i32>,
-    notices: Notices,
-}
-
-async fn measure(cluster: &Cluster, sampling: Sampling, limits: &Limits) -> Result<Measured> {
-    let inspection = Box::pin(health::inspect(cluster, sampling)).await?;
+/// Fetches the brokers' notices and the reassignment plans, and applies the rules of a survey.
+async fn complete_survey(cluster: &Cluster, inspection: &Inspection, limits: &Limits) -> (Survey, Notices) {
     let facts = &inspection.facts;
     let (fetched, of_plans) = tokio::join!(notices_after_checks(cluster, facts), inspect_plans(cluster, facts));
 
-    let mut survey = Survey::of_inspection(&inspection, fetched.has_logbus_broker, limits);
+    let mut survey = Survey::of_inspection(inspection, fetched.has_logbus_broker, limits);
     survey.add(of_plans, facts);
-    let Inspection { facts, unregistered, .. } = inspection;
-    Ok(Measured { survey, facts, unregistered, notices: fetched.notices })
+    (survey, fetched.notices)
 }
 
 async fn sample_connectors(clusters: &ConnectClusters, errors: &mut Vec<ConnectError>) -> ConnectFacts {
@@ -192,12 +189,8 @@ async fn sample_tiers(cluster: &Cluster, all_nodes_respond: bool) -> TierFacts {
 }
 
 /// Returns the state of the groups, and the forecasts about them.
-async fn sample_groups(
-    cluster: &Cluster,
-    facts: &Facts,
-    survey: &Survey,
-    options: &Options,
-) -> (GroupFacts, Vec<Finding>) {
+async fn sample_groups(cluster: &Cluster, inspection: &Inspection, options: &Options) -> (GroupFacts, Vec<Finding>) {
+    let facts = &inspection.facts;
     let Options { limits, lag_reach, policy, .. } = options;
     let unchecked = |why: &str, verdicts: Vec<GroupVerdict>| {
         (GroupFacts { verdicts, unchecked: Some(why.to_owned()), ..GroupFacts::default() }, Vec::new())
@@ -224,7 +217,7 @@ async fn sample_groups(
         Ok(measured) => measured,
         Err(error) => return unchecked(&error.to_string(), Vec::new()),
     };
-    let is_complete = measured.failures.is_empty() && survey.lag_coverage.is_complete();
+    let is_complete = measured.failures.is_empty() && inspection.lag_coverage.is_complete();
     let mut groups = GroupFacts { verdicts: verdicts(&measured, policy), is_complete, ..GroupFacts::default() };
     if is_complete {
         let evaluated = groups.verdicts.iter().map(|group| (&*group.group, !group.topics.is_empty()));

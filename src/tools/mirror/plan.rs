@@ -155,7 +155,7 @@ impl Plan {
     /// Fails if one does not respond.
     pub async fn cluster_ids(&self) -> Result<[Option<String>; 2]> {
         let Job { source, destination, .. } = &self.template;
-        Ok([source.metadata(Topics::None).await?.cluster_id, destination.metadata(Topics::None).await?.cluster_id])
+        Ok([source.recent_metadata(&[]).await?.cluster_id, destination.recent_metadata(&[]).await?.cluster_id])
     }
 
     /// Checks the copy, then transfers the schemas and prepares the destination topics.

@@ -1,6 +1,6 @@
 //! Collects the inputs of an authorization decision: the ACLs for a resource, and the broker configs that affect it.
 
-use logbus_client::{ClientError, Cluster, Topics};
+use logbus_client::{ClientError, Cluster};
 use logbus_model::ErrorCode;
 
 use crate::acls::{self, Acl, Filter, Pattern, PatternType};
@@ -45,7 +45,7 @@ pub async fn about(cluster: &Cluster, resource: &Pattern, settings: &[&str]) -> 
 
 /// Reads configs from the first broker. They should be the same on all brokers.
 async fn read_configs(cluster: &Cluster, names: &[&str]) -> Result<Vec<Seen>> {
-    let brokers = cluster.metadata(Topics::None).await.map_err(OpsError::Client)?.brokers;
+    let brokers = cluster.recent_metadata(&[]).await.map_err(OpsError::Client)?.brokers;
     let Some(id) = brokers.keys().next() else {
         return Err(OpsError::Client(ClientError::Unreachable { tried: vec![] }));
     };

@@ -152,7 +152,7 @@ pub async fn api_versions(cluster: &Cluster, side: Side, only: Option<i32>) -> R
     let is_wanted = |id: i32| only.is_none_or(|only| only == id);
     let mut all = Vec::new();
     if side == Side::Brokers {
-        let metadata = cluster.metadata(Topics::None).await?;
+        let metadata = cluster.recent_metadata(&[]).await?;
         for broker in metadata.brokers.into_values().filter(|b| is_wanted(b.id)) {
             let versions = cluster.connection(Target::Broker(broker.id)).await.map(|c| c.versions().clone());
             all.push(BrokerApis { id: broker.id, address: broker.address(), rack: broker.rack, versions });

@@ -28,7 +28,7 @@ pub struct ClusterIdentity {
 impl ClusterIdentity {
     /// Reads the identity of a cluster.
     pub async fn of(cluster: &Cluster) -> Result<ClusterIdentity> {
-        let metadata = cluster.metadata(Topics::None).await?;
+        let metadata = cluster.recent_metadata(&[]).await?;
         let config = cluster.config();
         let advertised = metadata.brokers.values().map(|broker| broker.address());
         // A bootstrap server that is not advertised may be a forwarded port, behind which `localhost` is elsewhere.

@@ -18,7 +18,7 @@ pub use self::topic_values::topic_values;
 use crate::cluster::{Side, administrator};
 use crate::evidence::NO_ZOOKEEPER;
 use crate::{Refusal, Result};
-use logbus_client::{Capability, ClientError, Cluster, Target, Topics};
+use logbus_client::{BoxFuture, Capability, ClientError, Cluster, Target, side_by_side};
 use logbus_config::Scope;
 use logbus_model::ErrorCode;
 use logbus_wire::messages::describe_configs::{DescribeConfigsRequest, DescribeConfigsResource};
@@ -241,7 +241,7 @@ async fn check_zookeeper(cluster: &Cluster, topics: &[&str]) -> Result<(), Clien
 /// Fails if the target is an unknown broker. A request would otherwise wait for that broker to appear.
 async fn check_registered(cluster: &Cluster, target: Target<'_>) -> Result<()> {
     match target {
-        Target::Broker(id) if !cluster.metadata(Topics::None).await?.brokers.contains_key(&id) => {
+        Target::Broker(id) if !cluster.recent_metadata(&[]).await?.brokers.contains_key(&id) => {
             let message = Some("no such broker is registered, or it is fenced".to_owned());
             Err(ClientError::refused(format!("broker {id}"), ErrorCode::BrokerIdNotRegistered, message).into())
         }
@@ -292,39 +292,57 @@ pub async fn describe_at(
     let (own, shared): (Vec<_>, Vec<_>) =
         supported.into_iter().partition(|r| matches!(target_of(r), Target::Broker(_)));
     let batches = own.into_iter().map(|r| vec![r]).chain(shared.chunks(10 * RESOURCES_PER_REQUEST).map(<[_]>::to_vec));
+
+    let mut requests: Vec<BoxFuture<'_, _>> = Vec::new();
     for batch in batches {
         let target = batch.first().map_or(Target::Any, |r| target_of(r));
-        check_registered(cluster, target).await?;
-        let resource = |r: &&Resource| DescribeConfigsResource {
-            resource_type: r.kind as i8,
-            resource_name: r.name.clone(),
-            configuration_keys: None,
-        };
-        let request = DescribeConfigsRequest {
-            resources: batch.iter().map(resource).collect(),
-            include_synonyms: synonyms,
-            include_documentation: false,
-        };
-        let response = cluster.request(target, &request).await?;
-        let by_name: HashMap<(i8, &str), &Resource> =
-            batch.iter().map(|r| ((r.kind as i8, r.name.as_str()), *r)).collect();
-        for r in response.results {
-            let Some(resource) = by_name.get(&(r.resource_type, r.resource_name.as_str())).copied() else { continue };
-            let entries = r.configs.into_iter().map(|c| ConfigEntry {
-                name: c.name,
-                value: c.value,
-                source: Source::from_id(c.config_source),
-                sensitive: c.is_sensitive,
-                read_only: c.read_only,
-                synonyms: c
-                    .synonyms
-                    .into_iter()
-                    .map(|s| Synonym { name: s.name, value: s.value, source: Source::from_id(s.source) })
-                    .collect(),
-            });
-            let result = Refusal::check(r.error_code, r.error_message).map(|()| entries.collect());
-            described.push(ResourceConfigs { resource: resource.clone(), result });
-        }
+        requests.push(Box::pin(describe_batch(cluster, target, batch, synonyms)));
+    }
+    for batch in side_by_side(requests).await {
+        described.extend(batch?);
+    }
+    Ok(described)
+}
+
+/// Describes resources with one request.
+async fn describe_batch(
+    cluster: &Cluster,
+    target: Target<'_>,
+    batch: Vec<&Resource>,
+    synonyms: bool,
+) -> Result<Vec<ResourceConfigs>> {
+    check_registered(cluster, target).await?;
+
+    let resource = |r: &&Resource| DescribeConfigsResource {
+        resource_type: r.kind as i8,
+        resource_name: r.name.clone(),
+        configuration_keys: None,
+    };
+    let request = DescribeConfigsRequest {
+        resources: batch.iter().map(resource).collect(),
+        include_synonyms: synonyms,
+        include_documentation: false,
+    };
+    let response = cluster.request(target, &request).await?;
+
+    let mut described = Vec::with_capacity(batch.len());
+    let by_name: HashMap<(i8, &str), &Resource> = batch.iter().map(|r| ((r.kind as i8, r.name.as_str()), *r)).collect();
+    for r in response.results {
+        let Some(resource) = by_name.get(&(r.resource_type, r.resource_name.as_str())).copied() else { continue };
+        let entries = r.configs.into_iter().map(|c| ConfigEntry {
+            name: c.name,
+            value: c.value,
+            source: Source::from_id(c.config_source),
+            sensitive: c.is_sensitive,
+            read_only: c.read_only,
+            synonyms: c
+                .synonyms
+                .into_iter()
+                .map(|s| Synonym { name: s.name, value: s.value, source: Source::from_id(s.source) })
+                .collect(),
+        });
+        let result = Refusal::check(r.error_code, r.error_message).map(|()| entries.collect());
+        described.push(ResourceConfigs { resource: resource.clone(), result });
     }
     Ok(described)
 }

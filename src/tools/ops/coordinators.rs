@@ -38,15 +38,28 @@ pub(crate) async fn unready(cluster: &Cluster, broker: i32) -> Result<Vec<Unread
     let dead = || vec![DEAD.to_owned()];
     let connection = cluster.connection(target).await?;
     let groups = ListGroupsRequest { states_filter: dead(), types_filter: Vec::new() };
-    let mut codes = vec![("group", cluster.request(target, &groups).await?.error_code)];
-    if codes[0].1 == 0 && connection.versions().supports(Capability::GroupTypes) {
-        let share_groups = ListGroupsRequest { types_filter: vec!["share".to_owned()], ..groups };
-        codes.push(("share", cluster.request(target, &share_groups).await?.error_code));
-    }
-    if connection.versions().supports(Capability::TransactionListing) {
-        let transactions = ListTransactionsRequest { state_filters: dead(), ..Default::default() };
-        codes.push(("transaction", cluster.request(target, &transactions).await?.error_code));
-    }
+    let share_groups = ListGroupsRequest { types_filter: vec!["share".to_owned()], ..groups.clone() };
+    let transactions = ListTransactionsRequest { state_filters: dead(), ..Default::default() };
+
+    let (group, share, transaction) = tokio::try_join!(
+        async { cluster.request(target, &groups).await.map(|response| response.error_code) },
+        async {
+            if !connection.versions().supports(Capability::GroupTypes) {
+                return Ok(0);
+            }
+            cluster.request(target, &share_groups).await.map(|response| response.error_code)
+        },
+        async {
+            if !connection.versions().supports(Capability::TransactionListing) {
+                return Ok(0);
+            }
+            cluster.request(target, &transactions).await.map(|response| response.error_code)
+        }
+    )?;
+
+    // The group coordinator lists the share groups too, so its own error says nothing about the share coordinator.
+    let share = if group == 0 { share } else { 0 };
+    let codes = [("group", group), ("share", share), ("transaction", transaction)];
     let refused = codes.into_iter().filter(|(_, code)| *code != 0);
     Ok(refused.map(|(coordinator, code)| Unready { coordinator, error: ErrorCode::from_code(code) }).collect())
 }

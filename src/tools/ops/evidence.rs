@@ -6,12 +6,16 @@
 //! and rules. The client keeps the check fast: it uses a second connection to distinguish a busy broker from a hung
 //! one, and remembers which brokers did not respond.
 
+mod pending;
+
 use std::fmt;
 use std::time::Duration;
 
 use serde::Serialize;
 use tokio::time::{Instant, sleep, timeout_at};
 
+#[doc(hidden)]
+pub use self::pending::PendingEvidence;
 use crate::Result;
 use logbus_client::{Broker, ClientError, Cluster, ErrorKind, Metadata, Target, Topics};
 use logbus_client::{is_unreachable_from_here, unreachable_from_here};
@@ -124,9 +128,13 @@ impl Evidence {
     /// down, because the cluster has fenced it.
     #[doc(hidden)]
     pub async fn gather_with_responders(cluster: &Cluster) -> Result<(Evidence, Vec<i32>)> {
-        let metadata = cluster.metadata(Topics::None).await?;
-        let ((silent, unconnected), controller) =
-            tokio::join!(silent(cluster, &metadata), controller(cluster, &metadata));
+        let started = Instant::now();
+        let brokers = async {
+            let metadata = cluster.metadata(Topics::None).await?;
+            Ok((silent(cluster, &metadata, started).await, metadata))
+        };
+        let (((silent, unconnected), metadata), controller) = tokio::try_join!(brokers, look_for_controller(cluster))?;
+
         let is_silent =
             |broker: &i32| silent.iter().any(|node| matches!(node, Missing::Broker { id, .. } if id == broker));
         let responders = metadata.brokers.keys().copied().filter(|id| !is_silent(id)).collect();
@@ -247,15 +255,12 @@ fn mark_if_running(missing: Missing, running: &[i32]) -> Missing {
 }
 
 /// Returns the brokers that do not respond, and the IDs of those that accept no connection for an unknown reason.
-async fn silent(cluster: &Cluster, metadata: &Metadata) -> (Vec<Missing>, Vec<i32>) {
+async fn silent(cluster: &Cluster, metadata: &Metadata, since: Instant) -> (Vec<Missing>, Vec<i32>) {
     let mut requests = JoinSet::new();
     for broker in metadata.brokers.values().cloned() {
         let cluster = cluster.clone();
-        requests.spawn(async move {
-            let request = MetadataRequest { topics: Some(Vec::new()), ..Default::default() };
-            let error = cluster.request(Target::Broker(broker.id), &request).await.err()?;
-            Some((broker, error))
-        });
+        requests
+            .spawn(async move { check_responds(&cluster, broker.id, since).await.err().map(|error| (broker, error)) });
     }
     let mut failed: Vec<(Broker, ClientError)> = requests.join_all().await.into_iter().flatten().collect();
     failed.sort_rows_by_key(|(broker, _)| broker.id);
@@ -265,14 +270,35 @@ async fn silent(cluster: &Cluster, metadata: &Metadata) -> (Vec<Missing>, Vec<i3
     (failed.iter().map(missing).collect(), unconnected.map(|(broker, _)| broker.id).collect())
 }
 
+/// Fails unless a broker has responded after `since`. Opening a connection takes responses too.
+async fn check_responds(cluster: &Cluster, broker: i32, since: Instant) -> Result<(), ClientError> {
+    let connection = cluster.connection(Target::Broker(broker)).await?;
+    if connection.opened_at() >= since.into_std() {
+        return Ok(());
+    }
+
+    let request = MetadataRequest { topics: Some(Vec::new()), ..Default::default() };
+    cluster.request(Target::Broker(broker), &request).await.map(drop)
+}
+
+/// Connects and measures the round trip, so that neither counts against the controller, and then looks for it.
+async fn look_for_controller(cluster: &Cluster) -> Result<Result<Option<i32>, String>, ClientError> {
+    cluster.connection(Target::Any).await?;
+
+    let timed = async {
+        let started = Instant::now();
+        let metadata = cluster.metadata(Topics::None).await;
+        (metadata, started.elapsed())
+    };
+    // Connection errors surface in the requests for the quorum.
+    let (_, (metadata, round_trip)) = tokio::join!(cluster.prepare_describe_quorum(Target::Any), timed);
+
+    Ok(controller(cluster, &metadata?, round_trip).await)
+}
+
 /// Returns the active controller, `None` if the cluster has one but does not name it, or the reason why there seems to
 /// be none.
-async fn controller(cluster: &Cluster, metadata: &Metadata) -> Result<Option<i32>, String> {
-    // Connection errors surface in the requests below.
-    let _ = cluster.prepare_describe_quorum(Target::Any).await;
-    let started = Instant::now();
-    let _ = cluster.metadata(Topics::None).await;
-    let round_trip = started.elapsed();
+async fn controller(cluster: &Cluster, metadata: &Metadata, round_trip: Duration) -> Result<Option<i32>, String> {
     let deadline = |usual: Duration| Instant::now() + usual.max(round_trip * ROUND_TRIPS).min(MAX_TIMEOUT);
     // A longer timeout for slow brokers also applies to the controller.
     let client_timeout = cluster.config().patience.unwrap_or_default();

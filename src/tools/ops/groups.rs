@@ -28,7 +28,10 @@ pub use evict::{evict, execute_evicting};
 pub use list::list_consuming;
 pub use list::{ListedGroup, list, list_unsorted};
 pub use offset_rows::OffsetRows;
+#[doc(hidden)]
+pub use offsets::listed_offsets_of;
 pub use offsets::{PartitionLag, all_partition_offsets, offsets, offsets_of};
+pub(crate) use offsets::{Partitions, committed_by_listed, rows_of};
 #[doc(hidden)]
 pub use unavailable::Unavailable;
 

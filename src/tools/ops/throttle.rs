@@ -7,7 +7,7 @@ use serde::Serialize;
 
 use crate::Result;
 use crate::quotas::{self, EntityType, Part, Quotas};
-use logbus_client::{ClientConfig, Cluster, Connection, Topics};
+use logbus_client::{ClientConfig, Cluster, Connection};
 use logbus_tasks::JoinSet;
 use logbus_wire::messages::produce::{PartitionProduceData, ProduceRequest, TopicProduceData};
 
@@ -153,7 +153,7 @@ type ThrottleTimes = BTreeMap<Kind, BTreeMap<i32, i32>>;
 /// consumer quotas: brokers count only the bytes that they return, and report throttling only for a fetch that exceeds
 /// the quota.
 async fn throttle_times(cluster: &Cluster, client_id: &str) -> Result<ThrottleTimes> {
-    let brokers = cluster.metadata(Topics::None).await?.brokers;
+    let brokers = cluster.recent_metadata(&[]).await?.brokers;
     let mut probes = JoinSet::new();
     for (id, broker) in brokers {
         for kind in [Kind::RequestPercentage, Kind::ProducerByteRate] {

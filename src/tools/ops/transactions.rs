@@ -19,7 +19,7 @@ pub use producers::{Producer, ProducersOf, describe_producers};
 use serde::{Deserialize, Serialize};
 
 use crate::Result;
-use logbus_client::{At, Capability, ClientError, Cluster, ErrorKind, Target, Topics};
+use logbus_client::{At, Capability, ClientError, Cluster, ErrorKind, Target};
 use logbus_model::{SortRows as _, TimestampMs};
 use logbus_tasks::JoinSet;
 use logbus_wire::messages::describe_transactions::DescribeTransactionsRequest;
@@ -77,7 +77,7 @@ impl TransactionList {
 /// # Errors
 /// [`crate::OpsError`] if the cluster is unreachable or a broker rejects the request.
 pub async fn list(cluster: &Cluster, filter: &ListFilter) -> Result<TransactionList> {
-    let metadata = cluster.metadata(Topics::None).await?;
+    let metadata = cluster.recent_metadata(&[]).await?;
     let mut requests = JoinSet::new();
     for &broker in metadata.brokers.keys() {
         let cluster = cluster.clone();

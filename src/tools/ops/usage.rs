@@ -59,7 +59,10 @@ impl Committing {
 /// Checks whether a consumer that is not a member commits any of the partitions. A series of offset resets looks the
 /// same at first, so it waits for the next commit if that is due soon.
 pub async fn committing(cluster: &Cluster, group: &str, partitions: &[At]) -> Committing {
-    let described = describe_one(cluster, group).await.ok();
+    // The history needs the leaders of the offsets topic, so they are looked up meanwhile.
+    let offsets_topic = [logbus_model::OFFSETS_TOPIC.to_owned()];
+    let (described, _) = tokio::join!(describe_one(cluster, group), cluster.recent_metadata(&offsets_topic));
+    let described = described.ok();
     let Some(described) = described.filter(|group| group.state == "Empty" && !partitions.is_empty()) else {
         return Committing::No;
     };

@@ -18,7 +18,7 @@ use crate::groups::resets::{
 };
 use crate::tool::{Grammar, Tool};
 use logbus_client::{At, ClientError, Cluster};
-use logbus_kafka_common::cluster::{Failure, block_on, connect, warn_if_incomplete};
+use logbus_kafka_common::cluster::{Failure, block_on, connect, start_evidence, warn_of_missing_nodes};
 use logbus_kafka_common::grammar::jopt::{Opt, Options, Type, parse};
 use logbus_kafka_common::grammar::usage::{HELP, Stop, Streams, VERSION, forbid, help_or_version, require};
 use logbus_kafka_common::java::hash_map_order;
@@ -142,9 +142,10 @@ pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
         };
         Ok(match connect_with_timeout(&options, timeout) {
             Ok(cluster) => {
+                let evidence = (options.has("list") || options.has("describe")).then(|| start_evidence(&cluster));
                 let done = run_action(&cluster, &options, streams).await;
-                if done.is_ok() && (options.has("list") || options.has("describe")) {
-                    warn_if_incomplete(&cluster, streams).await?;
+                if let Some(evidence) = evidence.filter(|_| done.is_ok()) {
+                    warn_of_missing_nodes(evidence, streams).await?;
                 }
                 done
             }
@@ -323,8 +324,18 @@ async fn describe(cluster: &Cluster, options: &Options, streams: &mut Streams<'_
         })?;
         described.insert(name, group);
     }
+
+    let described = Vec::from_iter(described.into_values());
+    let prints_offsets = !options.has("members") && !options.has("state");
+    let batched = if prints_offsets && described.len() > 1 {
+        groups::listed_offsets_of(cluster, &described).await.unwrap_or_default()
+    } else {
+        Vec::new()
+    };
+    let mut batched = batched.into_iter();
+
     report::set_kind(DESCRIBED);
-    for group in described.values() {
+    for group in &described {
         if group.state == "Dead" {
             report::missing(format!("Consumer group '{}' does not exist.", group.group));
         } else if options.has("members") || options.has("state") {
@@ -335,9 +346,13 @@ async fn describe(cluster: &Cluster, options: &Options, streams: &mut Streams<'_
         } else if options.has("state") {
             text::print_state(group, verbose, streams)?;
         } else {
-            let rows = groups::offsets(cluster, group)
-                .await
-                .map_err(|e| Failure::from_ops_error(&e, "listConsumerGroupOffsets").inside(EXECUTION))?;
+            // Only the request for a single group waits for its coordinator.
+            let rows = match batched.next() {
+                Some(Ok(rows)) => rows,
+                _ => groups::offsets(cluster, group)
+                    .await
+                    .map_err(|e| Failure::from_ops_error(&e, "listConsumerGroupOffsets").inside(EXECUTION))?,
+            };
             if group.state != "Dead" {
                 report::row(DESCRIBED, || with_offsets(group, &rows));
             }

@@ -13,7 +13,9 @@ use crate::action_error::ActionError;
 use crate::tool::{Grammar, Tool};
 use logbus_cli_common::terminal::print_err;
 use logbus_client::{Backoff, Cluster, Topics};
-use logbus_kafka_common::cluster::{Failure, STILL_UNRESOLVED, block_on, connect, warn_if_hidden, warn_if_incomplete};
+use logbus_kafka_common::cluster::{
+    Failure, STILL_UNRESOLVED, block_on, connect, start_evidence, warn_if_hidden, warn_of_missing_nodes,
+};
 use logbus_kafka_common::grammar::jopt::{Opt, OptionError, Options, Type, parse};
 use logbus_kafka_common::grammar::options;
 use logbus_kafka_common::grammar::usage::{HELP, Stop, Streams, VERSION, forbid, help_or_version, log4j, require};
@@ -132,9 +134,10 @@ pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
     };
     let is_read_only = options.has("list") || options.has("describe");
     let done = block_on(async {
+        let evidence = is_read_only.then(|| start_evidence(&cluster));
         let done = run_action(&cluster, &options, streams).await;
-        if done.is_ok() && is_read_only {
-            warn_if_incomplete(&cluster, streams).await?;
+        if let Some(evidence) = evidence.filter(|_| done.is_ok()) {
+            warn_of_missing_nodes(evidence, streams).await?;
         }
         Ok(done)
     })?;

@@ -1,6 +1,6 @@
 //! The requests and output of `kafka-configs.sh`. The options are in `configs`.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::Write;
 
 use serde_json::json;
@@ -14,7 +14,7 @@ use logbus_kafka_common::java;
 use logbus_kafka_common::report;
 use logbus_model::{ErrorCode, ScramMechanism, SortRows as _, TopicName};
 use logbus_ops::cluster::{Side, nodes};
-use logbus_ops::configs::{self, Change, ConfigEntry, Resource, ResourceType, Source};
+use logbus_ops::configs::{self, Change, ConfigEntry, Resource, ResourceConfigs, ResourceType, Source};
 use logbus_ops::quotas::{self, EntityType, Filter, Part, Quotas};
 use logbus_ops::{OpsError, groups, scram};
 
@@ -287,6 +287,17 @@ impl ConfigsClient<'_> {
                 names
             }
         };
+
+        // Brokers are asked in turn, as Java does, so that those before an unreachable one are printed. So is
+        // everything else if the batch fails.
+        let resources = Vec::from_iter(names.iter().map(|name| resource(kind, name)));
+        let batch = match resources.len() {
+            0 | 1 => Vec::new(),
+            _ if kind.starts_with("broker") => Vec::new(),
+            _ => configs::describe_at(&self.cluster, self.side, &resources, true).await.unwrap_or_default(),
+        };
+        let mut batch = BTreeMap::from_iter(batch.into_iter().map(|one| (one.resource.name.clone(), one)));
+
         for name in names {
             if name.is_empty() {
                 writeln!(out, "Default configs for {kind} in the cluster are:")?;
@@ -294,7 +305,10 @@ impl ConfigsClient<'_> {
                 let which = if plan.all { "All" } else { "Dynamic" };
                 writeln!(out, "{which} configs for {} {name} are:", singular(kind))?;
             }
-            let entries = self.entries(kind, &name, plan.all).await?;
+            let entries = match batch.remove(&name) {
+                Some(described) => self.entries_of(vec![described], kind, &name, plan.all)?,
+                None => self.entries(kind, &name, plan.all).await?,
+            };
             report::row(RESOURCES, || Configured { resource: resource(kind, &name), configs: &entries });
             for entry in &entries {
                 let shown = |value: &Option<String>| value.clone().unwrap_or_else(|| "null".to_owned());
@@ -367,6 +381,18 @@ impl ConfigsClient<'_> {
 
     /// Returns the sorted configs of an entity. Without `all`, returns only those set on the entity itself.
     async fn entries(&self, kind: &str, name: &str, all: bool) -> Result<Vec<ConfigEntry>, Stop> {
+        let described = configs::describe_at(&self.cluster, self.side, &[resource(kind, name)], true).await;
+        let described = described.map_err(|error| self.request_error(&error, "describeConfigs"))?;
+        self.entries_of(described, kind, name, all)
+    }
+
+    fn entries_of(
+        &self,
+        described: Vec<ResourceConfigs>,
+        kind: &str,
+        name: &str,
+        all: bool,
+    ) -> Result<Vec<ConfigEntry>, Stop> {
         let own_source = match (kind, name) {
             ("topics", _) => Some(Source::Topic),
             ("brokers", "") => Some(Source::DynamicBrokerDefault),
@@ -375,8 +401,7 @@ impl ConfigsClient<'_> {
             ("groups", _) => Some(Source::Group),
             _ => None,
         };
-        let described = configs::describe_at(&self.cluster, self.side, &[resource(kind, name)], true).await;
-        let described = described.map_err(|error| self.request_error(&error, "describeConfigs"))?;
+
         let mut entries = Vec::new();
         for one in described {
             let listed = one.result.map_err(|refusal| self.request_error(&refusal.about(name), "describeConfigs"))?;

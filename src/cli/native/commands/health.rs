@@ -123,9 +123,10 @@ impl Args {
         };
         let options =
             Options { sampling, limits, lag_reach, policy: self.connect.lag_policy()?, groups: Groups::Measure };
-        let report = self.connect.run_with_spinner(&activity, |cluster| async move {
+        let report = self.connect.run_verified(&activity, |cluster| async move {
             logbus_findings::inspect(&cluster, connect.as_ref(), &options).await
         })?;
+        reporter.add_evidence(&report.facts.evidence);
         let checks = &report.checks;
         let rows: Vec<Row<'_>> =
             checks.iter().map(|check| Row { check, findings: report.of_check(check).collect() }).collect();

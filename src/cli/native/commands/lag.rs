@@ -138,12 +138,15 @@ impl Args {
             if let Some(topic) = topic {
                 check_exists(&cluster, topic).await?;
             }
-            let lags = lag::measure(&cluster, Query { topic, policy, ..Query::of(groups.as_deref(), sample) }).await?;
-            let deliveries = lags.deliveries(&cluster).await;
-            let mut view = cluster.visibility().await?;
+
+            let query = Query { topic, policy, ..Query::of(groups.as_deref(), sample) };
+            let (lags, view) = tokio::join!(lag::measure(&cluster, query), cluster.visibility());
+            let (lags, mut view) = (lags?, view?);
             view.all_groups |= groups.is_some();
             view.all_topics |= topic.is_some();
-            let mut expiring = logbus_findings::expiring_backlogs(&cluster, &lags).await;
+
+            let (deliveries, mut expiring) =
+                tokio::join!(lags.deliveries(&cluster), logbus_findings::expiring_backlogs(&cluster, &lags));
             expiring.retain(|backlog| !policy.ignores(&backlog.group));
             Ok::<_, OpsError>((lags, deliveries, expiring, view))
         };

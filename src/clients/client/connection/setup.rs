@@ -136,8 +136,13 @@ impl Connection {
         };
 
         steps.start(SetupStep::ApiVersions);
-        let mut connection =
-            Connection { shared, versions: Arc::default(), setup_time: Duration::ZERO, _reader: Arc::new(reader) };
+        let mut connection = Connection {
+            shared,
+            versions: Arc::default(),
+            setup_time: Duration::ZERO,
+            opened_at: Instant::now(),
+            _reader: Arc::new(reader),
+        };
         let versions = connection.negotiate(step_timeout).await.map_err(|error| connection.with_tls_cause(error))?;
         connection.versions = Arc::new(BrokerVersions::from_response(versions));
 

@@ -61,7 +61,9 @@ impl Consumer {
     pub(super) async fn resolve(&mut self, wanted: Vec<(At, StartAt)>) -> Result<BTreeMap<At, Position>> {
         let mut by_topic: BTreeMap<&String, Vec<i32>> = BTreeMap::new();
         wanted.iter().for_each(|((topic, partition), _)| by_topic.entry(topic).or_default().push(*partition));
-        self.cluster.refresh_leaders(&Vec::from_iter(by_topic.keys().copied().cloned())).await?;
+        if !by_topic.is_empty() {
+            self.cluster.recent_metadata(&Vec::from_iter(by_topic.keys().copied().cloned())).await?;
+        }
         for (topic, partitions) in by_topic {
             let known = self.cluster.topic(topic, false).await?.partitions.len() as i32;
             if let Some(p) = partitions.iter().find(|p| !(0..known).contains(p)) {

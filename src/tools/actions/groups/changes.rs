@@ -158,11 +158,13 @@ impl OffsetChanges {
 
     /// Completes a preview. It is shown even if the group is active, so that the consumers can be stopped afterwards.
     pub(super) async fn preview(&self, context: &Context, mut report: Report, table: Table) -> Result<Report> {
-        match check_inactive(&context.cluster, &self.group).await {
+        let (inactive, not_committing) =
+            tokio::join!(check_inactive(&context.cluster, &self.group), self.check_not_committing(context));
+        match inactive {
             Err(error @ OpsError::Blocked { .. }) => report.blocked = Some(error.into()),
             other => other?,
         }
-        match self.check_not_committing(context).await {
+        match not_committing {
             Ok(doubt) => report.warnings.extend(doubt),
             Err(error) => report.blocked = report.blocked.or(Some(error)),
         }

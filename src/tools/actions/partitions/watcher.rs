@@ -9,7 +9,7 @@ use tokio::sync::oneshot;
 
 use super::throttle::down_broker_lines;
 use crate::{ActionError, Result};
-use logbus_client::{ClientConfig, Cluster, Topics};
+use logbus_client::{ClientConfig, Cluster};
 use logbus_reassignment::{AtEnd, Execution, Plans, host_name, own_plans, user_name};
 
 /// The time that giving up the lease may delay the end of the process.
@@ -59,7 +59,7 @@ impl ReassignmentWatcher {
     /// Returns the name under which a daemon keeps its plan. Several daemons may share a directory.
     async fn key(&self, cluster: &Cluster) -> Result<Option<String>> {
         let Some(name) = &self.cluster_name else { return Ok(None) };
-        Ok(Some(format!("{name}-{}", cluster.metadata(Topics::None).await?.cluster_id.unwrap_or_default())))
+        Ok(Some(format!("{name}-{}", cluster.recent_metadata(&[]).await?.cluster_id.unwrap_or_default())))
     }
 
     fn spawn(&self, config: ClientConfig, key: Option<String>, mut execution: Execution) -> std::io::Result<()> {

@@ -24,7 +24,10 @@ pub(crate) async fn find(cluster: &Cluster, topics: &[String]) -> (Vec<Reader>, 
 
 /// Like `find`, with another timeout.
 pub async fn find_within(cluster: &Cluster, topics: &[String], limit: Duration) -> (Vec<Reader>, bool) {
-    let found = async { Result::<_>::Ok((search(cluster, topics).await?, cluster.visibility().await?.all_groups)) };
+    let found = async {
+        let (readers, visibility) = tokio::join!(search(cluster, topics), cluster.visibility());
+        Result::<_>::Ok((readers?, visibility?.all_groups))
+    };
     timeout(cluster.extend_for_latency(limit), found).await.ok().and_then(Result::ok).unwrap_or_default()
 }
 
@@ -35,8 +38,13 @@ async fn search(cluster: &Cluster, topics: &[String]) -> Result<Vec<Reader>> {
     let reads_topic = |member: &Member| {
         member.subscribed.iter().chain(member.assignment.iter().map(|(topic, _)| topic)).any(|t| topics.contains(t))
     };
-    for (name, group) in groups::describe_listed(cluster, &all).await? {
-        let mut offsets = groups::saved::save(cluster, &name, None).await?.offsets;
+
+    let (described, committed) =
+        tokio::join!(groups::describe_listed(cluster, &all), groups::saved::offsets_of_listed(cluster, &all));
+    let mut committed = committed?;
+
+    for (name, group) in described? {
+        let mut offsets = committed.remove(&name).unwrap_or_default();
         offsets.retain(|offset| topics.contains(&offset.topic));
         let has_member = match group {
             Err(error) if error.kind() == ErrorKind::Absent => false,

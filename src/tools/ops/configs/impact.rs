@@ -128,7 +128,7 @@ pub async fn preview(cluster: &Cluster, proposed: &[Proposal]) -> Result<Impact>
     if proposed.is_empty() {
         return Ok(impact);
     }
-    let brokers: Vec<i32> = cluster.metadata(Topics::None).await?.brokers.into_keys().collect();
+    let brokers: Vec<i32> = cluster.recent_metadata(&[]).await?.brokers.into_keys().collect();
     let edits = Edits::new(proposed);
     let configs = Configs::read(cluster, proposed, &brokers).await;
     for (resource, changes) in proposed {

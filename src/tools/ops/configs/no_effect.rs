@@ -6,7 +6,7 @@ use std::time::Duration;
 use super::impact::Proposal;
 use super::software::{Software, broker_software};
 use super::{Change, ResourceType};
-use logbus_client::{Cluster, Topics};
+use logbus_client::Cluster;
 use logbus_config::{Scope, effect, table, validate_broker_config};
 use logbus_tasks::JoinSet;
 
@@ -56,7 +56,7 @@ async fn if_logbus(cluster: &Cluster, broker: Option<i32>, warnings: BTreeSet<St
 }
 
 async fn runs_logbus(cluster: &Cluster, broker: Option<i32>) -> bool {
-    let Ok(metadata) = cluster.metadata(Topics::None).await else { return false };
+    let Ok(metadata) = cluster.recent_metadata(&[]).await else { return false };
     let mut requests = JoinSet::new();
     for id in metadata.brokers.into_keys().filter(|id| broker.is_none_or(|broker| broker == *id)) {
         let cluster = cluster.clone();

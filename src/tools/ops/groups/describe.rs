@@ -7,8 +7,10 @@ use serde::Serialize;
 use super::ListedGroup;
 use super::coordinator::find_coordinator;
 use crate::Result;
-use logbus_client::{At, ClientError, Cluster, ErrorKind, Permission, Target, Topics, assignor};
-use logbus_model::{ErrorCode, SortRows as _};
+use logbus_client::{
+    At, BoxFuture, Broker, ClientError, Cluster, ErrorKind, Permission, Target, assignor, side_by_side,
+};
+use logbus_model::{CollectRows as _, ErrorCode, SortRows as _};
 use logbus_tasks::JoinSet;
 use logbus_wire::messages::consumer_group_describe::{self, Assignment, ConsumerGroupDescribeRequest};
 use logbus_wire::messages::describe_groups::{self, DescribeGroupsRequest};
@@ -82,14 +84,95 @@ pub async fn describe(
     cluster: &Cluster,
     groups: &[String],
 ) -> Result<Vec<(String, Result<DescribedGroup, ClientError>)>> {
+    let mut found = describe_in_batches(cluster, groups).await;
+
+    // One at a time, so that an unreachable cluster is waited for only once.
     let mut described = Vec::with_capacity(groups.len());
     for group in groups {
-        match describe_one(cluster, group).await {
+        let result = match found.remove(group) {
+            Some(found) => Ok(found),
+            None => describe_one(cluster, group).await,
+        };
+        match result {
             Err(e) if e.is_unreachable() => return Err(e.into()),
             result => described.push((group.clone(), result)),
         }
     }
     Ok(described)
+}
+
+/// Describes the groups that are of the consumer or the classic type, with two requests to each coordinator. It leaves
+/// out every group that has an error, because only [`describe_one`] retries. A single group is left to that too.
+async fn describe_in_batches(cluster: &Cluster, groups: &[String]) -> BTreeMap<String, DescribedGroup> {
+    if groups.len() <= 1 {
+        return BTreeMap::new();
+    }
+    let Ok((coordinators, metadata)) = tokio::try_join!(cluster.coordinators(groups), cluster.recent_metadata(&[]))
+    else {
+        return BTreeMap::new();
+    };
+    let Some(coordinators) = coordinators else { return describe_side_by_side(cluster, groups).await };
+
+    let mut by_coordinator: BTreeMap<i32, Vec<String>> = BTreeMap::new();
+    for (group, coordinator) in coordinators {
+        by_coordinator.entry(coordinator).or_default().push(group);
+    }
+
+    let mut requests = JoinSet::new();
+    for (coordinator, names) in by_coordinator {
+        let Some(address) = metadata.brokers.get(&coordinator).map(Broker::address) else { continue };
+        for names in names.chunks(MAX_GROUPS_PER_REQUEST) {
+            let cluster = cluster.clone();
+            let names = names.to_vec();
+            let location = (coordinator, address.clone());
+            requests.spawn(async move { describe_as_both_types(&cluster, location, &names).await });
+        }
+    }
+    requests.join_all().await.into_iter().flatten().map(|group| (group.group.clone(), group)).to_map()
+}
+
+/// Serves brokers before Kafka 3.0, which find one coordinator for each request.
+async fn describe_side_by_side(cluster: &Cluster, groups: &[String]) -> BTreeMap<String, DescribedGroup> {
+    let mut requests: Vec<BoxFuture<'_, _>> = Vec::new();
+    for group in groups {
+        requests.push(Box::pin(describe_one(cluster, group)));
+    }
+    side_by_side(requests).await.into_iter().flatten().map(|group| (group.group.clone(), group)).to_map()
+}
+
+async fn describe_as_both_types(
+    cluster: &Cluster,
+    coordinator: (i32, String),
+    names: &[String],
+) -> Vec<DescribedGroup> {
+    let (as_consumer, as_classic) = tokio::join!(
+        send_describe_request(cluster, coordinator.0, true, names),
+        send_describe_request(cluster, coordinator.0, false, names)
+    );
+    let mut as_consumer = as_consumer.map(|results| results.into_iter().to_map());
+
+    let mut described = Vec::with_capacity(names.len());
+    for (name, classic) in as_classic.unwrap_or_default() {
+        let consumer = match &mut as_consumer {
+            Ok(results) => results.remove(&name),
+            Err(error) => Some(Err(error.clone())),
+        };
+        if let Some(Ok(group)) = consumer.map(|consumer| by_type(consumer, classic)) {
+            described.push(group.with_coordinator(coordinator.clone()));
+        }
+    }
+    described
+}
+
+/// Chooses between the results of both APIs. Kafka 3.8 and 3.9 advertise the newer one, but have it disabled.
+fn by_type(
+    as_consumer: Result<DescribedGroup, ClientError>,
+    as_classic: Result<DescribedGroup, ClientError>,
+) -> Result<DescribedGroup, ClientError> {
+    match as_consumer {
+        Err(e) if matches!(e.kind(), ErrorKind::Unsupported | ErrorKind::Absent) => as_classic,
+        other => other,
+    }
 }
 
 /// Describes one group with the API for its type.
@@ -99,13 +182,9 @@ pub async fn describe(
 /// `Dead` instead.
 pub async fn describe_one(cluster: &Cluster, group: &str) -> Result<DescribedGroup, ClientError> {
     let coordinator = find_coordinator(cluster, group).await?;
-    let found = match describe_consumer_group(cluster, group).await {
-        // Kafka 3.8 and 3.9 advertise the API, but have it disabled.
-        Err(e) if matches!(e.kind(), ErrorKind::Unsupported | ErrorKind::Absent) => {
-            describe_classic_group(cluster, group).await
-        }
-        other => other,
-    };
+    let (as_consumer, as_classic) =
+        tokio::join!(describe_consumer_group(cluster, group), describe_classic_group(cluster, group));
+    let found = by_type(as_consumer, as_classic);
     found.map(|described| described.with_coordinator(coordinator))
 }
 
@@ -115,10 +194,16 @@ pub async fn describe_any(
     cluster: &Cluster,
     groups: &[String],
 ) -> Result<Vec<(String, Result<DescribedGroup, ClientError>)>> {
-    cluster.metadata(Topics::None).await?;
+    cluster.recent_metadata(&[]).await?;
+    let mut found = describe_in_batches(cluster, groups).await;
+
     let mut described = Vec::with_capacity(groups.len());
     for group in groups {
-        described.push((group.clone(), describe_any_type(cluster, group).await));
+        let result = match found.remove(group).filter(|found| found.state != "Dead") {
+            Some(found) => Ok(found),
+            None => describe_any_type(cluster, group).await,
+        };
+        described.push((group.clone(), result));
     }
     Ok(described)
 }
@@ -177,7 +262,7 @@ pub async fn describe_listed(
     cluster: &Cluster,
     listed: &[ListedGroup],
 ) -> Result<Vec<(String, Result<DescribedGroup, ClientError>)>> {
-    let metadata = cluster.metadata(Topics::None).await?;
+    let metadata = cluster.recent_metadata(&[]).await?;
     let mut requests = JoinSet::new();
     let mut by_coordinator: BTreeMap<(i32, bool), Vec<String>> = BTreeMap::new();
     let is_batchable = |group: &&ListedGroup| !["share", "streams"].contains(&group.kind.to_lowercase().as_str());
@@ -189,7 +274,7 @@ pub async fn describe_listed(
         by_coordinator.entry((group.coordinator, group.kind == "Consumer")).or_default().push(group.group.clone());
     }
     for ((coordinator, is_consumer), names) in by_coordinator {
-        let address = metadata.brokers.get(&coordinator).map(logbus_client::Broker::address).unwrap_or_default();
+        let address = metadata.brokers.get(&coordinator).map(Broker::address).unwrap_or_default();
         for names in names.chunks(MAX_GROUPS_PER_REQUEST) {
             let cluster = cluster.clone();
             let names = names.to_vec();
@@ -201,14 +286,20 @@ pub async fn describe_listed(
     while let Some(done) = requests.join_next().await {
         described.extend(done.unwrap_or_default());
     }
+
+    let mut requests: Vec<BoxFuture<'_, _>> = Vec::new();
     for ListedGroup { group, kind, .. } in others {
-        let result = if kind.eq_ignore_ascii_case("share") {
-            super::share::describe(cluster, group).await
-        } else {
-            super::streams::describe(cluster, group).await.map(super::streams::StreamsGroup::into_described)
-        };
-        described.push((group.clone(), result));
+        requests.push(Box::pin(async move {
+            let result = if kind.eq_ignore_ascii_case("share") {
+                super::share::describe(cluster, group).await
+            } else {
+                super::streams::describe(cluster, group).await.map(super::streams::StreamsGroup::into_described)
+            };
+            (group.clone(), result)
+        }));
     }
+    described.extend(side_by_side(requests).await);
+
     for (group, result) in &described {
         if result.as_ref().is_err_and(|error| error.code() == Some(ErrorCode::GroupAuthorizationFailed)) {
             cluster.record_denial(Permission::DescribeGroup(group.clone()));

@@ -5,7 +5,7 @@ use std::collections::HashSet;
 use serde::Serialize;
 
 use crate::{Refusal, Result};
-use logbus_client::{Capability, ClientError, Cluster, Target, Topics};
+use logbus_client::{Capability, ClientError, Cluster, Target};
 use logbus_model::{ErrorCode, SortRows as _};
 use logbus_tasks::JoinSet;
 use logbus_wire::messages::list_groups::{ListGroupsRequest, ListGroupsResponse};
@@ -69,7 +69,7 @@ pub async fn list_unsorted(
     states: &[String],
     types: &[String],
 ) -> Result<(Vec<ListedGroup>, Vec<(i32, Refusal)>)> {
-    let metadata = cluster.metadata(Topics::None).await?;
+    let metadata = cluster.recent_metadata(&[]).await?;
     let selects_all = types.iter().any(|kind| kind.eq_ignore_ascii_case(CLASSIC));
     let types = if selects_all && !cluster.supports(Capability::GroupTypes).await? { &[] } else { types };
     let mut requests = JoinSet::new();

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use serde::Serialize;
 
 use super::position::GroupPosition;
-use super::{DescribedGroup, share};
+use super::{DescribedGroup, ListedGroup, share};
 use crate::Result;
 use logbus_client::{At, ClientError, Cluster, Committed, CommittedOffset, FoundOffset, Isolation, OffsetAt, Topics};
 use logbus_lag::{Offsets, Outage};
@@ -110,10 +110,49 @@ pub async fn all_partition_offsets(cluster: &Cluster, group: &DescribedGroup) ->
 /// # Errors
 /// Returns [`crate::OpsError`] if the partition leaders cannot be queried at all.
 pub async fn offsets_of(cluster: &Cluster, groups: &[DescribedGroup]) -> Result<Vec<Result<Vec<PartitionLag>>>> {
+    let committed = committed_by(cluster, coordinators_of(groups)).await;
+    rows_of(cluster, groups, &committed, Partitions::OfTopics).await
+}
+
+/// Like [`offsets`], for many groups. Returns one result per group, in order.
+///
+/// # Errors
+/// As for [`offsets_of`].
+#[doc(hidden)]
+pub async fn listed_offsets_of(cluster: &Cluster, groups: &[DescribedGroup]) -> Result<Vec<Result<Vec<PartitionLag>>>> {
+    let committed = committed_by(cluster, coordinators_of(groups)).await;
+    rows_of(cluster, groups, &committed, Partitions::CommittedOrAssigned).await
+}
+
+/// The partitions for which a group gets a row.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Partitions {
+    CommittedOrAssigned,
+    /// All partitions of the topics that it consumes.
+    OfTopics,
+}
+
+/// The committed offsets of groups, by group ID.
+type CommittedByGroup = HashMap<String, Result<Committed, ClientError>>;
+
+fn coordinators_of(groups: &[DescribedGroup]) -> Vec<(&str, i32)> {
+    groups.iter().filter(|group| !group.is_share()).map(|group| (&*group.group, group.coordinator)).collect()
+}
+
+/// Fetches the committed offsets of listed groups. Share groups have none.
+pub(crate) async fn committed_by_listed(cluster: &Cluster, listed: &[ListedGroup]) -> CommittedByGroup {
+    let with_offsets = listed.iter().filter(|listed| !listed.kind.eq_ignore_ascii_case("share"));
+    let coordinators = Vec::from_iter(with_offsets.map(|listed| (&*listed.group, listed.coordinator)));
+    committed_by(cluster, coordinators).await
+}
+
+/// Fetches the committed offsets of groups from their coordinators, in batches.
+async fn committed_by(cluster: &Cluster, coordinators: Vec<(&str, i32)>) -> CommittedByGroup {
     let mut by_coordinator: BTreeMap<i32, Vec<String>> = BTreeMap::new();
-    for group in groups.iter().filter(|group| !group.is_share()) {
-        by_coordinator.entry(group.coordinator).or_default().push(group.group.clone());
+    for (group, coordinator) in coordinators {
+        by_coordinator.entry(coordinator).or_default().push(group.to_owned());
     }
+
     let mut requests = JoinSet::new();
     for (coordinator, names) in by_coordinator {
         for names in names.chunks(MAX_GROUPS_PER_REQUEST) {
@@ -125,16 +164,30 @@ pub async fn offsets_of(cluster: &Cluster, groups: &[DescribedGroup]) -> Result<
             });
         }
     }
-    let mut committed: HashMap<String, Result<Committed, ClientError>> = HashMap::with_capacity(groups.len());
+
+    let mut committed = CommittedByGroup::new();
     while let Some(fetched) = requests.join_next().await {
         committed.extend(fetched.unwrap_or_default());
     }
+    committed
+}
+
+/// Compares the committed offsets of groups with the logs. Returns one result per group, in order.
+pub(crate) async fn rows_of(
+    cluster: &Cluster,
+    groups: &[DescribedGroup],
+    committed: &CommittedByGroup,
+    wanted: Partitions,
+) -> Result<Vec<Result<Vec<PartitionLag>>>> {
     let known = |group: &DescribedGroup| committed.get(&group.group).and_then(|fetched| fetched.as_ref().ok());
     let mut consumed: Vec<BTreeSet<At>> = Vec::with_capacity(groups.len());
     for group in groups {
         consumed.push(known(group).map(|committed| partitions(group, committed).collect()).unwrap_or_default());
     }
-    add_remaining_partitions(cluster, groups, &mut consumed).await?;
+    if wanted == Partitions::OfTopics {
+        add_remaining_partitions(cluster, groups, &mut consumed).await?;
+    }
+
     let ends = LogBounds::fetch(cluster, &consumed.iter().flatten().cloned().collect()).await?;
     let mut results = Vec::with_capacity(groups.len());
     for (group, consumed) in groups.iter().zip(consumed) {
@@ -155,7 +208,7 @@ impl DescribedGroup {
         if topics.is_empty() {
             return Ok(Vec::new());
         }
-        let metadata = cluster.metadata(Topics::Named(topics)).await?;
+        let metadata = cluster.recent_metadata(topics).await?;
         let all = metadata.topics.values().flat_map(|t| t.partitions.iter().map(|p| (t.name.clone(), p.index)));
         let all = all.collect();
         let ends = LogBounds::fetch(cluster, &all).await?;
@@ -178,7 +231,7 @@ async fn add_remaining_partitions(
     if names.is_empty() {
         return Ok(());
     }
-    let metadata = cluster.metadata(Topics::Named(&names)).await?;
+    let metadata = cluster.recent_metadata(&names).await?;
     for (consumed, topics) in consumed.iter_mut().zip(wanted) {
         for topic in topics.iter().filter_map(|name| metadata.topics.get(name)) {
             consumed.extend(topic.partitions.iter().map(|p| (topic.name.clone(), p.index)));

@@ -8,7 +8,7 @@ use std::path::Path;
 use rustix::fs::{XattrFlags, fsetxattr, getxattr};
 
 use crate::{Result, csv};
-use logbus_client::{Cluster, Topics};
+use logbus_client::Cluster;
 use logbus_model::CollectRows;
 
 /// The start of the lines that hold the IDs.
@@ -37,7 +37,7 @@ impl Origin {
     /// # Errors
     /// Fails if the cluster is unreachable.
     pub async fn of(cluster: &Cluster, topics: &[String]) -> Result<Origin> {
-        let metadata = cluster.metadata(if topics.is_empty() { Topics::None } else { Topics::Named(topics) }).await?;
+        let metadata = cluster.recent_metadata(topics).await?;
         let known = metadata.topics.into_values().filter(|topic| !topic.id.is_zero());
         let topic_ids = known.map(|topic| (topic.name, topic.id.to_string())).to_map();
         Ok(Origin { cluster_id: metadata.cluster_id, topic_ids })

@@ -144,18 +144,38 @@ fn target(
 /// Returns [`OpsError::Invalid`] if a partition does not exist, [`OpsError::Leaderless`] if one has no leader, and
 /// [`OpsError::Client`] if a request fails.
 pub async fn plan(cluster: &Cluster, group: &str, scope: &Scope, to: &ResetTo) -> Result<ResetPlan> {
-    let state = match describe_one(cluster, group).await {
+    let ((state, committed), logs) = match scope {
+        // The partitions do not depend on the group, so both are read at once.
+        Scope::Topics(_) => {
+            let none = BTreeMap::new();
+            let (found, logs) = tokio::join!(state_and_offsets(cluster, group), read_logs(cluster, scope, to, &none));
+            (found?, logs?)
+        }
+        Scope::Committed => {
+            let (state, committed) = state_and_offsets(cluster, group).await?;
+            let logs = read_logs(cluster, scope, to, &committed).await?;
+            ((state, committed), logs)
+        }
+    };
+
+    Ok(ResetPlan { group: group.to_owned(), state, moves: resets(to, &committed, logs)? })
+}
+
+/// Returns a group's state and its committed offsets.
+async fn state_and_offsets(cluster: &Cluster, group: &str) -> Result<(String, BTreeMap<At, i64>)> {
+    let (described, committed) = tokio::join!(describe_one(cluster, group), cluster.committed(group, None));
+
+    let state = match described {
         Ok(described) => described.state,
         Err(e) if e.code() == Some(ErrorCode::GroupIdNotFound) => "Dead".into(),
         Err(e) => return Err(e.into()),
     };
-    let committed: BTreeMap<At, i64> = match cluster.committed(group, None).await {
+    let committed = match committed {
         Ok(all) => all.into_iter().filter_map(|(at, c)| Some((at, c.ok()?.offset))).filter(|(_, o)| *o >= 0).to_map(),
         Err(e) if e.code() == Some(ErrorCode::GroupIdNotFound) => BTreeMap::new(),
         Err(e) => return Err(e.into()),
     };
-    let moves = moves(cluster, scope, to, &committed).await?;
-    Ok(ResetPlan { group: group.to_owned(), state, moves })
+    Ok((state, committed))
 }
 
 /// Like [`plan`], but retries while a partition has no leader or the coordinator is unavailable, until the client's API
@@ -165,17 +185,16 @@ pub async fn plan(cluster: &Cluster, group: &str, scope: &Scope, to: &ResetTo) -
 /// See [`plan`].
 pub async fn plan_after_elections(cluster: &Cluster, group: &str, scope: &Scope, to: &ResetTo) -> Result<ResetPlan> {
     let mut backoff = Backoff::new(cluster.config());
+    let mut client = cluster.clone();
     loop {
-        // Use a new client for each attempt, so that leaders and the coordinator are looked up again.
-        let fresh = Cluster::new(cluster.config().clone());
-        let error = match plan(&fresh, group, scope, to).await {
+        let error = match plan(&client, group, scope, to).await {
             Err(error) => error,
             planned => return planned,
         };
         let is_retriable = match &error {
             OpsError::Leaderless { .. } => true,
             // If no broker responds at all, there is no election to wait for.
-            OpsError::Client(e) if e.is_unreachable() => fresh.metadata(Topics::None).await.is_ok(),
+            OpsError::Client(e) if e.is_unreachable() => client.metadata(Topics::None).await.is_ok(),
             // After a disk failure, another replica becomes the leader.
             OpsError::Client(e) => {
                 matches!(e.code(), Some(ErrorCode::LeaderNotAvailable | ErrorCode::KafkaStorageError))
@@ -185,6 +204,9 @@ pub async fn plan_after_elections(cluster: &Cluster, group: &str, scope: &Scope,
         if !is_retriable || !backoff.pause().await {
             return Err(error);
         }
+
+        // A new client looks up the leaders and the coordinator again.
+        client = Cluster::new(cluster.config().clone());
     }
 }
 
@@ -195,6 +217,26 @@ pub(super) async fn moves(
     to: &ResetTo,
     committed: &BTreeMap<At, i64>,
 ) -> Result<Vec<OffsetReset>> {
+    resets(to, committed, read_logs(cluster, scope, to, committed).await?)
+}
+
+fn resets(to: &ResetTo, committed: &BTreeMap<At, i64>, logs: Vec<(At, LogOffsets)>) -> Result<Vec<OffsetReset>> {
+    let mut moves = Vec::with_capacity(logs.len());
+    for (at, log) in logs {
+        let current = committed.get(&at).copied();
+        let (new, time_ms, note) = target(to, &at, current, log)?;
+        moves.push(OffsetReset { topic: at.0, partition: at.1, committed: current, new, time_ms, note });
+    }
+    Ok(moves)
+}
+
+/// Looks up the offsets of each partition of a reset.
+async fn read_logs(
+    cluster: &Cluster,
+    scope: &Scope,
+    to: &ResetTo,
+    committed: &BTreeMap<At, i64>,
+) -> Result<Vec<(At, LogOffsets)>> {
     let partitions = partitions(cluster, scope, to, committed).await?;
     let list_offsets = |at: OffsetAt| {
         cluster.list_offsets(partitions.iter().map(|p| (p.clone(), at)).collect::<Vec<_>>(), Isolation::ReadUncommitted)
@@ -227,18 +269,16 @@ pub(super) async fn moves(
     let known = |map: &BTreeMap<At, Result<FoundOffset, ErrorCode>>, at: &At| {
         map.get(at).and_then(|r| r.as_ref().ok().copied())
     };
-    let mut moves = Vec::with_capacity(partitions.len());
+    let mut logs = Vec::with_capacity(partitions.len());
     for at in partitions {
         let log = LogOffsets {
             start: known(&starts, &at).map_or(0, |f| f.offset),
             end: known(&ends, &at).map_or(0, |f| f.offset),
             at_time: known(&times, &at),
         };
-        let current = committed.get(&at).copied();
-        let (new, time_ms, note) = target(to, &at, current, log)?;
-        moves.push(OffsetReset { topic: at.0, partition: at.1, committed: current, new, time_ms, note });
+        logs.push((at, log));
     }
-    Ok(moves)
+    Ok(logs)
 }
 
 async fn partitions(
@@ -256,10 +296,13 @@ async fn partitions(
         }
         (Scope::Committed, _) => return Ok(committed.keys().cloned().collect()),
     };
+
+    cluster.recent_metadata(&Vec::from_iter(topics.iter().map(|(name, _)| name.clone()))).await?;
+
     let mut all = BTreeSet::new();
     let mut missing = Vec::new();
     for (name, wanted) in topics {
-        let known = cluster.topic(&name, true).await?.partitions;
+        let known = cluster.topic(&name, false).await?.partitions;
         match wanted {
             None => all.extend(known.iter().map(|p| (name.clone(), p.index))),
             Some(wanted) => {

@@ -7,8 +7,9 @@ use serde::{Deserialize, Serialize};
 
 use super::delete_offsets;
 use super::reset::check_inactive;
+use super::{ListedGroup, committed_by_listed};
 use crate::{OpsError, Result};
-use logbus_client::{At, ClientError, Cluster, CommittedOffset, ErrorKind, Topics};
+use logbus_client::{At, ClientError, Cluster, Committed, CommittedOffset, ErrorKind};
 use logbus_model::plural;
 use logbus_model::{ErrorCode, TimestampMs};
 
@@ -109,7 +110,41 @@ impl SavedOffsets {
 /// # Errors
 /// Returns [`OpsError`] if the coordinator is unreachable or returns an error for a requested partition.
 pub async fn save(cluster: &Cluster, group: &str, only: Option<&[At]>) -> Result<SavedOffsets> {
-    let committed = match cluster.committed(group, only).await {
+    let (committed, metadata) = tokio::join!(cluster.committed(group, only), cluster.recent_metadata(&[]));
+    let offsets = saved_offsets(group, committed, only)?;
+
+    Ok(SavedOffsets {
+        kind: KIND.to_owned(),
+        cluster_id: metadata?.cluster_id,
+        group: group.to_owned(),
+        taken_ms: TimestampMs::now().0,
+        offsets,
+    })
+}
+
+/// Returns all committed offsets of each listed group, with batched requests to each coordinator.
+///
+/// # Errors
+/// As for [`save`], if any group fails.
+#[doc(hidden)]
+pub async fn offsets_of_listed(
+    cluster: &Cluster,
+    listed: &[ListedGroup],
+) -> Result<BTreeMap<String, Vec<SavedOffset>>> {
+    let mut by_group = BTreeMap::new();
+    for (group, committed) in committed_by_listed(cluster, listed).await {
+        let offsets = saved_offsets(&group, committed, None)?;
+        by_group.insert(group, offsets);
+    }
+    Ok(by_group)
+}
+
+fn saved_offsets(
+    group: &str,
+    committed: Result<Committed, ClientError>,
+    only: Option<&[At]>,
+) -> Result<Vec<SavedOffset>> {
+    let committed = match committed {
         Err(e) if e.code() == Some(ErrorCode::GroupIdNotFound) => BTreeMap::new(),
         result => result?,
     };
@@ -133,13 +168,7 @@ pub async fn save(cluster: &Cluster, group: &str, only: Option<&[At]>) -> Result
             found => offsets.push(saved(&at, found.and_then(|c| c.as_ref().ok()))),
         }
     }
-    Ok(SavedOffsets {
-        kind: KIND.to_owned(),
-        cluster_id: cluster.metadata(Topics::None).await?.cluster_id,
-        group: group.to_owned(),
-        taken_ms: TimestampMs::now().0,
-        offsets,
-    })
+    Ok(offsets)
 }
 
 /// Returns the changes that [`restore`] would make, without applying them.
@@ -148,7 +177,7 @@ pub async fn save(cluster: &Cluster, group: &str, only: Option<&[At]>) -> Result
 /// Returns [`OpsError::Blocked`] if the offsets are from another cluster, or [`OpsError::Client`] if the coordinator is
 /// unreachable.
 pub async fn diff(cluster: &Cluster, saved: &SavedOffsets) -> Result<Vec<Restored>> {
-    let current_id = cluster.metadata(Topics::None).await?.cluster_id;
+    let current_id = cluster.recent_metadata(&[]).await?.cluster_id;
     if let (Some(current_id), Some(saved_id)) = (&current_id, &saved.cluster_id)
         && current_id != saved_id
     {

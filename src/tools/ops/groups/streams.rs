@@ -6,7 +6,7 @@ use serde::Serialize;
 
 use super::{DescribedGroup, Member, PartitionLag};
 use crate::{OpsError, Result};
-use logbus_client::{At, Broker, ClientError, Cluster, Isolation, OffsetAt, Target, Topics};
+use logbus_client::{At, Broker, ClientError, Cluster, Isolation, OffsetAt, Target};
 use logbus_model::{CollectRows as _, ErrorCode};
 use logbus_wire::messages::streams_group_describe::{self as wire, StreamsGroupDescribeRequest, TopologyDescription};
 
@@ -98,7 +98,7 @@ pub struct TaskIds {
 /// [`ClientError::Unsupported`] if the cluster does not support streams groups.
 pub async fn describe(cluster: &Cluster, group: &str) -> Result<StreamsGroup, ClientError> {
     let id = cluster.coordinator(group).await?;
-    let brokers = cluster.metadata(Topics::None).await?.brokers;
+    let brokers = cluster.recent_metadata(&[]).await?.brokers;
     let found = send_describe_request(cluster, group, false).await?;
     let address = brokers.get(&id).map(Broker::address).unwrap_or_default();
     Ok(from_response(found, id, address))

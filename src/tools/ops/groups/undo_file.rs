@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use super::origin::Origin;
 use super::saved::{self, SavedOffsets};
 use crate::{OpsError, Result, undo};
-use logbus_client::{At, Cluster, Topics, read_text};
+use logbus_client::{At, Cluster, read_text};
 
 fn file_label(group: &str) -> String {
     format!("reset-{group}")
@@ -42,7 +42,7 @@ pub async fn last(cluster: &Cluster, group: &str) -> Result<Option<SavedOffsets>
 /// Like [`last`], and also returns the file.
 #[doc(hidden)]
 pub async fn last_file(cluster: &Cluster, group: &str) -> Result<Option<(PathBuf, SavedOffsets)>> {
-    let cluster_id = cluster.metadata(Topics::None).await?.cluster_id;
+    let cluster_id = cluster.recent_metadata(&[]).await?.cluster_id;
     for file in undo::files(&file_label(group)) {
         let saved = read(&file)?;
         // File names allow fewer characters than group IDs, so different groups may map to the same name.
@@ -71,10 +71,11 @@ fn read(file: &Path) -> Result<SavedOffsets> {
 /// # Errors
 /// Returns [`OpsError`] if the offsets cannot be fetched, or if the file already exists or cannot be written.
 pub async fn write(cluster: &Cluster, group: &str, partitions: &[At], file: Option<&Path>) -> Result<PathBuf> {
-    let saved = save_existing(cluster, group, partitions).await?;
     let mut topics: Vec<String> = partitions.iter().map(|(topic, _)| topic.clone()).collect();
     topics.dedup();
-    let origin = Origin::of(cluster, &topics).await?;
+    let (saved, origin) = tokio::join!(save_existing(cluster, group, partitions), Origin::of(cluster, &topics));
+    let (saved, origin) = (saved?, origin?);
+
     // Never overwrite: an existing undo file may be the only record of earlier offsets.
     let created = match file {
         Some(path) => File::create_new(path).map(|file| (path.to_owned(), file)).map_err(|e| (path.to_owned(), e)),

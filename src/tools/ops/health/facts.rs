@@ -22,8 +22,11 @@ use logbus_client::{At, Cluster, Metadata, Target, Topics, api_versions_request}
 use logbus_model::{CollectRows as _, SortRows as _, TimestampMs};
 use logbus_tasks::JoinSet;
 
-/// Minimum number of requests for a latency percentile.
-const MIN_PROBE_REQUESTS: usize = 20;
+/// Number of requests for a latency percentile, even if the sample is over.
+const PROBE_REQUESTS: usize = 20;
+/// On a slow link, the probe ends after this time if it has sent `MIN_PROBE_REQUESTS`.
+const MAX_PROBE_TIME: Duration = Duration::from_millis(300);
+const MIN_PROBE_REQUESTS: usize = 5;
 /// Maximum number of probe requests in flight. With more, the latencies would measure this process and not the brokers.
 const MAX_PROBES_IN_FLIGHT: usize = 64;
 /// Minimum time between two ISR polls.
@@ -294,6 +297,12 @@ fn changed_isrs(first: &Metadata, second: &Metadata) -> Vec<At> {
     changed
 }
 
+/// Returns whether a probe that has sent so many requests in this time goes on.
+fn needs_probe(requests: usize, elapsed: Duration, sample: Duration) -> bool {
+    let wanted = if elapsed < MAX_PROBE_TIME { PROBE_REQUESTS } else { MIN_PROBE_REQUESTS };
+    requests < wanted || elapsed < sample
+}
+
 /// Measures the latency of small sequential requests, to all brokers concurrently.
 async fn probe(cluster: &Cluster, brokers: &[i32], sample: Duration) -> BTreeMap<i32, Vec<f64>> {
     let mut probes = JoinSet::new();
@@ -306,7 +315,7 @@ async fn probe(cluster: &Cluster, brokers: &[i32], sample: Duration) -> BTreeMap
             let request = api_versions_request();
             let started = Instant::now();
             let mut times = Vec::new();
-            while times.len() < MIN_PROBE_REQUESTS || started.elapsed() < sample {
+            while needs_probe(times.len(), started.elapsed(), sample) {
                 let Ok(connection) = cluster.connection(Target::Broker(id)).await else { break };
                 let permit = permits.acquire().await;
                 let sent = Instant::now();
@@ -315,7 +324,7 @@ async fn probe(cluster: &Cluster, brokers: &[i32], sample: Duration) -> BTreeMap
                 }
                 times.push(sent.elapsed().as_secs_f64() * 1e3);
                 drop(permit);
-                if times.len() >= MIN_PROBE_REQUESTS {
+                if times.len() >= PROBE_REQUESTS {
                     tokio::time::sleep(Duration::from_millis(10)).await;
                 }
             }

@@ -47,8 +47,9 @@ pub struct UnavailableCoordinator {
 /// Samples a cluster.
 #[doc(hidden)]
 pub async fn inspect(cluster: &Cluster, sampling: Sampling) -> Result<Inspection> {
-    let Gathered { facts, gaps, unregistered, metadata, unprotected } = gather_with_gaps(cluster, sampling).await?;
-    let visibility = cluster.visibility().await?;
+    let (gathered, visibility) = tokio::join!(gather_with_gaps(cluster, sampling), cluster.visibility());
+    let Gathered { facts, gaps, unregistered, metadata, unprotected } = gathered?;
+    let visibility = visibility?;
     let lists_fenced_brokers = cluster.supports(Capability::FencedBrokers).await?;
     let recoveries = recoveries(cluster, &facts).await;
 
@@ -56,8 +57,8 @@ pub async fn inspect(cluster: &Cluster, sampling: Sampling) -> Result<Inspection
     let mut compacted_topics = None;
     // Otherwise these requests would time out.
     if facts.evidence.has_controller() || facts.under_min_isr.is_some() {
-        unavailable_coordinators = coordinators(cluster, &facts).await;
-        compacted_topics = compacted(cluster, &facts).await;
+        (unavailable_coordinators, compacted_topics) =
+            tokio::join!(coordinators(cluster, &facts), compacted(cluster, &facts));
     }
 
     let lag_coverage = LagCoverage::of(&facts, gaps, visibility);

@@ -11,8 +11,7 @@ use tokio::time::{Instant, timeout};
 
 use super::rebalances::Timeline;
 use logbus_client::{
-    At, ClientError, Cluster, Consumer, ConsumerConfig, ErrorKind, Isolation, OffsetAt, Permission, StartAt, Topics,
-    assignor,
+    At, ClientError, Cluster, Consumer, ConsumerConfig, ErrorKind, Isolation, OffsetAt, Permission, StartAt, assignor,
 };
 use logbus_lag::{ABANDONED_MS, GroupHistory, HISTORY_MS, ReadError};
 use logbus_model::{CollectRows, ErrorCode, OFFSETS_TOPIC, TimestampMs, partition_for_coordinator};
@@ -87,7 +86,7 @@ pub(super) async fn read_back(cluster: &Cluster, groups: &[&str], extent: Extent
 
 /// Returns the recent rebalances of a group that reads `topics`, or `None` if its records cannot all be read.
 pub async fn timeline(cluster: &Cluster, group: &str, topics: &[String]) -> Option<Timeline> {
-    let metadata = cluster.metadata(Topics::Named(topics)).await.ok()?;
+    let metadata = cluster.recent_metadata(topics).await.ok()?;
     let names = metadata.topics.into_values().map(|topic| (topic.id, topic.name)).collect();
     let mut timeline = Timeline::default();
     let mut is_decoded = true;
@@ -124,7 +123,7 @@ async fn read_into(
         return Err(ReadError::Denied);
     }
 
-    let metadata = request(cluster, cluster.metadata(Topics::Named(&[OFFSETS_TOPIC.to_owned()]))).await?;
+    let metadata = request(cluster, cluster.recent_metadata(&[OFFSETS_TOPIC.to_owned()])).await?;
     let topic = metadata.topics.get(OFFSETS_TOPIC).ok_or(ReadError::Unavailable)?;
     if topic.error == ErrorCode::TopicAuthorizationFailed {
         return Err(ReadError::Denied);
@@ -211,9 +210,7 @@ async fn plan(cluster: &Cluster, partitions: Vec<i32>, extent: Extent) -> Result
         let wanted: Vec<_> = partitions.iter().map(|index| (offsets_partition(*index), at)).collect();
         request(cluster, cluster.list_offsets(wanted, Isolation::ReadUncommitted))
     };
-    // The end comes first, so that a record that is appended in between is not missed.
-    let ends = list(OffsetAt::Latest).await?;
-    let firsts = list(OffsetAt::Time(since)).await?;
+    let (ends, firsts) = tokio::try_join!(list(OffsetAt::Latest), list(OffsetAt::Time(since)))?;
     let limit = (extent.max_records / partitions.len().max(1) as i64).min(extent.max_per_partition);
     let scan = |index: &i32| {
         let at = offsets_partition(*index);

@@ -6,7 +6,7 @@ use super::Activity;
 use super::commit_log::{self, Extent};
 use crate::groups::{DescribedGroup, PartitionLag};
 use crate::{OpsError, Refusal, Result};
-use logbus_client::{At, Cluster, FoundOffset, Isolation, OffsetAt, Topics};
+use logbus_client::{At, Cluster, FoundOffset, Isolation, OffsetAt};
 use logbus_lag::{GroupHistory, NextRecord, Policy};
 use logbus_model::{CollectRows as _, ErrorCode, OFFSETS_TOPIC, TimestampMs};
 
@@ -140,7 +140,7 @@ pub(super) async fn arrival_rates(cluster: &Cluster, rows: &[&PartitionLag]) -> 
 
 /// Reports partitions of the offsets topic without a leader. No broker lists their groups, and none returns an error.
 pub(crate) async fn missing_coordinators(cluster: &Cluster) -> Result<Option<(String, OpsError)>> {
-    let metadata = cluster.metadata(Topics::Named(&[OFFSETS_TOPIC.to_owned()])).await?;
+    let metadata = cluster.recent_metadata(&[OFFSETS_TOPIC.to_owned()]).await?;
     let offline = metadata.topics.values().flat_map(|topic| &topic.partitions).filter(|p| p.leader < 0).count();
     let subject = "some groups".to_owned();
     let message = format!("their coordinator is unavailable (offline partitions of {OFFSETS_TOPIC}: {offline})");

@@ -1,15 +1,17 @@
 //! Measures groups: polls them once, reads their history, and polls again those that need it.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use super::commit_log::{self, Extent};
 use super::sample::SampledGroup;
 use super::waiting::find_unread;
-use super::{AssessedLag, Lags, TopicDeliveries, evidence, held_back, missing_coordinators};
-use crate::groups::{self, Deliveries, DescribedGroup, ListedGroup, PartitionLag, ReportedDeliveries};
+use super::{AssessedLag, Lags, TopicDeliveries, Unread, evidence, held_back, missing_coordinators};
+use crate::groups::{self, Deliveries, DescribedGroup, ListedGroup, PartitionLag, Partitions, ReportedDeliveries};
+use crate::transactions::HeldBack;
 use crate::{OpsError, Result};
-use logbus_client::{At, BoxFuture, Cluster};
+use logbus_client::{At, BoxFuture, ClientError, Cluster, Topics};
 use logbus_lag::{GroupHistory, Policy};
 use logbus_model::{CollectRows, TimestampMs};
 
@@ -111,6 +113,7 @@ pub fn measure<'a>(cluster: &'a Cluster, query: Query<'a>) -> BoxFuture<'a, Resu
             polled_members: HashMap::new(),
             arrival: BTreeMap::new(),
             denied_topics: BTreeSet::new(),
+            records: HashMap::new(),
         };
         let started = run.first_poll().await?;
         run.sample(started).await?;
@@ -140,15 +143,29 @@ struct Run<'a> {
     arrival: BTreeMap<At, f64>,
     /// The topics whose records may not be read.
     denied_topics: BTreeSet<String>,
+    /// By slot, what the logs have shown about each group's current rows.
+    records: HashMap<usize, RecordEvidence>,
+}
+
+/// The first unread record of each of a group's partitions, and the transactions that block them.
+struct RecordEvidence {
+    unread: BTreeMap<At, Unread>,
+    held: Arc<BTreeMap<At, HeldBack>>,
+}
+
+/// The groups of a query, and the rows of each.
+struct FirstPoll {
+    described: Vec<DescribedGroup>,
+    offsets: Vec<Result<Vec<PartitionLag>>>,
+    started: Instant,
+    /// The same time in milliseconds since the epoch.
+    at: i64,
 }
 
 impl Run<'_> {
     /// Returns the time of the poll.
     async fn first_poll(&mut self) -> Result<Instant> {
-        let described = self.describe().await?;
-        let started = Instant::now();
-        let at = TimestampMs::now().0;
-        let offsets = groups::offsets_of(self.cluster, &described).await?;
+        let FirstPoll { described, offsets, started, at } = self.poll_wanted_groups().await?;
         for (group, rows) in described.into_iter().zip(offsets) {
             match rows {
                 Ok(rows)
@@ -165,7 +182,6 @@ impl Run<'_> {
         let mut open = Vec::from_iter(0..self.groups.len());
         self.note_members(&open);
         if open.len() > FEW_GROUPS {
-            self.estimate_arrivals(&open).await;
             self.gather(&open, true).await;
             self.groups.iter_mut().for_each(SampledGroup::settle_if_prompt);
             open.retain(|slot| !self.groups[*slot].is_settled);
@@ -173,7 +189,6 @@ impl Run<'_> {
 
         self.read_histories(&open).await;
         self.add_uncommitted(&open).await?;
-        self.estimate_arrivals(&open).await;
         self.gather(&open, true).await;
 
         // Among busy groups, the latest commits may not reach back to the departure of a topic's consumer.
@@ -184,34 +199,53 @@ impl Run<'_> {
         Ok(started)
     }
 
-    /// Estimates the arrival rate of the groups' partitions that have no estimate yet.
-    async fn estimate_arrivals(&mut self, slots: &[usize]) {
-        let rows = slots.iter().flat_map(|slot| &self.groups[*slot].rows);
-        let rows = Vec::from_iter(rows.filter(|row| !self.arrival.contains_key(&row.at())));
-        if !rows.is_empty() {
-            let rates = evidence::arrival_rates(self.cluster, &rows).await;
-            self.arrival.extend(rates);
-        }
+    async fn poll_wanted_groups(&mut self) -> Result<FirstPoll> {
+        let Some(names) = self.query.groups else { return self.poll_all_groups().await };
+
+        let described = groups::describe_any(self.cluster, names).await?;
+        let described = self.without_failed(described);
+
+        let started = Instant::now();
+        let at = TimestampMs::now().0;
+        let offsets = groups::offsets_of(self.cluster, &described).await?;
+        Ok(FirstPoll { described, offsets, started, at })
     }
 
-    async fn describe(&mut self) -> Result<Vec<DescribedGroup>> {
-        let described = match self.query.groups {
-            Some(names) => groups::describe_any(self.cluster, names).await?,
-            None => {
-                let (listed, silent) = groups::list_consuming(self.cluster).await?;
-                self.failures.extend(silent.into_iter().map(|(id, why)| {
-                    let subject = format!("groups of broker {id}");
-                    (subject.clone(), why.about(subject))
-                }));
-                self.failures.extend(missing_coordinators(self.cluster).await?);
-                let is_reader =
-                    |g: &ListedGroup| matches!(g.protocol_type.as_str(), "consumer" | "share" | "streams" | "");
-                groups::describe_listed(self.cluster, &Vec::from_iter(listed.into_iter().filter(is_reader))).await?
+    async fn poll_all_groups(&mut self) -> Result<FirstPoll> {
+        // The following steps need the leaders of most topics.
+        let (listed, metadata) = tokio::join!(groups::list_consuming(self.cluster), self.cluster.metadata(Topics::All));
+        let (mut listed, silent) = listed?;
+        metadata?;
+
+        self.failures.extend(silent.into_iter().map(|(id, why)| {
+            let subject = format!("groups of broker {id}");
+            (subject.clone(), why.about(subject))
+        }));
+        self.failures.extend(missing_coordinators(self.cluster).await?);
+        listed.retain(|g: &ListedGroup| matches!(g.protocol_type.as_str(), "consumer" | "share" | "streams" | ""));
+
+        let started = Instant::now();
+        let at = TimestampMs::now().0;
+        let (described, committed) = tokio::join!(
+            groups::describe_listed(self.cluster, &listed),
+            groups::committed_by_listed(self.cluster, &listed)
+        );
+        let described = self.without_failed(described?);
+
+        let offsets = groups::rows_of(self.cluster, &described, &committed, Partitions::OfTopics).await?;
+        Ok(FirstPoll { described, offsets, started, at })
+    }
+
+    /// Records the groups that could not be described, and returns the others.
+    fn without_failed(&mut self, results: Vec<(String, Result<DescribedGroup, ClientError>)>) -> Vec<DescribedGroup> {
+        let mut described = Vec::with_capacity(results.len());
+        for (name, result) in results {
+            match result {
+                Ok(group) => described.push(group),
+                Err(error) => self.fail(&name, error.into()),
             }
-        };
-        let found =
-            |(name, result): (String, Result<_, _>)| result.map_err(|e| self.fail(&name, OpsError::from(e))).ok();
-        Ok(described.into_iter().filter_map(found).collect())
+        }
+        described
     }
 
     fn fail(&mut self, group: &str, error: OpsError) {
@@ -258,6 +292,7 @@ impl Run<'_> {
             let topics = history.uncommitted_topics(!group.members.is_empty(), now);
             if !group.is_share() && !topics.is_empty() {
                 self.groups[*slot].rows = group.uncommitted_offsets(self.cluster, topics).await?;
+                self.records.remove(slot);
             }
         }
         Ok(())
@@ -269,17 +304,34 @@ impl Run<'_> {
             return;
         }
 
-        let rows: Vec<Vec<PartitionLag>> = slots.iter().map(|slot| self.groups[*slot].rows.clone()).collect();
-        let groups = slots.iter().zip(&rows).map(|(slot, rows)| (&self.groups[*slot].group, rows.as_slice()));
-        let groups = Vec::from_iter(groups.filter(|_| has_new_history));
-        let (activities, unread, held) = tokio::join!(
-            evidence::summarize(self.cluster, &self.histories, &groups, self.query.policy),
+        let with_history = slots.iter().filter(|_| has_new_history).map(|slot| &self.groups[*slot]);
+        let with_history = Vec::from_iter(with_history.map(|sampled| (&sampled.group, sampled.rows.as_slice())));
+
+        // A lookup covers a limited number of records, so a group that got no age at all has another try.
+        let lacks_age = |known: &RecordEvidence| {
+            !known.unread.is_empty() && known.unread.values().all(|unread| unread.next.is_none())
+        };
+        let unknown = Vec::from_iter(slots.iter().copied().filter(|slot| self.records.get(slot).is_none_or(lacks_age)));
+        let rows = Vec::from_iter(unknown.iter().map(|slot| self.groups[*slot].rows.clone()));
+        let without_rate = Vec::from_iter(rows.iter().flatten().filter(|row| !self.arrival.contains_key(&row.at())));
+
+        let (activities, unread, held, rates) = tokio::join!(
+            evidence::summarize(self.cluster, &self.histories, &with_history, self.query.policy),
             find_unread(self.cluster, &rows, &mut self.denied_topics),
             held_back(self.cluster, rows.iter().flatten()),
+            evidence::arrival_rates(self.cluster, &without_rate),
         );
+
+        self.arrival.extend(rates);
+        let held = Arc::new(held);
+        for (slot, unread) in unknown.into_iter().zip(unread) {
+            self.records.insert(slot, RecordEvidence { unread, held: Arc::clone(&held) });
+        }
+
         let now = TimestampMs::now().0;
         for (index, slot) in slots.iter().enumerate() {
-            self.groups[*slot].set_evidence(activities.get(index).map(Vec::as_slice), &unread[index], &held, now);
+            let RecordEvidence { unread, held } = &self.records[slot];
+            self.groups[*slot].set_evidence(activities.get(index).map(Vec::as_slice), unread, held, now);
             self.groups[*slot].observe(&self.arrival);
         }
     }
@@ -362,6 +414,7 @@ impl Run<'_> {
                 }
             };
             self.groups[*slot].set_rows(rows, at);
+            self.records.remove(slot);
             self.groups[*slot].observe(&self.arrival);
         }
         Ok(())

@@ -10,7 +10,7 @@ use crate::cluster::Side;
 use crate::configs::{self, ConfigEntry, Resource, ResourceType, Source};
 use crate::reassign::requests::moving;
 use crate::{Result, groups, topics};
-use logbus_client::{Capability, Cluster, ErrorKind, Topics};
+use logbus_client::{Capability, Cluster, ErrorKind};
 use logbus_model::{CollectRows, ErrorCode};
 
 /// Maximum number of partitions per request.
@@ -80,7 +80,7 @@ pub struct Read {
 /// # Errors
 /// [`OpsError`] if the cluster is unreachable or does not serve a requested part.
 pub async fn read(cluster: &Cluster, kinds: Kinds) -> Result<Read> {
-    let metadata = cluster.metadata(Topics::None).await?;
+    let metadata = cluster.recent_metadata(&[]).await?;
     let mut read = Read::default();
     let mut skipped = Skipped { is_allowed: kinds.lenient, messages: Vec::new() };
     read.now.cluster = metadata.cluster_id;

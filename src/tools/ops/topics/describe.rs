@@ -258,7 +258,7 @@ pub async fn problems(
     topics: &[DescribedTopic],
     wanted: &[PartitionProblem],
 ) -> Result<Vec<Problem>> {
-    let live: BTreeSet<i32> = cluster.metadata(Topics::None).await?.brokers.into_keys().to_set();
+    let live: BTreeSet<i32> = cluster.recent_metadata(&[]).await?.brokers.into_keys().to_set();
     let needs_min_isr = wanted.iter().any(|p| matches!(p, PartitionProblem::UnderMinIsr | PartitionProblem::AtMinIsr));
     let mut found = Vec::new();
     for topic in topics {

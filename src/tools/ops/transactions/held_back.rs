@@ -78,9 +78,19 @@ pub async fn held_back_by_anyone(cluster: &Cluster, partitions: &[At]) -> Result
     let mut held = BTreeMap::new();
     for batch in batches(partitions, partitions.len()) {
         let latest = || batch.iter().map(|at| (at.clone(), OffsetAt::Latest)).collect::<Vec<_>>();
-        // Keep this order, so that records appended between the two requests do not look blocked.
-        let ends = cluster.list_offsets(latest(), Isolation::ReadUncommitted).await?;
-        let mut stable = cluster.list_offsets(latest(), Isolation::ReadCommitted).await?;
+        let (ends, mut stable) = tokio::try_join!(
+            cluster.list_offsets(latest(), Isolation::ReadUncommitted),
+            cluster.list_offsets(latest(), Isolation::ReadCommitted)
+        )?;
+
+        // Records that were appended between the two requests look blocked, unless the stable offset is the later one.
+        let is_short = |at: &At| match (stable.get(at), ends.get(at)) {
+            (Some(Ok(stable)), Some(Ok(end))) => stable.offset < end.offset,
+            _ => false,
+        };
+        let again = Vec::from_iter(latest().into_iter().filter(|(at, _)| is_short(at)));
+        stable.extend(cluster.list_offsets(again, Isolation::ReadCommitted).await?);
+
         for (at, end) in ends {
             let stable = stable.remove(&at).unwrap_or(Err(ErrorCode::UnknownServerError));
             match end.and_then(|end| Ok((stable?.offset, end.offset))) {

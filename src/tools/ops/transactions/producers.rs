@@ -6,7 +6,7 @@ use std::iter::once;
 use serde::Serialize;
 
 use crate::{Refusal, Result};
-use logbus_client::{At, Cluster, Target};
+use logbus_client::{At, BoxFuture, Cluster, Target, side_by_side};
 use logbus_model::{CollectRows, ErrorCode};
 use logbus_wire::messages::describe_producers::{DescribeProducersRequest, DescribeProducersResponse, TopicRequest};
 
@@ -58,6 +58,8 @@ pub async fn describe_producers(
             led
         }
     };
+
+    let mut requests: Vec<BoxFuture<'_, _>> = Vec::new();
     for (id, partitions) in by_broker {
         let mut topics: BTreeMap<String, Vec<i32>> = BTreeMap::new();
         for (topic, partition) in partitions.iter().cloned() {
@@ -65,7 +67,11 @@ pub async fn describe_producers(
         }
         let topic = |(name, partition_indexes)| TopicRequest { name, partition_indexes };
         let request = DescribeProducersRequest { topics: topics.into_iter().map(topic).collect() };
-        match cluster.request(Target::Broker(id), &request).await {
+        requests.push(Box::pin(async move { (partitions, cluster.request(Target::Broker(id), &request).await) }));
+    }
+
+    for (partitions, response) in side_by_side(requests).await {
+        match response {
             Ok(response) => found.extend(parse_response(response)),
             Err(silent) if broker.is_none() && silent.is_unreachable() => {
                 let refusal = Refusal { code: ErrorCode::LeaderNotAvailable, message: Some(silent.to_string()) };

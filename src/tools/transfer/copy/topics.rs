@@ -75,8 +75,8 @@ pub async fn match_topics(
 /// # Errors
 /// Fails if one does not respond.
 pub async fn is_same_cluster(one: &Cluster, other: &Cluster) -> Result<bool> {
-    let mine = one.metadata(Topics::None).await?;
-    let theirs = other.metadata(Topics::None).await?;
+    let mine = one.recent_metadata(&[]).await?;
+    let theirs = other.recent_metadata(&[]).await?;
     if mine.cluster_id != theirs.cluster_id {
         return Ok(false);
     }
@@ -312,7 +312,7 @@ impl TopicPair {
             contents.age_ms = times.into_values().filter_map(written).min().map(|ms| TimestampMs::now().0 - ms);
         }
         if depends_on("retention.bytes") && job.filter.is_empty() {
-            let brokers: Vec<i32> = job.source.metadata(Topics::None).await?.brokers.into_keys().collect();
+            let brokers: Vec<i32> = job.source.recent_metadata(&[]).await?.brokers.into_keys().collect();
             let logs = log_size::measure(&job.source, &partitions, &brokers).await?;
             contents.partition_bytes = logs.partitions.values().filter_map(|log| log.size.bytes()).max();
         }

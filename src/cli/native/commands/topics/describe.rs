@@ -100,10 +100,6 @@ impl Args {
             let shows_groups = self.names.len() == 1 && self.output.is_table();
             let operation = async |cluster: Cluster| {
                 reporter.note_view(view(&cluster, &self.names).await?);
-                if shows_groups {
-                    // Connect and measure the round trip before the timeout for the groups starts.
-                    cluster.metadata(Topics::None).await?;
-                }
                 let readers = async {
                     if shows_groups {
                         readers::find_within(&cluster, &self.names, GROUPS_TIMEOUT).await.0
@@ -219,9 +215,13 @@ async fn fetch_topics(
     cluster: &Cluster,
     names: Option<&[String]>,
 ) -> Result<(Vec<TopicView>, Vec<(String, Refusal)>), OpsError> {
-    let (described, refused) = split(topics::describe(cluster, names, 2000).await?);
-    let found: Vec<String> = described.iter().map(|t| t.name.clone()).collect();
-    let metadata = cluster.metadata(Topics::Named(&found)).await?;
+    let (described, metadata) = tokio::join!(
+        topics::describe(cluster, names, 2000),
+        cluster.metadata(names.map_or(Topics::All, Topics::Named))
+    );
+    let (described, refused) = split(described?);
+    let metadata = metadata?;
+
     let all: Vec<(String, i32)> =
         described.iter().flat_map(|t| t.partitions.iter().map(|p| (t.name.clone(), p.partition))).collect();
     let tiered: Vec<_> = described.iter().filter_map(|t| TieredTopic::from_entries(&t.name, &t.configs)).collect();

@@ -48,7 +48,7 @@ impl Copier {
         if job.keeps_rest {
             let cluster = match is_same_cluster(&job.source, &job.destination).await? {
                 true => state::SAME_CLUSTER.to_owned(),
-                false => job.destination.metadata(Topics::None).await?.cluster_id.unwrap_or_default(),
+                false => job.destination.recent_metadata(&[]).await?.cluster_id.unwrap_or_default(),
             };
             let is_by_content =
                 job.filter.key.is_some() || job.filter.key_regex.is_some() || !job.filter.headers.is_empty();
