@@ -24,6 +24,7 @@ pub use self::steps::{SetupStep, SetupSteps};
 pub use self::versions::BrokerVersions;
 use self::versions::max_version_with_topic_names;
 use super::security::{Carrier, TlsFailure};
+use super::unresponsive::Probed;
 use super::{BoxFuture, ClientConfig, ClientError, Guard, Result, capabilities};
 use logbus_route::io_error_text;
 use logbus_wire::api::ApiKey;
@@ -82,6 +83,8 @@ struct Shared {
     expires: OnceLock<Instant>,
     /// The config for probing the broker when a response is late. `None` disables probing.
     probe_config: Option<Box<ClientConfig>>,
+    /// The latest probe. Its lock lets one late request probe for all.
+    last_probe: tokio::sync::Mutex<Option<Probed>>,
     /// The time at which the broker stopped responding, set when the connection is abandoned.
     unresponsive_since: OnceLock<Instant>,
     /// The broker ID that the peer has not contradicted.
@@ -281,6 +284,10 @@ impl Connection {
     pub(super) fn probe_settings(&self) -> Option<(&ClientConfig, Duration)> {
         let config = self.shared.probe_config.as_deref()?;
         Some((config, config.patience?))
+    }
+
+    pub(super) fn last_probe(&self) -> &tokio::sync::Mutex<Option<Probed>> {
+        &self.shared.last_probe
     }
 
     /// Closes the connection to a broker that has been unresponsive since `since`.

@@ -121,6 +121,8 @@ pub struct Consumer {
     next_commit: Option<Instant>,
     dirty: bool,
     stale: bool,
+    /// Whether a poll sends the next fetch before it returns its records.
+    prefetches: bool,
     pause_until: Option<Instant>,
     /// An error to return after the records that were fetched with it have been delivered.
     failed: Option<ClientError>,
@@ -151,6 +153,15 @@ impl Consumer {
             consumer.positions = consumer.resolve(at).await?;
             Ok(consumer)
         })
+    }
+
+    /// Fetches only during a poll. This suits a short read on shared connections, because a fetch that is abandoned at
+    /// its end makes the next request reconnect.
+    #[doc(hidden)]
+    #[must_use]
+    pub const fn without_prefetch(mut self) -> Consumer {
+        self.prefetches = false;
+        self
     }
 
     /// Creates a consumer that subscribes to these topics as a member of the configured group.
@@ -192,6 +203,7 @@ impl Consumer {
             next_commit: None,
             dirty: false,
             stale: false,
+            prefetches: true,
             pause_until: None,
             failed: None,
             next_offset_lookup: None,
@@ -279,7 +291,9 @@ impl Consumer {
                     if !records.is_empty() {
                         // Prefetch while the caller processes these records. They already count as consumed, so an error
                         // must not replace them. The next poll hits the error again.
-                        let _ = self.send_fetches().await;
+                        if self.prefetches {
+                            let _ = self.send_fetches().await;
+                        }
                         return Ok(records);
                     }
                 }

@@ -4,7 +4,7 @@ use futures_util::future::join_all;
 
 use crate::BoxFuture;
 
-/// Maximum number of requests at a time. The client probes a broker on a new connection for each one that is late.
+/// Maximum number of requests at a time. A broker handles those of a connection in turn, and each one's timeout runs.
 const MAX_AT_ONCE: usize = 32;
 
 /// Runs the futures concurrently on this task, and returns their results in order.

@@ -142,7 +142,7 @@ impl Connection {
                 let found = tokio::select! {
                     biased;
                     answer = &mut response => return answer,
-                    found = probe(self.address().to_owned(), config.clone(), timeout - timeout / FIRST_PROBE_DIVISOR, needs_controller) => found,
+                    found = self.shared_probe(config, timeout - timeout / FIRST_PROBE_DIVISOR, needs_controller) => found,
                 };
                 match found {
                     ProbeResult::Healthy => {}
@@ -163,9 +163,36 @@ impl Connection {
             }
         })
     }
+
+    /// Probes the broker, unless the probe of another late request ends meanwhile. A probe for the controller takes
+    /// longer, and is not shared.
+    async fn shared_probe(&self, config: &ClientConfig, timeout: Duration, needs_controller: bool) -> ProbeResult {
+        let run = || probe(self.address().to_owned(), config.clone(), timeout, needs_controller);
+        if needs_controller {
+            return run().await;
+        }
+
+        let wanted_at = Instant::now();
+        let mut last = self.last_probe().lock().await;
+        if let Some(probed) = last.filter(|probed| probed.ended_at >= wanted_at) {
+            return probed.result;
+        }
+
+        let result = run().await;
+        *last = Some(Probed { result, ended_at: Instant::now() });
+        result
+    }
+}
+
+/// A probe that has ended.
+#[derive(Clone, Copy)]
+pub(super) struct Probed {
+    result: ProbeResult,
+    ended_at: Instant,
 }
 
 /// The result of probing a broker on a second connection.
+#[derive(Clone, Copy)]
 enum ProbeResult {
     /// The broker responds to other requests, so it is still working on this one.
     Healthy,

@@ -113,6 +113,10 @@ impl Args {
         if self.quiet {
             client.guard.set_notice(None);
         }
+        if self.properties.iter().any(|(name, _)| name.starts_with("print.")) {
+            note!("hint: --format selects what is printed, as in --format '{{key}}: {{value}}'");
+        }
+
         let mut config = ConsumerConfig::from_properties(&properties)?;
         config.group = self.group(config.group.take())?;
         if self.read_committed {

@@ -93,7 +93,7 @@ pub(super) const COMMANDS: &[Row] = &[
     similar("", "reset-offsets|seek", "groups reset-offsets"),
     similar("", "reassign|reassign-partitions", "partitions reassign plan --balance"),
     similar("", "rebalance", "brokers rebalance"),
-    similar("", "leader-election", "partitions elect"),
+    similar("", "leader-election|leaders elect|elect-leaders", "partitions elect"),
     same("", "api-versions|broker-api-versions", "brokers api-versions"),
     similar("", "mirror", "copy"),
     similar("", "restore", "backup restore"),
@@ -160,6 +160,7 @@ pub(super) const COMMANDS: &[Row] = &[
     same("brokers|broker", "alter-config|update-config", "configs unset --broker {}")
         .beside("--delete-config|--delete"),
     same("brokers|broker", "alter-config|update-config|set-config|config set|configs set", "configs set --broker {}"),
+    same("brokers|broker", "alter|config", "configs set --broker {}").beside("--set|--config|--add-config"),
     same("brokers|broker", "unset-config|delete-config|config unset|config delete", "configs unset --broker {}"),
     same("brokers|broker", "config get|config describe|get-config|describe-config", "configs describe --broker {}"),
     same("brokers|broker", "config|configs", "configs describe --broker {}"),
@@ -229,8 +230,8 @@ const CREATE_OR_ALTER: &str = "topics create|topics alter";
 const RESET: &str = "groups reset-offsets";
 const PRINT_KEYS: &str = "--print-keys|--print-key|--show-keys|--show-key|--keys|-k";
 const PRINT_HEADERS: &str = "--print-headers|--show-headers|--headers";
-const PRINT_MORE: &str =
-    "--print-timestamps|--print-offsets|--print-partitions|--metadata|--meta|--pretty|--verbose|-v";
+const PRINT_MORE: &str = "--print-timestamps|--print-timestamp|--show-timestamps|--timestamps|--print-offsets|--print-offset|\
+    --show-offsets|--print-partitions|--print-partition|--metadata|--meta|--pretty|--verbose|-v";
 const ADDRESS: &str = "-b X|--bootstrap-server X|--bootstrap-servers X|--brokers X";
 
 /// Options. The scope is the start of a command, or empty for all. A row applies only where the command has our option.
@@ -271,6 +272,7 @@ pub(super) const OPTIONS: &[Row] = &[
     same(CONSUME, PRINT_HEADERS, r"--format {headers}\t{key}\t{value}").beside(PRINT_KEYS),
     same(CONSUME, PRINT_HEADERS, r"--format {headers}\t{value}"),
     same(CONSUME, PRINT_KEYS, r"--format {key}\t{value}"),
+    same(CONSUME, "--print-values|--print-value", ""),
     same(CONSUME, "-K X|--key-separator X", "--format {key}{}{value}"),
     similar(CONSUME, "--filter X|--search X|--match X|--contains X", "--grep {}"),
     similar(CONSUME, "--avro|--protobuf|--decode|--use-schema-registry", "--schema-registry URL"),
@@ -331,6 +333,7 @@ pub(super) const OPTIONS: &[Row] = &[
     same("offsets get", "--time -3", "--at max-timestamp"),
     similar("offsets get", "--time -N", "--at earliest-local").note("`--help` lists the other positions"),
     same("offsets get", "--time X|--timestamp X|--datetime X", "--at {}"),
+    similar("partitions elect", "--preferred|--election-type preferred", "--all").note("you can also name partitions"),
     // Configs and quotas.
     same("configs", "--entity-type topics|--entity-type brokers|--entity-type groups", ""),
     same("configs", "--entity-name X", "--topic {}").beside("topics"),

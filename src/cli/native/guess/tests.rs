@@ -4,6 +4,7 @@ use super::row::Row;
 use super::table::{COMMANDS, NOUNS, OPTIONS};
 use super::translation::{applies_to, find_option};
 use super::*;
+use crate::effect::Effect;
 use crate::help::find;
 
 fn split(line: &str) -> Vec<String> {
@@ -88,6 +89,7 @@ fn sample_of_option(row: &Row, spelling: &str) -> String {
 fn sample_of_companion(row: &Row) -> String {
     match row.companions.and_then(|all| all.split('|').next()).unwrap_or_default() {
         entity @ ("topics" | "brokers" | "groups") => format!("--entity-type {entity}"),
+        "--set" => "--set a=1".to_owned(),
         option @ ("--delete-config" | "--topic" | "--group" | "-b" | "-n") => format!("{option} 1"),
         "json" => "--output json".to_owned(),
         flag => flag.to_owned(),
@@ -230,6 +232,8 @@ fn a_destructive_command_is_only_shown() {
         topics delete --prefix test- --yes => topics delete 'test-*'
         topics delete --regex old-.* => topics delete 'old-*'
         groups reset-offsets --group g --to-latest => groups reset-offsets g --to-latest
+        topics alter-config t --set retention.ms=1 => topics alter t --config retention.ms=1
+        configs alter t cleanup.policy=compact => configs set cleanup.policy=compact --topic t
         topics purge t => topics trim t --all
         topics alter --delete-config a t => configs unset a --topic t
         groups seek g --to start --topics t => groups reset-offsets g --to-earliest --topic t

@@ -60,7 +60,7 @@ impl Translation {
         translation.add_template(command, &Vec::from_iter(template));
         translation.positionals.append(&mut translation.appended);
 
-        let destroys = translation.effect == Effect::Destroys;
+        let destroys = translation.effect == Effect::Destroys || translation.changes_retention();
         let executes = |option: &Vec<String>| EXECUTE_OPTIONS.contains(&option[0].as_str());
         let is_dry_run = translation.options.iter().any(|option| option[0] == "--dry-run");
         translation.is_safe =
@@ -71,6 +71,17 @@ impl Translation {
             translation.options.retain(|option| !executes(option));
         }
         translation
+    }
+
+    /// Returns whether it changes a config that can delete existing records.
+    fn changes_retention(&self) -> bool {
+        let is_retention = |word: &String| {
+            let name = word.rsplit_once('=').map_or("", |(name, _)| name);
+            name.contains("retention.") || name.ends_with("cleanup.policy")
+        };
+
+        let mut words = self.positionals.iter().chain(self.options.iter().flatten());
+        ["configs set", "topics alter"].contains(&self.path.as_str()) && words.any(is_retention)
     }
 
     /// Returns whether it means exactly what the user has typed.

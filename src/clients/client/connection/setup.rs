@@ -92,6 +92,7 @@ impl Connection {
             guard: config.guard.clone(),
             expires: OnceLock::new(),
             probe_config: config.patience.map(|_| Box::new(config.clone())),
+            last_probe: tokio::sync::Mutex::default(),
             unresponsive_since: OnceLock::new(),
             node_id: OnceLock::new(),
         });

@@ -9,7 +9,7 @@ use crate::{Action, ActionError, Context, Purpose, Report, Resources, Result, Ro
 use logbus_client::{Cluster, Isolation, OffsetAt, Topics};
 use logbus_grants::Resource;
 use logbus_model::{SuggestedCommand, TimestampMs};
-use logbus_ops::groups::reset::{ClampReason, OffsetReset, ResetPlan, ResetTo, Scope};
+use logbus_ops::groups::reset::{ClampReason, OffsetReset, PlanWithLogs, ResetPlan, ResetTo, Scope};
 use logbus_ops::groups::{self, saved::Restored};
 use logbus_ops::reassign::name;
 use logbus_ops::workflows::offset_reset::{self, ActiveMembers};
@@ -139,7 +139,7 @@ impl Action for ResetOffsets {
     async fn plan(&self, Context { cluster, .. }: &Context, _: Purpose) -> Result<Reset> {
         let group = &self.group;
         check_group_name(cluster, group).await?;
-        let plan = offset_reset::plan(cluster, group, &self.scope, &self.to).await?;
+        let PlanWithLogs { plan, logs } = offset_reset::plan_with_logs(cluster, group, &self.scope, &self.to).await?;
         self.check_expected_offset(&plan)?;
         let offsets = |m: &OffsetReset| Restored {
             topic: m.topic.clone(),
@@ -147,7 +147,14 @@ impl Action for ResetOffsets {
             committed: m.committed,
             new: Some(m.new),
         };
-        let mut changes = OffsetChanges::read(cluster, group, plan.moves.iter().map(offsets).collect()).await;
+        let partitions = plan
+            .moves
+            .iter()
+            .zip(logs)
+            .map(|(planned, log)| OffsetChange { offsets: offsets(planned), log: Some(log) });
+        let mut changes =
+            OffsetChanges { group: group.clone(), partitions: partitions.collect(), warnings: Vec::new() };
+
         if self.scope == Scope::Committed && !matches!(self.to, ResetTo::Each(_)) {
             let no_offsets =
                 plan.moves.is_empty().then(|| format!("group {group} has no committed offsets: select a topic"));

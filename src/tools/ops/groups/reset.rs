@@ -1,6 +1,7 @@
 //! Offset resets: plans the old and new offsets, and applies the plan while the group is empty.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::RangeInclusive;
 
 use serde::Serialize;
 
@@ -144,6 +145,19 @@ fn target(
 /// Returns [`OpsError::Invalid`] if a partition does not exist, [`OpsError::Leaderless`] if one has no leader, and
 /// [`OpsError::Client`] if a request fails.
 pub async fn plan(cluster: &Cluster, group: &str, scope: &Scope, to: &ResetTo) -> Result<ResetPlan> {
+    Ok(plan_with_logs(cluster, group, scope, to).await?.plan)
+}
+
+/// A plan, and the logs that it is based on.
+#[doc(hidden)]
+#[derive(Debug)]
+pub struct PlanWithLogs {
+    pub plan: ResetPlan,
+    /// The start and the end offset of the partition of each move.
+    pub logs: Vec<RangeInclusive<i64>>,
+}
+
+async fn plan_with_logs(cluster: &Cluster, group: &str, scope: &Scope, to: &ResetTo) -> Result<PlanWithLogs> {
     let ((state, committed), logs) = match scope {
         // The partitions do not depend on the group, so both are read at once.
         Scope::Topics(_) => {
@@ -158,7 +172,9 @@ pub async fn plan(cluster: &Cluster, group: &str, scope: &Scope, to: &ResetTo) -
         }
     };
 
-    Ok(ResetPlan { group: group.to_owned(), state, moves: resets(to, &committed, logs)? })
+    let ranges = logs.iter().map(|(_, log)| log.start..=log.end).collect();
+    let plan = ResetPlan { group: group.to_owned(), state, moves: resets(to, &committed, logs)? };
+    Ok(PlanWithLogs { plan, logs: ranges })
 }
 
 /// Returns a group's state and its committed offsets.
@@ -184,10 +200,19 @@ async fn state_and_offsets(cluster: &Cluster, group: &str) -> Result<(String, BT
 /// # Errors
 /// See [`plan`].
 pub async fn plan_after_elections(cluster: &Cluster, group: &str, scope: &Scope, to: &ResetTo) -> Result<ResetPlan> {
+    Ok(plan_patiently(cluster, group, scope, to).await?.plan)
+}
+
+pub(crate) async fn plan_patiently(
+    cluster: &Cluster,
+    group: &str,
+    scope: &Scope,
+    to: &ResetTo,
+) -> Result<PlanWithLogs> {
     let mut backoff = Backoff::new(cluster.config());
     let mut client = cluster.clone();
     loop {
-        let error = match plan(&client, group, scope, to).await {
+        let error = match plan_with_logs(&client, group, scope, to).await {
             Err(error) => error,
             planned => return planned,
         };

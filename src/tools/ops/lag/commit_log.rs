@@ -158,7 +158,7 @@ async fn read_into(
         max_wait: Duration::from_millis(50),
         ..ConsumerConfig::default()
     };
-    let mut consumer = request(cluster, Consumer::assign(cluster.clone(), config, starts)).await?;
+    let mut consumer = request(cluster, Consumer::assign(cluster.clone(), config, starts)).await?.without_prefetch();
     let mut progressed = Instant::now();
     while !scans.is_empty() {
         if progressed.elapsed() > cluster.extend_for_latency(TIMEOUT) {

@@ -156,7 +156,9 @@ async fn read(
     };
     let mut missing = places.len();
     let wanted = places.iter().map(|(at, next)| (at.clone(), StartAt::Offset(*next))).collect();
-    let Ok(mut consumer) = Consumer::assign(cluster.clone(), config, wanted).await else { return };
+    let Ok(consumer) = Consumer::assign(cluster.clone(), config, wanted).await else { return };
+    let mut consumer = consumer.without_prefetch();
+
     while missing > 0 && Instant::now() < deadline {
         let Ok(fetched) = consumer.poll(Duration::from_millis(500)).await else { break };
         for records in fetched {

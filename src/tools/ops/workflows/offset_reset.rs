@@ -26,9 +26,23 @@ pub enum ActiveMembers {
 /// # Errors
 /// Fails for unknown or leaderless partitions, and for share groups.
 pub async fn plan(cluster: &Cluster, group: &str, scope: &Scope, to: &ResetTo) -> Result<ResetPlan> {
-    let plan = reset::plan_after_elections(cluster, group, scope, to).await?;
-    share::reject_share_group(cluster, &plan).await?;
-    Ok(plan)
+    Ok(plan_with_logs(cluster, group, scope, to).await?.plan)
+}
+
+/// Like [`plan`], and also returns the offsets of the logs.
+///
+/// # Errors
+/// As for [`plan`].
+#[doc(hidden)]
+pub async fn plan_with_logs(
+    cluster: &Cluster,
+    group: &str,
+    scope: &Scope,
+    to: &ResetTo,
+) -> Result<reset::PlanWithLogs> {
+    let planned = reset::plan_patiently(cluster, group, scope, to).await?;
+    share::reject_share_group(cluster, &planned.plan).await?;
+    Ok(planned)
 }
 
 /// Commits the planned offsets. The undo file is written to `undo_file`, or to a new file in the undo directory.
