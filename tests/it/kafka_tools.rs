@@ -1,5 +1,6 @@
 //! Tests of the Kafka-named tools. `tests/suites/parity/compare.py` compares them with Kafka's own tools.
 
+mod batches;
 mod dump_log;
 mod json;
 mod outages;

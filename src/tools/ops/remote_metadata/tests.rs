@@ -7,7 +7,7 @@ use logbus_model::{BrokerId, LeaderEpoch, Offset, TimestampMs};
 use logbus_tiering::{RemotePartition, RemoteSegment, SegmentState};
 use logbus_wire::api::ApiKey;
 use logbus_wire::batch::{BatchBuilder, BatchHeader, BuilderOptions, RecordToWrite};
-use logbus_wire::messages::fetch::{FetchResponse, FetchableTopicResponse};
+use logbus_wire::messages::fetch::{FetchPartition, FetchRequest, FetchResponse, FetchableTopicResponse};
 use logbus_wire::messages::metadata::MetadataResponseTopic;
 
 pub(crate) const KEY: Key = (Uuid(7), 0);
