@@ -171,8 +171,23 @@ pub(crate) mod api_fetch {
 
     #[deprecated(note = "use `api::pipeline::Session::dispatch`, which also counts the request for its client")]
     pub fn serve(service: &mut Service, call: Call, input: logbus_wire::codec::Reader) -> Dispatched {
-        crate::api::fetch::serve_metered(service, call, input, &std::sync::Arc::default())
+        super::serve_alone(crate::api::fetch::serve_metered, service, call, input)
     }
+}
+
+/// Runs a handler for a request that belongs to no connection.
+fn serve_alone(
+    serve: crate::api::table::Serve,
+    service: &mut crate::api::call::Service,
+    call: crate::api::call::Call,
+    input: logbus_wire::codec::Reader,
+) -> crate::api::call::Dispatched {
+    let connection = crate::api::call::ConnectionState {
+        meter: &std::sync::Arc::default(),
+        timer: &std::sync::Arc::default(),
+        fetch_session: &mut crate::runtime::fetch_sessions::LastSession::default(),
+    };
+    serve(service, call, input, connection)
 }
 
 pub(crate) mod api_on_behalf {
@@ -200,7 +215,7 @@ pub(crate) mod api_produce {
 
     #[deprecated(note = "use `api::pipeline::Session::dispatch`, which also counts the request for its client")]
     pub fn serve(service: &mut Service, call: Call, input: logbus_wire::codec::Reader) -> Dispatched {
-        crate::api::produce::serve_metered(service, call, input, &std::sync::Arc::default())
+        super::serve_alone(crate::api::produce::serve_metered, service, call, input)
     }
 }
 

@@ -20,6 +20,7 @@ pub(crate) use coordinators::share_state;
 pub use coordinators::{coordinator, groups, internal_topics, producer_ids, share_fetch, transactions};
 pub(crate) use monitoring::clients;
 pub use monitoring::{activity, durations, metrics, request_times};
+pub(crate) use partitions::fetch_sessions;
 pub use partitions::{partition, replicas, replication, session_changes, waiters};
 pub use security::{access, audit, authentication, origin, quotas};
 pub(crate) use storage::storage_notices;
@@ -27,7 +28,7 @@ use storage::writeback;
 pub use storage::{
     cleaner, directory_reports, housekeeping, log_dirs, moves, offset_checkpoints, page_cache, pending_maintenance,
 };
-pub(crate) use support::{join, log_limit, log_rate_limiter, memory};
+pub(crate) use support::{join, log_limit, log_rate_limiter, memory, request_timer};
 pub use support::{response_cache, workers};
 
 #[doc(hidden)]

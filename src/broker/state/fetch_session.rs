@@ -113,8 +113,9 @@ struct CachedPartition {
 }
 
 /// One fetch session. The key index is used only for partitions that a request lists.
+#[doc(hidden)]
 #[derive(Clone, Debug)]
-struct Session<A> {
+pub struct FetchSession {
     epoch: i32,
     by_id: bool,
     slots: Vec<Option<CachedPartition>>,
@@ -128,7 +129,24 @@ struct Session<A> {
     /// `None` if the partitions have not been watched since the last full scan.
     last_full_scan: Option<TimestampMs>,
     privileged: bool,
-    attached: A,
+}
+
+/// Determines how often the watched sessions are scanned in full.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug)]
+pub struct ScanSchedule {
+    full_scan_ms: i64,
+    quiet_scan_ms: i64,
+    metadata_changed_at: TimestampMs,
+}
+
+impl ScanSchedule {
+    /// Returns the intervals for the smallest and for the largest session.
+    fn intervals_ms(self, now: TimestampMs) -> RangeInclusive<i64> {
+        let is_quiet = now - self.metadata_changed_at > QUIET_AFTER_MS;
+        let shortest = if is_quiet { self.quiet_scan_ms } else { self.full_scan_ms };
+        shortest..=self.quiet_scan_ms.max(shortest)
+    }
 }
 
 /// How a request relates to a fetch session.
@@ -173,6 +191,27 @@ pub struct SessionRequest<'a> {
     pub changed: &'a [usize],
 }
 
+impl SessionRequest<'_> {
+    /// Returns whether the request asks for a new session.
+    #[doc(hidden)]
+    pub const fn opens_session(&self) -> bool {
+        self.epoch == 0 && !self.wants.is_empty()
+    }
+
+    /// Returns the plan for a request that has no session: all the partitions that it lists.
+    #[doc(hidden)]
+    pub fn plan_sessionless(&self) -> Plan {
+        let planned = |(key, want): &(FetchKey, PartitionFetchParams)| Planned {
+            key: key.clone(),
+            want: *want,
+            slot: usize::MAX,
+            told: None,
+            is_fresh: true,
+        };
+        (FetchMode::Sessionless, self.wants.iter().map(planned).collect())
+    }
+}
+
 /// A partition to read for a request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Planned {
@@ -203,15 +242,34 @@ pub enum PartitionReadOutcome {
 /// The partitions to read for a request, in read order.
 pub type Plan = (FetchMode, Vec<Planned>);
 
+/// Whether the cache has a slot for a new session.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Admission {
+    /// A slot is free.
+    Free,
+    /// The session with this ID must be removed first.
+    Evict(i32),
+    /// The request is served without a session.
+    Refused,
+}
+
+#[derive(Debug)]
+struct CachedSession<A> {
+    session: FetchSession,
+    attached: A,
+}
+
 /// A broker's fetch session cache. `A` is per-session state that the broker attaches.
+///
+/// A caller with several threads can keep each `FetchSession` in its attached state, behind a lock of its own. It then
+/// needs the cache only to open, close and evict sessions.
 #[derive(Debug)]
 pub struct FetchSessions<A = ()> {
-    sessions: HashMap<i32, Session<A>>,
+    sessions: HashMap<i32, CachedSession<A>>,
     capacity: usize,
     evict_after_ms: i64,
-    full_scan_ms: i64,
-    quiet_scan_ms: i64,
-    metadata_changed_at: TimestampMs,
+    scans: ScanSchedule,
     /// Time until which no session can be idle long enough for a consumer to evict it.
     none_stale_until: TimestampMs,
 }
@@ -224,9 +282,7 @@ impl<A: Default> FetchSessions<A> {
             sessions: HashMap::new(),
             capacity,
             evict_after_ms,
-            full_scan_ms,
-            quiet_scan_ms: full_scan_ms,
-            metadata_changed_at: TimestampMs::NONE,
+            scans: ScanSchedule { full_scan_ms, quiet_scan_ms: full_scan_ms, metadata_changed_at: TimestampMs::NONE },
             none_stale_until: TimestampMs::NONE,
         }
     }
@@ -234,25 +290,32 @@ impl<A: Default> FetchSessions<A> {
     /// Sets the interval from [`quiet_scan_interval_ms`]. The caller must then report each metadata change.
     #[must_use]
     #[doc(hidden)]
-    pub fn with_quiet_scans(self, quiet_scan_ms: i64) -> FetchSessions<A> {
-        FetchSessions { quiet_scan_ms, ..self }
+    pub fn with_quiet_scans(mut self, quiet_scan_ms: i64) -> FetchSessions<A> {
+        self.scans.quiet_scan_ms = quiet_scan_ms;
+        self
     }
 
     /// Records that the metadata has changed.
     #[doc(hidden)]
     pub const fn metadata_changed(&mut self, now: TimestampMs) {
-        self.metadata_changed_at = now;
+        self.scans.metadata_changed_at = now;
     }
 
-    /// Returns whether a session exists and has partitions.
+    /// Returns the schedule of full scans. It is valid until the metadata changes.
     #[doc(hidden)]
-    pub fn has_partitions(&self, id: i32) -> bool {
-        self.sessions.get(&id).is_some_and(|session| !session.slot_by_key.is_empty())
+    pub const fn scans(&self) -> ScanSchedule {
+        self.scans
     }
 
     /// Returns the state attached to a session, if the session exists.
     pub fn attached(&self, id: i32) -> Option<&A> {
-        self.sessions.get(&id).map(|session| &session.attached)
+        self.sessions.get(&id).map(|cached| &cached.attached)
+    }
+
+    /// Returns the attached state of every session.
+    #[doc(hidden)]
+    pub fn all_attached(&self) -> impl Iterator<Item = &A> {
+        self.sessions.values().map(|cached| &cached.attached)
     }
 
     /// Returns the number of sessions.
@@ -270,77 +333,30 @@ impl<A: Default> FetchSessions<A> {
     /// # Errors
     /// FETCH_SESSION_ID_NOT_FOUND, INVALID_FETCH_SESSION_EPOCH or FETCH_SESSION_TOPIC_ID_ERROR.
     pub fn plan(&mut self, request: &SessionRequest<'_>, fresh_id: i32, now: TimestampMs) -> Result<Plan, ErrorCode> {
-        self.plan_request(request, false, fresh_id, now)
-    }
+        let scans = self.scans;
+        if request.epoch > 0 {
+            let session = self.session_mut(request.id).ok_or(ErrorCode::FetchSessionIdNotFound)?;
+            session.advance(request, now)?;
+            return Ok((FetchMode::Incremental(request.id), session.plan(request, false, scans, now)));
+        }
 
-    /// Like [`FetchSessions::plan`], for a consumer whose partitions the caller watches, as it always does a follower's.
-    /// It must watch each planned partition before it reads it.
-    ///
-    /// # Errors
-    /// See [`FetchSessions::plan`].
-    #[doc(hidden)]
-    pub fn plan_watched(
-        &mut self,
-        request: &SessionRequest<'_>,
-        fresh_id: i32,
-        now: TimestampMs,
-    ) -> Result<Plan, ErrorCode> {
-        self.plan_request(request, true, fresh_id, now)
-    }
+        // Epoch 0 or -1 closes the given session, if it exists.
+        self.end(request.id);
+        match self.admit_by(request, fresh_id, now, &|cached| cached.session.last_used) {
+            Admission::Free => {}
+            Admission::Evict(id) => self.end(id),
+            Admission::Refused => return Ok(request.plan_sessionless()),
+        }
 
-    fn plan_request(
-        &mut self,
-        request: &SessionRequest<'_>,
-        is_watched: bool,
-        fresh_id: i32,
-        now: TimestampMs,
-    ) -> Result<Plan, ErrorCode> {
-        let is_quiet = now - self.metadata_changed_at > QUIET_AFTER_MS;
-        let shortest_scan_ms = if is_quiet { self.quiet_scan_ms } else { self.full_scan_ms };
-        let scan_ms = shortest_scan_ms..=self.quiet_scan_ms.max(shortest_scan_ms);
-        if request.epoch <= 0 {
-            // Epoch 0 or -1 closes the given session, if it exists.
-            self.sessions.remove(&request.id);
-            if request.epoch < 0
-                || request.wants.is_empty()
-                || !self.try_evict(request.privileged, now)
-                || self.sessions.contains_key(&fresh_id)
-            {
-                let planned = |(key, want): &(FetchKey, PartitionFetchParams)| Planned {
-                    key: key.clone(),
-                    want: *want,
-                    slot: usize::MAX,
-                    told: None,
-                    is_fresh: true,
-                };
-                return Ok((FetchMode::Sessionless, request.wants.iter().map(planned).collect()));
-            }
-            let mut session = Session::new(request, now);
-            session.update(request);
-            let plan = session.plan(is_watched, now, &scan_ms);
-            self.sessions.insert(fresh_id, session);
-            return Ok((FetchMode::Full(fresh_id), plan));
-        }
-        let session = self.sessions.get_mut(&request.id).ok_or(ErrorCode::FetchSessionIdNotFound)?;
-        // Record the changes before validating, because the caller reports them only once.
-        request.changed.iter().for_each(|slot| session.touch(*slot));
-        if session.epoch != request.epoch {
-            return Err(ErrorCode::InvalidFetchSessionEpoch);
-        }
-        if session.by_id != request.by_id {
-            return Err(ErrorCode::FetchSessionTopicIdError);
-        }
-        session.epoch = if session.epoch == i32::MAX { 1 } else { session.epoch + 1 };
-        session.last_used = now;
-        session.update(request);
-        Ok((FetchMode::Incremental(request.id), session.plan(is_watched, now, &scan_ms)))
+        let mut session = FetchSession::new(request, now);
+        let planned = session.plan(request, false, scans, now);
+        self.sessions.insert(fresh_id, CachedSession { session, attached: A::default() });
+        Ok((FetchMode::Full(fresh_id), planned))
     }
 
     /// Returns the partitions for slots that changed while a fetch was waiting.
     pub fn plan_changed(&mut self, mode: FetchMode, changed: &[usize]) -> Vec<Planned> {
-        let Some(session) = self.sessions.get_mut(&mode.session_id()) else { return Vec::new() };
-        changed.iter().for_each(|slot| session.touch(*slot));
-        changed.iter().filter_map(|slot| session.planned(*slot, false)).collect()
+        self.session_mut(mode.session_id()).map(|session| session.plan_changed(changed)).unwrap_or_default()
     }
 
     /// Returns whether the response must include a partition, and caches the state sent
@@ -354,8 +370,162 @@ impl<A: Default> FetchSessions<A> {
         status: PartitionFetchStatus,
     ) -> bool {
         let (FetchMode::Full(id) | FetchMode::Incremental(id)) = mode else { return true };
-        let (slot, key) = planned;
-        let cached = self.sessions.get_mut(&id).and_then(|session| session.slots.get_mut(slot)?.as_mut());
+        self.session_mut(id).is_none_or(|session| session.must_respond(mode, planned, has_data, status))
+    }
+
+    /// Removes a session whose ID never reached the client.
+    pub fn end(&mut self, id: i32) {
+        self.remove(id);
+    }
+
+    /// Records the read outcomes of a response, in plan order. To prevent starvation, partitions that did not fit are
+    /// read first next time, and those that returned data last.
+    pub fn settle(&mut self, mode: FetchMode, outcome: impl IntoIterator<Item = (usize, PartitionReadOutcome)>) {
+        let (FetchMode::Full(id) | FetchMode::Incremental(id)) = mode else { return };
+        if let Some(session) = self.session_mut(id) {
+            session.settle(outcome);
+        }
+    }
+
+    /// Decides whether a request gets a session that the caller keeps in the attached state. `last_used` returns the time
+    /// of the latest request of such a session.
+    #[doc(hidden)]
+    pub fn admit(
+        &mut self,
+        request: &SessionRequest<'_>,
+        fresh_id: i32,
+        now: TimestampMs,
+        last_used: impl Fn(&A) -> TimestampMs,
+    ) -> Admission {
+        self.admit_by(request, fresh_id, now, &|cached| last_used(&cached.attached))
+    }
+
+    /// Gives a slot to a session that was admitted.
+    #[doc(hidden)]
+    pub fn insert(&mut self, request: &SessionRequest<'_>, id: i32, now: TimestampMs, attached: A) {
+        self.sessions.insert(id, CachedSession { session: FetchSession::new(request, now), attached });
+    }
+
+    /// Removes a session, and returns its attached state.
+    #[doc(hidden)]
+    pub fn remove(&mut self, id: i32) -> Option<A> {
+        self.sessions.remove(&id).map(|cached| cached.attached)
+    }
+
+    fn session_mut(&mut self, id: i32) -> Option<&mut FetchSession> {
+        self.sessions.get_mut(&id).map(|cached| &mut cached.session)
+    }
+
+    /// Finds a slot for one more session (`FetchSessionCacheShard.tryEvict`). In a full cache, that is the slot of a stale
+    /// session or, for a follower, of the least recently used consumer session.
+    fn admit_by(
+        &mut self,
+        request: &SessionRequest<'_>,
+        fresh_id: i32,
+        now: TimestampMs,
+        last_used: &dyn Fn(&CachedSession<A>) -> TimestampMs,
+    ) -> Admission {
+        if !request.opens_session() || self.sessions.contains_key(&fresh_id) {
+            return Admission::Refused;
+        }
+        if self.sessions.len() < self.capacity {
+            return Admission::Free;
+        }
+        // Consumers without a session retry on every fetch, so avoid scanning all sessions each time.
+        if !request.privileged && now <= self.none_stale_until {
+            return Admission::Refused;
+        }
+
+        let oldest = |consumers_only: bool| {
+            let candidates = self.sessions.iter().filter(|(_, cached)| !(consumers_only && cached.session.privileged));
+            candidates.map(|(id, cached)| (*id, last_used(cached))).min_by_key(|(_, used)| *used)
+        };
+        let least_recent = oldest(false);
+        let stale = least_recent.filter(|(_, used)| now - *used > self.evict_after_ms);
+        let victim = if request.privileged { stale.or_else(|| oldest(true)) } else { stale };
+
+        if let Some((_, used)) = least_recent {
+            self.none_stale_until = used + self.evict_after_ms;
+        }
+        victim.map_or(Admission::Refused, |(id, _)| Admission::Evict(id))
+    }
+}
+
+impl FetchSession {
+    /// Creates the session that `request` opens. It has no partitions until that request is planned.
+    pub fn new(request: &SessionRequest<'_>, now: TimestampMs) -> FetchSession {
+        FetchSession {
+            epoch: 1,
+            by_id: request.by_id,
+            slots: Vec::new(),
+            free: Vec::new(),
+            slot_by_key: HashMap::default(),
+            starved: Vec::new(),
+            touched: Vec::new(),
+            served: Vec::new(),
+            last_used: now,
+            last_full_scan: None,
+            privileged: request.privileged,
+        }
+    }
+
+    /// Returns the time of the latest request.
+    pub const fn last_used(&self) -> TimestampMs {
+        self.last_used
+    }
+
+    /// Returns whether the session has partitions.
+    pub fn has_partitions(&self) -> bool {
+        !self.slot_by_key.is_empty()
+    }
+
+    /// Validates an incremental request, and advances to the next epoch.
+    ///
+    /// # Errors
+    /// INVALID_FETCH_SESSION_EPOCH or FETCH_SESSION_TOPIC_ID_ERROR.
+    pub fn advance(&mut self, request: &SessionRequest<'_>, now: TimestampMs) -> Result<(), ErrorCode> {
+        // Record the changes before validating, because the caller reports them only once.
+        request.changed.iter().for_each(|slot| self.touch(*slot));
+        if self.epoch != request.epoch {
+            return Err(ErrorCode::InvalidFetchSessionEpoch);
+        }
+        if self.by_id != request.by_id {
+            return Err(ErrorCode::FetchSessionTopicIdError);
+        }
+
+        self.epoch = if self.epoch == i32::MAX { 1 } else { self.epoch + 1 };
+        self.last_used = now;
+        Ok(())
+    }
+
+    /// Applies a request, and returns the partitions that it reads. `is_watched` is set for a consumer whose partitions
+    /// the caller watches, as it always does a follower's. It must watch each planned partition before it reads it.
+    pub fn plan(
+        &mut self,
+        request: &SessionRequest<'_>,
+        is_watched: bool,
+        scans: ScanSchedule,
+        now: TimestampMs,
+    ) -> Vec<Planned> {
+        self.update(request);
+        self.plan_due(is_watched, now, &scans.intervals_ms(now))
+    }
+
+    /// See [`FetchSessions::plan_changed`].
+    pub fn plan_changed(&mut self, changed: &[usize]) -> Vec<Planned> {
+        changed.iter().for_each(|slot| self.touch(*slot));
+        changed.iter().filter_map(|slot| self.planned(*slot, false)).collect()
+    }
+
+    /// See [`FetchSessions::must_respond`].
+    pub fn must_respond(
+        &mut self,
+        mode: FetchMode,
+        (slot, key): (usize, &FetchKey),
+        has_data: bool,
+        status: PartitionFetchStatus,
+    ) -> bool {
+        let cached = self.slots.get_mut(slot).and_then(Option::as_mut);
         // The session may have advanced while its previous response was in flight.
         let Some(cached) = cached.filter(|cached| cached.key == *key) else { return true };
         let sent = SentState {
@@ -371,63 +541,10 @@ impl<A: Default> FetchSessions<A> {
         matches!(mode, FetchMode::Full(_)) || has_data || changed
     }
 
-    /// Removes a session whose ID never reached the client.
-    pub fn end(&mut self, id: i32) {
-        self.sessions.remove(&id);
-    }
-
-    /// Records the read outcomes of a response, in plan order. To prevent starvation, partitions that did not fit are
-    /// read first next time, and those that returned data last.
-    pub fn settle(&mut self, mode: FetchMode, outcome: impl IntoIterator<Item = (usize, PartitionReadOutcome)>) {
-        let (FetchMode::Full(id) | FetchMode::Incremental(id)) = mode else { return };
-        if let Some(session) = self.sessions.get_mut(&id) {
-            session.settle(outcome);
-        }
-    }
-
-    /// Ensures capacity for one more session (`FetchSessionCacheShard.tryEvict`). Evicts a stale session or, for a
-    /// follower, the least recently used consumer session.
-    fn try_evict(&mut self, privileged: bool, now: TimestampMs) -> bool {
-        if self.sessions.len() < self.capacity {
-            return true;
-        }
-        // Consumers without a session retry on every fetch, so avoid scanning all sessions each time.
-        if !privileged && now <= self.none_stale_until {
-            return false;
-        }
-        let oldest = |consumers_only: bool| {
-            let candidates = self.sessions.iter().filter(|(_, session)| !(consumers_only && session.privileged));
-            candidates.min_by_key(|(_, session)| session.last_used).map(|(id, session)| (*id, session.last_used))
-        };
-        let least_recent = oldest(false);
-        let stale = least_recent.filter(|(_, used)| now - *used > self.evict_after_ms);
-        let victim = if privileged { stale.or_else(|| oldest(true)) } else { stale };
-        if let Some((_, used)) = least_recent {
-            self.none_stale_until = used + self.evict_after_ms;
-        }
-        victim.is_some_and(|(id, _)| self.sessions.remove(&id).is_some())
-    }
-}
-
-impl<A: Default> Session<A> {
-    fn new(request: &SessionRequest<'_>, now: TimestampMs) -> Session<A> {
-        Session {
-            epoch: 1,
-            by_id: request.by_id,
-            slots: Vec::with_capacity(request.wants.len()),
-            free: Vec::new(),
-            slot_by_key: HashMap::default(),
-            starved: Vec::new(),
-            touched: Vec::new(),
-            served: Vec::new(),
-            last_used: now,
-            last_full_scan: None,
-            privileged: request.privileged,
-            attached: A::default(),
-        }
-    }
-
     fn update(&mut self, request: &SessionRequest<'_>) {
+        if self.slots.is_empty() {
+            self.slots.reserve_exact(request.wants.len());
+        }
         for key in request.forgotten {
             if let Some(slot) = self.slot_by_key.remove(key) {
                 self.slots[slot] = None;
@@ -479,7 +596,8 @@ impl<A: Default> Session<A> {
         }
     }
 
-    fn settle(&mut self, outcome: impl IntoIterator<Item = (usize, PartitionReadOutcome)>) {
+    /// See [`FetchSessions::settle`].
+    pub fn settle(&mut self, outcome: impl IntoIterator<Item = (usize, PartitionReadOutcome)>) {
         let due = self.starved.drain(..).chain(self.touched.drain(..)).chain(self.served.drain(..));
         for slot in due {
             if let Some(cached) = &mut self.slots[slot] {
@@ -500,7 +618,7 @@ impl<A: Default> Session<A> {
         }
     }
 
-    fn plan(&mut self, is_watched: bool, now: TimestampMs, scan_ms: &RangeInclusive<i64>) -> Vec<Planned> {
+    fn plan_due(&mut self, is_watched: bool, now: TimestampMs, scan_ms: &RangeInclusive<i64>) -> Vec<Planned> {
         let full_scan_ms = (self.slots.len() as i64 / MAX_SCANNED_PER_MS).clamp(*scan_ms.start(), *scan_ms.end());
         let is_watched = is_watched || self.privileged;
         let is_due = |last: TimestampMs| now - last >= full_scan_ms || now < last;

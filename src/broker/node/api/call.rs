@@ -10,8 +10,11 @@ use bytes::Bytes;
 use super::changes::{PendingAudit, begin_audit};
 use super::response::{Body, Response};
 use crate::runtime::broker::Broker;
+use crate::runtime::clients::Meter;
 use crate::runtime::controller::HeartbeatGuard;
+use crate::runtime::fetch_sessions::LastSession;
 use crate::runtime::origin::Origin;
+use crate::runtime::request_timer::RequestTimer;
 use crate::runtime::response_cache::CacheKey;
 use logbus_wire::api::ApiKey;
 use logbus_wire::codec::{DecodeError, Reader};
@@ -73,6 +76,14 @@ pub struct Service {
     pub broker: Arc<Broker>,
     /// Set if the connection carries a broker's heartbeats.
     pub lifeline: Option<HeartbeatGuard>,
+}
+
+/// The state of a connection that only the handlers of records use.
+#[derive(Debug)]
+pub(crate) struct ConnectionState<'a> {
+    pub(crate) meter: &'a Arc<Meter>,
+    pub(crate) timer: &'a Arc<RequestTimer>,
+    pub(crate) fetch_session: &'a mut LastSession,
 }
 
 /// Closes the connection.

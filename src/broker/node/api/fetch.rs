@@ -9,22 +9,22 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::MutexGuard;
-use tokio::time::{Instant, timeout_at};
+use tokio::time::Instant;
 
-use super::call::{Call, Dispatched, Reply, Service, decoded};
+use super::call::{Call, ConnectionState, Dispatched, Reply, Service, decoded};
 use super::fetch_replicas::{FetchingFollower, leader_only, preferred_replica, wait_as_follower};
 use super::response::Response;
 use crate::runtime::broker::Broker;
 use crate::runtime::clients::Meter;
+use crate::runtime::fetch_sessions::{self, SessionPlan};
 use crate::runtime::partition::{FetchWait, Partition, ReadRequest, ReadResult};
+use crate::runtime::request_timer::RequestTimer;
 use crate::runtime::session_changes::SessionChanges;
 use crate::runtime::waiters::WaitingFetch;
 use logbus_log::FileSlice;
 use logbus_model::{BrokerId, ErrorCode, LeaderEpoch, Offset, TimestampMs, Uuid};
 use logbus_remote_reader::Loading;
-use logbus_state::fetch_session::{
-    FetchKey, FetchMode, FetchSessions, PartitionFetchParams, PartitionReadOutcome, SessionRequest,
-};
+use logbus_state::fetch_session::{FetchKey, FetchMode, PartitionFetchParams, PartitionReadOutcome, SessionRequest};
 use logbus_state::partition::Isolation;
 use logbus_state::replication::Throttle;
 use logbus_wire::codec::Reader;
@@ -79,13 +79,15 @@ struct Fetch {
     broker: Arc<Broker>,
     call: Call,
     meter: Arc<Meter>,
+    timer: Arc<RequestTimer>,
     mode: FetchMode,
+    session: Option<Arc<SessionChanges>>,
     targets: Vec<Target>,
     isolation: Isolation,
     leader_only: bool,
     follower: Option<FetchingFollower>,
     counting: Counting,
-    /// Change notifications for the fetch session, if its partitions are watched.
+    /// The same session, if its partitions are watched.
     session_changes: Option<Arc<SessionChanges>>,
     min_bytes: usize,
     max_bytes: usize,
@@ -93,11 +95,16 @@ struct Fetch {
 
 /// Handles Fetch. Responds immediately if there is enough data, and otherwise when enough arrives or `max_wait_ms`
 /// expires.
-pub(crate) fn serve_metered(service: &mut Service, call: Call, input: Reader, meter: &Arc<Meter>) -> Dispatched {
-    decoded::<FetchRequest>(&call, input, |request| handle(&service.broker, &call, meter, request))
+pub(crate) fn serve_metered(
+    service: &mut Service,
+    call: Call,
+    input: Reader,
+    connection: ConnectionState<'_>,
+) -> Dispatched {
+    decoded::<FetchRequest>(&call, input, |request| handle(&service.broker, &call, connection, request))
 }
 
-fn handle(broker: &Arc<Broker>, call: &Call, meter: &Arc<Meter>, request: FetchRequest) -> Dispatched {
+fn handle(broker: &Arc<Broker>, call: &Call, connection: ConnectionState<'_>, request: FetchRequest) -> Dispatched {
     let follower = FetchingFollower::from_request(call.version, &request);
     let quota_limit = if follower.is_none() { broker.quotas.fetch_at_most(&call.origin) } else { usize::MAX };
     let max_bytes =
@@ -117,32 +124,22 @@ fn handle(broker: &Arc<Broker>, call: &Call, meter: &Arc<Meter>, request: FetchR
         let topic: Arc<str> = Arc::from(t.topic.as_str());
         forgotten.extend(t.partitions.iter().map(|&partition| key(t.topic_id, &topic, partition)));
     }
-    // Only epoch 0 can open a session, so other requests skip the system call for a random id.
-    let fresh_id = if request.session_epoch == 0 { fresh_session_id() } else { 0 };
     let chooses_replicas = !leader_only && broker.settings.rack_aware && !request.rack_id.is_empty();
     // A consumer that waits for more than one byte is better served by counting bytes, which wakes it only once.
     let is_watched = follower.is_some() || (min_bytes <= 1 && !chooses_replicas);
-    let planned = {
-        let mut sessions = broker.fetch_sessions.lock();
-        let changed = sessions.attached(request.session_id).map(|changes| changes.take()).unwrap_or_default();
-        let session_request = SessionRequest {
-            id: request.session_id,
-            epoch: request.session_epoch,
-            wants: &wants,
-            forgotten: &forgotten,
-            by_id,
-            privileged: follower.is_some(),
-            changed: &changed,
-        };
-        let plan = if is_watched { FetchSessions::plan_watched } else { FetchSessions::plan };
-        plan(&mut sessions, &session_request, fresh_id, TimestampMs::steady()).map(|(mode, plan)| {
-            // A consumer without partitions has nothing to wait for.
-            let waits = is_watched && (follower.is_some() || sessions.has_partitions(mode.session_id()));
-            let session_changes = sessions.attached(mode.session_id()).filter(|_| waits).cloned();
-            (mode, plan, session_changes)
-        })
+    let session_request = SessionRequest {
+        id: request.session_id,
+        epoch: request.session_epoch,
+        wants: &wants,
+        forgotten: &forgotten,
+        by_id,
+        privileged: follower.is_some(),
+        changed: &[],
     };
-    let (mode, plan, session_changes) = match planned {
+    let now = TimestampMs::steady();
+    let planned =
+        fetch_sessions::plan(&broker.fetch_sessions, connection.fetch_session, &session_request, is_watched, now);
+    let SessionPlan { mode, partitions, session, has_partitions } = match planned {
         Ok(planned) => planned,
         Err(code) => {
             let response = FetchResponse { error_code: code.code(), ..Default::default() };
@@ -154,6 +151,9 @@ fn handle(broker: &Arc<Broker>, call: &Call, meter: &Arc<Meter>, request: FetchR
             )));
         }
     };
+    // A consumer without partitions has nothing to wait for.
+    let waits_for_changes = is_watched && (follower.is_some() || has_partitions);
+    let session_changes = if waits_for_changes { session.clone() } else { None };
     let counting = if follower.is_some() || call.origin.is_monitoring() {
         Counting::Never
     } else if min_bytes > 1 || quota_limit != usize::MAX {
@@ -164,8 +164,10 @@ fn handle(broker: &Arc<Broker>, call: &Call, meter: &Arc<Meter>, request: FetchR
     let mut fetch = Fetch {
         broker: Arc::clone(broker),
         call: call.clone(),
-        meter: Arc::clone(meter),
+        meter: Arc::clone(connection.meter),
+        timer: Arc::clone(connection.timer),
         mode,
+        session,
         targets: Vec::new(),
         isolation,
         leader_only,
@@ -175,7 +177,7 @@ fn handle(broker: &Arc<Broker>, call: &Call, meter: &Arc<Meter>, request: FetchR
         min_bytes,
         max_bytes,
     };
-    fetch.targets = fetch.authorized_targets(plan);
+    fetch.targets = fetch.authorized_targets(partitions);
     if chooses_replicas {
         fetch.choose_replicas(&request.rack_id);
     }
@@ -210,11 +212,6 @@ fn requested_partitions(request: &FetchRequest) -> Vec<(FetchKey, PartitionFetch
         }
     }
     wants
-}
-
-/// Returns a random positive session id. The session cache resolves the rare collision.
-fn fresh_session_id() -> i32 {
-    ((Uuid::random().0 as u32) & 0x7fff_ffff).max(1) as i32
 }
 
 impl PartitionRead {
@@ -429,7 +426,7 @@ impl Fetch {
                 _ => deadline,
             };
             let must_respond = match self.follower {
-                None => timeout_at(deadline, waiter.wait()).await.is_err(),
+                None => self.timer.timeout_at(deadline, waiter.wait()).await.is_none(),
                 Some(_) => wait_as_follower(&waiter, until).await && (until == deadline || Instant::now() < until),
             };
             drop(waiter);

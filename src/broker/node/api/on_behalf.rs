@@ -10,12 +10,11 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 
-use super::call::{Call, Dispatched, Reply, Service, close, later};
+use super::call::{Call, ConnectionState, Dispatched, Reply, Service, close, later};
 use super::log_limit::limited;
 use super::pipeline::{CompletedRequest, Session};
 use super::response::{Chunk, Response};
 use crate::runtime::broker::Broker;
-use crate::runtime::clients::Meter;
 use crate::runtime::controller_link::sender;
 use logbus_model::ErrorCode;
 use logbus_model::acl::{Operation, ResourceType};
@@ -27,14 +26,14 @@ use logbus_wire::messages::envelope::{EnvelopeRequest, EnvelopeResponse};
 pub use crate::compat::api_on_behalf::*;
 
 /// Handles Envelope from other brokers. For any other client it closes the connection, as Kafka does for this API key.
-pub(super) fn serve(service: &mut Service, call: Call, input: Reader, meter: &Arc<Meter>) -> Dispatched {
+pub(super) fn serve(service: &mut Service, call: Call, input: Reader, connection: ConnectionState<'_>) -> Dispatched {
     let broker = &service.broker;
     let is_inter_broker = broker.config.inter_broker_listener_name() == *call.origin.listener;
     if !is_inter_broker || !broker.allows(&call.origin, Operation::ClusterAction, ResourceType::Cluster, CLUSTER) {
         return close(format!("API key {} is not supported", call.key.code()));
     }
     // The inner request counts for its own client, so this connection must not count as a client too.
-    meter.mark_replication();
+    connection.meter.mark_replication();
     later(service, call, input, handle)
 }
 

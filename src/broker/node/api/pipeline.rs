@@ -13,14 +13,16 @@ use tokio::time::Instant;
 use self::metering::Metering;
 pub use self::throttling::CompletedRequest;
 pub(super) use self::throttling::rewrite;
-use super::call::{Call, Dispatched, Service, close, now, unsupported_version};
+use super::call::{Call, ConnectionState, Dispatched, Service, close, now, unsupported_version};
 use super::refusals::Refuse;
 use super::sasl::{self, Authenticator};
 use super::table::{Api, Authorization};
 use super::{api_versions, peers, table};
 use crate::runtime::broker::Broker;
+use crate::runtime::fetch_sessions::LastSession;
 use crate::runtime::origin::{ListenerRole, Origin};
 use crate::runtime::quorum::PEER_API_KEY;
+use crate::runtime::request_timer::RequestTimer;
 use crate::runtime::share_fetch::ShareConnection;
 use logbus_model::Principal;
 use logbus_model::acl::{Operation, ResourceType};
@@ -41,6 +43,8 @@ pub struct Session {
     /// Set if the connection may have share sessions, which end with it.
     share_connection: Option<ShareConnection>,
     metering: Metering,
+    timer: Arc<RequestTimer>,
+    fetch_session: LastSession,
 }
 
 impl Session {
@@ -81,6 +85,8 @@ impl Session {
             service: Service { broker, lifeline: None },
             share_connection: None,
             metering: Metering::new(),
+            timer: Arc::default(),
+            fetch_session: LastSession::default(),
         }
     }
 
@@ -181,7 +187,9 @@ impl Session {
         if api.key == ApiKey::ShareFetch {
             self.share_connection.get_or_insert_with(|| ShareConnection::new(&self.service.broker, &self.origin));
         }
-        (api.serve)(&mut self.service, call, input, &self.metering.meter)
+        let connection =
+            ConnectionState { meter: &self.metering.meter, timer: &self.timer, fetch_session: &mut self.fetch_session };
+        (api.serve)(&mut self.service, call, input, connection)
     }
 
     /// Returns the function that rejects the request if the client is not authorized to use the API at all.

@@ -3,14 +3,15 @@
 use std::sync::Arc;
 
 use smallvec::SmallVec;
-use tokio::time::{Duration, Instant, timeout};
+use tokio::time::{Duration, Instant};
 
-use super::call::{Call, Dispatched, Reply, Service, close};
+use super::call::{Call, ConnectionState, Dispatched, Reply, Service, close};
 use super::produce_codec::{PartitionResult, PartitionView, ProduceView, TopicView, encode_response};
 use super::produce_transactions::{Terms, check_txn, verify_txn};
 use crate::runtime::broker::Broker;
 use crate::runtime::clients::Meter;
 use crate::runtime::partition::{Appended, Appending, Partition, Produced};
+use crate::runtime::request_timer::RequestTimer;
 use crate::runtime::waiters::Settled;
 use logbus_model::acl::{Operation, ResourceType};
 use logbus_model::{ErrorCode, TimestampMs, Uuid};
@@ -78,34 +79,41 @@ struct Results {
 
 /// Handles Produce. When this returns, every batch is appended or queued in order behind earlier ones. Only the
 /// response may come later.
-pub(crate) fn serve_metered(service: &mut Service, call: Call, mut input: Reader, meter: &Arc<Meter>) -> Dispatched {
+pub(crate) fn serve_metered(
+    service: &mut Service,
+    call: Call,
+    mut input: Reader,
+    connection: ConnectionState<'_>,
+) -> Dispatched {
     match ProduceView::read(&mut input, call.version) {
-        Ok(request) => handle(&service.broker, &call, meter, request),
+        Ok(request) => handle(&service.broker, &call, &connection, request),
         Err(e) => close(format!("{} version {}: {e}", call.key, call.version)),
     }
 }
 
-fn handle(broker: &Arc<Broker>, call: &Call, meter: &Arc<Meter>, mut request: ProduceView) -> Dispatched {
+fn handle(broker: &Arc<Broker>, call: &Call, connection: &ConnectionState<'_>, mut request: ProduceView) -> Dispatched {
+    let ConnectionState { meter, timer, .. } = *connection;
     let is_transactional = is_transactional(&request);
     if broker.access.is_on()
         && let Err(refusal) = authorize(broker, call, &mut request, is_transactional)
     {
-        return append_all(broker, call, meter, request, Err(refusal));
+        return append_all(broker, call, meter, timer, request, Err(refusal));
     }
     if !is_transactional {
-        return append_all(broker, call, meter, request, Ok(Terms::new()));
+        return append_all(broker, call, meter, timer, request, Ok(Terms::new()));
     }
     match check_txn(broker, call.version, &request) {
-        Ok((terms, None)) => append_all(broker, call, meter, request, Ok(terms)),
-        Err(refusal) => append_all(broker, call, meter, request, Err(refusal)),
+        Ok((terms, None)) => append_all(broker, call, meter, timer, request, Ok(terms)),
+        Err(refusal) => append_all(broker, call, meter, timer, request, Err(refusal)),
         // Block later requests: the producer's next batch may need no verification, and must not overtake this one.
         Ok((mut terms, Some(unverified))) => {
             let broker = Arc::clone(broker);
             let call = call.clone();
             let meter = Arc::clone(meter);
+            let timer = Arc::clone(timer);
             Dispatched::First(Box::pin(async move {
                 verify_txn(&broker, call.version, unverified, &mut terms).await;
-                append_all(&broker, &call, &meter, request, Ok(terms))
+                append_all(&broker, &call, &meter, &timer, request, Ok(terms))
             }))
         }
     }
@@ -144,6 +152,7 @@ fn append_all(
     broker: &Arc<Broker>,
     call: &Call,
     meter: &Meter,
+    timer: &Arc<RequestTimer>,
     request: ProduceView,
     terms: Result<Terms, ProduceRefusal>,
 ) -> Dispatched {
@@ -194,6 +203,7 @@ fn append_all(
     results.topics.iter_mut().for_each(TopicView::release_frame);
     let broker = Arc::clone(broker);
     let call = call.clone();
+    let timer = Arc::clone(timer);
     let wait = Duration::from_millis(u64::try_from(timeout_ms).unwrap_or(0));
     Dispatched::Later(Box::pin(async move {
         // Wait for the local append and sync without a timeout. The client's timeout applies only to replication.
@@ -216,9 +226,9 @@ fn append_all(
         }
         let deadline = Instant::now() + wait;
         for (place, commit) in durable {
-            let left = deadline.saturating_duration_since(Instant::now());
             // The outcome was fixed when the high watermark passed the append, however long other partitions take.
-            let outcome = timeout(left, settled(Some(commit))).await.unwrap_or(Err(ErrorCode::RequestTimedOut));
+            let outcome =
+                timer.timeout_at(deadline, settled(Some(commit))).await.unwrap_or(Err(ErrorCode::RequestTimedOut));
             if let Err(code) = outcome {
                 results.fail(&broker, &call, place, code);
             }

@@ -9,7 +9,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use self::respond::{PartitionResult, Results};
-use super::call::{Call, Dispatched, Reply, Service, decoded};
+use super::call::{Call, ConnectionState, Dispatched, Reply, Service, decoded};
 use crate::runtime::access::Permissions;
 use crate::runtime::broker::Broker;
 use crate::runtime::clients::Meter;
@@ -53,9 +53,9 @@ struct Member<'a> {
 }
 
 /// Handles ShareFetch.
-pub(super) fn serve(service: &mut Service, call: Call, input: Reader, meter: &Arc<Meter>) -> Dispatched {
+pub(super) fn serve(service: &mut Service, call: Call, input: Reader, connection: ConnectionState<'_>) -> Dispatched {
     let broker = Arc::clone(&service.broker);
-    let meter = Arc::clone(meter);
+    let meter = Arc::clone(connection.meter);
     decoded::<ShareFetchRequest>(&call.clone(), input, |request| {
         Dispatched::Later(Box::pin(async move {
             fetch(&broker, &call, &meter, &request).await.unwrap_or_else(|error| respond::fetch_error(&call, error))

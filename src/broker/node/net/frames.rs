@@ -173,9 +173,8 @@ impl Frames {
             return;
         }
         let kept = BytesMut::from(&self.buffer[..]);
-        pool.put(std::mem::replace(&mut self.buffer, kept), self.full_capacity);
+        pool.put(std::mem::replace(&mut self.buffer, kept), self.full_capacity, self.pool_permit.take());
         self.full_capacity = self.buffer.capacity();
-        self.pool_permit = None;
     }
 }
 

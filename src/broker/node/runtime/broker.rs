@@ -15,6 +15,7 @@ use super::cleaner::Cleaner;
 use super::config_rules::effective_config;
 use super::controller_link::ControllerLink;
 use super::directory_reports::DirectoryReports;
+use super::fetch_sessions;
 use super::groups::GroupCoordinator;
 use super::metadata::MetadataCache;
 use super::metrics::Metrics;
@@ -96,7 +97,7 @@ pub struct Broker {
     pub producer_ids: ProducerIdManager,
     /// The broker's start time.
     pub started: TimestampMs,
-    /// Fetch sessions.
+    /// The fetch session cache. Each session has a lock of its own, which is all that an incremental fetch takes.
     pub fetch_sessions: Mutex<FetchSessions<Arc<SessionChanges>>>,
     /// The authorizer.
     pub access: Access,
@@ -333,7 +334,7 @@ impl Broker {
 
     /// Applies a metadata update to this broker's partitions.
     pub fn apply(&self, update: &MetadataUpdate) {
-        self.fetch_sessions.lock().metadata_changed(TimestampMs::steady());
+        fetch_sessions::metadata_changed(&self.fetch_sessions, TimestampMs::steady());
         let has_new_defaults = self.apply_to_node(update);
         if let Some(tiering) = self.replicas.tiering() {
             tiering.on_metadata(self, update);

@@ -225,8 +225,12 @@ fn read_by(
     now: TimestampMs,
 ) -> Vec<i32> {
     let request = SessionRequest { changed, ..request(42, epoch, &[], &[]) };
-    let (mode, plan) = sessions.plan_request(&request, is_watched, 0, now).unwrap();
-    sessions.settle(mode, plan.iter().map(|planned| (planned.slot, PartitionReadOutcome::Quiet)));
+    let scans = sessions.scans();
+    let session = sessions.session_mut(42).unwrap();
+    session.advance(&request, now).unwrap();
+
+    let plan = session.plan(&request, is_watched, scans, now);
+    session.settle(plan.iter().map(|planned| (planned.slot, PartitionReadOutcome::Quiet)));
     partitions(&plan)
 }
 

@@ -4,7 +4,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 use foldhash::fast::RandomState;
-use tokio::time::{Duration, Instant, timeout_at};
+use tokio::time::{Duration, Instant};
 
 use super::super::call::Reply;
 use super::super::fetch_replicas::HIGH_WATERMARK_DELAY;
@@ -53,7 +53,7 @@ impl Fetch {
                 _ => end,
             };
             // Reread the changed partitions after both a notification and a timeout.
-            let _ = timeout_at(until, session_changes.wait()).await;
+            self.timer.timeout_at(until, session_changes.wait()).await;
             self.reread(&session_changes.take(), &mut index_by_slot, &mut reads);
         }
     }
@@ -96,7 +96,9 @@ impl Fetch {
         if changed.is_empty() {
             return;
         }
-        let planned = self.broker.fetch_sessions.lock().plan_changed(self.mode, changed);
+        let Some(session) = &self.session else { return };
+        let planned =
+            session.lock_session().as_mut().map(|open| open.session.plan_changed(changed)).unwrap_or_default();
         let mut buffered: usize = reads.iter().map(PartitionRead::bytes).sum();
         let targets = self.authorized_targets(planned);
         let mut budget = if targets.iter().any(|target| target.throttled) { self.throttle_budget(reads) } else { 0 };

@@ -4,6 +4,7 @@ use super::{Counting, Fetch, PartitionRead, Target};
 use crate::api::call::Reply;
 use crate::api::fetch_encoder::FetchEncoder;
 use crate::api::response::{Chunk, Response};
+use crate::runtime::fetch_sessions;
 use crate::runtime::quotas::Share;
 use logbus_model::{ErrorCode, TimestampMs};
 use logbus_state::fetch_session::{FetchMode, PartitionFetchStatus};
@@ -27,7 +28,7 @@ impl Fetch {
     fn empty_response(&self) -> Response {
         let session_id = match self.mode {
             FetchMode::Full(id) => {
-                self.broker.fetch_sessions.lock().end(id);
+                fetch_sessions::close(&self.broker.fetch_sessions, id);
                 0
             }
             mode => mode.session_id(),
@@ -42,9 +43,12 @@ impl Fetch {
         let version = self.call.version;
         let mut kept: Vec<(&Target, PartitionRead)> = Vec::with_capacity(reads.len());
         {
-            let mut sessions = self.broker.fetch_sessions.lock();
-            let outcomes = self.targets.iter().zip(&reads).map(|(target, read)| (target.slot, read.outcome(target)));
-            sessions.settle(self.mode, outcomes);
+            let mut locked = self.session.as_ref().map(|session| session.lock_session());
+            let mut session = locked.as_mut().and_then(|open| Some(&mut open.as_mut()?.session));
+            if let Some(session) = &mut session {
+                let targets = self.targets.iter().zip(&reads);
+                session.settle(targets.map(|(target, read)| (target.slot, read.outcome(target))));
+            }
             for (target, read) in self.targets.iter().zip(reads) {
                 let must_send = read.has_records() || read.has_urgent_fields();
                 let code = ErrorCode::from_code(read.data.error_code);
@@ -55,7 +59,8 @@ impl Fetch {
                     throttle.lock().record(slice.len as u64, TimestampMs::steady());
                 }
                 let state = PartitionFetchStatus { error: code, high_watermark: hw, log_start: start };
-                if sessions.must_respond(self.mode, (target.slot, &target.key), must_send, state) {
+                let planned = (target.slot, &target.key);
+                if session.as_mut().is_none_or(|session| session.must_respond(self.mode, planned, must_send, state)) {
                     kept.push((target, read));
                 }
             }

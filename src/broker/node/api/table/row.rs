@@ -1,18 +1,18 @@
 //! A row of the API table, and the macro that builds rows. No column has a default, so an incomplete row does not compile.
 
-use std::sync::Arc;
-
-use crate::api::call::{Call, Dispatched, Service};
+use crate::api::call::{Call, ConnectionState, Dispatched, Service};
 use crate::api::changes::Capture;
 use crate::api::envelopes::Decide;
 use crate::api::refusals::Refuse;
 use crate::api::response::Response;
 use crate::runtime::access::Permissions;
-use crate::runtime::clients::Meter;
 use crate::runtime::origin::ListenerRole;
 use logbus_model::acl::{Operation, ResourceType};
 use logbus_wire::api::ApiKey;
 use logbus_wire::codec::Reader;
+
+/// The handler of an API.
+pub(crate) type Serve = fn(&mut Service, Call, Reader, ConnectionState<'_>) -> Dispatched;
 
 /// The definition of a supported API.
 pub struct Api {
@@ -32,7 +32,7 @@ pub struct Api {
     pub(in crate::api) decide: Option<Decide>,
     /// Whether brokers of Apache Kafka forward it to the quorum leader, where `serve` handles it.
     pub(in crate::api) is_for_quorum_leader: bool,
-    pub(in crate::api) serve: fn(&mut Service, Call, Reader, &Arc<Meter>) -> Dispatched,
+    pub(in crate::api) serve: Serve,
 }
 
 impl Api {
@@ -114,7 +114,7 @@ pub(in crate::api) enum ThrottleField {
 /// | | `local` | is never accepted in an Envelope |
 /// | `serve` | `later HANDLER` | an async function from the decoded request to its response |
 /// | | `direct HANDLER` | a function that decodes and encodes by itself |
-/// | | `metered HANDLER` | as `direct`, and it also gets the connection's [`Meter`] |
+/// | | `metered HANDLER` | as `direct`, and it also gets the [`ConnectionState`] |
 macro_rules! apis {
     ($($module:ident :: $request:ident on $faces:ident {
         acls: $check:ident [$($right:ident $on:ident),*],

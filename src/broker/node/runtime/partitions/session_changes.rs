@@ -3,14 +3,18 @@
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use parking_lot::Mutex;
+use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::Notify;
+
+use super::fetch_sessions::OpenSession;
 
 pub use crate::compat::runtime_session_changes::*;
 
-/// The changed slots of a fetch session.
+/// A fetch session and its changed slots.
 #[derive(Debug, Default)]
 pub struct SessionChanges {
+    /// It has its own lock, so that an append never waits for a fetch that scans the session.
+    session: Mutex<Option<OpenSession>>,
     changed: Mutex<Changed>,
     woken: Notify,
     defers_high_watermarks: AtomicBool,
@@ -26,6 +30,11 @@ struct Changed {
 }
 
 impl SessionChanges {
+    /// Locks the session, which is `None` once it is closed or evicted.
+    pub(crate) fn lock_session(&self) -> MutexGuard<'_, Option<OpenSession>> {
+        self.session.lock()
+    }
+
     /// Marks a slot as changed and wakes the waiting fetch.
     pub fn put(&self, slot: usize) {
         self.record(slot, true);
