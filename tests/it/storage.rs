@@ -16,5 +16,6 @@ mod lost_log_dirs;
 mod reconciliation;
 mod recovery;
 mod set_aside;
+mod slow_disk;
 mod stored_directories;
 mod takeover;

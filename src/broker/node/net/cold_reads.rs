@@ -1,14 +1,18 @@
-//! Reads ranges of old segments into the page cache, so that sending them does not block an async worker. The thread
-//! count is small and fixed, however many consumers are catching up: more threads would only add disk seeks.
+//! Reads ranges of old segments into the page cache, so that sending them does not block an async worker. Each disk
+//! has its own threads, so that a slow one delays no other. Their number is small and fixed, however many consumers are
+//! catching up: more threads would only add disk seeks.
 //!
 //! The connection also waits for the read-ahead. Reading in the background is hardly faster, and stalls a virtual
 //! machine whose host runs the disk on the same cores.
 
 use std::cell::RefCell;
+use std::collections::HashMap;
 use std::io;
+use std::os::unix::fs::MetadataExt as _;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use parking_lot::RwLock;
 use tokio::sync::{Semaphore, oneshot};
 
 use super::unsent_range::UnsentRange;
@@ -16,9 +20,9 @@ use crate::runtime::page_cache::PageCacheBound;
 use crate::runtime::workers::Workers;
 use logbus_log::{CachedRange, FileSlice};
 
-/// Number of reader threads.
+/// Number of reader threads per disk.
 const THREADS: usize = 4;
-/// Maximum number of queued ranges. Further callers wait for a slot.
+/// Maximum number of queued ranges per disk. Further callers wait for a slot.
 const QUEUE_SLOTS: usize = 64;
 /// Size of one read, in bytes. A large read becomes one large disk request, whatever the device's read-ahead setting.
 const CHUNK: usize = super::outbox::WRITE_QUANTUM;
@@ -33,26 +37,50 @@ struct Job {
     done: oneshot::Sender<io::Result<FileSlice>>,
 }
 
-/// The reader threads and their queue. Each connection submits one short range at a time, which keeps the queue fair.
+/// The reader threads of one disk and their queue. Each connection submits one short range at a time, which keeps the
+/// queue fair.
 #[derive(Debug)]
-pub(super) struct ColdReads {
+struct DiskReaders {
     workers: Workers<Job>,
     slots: Semaphore,
 }
 
+/// The readers of all disks.
+#[derive(Debug)]
+pub(super) struct ColdReads {
+    /// By the device number of the file system.
+    disks: RwLock<HashMap<u64, Arc<DiskReaders>>>,
+    page_cache: Option<Arc<PageCacheBound>>,
+}
+
 impl ColdReads {
     pub(super) fn new(page_cache: Option<Arc<PageCacheBound>>) -> ColdReads {
+        ColdReads { disks: RwLock::default(), page_cache }
+    }
+
+    /// Returns the readers of a disk, which are created for its first read.
+    fn disk(&self, device: u64) -> Arc<DiskReaders> {
+        if let Some(disk) = self.disks.read().get(&device) {
+            return Arc::clone(disk);
+        }
+
+        let page_cache = self.page_cache.clone();
         let workers = Workers::new(THREADS, move |job| run(job, page_cache.as_deref()));
-        ColdReads { workers, slots: Semaphore::new(QUEUE_SLOTS) }
+        let disk = Arc::new(DiskReaders { workers, slots: Semaphore::new(QUEUE_SLOTS) });
+        Arc::clone(self.disks.write().entry(device).or_insert(disk))
     }
 
     /// Reads the range into the page cache, and up to `bytes_ahead` after it. Returns the whole range that it tried.
     pub(super) async fn warm(&self, slice: FileSlice, bytes_ahead: usize) -> io::Result<FileSlice> {
         let deadline = Instant::now() + MAX_READ_AHEAD_TIME;
+        // The inode of an open file is in memory, so this does not wait for the disk.
+        let metadata = slice.file.metadata().map_err(|error| UnsentRange::attach(&slice, error))?;
+        let disk = self.disk(metadata.dev());
+
         // The semaphore grants slots in FIFO order.
-        let _slot = self.slots.acquire().await.map_err(io::Error::other)?;
+        let _slot = disk.slots.acquire().await.map_err(io::Error::other)?;
         let (done, finished) = oneshot::channel();
-        self.workers.submit("cold-read", Job { slice, bytes_ahead, deadline, done });
+        disk.workers.submit("cold-read", Job { slice, bytes_ahead, deadline, done });
         finished.await.map_err(io::Error::other)?
     }
 }
@@ -129,7 +157,19 @@ mod tests {
         for reader in readers {
             assert_eq!(reader.await.unwrap().unwrap().len, 300_000);
         }
-        assert_eq!(cold.workers.waiting(), 0);
+        assert!(cold.disks.read().values().all(|disk| disk.workers.waiting() == 0));
+    }
+
+    #[tokio::test]
+    async fn a_hung_disk_does_not_delay_the_reads_of_another() {
+        let file = file_of(100);
+        let cold = ColdReads::new(None);
+        let hung_device = file.metadata().unwrap().dev() + 1;
+        let hung = cold.disk(hung_device);
+        let _all_slots = hung.slots.acquire_many(QUEUE_SLOTS as u32).await.unwrap();
+
+        assert_eq!(cold.warm(slice(&file, 0, 100), 0).await.unwrap().len, 100);
+        assert_eq!(cold.disks.read().len(), 2);
     }
 
     #[tokio::test]

@@ -3,6 +3,7 @@
 pub mod cleaner;
 pub mod directory_reports;
 pub(super) mod disk_usage;
+pub(super) mod disks;
 pub mod housekeeping;
 pub mod log_dirs;
 pub mod moves;

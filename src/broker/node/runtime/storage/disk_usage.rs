@@ -5,31 +5,32 @@ use std::sync::Arc;
 use tracing::{info, warn};
 
 use super::broker::Broker;
+use super::disks::Disk;
 use super::log_dirs::LogDir;
 use super::partition::{Inner, Partition};
 use logbus_config::BrokerConfig;
 use logbus_model::TimestampMs;
 use logbus_removal::DiskUsage;
 
-/// Brings each disk down to the limit: first with what is already due for deletion, and then with the oldest closed
+/// Brings a disk down to the limit: first with what is already due for deletion, and then with the oldest closed
 /// segments of the topics that have a retention.
 ///
 /// It counts what it frees instead of measuring again, because XFS and btrfs free blocks in the background.
-pub(in crate::runtime) fn enforce_disk_usage_limit(broker: &Broker, config: &BrokerConfig) {
+pub(in crate::runtime) fn enforce_disk_usage_limit(broker: &Broker, disk: &Disk<'_>, config: &BrokerConfig) {
     let Some(limit) = u8::try_from(config.log_retention_disk_usage_percent()).ok().filter(|limit| *limit < 100) else {
         return;
     };
-    for dir in broker.replicas.dirs().iter().filter(|dir| !dir.is_offline()) {
+    for dir in disk.online_dirs() {
         let Ok(usage) = DiskUsage::of(dir.path()) else { continue };
         let mut excess = usage.bytes_above(limit);
         let used = usage.percent();
         if excess == 0 {
             continue;
         }
-        let mut partitions = broker.replicas.all();
+        let mut partitions = disk.partitions(&broker.replicas);
         partitions.retain(|partition| !partition.is_offline() && !partition.is_unopened());
         // Another directory may be on the same disk, so the next check measures what this has freed.
-        if free_pending(broker, &partitions) + broker.replicas.free_set_aside(dir.path(), excess) > 0 {
+        if free_pending(broker, disk, &partitions) + broker.replicas.free_set_aside(dir.path(), excess) > 0 {
             return;
         }
         partitions.retain(|partition| is_eligible(partition, dir));
@@ -41,15 +42,15 @@ pub(in crate::runtime) fn enforce_disk_usage_limit(broker: &Broker, config: &Bro
             };
             excess = excess.saturating_sub(freed);
         }
-        if excess < before && shares_disk(broker, dir) {
+        if excess < before {
             return;
         }
     }
 }
 
 /// Deletes the files that only wait for `file.delete.delay.ms`, and returns their size.
-fn free_pending(broker: &Broker, partitions: &[Arc<Partition>]) -> u64 {
-    let mut freed = broker.replicas.delete_pending_dirs(TimestampMs(i64::MAX));
+fn free_pending(broker: &Broker, disk: &Disk<'_>, partitions: &[Arc<Partition>]) -> u64 {
+    let mut freed = broker.replicas.delete_pending_dirs(TimestampMs(i64::MAX), |dir| disk.has_dir(dir));
     for partition in partitions {
         let Some(files) = partition.lock().log.made_mut().map(|log| log.take_retired(TimestampMs(i64::MAX))) else {
             continue;
@@ -58,11 +59,6 @@ fn free_pending(broker: &Broker, partitions: &[Arc<Partition>]) -> u64 {
         files.remove().unwrap_or_else(|error| broker.replicas.handle_log_error(partition, &error));
     }
     freed
-}
-
-fn shares_disk(broker: &Broker, dir: &LogDir) -> bool {
-    let device = |dir: &LogDir| rustix::fs::stat(dir.path()).ok().map(|stat| stat.st_dev);
-    broker.replicas.dirs().iter().any(|other| other.id() != dir.id() && device(other) == device(dir))
 }
 
 /// A topic that is only compacted has no retention, and its oldest segment may hold the only value of a key.

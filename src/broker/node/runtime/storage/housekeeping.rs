@@ -1,12 +1,12 @@
-//! Background log maintenance: retention, flushing, checkpoints and full disks. It runs on a dedicated thread, because
-//! every step may block on disk I/O.
+//! Background log maintenance: retention, flushing, checkpoints and full disks. Every step may block on disk I/O, so
+//! each disk has a thread of its own, and a slow one delays no other.
 
 mod shutdown;
 
 use std::collections::HashMap;
 use std::path::Path;
 use std::sync::Arc;
-use std::thread::ScopedJoinHandle;
+use std::thread::{Builder, ScopedJoinHandle};
 use std::time::{Duration, Instant};
 
 use tokio::runtime::Handle;
@@ -17,6 +17,7 @@ pub use self::shutdown::close;
 pub(in crate::runtime) use self::shutdown::close_logs;
 use super::broker::Broker;
 use super::disk_usage::enforce_disk_usage_limit;
+use super::disks::Disk;
 use super::offset_checkpoints::CheckpointFile;
 use super::page_cache::MIN_REPORT_BYTES;
 use super::partition::Partition;
@@ -35,8 +36,8 @@ const RELEASE_IDLE_INTERVAL: Duration = Duration::from_secs(60);
 const DISK_CHECK_INTERVAL: Duration = Duration::from_secs(10);
 /// Minimum interval between two rounds of handovers, because producers keep retrying on a full disk.
 const HANDOVER_INTERVAL: Duration = Duration::from_millis(100);
-/// Maximum number of logs synced per recovery point checkpoint. Each takes three syncs. Syncing 10,000 logs would keep
-/// the disk and this thread busy most of the time, only to shorten recovery after a system crash.
+/// Maximum number of logs synced per disk and recovery point checkpoint. Each takes three syncs. Syncing 10,000 logs
+/// would keep the disk and its thread busy most of the time, only to shorten recovery after a system crash.
 const MAX_SYNCS_PER_ROUND: usize = 500;
 
 /// The schedule of a periodic task.
@@ -74,10 +75,24 @@ type ActivePartitions = HashMap<PartitionKey, (Arc<Partition>, Option<Offset>)>;
 /// Maintains the logs until the broker shuts down. Meanwhile, recovery threads open the logs that no request has opened
 /// yet. Tasks on `runtime` take over the logs that turn out to be corrupt.
 pub fn run(broker: &Broker, runtime: &Handle) {
+    let disks = &Disk::all(broker.replicas.dirs(), broker.config.metadata_log_dir());
     std::thread::scope(|scope| {
-        let mut housekeeper = Housekeeper::new(broker);
+        let _stop = StopOnDrop(disks);
+        let mut housekeepers = Vec::new();
+        for disk in disks {
+            let maintain = move || Housekeeper::new(broker, disk).run(disks);
+            let thread = Builder::new().name("housekeeping".to_owned()).spawn_scoped(scope, maintain);
+            housekeepers.push(thread.expect("a broker cannot run without its housekeeping threads"));
+        }
+
+        let retention_interval_ms = broker.config.log_retention_check_interval_ms();
+        let mut set_aside_orders = Schedule::from_ms(retention_interval_ms, initial_delay(broker));
         let mut orders: Option<ScopedJoinHandle<'_, ()>> = None;
-        while broker.replicas.maintenance().wait(housekeeper.next_round()) {
+        let mut next_tick = Instant::now();
+        // A housekeeper ends early only if it panics. The scope passes that on.
+        while broker.replicas.maintenance().wait(next_tick) && !housekeepers.iter().any(ScopedJoinHandle::is_finished) {
+            next_tick = Instant::now() + TICK;
+            route_requests(&broker.replicas, disks);
             if broker.replicas.take_has_unopened() {
                 for _ in 0..recovery_threads(broker) {
                     scope.spawn(|| {
@@ -89,15 +104,48 @@ pub fn run(broker: &Broker, runtime: &Handle) {
                     });
                 }
             }
-            housekeeper.run_round(TimestampMs::now());
             if orders.as_ref().is_none_or(ScopedJoinHandle::is_finished)
-                && housekeeper.set_aside_orders.is_due()
+                && set_aside_orders.is_due()
                 && !broker.replicas.set_aside_entries().is_empty()
             {
                 orders = Some(scope.spawn(|| apply_orders(broker, runtime)));
             }
         }
     });
+}
+
+/// Stops the threads of the disks, also if the thread that started them panics.
+struct StopOnDrop<'a>(&'a [Disk<'a>]);
+
+impl Drop for StopOnDrop<'_> {
+    fn drop(&mut self) {
+        self.0.iter().for_each(|disk| disk.maintenance.stop());
+    }
+}
+
+/// Passes the requests of the partitions to the queues of their disks.
+fn route_requests(replicas: &Replicas, disks: &[Disk<'_>]) {
+    let disk_of = |(topic_id, index): PartitionKey| {
+        let partition = replicas.by_id(topic_id, index).ok()?;
+        disks.iter().find(|disk| disk.has_partition(&partition))
+    };
+
+    let due = replicas.maintenance().take();
+    for key in due.stirred {
+        if let Some(disk) = disk_of(key) {
+            disk.maintenance.stirred(key);
+        }
+    }
+    for key in due.unmarked {
+        if let Some(disk) = disk_of(key) {
+            disk.maintenance.unmarked(key);
+        }
+    }
+}
+
+/// Returns `log.initial.task.delay.ms`.
+fn initial_delay(broker: &Broker) -> Duration {
+    Duration::from_millis(u64::try_from(broker.config.log_initial_task_delay_ms()).unwrap_or(30_000))
 }
 
 /// Hands over the replicas whose appends a full disk rejects. Producers wait for this, so it does not share a thread with
@@ -120,55 +168,60 @@ fn recovery_threads(broker: &Broker) -> usize {
     }
 }
 
+/// Maintains the logs of one disk.
 struct Housekeeper<'a> {
     broker: &'a Broker,
+    disk: &'a Disk<'a>,
     active: ActivePartitions,
     /// Those among them that have changed in the last seconds. The frequent tasks visit only these.
     changing: HashMap<PartitionKey, Arc<Partition>>,
     next_round: Instant,
     next_written_checkpoint: Instant,
     retention: Schedule,
-    set_aside_orders: Schedule,
     set_aside_expiry: Schedule,
     flush: Schedule,
     high_watermarks: Schedule,
     recovery_points: Schedule,
     log_starts: Schedule,
     producers: Schedule,
-    disks: Schedule,
+    disk_usage: Schedule,
     free_space: Schedule,
     idle_check: Schedule,
 }
 
 impl<'a> Housekeeper<'a> {
-    fn new(broker: &'a Broker) -> Housekeeper<'a> {
+    fn new(broker: &'a Broker, disk: &'a Disk<'a>) -> Housekeeper<'a> {
         let config = &broker.config;
-        let initial = Duration::from_millis(u64::try_from(config.log_initial_task_delay_ms()).unwrap_or(30_000));
+        let initial = initial_delay(broker);
         // Check disk usage at least as often as retention.
         let disk_check = DISK_CHECK_INTERVAL.min(period_from_ms(config.log_retention_check_interval_ms()));
         Housekeeper {
             broker,
+            disk,
             active: ActivePartitions::new(),
             changing: HashMap::new(),
             next_round: Instant::now(),
             next_written_checkpoint: Instant::now(),
             retention: Schedule::from_ms(config.log_retention_check_interval_ms(), initial),
-            set_aside_orders: Schedule::from_ms(config.log_retention_check_interval_ms(), initial),
             set_aside_expiry: Schedule::new(2 * TICK, Duration::ZERO),
             flush: Schedule::from_ms(config.log_flush_scheduler_interval_ms().min(1000), TICK),
             high_watermarks: Schedule::from_ms(config.replica_high_watermark_checkpoint_interval_ms(), Duration::ZERO),
             recovery_points: Schedule::from_ms(i64::from(config.log_flush_offset_checkpoint_interval_ms()), initial),
             log_starts: Schedule::from_ms(i64::from(config.log_flush_start_offset_checkpoint_interval_ms()), initial),
             producers: Schedule::from_ms(i64::from(config.producer_id_expiration_check_interval_ms()), initial),
-            disks: Schedule::new(disk_check, disk_check),
+            disk_usage: Schedule::new(disk_check, disk_check),
             free_space: Schedule::new(TICK, Duration::ZERO),
             idle_check: Schedule::new(RELEASE_IDLE_INTERVAL, RELEASE_IDLE_INTERVAL),
         }
     }
 
-    /// Returns the time of the next round. A log that needs a written-offset checkpoint wakes the thread earlier.
-    const fn next_round(&self) -> Instant {
-        self.next_round
+    /// Runs rounds until shutdown. A log that needs a written-offset checkpoint wakes the thread between two of them.
+    fn run(mut self, disks: &[Disk<'_>]) {
+        while self.disk.maintenance.wait(self.next_round) {
+            // A partition that has just become active must not miss this round.
+            route_requests(&self.broker.replicas, disks);
+            self.run_round(TimestampMs::now());
+        }
     }
 
     /// Runs the tasks that are due.
@@ -184,13 +237,14 @@ impl<'a> Housekeeper<'a> {
             self.for_each_changing(|partition| partition.notify_appended(MIN_REPORT_BYTES));
         }
         if self.retention.is_due() {
-            for_each_open(broker, |partition| retain(partition, now));
+            self.for_each_open(|partition| retain(partition, now));
         }
         if self.set_aside_expiry.is_due() {
-            broker.replicas.expire_set_aside(broker.in_force.load().log_set_aside_retention_ms(), now);
+            let retention_ms = broker.in_force.load().log_set_aside_retention_ms();
+            self.disk.online_dirs().for_each(|dir| broker.replicas.expire_set_aside(dir.path(), retention_ms, now));
         }
-        if self.disks.is_due() {
-            enforce_disk_usage_limit(broker, &broker.in_force.load());
+        if self.disk_usage.is_due() {
+            enforce_disk_usage_limit(broker, self.disk, &broker.in_force.load());
         }
         if self.free_space.is_due() {
             self.check_free_space(now);
@@ -198,20 +252,20 @@ impl<'a> Housekeeper<'a> {
         if self.recovery_points.is_due() {
             self.sync_oldest(now);
             self.settle_changing();
-            write_checkpoints(&broker.replicas, CheckpointFile::RecoveryPoints);
-            write_checkpoints(&broker.replicas, CheckpointFile::Written);
+            self.write_checkpoints(CheckpointFile::RecoveryPoints);
+            self.write_checkpoints(CheckpointFile::Written);
         }
         if self.high_watermarks.is_due() {
             self.settle_changing();
-            write_checkpoints(&broker.replicas, CheckpointFile::HighWatermarks);
+            self.write_checkpoints(CheckpointFile::HighWatermarks);
         }
         if self.log_starts.is_due() {
             self.settle_changing();
-            write_checkpoints(&broker.replicas, CheckpointFile::LogStarts);
-            write_checkpoints(&broker.replicas, CheckpointFile::Compacted);
+            self.write_checkpoints(CheckpointFile::LogStarts);
+            self.write_checkpoints(CheckpointFile::Compacted);
         }
         if self.producers.is_due() {
-            for_each_open(broker, |partition| {
+            self.for_each_open(|partition| {
                 if let Some(log) = partition.lock().log.made_mut() {
                     log.expire_producers(now);
                 }
@@ -221,7 +275,7 @@ impl<'a> Housekeeper<'a> {
         if self.idle_check.is_due() {
             self.release_idle();
         }
-        broker.replicas.remove_deleted_dirs(now);
+        broker.replicas.delete_pending_dirs(now, |dir| self.disk.has_dir(dir));
     }
 
     /// Starts tracking the partitions that became active, and checkpoints the written offset of the logs that requested
@@ -229,7 +283,7 @@ impl<'a> Housekeeper<'a> {
     /// busy logs.
     fn process_pending(&mut self) {
         let replicas = &self.broker.replicas;
-        let due = replicas.maintenance().take();
+        let due = self.disk.maintenance.take();
         for key in due.stirred {
             if let Ok(partition) = replicas.by_id(key.0, key.1) {
                 self.changing.insert(key, Arc::clone(&partition));
@@ -240,7 +294,7 @@ impl<'a> Housekeeper<'a> {
             return;
         }
         if let Some(wait) = self.next_written_checkpoint.checked_duration_since(Instant::now()) {
-            replicas.maintenance().pause(wait);
+            self.disk.maintenance.pause(wait);
         }
         let began = Instant::now();
         for (topic, index) in due.unmarked {
@@ -250,17 +304,19 @@ impl<'a> Housekeeper<'a> {
                 Err(error) => self.broker.replicas.handle_log_error(&partition, &error),
             }
         }
-        write_checkpoints(&self.broker.replicas, CheckpointFile::Written);
+        self.write_checkpoints(CheckpointFile::Written);
         self.next_written_checkpoint = Instant::now() + 10 * began.elapsed();
     }
 
-    /// Checks the free space of each disk. On a full disk, deletes everything that is eligible immediately.
+    /// Checks the free space. On a full disk, deletes everything that is eligible immediately.
     fn check_free_space(&mut self, now: TimestampMs) {
         let broker = self.broker;
         let max_percent = broker.in_force.load().log_retention_disk_usage_percent();
-        broker.replicas.limit_set_aside(u8::try_from(max_percent).unwrap_or(u8::MAX));
+        let max_percent = u8::try_from(max_percent).unwrap_or(u8::MAX);
+        self.disk.online_dirs().for_each(|dir| broker.replicas.limit_set_aside(dir.path(), max_percent));
+
         let mut any_full = false;
-        for dir in broker.replicas.dirs().iter().filter(|dir| !dir.is_offline()) {
+        for dir in self.disk.online_dirs() {
             let Ok(space) = Space::of(dir.path()) else { continue };
             if space.is_full(dir.disk_space().is_full()) {
                 dir.disk_space().mark_full(dir.path());
@@ -270,19 +326,19 @@ impl<'a> Housekeeper<'a> {
                     // Checkpoint entries that could not be lowered on the full disk must be written before appends
                     // resume.
                     broker.replicas.write_lowered(dir);
-                    for_each_open(broker, |partition| partition.record_pending_losses());
+                    self.for_each_open(|partition| partition.record_pending_losses());
                 }
                 dir.disk_space().mark_available(dir.path());
             }
         }
 
         // This must follow the check above, so that space released from a reserve is not used for records.
-        maintain_reserves(broker);
+        maintain_reserves(broker, self.disk);
         if !any_full {
             return;
         }
 
-        for partition in broker.replicas.all() {
+        for partition in self.disk.partitions(&broker.replicas) {
             if broker.replicas.dirs().at(&partition.log_dir()).is_some_and(|dir| dir.disk_space().is_full()) {
                 run_task(broker, &partition, &|partition: &Arc<Partition>| retain(partition, now));
                 if partition.may_use_reserve() {
@@ -290,12 +346,13 @@ impl<'a> Housekeeper<'a> {
                 }
             }
         }
-        broker.replicas.remove_deleted_dirs(TimestampMs(i64::MAX));
+        broker.replicas.delete_pending_dirs(TimestampMs(i64::MAX), |dir| self.disk.has_dir(dir));
     }
 
     /// Advances the recovery points of the logs that have been unsynced the longest.
     fn sync_oldest(&self, now: TimestampMs) {
-        let serving = self.active.values().map(|(partition, _)| partition).filter(|partition| !partition.is_offline());
+        let active = self.active.values().map(|(partition, _)| partition);
+        let serving = active.filter(|partition| !partition.is_offline() && self.disk.has_partition(partition));
         let unsynced =
             serving.filter_map(|partition| Some((partition.lock().log.made()?.unsynced_since()?, partition)));
         for partition in longest_waiting(unsynced.collect()) {
@@ -307,8 +364,22 @@ impl<'a> Housekeeper<'a> {
     }
 
     fn for_each_changing(&self, task: impl Fn(&Arc<Partition>) -> Result<(), LogError>) {
-        for partition in self.changing.values() {
+        for partition in self.changing.values().filter(|partition| self.disk.has_partition(partition)) {
             run_task(self.broker, partition, &task);
+        }
+    }
+
+    /// Runs a task on every partition with an open log. An I/O error takes only that partition's directory offline.
+    fn for_each_open(&self, task: impl Fn(&Arc<Partition>) -> Result<(), LogError>) {
+        for partition in self.disk.partitions(&self.broker.replicas) {
+            run_task(self.broker, &partition, &task);
+        }
+    }
+
+    /// Writes one checkpoint file in every directory where its entries have changed.
+    fn write_checkpoints(&self, file: CheckpointFile) {
+        for dir in self.disk.dirs() {
+            self.broker.replicas.write_checkpoint(dir, file);
         }
     }
 
@@ -317,6 +388,9 @@ impl<'a> Housekeeper<'a> {
     fn settle_changing(&mut self) {
         let replicas = &self.broker.replicas;
         self.changing.retain(|_, partition| {
+            if !self.disk.has_partition(partition) {
+                return false;
+            }
             // In this order, no change can fall between the two.
             let is_settled = partition.is_offline() || partition.settle();
             update_checkpoints(replicas, partition);
@@ -330,7 +404,7 @@ impl<'a> Housekeeper<'a> {
     fn release_idle(&mut self) {
         let broker = self.broker;
         self.active.retain(|_, (partition, seen)| {
-            if partition.is_offline() {
+            if partition.is_offline() || !self.disk.has_partition(partition) {
                 return false;
             }
             match partition.rest(*seen) {
@@ -355,13 +429,6 @@ fn longest_waiting<T>(mut waiting: Vec<(TimestampMs, T)>) -> impl Iterator<Item 
     waiting.into_iter().take(MAX_SYNCS_PER_ROUND).map(|(_, one)| one)
 }
 
-/// Runs a task on every partition with an open log. An I/O error takes only that partition's directory offline.
-fn for_each_open(broker: &Broker, task: impl Fn(&Arc<Partition>) -> Result<(), LogError>) {
-    for partition in broker.replicas.all() {
-        run_task(broker, &partition, &task);
-    }
-}
-
 fn run_task(broker: &Broker, partition: &Arc<Partition>, task: &impl Fn(&Arc<Partition>) -> Result<(), LogError>) {
     if !partition.is_offline()
         && !partition.is_unopened()
@@ -371,11 +438,13 @@ fn run_task(broker: &Broker, partition: &Arc<Partition>, task: &impl Fn(&Arc<Par
     }
 }
 
-/// Maintains the reserves of the metadata directory and of each log directory.
-fn maintain_reserves(broker: &Broker) {
-    maintain_reserve(&broker.config.metadata_log_dir());
+/// Maintains the reserves of a disk's directories.
+fn maintain_reserves(broker: &Broker, disk: &Disk<'_>) {
+    if let Some(metadata_dir) = &disk.metadata_dir {
+        maintain_reserve(metadata_dir);
+    }
 
-    for dir in broker.replicas.dirs().iter().filter(|dir| !dir.is_offline()) {
+    for dir in disk.online_dirs() {
         maintain_reserve(dir.path());
         if !dir.disk_space().is_full() {
             continue;
@@ -431,13 +500,6 @@ pub(in crate::runtime) fn update_checkpoints(replicas: &Replicas, partition: &Pa
     checkpoints.log_starts.set(partition.name(), log_start);
     checkpoints.written.set(partition.name(), inner.log.marked());
     checkpoints.compacted_up_to(partition.name(), truncated_to);
-}
-
-/// Writes one checkpoint file in every directory where its entries have changed.
-fn write_checkpoints(replicas: &Replicas, file: CheckpointFile) {
-    for dir in replicas.dirs().iter() {
-        replicas.write_checkpoint(dir, file);
-    }
 }
 
 #[cfg(test)]

@@ -207,6 +207,8 @@ impl Partition {
     /// Updates the partition state after the future log replaced the current log.
     fn after_swap(&self, inner: &mut Inner) {
         self.has_topic_id.store(true, Ordering::Release);
+        // The housekeeper of the new disk does not know the partition yet.
+        inner.is_active = false;
         inner.mark_requested = false;
         let epoch = inner.state.assignment().leader_epoch;
         if inner.state.is_leader() && inner.log.latest_epoch() != Some(epoch) {

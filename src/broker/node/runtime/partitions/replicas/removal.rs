@@ -196,12 +196,14 @@ impl Replicas {
 
     /// Deletes the directories of deleted partitions whose `file.delete.delay.ms` has passed.
     pub fn remove_deleted_dirs(&self, now: TimestampMs) {
-        self.delete_pending_dirs(now);
+        self.delete_pending_dirs(now, |_| true);
     }
 
-    /// Like [`Replicas::remove_deleted_dirs`]. Returns the size of their files.
-    pub(crate) fn delete_pending_dirs(&self, now: TimestampMs) -> u64 {
-        let due: Vec<_> = self.deleted_dirs.lock().extract_if(.., |(at, _)| *at <= now).collect();
+    /// Like [`Replicas::remove_deleted_dirs`], in the log directories that `is_included` accepts. Returns the size of the
+    /// deleted files.
+    pub(crate) fn delete_pending_dirs(&self, now: TimestampMs, is_included: impl Fn(&Path) -> bool) -> u64 {
+        let is_due = |(at, path): &mut (TimestampMs, PathBuf)| *at <= now && path.parent().is_some_and(&is_included);
+        let due: Vec<_> = self.deleted_dirs.lock().extract_if(.., is_due).collect();
         let mut freed = 0;
         for (_, path) in due {
             let files = std::fs::read_dir(&path).into_iter().flatten().flatten();

@@ -105,10 +105,10 @@ impl Replicas {
         entries.iter().filter(|entry| entry.is_replica).filter(has_failed).map(|e| e.log_dir.as_path().into()).collect()
     }
 
-    /// Deletes what has expired, and forgets what an operator has discarded.
-    pub(crate) fn expire_set_aside(&self, retention_ms: i64, now: TimestampMs) {
+    /// Deletes what has expired in `log_dir`, and forgets what an operator has discarded.
+    pub(crate) fn expire_set_aside(&self, log_dir: &Path, retention_ms: i64, now: TimestampMs) {
         // In reverse, the tails of a stray log come before it.
-        for entry in self.online_set_aside().iter().rev() {
+        for entry in self.online_set_aside().iter().rev().filter(|entry| entry.log_dir == log_dir) {
             let proof = if entry.manifest.is_some() { entry.path.join(MANIFEST_FILE) } else { entry.path.clone() };
             if !proof.exists() {
                 self.reread_set_aside(&entry.path);
@@ -128,19 +128,18 @@ impl Replicas {
         !entry.is_replica && replica.is_some_and(is_behind)
     }
 
-    /// Makes what is set aside give way on each disk that is above `max_percent` or the limit for such records.
-    pub(crate) fn limit_set_aside(&self, max_percent: u8) {
+    /// Makes what is set aside in `log_dir` give way if its disk is above `max_percent` or the limit for such records.
+    pub(crate) fn limit_set_aside(&self, log_dir: &Path, max_percent: u8) {
         if self.set_aside.entries.lock().is_empty() {
             return;
         }
-        for dir in self.dirs.iter() {
-            self.free_where(dir.path(), missing_headroom(dir.path()), was_moved_away);
-            let above = |limit: u8| space_to_free(dir.path(), limit.min(max_percent));
-            let routine = above(DiskUsage::ROUTINE_LIMIT);
-            let any = above(DiskUsage::SET_ASIDE_LIMIT);
-            let freed = self.free_where(dir.path(), routine, Entry::is_routine);
-            self.free_set_aside(dir.path(), any.saturating_sub(freed));
-        }
+        self.free_where(log_dir, missing_headroom(log_dir), was_moved_away);
+
+        let above = |limit: u8| space_to_free(log_dir, limit.min(max_percent));
+        let routine = above(DiskUsage::ROUTINE_LIMIT);
+        let any = above(DiskUsage::SET_ASIDE_LIMIT);
+        let freed = self.free_where(log_dir, routine, Entry::is_routine);
+        self.free_set_aside(log_dir, any.saturating_sub(freed));
     }
 
     /// Deletes the oldest records that are set aside in `log_dir`, until `bytes` are freed. Returns the bytes freed.

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use tracing::{error, info, warn};
 
-use super::{for_each_open, update_checkpoints, write_checkpoints};
+use super::{run_task, update_checkpoints};
 use crate::runtime::broker::Broker;
 use crate::runtime::moves::mover::Mover;
 use crate::runtime::offset_checkpoints::CheckpointFile;
@@ -38,14 +38,24 @@ fn create_missing_directories(broker: &Broker) {
         return;
     }
     let image = broker.metadata.image();
-    for_each_open(broker, |partition| {
+    let create = |partition: &Arc<Partition>| {
         let (topic_id, index) = partition.key();
         let Some(state) = image.topic_by_id(topic_id).and_then(|topic| topic.partition(index)) else { return Ok(()) };
         // A replica whose disk was replaced is in another directory, and must not pass for an empty one.
         let is_in_place =
             dirs.at(&partition.log_dir()).is_some_and(|dir| state.directory_of(broker.id) == Some(dir.id()));
         if is_in_place && state.relies_on(broker.id) { partition.create_directory() } else { Ok(()) }
-    });
+    };
+    for partition in broker.replicas.all() {
+        run_task(broker, &partition, &create);
+    }
+}
+
+/// Writes one checkpoint file in every directory where its entries have changed.
+fn write_checkpoints(replicas: &Replicas, file: CheckpointFile) {
+    for dir in replicas.dirs().iter() {
+        replicas.write_checkpoint(dir, file);
+    }
 }
 
 /// Closes all logs and future logs, and writes the clean shutdown markers with broker epoch `epoch`.
