@@ -65,9 +65,6 @@ pub enum Dialog {
     },
 }
 
-/// The first number with 13 digits. From here on, a typed position is a time in milliseconds.
-const MIN_EPOCH_MS: i64 = 1_000_000_000_000;
-
 /// The next state of the dialog, and the effect to run.
 type Transition = (Option<Dialog>, Option<Effect>);
 
@@ -83,7 +80,7 @@ pub(super) fn press(dialog: Dialog, key: Key) -> Transition {
             edit(&mut text, key);
             (Some(Dialog::Time { group, text }), None)
         }
-        (Dialog::Offset { reading, text }, Key::Enter) if let Ok(from @ 0..MIN_EPOCH_MS) = text.trim().parse() => {
+        (Dialog::Offset { reading, text }, Key::Enter) if let Ok(from @ 0..) = text.trim().parse() => {
             (None, Some(Effect::Inquire(DetailsRequest::Records(Reading { from: Some(from), ..reading }))))
         }
         (Dialog::Offset { text, .. } | Dialog::Moment { text }, Key::Enter) if !text.trim().is_empty() => {

@@ -78,10 +78,7 @@ pub(super) fn toggle_follow(model: &mut Model) {
 
 /// Lists the records from a time on, oldest first.
 pub(super) fn start_at_time(model: &mut Model, time: &str) {
-    let time = time.trim();
-    // A search would take a plain number for an offset.
-    let mark = if time.bytes().all(|byte| byte.is_ascii_digit()) { "@" } else { "" };
-    model.ui.filter = format!("{}from:\"{mark}{time}\"", Scope::Existing.prefix());
+    model.ui.filter = format!("{}from:\"{}\"", Scope::Existing.prefix(), time.trim());
     sort_by_time(model, true);
 }
 

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use super::rows::{Health, Row};
 use logbus_client::{At, ClientError, Cluster, Consumer, ConsumerConfig, Isolation, OffsetAt, StartAt};
-use logbus_model::{ErrorCode, SortRows as _};
+use logbus_model::SortRows as _;
 use logbus_ops::configs::{self, Resource, Source as Place};
 use logbus_ops::log_dirs::{self, LogDirDescription};
 use logbus_records::{Decoder, Encoding, Part, Source, header_number};
@@ -157,14 +157,6 @@ async fn read(cluster: &Cluster, decoder: &Decoder, reading: &Reading) -> Result
     let latest: Vec<(At, OffsetAt)> = chosen.iter().map(|at| (at.clone(), OffsetAt::Latest)).collect();
     let ends = cluster.list_offsets(latest, Isolation::ReadUncommitted).await?;
     let end_of = |at: &At| ends.get(at).and_then(|end| end.as_ref().ok()).map_or(0, |end| end.offset);
-    if let Some(offset) = reading.from
-        && let Some(end) = ends.values().flatten().map(|end| end.offset).max()
-        && offset > end
-    {
-        let text = format!("offset {offset} is beyond the end, which is at offset {end}");
-        return Err(ClientError::refused(&reading.topic, ErrorCode::OffsetOutOfRange, Some(text)));
-    }
-
     let from = reading.from.map_or(StartAt::BeforeEnd(share as i64), StartAt::Offset);
     let config = ConsumerConfig {
         reset: Some(StartAt::Earliest),

@@ -178,9 +178,12 @@ fn an_invalid_option_is_exit_code_2() {
 #[test]
 fn an_unreachable_or_unresponsive_broker_is_exit_code_3() {
     let closed = format!("127.0.0.1:{}", free_port());
-    // The kernel accepts connections to this listener, but nothing reads from them.
-    let silent = TcpListener::bind("127.0.0.1:0").unwrap();
-    let silent = silent.local_addr().unwrap().to_string();
+
+    // Nothing responds on these connections. They are accepted, because a full backlog would refuse further ones.
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let silent = listener.local_addr().unwrap().to_string();
+    std::thread::spawn(move || Vec::from_iter(listener.incoming()));
+
     let connecting = || TABLE.iter().filter(|row| row.cluster);
     let words = |row: &Row, address: &str| format!("{} {} -b {address} --timeout 1s", row.command, row.args);
     let absent =
