@@ -31,6 +31,9 @@ use logbus_ops::{OpsError, Result};
 use logbus_tasks::JoinSet;
 use logbus_wire::messages::fetch::FetchResponse;
 
+/// The beginning of the warning for a start time that no record has reached.
+#[doc(hidden)]
+pub const START_AFTER_END: &str = "the start time is after the last record of";
 /// Maximum number of partitions that are merged. It keeps the longest possible cursor below 64 KiB, the limit of a URL.
 pub const MAX_PARTITIONS: usize = 4_000;
 /// Maximum time for one page.
@@ -386,7 +389,7 @@ impl Reader<'_> {
         let name = self.cursor.partition.map_or_else(|| topic.to_owned(), |index| format!("{topic}-{index}"));
         Some(match self.cursor.start {
             Start::At(StartAt::Offset(offset)) => format!("offset {offset} is beyond the end of {name}"),
-            _ => format!("the start time is after the last record of {name}"),
+            _ => format!("{START_AFTER_END} {name}"),
         })
     }
 

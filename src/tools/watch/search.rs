@@ -136,7 +136,9 @@ pub(super) const fn limits(records: usize) -> Limits {
 
 /// Returns what a page lacks, or else its first warning.
 pub(super) fn problem_of(page: &Page) -> Option<String> {
-    Some(page.missing.join("; ")).filter(|missing| !missing.is_empty()).or_else(|| page.warnings.first().cloned())
+    // A search that starts after the last record is complete, and the view explains why it is empty.
+    let warning = page.warnings.iter().find(|warning| !warning.starts_with(browse::START_AFTER_END));
+    Some(page.missing.join("; ")).filter(|missing| !missing.is_empty()).or_else(|| warning.cloned())
 }
 
 pub(super) fn to_row(record: PageRecord) -> ReadRecord {
