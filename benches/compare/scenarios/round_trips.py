@@ -1,6 +1,6 @@
 """Counts the sequential round trips and the bytes of commands that are 80 ms away from their cluster.
 
-    benches/run round-trips NEW                            every command, in about ten minutes
+    benches/run round-trips NEW                            every command, in about five minutes
     benches/run round-trips OLD NEW --only 'lag|health'    two binaries, and the lines that match
     benches/run round-trips kafka NEW --only '^kafka-'     beside Apache Kafka's own tools
     benches/run round-trips NEW --only '^lag$' --trace     the requests of each round
