@@ -19,7 +19,7 @@ pub(super) const ROWS: &[Setting] = &[
     int("replica.socket.receive.buffer.bytes").default("65536").high().ignored().doc("Receive buffer size of follower connections, in bytes; logbus lets the operating system tune it."),
     long("replica.high.watermark.checkpoint.interval.ms").default("5000").high().doc("Interval between high watermark checkpoints, in milliseconds."),
     string("replica.selector.class").doc("Selector that directs consumers to a nearby replica. logbus supports org.apache.kafka.common.replica.RackAwareReplicaSelector."),
-    int("num.replica.fetchers").default("1").at_least(1).high().cluster_wide().doc("Number of connections that a follower uses to fetch from each leader."),
+    int("num.replica.fetchers").default("1").at_least(1).high().cluster_wide().doc("Number of connections that a follower uses to fetch from each leader. Unless it is set, a follower uses one for every four cores, and at most four."),
     int("num.replica.alter.log.dirs.threads").high().doc("Number of threads that move replicas between this broker's log directories. Defaults to one per directory."),
     boolean("auto.leader.rebalance.enable").default("true").high().doc("Automatically moves leadership back to the preferred replicas."),
     long("leader.imbalance.check.interval.seconds").default("300").at_least(1).high().doc("Interval between checks for leader imbalance, in seconds."),

@@ -25,7 +25,7 @@ use super::peers::Peers;
 use super::producer_ids::ProducerIdManager;
 use super::quotas::Quotas;
 use super::replicas::{Placement, Removal, Replicas};
-use super::replication::{IsrContext, Replication};
+use super::replication::{IsrContext, Replication, fetchers_per_leader};
 use super::response_cache::{ResponseCache, Stamp};
 use super::session_changes::SessionChanges;
 use super::transactions::TransactionCoordinator;
@@ -200,7 +200,7 @@ impl Broker {
         for (name, why) in dropped {
             tracing::warn!(name, "ignoring invalid dynamic config, using the next value in order of precedence: {why}");
         }
-        self.replication.set_fetchers(usize::try_from(config.num_replica_fetchers()).unwrap_or(1));
+        self.replication.set_fetchers(fetchers_per_leader(&config));
         self.in_force.store(Arc::new(config));
     }
 

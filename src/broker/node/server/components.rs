@@ -25,7 +25,7 @@ use crate::runtime::peers::security::Outbound;
 use crate::runtime::producer_ids::ProducerIdManager;
 use crate::runtime::quotas::Quotas;
 use crate::runtime::replicas::Replicas;
-use crate::runtime::replication::{Replication, ReplicationSettings};
+use crate::runtime::replication::{Replication, ReplicationSettings, fetchers_per_leader};
 use crate::runtime::response_cache::ResponseCache;
 use crate::runtime::share_state::ShareCoordinator;
 use crate::runtime::tiering::Tiering;
@@ -55,7 +55,7 @@ pub(super) async fn assemble(
     }
     let peers = Peers::with_security(config, to_brokers.security, Arc::clone(metadata));
     let replication = Replication::with_connector(
-        ReplicationSettings::from_config(config),
+        ReplicationSettings { fetchers: fetchers_per_leader(config), ..ReplicationSettings::from_config(config) },
         peers.connector().clone(),
         Arc::clone(&replicas),
         Arc::clone(metadata),

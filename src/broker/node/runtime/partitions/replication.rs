@@ -51,6 +51,11 @@ use logbus_state::metadata::{ConfigResource, MetadataImage};
 use logbus_state::replication::{ReplicaKey, Throttle};
 use logbus_task_group::TaskGroup;
 
+/// Number of cores for each fetcher per leader, unless `num.replica.fetchers` is set.
+const CORES_PER_FETCHER: usize = 4;
+/// Each fetcher takes a connection, a fetch session on its leader, and the memory of a response.
+const MAX_DEFAULT_FETCHERS: usize = 4;
+
 /// The config of the replica fetchers.
 #[derive(Clone, Debug)]
 pub struct ReplicationSettings {
@@ -90,6 +95,21 @@ impl ReplicationSettings {
             backoff_ms: i64::from(config.replica_fetch_backoff_ms()),
             socket_timeout: Duration::from_millis(u64::try_from(timeout).unwrap_or(30_000)),
         }
+    }
+}
+
+/// Returns `num.replica.fetchers`, or a number that suits the machine if that is not set.
+pub(crate) fn fetchers_per_leader(config: &BrokerConfig) -> usize {
+    fetchers_for(config, std::thread::available_parallelism().map_or(1, usize::from))
+}
+
+/// A fetcher cannot send its next fetch while it appends, because the fetch offset acknowledges the records before it.
+/// Only more fetchers can overlap the two.
+fn fetchers_for(config: &BrokerConfig, cores: usize) -> usize {
+    if config.raw("num.replica.fetchers").is_some() {
+        usize::try_from(config.num_replica_fetchers()).unwrap_or(1)
+    } else {
+        (cores / CORES_PER_FETCHER).clamp(1, MAX_DEFAULT_FETCHERS)
     }
 }
 

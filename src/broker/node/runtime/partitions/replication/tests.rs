@@ -434,3 +434,15 @@ fn follower_syncs_before_reporting_records_with_flush_messages() {
     follower.fetch(&leader);
     assert_eq!(follower.partition.lock().log.recovery_point(), Offset(1));
 }
+
+#[test]
+fn the_number_of_fetchers_follows_the_cores_unless_it_is_set() {
+    let unset = logbus_config::BrokerConfig::standalone();
+    assert_eq!([1, 7, 8, 16, 64].map(|cores| super::fetchers_for(&unset, cores)), [1, 1, 2, 4, 4]);
+
+    for fetchers in [1, 2] {
+        let value = fetchers.to_string();
+        let config = unset.with_dynamic([], [("num.replica.fetchers", value.as_str())]).unwrap();
+        assert_eq!(super::fetchers_for(&config, 64), fetchers);
+    }
+}
