@@ -31,6 +31,7 @@ use super::outage::Outage;
 use super::records::{AbortedTransactions, for_each_record};
 use super::{ClientError, Cluster, CommittedOffset, Fetched, Result};
 use crate::BoxFuture;
+use crate::fetch::FetchPosition;
 use logbus_model::{CollectRows, ErrorCode};
 use logbus_tasks::JoinSet;
 use logbus_wire::batch::Record;
@@ -247,6 +248,17 @@ impl Consumer {
     pub fn used_until(&mut self, topic: &str, partition: i32, next: i64) {
         if let Some(position) = self.positions.get_mut(&(topic.to_owned(), partition)) {
             position.consumed = next;
+        }
+    }
+
+    /// Seeks back to the first unused record of each partition, before the consumer closes. As after a seek of the Java
+    /// consumer, the commit of such a position has no leader epoch.
+    #[doc(hidden)]
+    pub fn seek_to_unused(&mut self) {
+        for position in self.positions.values_mut() {
+            if position.consumed < position.fetch.offset {
+                position.fetch = FetchPosition::new(position.consumed);
+            }
         }
     }
 

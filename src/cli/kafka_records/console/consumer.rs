@@ -304,6 +304,7 @@ async fn consume(
     let result = poll_loop(plan, &mut consumer, limit, count, options.has("skip-message-on-error"), streams).await;
     // An interrupted poll may have fetched records that were not printed, and closing would commit them.
     if !matches!(result, Err(ConsumeError::Stalled)) {
+        consumer.seek_to_unused();
         let _ = tokio::time::timeout(CLOSE_TIMEOUT, consumer.close()).await;
     }
     result
