@@ -17,6 +17,7 @@ use super::commands::{
 use super::error::{CliError, Exit};
 use super::usage::{self, Parsed};
 use super::{examples, kafka, nearest, overview, watch};
+use logbus_cli_common::run_future::with_one_runtime;
 
 const WELCOME: &str = "\
 logbus: a Kafka-compatible broker and the operator's toolbox, in one binary
@@ -194,10 +195,10 @@ impl Command {
             Command::Topics(verb) => verb.run(),
             Command::Produce(args) => args.run(),
             Command::Consume(args) => args.run(),
-            Command::Copy(args) => args.run(),
-            Command::Redrive(args) => args.run(),
+            Command::Copy(args) => with_one_runtime(|| args.run())?,
+            Command::Redrive(args) => with_one_runtime(|| args.run())?,
             Command::Failover(args) => args.run(),
-            Command::Recover(args) => args.run(),
+            Command::Recover(args) => with_one_runtime(|| args.run())?,
             Command::Failback(args) => args.run(),
             Command::Sql(args) => args.run(),
             Command::Backup(verb) => verb.run(),
@@ -207,8 +208,8 @@ impl Command {
             Command::Connect(verb) => verb.run(),
             Command::Export(args) => args.run(),
             Command::Plan(args) => args.run(),
-            Command::Apply(args) => args.run(),
-            Command::Undo(args) => args.run(),
+            Command::Apply(args) => with_one_runtime(|| args.run())?,
+            Command::Undo(args) => with_one_runtime(|| args.run())?,
             Command::Health(args) => args.run(),
             Command::Wait(args) => args.run(),
             Command::Runbook(args) => args.run(),
@@ -230,7 +231,7 @@ impl Command {
             Command::Report(verb) => verb.run(),
             Command::Isr(args) => args.run(),
             Command::Quorum(verb) => verb.run(),
-            Command::Features(verb) => verb.run(),
+            Command::Features(verb) => with_one_runtime(|| verb.run())?,
             Command::Doctor(args) => args.run(),
             Command::Profiles(verb) => verb.run(),
             Command::Links(verb) => verb.run(),

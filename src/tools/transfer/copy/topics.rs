@@ -75,8 +75,8 @@ pub async fn match_topics(
 /// # Errors
 /// Fails if one does not respond.
 pub async fn is_same_cluster(one: &Cluster, other: &Cluster) -> Result<bool> {
-    let mine = one.recent_metadata(&[]).await?;
-    let theirs = other.recent_metadata(&[]).await?;
+    let (mine, theirs) = tokio::join!(one.recent_metadata(&[]), other.recent_metadata(&[]));
+    let (mine, theirs) = (mine?, theirs?);
     if mine.cluster_id != theirs.cluster_id {
         return Ok(false);
     }

@@ -271,7 +271,5 @@ impl Common {
 }
 
 pub(super) fn is_same_cluster(one: &Cluster, other: &Cluster) -> Result<bool, CliError> {
-    // A connection belongs to the runtime that opened it.
-    let [one, other] = [one, other].map(|cluster| Cluster::new(cluster.config().clone()));
-    Ok(block_on(logbus_transfer::copy::is_same_cluster(&one, &other))??)
+    Ok(block_on(logbus_transfer::copy::is_same_cluster(one, other))??)
 }
