@@ -61,7 +61,7 @@ golden: ## Regenerate the committed generated files; review the diff before you 
 test-full: export LOGBUS_TEST_NO_SKIPS = 1
 test-full: setup test test-slow lint test-release test-timing test-disk-failure $(SUITES:%=test-%) test-portable cross-check flights sim \
 	chaos-xfs histories test-dist package-test
-test-full: ## Run both tiers, as root (several hours)
+test-full: ## Run those tests, the linters and all suites before a release, as root (several hours)
 	cargo test --profile quick --doc
 	PROPTEST_CASES=3000 cargo test --profile quick --lib cleaner::
 	DAMAGED_LOGS=10000 LOGBUS_BIN=$(RELEASE) cargo test --profile quick --test it damaged_logs::
@@ -72,7 +72,7 @@ test-full: ## Run both tiers, as root (several hours)
 	@scripts/skip --summary
 	@$(MAKE) --no-print-directory code-size
 
-setup: ## Install the tools of both tiers: kcat, the Python clients, Apache Kafka's jars and more
+setup: ## Install all test tools: kcat, the Python clients, Apache Kafka's jars and more
 	@scripts/setup/test-env
 
 help: ## List the targets
@@ -138,7 +138,7 @@ test-api: ## Compare the library's public API with that of the latest release
 	python3 -m unittest discover --quiet tests/api
 	tests/api/check.py
 
-##@ Suites: `make test-NAME` runs tests/suites/NAME/run on the release binary
+##@ Suites: `make test-NAME` runs tests/suites/NAME/run on the release binary. Run it after a change to what is in [brackets]
 
 $(SUITES:%=test-%): test-%: setup release
 	LOGBUS_BIN=$(RELEASE) tests/suites/$*/run $(ARGS)
@@ -156,7 +156,7 @@ test-parity: ARGS = $(PARITY)
 test-restart: ARGS = $(RESTART)
 test-versions: ARGS = $(VERSIONS)
 
-##@ More tests
+##@ More tests. Run one after a change to what is in [brackets]
 
 versions-smoke: ## Run the main commands on Kafka 3.6, after `make setup test-build`
 	LOGBUS_BIN=$(QUICK) tests/suites/versions/run --smoke
@@ -165,26 +165,26 @@ versions-smoke: ## Run the main commands on Kafka 3.6, after `make setup test-bu
 test-release test-timing flights runbooks: export LOGBUS_TEST_WAIT_SECONDS ?= 300
 test-release test-portable: export RUST_TEST_THREADS ?= $(TEST_THREADS)
 
-test-release: setup release ## Run all integration tests, the slow ones included, on the release binary
+test-release: setup release ## Run all integration tests, the slow ones included, on the release binary [the broker]
 	LOGBUS_BIN=$(RELEASE) cargo test --profile quick --test it -- --include-ignored
 	LOGBUS_BIN=$(RELEASE) $(NODE_TEST) --test-concurrency=1 tests/console/*.test.js tests/console/slow/*.test.js
 
-test-timing: release ## Assert failover times and throttle rates on the release binary; needs an idle machine
+test-timing: release ## Assert failover times and throttle rates on the release binary; needs an idle machine [replication]
 	LOGBUS_BIN=$(RELEASE) LOGBUS_TEST_TIMING=1 cargo test --profile quick --test it -- \
 		--include-ignored --test-threads=1 cluster::failover:: cluster::full_disks:: cluster::throttle::
 
-test-disk-failure: setup release ## Fail disks under leaders and followers, as root; needs an idle machine (DISKS="--role leader" for less)
+test-disk-failure: setup release ## Fail disks under leaders and followers, as root; needs an idle machine (DISKS="--role leader" for less) [log directories]
 	scripts/python tests/suites/chaos/disk_failure.py --logbus $(RELEASE) $(DISKS)
 
 chaos-xfs: setup release ## Inject each kind of fault once on XFS, as root; installs xfsprogs
 	scripts/setup/test-env xfs
 	scripts/python tests/suites/chaos/run.py --logbus $(RELEASE) --file-system xfs --minutes $(or $(MINUTES),1) $(if $(SEED),--seed $(SEED)) $(CHAOS)
 
-histories: setup release ## Play 80 histories of an operator's steps, as root (HISTORIES=5 SEED=… JOBS=… for others)
+histories: setup release ## Play 80 histories of an operator's steps, as root (HISTORIES=5 SEED=… JOBS=… for others) [startup, elections, recovery, tiering, cleanup]
 	scripts/python tests/suites/chaos/history.py --logbus $(RELEASE) --histories $(or $(HISTORIES),80) --seed $(or $(SEED),1) \
 		--jobs $(or $(JOBS),$$((3 * $$(nproc)))) $(ARGS)
 
-power-cuts: setup release ## Cut the power of three nodes 20 times and count the lost records, as root (ARGS=--kafka for Apache Kafka)
+power-cuts: setup release ## Cut the power of three nodes 20 times and count the lost records, as root (ARGS=--kafka for Apache Kafka) [elections]
 	scripts/python tests/suites/chaos/history.py --logbus $(RELEASE) --only power-cuts --histories 5 --seed $(or $(SEED),1) $(ARGS)
 
 sim: release ## Simulate a million faults: 1,000 seeds of 1,000 steps (SIM="--seed 7" for other seeds)
@@ -196,19 +196,19 @@ flights: setup release ## Send all 336,776 flight records through every client
 runbooks: setup ## Run every runbook on a broken cluster and on a healthy one
 	cargo test --profile quick --test it -- --include-ignored runbooks
 
-test-json-schema: ## Run the official JSON Schema tests from the checkout in SUITE=DIRECTORY
+test-json-schema: ## Run a checkout of json-schema-org/JSON-Schema-Test-Suite in SUITE=DIRECTORY [JSON Schema validation]
 	@test -d "$(SUITE)/tests" || { echo "set SUITE to a checkout of json-schema-org/JSON-Schema-Test-Suite" >&2; exit 2; }
 	JSON_SCHEMA_SUITE="$$(cd "$(SUITE)" && pwd)" cargo test --profile quick -p logbus-schema --lib -- --ignored --nocapture json::tests::official
 
 # Its own directory, because the build would replace the binary that the other tests run.
-test-portable: setup ## Run the Rust tests on Linux with the code for macOS (PORTABLE="--test it bench" for less)
+test-portable: setup ## Run the Rust tests on Linux with the code for macOS (PORTABLE="--test it bench" for less) [platform]
 	cargo clippy --profile quick --target-dir $(TARGET)/portable -p logbus-platform --features portable --all-targets -- -D warnings
 	cargo test --profile quick --target-dir $(TARGET)/portable --features portable $(PORTABLE)
 
-code-size: ## Fail if the machine code has grown by 5% since it was recorded (ARGS=--record to record it)
+code-size: ## Fail if the machine code has grown by 5% since it was recorded (ARGS=--record to record it) [dependencies, generic code]
 	scripts/code_size.py $(ARGS)
 
-cross-check: ## Compile for macOS and Linux on ARM, without linking (CROSS=aarch64-apple-darwin for one)
+cross-check: ## Compile for macOS and Linux on ARM, without linking; needs micromamba (CROSS=aarch64-apple-darwin for one) [system calls, dependencies]
 	scripts/cross-check $(or $(CROSS),aarch64-apple-darwin aarch64-unknown-linux-gnu)
 
 soak: setup ## Run the tests ten times under CPU load, as root (hours; SOAK="--runs 2" for less)
@@ -236,7 +236,7 @@ bench-baseline: ## Update the instruction counts; explain the change in the comm
 
 ##@ Generated files
 
-parity-record: setup test-build ## Record the output of Kafka's tools, which make test compares with ours
+parity-record: setup test-build ## Record the output of Kafka's tools, which `make test-slow` compares with ours
 	LOGBUS_BIN=$(QUICK) tests/suites/parity/run --record $(PARITY)
 
 screenshots: setup release ## Update the screenshots in docs/images (17 minutes)
