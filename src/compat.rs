@@ -3,6 +3,8 @@
 
 #![allow(missing_docs, deprecated)]
 
+pub mod broker;
+
 /// Operations on any Kafka cluster.
 pub mod ops {
     pub use logbus_ops::*;

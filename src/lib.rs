@@ -17,10 +17,10 @@
 
 mod compat;
 
-pub use compat::ops;
+pub use compat::{broker, ops};
 pub use {
-    logbus_broker as broker, logbus_cli as cli, logbus_client as client, logbus_config as config,
-    logbus_credentials as credentials, logbus_embedded_admin as admin, logbus_java_regex as java_regex,
-    logbus_log as log, logbus_machine as machine, logbus_model as model, logbus_offline as offline, logbus_sim as sim,
-    logbus_state as state, logbus_tui as tui, logbus_watch as watch, logbus_wire as wire,
+    logbus_cli as cli, logbus_client as client, logbus_config as config, logbus_credentials as credentials,
+    logbus_embedded_admin as admin, logbus_java_regex as java_regex, logbus_log as log, logbus_machine as machine,
+    logbus_model as model, logbus_offline as offline, logbus_sim as sim, logbus_state as state, logbus_tui as tui,
+    logbus_watch as watch, logbus_wire as wire,
 };

@@ -4,7 +4,7 @@ use super::metrics;
 use super::window::Reading;
 use logbus_admin::metrics::{Page, node_names as names};
 use logbus_broker::Broker;
-use logbus_broker::runtime::activity::NodeActivity;
+use logbus_broker::runtime::monitoring::activity::NodeActivity;
 use logbus_model::BrokerId;
 
 /// The values of the label `request` under which Kafka reports Fetch requests a second time.

@@ -7,8 +7,8 @@ use serde_json::Map;
 
 use logbus_admin::access::{AuditEvent, AuditSink, ClientChange, EventKind, Outcome};
 use logbus_broker::Broker;
-use logbus_broker::runtime::audit::{Change, Kind};
-use logbus_broker::runtime::origin::{ListenerRole, Origin};
+use logbus_broker::runtime::security::audit::{Change, Kind};
+use logbus_broker::runtime::security::origin::{ListenerRole, Origin};
 use logbus_model::acl::{Operation, ResourceType};
 use logbus_model::{ErrorCode, Principal};
 use logbus_wire::api::ApiKey;

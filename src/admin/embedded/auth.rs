@@ -13,7 +13,7 @@ use logbus_admin::access::{Attempt, Authenticator, Credentials, Identity, SignIn
 use logbus_admin::{ApiResult, ConnectionInfo, Problem, TlsProvider};
 use logbus_broker::Broker;
 use logbus_broker::net::ClientIdentity;
-use logbus_broker::runtime::authentication::{CredentialSource, Outcome, Passwords, Refused, Rules};
+use logbus_broker::runtime::security::authentication::{CredentialSource, Outcome, Passwords, Refused, Rules};
 use logbus_client::BoxFuture;
 use logbus_config::SecurityProtocol;
 use logbus_model::{Principal, TimestampMs};

@@ -14,12 +14,12 @@ use super::{activity, cluster_metrics as cluster, coordinators, exporters, metri
 use logbus_admin::metrics::{MetricsSource, Page, RenderedLabels, node_names};
 use logbus_broker::Broker;
 use logbus_broker::api::log_dirs::disk_space;
-use logbus_broker::runtime::activity::NodeActivity;
-use logbus_broker::runtime::controller::Controller;
-use logbus_broker::runtime::durations::DurationsSnapshot;
-use logbus_broker::runtime::metrics::MetricsSnapshot;
-use logbus_broker::runtime::partition::Traffic;
-use logbus_broker::runtime::request_times::RequestTimesSnapshot;
+use logbus_broker::runtime::cluster::controller::Controller;
+use logbus_broker::runtime::monitoring::activity::NodeActivity;
+use logbus_broker::runtime::monitoring::durations::DurationsSnapshot;
+use logbus_broker::runtime::monitoring::metrics::MetricsSnapshot;
+use logbus_broker::runtime::monitoring::request_times::RequestTimesSnapshot;
+use logbus_broker::runtime::partitions::partition::Traffic;
 use logbus_wire::api::ApiKey;
 
 /// A metrics source for a broker's counters, its partitions and its view of the cluster.

@@ -6,8 +6,8 @@ use std::sync::atomic::Ordering;
 use super::metrics;
 use logbus_admin::metrics::Page;
 use logbus_broker::Broker;
-use logbus_broker::runtime::durations::DurationsSnapshot;
-use logbus_broker::runtime::share_fetch::ShareStats;
+use logbus_broker::runtime::coordinators::share_fetch::ShareStats;
+use logbus_broker::runtime::monitoring::durations::DurationsSnapshot;
 
 pub(super) fn collect(broker: &Broker, page: &mut Page) {
     // While a shard is loading the counts would be too low, so they are omitted.

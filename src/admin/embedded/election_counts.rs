@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use logbus_broker::runtime::metadata::MetadataCache;
+use logbus_broker::runtime::cluster::metadata::MetadataCache;
 use logbus_model::BrokerId;
 use logbus_state::metadata::{MetadataUpdate, PartitionImage};
 

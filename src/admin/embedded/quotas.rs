@@ -3,7 +3,7 @@
 use super::metrics;
 use logbus_admin::metrics::Page;
 use logbus_broker::Broker;
-use logbus_broker::runtime::quotas::{Reading, Resource};
+use logbus_broker::runtime::security::quotas::{Reading, Resource};
 use logbus_model::SortRows as _;
 
 /// Maximum number of clients to report. Those closest to their quota come first.

@@ -2,9 +2,9 @@
 
 use std::time::{Duration, Instant};
 
-use logbus_broker::runtime::activity::QuorumActivity;
-use logbus_broker::runtime::durations::DurationsSnapshot;
-use logbus_broker::runtime::request_times::RequestTimesSnapshot;
+use logbus_broker::runtime::monitoring::activity::QuorumActivity;
+use logbus_broker::runtime::monitoring::durations::DurationsSnapshot;
+use logbus_broker::runtime::monitoring::request_times::RequestTimesSnapshot;
 
 /// Minimum time between two stored readings.
 const WINDOW_STEP: Duration = Duration::from_secs(60);

@@ -58,4 +58,4 @@ mod vote;
 mod voters;
 
 pub use crate::compat::api::*;
-pub(crate) use crate::runtime::log_limit;
+pub(crate) use crate::runtime::support::log_limit;

@@ -2,6 +2,50 @@
 
 #![allow(missing_docs, deprecated)]
 
+use std::net::SocketAddr;
+use std::path::Path;
+use std::sync::{Arc, OnceLock};
+
+use bytes::Bytes;
+use parking_lot::Mutex;
+
+use crate::Broker;
+use crate::api::call::{Call, Dispatched, Reply, Service};
+use crate::api::pipeline::{CompletedRequest, Session};
+use crate::api::table::Api;
+use crate::runtime::cluster::controller_link::ControllerLink;
+use crate::runtime::cluster::metadata::MetadataCache;
+use crate::runtime::cluster::peers::{ListenersTls, Peers};
+use crate::runtime::cluster::quorum::Voter;
+use crate::runtime::coordinators::groups::GroupCoordinator;
+use crate::runtime::monitoring::metrics::Metrics;
+use crate::runtime::monitoring::request_times::RequestTime;
+use crate::runtime::partitions::partition::{CopyError, FollowerOutcome, LeaderResponse, MoveProgress, Partition};
+use crate::runtime::partitions::replicas::Replicas;
+use crate::runtime::partitions::waiters::{Durable, FetchWaiter, Waiters};
+use crate::runtime::security::access::{Access, Permissions};
+use crate::runtime::security::authentication::{Bearer, BearerRefusal, BearerRules};
+use crate::runtime::security::origin::{ListenerRole, Origin};
+use crate::runtime::storage::cleaner::Cleaner;
+use crate::runtime::storage::log_dirs::{DiskSpace, LogDir, LogDirs};
+use crate::runtime::storage::offset_checkpoints::OffsetCheckpoints;
+use crate::runtime::storage::pending_maintenance::PendingMaintenance;
+use crate::runtime::support::response_cache::CacheKey;
+use logbus_client::ClientError;
+use logbus_credentials::ScramCredential;
+use logbus_log::{Log, LogError};
+use logbus_model::acl::Operation;
+use logbus_model::{
+    BrokerId, ErrorCode, LeaderEpoch, Offset, Principal, ProducerEpoch, ProducerId, ScramMechanism, TimestampMs, Uuid,
+};
+use logbus_state::groups::GroupConfig;
+use logbus_state::metadata::MetadataImage;
+use logbus_state::partition::{ReplicaEligibility, VerificationGuard};
+use logbus_state::replication::{FollowerState, Position};
+use logbus_wire::api::ApiKey;
+use logbus_wire::records::metadata::RegisterControllerRecord;
+use logbus_wire::schema::Request;
+
 /// The constructors that took the security of outgoing connections from process-wide state.
 pub(crate) mod outbound {
     use std::sync::Arc;
@@ -9,16 +53,16 @@ pub(crate) mod outbound {
 
     use parking_lot::RwLock;
 
-    use crate::runtime::controller::Controller;
-    use crate::runtime::controller_link::ControllerLink;
-    use crate::runtime::metadata::MetadataCache;
-    use crate::runtime::peers::Peers;
-    use crate::runtime::peers::security::{Outbound, PeerKind};
-    use crate::runtime::quorum::{
+    use crate::runtime::cluster::controller::Controller;
+    use crate::runtime::cluster::controller_link::ControllerLink;
+    use crate::runtime::cluster::metadata::MetadataCache;
+    use crate::runtime::cluster::peers::Peers;
+    use crate::runtime::cluster::peers::security::{Outbound, PeerKind};
+    use crate::runtime::cluster::quorum::{
         self, AdaptiveQuorum, ObserverQuorum, Quorum, QuorumError, QuorumSettings, RaftQuorum,
     };
-    use crate::runtime::replicas::Replicas;
-    use crate::runtime::replication::{Replication, ReplicationSettings};
+    use crate::runtime::partitions::replicas::Replicas;
+    use crate::runtime::partitions::replication::{Replication, ReplicationSettings};
     use logbus_client::{Properties, Security};
     use logbus_config::BrokerConfig;
     use logbus_credentials::ListenerTls;
@@ -111,13 +155,6 @@ pub(crate) mod outbound {
     }
 }
 
-pub(crate) mod root {
-    #[deprecated(note = "use `state`")]
-    pub mod state {
-        pub use logbus_state::*;
-    }
-}
-
 pub(crate) mod api {
     #[deprecated(note = "use `api::call`")]
     pub mod dispatch {
@@ -145,7 +182,7 @@ pub(crate) mod api_call {
     pub use crate::api::call::Reply as Answer;
 
     #[deprecated(note = "use `ListenerRole`")]
-    pub use crate::runtime::origin::ListenerRole as Face;
+    pub use crate::runtime::security::origin::ListenerRole as Face;
 
     #[deprecated(note = "use `api::pipeline::Session`")]
     pub use crate::api::pipeline::Session;
@@ -185,7 +222,7 @@ fn serve_alone(
     let connection = crate::api::call::ConnectionState {
         meter: &std::sync::Arc::default(),
         timer: &std::sync::Arc::default(),
-        fetch_session: &mut crate::runtime::fetch_sessions::LastSession::default(),
+        fetch_session: &mut crate::runtime::partitions::fetch_sessions::LastSession::default(),
     };
     serve(service, call, input, connection)
 }
@@ -248,262 +285,213 @@ pub(crate) mod net {
     }
 }
 
-pub(crate) mod runtime {
-    #[deprecated(note = "use `runtime::response_cache`")]
-    pub mod answers {
-        pub use crate::runtime::response_cache::*;
-    }
-
-    #[deprecated(note = "use `runtime::offset_checkpoints`")]
-    pub mod books {
-        pub use crate::runtime::offset_checkpoints::*;
-    }
-
-    #[deprecated(note = "use `runtime::pending_maintenance`")]
-    pub mod chores {
-        pub use crate::runtime::pending_maintenance::*;
-    }
-
-    #[deprecated(note = "use `runtime::directory_reports`")]
-    pub mod directories {
-        pub use crate::runtime::directory_reports::*;
-    }
-
-    #[deprecated(note = "use `runtime::session_changes`")]
-    pub mod inbox {
-        pub use crate::runtime::session_changes::*;
-    }
-
-    #[deprecated(note = "use `runtime::authentication`")]
-    pub mod logins {
-        pub use crate::runtime::authentication::*;
-    }
-}
-
 pub(crate) mod runtime_access {
     #[deprecated(note = "use `Permissions`")]
-    pub use crate::runtime::access::Permissions as Rights;
+    pub use crate::runtime::security::access::Permissions as Rights;
 }
 
 pub(crate) mod runtime_audit {
     #[deprecated(note = "use `EventDetails`")]
-    pub use crate::runtime::audit::EventDetails as What;
+    pub use crate::runtime::security::audit::EventDetails as What;
 }
 
 pub(crate) mod runtime_authentication {
     #[deprecated(note = "use `Authenticator`")]
-    pub type Logins = crate::runtime::authentication::Authenticator;
+    pub type Logins = crate::runtime::security::authentication::Authenticator;
 
     #[deprecated(note = "use `AuthenticationStats`")]
-    pub type Tally = crate::runtime::authentication::AuthenticationStats;
+    pub type Tally = crate::runtime::security::authentication::AuthenticationStats;
 
     #[deprecated(note = "use `CredentialSource`")]
-    pub use crate::runtime::authentication::CredentialSource as Way;
+    pub use crate::runtime::security::authentication::CredentialSource as Way;
 }
 
 pub(crate) mod runtime_cleaner {
     #[deprecated(note = "use `CleanerStats`")]
-    pub type CleanerWork = crate::runtime::cleaner::CleanerStats;
+    pub type CleanerWork = crate::runtime::storage::cleaner::CleanerStats;
 }
 
 pub(crate) mod runtime_controller {
     #[deprecated(note = "use `ControllerReply`")]
-    pub type Answered<A> = crate::runtime::controller::ControllerReply<A>;
+    pub type Answered<A> = crate::runtime::cluster::controller::ControllerReply<A>;
 
     #[deprecated(note = "use `HeartbeatGuard`")]
-    pub type Lifeline = crate::runtime::controller::HeartbeatGuard;
+    pub type Lifeline = crate::runtime::cluster::controller::HeartbeatGuard;
 }
 
 pub(crate) mod runtime_directory_reports {
     #[deprecated(note = "use `DirectoryReports`")]
-    pub type DirectoryNews = crate::runtime::directory_reports::DirectoryReports;
+    pub type DirectoryNews = crate::runtime::storage::directory_reports::DirectoryReports;
 }
 
 pub(crate) mod runtime_durations {
     #[deprecated(note = "use `DurationsSnapshot`")]
-    pub type Spread = crate::runtime::durations::DurationsSnapshot;
+    pub type Spread = crate::runtime::monitoring::durations::DurationsSnapshot;
 }
 
 pub(crate) mod runtime_groups {
     #[deprecated(note = "use `runtime::coordinator::LogFuture`")]
-    pub use crate::runtime::coordinator::LogFuture;
+    pub use crate::runtime::coordinators::coordinator::LogFuture;
 
     #[deprecated(note = "use `CoordinatorLog`")]
-    pub use crate::runtime::coordinator::CoordinatorLog as OffsetsLog;
+    pub use crate::runtime::coordinators::coordinator::CoordinatorLog as OffsetsLog;
 }
 
 pub(crate) mod runtime_log_dirs {
     #[deprecated(note = "use `DiskSpace`")]
-    pub type Room = crate::runtime::log_dirs::DiskSpace;
+    pub type Room = crate::runtime::storage::log_dirs::DiskSpace;
 }
 
 pub(crate) mod runtime_metrics {
     #[deprecated(note = "use `FailedRequests`")]
-    pub type Refused = crate::runtime::metrics::FailedRequests;
+    pub type Refused = crate::runtime::monitoring::metrics::FailedRequests;
 }
 
 pub(crate) mod runtime_moves {
     #[deprecated(note = "use `FutureReplicas`")]
-    pub type Futures = crate::runtime::moves::FutureReplicas;
+    pub type Futures = crate::runtime::storage::moves::FutureReplicas;
 }
 
 pub(crate) mod runtime_offset_checkpoints {
     #[deprecated(note = "use `CheckpointedOffsets`")]
-    pub type Book = crate::runtime::offset_checkpoints::CheckpointedOffsets;
+    pub type Book = crate::runtime::storage::offset_checkpoints::CheckpointedOffsets;
 
     #[deprecated(note = "use `OffsetCheckpoints`")]
-    pub type Books = crate::runtime::offset_checkpoints::OffsetCheckpoints;
+    pub type Books = crate::runtime::storage::offset_checkpoints::OffsetCheckpoints;
 }
 
 pub(crate) mod runtime_origin {
     #[deprecated(note = "use `ListenerRole`")]
-    pub use crate::runtime::origin::ListenerRole as Face;
+    pub use crate::runtime::security::origin::ListenerRole as Face;
 }
 
 pub(crate) mod runtime_page_cache {
     #[deprecated(note = "use `REPORT_BYTES`")]
-    pub use crate::runtime::page_cache::REPORT_BYTES as TELL_EVERY;
+    pub use crate::runtime::storage::page_cache::REPORT_BYTES as TELL_EVERY;
 
     #[deprecated(note = "use `MIN_REPORT_BYTES`")]
-    pub use crate::runtime::page_cache::MIN_REPORT_BYTES as TELL_SOMETIMES;
+    pub use crate::runtime::storage::page_cache::MIN_REPORT_BYTES as TELL_SOMETIMES;
 }
 
 pub(crate) mod runtime_partition {
     #[deprecated(note = "use `FollowerOutcome`")]
-    pub use crate::runtime::partition::FollowerOutcome as Followed;
+    pub use crate::runtime::partitions::partition::FollowerOutcome as Followed;
 
     #[deprecated(note = "use `LogDirContext`")]
-    pub type Home = crate::runtime::partition::LogDirContext;
+    pub type Home = crate::runtime::partitions::partition::LogDirContext;
 
     #[deprecated(note = "use `LeaderResponse`")]
-    pub type LeaderAnswer = crate::runtime::partition::LeaderResponse;
+    pub type LeaderAnswer = crate::runtime::partitions::partition::LeaderResponse;
 
     #[deprecated(note = "use `MoveProgress`")]
-    pub type Look = crate::runtime::partition::MoveProgress;
+    pub type Look = crate::runtime::partitions::partition::MoveProgress;
 
     #[deprecated(note = "use `ReadResult`")]
-    pub type ReadAnswer = crate::runtime::partition::ReadResult;
+    pub type ReadAnswer = crate::runtime::partitions::partition::ReadResult;
 
     #[deprecated(note = "use `LogPresence`")]
-    pub use crate::runtime::partition::LogPresence as Standing;
+    pub use crate::runtime::partitions::partition::LogPresence as Standing;
 }
 
 pub(crate) mod runtime_peers_security {
     #[deprecated(note = "use `PeerKind`")]
-    pub use crate::runtime::peers::security::PeerKind as Toward;
+    pub use crate::runtime::cluster::peers::security::PeerKind as Toward;
 }
 
 pub(crate) mod runtime_pending_maintenance {
     #[deprecated(note = "use `PendingMaintenance`")]
-    pub type Chores = crate::runtime::pending_maintenance::PendingMaintenance;
+    pub type Chores = crate::runtime::storage::pending_maintenance::PendingMaintenance;
 }
 
 pub(crate) mod runtime_producer_ids {
     #[deprecated(note = "use `ProducerIdManager`")]
-    pub type ProducerIdStock = crate::runtime::producer_ids::ProducerIdManager;
+    pub type ProducerIdStock = crate::runtime::coordinators::producer_ids::ProducerIdManager;
 }
 
 pub(crate) mod runtime_quorum {
     #[deprecated(note = "use `MetadataFetchResult`")]
-    pub use crate::runtime::quorum::MetadataFetchResult as Stretch;
+    pub use crate::runtime::cluster::quorum::MetadataFetchResult as Stretch;
 }
 
 pub(crate) mod runtime_request_times {
     #[deprecated(note = "use `RequestTimesSnapshot`")]
-    pub type RequestSpread = crate::runtime::request_times::RequestTimesSnapshot;
+    pub type RequestSpread = crate::runtime::monitoring::request_times::RequestTimesSnapshot;
 }
 
 pub(crate) mod runtime_response_cache {
     #[deprecated(note = "use `ResponseCache`")]
-    pub type AnswerCache = crate::runtime::response_cache::ResponseCache;
+    pub type AnswerCache = crate::runtime::support::response_cache::ResponseCache;
 
     #[deprecated(note = "use `CacheKey`")]
-    pub type Question = crate::runtime::response_cache::CacheKey;
+    pub type Question = crate::runtime::support::response_cache::CacheKey;
 }
 
 pub(crate) mod runtime_session_changes {
     #[deprecated(note = "use `SessionChanges`")]
-    pub type Inbox = crate::runtime::session_changes::SessionChanges;
+    pub type Inbox = crate::runtime::partitions::session_changes::SessionChanges;
 }
 
 pub(crate) mod runtime_transactions {
     #[deprecated(note = "use `TransactionalProducer`")]
-    pub type Asker = crate::runtime::transactions::TransactionalProducer;
+    pub type Asker = crate::runtime::coordinators::transactions::TransactionalProducer;
 
     #[deprecated(note = "use `verify_transaction`")]
     pub async fn vouch(
         broker: &std::sync::Arc<crate::Broker>,
-        requester: &crate::runtime::transactions::TransactionalProducer,
-        partitions: &[std::sync::Arc<crate::runtime::partition::Partition>],
+        requester: &crate::runtime::coordinators::transactions::TransactionalProducer,
+        partitions: &[std::sync::Arc<crate::runtime::partitions::partition::Partition>],
     ) -> Vec<Result<Option<logbus_state::partition::VerificationGuard>, logbus_model::ErrorCode>> {
-        crate::runtime::transactions::verify_transaction(broker, requester, partitions).await
+        crate::runtime::coordinators::transactions::verify_transaction(broker, requester, partitions).await
     }
 }
 
-impl crate::Broker {
+impl Broker {
     #[deprecated(note = "use `permissions`")]
-    pub fn rights(
-        &self,
-        origin: &std::sync::Arc<crate::runtime::origin::Origin>,
-    ) -> crate::runtime::access::Permissions {
+    pub fn rights(&self, origin: &Arc<Origin>) -> Permissions {
         self.permissions(origin)
     }
 
     #[deprecated(note = "use `leader_hint`")]
-    pub fn leader_to_name(
-        &self,
-        topic: &str,
-        topic_id: logbus_model::Uuid,
-        partition: i32,
-    ) -> Option<(logbus_model::BrokerId, logbus_model::LeaderEpoch)> {
+    pub fn leader_to_name(&self, topic: &str, topic_id: Uuid, partition: i32) -> Option<(BrokerId, LeaderEpoch)> {
         self.leader_hint(topic, topic_id, partition)
     }
 
     #[deprecated(note = "use `replica_eligibility`")]
-    pub fn standing(&self, id: logbus_model::BrokerId) -> logbus_state::partition::ReplicaEligibility {
+    pub fn standing(&self, id: BrokerId) -> ReplicaEligibility {
         self.replica_eligibility(id)
     }
 
     #[deprecated(note = "use `handle_corrupt_replica`")]
-    pub fn damaged(&self, partition: &std::sync::Arc<crate::runtime::partition::Partition>) -> bool {
+    pub fn damaged(&self, partition: &Arc<Partition>) -> bool {
         self.handle_corrupt_replica(partition)
     }
 }
 
-impl crate::api::call::Call {
+impl Call {
     #[deprecated(note = "use `cache_key`")]
-    pub fn question(&self, body: bytes::Bytes) -> crate::runtime::response_cache::CacheKey {
+    pub fn question(&self, body: Bytes) -> CacheKey {
         self.cache_key(body)
     }
 }
 
-impl crate::api::pipeline::Session {
+impl Session {
     #[deprecated(note = "use `apply_quotas`")]
-    pub fn pause_after(
-        &self,
-        request: crate::api::pipeline::CompletedRequest,
-        reply: &mut crate::api::call::Reply,
-    ) -> u32 {
+    pub fn pause_after(&self, request: CompletedRequest, reply: &mut Reply) -> u32 {
         self.apply_quotas(request, reply)
     }
 
     #[deprecated(note = "use `in_process`")]
-    pub fn own(broker: std::sync::Arc<crate::Broker>, listener: std::sync::Arc<str>) -> crate::api::pipeline::Session {
+    pub fn own(broker: Arc<Broker>, listener: Arc<str>) -> Session {
         Self::in_process(broker, listener)
     }
 
     #[deprecated(note = "use `authenticated`")]
-    pub fn known(
-        broker: std::sync::Arc<crate::Broker>,
-        listener: std::sync::Arc<str>,
-        peer: std::net::SocketAddr,
-        principal: logbus_model::Principal,
-    ) -> crate::api::pipeline::Session {
+    pub fn known(broker: Arc<Broker>, listener: Arc<str>, peer: SocketAddr, principal: Principal) -> Session {
         Self::authenticated(broker, listener, peer, principal)
     }
 
     #[deprecated(note = "use `accepted_at`")]
-    pub fn since(self, accepted: tokio::time::Instant) -> crate::api::pipeline::Session {
+    pub fn since(self, accepted: tokio::time::Instant) -> Session {
         self.accepted_at(accepted)
     }
 
@@ -525,116 +513,94 @@ impl crate::api::sasl::Authenticator {
     }
 
     #[deprecated(note = "use `intercept`")]
-    pub fn take(
-        &mut self,
-        service: &crate::api::call::Service,
-        origin: &mut std::sync::Arc<crate::runtime::origin::Origin>,
-        frame: &bytes::Bytes,
-    ) -> Option<crate::api::call::Dispatched> {
+    pub fn take(&mut self, service: &Service, origin: &mut Arc<Origin>, frame: &Bytes) -> Option<Dispatched> {
         self.intercept(service, origin, frame)
     }
 }
 
-impl crate::api::table::Api {
+impl Api {
     #[deprecated(note = "use `required_cluster_operation`")]
-    pub const fn gate_right(&self) -> Option<logbus_model::acl::Operation> {
+    pub const fn gate_right(&self) -> Option<Operation> {
         self.required_cluster_operation()
     }
 
     #[deprecated(note = "use `is_authorized`")]
-    pub fn lets_in(&self, permissions: &crate::runtime::access::Permissions) -> bool {
+    pub fn lets_in(&self, permissions: &Permissions) -> bool {
         self.is_authorized(permissions)
     }
 }
 
-impl crate::runtime::access::Access {
+impl Access {
     #[deprecated(note = "use `permissions`")]
-    pub fn rights(
-        &self,
-        image: &std::sync::Arc<logbus_state::metadata::MetadataImage>,
-        origin: &std::sync::Arc<crate::runtime::origin::Origin>,
-    ) -> crate::runtime::access::Permissions {
+    pub fn rights(&self, image: &Arc<MetadataImage>, origin: &Arc<Origin>) -> Permissions {
         self.permissions(image, origin)
     }
 }
 
-impl crate::runtime::authentication::Authenticator {
+impl crate::runtime::security::authentication::Authenticator {
     #[deprecated(note = "use `decoy_credential`")]
     pub fn made_up(
         &self,
         cluster_id: &str,
-        mechanism: logbus_model::ScramMechanism,
+        mechanism: ScramMechanism,
         name: &str,
         template: Option<(&[u8], i32)>,
-    ) -> logbus_credentials::ScramCredential {
+    ) -> ScramCredential {
         self.decoy_credential(cluster_id, mechanism, name, template)
     }
 }
 
-impl crate::runtime::authentication::BearerRules {
+impl BearerRules {
     #[deprecated(note = "use `validate`")]
-    pub fn judge(
-        &self,
-        token: &str,
-        now: logbus_model::TimestampMs,
-    ) -> Result<crate::runtime::authentication::Bearer, crate::runtime::authentication::BearerRefusal> {
+    pub fn judge(&self, token: &str, now: TimestampMs) -> Result<Bearer, BearerRefusal> {
         self.validate(token, now)
     }
 }
 
-impl crate::runtime::cleaner::Cleaner {
+impl Cleaner {
     #[deprecated(note = "use `is_uncleanable`")]
-    pub fn is_set_aside(&self, partition: &crate::runtime::partition::Partition) -> bool {
+    pub fn is_set_aside(&self, partition: &Partition) -> bool {
         self.is_uncleanable(partition)
     }
 }
 
-impl crate::runtime::controller_link::ControllerLink {
+impl ControllerLink {
     #[deprecated(note = "use `monitor_outages`")]
     pub async fn mind_absence(self) {
         self.monitor_outages().await
     }
 
     #[deprecated(note = "use `keep_registered`")]
-    pub async fn stay_enrolled(
-        self,
-        own: logbus_wire::records::metadata::RegisterControllerRecord,
-        metadata: std::sync::Arc<crate::runtime::metadata::MetadataCache>,
-    ) {
+    pub async fn stay_enrolled(self, own: RegisterControllerRecord, metadata: Arc<MetadataCache>) {
         self.keep_registered(own, metadata).await
     }
 
     #[deprecated(note = "use `report_directory_id`")]
-    pub async fn tell_directory(
-        self,
-        own: crate::runtime::quorum::Voter,
-        cluster_id: String,
-        metadata: std::sync::Arc<crate::runtime::metadata::MetadataCache>,
-    ) {
+    pub async fn tell_directory(self, own: Voter, cluster_id: String, metadata: Arc<MetadataCache>) {
         self.report_directory_id(own, cluster_id, metadata).await
     }
 }
 
-impl crate::runtime::log_dirs::DiskSpace {
+impl DiskSpace {
     #[deprecated(note = "use `mark_full`")]
-    pub fn ran_out(&self, dir: &std::path::Path) {
+    pub fn ran_out(&self, dir: &Path) {
         self.mark_full(dir)
     }
 
     #[deprecated(note = "use `mark_available`")]
-    pub fn came_back(&self, dir: &std::path::Path) {
+    pub fn came_back(&self, dir: &Path) {
         self.mark_available(dir)
     }
 }
 
-impl crate::runtime::groups::GroupCoordinator {
+impl GroupCoordinator {
     #[deprecated(note = "use `engine().configure`")]
-    pub fn configure(&self, config: logbus_state::groups::GroupConfig) {
+    pub fn configure(&self, config: GroupConfig) {
         self.engine().configure(config)
     }
 
     #[deprecated(note = "use `engine().on_leadership`")]
-    pub fn on_leadership(&self, partition: i32, epoch: logbus_model::LeaderEpoch) {
+    pub fn on_leadership(&self, partition: i32, epoch: LeaderEpoch) {
         self.engine().on_leadership(partition, epoch)
     }
 
@@ -659,149 +625,141 @@ impl crate::runtime::groups::GroupCoordinator {
     }
 }
 
-impl crate::runtime::log_dirs::LogDir {
+impl LogDir {
     #[deprecated(note = "use `checkpoints`")]
-    pub const fn books(&self) -> &parking_lot::Mutex<crate::runtime::offset_checkpoints::OffsetCheckpoints> {
+    pub const fn books(&self) -> &Mutex<OffsetCheckpoints> {
         self.checkpoints()
     }
 
     #[deprecated(note = "use `disk_space`")]
-    pub const fn room(&self) -> &std::sync::Arc<crate::runtime::log_dirs::DiskSpace> {
+    pub const fn room(&self) -> &Arc<DiskSpace> {
         self.disk_space()
     }
 }
 
-impl crate::runtime::log_dirs::LogDirs {
+impl LogDirs {
     #[deprecated(note = "use `all_online`")]
     pub fn is_whole(&self) -> bool {
         self.all_online()
     }
 }
 
-impl crate::runtime::metrics::Metrics {
+impl Metrics {
     #[deprecated(note = "use `record_response`")]
-    pub fn answered(&self, api: i16, time: crate::runtime::request_times::RequestTime) {
+    pub fn answered(&self, api: i16, time: RequestTime) {
         self.record_response(api, time)
     }
 }
 
-impl crate::runtime::origin::Origin {
+impl Origin {
     #[deprecated(note = "use `set_api`")]
-    pub fn names(this: &mut std::sync::Arc<crate::runtime::origin::Origin>, api: logbus_wire::api::ApiKey) {
+    pub fn names(this: &mut Arc<Origin>, api: ApiKey) {
         Self::set_api(this, api)
     }
 }
 
-impl crate::runtime::partition::Partition {
+impl Partition {
     #[deprecated(note = "use `apply_fetch_response`")]
     pub fn take_answer(
-        self: &std::sync::Arc<Self>,
-        state: &mut logbus_state::replication::FollowerState,
-        sent: &logbus_state::replication::Position,
-        response: &crate::runtime::partition::LeaderResponse,
-        now: logbus_model::TimestampMs,
+        self: &Arc<Self>,
+        state: &mut FollowerState,
+        sent: &Position,
+        response: &LeaderResponse,
+        now: TimestampMs,
         backoff_ms: i64,
-    ) -> crate::runtime::partition::FollowerOutcome {
+    ) -> FollowerOutcome {
         self.apply_fetch_response(state, sent, response, now, backoff_ms)
     }
 
     #[deprecated(note = "use `apply_offset_response`")]
     pub fn take_location(
         &self,
-        state: &mut logbus_state::replication::FollowerState,
-        request_epoch: logbus_model::LeaderEpoch,
-        found: Result<logbus_model::Offset, logbus_model::ErrorCode>,
-        now: logbus_model::TimestampMs,
+        state: &mut FollowerState,
+        request_epoch: LeaderEpoch,
+        found: Result<Offset, ErrorCode>,
+        now: TimestampMs,
         backoff_ms: i64,
-    ) -> crate::runtime::partition::FollowerOutcome {
+    ) -> FollowerOutcome {
         self.apply_offset_response(state, request_epoch, found, now, backoff_ms)
     }
 
     #[deprecated(note = "use `move_progress`")]
-    pub fn look(
-        &self,
-        copy: &logbus_log::Log,
-    ) -> Result<crate::runtime::partition::MoveProgress, crate::runtime::partition::CopyError> {
+    pub fn look(&self, copy: &Log) -> Result<MoveProgress, CopyError> {
         self.move_progress(copy)
     }
 
     #[deprecated(note = "use `start_txn_verification`")]
     pub fn needs_word_for(
         &self,
-        producer: logbus_model::ProducerId,
-        epoch: logbus_model::ProducerEpoch,
-    ) -> Result<Option<logbus_state::partition::VerificationGuard>, logbus_model::ErrorCode> {
+        producer: ProducerId,
+        epoch: ProducerEpoch,
+    ) -> Result<Option<VerificationGuard>, ErrorCode> {
         self.start_txn_verification(producer, epoch)
     }
 
     #[deprecated(note = "use `notify_appended`")]
-    pub fn tell_appended(&self, min_bytes: u64) -> Result<(), logbus_log::LogError> {
+    pub fn tell_appended(&self, min_bytes: u64) -> Result<(), LogError> {
         self.notify_appended(min_bytes)
     }
 
     #[deprecated(note = "use `on_storage_error`")]
-    pub fn fault(&self, error: &logbus_log::LogError) -> logbus_model::ErrorCode {
+    pub fn fault(&self, error: &LogError) -> ErrorCode {
         self.on_storage_error(error)
     }
 }
 
-impl crate::runtime::peers::Peers {
+impl Peers {
     #[deprecated(note = "use `set_listener_tls`")]
-    pub fn show(&self, listeners: crate::runtime::peers::ListenersTls) {
+    pub fn show(&self, listeners: ListenersTls) {
         self.set_listener_tls(listeners)
     }
 
     #[deprecated(note = "use `send`")]
-    pub async fn ask<R: logbus_wire::schema::Request>(
-        &self,
-        id: logbus_model::BrokerId,
-        request: &R,
-    ) -> Result<R::Response, logbus_client::ClientError> {
+    pub async fn ask<R: Request>(&self, id: BrokerId, request: &R) -> Result<R::Response, ClientError> {
         self.send(id, request).await
     }
 }
 
-impl crate::runtime::origin::ListenerRole {
+impl ListenerRole {
     #[deprecated(note = "use `api::table::served`")]
-    pub fn served(self) -> &'static [logbus_wire::api::ApiKey] {
-        static SERVED: [std::sync::OnceLock<Vec<logbus_wire::api::ApiKey>>; 2] =
-            [const { std::sync::OnceLock::new() }; 2];
+    pub fn served(self) -> &'static [ApiKey] {
+        static SERVED: [OnceLock<Vec<ApiKey>>; 2] = [const { OnceLock::new() }; 2];
         SERVED[usize::from(self == Self::Controller)].get_or_init(|| crate::api::table::served(self).collect())
     }
 }
 
-impl crate::runtime::replicas::Replicas {
+impl Replicas {
     #[deprecated(note = "use `maintenance`")]
-    pub const fn chores(&self) -> &std::sync::Arc<crate::runtime::pending_maintenance::PendingMaintenance> {
+    pub const fn chores(&self) -> &Arc<PendingMaintenance> {
         self.maintenance()
     }
 
     #[deprecated(note = "use `remove_deleted_dirs`")]
-    pub fn dig(&self, now: logbus_model::TimestampMs) {
+    pub fn dig(&self, now: TimestampMs) {
         self.remove_deleted_dirs(now)
     }
 
     #[deprecated(note = "use `handle_dir_error`")]
-    pub fn judge_fault(&self, dir: &crate::runtime::log_dirs::LogDir, error: &logbus_log::LogError) {
+    pub fn judge_fault(&self, dir: &LogDir, error: &LogError) {
         self.handle_dir_error(dir, error)
     }
 }
 
-impl crate::runtime::waiters::Durable {
+impl Durable {
     #[deprecated(note = "use `complete`")]
     pub fn tell(self) {
         self.complete()
     }
 }
 
-impl crate::runtime::waiters::FetchWaiter {
+impl FetchWaiter {
     #[deprecated(note = "use `notify_high_watermark`")]
     pub fn tell(&self) {
         self.notify_high_watermark()
     }
 }
 
-impl crate::runtime::waiters::Waiters {
+impl Waiters {
     #[deprecated(note = "use `notify_watchers`")]
     pub fn tell_watchers(&self) {
         self.notify_watchers()

@@ -14,5 +14,3 @@ mod skip;
 mod tests;
 
 pub use runtime::broker::Broker;
-
-pub use crate::compat::root::*;

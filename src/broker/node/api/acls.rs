@@ -6,7 +6,7 @@ use std::time::Duration;
 use super::call::Call;
 use super::refusals::Refusable;
 use crate::runtime::broker::Broker;
-use crate::runtime::controller_link::Forwarded;
+use crate::runtime::cluster::controller_link::Forwarded;
 use logbus_model::ErrorCode;
 use logbus_state::access::AclFilter;
 use logbus_state::controller::Refusal;

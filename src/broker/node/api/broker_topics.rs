@@ -5,8 +5,8 @@ use std::sync::Arc;
 use super::call::Call;
 use super::group_context::{Endpoint, InternalTopics, RequestContext, TopicLookup};
 use crate::runtime::broker::Broker;
-use crate::runtime::internal_topics;
-use crate::runtime::origin::Origin;
+use crate::runtime::coordinators::internal_topics;
+use crate::runtime::security::origin::Origin;
 use logbus_model::{PartitionId, Uuid};
 
 /// Builds the group coordinator's context for a request.

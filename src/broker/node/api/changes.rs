@@ -16,10 +16,10 @@ use serde_json::{Map, Value, json};
 
 use super::call::Call;
 use super::table::find;
-use crate::runtime::audit::{Audit, Change, Kind, is_denial};
 use crate::runtime::broker::Broker;
-use crate::runtime::config_rules::scope_of;
-use crate::runtime::origin::Origin;
+use crate::runtime::cluster::config_rules::scope_of;
+use crate::runtime::security::audit::{Audit, Change, Kind, is_denial};
+use crate::runtime::security::origin::Origin;
 use logbus_config::{Setting, table};
 use logbus_model::ErrorCode;
 use logbus_model::acl::Operation;

@@ -6,7 +6,7 @@ use super::call::Call;
 use super::metadata::{NO_OPERATIONS, cluster_operations, controller_of};
 use super::transactions;
 use crate::runtime::broker::Broker;
-use crate::runtime::quorum::ReplicaProgress;
+use crate::runtime::cluster::quorum::ReplicaProgress;
 use logbus_model::acl::{Operation, ResourceType};
 use logbus_model::{BrokerId, ErrorCode};
 use logbus_wire::messages::describe_cluster::{DescribeClusterBroker, DescribeClusterRequest, DescribeClusterResponse};

@@ -5,11 +5,11 @@ use std::sync::Arc;
 
 use super::call::Call;
 use super::screening::{locally_enforced_permissions, may_alter_configs, may_describe_configs};
-use crate::runtime::access::Permissions;
 use crate::runtime::broker::Broker;
-use crate::runtime::config_rules::{TableRules, with_dynamic};
-use crate::runtime::origin::ListenerRole;
-use crate::runtime::partition::run_blocking;
+use crate::runtime::cluster::config_rules::{TableRules, with_dynamic};
+use crate::runtime::partitions::partition::run_blocking;
+use crate::runtime::security::access::Permissions;
+use crate::runtime::security::origin::ListenerRole;
 use logbus_config::describe::{self, ConfigEntry};
 use logbus_credentials::LISTENER_SETTINGS;
 use logbus_model::acl::Operation;

@@ -81,7 +81,7 @@ mod tests {
 
     use super::*;
     use crate::api::group_context::testing::context;
-    use crate::runtime::access::testing::{image_with, permissions_for};
+    use crate::runtime::security::access::testing::{image_with, permissions_for};
 
     #[derive(Default)]
     struct Cluster {

@@ -3,7 +3,7 @@
 use std::fmt::Write as _;
 
 use super::table::{Api, Quota, TABLE};
-use crate::runtime::origin::ListenerRole;
+use crate::runtime::security::origin::ListenerRole;
 use logbus_wire::api::ApiKey;
 
 /// Renders `docs/reference/apis.md`. A test checks the committed copy, and `UPDATE_GOLDEN=1` regenerates it.

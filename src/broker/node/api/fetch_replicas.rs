@@ -5,8 +5,8 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep_until, timeout_at};
 
 use crate::runtime::broker::Broker;
-use crate::runtime::partition::{FollowerRead, Partition};
-use crate::runtime::waiters::FetchWaiter;
+use crate::runtime::partitions::partition::{FollowerRead, Partition};
+use crate::runtime::partitions::waiters::FetchWaiter;
 use logbus_model::{BrokerId, Offset, TimestampMs};
 use logbus_state::metadata::MetadataImage;
 use logbus_state::partition::ReplicaEligibility;

@@ -3,7 +3,7 @@
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use crate::runtime::access::Permissions;
+use crate::runtime::security::access::Permissions;
 use logbus_model::{PartitionId, Uuid};
 
 /// The client and version of a request.
@@ -67,8 +67,8 @@ pub(super) mod testing {
     //! An in-memory coordinator and a cluster with one topic `t`, for handler tests.
 
     use super::*;
-    use crate::runtime::coordinator::MemoryLog;
-    use crate::runtime::groups::{CoordinatorSettings, GroupCoordinator};
+    use crate::runtime::coordinators::coordinator::MemoryLog;
+    use crate::runtime::coordinators::groups::{CoordinatorSettings, GroupCoordinator};
     use logbus_model::LeaderEpoch;
     use logbus_state::groups::GroupConfig;
 

@@ -7,8 +7,8 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use super::group_context::RequestContext;
-use crate::runtime::groups::GroupCoordinator;
-use crate::runtime::share_state;
+use crate::runtime::coordinators::groups::GroupCoordinator;
+use crate::runtime::coordinators::share_state;
 use logbus_model::ErrorCode;
 use logbus_model::acl::{Operation, ResourceType};
 use logbus_state::groups::{Heartbeat, Join, JoinResult, Leave, Leaving, Protocol, Sync};

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use super::call::Call;
 use super::cluster;
 use crate::runtime::broker::Broker;
-use crate::runtime::storage_notices::bounded;
+use crate::runtime::storage::storage_notices::bounded;
 use logbus_model::ErrorCode;
 use logbus_model::acl::{Operation, ResourceType};
 use logbus_wire::messages::describe_cluster::DescribeClusterRequest;

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use super::call::Call;
 use crate::runtime::broker::Broker;
-use crate::runtime::log_dirs::LogDir;
+use crate::runtime::storage::log_dirs::LogDir;
 use logbus_model::{ErrorCode, SortRows as _, TopicName, TopicPartition};
 use logbus_state::moves::Destination;
 use logbus_wire::messages::alter_replica_log_dirs::{

@@ -12,7 +12,7 @@ use tokio::time::{Instant, timeout_at};
 use super::call::Call;
 use super::vote::{Replica, catch_up_with_epoch};
 use crate::runtime::broker::Broker;
-use crate::runtime::quorum::{FollowerFetch, MetadataFetchResult};
+use crate::runtime::cluster::quorum::{FollowerFetch, MetadataFetchResult};
 use logbus_log::LogError;
 use logbus_log::storage::{CheckpointName, METADATA_DIR};
 use logbus_model::{BrokerId, ErrorCode, LeaderEpoch, Offset, Uuid};

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use super::group_context::{RequestContext, TopicLookup};
-use crate::runtime::groups::{FetchedOffset, GroupCoordinator};
+use crate::runtime::coordinators::groups::{FetchedOffset, GroupCoordinator};
 use logbus_model::acl::{Operation, ResourceType};
 use logbus_model::{ErrorCode, LeaderEpoch, Offset, PartitionId, Uuid};
 use logbus_state::groups::{Commit, CommittedOffset, DeleteOffsets, PartitionCommit};
@@ -329,8 +329,8 @@ pub async fn offset_delete(
 mod tests {
     use super::*;
     use crate::api::group_context::testing::{OneTopic, TOPIC_ID, context, coordinator};
-    use crate::runtime::coordinator::MemoryLog;
-    use crate::runtime::groups::CoordinatorSettings;
+    use crate::runtime::coordinators::coordinator::MemoryLog;
+    use crate::runtime::coordinators::groups::CoordinatorSettings;
     use logbus_wire::messages::offset_commit::{OffsetCommitRequestPartition, OffsetCommitRequestTopic};
     use logbus_wire::messages::offset_delete::{OffsetDeleteRequestPartition, OffsetDeleteRequestTopic};
     use logbus_wire::messages::offset_fetch::OffsetFetchRequestTopic;

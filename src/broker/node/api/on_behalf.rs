@@ -15,7 +15,7 @@ use super::log_limit::limited;
 use super::pipeline::{CompletedRequest, Session};
 use super::response::{Chunk, Response};
 use crate::runtime::broker::Broker;
-use crate::runtime::controller_link::sender;
+use crate::runtime::cluster::controller_link::sender;
 use logbus_model::ErrorCode;
 use logbus_model::acl::{Operation, ResourceType};
 use logbus_state::access::CLUSTER;

@@ -9,7 +9,7 @@ use tokio::time::Instant;
 
 use super::call::Call;
 use crate::runtime::broker::Broker;
-use crate::runtime::partition::Partition;
+use crate::runtime::partitions::partition::Partition;
 use logbus_log::TimestampOffset;
 use logbus_model::acl::{Operation, ResourceType};
 use logbus_model::{ErrorCode, LeaderEpoch, Offset, TimestampMs, TopicName, Uuid};

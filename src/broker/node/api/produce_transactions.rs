@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use super::produce_codec::ProduceView;
 use crate::runtime::broker::Broker;
-use crate::runtime::partition::Partition;
-use crate::runtime::transactions::{TransactionalProducer, verify_transaction};
+use crate::runtime::coordinators::transactions::{TransactionalProducer, verify_transaction};
+use crate::runtime::partitions::partition::Partition;
 use logbus_model::ErrorCode;
 use logbus_state::produce::{ProduceRefusal, TransactionTerms};
 use logbus_state::transactions::Producer;

@@ -9,11 +9,11 @@ use std::hash::Hash;
 use std::sync::Arc;
 
 use super::call::Call;
-use crate::runtime::access::Permissions;
 use crate::runtime::broker::Broker;
-use crate::runtime::controller::ControllerReply;
-use crate::runtime::controller_link::Forwarded;
-use crate::runtime::origin::Origin;
+use crate::runtime::cluster::controller::ControllerReply;
+use crate::runtime::cluster::controller_link::Forwarded;
+use crate::runtime::security::access::Permissions;
+use crate::runtime::security::origin::Origin;
 use logbus_model::acl::{Operation, ResourceType};
 use logbus_model::{ErrorCode, Offset, Principal, Uuid};
 use logbus_state::controller::Refusal;
@@ -84,7 +84,7 @@ pub fn screen<R: Screened>(
 /// and the controller authorizes it.
 ///
 /// # Errors
-/// Fails like [`crate::runtime::controller_link::ControllerLink::forward`].
+/// Fails like [`crate::runtime::cluster::controller_link::ControllerLink::forward`].
 pub async fn forward<R: Screened>(
     broker: &Broker,
     call: &Call,

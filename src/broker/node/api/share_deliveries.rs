@@ -7,7 +7,7 @@ use std::sync::Arc;
 use super::call::Call;
 use super::share_offsets;
 use crate::runtime::broker::Broker;
-use crate::runtime::share_fetch::ShareStats;
+use crate::runtime::coordinators::share_fetch::ShareStats;
 use logbus_model::acl::{Operation, ResourceType};
 use logbus_wire::messages::describe_share_deliveries::{
     DescribeShareDeliveriesRequest, DescribeShareDeliveriesResponse, PartitionDeliveries,

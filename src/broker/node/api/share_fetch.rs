@@ -10,11 +10,11 @@ use tokio::time::Instant;
 
 use self::respond::{PartitionResult, Results};
 use super::call::{Call, ConnectionState, Dispatched, Reply, Service, decoded};
-use crate::runtime::access::Permissions;
 use crate::runtime::broker::Broker;
-use crate::runtime::clients::Meter;
-use crate::runtime::groups::MAX_STRING_BYTES;
-use crate::runtime::share_fetch::{ConnectionId, ShareFetch, ShareLeader};
+use crate::runtime::coordinators::groups::MAX_STRING_BYTES;
+use crate::runtime::coordinators::share_fetch::{ConnectionId, ShareFetch, ShareLeader};
+use crate::runtime::monitoring::clients::Meter;
+use crate::runtime::security::access::Permissions;
 use logbus_config::EffectiveGroupConfig;
 use logbus_model::acl::{Operation, ResourceType};
 use logbus_model::{ErrorCode, Uuid};

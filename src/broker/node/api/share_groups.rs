@@ -4,10 +4,10 @@ use std::sync::Arc;
 
 use super::broker_topics::context;
 use super::call::Call;
-use crate::runtime::access::Permissions;
 use crate::runtime::broker::Broker;
-use crate::runtime::groups::MAX_STRING_BYTES;
-use crate::runtime::share_state::groups::start_change;
+use crate::runtime::coordinators::groups::MAX_STRING_BYTES;
+use crate::runtime::coordinators::share_state::groups::start_change;
+use crate::runtime::security::access::Permissions;
 use logbus_model::ErrorCode;
 use logbus_model::acl::{Operation, ResourceType};
 use logbus_state::groups::GroupError;

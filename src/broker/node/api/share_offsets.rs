@@ -6,11 +6,11 @@ use std::sync::Arc;
 
 use super::call::Call;
 use super::share_groups::check_group;
-use crate::runtime::access::Permissions;
 use crate::runtime::broker::Broker;
-use crate::runtime::join::join_all;
-use crate::runtime::share_state::groups::start_change;
-use crate::runtime::share_state::lag::{self, Progress};
+use crate::runtime::coordinators::share_state::groups::start_change;
+use crate::runtime::coordinators::share_state::lag::{self, Progress};
+use crate::runtime::security::access::Permissions;
+use crate::runtime::support::join::join_all;
 use logbus_model::acl::{Operation, ResourceType};
 use logbus_model::{CollectRows as _, ErrorCode, PartitionId, Uuid};
 use logbus_state::coordinator::Now;

@@ -6,8 +6,8 @@ use std::sync::Arc;
 
 use super::broker_topics::context;
 use super::call::Call;
-use crate::runtime::access::Permissions;
 use crate::runtime::broker::Broker;
+use crate::runtime::security::access::Permissions;
 use logbus_model::acl::{Operation, ResourceType};
 use logbus_model::{ErrorCode, SortRows as _};
 use logbus_state::groups::GroupError;

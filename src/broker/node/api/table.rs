@@ -19,7 +19,7 @@ use super::{
     share_state, streams_groups, tokens, topics, transactional_offsets, transactions, users, voters,
 };
 use crate::runtime::broker::Broker;
-use crate::runtime::origin::ListenerRole;
+use crate::runtime::security::origin::ListenerRole;
 use logbus_model::acl::{Operation, ResourceType};
 use logbus_wire::api::ApiKey;
 use logbus_wire::messages;

@@ -8,9 +8,9 @@ use bytes::Bytes;
 
 use super::call::{Call, Dispatched, decoded, now};
 use super::screening::{Screened, Screening};
-use crate::runtime::access::Permissions;
 use crate::runtime::broker::Broker;
-use crate::runtime::origin::Origin;
+use crate::runtime::security::access::Permissions;
+use crate::runtime::security::origin::Origin;
 use logbus_config::SecurityProtocol;
 use logbus_model::acl::{Operation, ResourceType};
 use logbus_model::{ErrorCode, Principal};

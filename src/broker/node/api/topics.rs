@@ -9,7 +9,7 @@ use super::call::Call;
 use super::changes;
 use super::screening::forward;
 use crate::runtime::broker::Broker;
-use crate::runtime::internal_topics;
+use crate::runtime::coordinators::internal_topics;
 use logbus_model::{CollectRows as _, ErrorCode, Offset};
 use logbus_state::controller::Refusal;
 use logbus_wire::messages::create_partitions::{

@@ -7,9 +7,9 @@ use std::sync::Arc;
 use tokio::sync::oneshot;
 
 use super::call::{Call, Dispatched, Service, later};
-use crate::runtime::access::Permissions;
 use crate::runtime::broker::Broker;
-use crate::runtime::transactions::{sync_for_peer, sync_if_ongoing, sync_replicas, write_markers};
+use crate::runtime::coordinators::transactions::{sync_for_peer, sync_if_ongoing, sync_replicas, write_markers};
+use crate::runtime::security::access::Permissions;
 use logbus_java_regex::Re2Regex;
 use logbus_model::acl::{Operation, ResourceType};
 use logbus_model::{ErrorCode, OFFSETS_TOPIC, PartitionId, ProducerEpoch, ProducerId, TimestampMs, TopicName};

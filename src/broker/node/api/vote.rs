@@ -9,7 +9,7 @@ use std::time::Duration;
 use super::call::Call;
 use super::metadata_log::leader_endpoint;
 use crate::runtime::broker::Broker;
-use crate::runtime::quorum::is_voter;
+use crate::runtime::cluster::quorum::is_voter;
 use logbus_model::{BrokerId, ErrorCode, Uuid};
 use logbus_wire::messages::vote::{
     NodeEndpoint, VoteRequest, VoteRequestPartitionData, VoteRequestTopicData, VoteResponse, VoteResponsePartitionData,

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use super::call::Call;
 use crate::runtime::broker::Broker;
-use crate::runtime::quorum::{Voter, VoterChange};
+use crate::runtime::cluster::quorum::{Voter, VoterChange};
 use logbus_log::storage::VoterEndpoint;
 use logbus_model::{BrokerId, ErrorCode};
 use logbus_state::controller::Refusal;

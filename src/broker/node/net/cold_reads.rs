@@ -16,8 +16,8 @@ use parking_lot::RwLock;
 use tokio::sync::{Semaphore, oneshot};
 
 use super::unsent_range::UnsentRange;
-use crate::runtime::page_cache::PageCacheBound;
-use crate::runtime::workers::Workers;
+use crate::runtime::storage::page_cache::PageCacheBound;
+use crate::runtime::support::workers::Workers;
 use logbus_log::{CachedRange, FileSlice};
 
 /// Number of reader threads per disk.

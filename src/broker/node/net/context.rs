@@ -14,8 +14,8 @@ use super::connection_rate::ConnectionRateLimiter;
 use super::connection_slots::{ConnectionSlot, ConnectionSlots};
 use super::ip_limits::{IpLimits, LimitReached};
 use crate::api::log_limit::limited;
-use crate::runtime::metrics::Metrics;
-use crate::runtime::page_cache::PageCacheBound;
+use crate::runtime::monitoring::metrics::Metrics;
+use crate::runtime::storage::page_cache::PageCacheBound;
 use logbus_model::TimestampMs;
 use logbus_state::quotas::Span;
 

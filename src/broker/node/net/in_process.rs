@@ -13,7 +13,7 @@ use crate::api::call::Reply;
 use crate::api::on_behalf::{chunk_bytes, dispatch_and_wait};
 use crate::api::pipeline::Session;
 use crate::runtime::broker::Broker;
-use crate::runtime::controller_link::enclose;
+use crate::runtime::cluster::controller_link::enclose;
 use logbus_client::{ClientConfig, ClientError, Connection};
 use logbus_model::Principal;
 

@@ -7,8 +7,8 @@ use smallvec::SmallVec;
 use tokio::time::Instant;
 
 use crate::api::pipeline::Session;
-use crate::runtime::metrics::{FetchSource, Metrics};
-use crate::runtime::request_times::RequestTime;
+use crate::runtime::monitoring::metrics::{FetchSource, Metrics};
+use crate::runtime::monitoring::request_times::RequestTime;
 use logbus_wire::api::ApiKey;
 
 /// The timestamps of one request.

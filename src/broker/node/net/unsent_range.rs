@@ -5,8 +5,8 @@ use std::io::{self, ErrorKind};
 
 use rustix::io::Errno;
 
-use crate::runtime::log_limit::limited;
-use crate::runtime::replicas::Replicas;
+use crate::runtime::partitions::replicas::Replicas;
+use crate::runtime::support::log_limit::limited;
 use logbus_log::FileSlice;
 
 /// A range that could not be sent.

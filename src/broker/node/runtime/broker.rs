@@ -8,27 +8,27 @@ use std::sync::Arc;
 use arc_swap::ArcSwap;
 use parking_lot::Mutex;
 
-use super::access::Access;
-use super::audit::Audit;
-use super::authentication::Authenticator;
-use super::cleaner::Cleaner;
-use super::config_rules::effective_config;
-use super::controller_link::ControllerLink;
-use super::directory_reports::DirectoryReports;
-use super::fetch_sessions;
-use super::groups::GroupCoordinator;
-use super::metadata::MetadataCache;
-use super::metrics::Metrics;
-use super::moves::mover::Mover;
-use super::partition::{Partition, PartitionConfig};
-use super::peers::Peers;
-use super::producer_ids::ProducerIdManager;
-use super::quotas::Quotas;
-use super::replicas::{Placement, Removal, Replicas};
-use super::replication::{IsrContext, Replication, fetchers_per_leader};
-use super::response_cache::{ResponseCache, Stamp};
-use super::session_changes::SessionChanges;
-use super::transactions::TransactionCoordinator;
+use crate::runtime::cluster::config_rules::effective_config;
+use crate::runtime::cluster::controller_link::ControllerLink;
+use crate::runtime::cluster::metadata::MetadataCache;
+use crate::runtime::cluster::peers::Peers;
+use crate::runtime::coordinators::groups::GroupCoordinator;
+use crate::runtime::coordinators::producer_ids::ProducerIdManager;
+use crate::runtime::coordinators::transactions::TransactionCoordinator;
+use crate::runtime::monitoring::metrics::Metrics;
+use crate::runtime::partitions::fetch_sessions;
+use crate::runtime::partitions::partition::{Partition, PartitionConfig};
+use crate::runtime::partitions::replicas::{Placement, Removal, Replicas};
+use crate::runtime::partitions::replication::{IsrContext, Replication, fetchers_per_leader};
+use crate::runtime::partitions::session_changes::SessionChanges;
+use crate::runtime::security::access::Access;
+use crate::runtime::security::audit::Audit;
+use crate::runtime::security::authentication::Authenticator;
+use crate::runtime::security::quotas::Quotas;
+use crate::runtime::storage::cleaner::Cleaner;
+use crate::runtime::storage::directory_reports::DirectoryReports;
+use crate::runtime::storage::moves::mover::Mover;
+use crate::runtime::support::response_cache::{ResponseCache, Stamp};
 use logbus_config::{BrokerConfig, TopicConfig};
 use logbus_model::{
     BrokerId, ErrorCode, LeaderEpoch, SHARE_STATE_TOPIC, TRANSACTIONS_TOPIC, TimestampMs, TopicPartition, Uuid,
@@ -142,7 +142,7 @@ impl Broker {
         self.leader_of(topic, topic_id, partition).filter(|(leader, _)| *leader != BrokerId::NONE)
     }
 
-    /// Returns the context for the task that sends ISR changes to the controller ([`super::replication::isr::run`]).
+    /// Returns the context for the task that sends ISR changes to the controller (`replication::isr::run`).
     pub fn isr_context(&self) -> IsrContext {
         IsrContext {
             me: self.id,
@@ -190,7 +190,7 @@ impl Broker {
         let overrides = image.config(&ConfigResource::topic(topic));
         let pairs = overrides.iter().flat_map(|map| map.iter().map(|(k, v)| (k.as_str(), v.as_str())));
         let mut config = TopicConfig::new(&self.in_force.load(), pairs);
-        super::tiering::protect_config(self, image, topic, &mut config);
+        crate::runtime::storage::tiering::protect_config(self, image, topic, &mut config);
         config
     }
 
@@ -361,7 +361,7 @@ impl Broker {
             coordinator.on_metadata(update);
         }
         self.transactions.set_level(&self.in_force.load(), update.new.features().level(TRANSACTION_FEATURE));
-        super::coordinator::apply_size_limits(self, update);
+        crate::runtime::coordinators::coordinator::apply_size_limits(self, update);
         self.groups.on_metadata(&self.in_force.load(), update);
         self.replicas.update_synced_topics(update);
         // Apply configs before starting fetchers, so that replication throttles apply from the first fetch.

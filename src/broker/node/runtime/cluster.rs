@@ -8,5 +8,3 @@ pub mod lifecycle;
 pub mod metadata;
 pub mod peers;
 pub mod quorum;
-
-use super::*;

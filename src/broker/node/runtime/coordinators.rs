@@ -7,5 +7,3 @@ pub mod producer_ids;
 pub mod share_fetch;
 pub(crate) mod share_state;
 pub mod transactions;
-
-use super::*;

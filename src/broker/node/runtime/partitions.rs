@@ -7,5 +7,3 @@ pub mod replicas;
 pub mod replication;
 pub mod session_changes;
 pub mod waiters;
-
-use super::*;

@@ -5,5 +5,3 @@ pub mod audit;
 pub mod authentication;
 pub mod origin;
 pub mod quotas;
-
-use super::*;

@@ -12,8 +12,5 @@ pub mod page_cache;
 pub mod pending_maintenance;
 pub(super) mod set_aside;
 pub(crate) mod storage_notices;
-#[doc(hidden)]
 pub mod tiering;
 pub(super) mod writeback;
-
-use super::*;

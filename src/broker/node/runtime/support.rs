@@ -7,5 +7,3 @@ pub(crate) mod memory;
 pub(crate) mod request_timer;
 pub mod response_cache;
 pub mod workers;
-
-use super::*;

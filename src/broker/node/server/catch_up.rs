@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::runtime::broker::Broker;
-use crate::runtime::metadata::Updates;
+use crate::runtime::cluster::metadata::Updates;
 use logbus_model::Uuid;
 use logbus_state::metadata::{MetadataChanges, MetadataImage, MetadataUpdate};
 

@@ -11,9 +11,9 @@ use tracing::{info, warn};
 
 use super::StartError;
 use crate::runtime::broker::Broker;
-use crate::runtime::peers::ListenersTls;
-use crate::runtime::peers::listeners::{renewed, settings_of};
-use crate::runtime::peers::security::{Outbound, PeerKind};
+use crate::runtime::cluster::peers::ListenersTls;
+use crate::runtime::cluster::peers::listeners::{renewed, settings_of};
+use crate::runtime::cluster::peers::security::{Outbound, PeerKind};
 use logbus_client as client;
 use logbus_config::{BrokerConfig, Listener, Role, SecurityProtocol};
 use logbus_credentials::ListenerTls;

@@ -7,8 +7,8 @@ use parking_lot::Mutex;
 use tokio::sync::watch;
 
 use crate::runtime::broker::Broker;
-use crate::runtime::metadata::MetadataCache;
-use crate::runtime::quorum::Leadership;
+use crate::runtime::cluster::metadata::MetadataCache;
+use crate::runtime::cluster::quorum::Leadership;
 use logbus_model::{BrokerId, TimestampMs};
 use logbus_state::node_health::{NodeStatus, Readiness};
 

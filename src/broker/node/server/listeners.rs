@@ -10,8 +10,8 @@ use super::settings::{connection_limits, follow_connection_limits};
 use super::sockets::Listening;
 use crate::net::{KernelTls, Listener, NetContext};
 use crate::runtime::broker::Broker;
-use crate::runtime::config_rules::with_dynamic;
-use crate::runtime::peers::ListenersTls;
+use crate::runtime::cluster::config_rules::with_dynamic;
+use crate::runtime::cluster::peers::ListenersTls;
 use logbus_task_group::TaskGroup;
 use logbus_tasks::JoinHandle;
 

@@ -4,7 +4,7 @@
 use super::assignors::validate_assignors;
 use super::authorizer::validate_authorizer;
 use super::certificates::Certificates;
-use crate::runtime::authentication::Authenticator;
+use crate::runtime::security::authentication::Authenticator;
 use logbus_config::BrokerConfig;
 use logbus_segment_objects::StorageSetup;
 use logbus_state::metadata::supported_feature;

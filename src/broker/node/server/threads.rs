@@ -10,8 +10,8 @@ use tokio::runtime::Handle;
 use super::catch_up;
 use super::health::NodeHealth;
 use crate::runtime::broker::Broker;
-use crate::runtime::metadata::Updates;
-use crate::runtime::{cleaner, housekeeping};
+use crate::runtime::cluster::metadata::Updates;
+use crate::runtime::storage::{cleaner, housekeeping};
 use logbus_model::Uuid;
 
 /// Starts the thread that applies metadata updates ([`catch_up::follow`]).

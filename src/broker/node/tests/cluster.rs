@@ -1,7 +1,7 @@
 //! The test cluster and its fault injection.
 
 use super::*;
-use crate::runtime::peers::security::Outbound;
+use crate::runtime::cluster::peers::security::Outbound;
 use logbus_client::Security;
 
 /// One broker.

@@ -21,7 +21,7 @@ use self::container::Variables;
 use self::status_socket::Status;
 use crate::commands::storage::format::{cluster_id_hint, names_other_controllers};
 use crate::error::{CliError, Exit};
-use logbus_broker::runtime::quorum::QuorumError;
+use logbus_broker::runtime::cluster::quorum::QuorumError;
 use logbus_broker::server::{Server, StartError, host_name};
 use logbus_config::{BrokerConfig, Role};
 use logbus_embedded_admin::{self as admin, AdminState, AllowedHosts};

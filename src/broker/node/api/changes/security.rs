@@ -3,7 +3,7 @@
 use serde_json::{Map, Value, json};
 
 use super::{Audited, change};
-use crate::runtime::audit::{Change, entry_json};
+use crate::runtime::security::audit::{Change, entry_json};
 use logbus_model::acl::{Operation, ResourceType};
 use logbus_model::{ErrorCode, ScramMechanism};
 use logbus_wire::messages::add_raft_voter::{AddRaftVoterRequest, AddRaftVoterResponse};

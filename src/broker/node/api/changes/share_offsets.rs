@@ -3,7 +3,7 @@
 use serde_json::{Map, Value, json};
 
 use super::{Audited, change, first_error};
-use crate::runtime::audit::Change;
+use crate::runtime::security::audit::Change;
 use logbus_model::CollectRows as _;
 use logbus_model::acl::{Operation, ResourceType};
 use logbus_wire::messages::alter_share_group_offsets::{AlterShareGroupOffsetsRequest, AlterShareGroupOffsetsResponse};

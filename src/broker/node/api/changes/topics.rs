@@ -3,7 +3,7 @@
 use serde_json::{Map, Value, json};
 
 use super::{Audited, change, first_error, redacted_value};
-use crate::runtime::audit::Change;
+use crate::runtime::security::audit::Change;
 use logbus_model::acl::{Operation, ResourceType};
 use logbus_state::controller::ConfigOp;
 use logbus_state::metadata::ConfigKind;

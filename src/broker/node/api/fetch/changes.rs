@@ -9,7 +9,7 @@ use tokio::time::{Duration, Instant};
 use super::super::call::Reply;
 use super::super::fetch_replicas::HIGH_WATERMARK_DELAY;
 use super::{Fetch, PartitionRead};
-use crate::runtime::session_changes::SessionChanges;
+use crate::runtime::partitions::session_changes::SessionChanges;
 use logbus_model::TimestampMs;
 
 /// Replaces [`HIGH_WATERMARK_DELAY`] where no consumer is sent to a follower, and the next leader could advance the high

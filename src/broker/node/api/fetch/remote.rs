@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use super::{Counting, Fetch, PartitionRead, Target};
-use crate::runtime::partition::{Partition, ReadRequest};
+use crate::runtime::partitions::partition::{Partition, ReadRequest};
 use logbus_model::ErrorCode;
 
 impl Fetch {

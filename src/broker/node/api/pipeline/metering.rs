@@ -4,9 +4,9 @@ use std::sync::Arc;
 
 use super::Session;
 use crate::api::call::Reply;
-use crate::runtime::clients::{ClientKey, Meter, Software};
-use crate::runtime::metrics::FetchSource;
-use crate::runtime::origin::ListenerRole;
+use crate::runtime::monitoring::clients::{ClientKey, Meter, Software};
+use crate::runtime::monitoring::metrics::FetchSource;
+use crate::runtime::security::origin::ListenerRole;
 
 /// The length prefix of a frame.
 const PREFIX_BYTES: usize = 4;

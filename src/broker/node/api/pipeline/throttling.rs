@@ -12,7 +12,7 @@ use super::Session;
 use crate::api::call::Reply;
 use crate::api::response::{Chunk, Response};
 use crate::api::table::{self, Api, Quota, ThrottleField};
-use crate::runtime::quotas::Resource;
+use crate::runtime::security::quotas::Resource;
 use logbus_wire::api::ApiKey;
 use logbus_wire::codec::Reader;
 use logbus_wire::schema::Message;

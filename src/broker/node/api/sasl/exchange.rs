@@ -1,8 +1,8 @@
 //! The SASL exchange of each mechanism, from the first client message to success or failure.
 
 use super::bearer_message::BearerMessage;
-use crate::runtime::authentication::{BearerRefusal, BearerRules, CredentialSource, Mechanism};
 use crate::runtime::broker::Broker;
+use crate::runtime::security::authentication::{BearerRefusal, BearerRules, CredentialSource, Mechanism};
 use logbus_credentials::{ClientFirst, ScramCredential, ScramServer};
 use logbus_model::{ScramMechanism, TimestampMs};
 use logbus_wire::records::metadata::UserScramCredentialRecord;

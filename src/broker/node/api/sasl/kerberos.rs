@@ -6,7 +6,7 @@ use bytes::Bytes;
 use parking_lot::Mutex;
 
 use super::exchange::{AuthFailure, Identity, Step};
-use crate::runtime::authentication::{AcceptedTicket, KerberosRules};
+use crate::runtime::security::authentication::{AcceptedTicket, KerberosRules};
 use logbus_kerberos::{Error, Problem, ServerExchange};
 
 /// An exchange that has received the client's ticket. It is empty if that ticket was rejected.

@@ -1,5 +1,5 @@
 use super::*;
-use crate::runtime::access::testing::{image_with, permissions_for};
+use crate::runtime::security::access::testing::{image_with, permissions_for};
 use logbus_wire::messages::create_delegation_token::CreateDelegationTokenRequest;
 use logbus_wire::messages::create_partitions::CreatePartitionsTopic;
 use logbus_wire::messages::create_topics::CreatableTopic;

@@ -1,7 +1,7 @@
 //! Inspects the disks for the decisions of [`logbus_state::lost_data`].
 
 use super::Broker;
-use crate::runtime::log_dirs::LogDir;
+use crate::runtime::storage::log_dirs::LogDir;
 use logbus_model::{Offset, TopicPartition, Uuid};
 use logbus_state::lost_data::{AssignedReplica, Decision, Disks, LocalLog};
 use logbus_state::metadata::{DirectoryId, MetadataImage};

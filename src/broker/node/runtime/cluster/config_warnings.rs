@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use tracing::{error, warn};
 
-use super::broker::Broker;
 use super::config_rules::{accepts_tiered_topics, scope_of};
+use crate::runtime::broker::Broker;
 use logbus_config::{BrokerConfig, Warning, effect};
 use logbus_model::BrokerId;
 use logbus_state::metadata::{ConfigKind, ConfigResource, MetadataImage};

@@ -24,10 +24,10 @@ use tokio::task::JoinHandle;
 
 pub use self::broker_liveness::HeartbeatGuard;
 use self::event_loop::{Active, EventLoop, run};
-use super::authentication::TokenSecret;
-use super::durations::Durations;
 use super::metadata::MetadataCache;
 use super::quorum::Quorum;
+use crate::runtime::monitoring::durations::Durations;
+use crate::runtime::security::authentication::TokenSecret;
 use logbus_model::{BrokerId, ErrorCode, Offset, TimestampMs, Uuid};
 use logbus_state::controller::{
     AlterConfigs, ConfigRules, Context, Decision, Defaults, HeartbeatReply, ProducerIdBlock, Refusal,

@@ -22,11 +22,11 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 
 use super::controller::{Controller, ControllerReply};
-use super::origin::Origin;
 use super::peers::channel::Channel;
 use super::peers::connector::Connector;
 use super::peers::security::Outbound;
 use super::quorum::{Leadership, Quorum};
+use crate::runtime::security::origin::Origin;
 use logbus_client::{BoxFuture, ClientError, Connection};
 use logbus_model::{BrokerId, ErrorCode, Offset};
 use logbus_state::controller::{Absence, Refusal};

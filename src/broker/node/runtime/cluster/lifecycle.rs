@@ -9,8 +9,8 @@ use tokio::task::JoinHandle;
 
 use super::controller_link::ControllerLink;
 use super::metadata::MetadataCache;
-use super::partition::run_blocking;
-use super::replicas::Replicas;
+use crate::runtime::partitions::partition::run_blocking;
+use crate::runtime::partitions::replicas::Replicas;
 use logbus_model::{BrokerId, ErrorCode, Offset};
 use logbus_state::controller::Refusal;
 use logbus_state::metadata::MetadataImage;

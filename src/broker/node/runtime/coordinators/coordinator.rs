@@ -17,7 +17,7 @@ mod memory;
 
 use bytes::Bytes;
 
-use super::broker::Broker;
+use crate::runtime::broker::Broker;
 use logbus_model::{OFFSETS_TOPIC, SHARE_STATE_TOPIC, TRANSACTIONS_TOPIC};
 use logbus_state::coordinator::Machine;
 use logbus_state::metadata::MetadataUpdate;

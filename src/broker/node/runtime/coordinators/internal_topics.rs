@@ -5,9 +5,9 @@ use std::sync::Arc;
 
 use tracing::info;
 
-use super::broker::Broker;
-use super::origin::{ListenerRole, Origin};
-use crate::runtime::log_limit::limited;
+use crate::runtime::broker::Broker;
+use crate::runtime::security::origin::{ListenerRole, Origin};
+use crate::runtime::support::log_limit::limited;
 use logbus_config::{BrokerConfig, EffectiveGroupConfig, Value};
 use logbus_model::{ErrorCode, OFFSETS_TOPIC, Principal, SHARE_STATE_TOPIC, TRANSACTIONS_TOPIC};
 use logbus_segment_objects::MetadataTopicConfig;

@@ -2,8 +2,8 @@
 
 use parking_lot::Mutex;
 
-use super::controller_link::ControllerLink;
-use super::metadata::MetadataCache;
+use crate::runtime::cluster::controller_link::ControllerLink;
+use crate::runtime::cluster::metadata::MetadataCache;
 use logbus_model::{BrokerId, ErrorCode, ProducerId};
 use logbus_state::controller::{ProducerIdBlock, Refusal};
 

@@ -19,9 +19,9 @@ use parking_lot::Mutex;
 use tokio::time::Instant;
 
 pub(crate) use self::requests::StateRequest;
-use super::broker::Broker;
 use super::coordinator::{Engine, EngineSettings, PartitionLog, Persisted};
 use super::groups::MAX_STRING_BYTES;
+use crate::runtime::broker::Broker;
 use logbus_config::EffectiveGroupConfig;
 use logbus_model::{ErrorCode, LeaderEpoch, PartitionId, SHARE_STATE_TOPIC};
 use logbus_state::groups::GroupError;

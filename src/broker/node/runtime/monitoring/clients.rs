@@ -96,7 +96,7 @@ pub(crate) async fn run(metrics: Weak<Metrics>) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::runtime::origin::Origin;
+    use crate::runtime::security::origin::Origin;
 
     fn connect(clients: &Arc<Clients>) -> Arc<Meter> {
         let meter = Arc::new(Meter::of_new_connection());

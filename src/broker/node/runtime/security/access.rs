@@ -8,8 +8,8 @@ use std::sync::Arc;
 use arc_swap::ArcSwap;
 
 use super::audit::{self, Audit};
-use super::broker::Broker;
 use super::origin::Origin;
+use crate::runtime::broker::Broker;
 use logbus_config::BrokerConfig;
 use logbus_model::acl::{Operation, ResourceType};
 use logbus_model::{ErrorCode, Offset, Uuid};

@@ -19,8 +19,8 @@ use tokio::time::Instant;
 
 pub use self::event::{Access, Change, Event, EventDetails, Kind, Login, entry_json, is_denial};
 use self::writer::{Target, Writer};
-use super::log_rate_limiter::LogRateLimiter;
 use super::origin::Origin;
+use crate::runtime::support::log_rate_limiter::LogRateLimiter;
 use logbus_config::BrokerConfig;
 use logbus_model::TimestampMs;
 use logbus_wire::api::ApiKey;

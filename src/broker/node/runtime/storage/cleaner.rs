@@ -19,9 +19,9 @@ use std::time::Duration;
 use parking_lot::Mutex;
 
 use self::throttler::Throttler;
-use super::durations::Durations;
-use super::partition::Partition;
 use super::pending_maintenance::PartitionKey;
+use crate::runtime::monitoring::durations::Durations;
+use crate::runtime::partitions::partition::Partition;
 use logbus_model::{TopicPartition, Uuid};
 
 pub use crate::compat::runtime_cleaner::*;

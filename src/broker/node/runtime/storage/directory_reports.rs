@@ -8,8 +8,8 @@ use std::time::Duration;
 use parking_lot::{Condvar, Mutex};
 use tokio::sync::Notify;
 
-use super::controller_link::ControllerLink;
-use super::metadata::MetadataCache;
+use crate::runtime::cluster::controller_link::ControllerLink;
+use crate::runtime::cluster::metadata::MetadataCache;
 use logbus_model::{BrokerId, ErrorCode, Uuid};
 use logbus_state::replication::ReplicaKey;
 use logbus_wire::messages::assign_replicas_to_dirs::{

@@ -4,10 +4,10 @@ use std::sync::Arc;
 
 use tracing::{info, warn};
 
-use super::broker::Broker;
 use super::disks::Disk;
 use super::log_dirs::LogDir;
-use super::partition::{Inner, Partition};
+use crate::runtime::broker::Broker;
+use crate::runtime::partitions::partition::{Inner, Partition};
 use logbus_config::BrokerConfig;
 use logbus_model::TimestampMs;
 use logbus_removal::DiskUsage;

@@ -8,9 +8,9 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use super::log_dirs::{LogDir, LogDirs};
-use super::partition::Partition;
 use super::pending_maintenance::PendingMaintenance;
-use super::replicas::Replicas;
+use crate::runtime::partitions::partition::Partition;
+use crate::runtime::partitions::replicas::Replicas;
 
 /// The directories on one file system.
 #[derive(Debug, Default)]

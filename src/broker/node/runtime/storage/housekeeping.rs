@@ -15,15 +15,15 @@ use tracing::{info, warn};
 pub use self::shutdown::close;
 #[cfg(test)]
 pub(in crate::runtime) use self::shutdown::close_logs;
-use super::broker::Broker;
 use super::disk_usage::enforce_disk_usage_limit;
 use super::disks::Disk;
 use super::offset_checkpoints::CheckpointFile;
 use super::page_cache::MIN_REPORT_BYTES;
-use super::partition::Partition;
 use super::pending_maintenance::PartitionKey;
-use super::replicas::{Replicas, log_start_line};
 use super::set_aside::apply_orders;
+use crate::runtime::broker::Broker;
+use crate::runtime::partitions::partition::Partition;
+use crate::runtime::partitions::replicas::{Replicas, log_start_line};
 use logbus_log::files::{Space, keep_reserve, spend_reserve};
 use logbus_log::{Log, LogError};
 use logbus_model::{Offset, TimestampMs};

@@ -13,9 +13,9 @@ use parking_lot::Mutex;
 use tracing::{error, info, warn};
 
 pub(crate) use self::tiered::{refuse_compacted_tiers, refuse_tiered_topics};
-use super::durations::Durations;
 use super::offset_checkpoints::{CheckpointFile, OffsetCheckpoints};
 use super::pending_maintenance::PartitionKey;
+use crate::runtime::monitoring::durations::Durations;
 use logbus_log::files::{
     DirKind, DirLock, MetaProperties, discard_unsynced_after_failure, free_space_for_startup, mark_starting,
     read_clean_shutdown, read_fenced_brokers, record_disk_failure, take_clean_shutdown, write_fenced_brokers,

@@ -20,7 +20,7 @@ use std::time::{Duration, Instant};
 
 use parking_lot::{Condvar, Mutex, MutexGuard};
 
-use super::partition::{LogDirContext, Partition};
+use crate::runtime::partitions::partition::{LogDirContext, Partition};
 use logbus_log::Log;
 use logbus_model::{Offset, TopicPartition, Uuid};
 use logbus_state::moves::Move;

@@ -9,7 +9,7 @@ use std::path::Path;
 
 use parking_lot::Mutex;
 
-use super::workers::Workers;
+use crate::runtime::support::workers::Workers;
 use logbus_log::CachedRange;
 
 pub use crate::compat::runtime_page_cache::*;

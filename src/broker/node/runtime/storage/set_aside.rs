@@ -10,9 +10,9 @@ use tokio::runtime::Handle;
 use tracing::debug;
 
 use self::confirmation::confirm_with_leader;
-use super::broker::Broker;
 use super::pending_maintenance::PartitionKey;
-use crate::runtime::join::join_all;
+use crate::runtime::broker::Broker;
+use crate::runtime::support::join::join_all;
 use logbus_model::{BrokerId, SortRows as _, TimestampMs};
 use logbus_removal::{DeleteCause, SetAsideCause};
 use logbus_set_aside::{Entry, follow_log_start, rules};

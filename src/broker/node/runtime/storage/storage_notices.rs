@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use super::broker::Broker;
-use super::partition::Partition;
+use crate::runtime::broker::Broker;
+use crate::runtime::partitions::partition::Partition;
 use logbus_model::SortRows as _;
 use logbus_set_aside::Entry;
 use logbus_wire::messages::describe_load::StorageNotice;

@@ -7,7 +7,7 @@
 use std::time::{Duration, Instant};
 
 use super::pending_maintenance::PartitionKey;
-use super::workers::Workers;
+use crate::runtime::support::workers::Workers;
 use logbus_log::{DirtyRange, Log, LogError};
 
 /// Number of bytes that a log appends before they are queued. Shorter writes would cost more CPU time and fragment the

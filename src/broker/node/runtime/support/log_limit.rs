@@ -5,7 +5,7 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-use crate::runtime::log_rate_limiter::LogRateLimiter;
+use crate::runtime::support::log_rate_limiter::LogRateLimiter;
 
 /// The limit of one log statement: ten lines a minute.
 pub(crate) struct LogLimit(Mutex<LogRateLimiter>);
@@ -24,7 +24,7 @@ impl LogLimit {
 /// Logs like the `tracing` macro that it names, within a [`LogLimit`] for this statement.
 macro_rules! limited {
     ($level:ident, $($line:tt)+) => {{
-        static LIMIT: $crate::runtime::log_limit::LogLimit = $crate::runtime::log_limit::LogLimit::new();
+        static LIMIT: $crate::runtime::support::log_limit::LogLimit = $crate::runtime::support::log_limit::LogLimit::new();
         if let Some(count) = LIMIT.admit() {
             tracing::$level!(suppressed = (count > 0).then_some(count), $($line)+);
         }

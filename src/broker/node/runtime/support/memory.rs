@@ -2,7 +2,7 @@
 
 use std::sync::LazyLock;
 
-use super::page_cache::machine_memory;
+use crate::runtime::storage::page_cache::machine_memory;
 
 /// Returns the machine's memory in bytes, or the limit of the process's cgroup if that is lower. It is read once.
 pub(crate) fn available() -> u64 {

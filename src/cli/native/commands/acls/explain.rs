@@ -9,7 +9,7 @@ use crate::connection::ConnectionArgs;
 use crate::error::{CliError, Exit};
 use crate::output::Listing;
 use crate::reporter::Reporter;
-use logbus_broker::runtime::access::{
+use logbus_broker::runtime::security::access::{
     AccessPolicy, AccessRules, OPEN_WITHOUT_ENTRIES, SUPER_USERS, Verdict, address_text,
 };
 use logbus_model::{Principal, SuggestedCommand};

@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use crate::error::{CliError, Exit};
-use logbus_broker::runtime::peers::security::PeerKind;
+use logbus_broker::runtime::cluster::peers::security::PeerKind;
 use logbus_client::text_file::not_text;
 use logbus_client::{ClientConfig, Properties, Security, parse_bootstrap};
 use logbus_config::{BrokerConfig, Role};

@@ -5,7 +5,7 @@ use std::path::Path;
 use super::kerberos;
 use crate::display;
 use crate::error::{CliError, Exit};
-use logbus_broker::runtime::peers::security::PeerKind;
+use logbus_broker::runtime::cluster::peers::security::PeerKind;
 use logbus_broker::server::preflight;
 use logbus_client::security::host_of;
 use logbus_client::text_file::not_text;

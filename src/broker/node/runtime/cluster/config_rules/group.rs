@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::runtime::share_fetch::OffsetReset;
+use crate::runtime::coordinators::share_fetch::OffsetReset;
 use logbus_config::{BrokerConfig, EffectiveGroupConfig};
 use logbus_state::groups::streams::ASSIGNOR_NAME;
 

@@ -15,7 +15,7 @@ use tokio::net::TcpStream;
 use tokio::time::{sleep, timeout};
 
 use super::{Controller, EventLoop, Job};
-use crate::runtime::peers::connector::DEFAULT_SETUP_TIMEOUT;
+use crate::runtime::cluster::peers::connector::DEFAULT_SETUP_TIMEOUT;
 use logbus_model::{BrokerId, TimestampMs};
 use logbus_state::controller::fence_broker;
 

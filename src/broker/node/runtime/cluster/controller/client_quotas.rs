@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::{Controller, ControllerReply};
-use crate::runtime::quotas::address_of;
+use crate::runtime::security::quotas::address_of;
 use logbus_model::CollectRows as _;
 use logbus_state::controller::{Refusal, alter_client_quotas};
 use logbus_wire::messages::alter_client_quotas::{AlterClientQuotasRequest, AlterClientQuotasResponse};

@@ -1,7 +1,7 @@
 //! Controller commands for reassignments, leader elections, features and node registrations.
 
 use super::{Controller, ControllerReply};
-use crate::runtime::quorum::VoterChange;
+use crate::runtime::cluster::quorum::VoterChange;
 use logbus_model::{BrokerId, ErrorCode, Offset, Uuid};
 use logbus_state::controller::{
     Decision, QuorumFacts, Refusal, alter_partition_reassignments, assign_replicas_to_dirs,

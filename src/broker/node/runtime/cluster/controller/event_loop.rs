@@ -12,8 +12,8 @@ use super::{
     AnyAnswer, Command, ControllerReply, ControllerSettings, ControllerTimes, Job, activation, not_controller,
     periodic_tasks, topics, unclean_recovery, wrap_in_transaction,
 };
-use crate::runtime::metadata::MetadataCache;
-use crate::runtime::quorum::{Committed, Leadership, ProposeError, Quorum};
+use crate::runtime::cluster::metadata::MetadataCache;
+use crate::runtime::cluster::quorum::{Committed, Leadership, ProposeError, Quorum};
 use logbus_model::{BrokerId, ErrorCode, LeaderEpoch, Offset, TimestampMs};
 use logbus_state::controller::{
     BrokerSessions, ConfigRules, Context, Decision, Refusal, UncleanRecoveryManager, offsets_taken,

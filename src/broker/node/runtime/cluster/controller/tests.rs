@@ -3,14 +3,14 @@
 use std::path::Path;
 use std::time::Duration;
 
-use super::super::config_rules::TableRules;
-use super::super::controller_link::ControllerLink;
-use super::super::lifecycle::{BrokerState, Lifecycle, LifecycleSettings};
-use super::super::origin::{Origin, Requester};
-use super::super::producer_ids::ProducerIdManager;
-use super::super::quorum::{self, QuorumSettings};
 use super::*;
-use crate::runtime::peers::security::Outbound;
+use crate::runtime::cluster::config_rules::TableRules;
+use crate::runtime::cluster::controller_link::ControllerLink;
+use crate::runtime::cluster::lifecycle::{BrokerState, Lifecycle, LifecycleSettings};
+use crate::runtime::cluster::peers::security::Outbound;
+use crate::runtime::cluster::quorum::{self, QuorumSettings};
+use crate::runtime::coordinators::producer_ids::ProducerIdManager;
+use crate::runtime::security::origin::{Origin, Requester};
 use logbus_config::BrokerConfig;
 use logbus_log::storage::{FormatRequest, format_storage};
 use logbus_state::controller::{ConfigEdit, ConfigOp};

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 
 use super::{Controller, ControllerReply};
-use crate::runtime::authentication::TokenSecret;
+use crate::runtime::security::authentication::TokenSecret;
 use logbus_model::{Principal, TimestampMs, Uuid};
 use logbus_state::controller::{Refusal, create_token, expire_token, renew_token};
 use logbus_wire::messages::create_delegation_token::{CreateDelegationTokenRequest, CreateDelegationTokenResponse};

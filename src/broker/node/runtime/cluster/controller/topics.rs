@@ -1,7 +1,7 @@
 //! Controller commands that create and delete topics and partitions, subject to controller mutation quotas.
 
 use super::{Active, Controller, ControllerReply, seed};
-use crate::runtime::origin::Requester;
+use crate::runtime::security::origin::Requester;
 use logbus_model::{TimestampMs, Uuid};
 use logbus_state::controller::{ConfigRules, Decision, Refusal, create_partitions, create_topics, delete_topics};
 use logbus_state::metadata::{ConfigKind, MetadataImage};

@@ -5,8 +5,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::ControllerLink;
-use crate::runtime::metadata::MetadataCache;
-use crate::runtime::quorum::{Voter, VoterChange};
+use crate::runtime::cluster::metadata::MetadataCache;
+use crate::runtime::cluster::quorum::{Voter, VoterChange};
 use logbus_model::ErrorCode;
 use logbus_wire::messages::update_raft_voter::{KRaftVersionFeature, Listener, UpdateRaftVoterRequest};
 

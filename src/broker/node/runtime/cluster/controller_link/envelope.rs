@@ -4,7 +4,7 @@ use std::net::IpAddr;
 
 use bytes::Bytes;
 
-use crate::runtime::origin::{Origin, Requester};
+use crate::runtime::security::origin::{Origin, Requester};
 use logbus_model::Principal;
 use logbus_wire::api::ApiKey;
 use logbus_wire::codec::{DecodeError, Put as _, Reader, Writer};

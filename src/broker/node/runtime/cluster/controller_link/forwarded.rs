@@ -1,8 +1,8 @@
 //! Forwarding of client requests to the active controller.
 
 use super::{ControllerLink, Deciding, SendMode};
-use crate::runtime::controller::{Controller, ControllerReply};
-use crate::runtime::origin::{Origin, Requester};
+use crate::runtime::cluster::controller::{Controller, ControllerReply};
+use crate::runtime::security::origin::{Origin, Requester};
 use logbus_state::controller::Refusal;
 use logbus_wire::messages::alter_client_quotas::AlterClientQuotasRequest;
 use logbus_wire::messages::alter_configs::AlterConfigsRequest;

@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use super::{ControllerLink, connection_failed};
-use crate::runtime::quorum::{Voter, VoterChange};
+use crate::runtime::cluster::quorum::{Voter, VoterChange};
 use logbus_client::Connection;
 use logbus_log::storage::VoterEndpoint;
 use logbus_model::{BrokerId, ErrorCode};

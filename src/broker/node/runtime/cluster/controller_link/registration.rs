@@ -5,8 +5,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::{ControllerLink, SendMode};
-use crate::runtime::controller::{Controller, ControllerReply};
-use crate::runtime::metadata::MetadataCache;
+use crate::runtime::cluster::controller::{Controller, ControllerReply};
+use crate::runtime::cluster::metadata::MetadataCache;
 use logbus_model::{BrokerId, ErrorCode, Offset};
 use logbus_state::controller::Refusal;
 use logbus_wire::messages::controller_registration::{

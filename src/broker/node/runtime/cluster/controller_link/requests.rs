@@ -3,10 +3,10 @@
 use std::time::Duration;
 
 use super::{ControllerLink, ControllerLocation, SendMode};
-use crate::runtime::controller::{Controller, ControllerReply};
-use crate::runtime::origin::Origin;
-use crate::runtime::quorum::VoterChange;
-use crate::runtime::replication::{AlterPartitions, AlterReply};
+use crate::runtime::cluster::controller::{Controller, ControllerReply};
+use crate::runtime::cluster::quorum::VoterChange;
+use crate::runtime::partitions::replication::{AlterPartitions, AlterReply};
+use crate::runtime::security::origin::Origin;
 use logbus_model::{BrokerId, ErrorCode, Offset};
 use logbus_state::controller::{AlterConfigs, ConfigOp, HeartbeatReply, ProducerIdBlock, Refusal};
 use logbus_wire::messages::allocate_producer_ids::{AllocateProducerIdsRequest, AllocateProducerIdsResponse};

@@ -15,7 +15,7 @@ use tokio::time::sleep;
 
 use super::connector::Connector;
 use super::failure_log::Failure;
-use crate::runtime::log_limit::limited;
+use crate::runtime::support::log_limit::limited;
 use logbus_client::{BoxFuture, ClientError, Connection, SetupSteps, api_versions_request};
 use logbus_tasks::JoinHandle;
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use super::failure_log::FailureLog;
 use super::security::{Outbound, PeerKind};
-use crate::runtime::quorum::QuorumStats;
+use crate::runtime::cluster::quorum::QuorumStats;
 use logbus_client::ClientConfig;
 use logbus_config::BrokerConfig;
 use logbus_task_group::TaskGroup;

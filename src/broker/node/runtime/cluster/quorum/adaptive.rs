@@ -22,8 +22,8 @@ use super::{
     Committed, FollowerFetch, Leadership, MetadataDisk, MetadataFetchResult, ProposeError, Quorum, QuorumError,
     QuorumSettings, QuorumStatus, Voter, VoterChange, VoterRefusal,
 };
-use crate::runtime::peers::connector::Connector;
-use crate::runtime::peers::security::Outbound;
+use crate::runtime::cluster::peers::connector::Connector;
+use crate::runtime::cluster::peers::security::Outbound;
 use logbus_log::LogError;
 use logbus_model::{BrokerId, LeaderEpoch, Offset};
 use logbus_state::metadata::{MetadataImage, MetadataUpdate};

@@ -11,7 +11,7 @@ use openraft::storage::{IOFlushed, RaftLogReader as _, RaftLogStorage as _};
 use super::store::LogStore;
 use super::types::{Entry, Value, Vote, log_id, membership_of};
 use super::{QuorumSettings, Voter};
-use crate::runtime::quorum::MetadataDisk;
+use crate::runtime::cluster::quorum::MetadataDisk;
 use logbus_log::storage::METADATA_DIR;
 use logbus_model::{BrokerId, LeaderEpoch, Offset, Uuid};
 

@@ -17,7 +17,7 @@ use super::kafka_voters::is_apache_kafka;
 use super::rpc::{NOT_A_VOTER, PEER_API_KEY, PEER_API_VERSION, PeerRequest, PeerResponse};
 use super::types::{Vote, Voter};
 use super::{METADATA_TOPIC, QuorumSettings};
-use crate::runtime::log_limit::limited;
+use crate::runtime::support::log_limit::limited;
 use logbus_client::Connection;
 use logbus_model::{BrokerId, ErrorCode, LeaderEpoch, Uuid};
 use logbus_wire::messages::vote::{self, VoteRequestPartitionData, VoteRequestTopicData};

@@ -23,9 +23,9 @@ use super::rpc::{PEER_API_KEY, PEER_API_VERSION, PeerRequest, PeerResponse, Snap
 use super::stats::QuorumStats;
 use super::types::{LogId, Member, Types, Vote, Voter};
 use super::voter_channels::{QuorumChannels, VoterChannels};
-use crate::runtime::log_limit::limited;
-use crate::runtime::peers::adaptive_timeout::AdaptiveTimeout;
-use crate::runtime::peers::channel::Mode;
+use crate::runtime::cluster::peers::adaptive_timeout::AdaptiveTimeout;
+use crate::runtime::cluster::peers::channel::Mode;
+use crate::runtime::support::log_limit::limited;
 use logbus_client::Connection;
 use logbus_model::format;
 use logbus_tasks::JoinHandle;

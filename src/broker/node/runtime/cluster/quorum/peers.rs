@@ -23,7 +23,7 @@ use super::types::{
     LogId, Membership, SnapshotMeta, StoredMembership, Types, Vote, Voter, effective_voters, epoch_of, offset_of,
 };
 use super::{MetadataDisk, QuorumError};
-use crate::runtime::log_limit::limited;
+use crate::runtime::support::log_limit::limited;
 use logbus_log::LogError;
 use logbus_log::storage::CheckpointName;
 

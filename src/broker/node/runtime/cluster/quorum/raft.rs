@@ -27,8 +27,8 @@ use super::{
     Committed, FollowerFetch, Leadership, MetadataDisk, MetadataFetchResult, ProposeError, Quorum, QuorumError,
     QuorumSettings, QuorumStatus, ReplicaProgress, VoterChange, VoterRefusal, voters,
 };
-use crate::runtime::peers::connector::Connector;
-use crate::runtime::peers::security::Outbound;
+use crate::runtime::cluster::peers::connector::Connector;
+use crate::runtime::cluster::peers::security::Outbound;
 use logbus_log::LogError;
 use logbus_log::storage::METADATA_DIR;
 use logbus_model::{BrokerId, ErrorCode, LeaderEpoch, Offset, TimestampMs};

@@ -10,7 +10,7 @@ use super::kafka_voters::{OtherVoters, VoterPoll, is_apache_kafka};
 use super::observer::leader_known_to;
 use super::types::{Voter, is_in_voter_set};
 use super::{Quorum, QuorumSettings};
-use crate::runtime::peers::connector::Connector;
+use crate::runtime::cluster::peers::connector::Connector;
 use logbus_client::{Connection, describe_quorum_request};
 use logbus_model::{BrokerId, ErrorCode};
 

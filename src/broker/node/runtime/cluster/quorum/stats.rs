@@ -7,7 +7,7 @@ use parking_lot::Mutex;
 
 use super::Leadership;
 use super::types::Vote;
-use crate::runtime::activity::QuorumActivity;
+use crate::runtime::monitoring::activity::QuorumActivity;
 use logbus_model::BrokerId;
 
 /// The statistics of a node, across its changes between voter and observer.

@@ -9,9 +9,9 @@ use super::raft::{StartMode, start_in_mode};
 use super::rpc::{PeerRequest, PeerResponse, SnapshotChunk};
 use super::types::{Vote, log_id};
 use super::*;
-use crate::runtime::metadata::MetadataCache;
-use crate::runtime::peers::connector::Connector;
-use crate::runtime::peers::security::Outbound;
+use crate::runtime::cluster::metadata::MetadataCache;
+use crate::runtime::cluster::peers::connector::Connector;
+use crate::runtime::cluster::peers::security::Outbound;
 use logbus_log::storage::{
     CheckpointRecord, FormatRequest, METADATA_DIR, checkpoints_in, format_storage, read_checkpoint,
 };

@@ -13,8 +13,8 @@ use parking_lot::Mutex;
 use super::identity::{NotVerified, log_outsider, verify};
 use super::stats::QuorumStats;
 use super::types::Voter;
-use crate::runtime::peers::channel::{Channel, Mode, Verifier};
-use crate::runtime::peers::connector::Connector;
+use crate::runtime::cluster::peers::channel::{Channel, Mode, Verifier};
+use crate::runtime::cluster::peers::connector::Connector;
 use logbus_client::Connection;
 use logbus_model::{BrokerId, Uuid};
 

@@ -5,8 +5,8 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use super::{CoordinatorLog, LogFuture};
-use crate::runtime::partition::Partition;
-use crate::runtime::replicas::Replicas;
+use crate::runtime::partitions::partition::Partition;
+use crate::runtime::partitions::replicas::Replicas;
 use logbus_model::{ErrorCode, LeaderEpoch, Offset, PartitionId, TimestampMs};
 use logbus_state::produce::TransactionTerms;
 

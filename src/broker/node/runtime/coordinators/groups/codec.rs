@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use crate::runtime::coordinator::Persisted;
+use crate::runtime::coordinators::coordinator::Persisted;
 use logbus_model::{LeaderEpoch, OFFSETS_TOPIC, Offset, TimestampMs};
 use logbus_state::groups::{CommittedOffset, GroupMetadata, MemberMetadata, Record, Shard, classic_group_record};
 use logbus_wire::codec::{DecodeError, Reader};

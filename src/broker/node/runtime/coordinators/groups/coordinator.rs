@@ -8,9 +8,9 @@ use arc_swap::ArcSwapOption;
 
 use super::configs;
 use super::topic_creations::TopicCreations;
-use crate::runtime::coordinator::{CoordinatorLog, Engine, EngineSettings, LiveShard, Transaction};
-use crate::runtime::share_fetch::ShareLeader;
-use crate::runtime::share_state::ShareCoordinator;
+use crate::runtime::coordinators::coordinator::{CoordinatorLog, Engine, EngineSettings, LiveShard, Transaction};
+use crate::runtime::coordinators::share_fetch::ShareLeader;
+use crate::runtime::coordinators::share_state::ShareCoordinator;
 use logbus_config::BrokerConfig;
 use logbus_model::{ErrorCode, PartitionId, TopicName, Uuid};
 use logbus_state::groups::{

@@ -6,7 +6,7 @@ use std::time::Duration;
 use logbus_tasks::JoinHandle;
 
 use super::{CoordinatorSettings, GroupCoordinator};
-use crate::runtime::coordinator::MemoryLog;
+use crate::runtime::coordinators::coordinator::MemoryLog;
 use logbus_model::{ErrorCode, LeaderEpoch};
 use logbus_state::groups::consumer::Client;
 use logbus_wire::messages::consumer_group_heartbeat::ConsumerGroupHeartbeatRequest;

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::*;
-use crate::runtime::coordinator::MemoryLog;
+use crate::runtime::coordinators::coordinator::MemoryLog;
 use logbus_model::{ErrorCode, LeaderEpoch, Offset, ProducerEpoch, ProducerId, TimestampMs, TopicName, Uuid};
 use logbus_state::groups::{
     Command, Commit, GroupConfig, GroupResponse, Heartbeat, Join, JoinResult, Leave, Leaving, PartitionCommit,

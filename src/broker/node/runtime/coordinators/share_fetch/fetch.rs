@@ -6,7 +6,7 @@ use tokio::time::{Instant, timeout_at};
 
 use super::read::Seen;
 use super::{Delivered, DeliveryConfig, LiveSharePartition, ShareLeader};
-use crate::runtime::waiters::WaitingFetch;
+use crate::runtime::partitions::waiters::WaitingFetch;
 use logbus_state::share_partition::{AcquireRequest, SessionId, ShareError, SharePartitionKey};
 
 /// How many passes a fetch makes after its deadline while it finds records but cannot acquire them.

@@ -9,8 +9,8 @@ use tokio::sync::oneshot;
 
 use super::{DeliveryConfig, ShareLeader};
 use crate::runtime::broker::Broker;
-use crate::runtime::partition::Partition;
-use crate::runtime::waiters::FetchWaiter;
+use crate::runtime::partitions::partition::Partition;
+use crate::runtime::partitions::waiters::FetchWaiter;
 use logbus_model::{ErrorCode, LeaderEpoch, TimestampMs};
 use logbus_state::share_partition::{Acknowledgements, DeliveryRules, LeaderLease, ShareError, SharePartition};
 

@@ -6,8 +6,8 @@ use std::ops::Range;
 use bytes::Bytes;
 
 use super::live::LiveSharePartition;
-use crate::runtime::partition::{ReadRequest, ReadResult, run_blocking};
-use crate::runtime::tiering::RemoteRead;
+use crate::runtime::partitions::partition::{ReadRequest, ReadResult, run_blocking};
+use crate::runtime::storage::tiering::RemoteRead;
 use logbus_log::{AbortedTxn, FileSlice};
 use logbus_model::{ErrorCode, LeaderEpoch, Offset};
 use logbus_remote_reader::Loading;

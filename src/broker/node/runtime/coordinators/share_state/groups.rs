@@ -4,10 +4,10 @@ use std::sync::Arc;
 
 use super::persister;
 use crate::runtime::broker::Broker;
-use crate::runtime::coordinator::LiveShard;
-use crate::runtime::groups::GroupCoordinator;
-use crate::runtime::join::join_all;
-use crate::runtime::log_limit::limited;
+use crate::runtime::coordinators::coordinator::LiveShard;
+use crate::runtime::coordinators::groups::GroupCoordinator;
+use crate::runtime::support::join::join_all;
+use crate::runtime::support::log_limit::limited;
 use logbus_model::{ErrorCode, PartitionId, SHARE_STATE_TOPIC, Uuid};
 use logbus_state::groups::Shard;
 use logbus_state::groups::share::{StateAction, StateChange, TopicChange};

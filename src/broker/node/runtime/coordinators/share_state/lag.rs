@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use super::persister;
 use crate::runtime::broker::Broker;
-use crate::runtime::join::join_all;
+use crate::runtime::support::join::join_all;
 use logbus_model::{BrokerId, CollectRows as _, ErrorCode, LeaderEpoch, PartitionId};
 use logbus_state::metadata::TopicImage;
 use logbus_state::partition::Isolation;

@@ -10,7 +10,7 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::{ShareCoordinator, StateRequest};
 use crate::runtime::broker::Broker;
-use crate::runtime::internal_topics;
+use crate::runtime::coordinators::internal_topics;
 use logbus_model::{BrokerId, ErrorCode, LeaderEpoch, PartitionId, SHARE_STATE_TOPIC, Uuid};
 use logbus_state::share_state::SharePartitionKey;
 use logbus_wire::messages::read_share_group_state::{self, ReadShareGroupStateRequest};

@@ -7,7 +7,7 @@ use std::time::Duration;
 use tokio::time::sleep;
 
 use crate::runtime::broker::Broker;
-use crate::runtime::join::join_all;
+use crate::runtime::support::join::join_all;
 use logbus_model::{ErrorCode, LeaderEpoch, Offset, PartitionId, SHARE_STATE_TOPIC};
 
 /// Time for the operating system to write the snapshots to disk. If the old records were deleted before that, a power

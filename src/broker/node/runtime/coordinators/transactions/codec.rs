@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use crate::runtime::coordinator::{Encoder, Persisted};
+use crate::runtime::coordinators::coordinator::{Encoder, Persisted};
 use logbus_model::{CollectRows as _, PartitionId, ProducerEpoch, ProducerId, TRANSACTIONS_TOPIC, TimestampMs};
 use logbus_state::transactions::{Level, Producer, Record, Shard, Status, Transaction};
 use logbus_wire::codec::{DecodeError, Reader};

@@ -10,7 +10,7 @@ use tokio::time::{Instant, sleep, sleep_until};
 use super::markers::{topics_of, write_markers};
 use super::syncs::sync_transaction;
 use crate::runtime::broker::Broker;
-use crate::runtime::coordinator::LiveShard;
+use crate::runtime::coordinators::coordinator::LiveShard;
 use logbus_model::{BrokerId, CollectRows as _, ErrorCode, Uuid};
 use logbus_state::transactions::{Command, Ending, Partition, Producer, Shard, Transaction, TxnResponse};
 use logbus_tasks::JoinSet;

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::runtime::coordinator::{CoordinatorLog, Engine, EngineSettings};
+use crate::runtime::coordinators::coordinator::{CoordinatorLog, Engine, EngineSettings};
 use logbus_config::BrokerConfig;
 use logbus_model::ErrorCode;
 use logbus_state::transactions::{

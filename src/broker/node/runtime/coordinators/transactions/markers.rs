@@ -5,8 +5,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::runtime::broker::Broker;
-use crate::runtime::coordinator::Transaction;
-use crate::runtime::join::join_all;
+use crate::runtime::coordinators::coordinator::Transaction;
+use crate::runtime::support::join::join_all;
 use logbus_model::{
     ErrorCode, LeaderEpoch, OFFSETS_TOPIC, Offset, PartitionId, ProducerEpoch, ProducerId, TimestampMs,
 };

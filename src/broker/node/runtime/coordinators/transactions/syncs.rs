@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use super::markers::topics_of;
 use crate::runtime::broker::Broker;
-use crate::runtime::join::join_all;
+use crate::runtime::support::join::join_all;
 use logbus_model::{BrokerId, ErrorCode, PartitionId, ProducerId, TRANSACTIONS_TOPIC, Uuid};
 use logbus_state::transactions::{Partition, Status, Transaction};
 use logbus_wire::messages::sync_partitions::MarkersWithSyncRequest;

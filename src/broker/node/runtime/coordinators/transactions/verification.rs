@@ -7,7 +7,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use crate::runtime::broker::Broker;
-use crate::runtime::partition;
+use crate::runtime::partitions::partition;
 use logbus_model::{ErrorCode, TRANSACTIONS_TOPIC, Uuid};
 use logbus_state::partition::VerificationGuard;
 use logbus_state::transactions::{AddPartitions, Level, Partition, Producer, Verify};

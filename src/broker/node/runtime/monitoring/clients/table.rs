@@ -12,7 +12,7 @@ use foldhash::HashMap;
 use smallvec::SmallVec;
 
 use super::window::{WINDOW_TICKS, Window};
-use crate::runtime::origin::Origin;
+use crate::runtime::security::origin::Origin;
 use logbus_model::TopicName;
 use logbus_wire::messages::describe_load::{self as wire, ClientLoad, Load, TopicLoad};
 

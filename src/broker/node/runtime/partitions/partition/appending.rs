@@ -2,10 +2,10 @@
 
 use std::sync::Arc;
 
-use super::super::page_cache::REPORT_BYTES;
 use super::batched_append::{QueuedBatch, to_append};
 use super::combine::{Combiner, CombinerGuard};
 use super::{Appended, Inner, Partition, Produced};
+use crate::runtime::storage::page_cache::REPORT_BYTES;
 use bytes::Bytes;
 use logbus_client::PLAN_TOPIC;
 use logbus_log::AppendError;

@@ -10,7 +10,7 @@ use tracing::error;
 
 use super::condition::Event;
 use super::{Inner, Partition};
-use crate::runtime::log_limit::limited;
+use crate::runtime::support::log_limit::limited;
 use logbus_log::files::{FileKind, segment_file_name};
 use logbus_log::{FileSlice, Log, LogError};
 use logbus_model::ErrorCode;

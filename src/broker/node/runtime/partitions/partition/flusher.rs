@@ -5,9 +5,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use super::Partition;
-use crate::runtime::pending_maintenance::PartitionKey;
-use crate::runtime::workers::Workers;
-use crate::runtime::writeback::Writeback;
+use crate::runtime::storage::pending_maintenance::PartitionKey;
+use crate::runtime::storage::writeback::Writeback;
+use crate::runtime::support::workers::Workers;
 use logbus_log::Log;
 use logbus_model::TimestampMs;
 

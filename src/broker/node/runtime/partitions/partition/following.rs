@@ -8,8 +8,8 @@ use bytes::Bytes;
 use tracing::{debug, info, warn};
 
 use super::{Inner, Partition, run_blocking};
-use crate::runtime::log_limit::limited;
-use crate::runtime::page_cache::REPORT_BYTES;
+use crate::runtime::storage::page_cache::REPORT_BYTES;
+use crate::runtime::support::log_limit::limited;
 use logbus_log::files::{FileKind, segment_file_name};
 use logbus_log::{AppendError, BatchToAppend, CatchUp, Log, LogError};
 use logbus_model::{ErrorCode, LeaderEpoch, Offset, TimestampMs};

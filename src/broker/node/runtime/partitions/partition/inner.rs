@@ -4,7 +4,7 @@ use std::time::Instant;
 
 use super::traffic::Traffic;
 use super::{Appended, Inner};
-use crate::runtime::waiters::Durable;
+use crate::runtime::partitions::waiters::Durable;
 use logbus_log::AppendInfo;
 use logbus_model::{Offset, TimestampMs};
 use logbus_state::group_commit;

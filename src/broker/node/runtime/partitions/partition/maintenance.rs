@@ -5,8 +5,8 @@ use std::time::Instant;
 
 use parking_lot::MutexGuard;
 
-use super::super::waiters::Durable;
 use super::{Inner, MARK_EVERY, Partition};
+use crate::runtime::partitions::waiters::Durable;
 use logbus_log::{DeletedSegment, FlushTicket, Log, LogError, UnsyncedChanges};
 use logbus_model::{ErrorCode, LeaderEpoch, Offset, TimestampMs};
 

@@ -7,8 +7,8 @@ use bytes::Bytes;
 use parking_lot::MutexGuard;
 
 use super::{Inner, Partition, run_blocking};
-use crate::runtime::session_changes::SessionChanges;
-use crate::runtime::waiters::FetchWaiter;
+use crate::runtime::partitions::session_changes::SessionChanges;
+use crate::runtime::partitions::waiters::FetchWaiter;
 use logbus_log::{AbortedTxn, FileSlice, LogEntry, LogError, ReadError, Source, warm};
 use logbus_model::{BrokerId, ErrorCode, LeaderEpoch, Offset, TimestampMs};
 use logbus_state::partition::{FollowerFetch, Isolation, LogEnds, ReplicaEligibility};

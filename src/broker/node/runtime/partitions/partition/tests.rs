@@ -5,7 +5,7 @@ use bytes::Bytes;
 use tokio::sync::oneshot::error::TryRecvError;
 
 use super::*;
-use crate::runtime::waiters::FetchWaiter;
+use crate::runtime::partitions::waiters::FetchWaiter;
 use logbus_log::LogConfig;
 use logbus_model::{ProducerEpoch, ProducerId, Sequence, TopicName};
 use logbus_state::partition::{Acks, FollowerFetch, Isolation, LogEnds};

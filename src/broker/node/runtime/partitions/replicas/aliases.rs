@@ -7,7 +7,7 @@ use std::path::PathBuf;
 use tracing::warn;
 
 use super::Replicas;
-use crate::runtime::log_dirs::LogDir;
+use crate::runtime::storage::log_dirs::LogDir;
 use logbus_model::{SortRows as _, TopicPartition};
 use logbus_state::reconcile::Reconciliation;
 

@@ -7,10 +7,10 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use super::{Replicas, log_start_line};
-use crate::runtime::log_dirs::LogDir;
-use crate::runtime::offset_checkpoints::CheckpointFile;
-use crate::runtime::partition::{Partition, run_blocking};
-use crate::runtime::pending_maintenance::PartitionKey;
+use crate::runtime::partitions::partition::{Partition, run_blocking};
+use crate::runtime::storage::log_dirs::LogDir;
+use crate::runtime::storage::offset_checkpoints::CheckpointFile;
+use crate::runtime::storage::pending_maintenance::PartitionKey;
 use logbus_log::Log;
 use logbus_model::{Offset, TopicPartition, Uuid};
 

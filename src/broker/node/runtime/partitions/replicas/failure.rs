@@ -7,8 +7,8 @@ use tokio::sync::watch;
 use tracing::warn;
 
 use super::Replicas;
-use crate::runtime::log_dirs::LogDir;
-use crate::runtime::partition::Partition;
+use crate::runtime::partitions::partition::Partition;
+use crate::runtime::storage::log_dirs::LogDir;
 use logbus_log::LogError;
 use logbus_model::Uuid;
 

@@ -7,10 +7,10 @@ use tracing::{error, info, warn};
 
 use super::Replicas;
 use super::removal::has_topic_id;
-use crate::runtime::log_dirs::LogDir;
-use crate::runtime::moves::FutureReplica;
-use crate::runtime::offset_checkpoints::CheckpointFile;
-use crate::runtime::partition::Partition;
+use crate::runtime::partitions::partition::Partition;
+use crate::runtime::storage::log_dirs::LogDir;
+use crate::runtime::storage::moves::FutureReplica;
+use crate::runtime::storage::offset_checkpoints::CheckpointFile;
 use logbus_log::{Log, LogError, files};
 use logbus_model::{Offset, TopicPartition, Uuid};
 use logbus_removal::{DeleteCause, SetAsideCause};

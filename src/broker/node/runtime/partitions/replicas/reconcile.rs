@@ -7,7 +7,7 @@ use tracing::{error, info, warn};
 
 use super::Replicas;
 use super::removal::has_topic_id;
-use crate::runtime::log_dirs::LogDir;
+use crate::runtime::storage::log_dirs::LogDir;
 use logbus_log::files::{self, LogOwner, read_log_owner};
 use logbus_log::storage::METADATA_DIR;
 use logbus_log::{FoundLog, LogError};

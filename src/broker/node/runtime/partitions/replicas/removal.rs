@@ -8,8 +8,8 @@ use std::thread::{self, JoinHandle};
 use tracing::{error, info, warn};
 
 use super::Replicas;
-use crate::runtime::offset_checkpoints::CheckpointFile;
-use crate::runtime::partition::{Partition, set_replica_aside};
+use crate::runtime::partitions::partition::{Partition, set_replica_aside};
+use crate::runtime::storage::offset_checkpoints::CheckpointFile;
 use logbus_log::files::{self, LogOwner};
 use logbus_log::{Log, LogError};
 use logbus_model::{ErrorCode, Offset, PartitionId, TimestampMs, TopicPartition, Uuid};

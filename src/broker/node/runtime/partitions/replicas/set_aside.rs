@@ -8,7 +8,7 @@ use parking_lot::Mutex;
 use tracing::warn;
 
 use super::Replicas;
-use crate::runtime::partition::Partition;
+use crate::runtime::partitions::partition::Partition;
 use logbus_log::files::delete_dir_name;
 use logbus_model::{TimestampMs, Uuid};
 use logbus_removal::set_aside::{MANIFEST_FILE, Manifest};

@@ -7,8 +7,8 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::Replicas;
-use crate::runtime::log_limit::limited;
-use crate::runtime::metadata::MetadataCache;
+use crate::runtime::cluster::metadata::MetadataCache;
+use crate::runtime::support::log_limit::limited;
 use logbus_model::BrokerId;
 use logbus_state::controller::logs_to_supersede;
 use logbus_state::metadata::MetadataImage;

@@ -4,8 +4,8 @@ use bytes::Bytes;
 use smallvec::smallvec;
 
 use super::*;
-use crate::runtime::partition::{MARK_EVERY, PartitionLog, ReadRequest};
-use crate::runtime::pending_maintenance::Due;
+use crate::runtime::partitions::partition::{MARK_EVERY, PartitionLog, ReadRequest};
+use crate::runtime::storage::pending_maintenance::Due;
 use logbus_log::files;
 use logbus_log::files::MetaProperties;
 use logbus_log::{Log, LogConfig};

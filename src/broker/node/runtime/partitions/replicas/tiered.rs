@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use super::Replicas;
-use crate::runtime::partition::Partition;
-use crate::runtime::tiering::Tiering;
+use crate::runtime::partitions::partition::Partition;
+use crate::runtime::storage::tiering::Tiering;
 use logbus_model::Uuid;
 
 impl Replicas {

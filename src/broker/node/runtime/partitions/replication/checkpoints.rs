@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use crate::runtime::partition::Partition;
-use crate::runtime::replicas::Replicas;
+use crate::runtime::partitions::partition::Partition;
+use crate::runtime::partitions::replicas::Replicas;
 use logbus_model::Offset;
 use logbus_state::replication::ReplicaKey;
 use logbus_tasks::{JoinHandle, spawn_blocking};

@@ -9,9 +9,9 @@ use std::time::Duration;
 use tokio::time::{Instant, MissedTickBehavior, interval_at, timeout};
 use tracing::{debug, warn};
 
-pub use super::super::isr_proposals::IsrProposals;
-use super::super::metadata::MetadataCache;
-use super::super::replicas::Replicas;
+use crate::runtime::cluster::metadata::MetadataCache;
+pub use crate::runtime::partitions::isr_proposals::IsrProposals;
+use crate::runtime::partitions::replicas::Replicas;
 use logbus_model::{BrokerId, ErrorCode, LeaderEpoch, TimestampMs};
 use logbus_state::controller::Refusal;
 use logbus_state::metadata::{RecoveryState, Replicas as ReplicaList};

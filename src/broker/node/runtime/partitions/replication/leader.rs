@@ -3,9 +3,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::runtime::log_limit::limited;
-use crate::runtime::partition::{LeaderResponse, Partition};
-use crate::runtime::replicas::Replicas;
+use crate::runtime::partitions::partition::{LeaderResponse, Partition};
+use crate::runtime::partitions::replicas::Replicas;
+use crate::runtime::support::log_limit::limited;
 use logbus_client::{ClientError, Connection};
 use logbus_model::{BrokerId, ErrorCode, LeaderEpoch, Offset};
 use logbus_state::replication::FetchOutcome;

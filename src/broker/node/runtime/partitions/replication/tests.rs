@@ -6,12 +6,12 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use super::super::flusher::Flusher;
-use super::super::partition::{
+use super::*;
+use crate::runtime::partitions::partition::flusher::Flusher;
+use crate::runtime::partitions::partition::{
     Background, FollowerOutcome, FollowerRead, LeaderResponse, LogDirContext, LogPresence, Partition, PartitionConfig,
     Produced, ReadRequest,
 };
-use super::*;
 use logbus_log::LogConfig;
 use logbus_model::{ErrorCode, Offset, TimestampMs, TopicName, TopicPartition, Uuid};
 use logbus_state::metadata::Replicas as Ids;
@@ -98,7 +98,11 @@ impl Node {
         self.state = self.partition.follow(epoch).ok();
     }
 
-    fn produce(&self, value: &[u8], acks: Acks) -> Result<Option<super::super::waiters::Settled>, ErrorCode> {
+    fn produce(
+        &self,
+        value: &[u8],
+        acks: Acks,
+    ) -> Result<Option<crate::runtime::partitions::waiters::Settled>, ErrorCode> {
         match self.partition.produce(batch(value), acks, 9, NOW) {
             Ok(Produced::Now(appended)) => Ok(appended.commit),
             Ok(Produced::Soon(_)) => panic!("no other task is appending"),
@@ -194,7 +198,7 @@ fn pair(isr: &[i32], min_insync: usize) -> (Node, Node) {
     (leader, follower)
 }
 
-fn settled(wait: &mut Option<super::super::waiters::Settled>) -> Option<Result<(), ErrorCode>> {
+fn settled(wait: &mut Option<crate::runtime::partitions::waiters::Settled>) -> Option<Result<(), ErrorCode>> {
     wait.as_mut().expect("the append is waiting").try_recv().ok()
 }
 

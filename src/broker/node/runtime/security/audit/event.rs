@@ -5,7 +5,7 @@ use std::sync::Arc;
 use serde::Serialize;
 use serde_json::{Map, Value};
 
-use crate::runtime::origin::Origin;
+use crate::runtime::security::origin::Origin;
 use logbus_model::acl::{Operation, PatternType, Permission, ResourceType};
 use logbus_model::{ErrorCode, TimestampMs};
 use logbus_state::access::address_text;

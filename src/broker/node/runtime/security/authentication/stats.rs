@@ -9,7 +9,7 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-use crate::runtime::log_rate_limiter::LogRateLimiter;
+use crate::runtime::support::log_rate_limiter::LogRateLimiter;
 
 /// Maximum number of failed authentications logged per period, so that password guessing cannot flood the log.
 const MAX_LOG_LINES: u32 = 20;

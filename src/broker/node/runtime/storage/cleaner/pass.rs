@@ -2,9 +2,9 @@
 
 use std::sync::Arc;
 
-use super::super::offset_checkpoints::CheckpointFile;
-use super::super::partition::{Inner, Partition};
-use super::super::replicas::Replicas;
+use crate::runtime::partitions::partition::{Inner, Partition};
+use crate::runtime::partitions::replicas::Replicas;
+use crate::runtime::storage::offset_checkpoints::CheckpointFile;
 use logbus_log::{Compactable, Compacted, Compaction, CompactionRules, KeyOffsets, Log, LogError, Rewritten};
 use logbus_model::{Offset, TimestampMs};
 

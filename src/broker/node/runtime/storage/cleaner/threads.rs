@@ -6,11 +6,11 @@ use std::time::{Duration, Instant};
 
 use tracing::{error, info};
 
-use super::super::broker::Broker;
-use super::super::memory;
-use super::super::partition::Partition;
 use super::pass::Pass;
 use super::selection::{Candidate, dirtiest};
+use crate::runtime::broker::Broker;
+use crate::runtime::partitions::partition::Partition;
+use crate::runtime::support::memory;
 use logbus_log::{Compactable, Compacted, CompactionRules, KeyOffsets, LogError};
 use logbus_model::TimestampMs;
 

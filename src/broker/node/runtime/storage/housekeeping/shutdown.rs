@@ -7,10 +7,10 @@ use tracing::{error, info, warn};
 
 use super::{run_task, update_checkpoints};
 use crate::runtime::broker::Broker;
-use crate::runtime::moves::mover::Mover;
-use crate::runtime::offset_checkpoints::CheckpointFile;
-use crate::runtime::partition::Partition;
-use crate::runtime::replicas::Replicas;
+use crate::runtime::partitions::partition::Partition;
+use crate::runtime::partitions::replicas::Replicas;
+use crate::runtime::storage::moves::mover::Mover;
+use crate::runtime::storage::offset_checkpoints::CheckpointFile;
 use logbus_log::files::{spend_reserve, write_clean_shutdown};
 use logbus_log::{LogError, UnsyncedChanges};
 use logbus_model::TimestampMs;

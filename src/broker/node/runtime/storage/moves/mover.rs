@@ -6,12 +6,12 @@ use std::time::Duration;
 use tracing::{error, info, warn};
 
 use super::{FutureReplica, MoveState};
-use crate::runtime::directory_reports::DirectoryReports;
-use crate::runtime::log_dirs::LogDir;
-use crate::runtime::metadata::MetadataCache;
-use crate::runtime::page_cache::REPORT_BYTES;
-use crate::runtime::partition::{CopyError, MARK_EVERY, Swapped};
-use crate::runtime::replicas::Replicas;
+use crate::runtime::cluster::metadata::MetadataCache;
+use crate::runtime::partitions::partition::{CopyError, MARK_EVERY, Swapped};
+use crate::runtime::partitions::replicas::Replicas;
+use crate::runtime::storage::directory_reports::DirectoryReports;
+use crate::runtime::storage::log_dirs::LogDir;
+use crate::runtime::storage::page_cache::REPORT_BYTES;
 use logbus_log::files::{read_partition_metadata, sync_dir, write_partition_metadata};
 use logbus_log::{Log, LogError, RecoverySpec, TopicTraits};
 use logbus_model::{BrokerId, Offset, TimestampMs};

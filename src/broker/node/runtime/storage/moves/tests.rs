@@ -6,11 +6,11 @@ use bytes::Bytes;
 use smallvec::smallvec;
 
 use super::mover::Mover;
-use crate::runtime::directory_reports::DirectoryReports;
-use crate::runtime::log_dirs::LogDirs;
-use crate::runtime::metadata::MetadataCache;
-use crate::runtime::partition::{Partition, PartitionConfig};
-use crate::runtime::replicas::{Placement, Replicas};
+use crate::runtime::cluster::metadata::MetadataCache;
+use crate::runtime::partitions::partition::{Partition, PartitionConfig};
+use crate::runtime::partitions::replicas::{Placement, Replicas};
+use crate::runtime::storage::directory_reports::DirectoryReports;
+use crate::runtime::storage::log_dirs::LogDirs;
 use logbus_log::LogConfig;
 use logbus_log::files::{MetaProperties, future_dir_name, parse_dir_name};
 use logbus_model::{BrokerId, ErrorCode, LeaderEpoch, Offset, TimestampMs, TopicName, TopicPartition, Uuid};

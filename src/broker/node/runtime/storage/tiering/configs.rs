@@ -3,7 +3,7 @@
 use super::Tiering;
 use super::orders::Ordered;
 use crate::runtime::broker::Broker;
-use crate::runtime::log_limit::limited;
+use crate::runtime::support::log_limit::limited;
 use logbus_config::{TopicConfig, effective_topic_value};
 use logbus_model::TopicName;
 use logbus_state::metadata::{ConfigResource, MetadataImage, TopicImage};

@@ -10,7 +10,7 @@ use super::follower::{EARLIEST_LOCAL, leader_offset};
 use super::rounds::Work;
 use super::{StepError, Tiering, remote_name};
 use crate::runtime::broker::Broker;
-use crate::runtime::partition::{Partition, PlannedLog, run_blocking};
+use crate::runtime::partitions::partition::{Partition, PlannedLog, run_blocking};
 use logbus_bucket::BUFFERS;
 use logbus_log::LogError;
 use logbus_log::files::{FileKind, render_leader_epochs};

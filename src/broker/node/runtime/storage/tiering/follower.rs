@@ -8,8 +8,8 @@ use tracing::info;
 
 use super::{StepError, Tiering, check, remote_name, snapshots};
 use crate::runtime::broker::Broker;
-use crate::runtime::log_limit::limited;
-use crate::runtime::partition::{Partition, run_blocking};
+use crate::runtime::partitions::partition::{Partition, run_blocking};
+use crate::runtime::support::log_limit::limited;
 use logbus_config::Value;
 use logbus_log::files::parse_leader_epochs;
 use logbus_log::producers::ProducerStates;

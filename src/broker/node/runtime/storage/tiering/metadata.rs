@@ -10,10 +10,10 @@ use tracing::{debug, info};
 
 use super::{StepError, Tiering, check};
 use crate::runtime::broker::Broker;
-use crate::runtime::internal_topics::request_creation;
-use crate::runtime::log_limit::limited;
-use crate::runtime::partition::run_blocking;
-use crate::runtime::pending_maintenance::PartitionKey;
+use crate::runtime::coordinators::internal_topics::request_creation;
+use crate::runtime::partitions::partition::run_blocking;
+use crate::runtime::storage::pending_maintenance::PartitionKey;
+use crate::runtime::support::log_limit::limited;
 use logbus_log::LogError;
 use logbus_model::{BrokerId, ErrorCode, Offset, PartitionId, TimestampMs, Uuid};
 use logbus_tasks::JoinHandle;

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use parking_lot::Mutex;
 
-use crate::runtime::pending_maintenance::PartitionKey;
+use crate::runtime::storage::pending_maintenance::PartitionKey;
 use logbus_model::{TimestampMs, Uuid};
 use logbus_tiering::{RemotePartition, RemoteSegment};
 use logbus_wire::messages::describe_load::StorageNotice;

@@ -12,7 +12,7 @@ use parking_lot::Mutex;
 use tracing::warn;
 
 use crate::runtime::broker::Broker;
-use crate::runtime::partition::run_blocking;
+use crate::runtime::partitions::partition::run_blocking;
 use logbus_log::files::{FileClass, replace_file};
 use logbus_model::Uuid;
 

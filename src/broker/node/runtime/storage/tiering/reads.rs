@@ -7,8 +7,8 @@ use std::time::Duration;
 use bytes::Bytes;
 
 use super::{Tiering, duration, remote_name};
-use crate::runtime::log_limit::limited;
-use crate::runtime::partition::{Partition, ReadRequest, ReadResult, RemoteRange, run_blocking};
+use crate::runtime::partitions::partition::{Partition, ReadRequest, ReadResult, RemoteRange, run_blocking};
+use crate::runtime::support::log_limit::limited;
 use logbus_bucket::BucketErrorKind;
 use logbus_log::TimestampOffset;
 use logbus_model::{ErrorCode, Offset, TimestampMs};

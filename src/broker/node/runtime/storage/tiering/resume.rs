@@ -11,8 +11,8 @@ use tracing::{error, warn};
 
 use super::{StepError, Tiering, remote_name, snapshots};
 use crate::runtime::broker::Broker;
-use crate::runtime::log_limit::limited;
-use crate::runtime::partition::{Partition, PlannedLog, Restart, run_blocking};
+use crate::runtime::partitions::partition::{Partition, PlannedLog, Restart, run_blocking};
+use crate::runtime::support::log_limit::limited;
 use logbus_log::files::render_leader_epochs;
 use logbus_log::producers::{ProducerStates, SnapshotEntry, parse_snapshot, render_snapshot};
 use logbus_log::{AbortedTxn, LogError};

@@ -10,8 +10,8 @@ use tracing::info;
 use super::notices::{MIN_FAILURES, Problem};
 use super::{StepError, Tiering, TieringMetrics, duration, remote_name, resume, snapshots};
 use crate::runtime::broker::Broker;
-use crate::runtime::log_limit::limited;
-use crate::runtime::partition::{Partition, PlannedLog, run_blocking};
+use crate::runtime::partitions::partition::{Partition, PlannedLog, run_blocking};
+use crate::runtime::support::log_limit::limited;
 use logbus_model::{Offset, TimestampMs, Uuid};
 use logbus_tiering::{Gap, LocalSegment, Plan, Rules, plan};
 
@@ -184,7 +184,7 @@ impl Tiering {
                 info!(partition = %partition.name(), from = %start, to = %plan.log_start, "advanced the log start offset");
             }
             if rules.is_enabled {
-                crate::runtime::housekeeping::retain(partition, now)?;
+                crate::runtime::storage::housekeeping::retain(partition, now)?;
             }
             Ok(Some(Planned { rules, log, plan, gap }))
         };

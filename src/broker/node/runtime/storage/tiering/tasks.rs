@@ -76,7 +76,7 @@ mod tests {
     use std::time::Duration;
 
     use super::*;
-    use crate::runtime::partition::run_blocking;
+    use crate::runtime::partitions::partition::run_blocking;
 
     #[test]
     fn a_task_that_is_blocked_during_the_stop_ends_without_a_panic() {

@@ -2,7 +2,7 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, copy_bidirectional};
 use tokio::net::{TcpListener, TcpStream};
 
 use super::*;
-use crate::runtime::peers::security::Outbound;
+use crate::runtime::cluster::peers::security::Outbound;
 use logbus_client::scripted;
 
 /// A mock broker whose connections the test accepts one at a time.

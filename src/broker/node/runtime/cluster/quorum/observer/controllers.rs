@@ -5,8 +5,8 @@ use std::time::{Duration, Instant};
 
 use futures_util::future::select_ok;
 
-use crate::runtime::peers::channel::Channel;
-use crate::runtime::peers::connector::Connector;
+use crate::runtime::cluster::peers::channel::Channel;
+use crate::runtime::cluster::peers::connector::Connector;
 use logbus_client::Connection;
 
 /// How long a connection is kept to a controller that knows no leader. That is enough for an election. After it, the

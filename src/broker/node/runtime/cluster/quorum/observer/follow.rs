@@ -13,8 +13,8 @@ use super::super::{Leadership, METADATA_TOPIC, MetadataDisk, QuorumError, Quorum
 use super::ObserverKind;
 use super::controllers::ControllerChannels;
 use super::local_log::LocalLog;
-use crate::runtime::peers::connector::Connector;
-use crate::runtime::quorum::QuorumStats;
+use crate::runtime::cluster::peers::connector::Connector;
+use crate::runtime::cluster::quorum::QuorumStats;
 use logbus_client::{ClientError, Connection};
 use logbus_log::LogError;
 use logbus_log::storage::{CheckpointName, METADATA_DIR};

@@ -20,9 +20,9 @@ use tempfile::TempDir;
 
 use super::tests::{append_synced, settings};
 use super::{LogStore, Reader};
-use crate::runtime::quorum::MetadataDisk;
-use crate::runtime::quorum::machine::{CheckpointFile, SnapshotBuilder, StateMachine};
-use crate::runtime::quorum::types::{
+use crate::runtime::cluster::quorum::MetadataDisk;
+use crate::runtime::cluster::quorum::machine::{CheckpointFile, SnapshotBuilder, StateMachine};
+use crate::runtime::cluster::quorum::types::{
     Entry, LogId, Membership, SnapshotMeta, StoredMembership, Types, Value, Vote, Voter, log_id, membership_of,
 };
 use logbus_model::{BrokerId, LeaderEpoch, Offset, Uuid};

@@ -11,8 +11,8 @@ use openraft::storage::{IOFlushed, LogState, RaftLogReader, RaftLogStorage};
 use tokio::sync::oneshot;
 
 use super::{Job, LogStore, READ_BYTES, Reader, STREAM_BYTES, track_membership};
-use crate::runtime::quorum::entries::to_batches;
-use crate::runtime::quorum::types::{Entry, LogId, Types, Vote, log_id, offset_of};
+use crate::runtime::cluster::quorum::entries::to_batches;
+use crate::runtime::cluster::quorum::types::{Entry, LogId, Types, Vote, log_id, offset_of};
 use logbus_model::{Offset, TimestampMs};
 
 fn bounds(range: &impl RangeBounds<u64>) -> (Offset, Offset) {

@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 
 use super::MAX_TAIL_ENTRIES;
-use crate::runtime::quorum::types::{Entry, LogId, Vote, offset_of};
+use crate::runtime::cluster::quorum::types::{Entry, LogId, Vote, offset_of};
 use logbus_model::Offset;
 
 /// The log as openraft sees it. Its lock is never held during I/O.

@@ -2,8 +2,8 @@ use futures_util::TryStreamExt as _;
 use openraft::storage::{IOFlushed, RaftLogReader as _, RaftLogStorage as _};
 
 use super::*;
-use crate::runtime::quorum::types::{Value, Vote, membership_of};
-use crate::runtime::quorum::{QuorumSettings, Voter};
+use crate::runtime::cluster::quorum::types::{Value, Vote, membership_of};
+use crate::runtime::cluster::quorum::{QuorumSettings, Voter};
 use logbus_model::{BrokerId, Uuid};
 
 pub(super) fn settings(dir: &std::path::Path) -> QuorumSettings {
@@ -36,7 +36,7 @@ fn entries(epoch: i32, offsets: std::ops::Range<i64>) -> Vec<Entry> {
 
 pub(super) async fn append_synced(store: &mut LogStore, entries: Vec<Entry>) -> io::Result<()> {
     use openraft::type_config::TypeConfigExt as _;
-    let (done, synced) = crate::runtime::quorum::types::Types::oneshot();
+    let (done, synced) = crate::runtime::cluster::quorum::types::Types::oneshot();
     store.append(entries, IOFlushed::signal(done)).await?;
     synced.await.unwrap()
 }

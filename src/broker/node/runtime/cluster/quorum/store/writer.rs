@@ -11,9 +11,9 @@ use openraft::storage::IOFlushed;
 use tokio::sync::oneshot;
 
 use super::{Shared, io_error};
-use crate::runtime::quorum::types::{LogId, Types, Vote, epoch_of, offset_of};
-use crate::runtime::quorum::vote_file::VoteFile;
-use crate::runtime::quorum::{retention, segments, truncation};
+use crate::runtime::cluster::quorum::types::{LogId, Types, Vote, epoch_of, offset_of};
+use crate::runtime::cluster::quorum::vote_file::VoteFile;
+use crate::runtime::cluster::quorum::{retention, segments, truncation};
 use logbus_log::files::spend_reserve;
 use logbus_log::storage::CheckpointName;
 use logbus_log::{AppendError, BatchToAppend, LogError};

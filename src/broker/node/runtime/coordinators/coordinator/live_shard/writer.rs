@@ -11,7 +11,7 @@ use std::time::Duration;
 use super::super::Persisted;
 use super::super::pack::{Batch, Completion, JournalWrite, Transaction, Write, pack};
 use super::LiveShard;
-use crate::runtime::log_limit::limited;
+use crate::runtime::support::log_limit::limited;
 use logbus_model::ErrorCode;
 use logbus_state::coordinator::Replies;
 

@@ -3,7 +3,7 @@
 use parking_lot::Mutex;
 
 use super::*;
-use crate::runtime::coordinator::{Engine, EngineSettings, MemoryLog};
+use crate::runtime::coordinators::coordinator::{Engine, EngineSettings, MemoryLog};
 use logbus_model::{LeaderEpoch, PartitionId, ProducerId};
 use logbus_state::transactions::{AddPartitions, End, Init, Level, Status, TransactionConfig};
 use logbus_wire::messages::write_txn_markers::{

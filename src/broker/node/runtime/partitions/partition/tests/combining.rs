@@ -5,8 +5,8 @@ use std::thread;
 use std::time::Duration;
 
 use super::*;
-use crate::runtime::partition::batched_append::{MAX_COMBINE_ROUNDS, MAX_COMBINED_BATCHES};
-use crate::runtime::partition::combine::CombinerGuard;
+use crate::runtime::partitions::partition::batched_append::{MAX_COMBINE_ROUNDS, MAX_COMBINED_BATCHES};
+use crate::runtime::partitions::partition::combine::CombinerGuard;
 use logbus_wire::batch::batches;
 
 /// The combiner guard, held by a test so that produced batches are queued.

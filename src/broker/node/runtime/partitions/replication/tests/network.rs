@@ -6,8 +6,8 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 
 use super::*;
-use crate::runtime::log_dirs::LogDirs;
-use crate::runtime::replicas::Placement;
+use crate::runtime::partitions::replicas::Placement;
+use crate::runtime::storage::log_dirs::LogDirs;
 use logbus_client::Security;
 use logbus_log::files::MetaProperties;
 use logbus_state::metadata::MetadataLoader;

@@ -3,15 +3,15 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use crate::runtime::cleaner::pass::Pass;
-use crate::runtime::housekeeping;
-use crate::runtime::log_dirs::LogDirs;
-use crate::runtime::metadata::MetadataCache;
-use crate::runtime::moves::mover::Mover;
-use crate::runtime::partition::{
+use crate::runtime::cluster::metadata::MetadataCache;
+use crate::runtime::partitions::partition::{
     FollowerOutcome, FollowerRead, LeaderResponse, Partition, PartitionConfig, ReadRequest, ReadResult,
 };
-use crate::runtime::replicas::{Placement, Replicas};
+use crate::runtime::partitions::replicas::{Placement, Replicas};
+use crate::runtime::storage::cleaner::pass::Pass;
+use crate::runtime::storage::housekeeping;
+use crate::runtime::storage::log_dirs::LogDirs;
+use crate::runtime::storage::moves::mover::Mover;
 use logbus_config::{BrokerConfig, TopicConfig};
 use logbus_log::files::MetaProperties;
 use logbus_log::{CompactionRules, KeyOffsets, Log, LogConfig};
