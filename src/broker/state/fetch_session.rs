@@ -201,9 +201,9 @@ impl SessionRequest<'_> {
     /// Returns the plan for a request that has no session: all the partitions that it lists.
     #[doc(hidden)]
     pub fn plan_sessionless(&self) -> Plan {
-        let planned = |(key, want): &(FetchKey, PartitionFetchParams)| Planned {
+        let planned = |(key, params): &(FetchKey, PartitionFetchParams)| Planned {
             key: key.clone(),
-            want: *want,
+            want: *params,
             slot: usize::MAX,
             told: None,
             is_fresh: true,
@@ -485,7 +485,10 @@ impl FetchSession {
     /// INVALID_FETCH_SESSION_EPOCH or FETCH_SESSION_TOPIC_ID_ERROR.
     pub fn advance(&mut self, request: &SessionRequest<'_>, now: TimestampMs) -> Result<(), ErrorCode> {
         // Record the changes before validating, because the caller reports them only once.
-        request.changed.iter().for_each(|slot| self.touch(*slot));
+        for &slot in request.changed {
+            self.touch(slot);
+        }
+
         if self.epoch != request.epoch {
             return Err(ErrorCode::InvalidFetchSessionEpoch);
         }
@@ -513,7 +516,9 @@ impl FetchSession {
 
     /// See [`FetchSessions::plan_changed`].
     pub fn plan_changed(&mut self, changed: &[usize]) -> Vec<Planned> {
-        changed.iter().for_each(|slot| self.touch(*slot));
+        for &slot in changed {
+            self.touch(slot);
+        }
         changed.iter().filter_map(|slot| self.planned(*slot, false)).collect()
     }
 
@@ -528,16 +533,19 @@ impl FetchSession {
         let cached = self.slots.get_mut(slot).and_then(Option::as_mut);
         // The session may have advanced while its previous response was in flight.
         let Some(cached) = cached.filter(|cached| cached.key == *key) else { return true };
+
         let sent = SentState {
             high_watermark: status.high_watermark,
             log_start: status.log_start,
             error: !status.error.is_ok(),
         };
         let changed = cached.last_sent != Some(sent);
+
         // An error is repeated until it clears, and the first result after it counts as a change.
         cached.last_sent = if sent.error { None } else { Some(sent) };
         // The partition may not have existed, so rebuild its cached state on the next read.
         cached.is_new |= sent.error;
+
         matches!(mode, FetchMode::Full(_)) || has_data || changed
     }
 
@@ -545,6 +553,7 @@ impl FetchSession {
         if self.slots.is_empty() {
             self.slots.reserve_exact(request.wants.len());
         }
+
         for key in request.forgotten {
             if let Some(slot) = self.slot_by_key.remove(key) {
                 self.slots[slot] = None;
@@ -557,17 +566,19 @@ impl FetchSession {
                 due.retain(|slot| self.slots[*slot].is_some());
             }
         }
-        for (key, want) in request.wants {
+
+        for (key, params) in request.wants {
             if let Some(&slot) = self.slot_by_key.get(key) {
                 if let Some(cached) = &mut self.slots[slot] {
-                    cached.params = *want;
+                    cached.params = *params;
                 }
                 self.touch(slot);
                 continue;
             }
+
             let cached = CachedPartition {
                 key: key.clone(),
-                params: *want,
+                params: *params,
                 last_sent: None,
                 priority: ReadPriority::Touched,
                 is_new: true,
@@ -604,15 +615,16 @@ impl FetchSession {
                 cached.priority = ReadPriority::Idle;
             }
         }
+
         for (slot, outcome) in outcome {
             let Some(Some(cached)) = self.slots.get_mut(slot) else { continue };
-            let (due, list) = match outcome {
+            let (priority, list) = match outcome {
                 PartitionReadOutcome::Quiet => continue,
                 PartitionReadOutcome::Starved => (ReadPriority::Starved, &mut self.starved),
                 PartitionReadOutcome::Served => (ReadPriority::Served, &mut self.served),
             };
             if cached.priority == ReadPriority::Idle {
-                cached.priority = due;
+                cached.priority = priority;
                 list.push(slot);
             }
         }
@@ -623,24 +635,29 @@ impl FetchSession {
         let is_watched = is_watched || self.privileged;
         let is_due = |last: TimestampMs| now - last >= full_scan_ms || now < last;
         let is_full_scan = !is_watched || self.last_full_scan.is_none_or(is_due);
+
+        // Starved partitions are read first, and those that were served last.
         let mut slots = self.starved.clone();
         if is_full_scan {
-            self.last_full_scan = is_watched.then_some(now);
-            let between =
+            self.last_full_scan = if is_watched { Some(now) } else { None };
+            let is_read_in_between =
                 |cached: &CachedPartition| matches!(cached.priority, ReadPriority::Idle | ReadPriority::Touched);
-            slots.extend((0..self.slots.len()).filter(|slot| self.slots[*slot].as_ref().is_some_and(between)));
+            slots.extend(
+                (0..self.slots.len()).filter(|slot| self.slots[*slot].as_ref().is_some_and(is_read_in_between)),
+            );
         } else {
             slots.extend(&self.touched);
         }
         slots.extend(&self.served);
+
         slots.into_iter().filter_map(|slot| self.planned(slot, is_full_scan)).collect()
     }
 
     fn planned(&mut self, slot: usize, is_full_scan: bool) -> Option<Planned> {
         let cached = self.slots.get_mut(slot)?.as_mut()?;
         let is_fresh = std::mem::take(&mut cached.is_new) || is_full_scan;
-        let reported = cached.last_sent.map(|reported| reported.high_watermark);
-        Some(Planned { key: cached.key.clone(), want: cached.params, slot, told: reported, is_fresh })
+        let sent_high_watermark = cached.last_sent.map(|sent| sent.high_watermark);
+        Some(Planned { key: cached.key.clone(), want: cached.params, slot, told: sent_high_watermark, is_fresh })
     }
 }
 

@@ -52,7 +52,9 @@ pub struct Covered {
 /// The appends of one partition that are acknowledged only once durable. It is a single null pointer until the first
 /// sync, because most partitions of a large broker are never synced this way.
 #[derive(Clone, Debug, Default)]
-pub struct GroupCommit(Option<Box<Commits>>);
+pub struct GroupCommit {
+    commits: Option<Box<Commits>>,
+}
 
 #[derive(Clone, Debug, Default)]
 struct Commits {
@@ -95,14 +97,14 @@ pub enum Announcement {
 
 impl GroupCommit {
     fn get_or_init(&mut self) -> &mut Commits {
-        self.0.get_or_insert_default()
+        self.commits.get_or_insert_default()
     }
 
     /// Returns the offset up to which the leader's log counts towards the high watermark. It stops at the first append
     /// that must be durable and is not yet.
     pub fn counted_end(&self, log_end: Offset) -> Offset {
-        let first = self.0.as_ref().and_then(|commits| commits.syncing.or(commits.waiting));
-        first.map_or(log_end, |span| span.first.min(log_end))
+        let first = self.commits.as_ref().and_then(|commits| commits.syncing.or(commits.waiting));
+        first.map_or(log_end, |range| range.first.min(log_end))
     }
 
     /// Records an append and returns whether its response must wait for a sync. A sync is due after `every`
@@ -113,33 +115,34 @@ impl GroupCommit {
             let unsynced = u64::try_from(append.end - commits.sync_requested_at.max(durable)).unwrap_or(0);
             if unsynced >= every {
                 commits.sync_requested_at = append.end;
-                let none = PendingRange { first: append.first, end: append.end, bytes: 0, appends: 0 };
-                let span = commits.waiting.get_or_insert(none);
-                span.end = append.end;
-                span.bytes += append.bytes;
-                span.appends += 1;
+                let empty = PendingRange { first: append.first, end: append.end, bytes: 0, appends: 0 };
+                let range = commits.waiting.get_or_insert(empty);
+                range.end = append.end;
+                range.bytes += append.bytes;
+                range.appends += 1;
                 return true;
             }
         }
+
         // This append needs no sync, but it becomes visible only after the earlier appends that do.
-        if let Some(commits) = &mut self.0
-            && let Some(span) = commits.waiting.as_mut().or(commits.syncing.as_mut())
+        if let Some(commits) = &mut self.commits
+            && let Some(range) = commits.waiting.as_mut().or(commits.syncing.as_mut())
         {
-            span.bytes += append.bytes;
+            range.bytes += append.bytes;
         }
         false
     }
 
     /// Returns whether records already in the log are still waiting for a sync. Used for producer retries.
     pub fn is_waiting(&self, first: Offset, end: Offset) -> bool {
-        let spans = self.0.iter().flat_map(|commits| [commits.waiting, commits.syncing]);
-        spans.flatten().any(|span| span.first < end && first < span.end)
+        let ranges = self.commits.iter().flat_map(|commits| [commits.waiting, commits.syncing]);
+        ranges.flatten().any(|range| range.first < end && first < range.end)
     }
 
     /// Returns the notification needed for the last append. A log is queued for a flusher once, and the running or
     /// queued sync handles later appends.
     pub fn announce(&mut self) -> Announcement {
-        let Some(commits) = &mut self.0 else { return Announcement::Nobody };
+        let Some(commits) = &mut self.commits else { return Announcement::Nobody };
         if commits.linger.is_active && commits.missing_appends() == 0 {
             commits.linger.is_active = false;
             return Announcement::Gathered;
@@ -154,13 +157,23 @@ impl GroupCommit {
     pub fn linger_until(&mut self, now: Instant) -> Option<Instant> {
         let commits = self.get_or_init();
         let missing = commits.missing_appends();
-        let until = commits.linger.until.filter(|_| commits.linger.backoff_syncs == 0 && missing > 0);
-        let waits = until.filter(|until| now < *until);
-        if waits.is_none() && until.is_some() && commits.linger.is_active && missing > commits.linger.expected / 4 {
-            commits.linger.backoff_syncs = LINGER_BACKOFF_SYNCS;
+        let linger = &mut commits.linger;
+        let was_active = std::mem::take(&mut linger.is_active);
+        if linger.backoff_syncs > 0 || missing == 0 {
+            return None;
         }
-        commits.linger.is_active = waits.is_some();
-        waits
+
+        let until = linger.until?;
+        if now < until {
+            linger.is_active = true;
+            return Some(until);
+        }
+
+        // The time is up. Lingering was a waste if many of the appends did not come.
+        if was_active && missing > linger.expected / 4 {
+            linger.backoff_syncs = LINGER_BACKOFF_SYNCS;
+        }
+        None
     }
 
     /// Starts a sync, which covers everything now in the log.
@@ -177,22 +190,26 @@ impl GroupCommit {
         let commits = self.get_or_init();
         let covered = commits.syncing.take();
         commits.announced = commits.waiting.is_some();
-        commits
-            .linger
-            .on_sync_completed(now, [covered, commits.waiting].iter().flatten().map(|span| span.appends).sum());
+
+        let expected_appends = [covered, commits.waiting].iter().flatten().map(|range| range.appends).sum();
+        commits.linger.on_sync_completed(now, expected_appends);
+
         Covered {
-            up_to: covered.map(|span| span.end),
-            bytes: covered.map_or(0, |span| span.bytes),
+            up_to: covered.map(|range| range.end),
+            bytes: covered.map_or(0, |range| range.bytes),
             again: commits.announced,
         }
     }
 
     /// Handles a truncation to `end`. Records written at or above it later are not covered by an earlier sync.
     pub fn truncated(&mut self, end: Offset) {
-        let Some(commits) = &mut self.0 else { return };
+        let Some(commits) = &mut self.commits else { return };
         commits.sync_requested_at = commits.sync_requested_at.min(end);
-        for span in [&mut commits.waiting, &mut commits.syncing] {
-            *span = span.filter(|span| span.first < end).map(|span| PendingRange { end: span.end.min(end), ..span });
+        for pending in [&mut commits.waiting, &mut commits.syncing] {
+            *pending = match *pending {
+                Some(range) if range.first < end => Some(PendingRange { end: range.end.min(end), ..range }),
+                _ => None,
+            };
         }
     }
 }
@@ -200,7 +217,7 @@ impl GroupCommit {
 impl Commits {
     /// Returns the number of expected appends that have not arrived yet.
     fn missing_appends(&self) -> u32 {
-        self.waiting.map_or(0, |span| self.linger.expected.saturating_sub(span.appends))
+        self.waiting.map_or(0, |range| self.linger.expected.saturating_sub(range.appends))
     }
 }
 

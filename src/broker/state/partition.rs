@@ -145,7 +145,8 @@ impl PartitionState {
         self.may_lack_remote_records
     }
 
-    /// Sets that. Such a leader serves nothing, because it would reuse offsets and make its followers truncate.
+    /// Sets whether tiered storage may have such records. A leader then serves nothing, because it would reuse offsets and
+    /// make its followers truncate.
     #[doc(hidden)]
     pub const fn set_may_lack_remote_records(&mut self, may_lack: bool) {
         self.may_lack_remote_records = may_lack;
@@ -179,15 +180,17 @@ impl PartitionState {
         if assignment.partition_epoch < current.partition_epoch || assignment.leader_epoch < current.leader_epoch {
             return Assigned::Stale;
         }
-        let new_epoch = assignment.leader_epoch > current.leader_epoch;
-        let is_newer = new_epoch || assignment.partition_epoch > current.partition_epoch;
-        let before = std::mem::replace(&mut self.assignment, assignment);
+
+        let is_new_epoch = assignment.leader_epoch > current.leader_epoch;
+        let is_newer = is_new_epoch || assignment.partition_epoch > current.partition_epoch;
+        let previous = std::mem::replace(&mut self.assignment, assignment);
         if is_newer && let Some(leader_state) = &mut self.leader_state {
             // The partition epoch moved on, so any pending proposal was either applied or rejected.
             leader_state.clear_proposal();
         }
-        self.update_leader_state(&before.isr, new_epoch, log_end, now);
-        match (new_epoch, self.is_leader()) {
+        self.update_leader_state(&previous.isr, is_new_epoch, log_end, now);
+
+        match (is_new_epoch, self.is_leader()) {
             (false, _) => Assigned::Updated,
             (true, true) => Assigned::Leads,
             (true, false) => Assigned::Follows,
@@ -195,16 +198,17 @@ impl PartitionState {
     }
 
     /// Creates, updates or drops the follower state, which only a leader with followers has.
-    fn update_leader_state(&mut self, isr_before: &Replicas, new_epoch: bool, log_end: Offset, now: TimestampMs) {
+    fn update_leader_state(&mut self, isr_before: &Replicas, is_new_epoch: bool, log_end: Offset, now: TimestampMs) {
         if !self.is_leader() || self.assignment.replicas.len() < 2 {
             self.leader_state = None;
             return;
         }
-        let fresh = self.leader_state.is_none();
-        let new_epoch = new_epoch || self.leader_state.is_none();
+
+        let is_new_state = self.leader_state.is_none();
+        let epoch_start = if is_new_epoch || is_new_state { Some(log_end) } else { None };
         let leader_state = self.leader_state.get_or_insert_with(|| Box::new(LeaderState::new(log_end)));
-        let isr_before = if fresh { &self.assignment.isr } else { isr_before };
-        leader_state.update_assignment(self.local_id, &self.assignment, isr_before, new_epoch.then_some(log_end), now);
+        let isr_before = if is_new_state { &self.assignment.isr } else { isr_before };
+        leader_state.update_assignment(self.local_id, &self.assignment, isr_before, epoch_start, now);
     }
 
     /// Validates a client's leader epoch (KIP-320). -1 skips the check.
@@ -284,6 +288,7 @@ impl PartitionState {
         if !self.is_leader() || self.assignment.isr.len() < self.effective_min_isr(rules.min_insync) {
             return false;
         }
+
         let committed = match &self.leader_state {
             None => log_end,
             Some(leader_state) => leader_state.committed_offset(&self.assignment.isr, log_end, rules, now),
@@ -313,12 +318,11 @@ impl PartitionState {
         rules: IsrRules,
         now: TimestampMs,
     ) -> Result<Fetched, ErrorCode> {
-        let unknown_replica = match fetch.knows_epoch {
-            true => ErrorCode::UnknownLeaderEpoch,
-            false => ErrorCode::NotLeaderOrFollower,
-        };
+        let unknown_replica =
+            if fetch.knows_epoch { ErrorCode::UnknownLeaderEpoch } else { ErrorCode::NotLeaderOrFollower };
         let leader_state = self.leader_state.as_mut().ok_or(unknown_replica)?;
         leader_state.record_fetch(fetch, eligibility, log.end, now).ok_or(unknown_replica)??;
+
         let proposal = if fetch.log_start == FollowerFetch::OUT_OF_SPACE {
             leader_state.shrink(self.local_id, &self.assignment, log.end, rules.max_lag_ms, now)
         } else {
@@ -344,12 +348,14 @@ impl PartitionState {
         if !leader_state.is_pending(sent, &self.assignment) {
             return Altered::Late;
         }
+
         match outcome {
             AlterOutcome::Accepted { leader_epoch, partition_epoch, isr } => {
                 let current = &mut self.assignment;
                 if *leader_epoch != current.leader_epoch || *partition_epoch < current.partition_epoch {
                     return Altered::Late;
                 }
+
                 current.isr.clone_from(isr);
                 current.partition_epoch = *partition_epoch;
                 leader_state.clear_proposal();
@@ -373,15 +379,16 @@ impl PartitionState {
 
     /// Returns the in-sync followers that can serve `offset`, for fetching from the closest replica (KIP-392).
     pub fn readable_at(&self, offset: Offset) -> impl Iterator<Item = &Follower> {
-        let in_sync = |f: &&Follower| self.assignment.isr.contains(&f.id);
-        self.followers().iter().filter(in_sync).filter(move |f| f.log_start <= offset && offset <= f.log_end)
+        self.followers().iter().filter(move |follower| {
+            self.assignment.isr.contains(&follower.id) && follower.log_start <= offset && offset <= follower.log_end
+        })
     }
 
     /// Returns the lowest log start offset among active or in-sync replicas, which DeleteRecords waits for
     /// (`lowWatermarkIfLeader`).
     pub fn low_watermark(&self, log_start: Offset) -> Offset {
-        let counts = |f: &&Follower| f.is_active() || self.assignment.isr.contains(&f.id);
-        self.followers().iter().filter(counts).map(|f| f.log_start).fold(log_start, Offset::min)
+        let counts = |follower: &&Follower| follower.is_active() || self.assignment.isr.contains(&follower.id);
+        self.followers().iter().filter(counts).map(|follower| follower.log_start).fold(log_start, Offset::min)
     }
 
     /// Adopts the leader's high watermark, capped at the local log end offset, and returns `true` if it moved. It never

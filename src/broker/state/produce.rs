@@ -9,8 +9,8 @@ use bytes::Bytes;
 use crate::partition::VerificationGuard;
 use logbus_model::{ErrorCode, Offset, TimestampMs};
 use logbus_wire::batch::{
-    Attributes, BatchBuilder, BatchError, BatchHeader, BuilderOptions, HEADER_LEN, LOG_OVERHEAD, RecordToWrite,
-    RecordsIter, TimestampType, compute_crc, read_varint,
+    Attributes, BatchBuilder, BatchError, BatchHeader, BuilderOptions, HEADER_LEN, LOG_OVERHEAD, MAGIC_OFFSET,
+    RecordToWrite, RecordsIter, TimestampType, compute_crc, read_varint,
 };
 use logbus_wire::compression::{self, Codec, Compression, CompressionError};
 
@@ -40,7 +40,7 @@ pub struct ProduceRules {
 impl ProduceRules {
     /// Returns the log append time, if the topic uses `LogAppendTime`.
     fn log_append_time(&self, now: TimestampMs) -> Option<TimestampMs> {
-        (self.timestamp_type == TimestampType::LogAppendTime).then_some(now)
+        if self.timestamp_type == TimestampType::LogAppendTime { Some(now) } else { None }
     }
 }
 
@@ -130,6 +130,7 @@ pub fn validate_with_record_limit(
             ),
         ));
     }
+
     let codec = check_header(&header, rules, api_version, now)?;
     let crc = compute_crc(&records);
     if crc != header.crc {
@@ -138,12 +139,17 @@ pub fn validate_with_record_limit(
             format!("Record is corrupt (stored crc = {}, computed crc = {crc})", header.crc),
         ));
     }
-    if let Some(max) = max_record_bytes.filter(|_| codec != Codec::None) {
+
+    // From here on, records are decoded if the topic's config needs it.
+    if codec != Codec::None
+        && let Some(max) = max_record_bytes
+    {
         check_record_sizes(&header, &records, rules, max)?;
     }
     if rules.compacted {
         check_keys(&header, &records, rules)?;
     }
+
     let accepted = match rules.compression {
         Some(target) if target.codec != codec => recompress(&header, &records, rules, target, now)?,
         _ => AcceptedBatch {
@@ -153,6 +159,8 @@ pub fn validate_with_record_limit(
             terms: TransactionTerms::default(),
         },
     };
+
+    // Recompression may have made the batch larger.
     if accepted.header.size_in_bytes() > rules.max_message_bytes {
         return Err(too_large(accepted.header.size_in_bytes(), rules.max_message_bytes));
     }
@@ -177,9 +185,12 @@ fn single_batch_header(records: &Bytes) -> Result<BatchHeader, ProduceRefusal> {
     if records.is_empty() {
         return Err(invalid("Produce requests must have exactly one record batch per partition, but this has none"));
     }
-    if records.get(16).is_some_and(|&magic| magic != 2) {
-        return Err(invalid(format!("Produce requests must carry record batches of format v2, not v{}", records[16])));
+    if let Some(&magic) = records.get(MAGIC_OFFSET)
+        && magic != 2
+    {
+        return Err(invalid(format!("Produce requests must carry record batches of format v2, not v{magic}")));
     }
+
     let header = BatchHeader::parse(records)?;
     if header.size_in_bytes() != records.len() {
         return Err(invalid("Produce requests must have exactly one record batch per partition"));
@@ -215,6 +226,7 @@ fn check_header(
             header.producer_id
         )));
     }
+
     let codec = header.codec()?;
     if codec == Codec::Zstd && api_version < 7 {
         return Err(ProduceRefusal::new(
@@ -222,6 +234,7 @@ fn check_header(
             "Produce requests with zstd need version 7 or newer",
         ));
     }
+
     check_timestamp(header, rules, now)?;
     Ok(codec)
 }
@@ -231,12 +244,14 @@ fn check_timestamp(header: &BatchHeader, rules: &ProduceRules, now: TimestampMs)
         let records = vec![(0, message.clone())];
         Err(ProduceRefusal { code: ErrorCode::InvalidTimestamp, message, records })
     };
+
     if header.timestamp_type() == TimestampType::LogAppendTime {
         return reject("Invalid timestamp type in message: producers do not set LogAppendTime".to_owned());
     }
     if rules.timestamp_type == TimestampType::LogAppendTime {
         return Ok(());
     }
+
     // The base timestamp is a real record's timestamp. The max timestamp is checked against the records later.
     let oldest = header.base_timestamp;
     let newest = header.max_timestamp.max(header.base_timestamp);
@@ -245,9 +260,9 @@ fn check_timestamp(header: &BatchHeader, rules: &ProduceRules, now: TimestampMs)
         && now.get().saturating_sub(oldest.get()) > rules.timestamp_before_max_ms;
     let too_new = newest.get().saturating_sub(now.get()) > rules.timestamp_after_max_ms;
     if too_old || too_new {
-        let bad = if too_old { oldest } else { newest };
+        let timestamp = if too_old { oldest } else { newest };
         return reject(format!(
-            "Timestamp {bad} of message with offset 0 is out of range. The timestamp should be within [{}, {}]",
+            "Timestamp {timestamp} of message with offset 0 is out of range. The timestamp should be within [{}, {}]",
             now.get().saturating_sub(rules.timestamp_before_max_ms),
             now.get().saturating_add(rules.timestamp_after_max_ms)
         ));
@@ -278,6 +293,7 @@ fn check_record_sizes(
         }
         result => result.map_err(BatchError::from)?,
     }
+
     let mut position = 0;
     for record in RecordsIter::new(header, &body) {
         let end = position + record?.size_in_bytes;
@@ -301,6 +317,7 @@ fn check_keys(header: &BatchHeader, records: &Bytes, rules: &ProduceRules) -> Re
             keyless.push((i32::try_from(index).unwrap_or(i32::MAX), message));
         }
     }
+
     if keyless.is_empty() {
         return Ok(());
     }
@@ -319,16 +336,18 @@ fn recompress(
     if target.codec == Codec::None && HEADER_LEN + body.len() > rules.max_message_bytes {
         return Err(too_large(HEADER_LEN + body.len(), rules.max_message_bytes));
     }
-    let mut is_dense = true;
+
+    let mut has_consecutive_offsets = true;
     let mut max_timestamp = TimestampMs::NONE;
-    for (at, record) in (0..).zip(RecordsIter::new(header, &body)) {
+    for (index, record) in (0..).zip(RecordsIter::new(header, &body)) {
         let record = record?;
-        is_dense &= record.offset_delta == at;
+        has_consecutive_offsets &= record.offset_delta == index;
         max_timestamp = max_timestamp.max(record.timestamp);
     }
+
     // Reuse the records if their offset deltas are consecutive. This avoids a second copy of the decompressed data,
     // which can be much larger than the batch.
-    let rebuilt = if is_dense {
+    let rebuilt = if has_consecutive_offsets {
         rewrap(&BatchHeader { max_timestamp, ..*header }, &body, target)?
     } else {
         renumber(header, &body, target)?
@@ -345,9 +364,12 @@ fn recompress(
 fn rewrap(header: &BatchHeader, body: &[u8], target: Compression) -> Result<Vec<u8>, ProduceRefusal> {
     let mut rebuilt = vec![0; HEADER_LEN];
     compression::compress(target, body, &mut rebuilt).map_err(BatchError::from)?;
+
     let length = i32::try_from(rebuilt.len() - LOG_OVERHEAD).map_err(|_| BatchError::BadLength(-1))?;
     let attributes = Attributes::new(target.codec, TimestampType::CreateTime, header.is_transactional(), false);
     let mut header = BatchHeader { length, attributes, ..*header };
+
+    // The CRC covers most of the header, so the header is written before and after computing it.
     rebuilt[..HEADER_LEN].copy_from_slice(&header.encode());
     header.crc = compute_crc(&rebuilt);
     rebuilt[..HEADER_LEN].copy_from_slice(&header.encode());
@@ -364,13 +386,16 @@ fn renumber(header: &BatchHeader, body: &[u8], target: Compression) -> Result<Ve
         transactional: header.is_transactional(),
         ..BuilderOptions::default()
     });
+
     for record in RecordsIter::new(header, body) {
         let record = record?;
-        let headers: Vec<(&[u8], Option<&[u8]>)> = record.headers.map(|h| (h.key, h.value)).collect();
-        let timestamp = record.timestamp;
-        let key = record.key;
-        let value = record.value;
-        builder.append(&RecordToWrite { timestamp, key, value, headers: &headers });
+        let headers: Vec<(&[u8], Option<&[u8]>)> = record.headers.map(|header| (header.key, header.value)).collect();
+        builder.append(&RecordToWrite {
+            timestamp: record.timestamp,
+            key: record.key,
+            value: record.value,
+            headers: &headers,
+        });
     }
     Ok(builder.build()?)
 }

@@ -1,6 +1,7 @@
 //! The append path: offset assignment, timestamps, the write itself, and producer state updates.
 
 use std::io::IoSlice;
+use std::sync::Arc;
 
 use smallvec::SmallVec;
 
@@ -94,10 +95,11 @@ impl Log {
         let [first, rest @ ..] = batches else { return Err(AppendError::Invalid("there is no batch to append")) };
         if !rest.is_empty()
             && options.producers.origin == AppendOrigin::Client
-            && batches.iter().any(|b| b.header.has_producer_id())
+            && batches.iter().any(|batch| batch.header.has_producer_id())
         {
             return Err(AppendError::Invalid("batches of an idempotent producer must be appended one at a time"));
         }
+
         let mut markers = SmallVec::<[Option<EndTxnMarker>; 4]>::new();
         for batch in batches {
             match self.validate_batch(batch, options.producers)? {
@@ -113,12 +115,14 @@ impl Log {
             next = header.next_offset();
             headers.push(header);
         }
+
         debug_assert_eq!(first.bytes.len(), first.header.size_in_bytes());
-        let bytes = batches.iter().map(|b| b.bytes.len() as u64).sum();
+        let bytes = batches.iter().map(|batch| batch.bytes.len() as u64).sum();
         let segment_bytes = self.config.segment_bytes;
         if bytes > segment_bytes {
             return Err(AppendError::TooLarge { bytes, segment_bytes });
         }
+
         let mut info = self.write(batches, &headers, &markers, now)?;
         if rest.is_empty() {
             self.keep_tail(first, &headers[0]);
@@ -143,6 +147,7 @@ impl Log {
     ) -> Result<Vec<Result<AppendInfo, AppendError>>, AppendError> {
         self.check_fence()?;
         let max_bytes = self.config.segment_bytes.saturating_sub(self.active().size).min(MAX_COALESCED_BYTES);
+
         let mut outcomes = Vec::with_capacity(batches.len());
         let mut accepted = Vec::with_capacity(batches.len());
         let mut headers = Vec::with_capacity(batches.len());
@@ -154,11 +159,13 @@ impl Log {
             if !can_coalesce(&headers, bytes, &batch.header, size, max_bytes) {
                 break;
             }
+
             let outcome = self.prepare_batch(batch, options, leader_epoch, next);
             outcomes.push(outcome.map(|prepared| match prepared {
                 PreparedBatch::Duplicate(info) => info,
                 PreparedBatch::Append(header, marker) => {
-                    (bytes, next) = (bytes + size, header.next_offset());
+                    bytes += size;
+                    next = header.next_offset();
                     accepted.push(*batch);
                     headers.push(header);
                     markers.push(marker);
@@ -175,10 +182,11 @@ impl Log {
                 }
             }));
         }
+
         if !accepted.is_empty() {
             let written = self.write(&accepted, &headers, &markers, now)?;
             // If a segment was rolled, it was for the first batch written.
-            if let Some(Ok(first)) = outcomes.iter_mut().find(|o| o.as_ref().is_ok_and(|info| !info.duplicate)) {
+            if let Some(first) = outcomes.iter_mut().flatten().find(|info| !info.duplicate) {
                 first.rolled = written.rolled;
             }
         }
@@ -198,6 +206,7 @@ impl Log {
         if bytes > segment_bytes {
             return Err(AppendError::TooLarge { bytes, segment_bytes });
         }
+
         match self.validate_batch(batch, options.producers)? {
             BatchValidation::Duplicate(original) => Ok(PreparedBatch::Duplicate(duplicate_info(&original, options))),
             BatchValidation::Append(marker) => {
@@ -234,6 +243,7 @@ impl Log {
         if batches.is_empty() {
             return Err(AppendError::Invalid("there is no batch to append"));
         }
+
         let mut expected = self.end;
         let mut headers = SmallVec::<[BatchHeader; 4]>::with_capacity(batches.len());
         let mut markers = SmallVec::<[Option<EndTxnMarker>; 4]>::new();
@@ -246,9 +256,12 @@ impl Log {
             headers.push(header);
             markers.push(end_txn_marker(batch)?);
         }
+
         self.write(batches, &headers, &markers, now)
     }
 
+    /// Writes batches with these headers and markers. A failure fences the log, unless the disk was full and nothing was
+    /// appended.
     fn write(
         &mut self,
         batches: &[BatchToAppend<'_>],
@@ -256,13 +269,16 @@ impl Log {
         markers: &[Option<EndTxnMarker>],
         now: TimestampMs,
     ) -> Result<AppendInfo, AppendError> {
-        let bytes: u64 = batches.iter().map(|b| b.bytes.len() as u64).sum();
+        let bytes: u64 = batches.iter().map(|batch| batch.bytes.len() as u64).sum();
         let first_offset = headers[0].base_offset;
         let last_offset = headers[headers.len() - 1].last_offset();
-        let max_timestamp = headers.iter().map(|h| h.max_timestamp).max().unwrap_or(TimestampMs::NONE);
-        let end = self.end;
+        let max_timestamp = headers.iter().map(|header| header.max_timestamp).max().unwrap_or(TimestampMs::NONE);
+
+        let previous_end = self.end;
         let result = self.try_write(batches, headers, markers, now, bytes, max_timestamp);
-        let rolled = if self.end == end { self.fence_unless_disk_full(result)? } else { self.fence_on_error(result)? };
+        let rolled =
+            if self.end == previous_end { self.fence_unless_disk_full(result)? } else { self.fence_on_error(result)? };
+
         Ok(AppendInfo {
             first_offset,
             last_offset,
@@ -277,9 +293,10 @@ impl Log {
 
     /// Returns whether `flush.messages` requires a flush when the log end offset is `end`.
     fn is_flush_due(&self, end: Offset) -> bool {
-        self.config.flush_messages.is_some_and(|n| (end - self.recovery_point) as u64 >= n)
+        self.config.flush_messages.is_some_and(|messages| (end - self.recovery_point) as u64 >= messages)
     }
 
+    /// Does the work of [`Log::write`], and returns whether it rolled a segment.
     fn try_write(
         &mut self,
         batches: &[BatchToAppend<'_>],
@@ -296,17 +313,19 @@ impl Log {
         for header in headers {
             self.epochs.assign(header.leader_epoch, header.base_offset)?;
         }
-        let config = std::sync::Arc::clone(&self.config);
-        let full = self.active().must_roll(bytes, max_timestamp, last_offset, now, &config)?;
-        if full {
+
+        let config = Arc::clone(&self.config);
+        let must_roll = self.active().must_roll(bytes, max_timestamp, last_offset, now, &config)?;
+        if must_roll {
             self.roll_for(first_offset, last_offset, now)?;
         }
         if self.active().size == 0 {
-            self.create_active(config.preallocate.then_some(config.segment_bytes))?;
+            self.create_active(if config.preallocate { Some(config.segment_bytes) } else { None })?;
         }
         let active = self.active_mut();
         active.activate(&config)?;
 
+        // Each new header and its received body go into one vectored write, so no body is copied.
         let stamped: SmallVec<[StampedHeader; 4]> = headers.iter().map(BatchHeader::encode).collect();
         let mut slices = SmallVec::<[IoSlice<'_>; 8]>::with_capacity(batches.len() * 2);
         for (batch, stamped) in batches.iter().zip(&stamped) {
@@ -320,29 +339,30 @@ impl Log {
         }
         let mut position = active.size;
         active.append(&mut slices)?;
+
         for (batch, header) in batches.iter().zip(headers) {
             let size = batch.bytes.len() as u64;
-            active.index_entry(
-                &LogEntry {
-                    position,
-                    size,
-                    magic: 2,
-                    base_offset: header.base_offset,
-                    last_offset: header.last_offset(),
-                    max_timestamp: header.max_timestamp,
-                    header: Some(*header),
-                },
-                config.index_interval_bytes,
-            );
+            let entry = LogEntry {
+                position,
+                size,
+                magic: 2,
+                base_offset: header.base_offset,
+                last_offset: header.last_offset(),
+                max_timestamp: header.max_timestamp,
+                header: Some(*header),
+            };
+            active.index_entry(&entry, config.index_interval_bytes);
             position += size;
         }
-        (self.end, self.lost_end) = (last_offset.next(), Offset::ZERO);
+
+        self.end = last_offset.next();
+        self.lost_end = Offset::ZERO;
         self.uncheckpointed += bytes;
         self.unreported += bytes;
         for (header, marker) in headers.iter().zip(markers) {
             self.update_producer_state(header, *marker)?;
         }
-        Ok(full)
+        Ok(must_roll)
     }
 
     /// Applies a batch in the active segment to the producer state and, if it aborts a transaction, to the transaction
@@ -353,6 +373,7 @@ impl Log {
         if marker.is_none() {
             return Ok(());
         }
+
         if !self.active().has_aborted && !self.active().pending_aborted.is_empty() {
             self.entries.add();
         }
@@ -375,6 +396,7 @@ impl Log {
             self.producers.apply(header);
             return;
         };
+
         if let Some(txn) = self.producers.apply_marker(header, marker) {
             if txn.aborted && index_abort {
                 let aborted = AbortedTxn {
@@ -421,9 +443,10 @@ fn stamp_header(
     log_append_time: Option<TimestampMs>,
 ) -> Result<BatchHeader, AppendError> {
     let mut header = batch.header;
-    if header.last_offset_delta < 0 || base.0.checked_add(i64::from(header.last_offset_delta) + 1).is_none() {
+    if header.last_offset_delta < 0 || base.get().checked_add(i64::from(header.last_offset_delta) + 1).is_none() {
         return Err(AppendError::Invalid("the batch has an invalid last offset delta"));
     }
+
     header.base_offset = base;
     header.leader_epoch = leader_epoch;
     if let Some(time) = log_append_time {
@@ -448,6 +471,7 @@ pub(super) fn read_marker(
     if !header.is_control() || !header.has_producer_id() {
         return Ok(None);
     }
+
     let mut scratch = Vec::new();
     match RecordsIter::of(header, bytes, &mut scratch, 1 << 16)?.next() {
         Some(record) => {

@@ -70,26 +70,27 @@ impl Log {
         if offset >= max_offset || (max_bytes == 0 && !at_least_one_batch) {
             return Ok(None);
         }
+
         let first = self.segment_index(offset);
-        for (i, segment) in self.segments.iter().enumerate().skip(first) {
+        for (index, segment) in self.segments.iter().enumerate().skip(first) {
             // If compaction emptied the end of a segment, the read continues in the next one.
             let Some(from) = segment.position_of(offset, source)? else { continue };
-            let next_base = self.segments.get(i + 1).map(|next| next.base);
+
+            let end_offset = self.segments.get(index + 1).map_or(self.end, |next| next.base);
             let starts_verified = !segment.unchecked.contains(&from);
             let max_bytes = if starts_verified { max_bytes } else { max_bytes.min(MAX_VERIFY_BYTES) };
             let params = ReadParams { source, max_bytes, max_offset, at_least_one_batch };
-            let found = read_segment(segment, from, params, next_base, self.end)?;
-            return Ok(found.map(|slice| {
-                let end = from + slice.len as u64;
-                let is_verified =
-                    segment.unchecked.is_empty() || segment.unchecked.end <= from || end <= segment.unchecked.start;
-                let unchecked = Unchecked {
-                    requested: offset.max(segment.base),
-                    upper_bound: next_base.unwrap_or(self.end),
-                    segment_end: segment.size,
-                };
-                FileSlice { hot: self.is_hot(i, from), unchecked: (!is_verified).then_some(unchecked), ..slice }
-            }));
+            let Some(mut slice) = read_segment(segment, from, params, end_offset)? else { return Ok(None) };
+
+            let to = from + slice.len as u64;
+            let is_verified =
+                segment.unchecked.is_empty() || segment.unchecked.end <= from || to <= segment.unchecked.start;
+            if !is_verified {
+                let requested = offset.max(segment.base);
+                slice.unchecked = Some(Unchecked { requested, upper_bound: end_offset, segment_end: segment.size });
+            }
+            slice.hot = self.is_hot(index, from);
+            return Ok(Some(slice));
         }
         Ok(None)
     }
@@ -105,11 +106,13 @@ impl Log {
                 if segment.has_aborted { read_txn_index(&segment.path(FileKind::TxnIndex))? } else { Vec::new() };
             let entries = || indexed.iter().chain(&segment.pending_aborted);
             found.extend(entries().filter(|txn| txn.overlaps(from, to)));
+
             // No transaction that began below `to` can have a later marker.
             if entries().next_back().is_some_and(|last| last.last_stable_offset >= to) {
                 break;
             }
         }
+
         found.sort_by_key(|txn| txn.first_offset);
         Ok(found)
     }
@@ -117,13 +120,15 @@ impl Log {
     /// Returns whether the data from `position` on was written recently, and after the log was opened.
     fn is_hot(&self, segment: usize, position: u64) -> bool {
         let [segment, later @ ..] = &self.segments[segment..] else { return false };
-        let mut newer = segment.size.saturating_sub(position);
-        position >= segment.written_from && newer <= HOT_BYTES && {
-            later.iter().all(|segment| {
-                newer += segment.size;
-                newer <= HOT_BYTES
-            })
+        let mut newer_bytes = segment.size.saturating_sub(position);
+        if position < segment.written_from || newer_bytes > HOT_BYTES {
+            return false;
         }
+
+        later.iter().all(|segment| {
+            newer_bytes += segment.size;
+            newer_bytes <= HOT_BYTES
+        })
     }
 
     /// Returns the index of the segment whose range contains `offset`.
@@ -141,17 +146,17 @@ struct ReadParams {
     at_least_one_batch: bool,
 }
 
+/// Finds the batches to read from position `from` on. `end_offset` is above every record of the segment.
 fn read_segment(
     segment: &Segment,
     from: u64,
     params: ReadParams,
-    next_base: Option<Offset>,
-    log_end: Offset,
+    end_offset: Offset,
 ) -> Result<Option<FileSlice>, LogError> {
     let ReadParams { source, max_bytes, max_offset, .. } = params;
-    let bound = next_base.unwrap_or(log_end);
+
     // Read up to the end of the segment, or up to the batch that contains `max_offset`.
-    let limit = if max_offset >= bound {
+    let limit = if max_offset >= end_offset {
         segment.size
     } else {
         segment.position_of(max_offset, source)?.unwrap_or(segment.size)
@@ -159,10 +164,12 @@ fn read_segment(
     if from >= limit {
         return Ok(None);
     }
+
+    // Within that limit, end at the last batch boundary that `max_bytes` allows.
     let file = segment.file()?;
     let max_position = from.saturating_add(max_bytes as u64);
     let (to, upper_bound) = if max_position >= limit {
-        (limit, bound.min(max_offset))
+        (limit, end_offset.min(max_offset))
     } else if let Some(boundary) = segment.boundary_before(from, max_position, source)? {
         boundary
     } else {
@@ -171,6 +178,7 @@ fn read_segment(
             None => return Ok(None),
         }
     };
+
     Ok(Some(FileSlice {
         file,
         position: from,

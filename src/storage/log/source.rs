@@ -33,12 +33,13 @@ impl Source {
     ) -> Result<(), LogError> {
         if self == Source::PageCache {
             match read_cached(file, out, position) {
-                Ok(n) if n == out.len() => return Ok(()),
+                Ok(len) if len == out.len() => return Ok(()),
                 Ok(1..) | Err(Errno::AGAIN) => return Err(LogError::NotCached { path: path(), position }),
                 // The read below reports the error.
                 Ok(0) | Err(_) => {}
             }
         }
+
         file.read_exact_at(out, position).or_else(|error| Err(error).at("read", &path()))
     }
 }

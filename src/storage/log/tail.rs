@@ -1,4 +1,4 @@
-//! A copy of the last batch that a leader appended. Followers and consumers ask for it next, and a small batch costs
+//! A copy of the last batch that a leader appended. Followers and consumers fetch it next, and a small batch costs
 //! less to copy than to read from its file.
 
 use std::fs::File;
@@ -21,7 +21,7 @@ pub(crate) struct Tail {
 }
 
 impl Tail {
-    /// Call it before the file is changed.
+    /// Drops the copy. Call this before the file is changed.
     pub(crate) fn clear(&mut self) {
         self.bytes.clear();
     }
@@ -33,10 +33,13 @@ impl Log {
         if batch.bytes.len() > MAX_TAIL_BYTES {
             return;
         }
+
         let active = self.active_mut();
         let position = active.size - batch.bytes.len() as u64;
         let (Ok(file), Some(tail)) = (active.file(), active.tail_mut()) else { return };
-        (tail.file, tail.position) = (Arc::downgrade(&file), position);
+
+        tail.file = Arc::downgrade(&file);
+        tail.position = position;
         tail.bytes.clear();
         tail.bytes.reserve_exact(batch.bytes.len());
         tail.bytes.extend_from_slice(&header.encode());
@@ -48,6 +51,6 @@ impl Log {
     pub fn bytes_in_memory(&self, slice: &FileSlice) -> Option<&[u8]> {
         let tail = self.active().tail()?;
         let is_same_range = tail.position == slice.position && tail.bytes.len() == slice.len;
-        (is_same_range && tail.file.as_ptr() == Arc::as_ptr(&slice.file)).then_some(&tail.bytes)
+        if is_same_range && tail.file.as_ptr() == Arc::as_ptr(&slice.file) { Some(&tail.bytes) } else { None }
     }
 }

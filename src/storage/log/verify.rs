@@ -40,6 +40,20 @@ pub(super) struct Corruption {
     pub(super) holes: Vec<std::ops::Range<Offset>>,
 }
 
+/// The reason why a range does not have a valid batch at some position.
+#[derive(Debug, thiserror::Error)]
+enum InvalidBatch {
+    #[error("unexpected end of file")]
+    EndOfFile,
+    #[error("invalid length")]
+    BeyondRange,
+    /// The scanner cannot parse it.
+    #[error("{0}")]
+    Torn(String),
+    #[error("{0}")]
+    Defect(Defect),
+}
+
 impl FileSlice {
     /// Returns whether the slice must be verified before it is served.
     pub const fn is_unchecked(&self) -> bool {
@@ -54,7 +68,7 @@ impl FileSlice {
     /// # Errors
     /// [`LogError::Corrupt`] with the file and position if the first batch is corrupt, or [`LogError::Io`].
     pub fn check(&self, dir: &Path) -> Result<usize, LogError> {
-        self.unchecked.map_or(Ok(self.len), |known| self.check_within(known, dir))
+        self.unchecked.map_or(Ok(self.len), |expected| self.check_within(expected, dir))
     }
 
     /// Like [`FileSlice::check`], also for batches that were verified or written before. It is for readers in the broker,
@@ -65,38 +79,42 @@ impl FileSlice {
     #[doc(hidden)]
     pub fn check_all(&self, dir: &Path) -> Result<usize, LogError> {
         let segment_end = self.position + self.len as u64;
-        let own = Unchecked { requested: self.segment_base, upper_bound: self.upper_bound, segment_end };
-        self.check_within(self.unchecked.unwrap_or(own), dir)
+        let whole_slice = Unchecked { requested: self.segment_base, upper_bound: self.upper_bound, segment_end };
+        self.check_within(self.unchecked.unwrap_or(whole_slice), dir)
     }
 
-    fn check_within(&self, known: Unchecked, dir: &Path) -> Result<usize, LogError> {
+    fn check_within(&self, expected: Unchecked, dir: &Path) -> Result<usize, LogError> {
         let path = dir.join(segment_file_name(self.segment_base, FileKind::Log));
         let chunk = SCAN_CHUNK.min(self.len).max(LOOKUP_CHUNK);
-        let mut scanner = Scanner::new(&self.file, &path, self.position, known.segment_end, chunk);
-        let (position, reason) = match self.find_corruption(&mut scanner, known)? {
-            None => return Ok(self.len),
-            Some(damage) => damage,
-        };
+        let mut scanner = Scanner::new(&self.file, &path, self.position, expected.segment_end, chunk);
+        let Some((position, reason)) = self.find_corruption(&mut scanner, expected)? else { return Ok(self.len) };
+
+        // The valid batches are served. The read that starts at the invalid one reports it.
         if position > self.position {
             return Ok((position - self.position) as usize);
         }
         Err(LogError::corrupt(&path, format!("invalid batch at position {position}: {reason}")))
     }
 
-    fn find_corruption(&self, scanner: &mut Scanner<'_>, known: Unchecked) -> Result<Option<(u64, String)>, LogError> {
+    /// Returns the position of the first invalid batch, and what is wrong with it.
+    fn find_corruption(
+        &self,
+        scanner: &mut Scanner<'_>,
+        expected: Unchecked,
+    ) -> Result<Option<(u64, InvalidBatch)>, LogError> {
         let end = self.position + self.len as u64;
-        let mut bounds = Bounds { next: self.segment_base, end: known.upper_bound };
+        let mut bounds = Bounds { next: self.segment_base, end: expected.upper_bound };
         while scanner.position() < end {
             let position = scanner.position();
             let reason = match scanner.next()? {
-                Step::End => "unexpected end of file".to_owned(),
-                Step::Torn(reason) => reason,
-                Step::Entry(entry) if entry.end() > end => "invalid length".to_owned(),
-                Step::Entry(entry) if position == self.position && entry.last_offset < known.requested => {
-                    Defect::Offset { found: entry.base_offset, expected: known.requested }.to_string()
+                Step::End => InvalidBatch::EndOfFile,
+                Step::Torn(reason) => InvalidBatch::Torn(reason),
+                Step::Entry(entry) if entry.end() > end => InvalidBatch::BeyondRange,
+                Step::Entry(entry) if position == self.position && entry.last_offset < expected.requested => {
+                    InvalidBatch::Defect(Defect::Offset { found: entry.base_offset, expected: expected.requested })
                 }
                 Step::Entry(entry) => match scanner.find_defect(&entry, bounds)? {
-                    Some(defect) => defect.to_string(),
+                    Some(defect) => InvalidBatch::Defect(defect),
                     None => {
                         bounds.next = entry.last_offset.next();
                         continue;
@@ -115,9 +133,10 @@ impl Log {
         let from = slice.position;
         let to = slice.position + slice.len as u64;
         let Some(segment) = self.segments.iter_mut().find(|segment| segment.base == slice.segment_base) else { return };
-        let unchecked = &mut segment.unchecked;
+
         // Readers move forward, so only the ends of the unverified range shrink. A range in the middle is verified
         // again later.
+        let unchecked = &mut segment.unchecked;
         if from <= unchecked.start && unchecked.start < to {
             unchecked.start = to.min(unchecked.end);
         } else if from < unchecked.end && unchecked.end <= to {
@@ -131,6 +150,7 @@ impl Log {
         let from = slice.position;
         let to = slice.position + slice.len as u64;
         let Some(segment) = self.segments.iter_mut().find(|segment| segment.base == slice.segment_base) else { return };
+
         let unchecked = &mut segment.unchecked;
         *unchecked = if unchecked.is_empty() { from..to } else { unchecked.start.min(from)..unchecked.end.max(to) };
     }
@@ -143,9 +163,10 @@ impl Log {
         if segment < self.segments[0].base {
             return false;
         }
-        let damage = self.corruption.get_or_insert_default();
-        damage.segments.insert(segment);
-        damage.reported.len() < MAX_REPORTED && damage.reported.insert(error.to_string())
+
+        let corruption = self.corruption.get_or_insert_default();
+        corruption.segments.insert(segment);
+        corruption.reported.len() < MAX_REPORTED && corruption.reported.insert(error.to_string())
     }
 
     /// Returns the base offset of the segment that an error shows to be damaged. `None` if the error is about something
@@ -159,21 +180,21 @@ impl Log {
 
     /// Returns the base offset of the first segment that was found corrupt, if any.
     pub fn damaged(&self) -> Option<Offset> {
-        self.corruption.as_ref().and_then(|damage| damage.segments.first().copied())
+        self.corruption.as_ref().and_then(|corruption| corruption.segments.first().copied())
     }
 
     /// Returns whether segments are missing from the log.
     #[doc(hidden)]
     pub fn has_holes(&self) -> bool {
-        self.corruption.as_ref().is_some_and(|damage| !damage.holes.is_empty())
+        self.corruption.as_ref().is_some_and(|corruption| !corruption.holes.is_empty())
     }
 
     /// Forgets the corruption in segments whose base offset is outside `bases`, because they were deleted.
     pub(super) fn retain_corruption(&mut self, bases: impl RangeBounds<Offset>) {
-        self.corruption.take_if(|damage| {
-            damage.segments.retain(|base| bases.contains(base));
-            damage.holes.retain(|hole| bases.contains(&hole.start));
-            damage.segments.is_empty()
+        self.corruption.take_if(|corruption| {
+            corruption.segments.retain(|base| bases.contains(base));
+            corruption.holes.retain(|hole| bases.contains(&hole.start));
+            corruption.segments.is_empty()
         });
     }
 

@@ -40,7 +40,8 @@ const FETCH_BY_ID: i16 = 13;
 /// One partition to fetch.
 struct Target {
     key: FetchKey,
-    want: PartitionFetchParams,
+    params: PartitionFetchParams,
+    /// The partition's index in the fetch session.
     slot: usize,
     partition: Result<Arc<Partition>, ErrorCode>,
     /// The high watermark last sent to the follower.
@@ -75,6 +76,7 @@ enum Counting {
     Never,
 }
 
+/// A fetch request, from its first read to its response.
 struct Fetch {
     broker: Arc<Broker>,
     call: Call,
@@ -111,28 +113,26 @@ fn handle(broker: &Arc<Broker>, call: &Call, connection: ConnectionState<'_>, re
         usize::try_from(request.max_bytes).unwrap_or(0).min(broker.settings.fetch_max_bytes).min(quota_limit);
     let min_bytes = usize::try_from(request.min_bytes).unwrap_or(0).min(max_bytes);
     let max_wait = Duration::from_millis(u64::try_from(request.max_wait_ms).unwrap_or(0));
+
     let isolation = match (follower, request.isolation_level) {
         (Some(_), _) => Isolation::Replica,
         (None, 1) => Isolation::ReadCommitted,
         (None, _) => Isolation::ReadUncommitted,
     };
     let leader_only = leader_only(call.version, follower.is_some());
-    let by_id = call.version >= FETCH_BY_ID;
-    let wants = requested_partitions(&request);
-    let mut forgotten = Vec::new();
-    for t in &request.forgotten_topics_data {
-        let topic: Arc<str> = Arc::from(t.topic.as_str());
-        forgotten.extend(t.partitions.iter().map(|&partition| key(t.topic_id, &topic, partition)));
-    }
     let chooses_replicas = !leader_only && broker.settings.rack_aware && !request.rack_id.is_empty();
     // A consumer that waits for more than one byte is better served by counting bytes, which wakes it only once.
     let is_watched = follower.is_some() || (min_bytes <= 1 && !chooses_replicas);
+
+    // The session decides which partitions to read.
+    let requested = requested_partitions(&request);
+    let forgotten = forgotten_partitions(&request);
     let session_request = SessionRequest {
         id: request.session_id,
         epoch: request.session_epoch,
-        wants: &wants,
+        wants: &requested,
         forgotten: &forgotten,
-        by_id,
+        by_id: call.version >= FETCH_BY_ID,
         privileged: follower.is_some(),
         changed: &[],
     };
@@ -143,14 +143,11 @@ fn handle(broker: &Arc<Broker>, call: &Call, connection: ConnectionState<'_>, re
         Ok(planned) => planned,
         Err(code) => {
             let response = FetchResponse { error_code: code.code(), ..Default::default() };
-            return Dispatched::Now(Reply::Send(Response::encode(
-                &response,
-                call.key,
-                call.version,
-                call.correlation_id,
-            )));
+            let response = Response::encode(&response, call.key, call.version, call.correlation_id);
+            return Dispatched::Now(Reply::Send(response));
         }
     };
+
     // A consumer without partitions has nothing to wait for.
     let waits_for_changes = is_watched && (follower.is_some() || has_partitions);
     let session_changes = if waits_for_changes { session.clone() } else { None };
@@ -161,6 +158,7 @@ fn handle(broker: &Arc<Broker>, call: &Call, connection: ConnectionState<'_>, re
     } else {
         Counting::OnRead
     };
+
     let mut fetch = Fetch {
         broker: Arc::clone(broker),
         call: call.clone(),
@@ -181,10 +179,12 @@ fn handle(broker: &Arc<Broker>, call: &Call, connection: ConnectionState<'_>, re
     if chooses_replicas {
         fetch.choose_replicas(&request.rack_id);
     }
+
     let reads = fetch.read(follower);
     if fetch.is_satisfied(&reads) || max_wait.is_zero() {
         return Dispatched::Now(fetch.respond(reads));
     }
+
     let deadline = Instant::now() + max_wait;
     match fetch.session_changes.clone() {
         Some(session_changes) => Dispatched::Later(Box::pin(fetch.wait_for_changes(session_changes, reads, deadline))),
@@ -197,21 +197,31 @@ fn key(topic_id: Uuid, topic: &Arc<str>, partition: i32) -> FetchKey {
 }
 
 fn requested_partitions(request: &FetchRequest) -> Vec<(FetchKey, PartitionFetchParams)> {
-    let mut wants = Vec::with_capacity(request.topics.len());
+    let mut requested = Vec::with_capacity(request.topics.len());
     for topic in &request.topics {
         let name: Arc<str> = Arc::from(topic.topic.as_str());
-        for p in &topic.partitions {
-            let want = PartitionFetchParams {
-                current_leader_epoch: p.current_leader_epoch,
-                fetch_offset: p.fetch_offset,
-                last_fetched_epoch: p.last_fetched_epoch,
-                log_start_offset: p.log_start_offset,
-                max_bytes: p.partition_max_bytes,
+        for partition in &topic.partitions {
+            let params = PartitionFetchParams {
+                current_leader_epoch: partition.current_leader_epoch,
+                fetch_offset: partition.fetch_offset,
+                last_fetched_epoch: partition.last_fetched_epoch,
+                log_start_offset: partition.log_start_offset,
+                max_bytes: partition.partition_max_bytes,
             };
-            wants.push((key(topic.topic_id, &name, p.partition), want));
+            requested.push((key(topic.topic_id, &name, partition.partition), params));
         }
     }
-    wants
+    requested
+}
+
+/// Returns the partitions that the request removes from its session.
+fn forgotten_partitions(request: &FetchRequest) -> Vec<FetchKey> {
+    let mut forgotten = Vec::new();
+    for topic in &request.forgotten_topics_data {
+        let name: Arc<str> = Arc::from(topic.topic.as_str());
+        forgotten.extend(topic.partitions.iter().map(|&partition| key(topic.topic_id, &name, partition)));
+    }
+    forgotten
 }
 
 impl PartitionRead {
@@ -230,7 +240,7 @@ impl PartitionRead {
     fn outcome(&self, target: &Target) -> PartitionReadOutcome {
         if self.has_records() || self.data.error_code != 0 || self.has_urgent_fields() {
             PartitionReadOutcome::Served
-        } else if self.readable_end.get() > target.want.fetch_offset {
+        } else if self.readable_end.get() > target.params.fetch_offset {
             PartitionReadOutcome::Starved
         } else {
             PartitionReadOutcome::Quiet
@@ -250,7 +260,7 @@ impl Fetch {
         let image = self.broker.metadata.peek();
         for target in &mut self.targets {
             if let Ok(partition) = &target.partition {
-                target.preferred = preferred_replica(&image, partition, Offset(target.want.fetch_offset), rack);
+                target.preferred = preferred_replica(&image, partition, Offset(target.params.fetch_offset), rack);
             }
         }
     }
@@ -258,16 +268,18 @@ impl Fetch {
     /// Reads every partition once, within the response size limit. If `progress_of` is set, records that follower's
     /// fetch offsets.
     fn read(&self, progress_of: Option<FetchingFollower>) -> Vec<PartitionRead> {
-        let mut left = self.max_bytes;
+        let mut remaining_bytes = self.max_bytes;
         let mut is_first = true;
         let mut throttle_budget = self.throttle().map_or(i64::MAX, |mut throttle| throttle.left(TimestampMs::steady()));
+
         let mut reads: Vec<PartitionRead> = Vec::with_capacity(self.targets.len());
         for target in &self.targets {
             let is_throttled = target.throttled && throttle_budget <= 0;
-            let read = self.read_one(target, left, is_first, is_throttled, progress_of);
+            let read = self.read_one(target, remaining_bytes, is_first, is_throttled, progress_of);
+
             let bytes = read.bytes();
             is_first &= !read.has_records();
-            left = left.saturating_sub(bytes);
+            remaining_bytes = remaining_bytes.saturating_sub(bytes);
             if target.throttled {
                 // This way a response exceeds the throttle by at most one partition's data.
                 throttle_budget = throttle_budget.saturating_sub(i64::try_from(bytes).unwrap_or(i64::MAX));
@@ -280,40 +292,39 @@ impl Fetch {
     fn read_one(
         &self,
         target: &Target,
-        left: usize,
+        remaining_bytes: usize,
         is_first: bool,
         is_throttled: bool,
         progress_of: Option<FetchingFollower>,
     ) -> PartitionRead {
-        let want = &target.want;
-        // A redirected or throttled partition gets offsets but no records.
-        let (max_bytes, at_least_one) = match target.preferred.is_some() || is_throttled {
-            false => (left.min(usize::try_from(want.max_bytes).unwrap_or(0)), is_first),
-            true => (0, false),
-        };
         let partition = match &target.partition {
             Ok(partition) => partition,
             Err(code) => return self.error_read(target, *code),
         };
+
+        // A redirected or throttled partition gets offsets but no records.
+        let gets_records = target.preferred.is_none() && !is_throttled;
+        let params = &target.params;
+        let max_bytes = remaining_bytes.min(usize::try_from(params.max_bytes).unwrap_or(0));
         let request = ReadRequest {
-            offset: Offset(want.fetch_offset),
-            max_bytes,
-            at_least_one,
+            offset: Offset(params.fetch_offset),
+            max_bytes: if gets_records { max_bytes } else { 0 },
+            at_least_one: gets_records && is_first,
             isolation: self.isolation,
-            current_epoch: LeaderEpoch(want.current_leader_epoch),
-            last_fetched_epoch: LeaderEpoch(want.last_fetched_epoch),
+            current_epoch: LeaderEpoch(params.current_leader_epoch),
+            last_fetched_epoch: LeaderEpoch(params.last_fetched_epoch),
             leader_only: self.leader_only,
-            follower: progress_of.map(|follower| follower.read(&self.broker, partition, want.log_start_offset)),
+            follower: progress_of.map(|follower| follower.read(&self.broker, partition, params.log_start_offset)),
         };
-        let index = target.key.partition;
+
         let result = match self.counting {
             Counting::OnRead => partition.read(&request),
             Counting::OnResponse | Counting::Never => partition.read_uncounted(&request),
         };
         match result {
-            Ok(response) => Self::from_log_read(index, response, target.preferred),
+            Ok(result) => Self::from_log_read(target.key.partition, result, target.preferred),
             Err(ErrorCode::OffsetMovedToTieredStorage) => {
-                self.read_remote(target, partition, &request, self.max_bytes - left)
+                self.read_remote(target, partition, &request, self.max_bytes - remaining_bytes)
             }
             Err(code) => self.error_read(target, code),
         }
@@ -322,7 +333,7 @@ impl Fetch {
     /// Locks the leader replication throttle, if it applies to any of the partitions.
     fn throttle(&self) -> Option<MutexGuard<'_, Throttle>> {
         let is_throttled = self.targets.iter().any(|target| target.throttled);
-        is_throttled.then(|| self.broker.replication.throttles().leader.lock())
+        if is_throttled { Some(self.broker.replication.throttles().leader.lock()) } else { None }
     }
 
     fn from_log_read(index: i32, result: ReadResult, preferred: Option<BrokerId>) -> PartitionRead {
@@ -333,9 +344,11 @@ impl Fetch {
             };
             list.into_iter().map(entry).collect()
         });
-        let diverging_epoch = result
-            .diverging
-            .map_or_else(EpochEndOffset::default, |(e, o)| EpochEndOffset { epoch: e.get(), end_offset: o.get() });
+        let diverging_epoch = match result.diverging {
+            Some((epoch, end_offset)) => EpochEndOffset { epoch: epoch.get(), end_offset: end_offset.get() },
+            None => EpochEndOffset::default(),
+        };
+
         let data = PartitionData {
             partition_index: index,
             high_watermark: result.high_watermark.get(),
@@ -354,19 +367,22 @@ impl Fetch {
         if let Ok(partition) = &target.partition {
             self.broker.metrics.refused_of(&partition.name().topic, |refused| refused.fetch += 1);
         }
+
+        // A partition that only other brokers host is not unknown: the client sent its fetch to the wrong broker.
         let key = &target.key;
-        let index = target.key.partition;
+        let index = key.partition;
         let code = match code {
             ErrorCode::UnknownTopicOrPartition | ErrorCode::UnknownTopicId if !target.denied => {
                 self.broker.leader_elsewhere(&key.topic, key.topic_id, index).unwrap_or(code)
             }
             code => code,
         };
+
         let mut data = PartitionData {
             partition_index: index,
             error_code: code.code(),
             high_watermark: -1,
-            aborted_transactions: (self.isolation == Isolation::ReadCommitted).then(Vec::new),
+            aborted_transactions: if self.isolation == Isolation::ReadCommitted { Some(Vec::new()) } else { None },
             ..Default::default()
         };
         if matches!(code, ErrorCode::NotLeaderOrFollower | ErrorCode::FencedLeaderEpoch)
@@ -374,23 +390,26 @@ impl Fetch {
         {
             data.current_leader = LeaderIdAndEpoch { leader_id: leader.get(), leader_epoch: epoch.get() };
         }
+
         PartitionRead { data, records: None, readable_end: Offset::NONE, loading: None }
     }
 
     /// Returns whether to respond now: there are enough bytes, or something that the client must receive immediately.
     fn is_satisfied(&self, reads: &[PartitionRead]) -> bool {
         let bytes: usize = reads.iter().map(PartitionRead::bytes).sum();
-        let urgent = |r: &PartitionRead| r.data.error_code != 0 || r.has_urgent_fields();
+        let is_urgent = |read: &PartitionRead| read.data.error_code != 0 || read.has_urgent_fields();
         // A watched session may have unchanged partitions that are not among the targets.
         let is_empty = self.targets.is_empty() && self.session_changes.is_none();
+
         is_empty
             || bytes >= self.min_bytes.max(1)
             || self.min_bytes == 0
-            || reads.iter().any(urgent)
-            || bytes > 0 && self.has_backlog_in_later_segment(reads)
+            || reads.iter().any(is_urgent)
+            || (bytes > 0 && self.has_backlog_in_later_segment(reads))
     }
 
-    /// A read never continues into the next segment, so waiting would add nothing to it.
+    /// Returns whether a partition has more records in a later segment. A read never continues into the next segment,
+    /// so waiting would add nothing to it.
     fn has_backlog_in_later_segment(&self, reads: &[PartitionRead]) -> bool {
         self.targets.iter().zip(reads).any(|(target, read)| match (&target.partition, &read.records) {
             (Ok(partition), Some(slice)) => partition.is_past_segment(read.readable_end, slice.segment_base),
@@ -398,11 +417,13 @@ impl Fetch {
         })
     }
 
+    /// Registers with every partition, and rereads them all until there is enough data or the deadline passes.
     async fn wait(self, mut reads: Vec<PartitionRead>, deadline: Instant) -> Reply {
         loop {
             let buffered: usize = reads.iter().map(PartitionRead::bytes).sum();
             let waiter = WaitingFetch::new(i64::try_from(self.min_bytes.saturating_sub(buffered)).unwrap_or(i64::MAX));
             let throttle_wait_ms = self.throttle().map_or(0, |mut throttle| throttle.wait_ms(TimestampMs::steady()));
+
             for (target, read) in self.targets.iter().zip(&reads) {
                 if let Ok(partition) = &target.partition
                     && (throttle_wait_ms == 0 || !target.throttled)
@@ -420,6 +441,7 @@ impl Fetch {
                     loading.then(move || waiter.wake());
                 }
             }
+
             // Wake up as soon as the throttle allows more data.
             let until = match u64::try_from(throttle_wait_ms) {
                 Ok(ms @ 1..) => deadline.min(Instant::now() + Duration::from_millis(ms)),
@@ -430,6 +452,7 @@ impl Fetch {
                 Some(_) => wait_as_follower(&waiter, until).await && (until == deadline || Instant::now() < until),
             };
             drop(waiter);
+
             reads = self.read(None);
             if must_respond || self.is_satisfied(&reads) {
                 return self.respond(reads);

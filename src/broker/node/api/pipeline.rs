@@ -50,10 +50,9 @@ pub struct Session {
 impl Session {
     /// Creates the session of a new connection. `principal` is the identity established by TLS.
     pub fn new(broker: Arc<Broker>, listener: Arc<str>, peer: SocketAddr, principal: Principal) -> Session {
-        let is_own = false;
         Session::with_origin(
             broker,
-            Origin { principal, client_id: None, peer, listener, face: ListenerRole::Broker, is_own, api: None },
+            Origin { principal, client_id: None, peer, listener, face: ListenerRole::Broker, is_own: false, api: None },
         )
     }
 
@@ -78,9 +77,10 @@ impl Session {
         let is_controller_listener = broker.config.is_controller_listener(&origin.listener);
         let role = if is_controller_listener { ListenerRole::Controller } else { ListenerRole::Broker };
         let origin = Origin { face: role, ..origin };
-        let login = sasl::begin(&broker, &origin).filter(|_| !origin.is_own);
+        let sasl = sasl::begin(&broker, &origin);
+
         Session {
-            sasl: login,
+            sasl: if origin.is_own { None } else { sasl },
             origin: Arc::new(origin),
             service: Service { broker, lifeline: None },
             share_connection: None,
@@ -93,8 +93,8 @@ impl Session {
     /// Starts the authentication timeout at accept time, so that it includes the TLS handshake.
     #[must_use]
     pub fn accepted_at(mut self, accepted: Instant) -> Session {
-        if let Some(login) = &mut self.sasl {
-            login.started_at = accepted;
+        if let Some(authenticator) = &mut self.sasl {
+            authenticator.started_at = accepted;
         }
         self
     }
@@ -117,8 +117,8 @@ impl Session {
     /// Dispatches one request frame.
     pub fn dispatch(&mut self, frame: Bytes) -> Dispatched {
         let frame_bytes = frame.len();
-        if let Some(login) = &mut self.sasl
-            && let Some(dispatched) = login.intercept(&self.service, &mut self.origin, &frame)
+        if let Some(authenticator) = &mut self.sasl
+            && let Some(dispatched) = authenticator.intercept(&self.service, &mut self.origin, &frame)
         {
             // Only ApiVersions reveals the client ID this early.
             if self.origin.client_id.is_some() {
@@ -128,14 +128,17 @@ impl Session {
             }
             return dispatched;
         }
+
         let mut input = Reader::new(frame);
         let header = match HeaderView::read(&mut input) {
             Ok(header) => header,
-            Err(e) => {
+            Err(error) => {
                 self.count_frame(frame_bytes);
-                return close(format!("invalid request header: {e}"));
+                return close(format!("invalid request header: {error}"));
             }
         };
+
+        // The requests of a connection share one origin for as long as their client id stays the same.
         if self.origin.client_id.as_deref().map(str::as_bytes) != header.client_id.as_deref() {
             let Ok(client_id) = header.client_id.as_deref().map(std::str::from_utf8).transpose() else {
                 self.count_frame(frame_bytes);
@@ -150,6 +153,7 @@ impl Session {
             self.metering.set_software(software);
         }
         self.count_request(frame_bytes);
+
         let role = self.origin.face;
         if role == ListenerRole::Controller && header.api_key == PEER_API_KEY {
             let broker = &self.service.broker;
@@ -162,6 +166,7 @@ impl Session {
             }
             return peers::handle(broker, header.correlation_id, input.rest());
         }
+
         let Some(api) = table::find(role, header.api_key) else {
             return close(format!("API key {} is not supported", header.api_key));
         };
@@ -169,6 +174,7 @@ impl Session {
         if self.service.broker.access.is_on() {
             Origin::set_api(&mut self.origin, api.key);
         }
+
         let call = Call {
             key: api.key,
             version: header.api_version,
@@ -184,6 +190,7 @@ impl Session {
         if let Some(refuse) = self.denial(api) {
             return refuse(&call, input);
         }
+
         if api.key == ApiKey::ShareFetch {
             self.share_connection.get_or_insert_with(|| ShareConnection::new(&self.service.broker, &self.origin));
         }
@@ -197,7 +204,8 @@ impl Session {
         let broker = &self.service.broker;
         match api.authorization {
             Authorization::Open | Authorization::InHandler => None,
-            Authorization::Token(refuse) => self.sasl.as_ref()?.is_by_token().then_some(refuse),
+            Authorization::Token(refuse) if self.sasl.as_ref().is_some_and(|sasl| sasl.is_by_token()) => Some(refuse),
+            Authorization::Token(_) => None,
             // A broker without a controller forwards the request, and the controller authorizes it.
             Authorization::Cluster(..) if api.decide.is_some() && broker.controller.local().is_none() => None,
             Authorization::Cluster(..) => api.cluster_denial(&broker.permissions(&self.origin)),

@@ -18,7 +18,7 @@ use logbus_model::{ErrorCode, TimestampMs, Uuid};
 use logbus_state::metadata::ConfigResource;
 use logbus_state::partition::Acks;
 use logbus_state::produce::{ProduceRefusal, TransactionTerms};
-use logbus_wire::batch::Attributes;
+use logbus_wire::batch::{Attributes, MAGIC_OFFSET};
 use logbus_wire::codec::Reader;
 use logbus_wire::messages::produce::{
     BatchIndexAndErrorMessage, LeaderIdAndEpoch, NodeEndpoint, PartitionProduceResponse,
@@ -32,22 +32,23 @@ const ADMIN_CLIENT_ID: &str = "__admin_client";
 /// The first version that identifies topics by id.
 const PRODUCE_BY_ID: i16 = 13;
 
-/// Offset of the magic byte in a batch. `ATTRIBUTES_END` is the offset of the last byte of its attributes.
-const MAGIC_AT: usize = 16;
+/// Position of the last byte of a batch's attributes.
 const ATTRIBUTES_END: usize = 22;
 
 /// A batch whose result is still pending.
 struct PendingBatch {
     position: BatchPosition,
-    handle: Arc<Partition>,
+    partition: Arc<Partition>,
     wait: Wait,
 }
 
-/// The position of a batch: its topic's index in the request, and its index in the results.
+/// The position of a batch in [`Results`].
 #[derive(Clone, Copy)]
 struct BatchPosition {
+    /// The index in `topics`.
     topic: usize,
-    index: usize,
+    /// The index in `partitions`.
+    result: usize,
 }
 
 enum Wait {
@@ -87,7 +88,7 @@ pub(crate) fn serve_metered(
 ) -> Dispatched {
     match ProduceView::read(&mut input, call.version) {
         Ok(request) => handle(&service.broker, &call, &connection, request),
-        Err(e) => close(format!("{} version {}: {e}", call.key, call.version)),
+        Err(error) => close(format!("{} version {}: {error}", call.key, call.version)),
     }
 }
 
@@ -99,9 +100,11 @@ fn handle(broker: &Arc<Broker>, call: &Call, connection: &ConnectionState<'_>, m
     {
         return append_all(broker, call, meter, timer, request, Err(refusal));
     }
+
     if !is_transactional {
         return append_all(broker, call, meter, timer, request, Ok(Terms::new()));
     }
+
     match check_txn(broker, call.version, &request) {
         Ok((terms, None)) => append_all(broker, call, meter, timer, request, Ok(terms)),
         Err(refusal) => append_all(broker, call, meter, timer, request, Err(refusal)),
@@ -130,9 +133,10 @@ fn authorize(
     is_transactional: bool,
 ) -> Result<(), ProduceRefusal> {
     let permissions = broker.permissions(&call.origin);
-    if let Some(id) = request.transactional_id().filter(|_| is_transactional) {
+    if is_transactional && let Some(id) = request.transactional_id() {
         permissions.check(Operation::Write, ResourceType::TransactionalId, id).map_err(produce_error)?;
     }
+
     if permissions.are_bounded() {
         let image = broker.metadata.peek();
         for topic in &mut request.topics {
@@ -159,80 +163,91 @@ fn append_all(
     let now = TimestampMs::now();
     let acks = Acks::from_wire(request.acks);
     let validated = acks.map_err(produce_error).and_then(|acks| Ok((acks, terms?)));
+
     let ProduceView { topics, partitions, timeout_ms, size, .. } = request;
     let mut results = Results { topics, size, ..Default::default() };
     let mut waiting: SmallVec<[PendingBatch; 4]> = SmallVec::new();
-    let mut parts = partitions.into_iter();
-    for t in 0..results.topics.len() {
-        for part in parts.by_ref().take(results.topics[t].partitions) {
-            let index = part.index;
-            let size = part.records.len() as u64;
-            let outcome = match (&validated, results.topics[t].denied) {
+    // The request lists the batches of all topics in one sequence.
+    let mut batches = partitions.into_iter();
+    for topic_index in 0..results.topics.len() {
+        for batch in batches.by_ref().take(results.topics[topic_index].partitions) {
+            let position = BatchPosition { topic: topic_index, result: results.partitions.len() };
+            let topic = &results.topics[topic_index];
+            let index = batch.index;
+            let size = batch.records.len() as u64;
+
+            let outcome = match (&validated, topic.denied) {
+                (Err(refusal), _) => Err(refusal.clone()),
                 (Ok(_), Some(code)) => Err(produce_error(code)),
                 (Ok((acks, terms)), None) => {
-                    let terms = terms.get(results.partitions.len()).cloned().unwrap_or_else(|| Ok(Default::default()));
-                    terms.and_then(|terms| append(broker, call, meter, &results.topics[t], part, (*acks, terms), now))
+                    let terms = terms.get(position.result).cloned().unwrap_or_else(|| Ok(Default::default()));
+                    terms.and_then(|terms| append(broker, call, meter, topic, batch, (*acks, terms), now))
                 }
-                (Err(refusal), _) => Err(refusal.clone()),
             };
-            let place = BatchPosition { topic: t, index: results.partitions.len() };
+
             let result = match outcome {
-                Ok((handle, Produced::Now(appended))) => {
+                Ok((partition, Produced::Now(appended))) => {
                     broker.metrics.produced(size, appended.records as u64);
                     let result = accepted(index, &appended);
                     if let Some(pending_acks) = PendingAcks::from_appended(appended) {
-                        waiting.push(PendingBatch { position: place, handle, wait: Wait::Acks(pending_acks) });
+                        waiting.push(PendingBatch { position, partition, wait: Wait::Acks(pending_acks) });
                     }
                     result
                 }
-                Ok((handle, Produced::Soon(appending))) => {
-                    waiting.push(PendingBatch { position: place, handle, wait: Wait::Append { size, appending } });
+                Ok((partition, Produced::Soon(appending))) => {
+                    waiting.push(PendingBatch { position, partition, wait: Wait::Append { size, appending } });
                     PENDING
                 }
                 Err(refusal) => {
                     broker.metrics.produce_failed(refusal.code);
-                    PartitionResult::Refused(Box::new(results.refused(broker, call, t, index, refusal)))
+                    PartitionResult::Refused(Box::new(results.refused(broker, call, topic_index, index, refusal)))
                 }
             };
             results.partitions.push(result);
         }
     }
+
     if waiting.is_empty() {
         return Dispatched::Now(results.make_reply(broker, call, acks));
     }
+
+    // A response that waits must not keep the receive buffer.
     results.topics.iter_mut().for_each(TopicView::release_frame);
     let broker = Arc::clone(broker);
     let call = call.clone();
     let timer = Arc::clone(timer);
-    let wait = Duration::from_millis(u64::try_from(timeout_ms).unwrap_or(0));
+    let timeout = Duration::from_millis(u64::try_from(timeout_ms).unwrap_or(0));
     Dispatched::Later(Box::pin(async move {
         // Wait for the local append and sync without a timeout. The client's timeout applies only to replication.
-        let mut durable: SmallVec<[(BatchPosition, Settled); 4]> = SmallVec::new();
-        for PendingBatch { position: place, handle, wait } in waiting {
+        let mut uncommitted: SmallVec<[(BatchPosition, Settled); 4]> = SmallVec::new();
+        for PendingBatch { position, partition, wait } in waiting {
             let pending_acks = match wait {
                 Wait::Acks(pending_acks) => Some(pending_acks),
                 Wait::Append { size, appending } => {
                     let outcome =
                         appending.await.unwrap_or_else(|_| Err(produce_error(ErrorCode::NotLeaderOrFollower)));
-                    results.appended(&broker, &call, place, size, &handle, outcome)
+                    results.appended(&broker, &call, position, size, &partition, outcome)
                 }
             };
-            let Some(PendingAcks { durable: sync, commit }) = pending_acks else { continue };
-            match (settled(sync).await, commit) {
-                (Ok(()), Some(commit)) => durable.push((place, commit)),
+
+            let Some(PendingAcks { durable, commit }) = pending_acks else { continue };
+            match (settled(durable).await, commit) {
+                (Ok(()), Some(commit)) => uncommitted.push((position, commit)),
                 (Ok(()), None) => {}
-                (Err(code), _) => results.fail(&broker, &call, place, code),
+                (Err(code), _) => results.fail(&broker, &call, position, code),
             }
         }
-        let deadline = Instant::now() + wait;
-        for (place, commit) in durable {
+
+        let deadline = Instant::now() + timeout;
+        for (position, commit) in uncommitted {
             // The outcome was fixed when the high watermark passed the append, however long other partitions take.
             let outcome =
                 timer.timeout_at(deadline, settled(Some(commit))).await.unwrap_or(Err(ErrorCode::RequestTimedOut));
             if let Err(code) = outcome {
-                results.fail(&broker, &call, place, code);
+                results.fail(&broker, &call, position, code);
             }
         }
+
         results.make_reply(&broker, &call, acks)
     }))
 }
@@ -243,18 +258,19 @@ fn is_transactional(request: &ProduceView) -> bool {
 }
 
 /// Returns the attributes of a batch that has not been validated yet.
-fn attributes(part: &PartitionView) -> Option<Attributes> {
-    match part.records.get(MAGIC_AT..=ATTRIBUTES_END) {
+fn attributes(batch: &PartitionView) -> Option<Attributes> {
+    match batch.records.get(MAGIC_OFFSET..=ATTRIBUTES_END) {
         Some(&[2, .., high, low]) => Some(Attributes(i16::from_be_bytes([high, low]))),
         _ => None,
     }
 }
 
 /// Returns the topic's `max.decompressed.message.bytes`. Only a compressed batch needs the lookup.
-fn max_record_bytes(broker: &Broker, partition: &Partition, data: &PartitionView) -> Option<usize> {
-    if attributes(data)?.codec_bits() == 0 {
+fn max_record_bytes(broker: &Broker, partition: &Partition, batch: &PartitionView) -> Option<usize> {
+    if attributes(batch)?.codec_bits() == 0 {
         return None;
     }
+
     let image = broker.metadata.peek();
     let overrides = image.config(&ConfigResource::topic(partition.name().topic.as_str()));
     broker.in_force.load().max_decompressed_message_bytes(overrides.map(Arc::as_ref))
@@ -271,7 +287,10 @@ async fn settled(wait: Option<Settled>) -> Result<(), ErrorCode> {
 impl PendingAcks {
     /// Returns the stages of an append that are still pending, if any.
     fn from_appended(Appended { durable, commit, .. }: Appended) -> Option<PendingAcks> {
-        (durable.is_some() || commit.is_some()).then_some(PendingAcks { durable, commit })
+        if durable.is_none() && commit.is_none() {
+            return None;
+        }
+        Some(PendingAcks { durable, commit })
     }
 }
 
@@ -292,9 +311,13 @@ impl Results {
             // There is no response to carry an error, so closing the connection is the only way to signal it.
             return match partitions.iter().find_map(PartitionResult::refused) {
                 None => Reply::Nothing,
-                Some(p) => Reply::Close(format!("produce with acks=0 failed: {}", ErrorCode::from_code(p.error_code))),
+                Some(refused) => {
+                    let code = ErrorCode::from_code(refused.error_code);
+                    Reply::Close(format!("produce with acks=0 failed: {code}"))
+                }
             };
         }
+
         let mut response = encode_response(call.version, call.correlation_id, topics, partitions, nodes);
         if partitions.iter().any(|partition| partition.refused().is_some()) {
             response.mark_failed();
@@ -307,38 +330,33 @@ impl Results {
         &mut self,
         broker: &Broker,
         call: &Call,
-        BatchPosition { topic, index: at }: BatchPosition,
+        position: BatchPosition,
         size: u64,
-        handle: &Partition,
+        partition: &Partition,
         outcome: Result<Appended, ProduceRefusal>,
     ) -> Option<PendingAcks> {
-        let index = handle.name().partition;
+        let index = partition.name().partition;
         match outcome {
             Ok(appended) => {
                 broker.metrics.produced(size, appended.records as u64);
-                self.partitions[at] = accepted(index, &appended);
+                self.partitions[position.result] = accepted(index, &appended);
                 PendingAcks::from_appended(appended)
             }
             Err(refusal) => {
-                record_failure(broker, handle);
+                record_failure(broker, partition);
                 broker.metrics.produce_failed(refusal.code);
-                let refused = self.refused(broker, call, topic, index, refusal);
-                self.partitions[at] = PartitionResult::Refused(Box::new(refused));
+                let refused = self.refused(broker, call, position.topic, index, refusal);
+                self.partitions[position.result] = PartitionResult::Refused(Box::new(refused));
                 None
             }
         }
     }
 
     /// Replaces a successful result with an error, because the batch did not become durable or committed.
-    fn fail(
-        &mut self,
-        broker: &Broker,
-        call: &Call,
-        BatchPosition { topic, index: at }: BatchPosition,
-        code: ErrorCode,
-    ) {
-        let refused = self.refused(broker, call, topic, self.partitions[at].index(), produce_error(code));
-        self.partitions[at] = PartitionResult::Refused(Box::new(refused));
+    fn fail(&mut self, broker: &Broker, call: &Call, position: BatchPosition, code: ErrorCode) {
+        let index = self.partitions[position.result].index();
+        let refused = self.refused(broker, call, position.topic, index, produce_error(code));
+        self.partitions[position.result] = PartitionResult::Refused(Box::new(refused));
     }
 
     /// Builds an error result, with the current leader if the client sent the batch to the wrong broker (KIP-951). That
@@ -347,21 +365,22 @@ impl Results {
         &mut self,
         broker: &Broker,
         call: &Call,
-        topic: usize,
+        topic_index: usize,
         index: i32,
         mut refusal: ProduceRefusal,
     ) -> PartitionProduceResponse {
-        let topic = &self.topics[topic];
+        let topic = &self.topics[topic_index];
         if topic.denied.is_none()
             && matches!(refusal.code, ErrorCode::UnknownTopicOrPartition | ErrorCode::UnknownTopicId)
         {
             refusal.code = broker.leader_elsewhere(topic.name(), topic.id, index).unwrap_or(refusal.code);
         }
+
         let mut result = refused(index, refusal);
         if result.error_code == ErrorCode::NotLeaderOrFollower.code() {
             result.current_leader = current_leader(broker, topic.name(), topic.id, index);
             let node_id = result.current_leader.leader_id;
-            if self.nodes.iter().all(|n| n.node_id != node_id)
+            if self.nodes.iter().all(|node| node.node_id != node_id)
                 && let Some((host, port, rack)) = broker.endpoint_of(node_id, &call.origin.listener)
             {
                 self.nodes.push(NodeEndpoint { node_id, host, port, rack });
@@ -376,22 +395,23 @@ fn append(
     call: &Call,
     meter: &Meter,
     topic: &TopicView,
-    data: PartitionView,
+    batch: PartitionView,
     (acks, terms): (Acks, TransactionTerms),
     now: TimestampMs,
 ) -> Result<(Arc<Partition>, Produced), ProduceRefusal> {
     let found = if call.version >= PRODUCE_BY_ID {
-        broker.replicas.by_id(topic.id, data.index)
+        broker.replicas.by_id(topic.id, batch.index)
     } else {
-        broker.replicas.by_name(topic.name(), data.index)
+        broker.replicas.by_name(topic.name(), batch.index)
     };
     let partition = found.map_err(produce_error)?;
     if partition.name().topic.is_internal() && call.origin.client_id.as_deref() != Some(ADMIN_CLIENT_ID) {
         return Err(produce_error(ErrorCode::InvalidTopicException));
     }
-    meter.count_topic(&partition.name().topic, data.records.len(), 0);
-    let limit = max_record_bytes(broker, &partition, &data);
-    match partition.produce_with_record_limit(data.records, terms, limit, acks, call.version, now) {
+
+    meter.count_topic(&partition.name().topic, batch.records.len(), 0);
+    let record_limit = max_record_bytes(broker, &partition, &batch);
+    match partition.produce_with_record_limit(batch.records, terms, record_limit, acks, call.version, now) {
         Ok(produced) => Ok((partition, produced)),
         Err(refusal) => {
             record_failure(broker, &partition);
@@ -423,6 +443,7 @@ fn refused(index: i32, refusal: ProduceRefusal) -> PartitionProduceResponse {
         batch_index,
         batch_index_error_message: Some(message),
     });
+
     PartitionProduceResponse {
         index,
         error_code: refusal.code.code(),
@@ -430,14 +451,15 @@ fn refused(index: i32, refusal: ProduceRefusal) -> PartitionProduceResponse {
         log_append_time_ms: -1,
         log_start_offset: -1,
         record_errors: records.collect(),
-        error_message: (!refusal.message.is_empty()).then_some(refusal.message),
+        error_message: if refusal.message.is_empty() { None } else { Some(refusal.message) },
         ..Default::default()
     }
 }
 
 /// Returns the current leader hint for a response (KIP-951).
 fn current_leader(broker: &Broker, topic: &str, topic_id: Uuid, partition: i32) -> LeaderIdAndEpoch {
-    broker.leader_hint(topic, topic_id, partition).map_or_else(LeaderIdAndEpoch::default, |(id, epoch)| {
-        LeaderIdAndEpoch { leader_id: id.get(), leader_epoch: epoch.get() }
-    })
+    match broker.leader_hint(topic, topic_id, partition) {
+        Some((leader, epoch)) => LeaderIdAndEpoch { leader_id: leader.get(), leader_epoch: epoch.get() },
+        None => LeaderIdAndEpoch::default(),
+    }
 }

@@ -37,11 +37,12 @@ async fn wait_until_applied(broker: &Broker, offset: Offset, timeout_ms: i32) {
 /// Handles CreateTopics. The new partitions accept a Produce request immediately after the response.
 pub async fn create(broker: Arc<Broker>, call: Call, request: CreateTopicsRequest) -> CreateTopicsResponse {
     let names: Vec<String> = request.topics.iter().map(|topic| topic.name.clone()).collect();
-    let timeout = request.timeout_ms;
+    let timeout_ms = request.timeout_ms;
+
     match forward(&broker, &call, request).await {
-        Ok(done) => {
-            wait_until_applied(&broker, done.offset, timeout).await;
-            done.answer
+        Ok(forwarded) => {
+            wait_until_applied(&broker, forwarded.offset, timeout_ms).await;
+            forwarded.answer
         }
         Err(refusal) => {
             let topics = names.into_iter().map(|name| CreatableTopicResult {
@@ -57,14 +58,14 @@ pub async fn create(broker: Arc<Broker>, call: Call, request: CreateTopicsReques
 
 /// Handles DeleteTopics.
 pub async fn delete(broker: Arc<Broker>, call: Call, request: DeleteTopicsRequest) -> DeleteTopicsResponse {
-    let named: Vec<_> = request
+    let topics: Vec<_> = request
         .topics
         .iter()
         .map(|topic| (topic.name.clone(), topic.topic_id))
         .chain(request.topic_names.iter().map(|name| (Some(name.clone()), logbus_model::Uuid::ZERO)))
         .collect();
     let refuse = |refusal: Refusal| {
-        let responses = named.iter().map(|(name, topic_id)| DeletableTopicResult {
+        let responses = topics.iter().map(|(name, topic_id)| DeletableTopicResult {
             name: name.clone(),
             topic_id: *topic_id,
             error_code: refusal.code.code(),
@@ -72,15 +73,17 @@ pub async fn delete(broker: Arc<Broker>, call: Call, request: DeleteTopicsReques
         });
         DeleteTopicsResponse { responses: responses.collect(), ..DeleteTopicsResponse::default() }
     };
+
     if !broker.config.delete_topic_enable() {
         let code = if call.version < 3 { ErrorCode::InvalidRequest } else { ErrorCode::TopicDeletionDisabled };
         return refuse(code.into());
     }
-    let timeout = request.timeout_ms;
+
+    let timeout_ms = request.timeout_ms;
     match forward(&broker, &call, request).await {
-        Ok(done) => {
-            wait_until_applied(&broker, done.offset, timeout).await;
-            done.answer
+        Ok(forwarded) => {
+            wait_until_applied(&broker, forwarded.offset, timeout_ms).await;
+            forwarded.answer
         }
         Err(refusal) => refuse(refusal),
     }
@@ -93,11 +96,12 @@ pub async fn create_partitions(
     request: CreatePartitionsRequest,
 ) -> CreatePartitionsResponse {
     let names: Vec<String> = request.topics.iter().map(|topic| topic.name.clone()).collect();
-    let timeout = request.timeout_ms;
+    let timeout_ms = request.timeout_ms;
+
     match forward(&broker, &call, request).await {
-        Ok(done) => {
-            wait_until_applied(&broker, done.offset, timeout).await;
-            done.answer
+        Ok(forwarded) => {
+            wait_until_applied(&broker, forwarded.offset, timeout_ms).await;
+            forwarded.answer
         }
         Err(refusal) => {
             let results = names.into_iter().map(|name| CreatePartitionsTopicResult {
@@ -120,29 +124,25 @@ pub async fn create_on_demand(broker: &Arc<Broker>, call: &Call, names: Vec<Stri
         .map(|name| internal_topics::spec(&name, &broker.config).unwrap_or_else(|| ordinary(name)))
         .collect();
     let request = CreateTopicsRequest { topics, timeout_ms: AUTO_CREATE_TIMEOUT_MS, validate_only: false };
-    let wanted: Vec<String> = request.topics.iter().map(|topic| topic.name.clone()).collect();
+    let names: Vec<String> = request.topics.iter().map(|topic| topic.name.clone()).collect();
+
     let audit = changes::begin_audit(broker, call, &request);
-    match broker.controller.forward(&call.origin, request).await {
-        Ok(done) => {
-            if let Some(audit) = audit {
-                // Clients repeat a failed auto-creation with every metadata refresh, which would flood the audit log.
-                let topics = done.answer.topics.iter().filter(|topic| topic.error_code == 0).cloned().collect();
-                audit.finish(&CreateTopicsResponse { topics, ..CreateTopicsResponse::default() });
-            }
-            wait_until_applied(broker, done.offset, 30_000).await;
-            let failed = done.answer.topics.into_iter().filter_map(|topic| {
-                let error = ErrorCode::from_code(topic.error_code);
-                let exists = matches!(error, ErrorCode::None | ErrorCode::TopicAlreadyExists);
-                // Report permanent errors unchanged, and all others as the retriable unknown topic error
-                // (`AutoTopicCreationManager`).
-                let reported = match error {
-                    ErrorCode::InvalidReplicationFactor | ErrorCode::InvalidTopicException => error,
-                    _ => ErrorCode::UnknownTopicOrPartition,
-                };
-                (!exists).then_some((topic.name, reported))
-            });
-            failed.to_map()
-        }
-        Err(_) => wanted.into_iter().map(|name| (name, ErrorCode::LeaderNotAvailable)).to_map(),
+    let Ok(forwarded) = broker.controller.forward(&call.origin, request).await else {
+        return names.into_iter().map(|name| (name, ErrorCode::LeaderNotAvailable)).to_map();
+    };
+    if let Some(audit) = audit {
+        // Clients repeat a failed auto-creation with every metadata refresh, which would flood the audit log.
+        let topics = forwarded.answer.topics.iter().filter(|topic| topic.error_code == 0).cloned().collect();
+        audit.finish(&CreateTopicsResponse { topics, ..CreateTopicsResponse::default() });
     }
+    wait_until_applied(broker, forwarded.offset, 30_000).await;
+
+    // Report permanent errors unchanged, and all others as the retriable unknown topic error
+    // (`AutoTopicCreationManager`).
+    let failed = forwarded.answer.topics.into_iter().filter_map(|topic| match ErrorCode::from_code(topic.error_code) {
+        ErrorCode::None | ErrorCode::TopicAlreadyExists => None,
+        error @ (ErrorCode::InvalidReplicationFactor | ErrorCode::InvalidTopicException) => Some((topic.name, error)),
+        _ => Some((topic.name, ErrorCode::UnknownTopicOrPartition)),
+    });
+    failed.to_map()
 }

@@ -17,7 +17,9 @@ const MAX_POOLED_SIZE: usize = 2 * 1024 * 1024;
 /// A buffer keeps its permit, because returning that takes the semaphore's lock.
 #[derive(Debug, Default)]
 #[repr(align(128))]
-struct Stripe(Mutex<Vec<(BytesMut, OwnedSemaphorePermit)>>);
+struct Stripe {
+    idle: Mutex<Vec<(BytesMut, OwnedSemaphorePermit)>>,
+}
 
 /// The receive buffers of all connections.
 ///
@@ -49,9 +51,10 @@ impl BufferPool {
     /// Returns an empty buffer and its memory permit, or `None` if all buffers are in use. This never waits, so the
     /// holder of a buffer can wait for other memory without a deadlock.
     pub(super) fn take(&self) -> Option<(BytesMut, OwnedSemaphorePermit)> {
-        if let Some(idle) = self.stripes_from_own().find_map(|stripe| stripe.0.lock().pop()) {
+        if let Some(idle) = self.stripes_from_own().find_map(|stripe| stripe.idle.lock().pop()) {
             return Some(idle);
         }
+
         let permit = self.try_acquire()?;
         Some((BytesMut::with_capacity(BUFFER_SIZE), permit))
     }
@@ -66,7 +69,7 @@ impl BufferPool {
         let Some(permit) = permit.or_else(|| self.try_acquire()) else { return };
 
         for stripe in self.stripes_from_own() {
-            let mut idle = stripe.0.lock();
+            let mut idle = stripe.idle.lock();
             if idle.len() < self.max_idle_per_stripe {
                 return idle.push((buffer, permit));
             }
@@ -83,6 +86,7 @@ impl BufferPool {
         thread_local! {
             static THREAD: usize = THREADS.fetch_add(1, Ordering::Relaxed);
         }
+
         let (before, from_own) = self.stripes.split_at(THREAD.with(|thread| *thread) % self.stripes.len());
         from_own.iter().chain(before)
     }
@@ -101,7 +105,7 @@ mod tests {
         let pool = BufferPool::with_stripes(4, 8, 8 * BUFFER_SIZE);
         put(&pool, pool.take().unwrap());
 
-        let _locked = Vec::from_iter(pool.stripes_from_own().skip(1).map(|stripe| stripe.0.lock()));
+        let _locked = Vec::from_iter(pool.stripes_from_own().skip(1).map(|stripe| stripe.idle.lock()));
         put(&pool, pool.take().unwrap());
         assert_eq!(pool.permits.available_permits(), 7);
     }
@@ -123,7 +127,7 @@ mod tests {
             assert_eq!(lent.len(), 6);
 
             lent.into_iter().for_each(|buffer| put(&pool, buffer));
-            assert_eq!(pool.stripes.iter().map(|stripe| stripe.0.lock().len()).sum::<usize>(), 4);
+            assert_eq!(pool.stripes.iter().map(|stripe| stripe.idle.lock().len()).sum::<usize>(), 4);
         }
     }
 }

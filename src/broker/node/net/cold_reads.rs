@@ -90,6 +90,7 @@ fn run(job: Job, page_cache: Option<&PageCacheBound>) {
     if job.done.is_closed() {
         return;
     }
+
     let result = read(&job.slice, job.bytes_ahead, job.deadline);
     if let (Ok(range), Some(page_cache)) = (&result, page_cache) {
         page_cache.read(CachedRange::from(range));
@@ -99,6 +100,7 @@ fn run(job: Job, page_cache: Option<&PageCacheBound>) {
 
 fn read(slice: &FileSlice, bytes_ahead: usize, deadline: Instant) -> io::Result<FileSlice> {
     warm(slice).map_err(|error| UnsentRange::attach(slice, error))?;
+
     let mut len = slice.len;
     let max_len = slice.len + bytes_ahead;
     while len < max_len && Instant::now() < deadline {

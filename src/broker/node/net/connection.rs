@@ -123,9 +123,13 @@ pub(super) struct Connection<T> {
 
 impl<T: Transport> Connection<T> {
     pub(super) fn new(stream: T, context: Arc<NetContext>, session: Session) -> Connection<T> {
-        let max = context.limits.max_frame_bytes;
-        let bound = session.max_frame_bytes().and_then(|bytes| i32::try_from(bytes).ok());
-        let frames = bound.map_or_else(|| Frames::new(max), |bound| Frames::unauthenticated(bound.min(max)));
+        let max_frame_bytes = context.limits.max_frame_bytes;
+        let max_sasl_bytes = session.max_frame_bytes().and_then(|bytes| i32::try_from(bytes).ok());
+        let frames = match max_sasl_bytes {
+            Some(max_sasl_bytes) => Frames::unauthenticated(max_sasl_bytes.min(max_frame_bytes)),
+            None => Frames::new(max_frame_bytes),
+        };
+
         Connection {
             stream,
             context,
@@ -140,43 +144,50 @@ impl<T: Transport> Connection<T> {
             read_ahead: ReadAhead::default(),
             stopwatch: Stopwatch::new(),
             throttled_until: None,
-            is_authenticating: bound.is_some(),
+            is_authenticating: max_sasl_bytes.is_some(),
             is_closing: false,
         }
     }
 
     /// Serves requests until the client disconnects or violates the protocol, or the broker shuts down.
     pub(super) async fn serve(&mut self, mut stop: watch::Receiver<bool>) -> CloseReason {
-        let idle = self.context.limits.max_idle;
+        let max_idle = self.context.limits.max_idle;
         // The kernel is best placed to detect a client that stops reading. It sees progress that is too small to make
         // the socket writable, and its timeout also frees the data that remains after the socket is closed.
-        let has_kernel_timeout = socket::set_send_timeout(self.stream.socket().as_fd(), idle).is_ok();
-        let mut deadline = Instant::now() + idle;
+        let has_kernel_timeout = socket::set_send_timeout(self.stream.socket().as_fd(), max_idle).is_ok();
+
+        let mut deadline = Instant::now() + max_idle;
         // Reads only move the deadline. The timer is reset when it fires, so a busy connection avoids a reset per read.
-        let next = |session: &Session, deadline| {
-            session.authentication_deadline().map_or(deadline, |login| login.min(deadline))
+        let next_alarm = |session: &Session, deadline| {
+            session.authentication_deadline().map_or(deadline, |authentication| authentication.min(deadline))
         };
-        let mut alarm = std::pin::pin!(sleep_until(next(&self.session, deadline)));
+        let mut alarm = std::pin::pin!(sleep_until(next_alarm(&self.session, deadline)));
+
         // One future for the connection's lifetime. Recreating it in each iteration would register the waker again.
         let mut stopping = std::pin::pin!(async move { drop(stop.wait_for(|stop| *stop).await) });
         let mut is_stopping = false;
         let mut was_blocked = false;
+
         loop {
             if let Err(reason) = self.process().await {
                 return reason;
             }
+
             let want_write = !self.outbox.is_empty() || self.stream.has_unsent();
             if want_write != was_blocked {
                 // A response that was long in coming gets the full time to be read.
                 was_blocked = want_write;
-                deadline = Instant::now() + idle;
+                deadline = Instant::now() + max_idle;
             }
+
             if self.is_closing && !want_write {
                 return CloseReason::Unauthenticated;
             }
             if self.is_idle() && !want_write && is_stopping {
                 return CloseReason::Shutdown;
             }
+
+            // Return the receive buffer before waiting. A large frame needs its memory before more of it is read.
             if self.parked.is_none() {
                 self.frames.detach(&self.context.buffers);
                 if let Some(len) = self.frames.large_frame_memory()
@@ -185,42 +196,44 @@ impl<T: Transport> Connection<T> {
                     self.acquire_memory(len);
                 }
             }
+
             let want_read = self.can_dispatch() && self.parked.is_none() && self.pending_memory.is_none();
             tokio::select! {
                 biased;
-                (answer, asked) = next_response(&mut self.in_flight), if !self.in_flight.is_empty() => {
-                    if let Err(ended) = self.queue_response(answer, asked) {
-                        return ended;
+                (reply, timing) = next_response(&mut self.in_flight), if !self.in_flight.is_empty() => {
+                    if let Err(reason) = self.queue_response(reply, timing) {
+                        return reason;
                     }
                 }
-                (dispatched, first) = barrier_done(&mut self.barrier), if self.barrier.is_some() => {
-                    if let Err(ended) = self.handle_dispatched(dispatched, first.timing, first.memory) {
-                        return ended;
+                (dispatched, barrier) = barrier_done(&mut self.barrier), if self.barrier.is_some() => {
+                    if let Err(reason) = self.handle_dispatched(dispatched, barrier.timing, barrier.memory) {
+                        return reason;
                     }
                 }
                 ready = self.stream.writable(), if want_write => {
-                    if let Err(e) = ready {
-                        return e.into();
+                    if let Err(error) = ready {
+                        return error.into();
                     }
-                    deadline = Instant::now() + idle;
+                    deadline = Instant::now() + max_idle;
                 }
                 ready = self.stream.readable(), if want_read => {
-                    if let Err(e) = ready {
-                        return e.into();
+                    if let Err(error) = ready {
+                        return error.into();
                     }
                     match self.receive() {
-                        Ok(Some(came)) => deadline = came + idle,
+                        Ok(Some(received_at)) => deadline = received_at + max_idle,
                         Ok(None) => {}
-                        Err(ended) => return ended,
+                        Err(reason) => return reason,
                     }
                 }
                 memory = memory_granted(&mut self.pending_memory), if self.pending_memory.is_some() => {
-                    (self.memory, self.pending_memory) = (memory, None);
-                    deadline = Instant::now() + idle;
+                    self.memory = memory;
+                    self.pending_memory = None;
+                    deadline = Instant::now() + max_idle;
                 }
                 () = throttle_ended(self.throttled_until), if self.throttled_until.is_some() => {
                     self.throttled_until = None;
-                    deadline = Instant::now() + idle;
+                    deadline = Instant::now() + max_idle;
                 }
                 () = &mut stopping, if !is_stopping => is_stopping = true,
                 () = &mut alarm => {
@@ -228,6 +241,7 @@ impl<T: Transport> Connection<T> {
                     if self.is_closing || self.session.authentication_deadline().is_some_and(|deadline| now >= deadline) {
                         return CloseReason::Unauthenticated;
                     }
+
                     if now >= deadline {
                         if want_write && !has_kernel_timeout {
                             // A reset makes the kernel discard the send buffer.
@@ -238,9 +252,10 @@ impl<T: Transport> Connection<T> {
                         if self.is_idle() && !want_write && !is_paused {
                             return CloseReason::Idle;
                         }
-                        deadline = now + idle;
+                        deadline = now + max_idle;
                     }
-                    alarm.as_mut().reset(next(&self.session, deadline));
+
+                    alarm.as_mut().reset(next_alarm(&self.session, deadline));
                 }
             }
         }
@@ -251,12 +266,12 @@ impl<T: Transport> Connection<T> {
         self.frames.attach(&self.context.buffers);
         match self.stream.receive(self.frames.spare()) {
             Ok(0) => Err(CloseReason::ByClient),
-            Ok(n) => {
-                self.context.metrics.network_bytes_in(n as u64);
+            Ok(len) => {
+                self.context.metrics.network_bytes_in(len as u64);
                 Ok(Some(self.stopwatch.received_at()))
             }
-            Err(e) if matches!(e.kind(), io::ErrorKind::WouldBlock | io::ErrorKind::Interrupted) => Ok(None),
-            Err(e) => Err(e.into()),
+            Err(error) if matches!(error.kind(), io::ErrorKind::WouldBlock | io::ErrorKind::Interrupted) => Ok(None),
+            Err(error) => Err(error.into()),
         }
     }
 
@@ -283,15 +298,17 @@ impl<T: Transport> Connection<T> {
             {
                 self.queue_response(response, timing)?;
             }
+
             let send_started = self.stopwatch.start_send();
             self.write().await?;
             if let Some(since) = send_started {
-                let took = self.stopwatch.finish_send(since, &self.context.metrics);
-                self.session.count(took);
+                let send_time = self.stopwatch.finish_send(since, &self.context.metrics);
+                self.session.count(send_time);
             }
+
             // Frames that can only now be dispatched are already buffered, so no socket event would announce them.
-            let may_claim = self.parked.is_some() && self.in_flight.is_empty() && self.pending_memory.is_none();
-            if (all_dispatched && !may_claim) || !self.can_dispatch() {
+            let can_retry_parked = self.parked.is_some() && self.in_flight.is_empty() && self.pending_memory.is_none();
+            if (all_dispatched && !can_retry_parked) || !self.can_dispatch() {
                 return Ok(());
             }
         }
@@ -299,8 +316,7 @@ impl<T: Transport> Connection<T> {
 
     /// Acquires memory for a frame, or starts waiting for it.
     fn acquire_memory(&mut self, len: usize) {
-        let max = self.context.frame_memory_kib;
-        let kib = u32::try_from(len.div_ceil(1024)).unwrap_or(u32::MAX).min(max);
+        let kib = u32::try_from(len.div_ceil(1024)).unwrap_or(u32::MAX).min(self.context.frame_memory_kib);
         let budget = Arc::clone(&self.context.request_memory);
         match Arc::clone(&budget).try_acquire_many_owned(kib) {
             Ok(memory) => self.memory = Some(memory),
@@ -314,6 +330,7 @@ impl<T: Transport> Connection<T> {
         if frame.len() <= SMALL_FRAME || self.is_authenticating {
             return Some(None);
         }
+
         // In-flight requests release memory when they complete, so they go first. Only a connection that holds no
         // memory may wait for it.
         if self.memory.is_none() && self.pending_memory.is_none() {
@@ -323,6 +340,7 @@ impl<T: Transport> Connection<T> {
             }
         }
         let mut memory = self.memory.take()?;
+
         // Receiving the frame may have needed more memory than holding it does.
         let excess = memory.num_permits().saturating_sub(frame.len().div_ceil(1024));
         drop(memory.split(excess));
@@ -347,20 +365,26 @@ impl<T: Transport> Connection<T> {
     /// Dispatches complete frames. Returns `false` if it stopped because no more requests may be dispatched.
     fn dispatch(&mut self) -> Result<bool, CloseReason> {
         while self.can_dispatch() {
-            let Some(frame) = self.parked.take().map_or_else(|| self.next_frame(), |frame| Ok(Some(frame)))? else {
-                return Ok(true);
+            let frame = match self.parked.take() {
+                Some(parked) => Some(parked),
+                None => self.next_frame()?,
             };
+            let Some(frame) = frame else { return Ok(true) };
             let Some(memory) = self.memory_for(&frame) else {
                 self.parked = Some(frame);
                 return Ok(true);
             };
+
             let mut timing = self.stopwatch.begin(&frame);
             let dispatched = self.session.dispatch(frame);
             timing.attribute_to(&self.session);
+
+            // If that request completed the authentication, the next frame may have the full size.
             if self.is_authenticating && self.session.max_frame_bytes().is_none() {
                 self.is_authenticating = false;
                 self.frames.set_authenticated(self.context.limits.max_frame_bytes);
             }
+
             self.handle_dispatched(dispatched, timing, memory)?;
         }
         Ok(false)
@@ -386,6 +410,7 @@ impl<T: Transport> Connection<T> {
                 return Ok(());
             }
         };
+
         self.in_flight.push_back(InFlight { slot, timing, _memory: memory });
         Ok(())
     }
@@ -409,16 +434,17 @@ impl<T: Transport> Connection<T> {
     }
 
     /// Throttles the client after this response if it exceeded a quota.
-    fn throttle_after(&mut self, response: &mut Reply, timing: &RequestTiming) {
-        let worked = CompletedRequest {
+    fn throttle_after(&mut self, reply: &mut Reply, timing: &RequestTiming) {
+        let request = CompletedRequest {
             key: timing.api(),
             version: timing.version(),
             time: self.stopwatch.processing_time(timing),
         };
-        let ms = self.session.apply_quotas(worked, response);
-        if ms > 0 {
+        let throttle_ms = self.session.apply_quotas(request, reply);
+        if throttle_ms > 0 {
             // With several requests in flight, the latest end time applies.
-            self.throttled_until = self.throttled_until.max(Some(Instant::now() + Duration::from_millis(ms.into())));
+            let until = Instant::now() + Duration::from_millis(throttle_ms.into());
+            self.throttled_until = self.throttled_until.max(Some(until));
         }
     }
 
@@ -428,6 +454,7 @@ impl<T: Transport> Connection<T> {
         }
         self.stopwatch.completed(timing);
         self.session.count_reply(&reply);
+
         match reply {
             Reply::Send(response) | Reply::Exempt(response) | Reply::Held(Some(response), _) => {
                 if let Some(errors) = &response.errors {
@@ -440,36 +467,39 @@ impl<T: Transport> Connection<T> {
             Reply::Close(reason) => Err(CloseReason::Request(reason)),
             Reply::Last(response) => {
                 self.is_closing = true;
-                response.map_or(Ok(()), |response| Ok(self.outbox.push(response)?))
+                if let Some(response) = response {
+                    self.outbox.push(response)?;
+                }
+                Ok(())
             }
         }
     }
 }
 
 /// Resolves when the throttle ends.
-async fn throttle_ended(until_time: Option<Instant>) {
-    match until_time {
+async fn throttle_ended(until: Option<Instant>) {
+    match until {
         Some(until) => sleep_until(until).await,
         None => std::future::pending().await,
     }
 }
 
 /// Resolves when the requested memory is granted.
-async fn memory_granted(wanted: &mut Option<Pin<Box<dyn Future<Output = MemoryPermit> + Send>>>) -> MemoryPermit {
-    match wanted {
-        Some(wanted) => wanted.await,
+async fn memory_granted(acquisition: &mut Option<Pin<Box<dyn Future<Output = MemoryPermit> + Send>>>) -> MemoryPermit {
+    match acquisition {
+        Some(acquisition) => acquisition.await,
         None => std::future::pending().await,
     }
 }
 
 /// Resolves with the dispatch result when the barrier's work is done.
-async fn barrier_done(first: &mut Option<Barrier>) -> (Dispatched, Barrier) {
+async fn barrier_done(pending: &mut Option<Barrier>) -> (Dispatched, Barrier) {
     poll_fn(|cx| {
-        let Some(mut done) = first.take() else { return Poll::Pending };
-        match done.work.as_mut().poll(cx) {
-            Poll::Ready(dispatched) => Poll::Ready((dispatched, done)),
+        let Some(mut barrier) = pending.take() else { return Poll::Pending };
+        match barrier.work.as_mut().poll(cx) {
+            Poll::Ready(dispatched) => Poll::Ready((dispatched, barrier)),
             Poll::Pending => {
-                *first = Some(done);
+                *pending = Some(barrier);
                 Poll::Pending
             }
         }
@@ -480,13 +510,14 @@ async fn barrier_done(first: &mut Option<Barrier>) -> (Dispatched, Barrier) {
 /// Resolves with the response at the front of the queue.
 async fn next_response(in_flight: &mut VecDeque<InFlight>) -> (Reply, RequestTiming) {
     poll_fn(|cx| {
-        let Some(first) = in_flight.front_mut() else { return Poll::Pending };
-        if let Slot::Waiting(future) = &mut first.slot {
+        let Some(front) = in_flight.front_mut() else { return Poll::Pending };
+        if let Slot::Waiting(future) = &mut front.slot {
             match future.as_mut().poll(cx) {
-                Poll::Ready(response) => first.slot = Slot::Ready(response),
+                Poll::Ready(response) => front.slot = Slot::Ready(response),
                 Poll::Pending => return Poll::Pending,
             }
         }
+
         match in_flight.pop_front() {
             Some(InFlight { slot: Slot::Ready(response), timing, .. }) => Poll::Ready((response, timing)),
             _ => Poll::Pending,

@@ -86,10 +86,11 @@ impl NetContext {
         self.rate_limiter.lock().set_rate(limits.max_creation_rate);
         self.slots.resize(limits.max_connections);
         self.per_ip.set_default(limits.max_connections_per_ip);
+
         for per_listener in &limits.listeners {
-            if let Some(bounds) = self.listeners.get(&*per_listener.name) {
-                bounds.rate_limiter.lock().set_rate(per_listener.max_creation_rate);
-                bounds.slots.resize(per_listener.max_connections);
+            if let Some(quota) = self.listeners.get(&*per_listener.name) {
+                quota.rate_limiter.lock().set_rate(per_listener.max_creation_rate);
+                quota.slots.resize(per_listener.max_connections);
             }
         }
     }
@@ -106,20 +107,22 @@ impl NetContext {
     /// other memory is bounded per connection: a partial small frame, and little more than 64 KiB of responses.
     pub fn new(limits: ConnectionLimits, metrics: Arc<Metrics>, page_cache: Option<Arc<PageCacheBound>>) -> NetContext {
         let for_buffers = limits.request_memory / 4;
-        let largest = usize::try_from(limits.max_frame_bytes).unwrap_or(0) + 4;
-        let for_frames = (limits.request_memory - for_buffers).max(largest).div_ceil(1024);
+        let largest_frame = usize::try_from(limits.max_frame_bytes).unwrap_or(0) + 4;
+        let for_frames = (limits.request_memory - for_buffers).max(largest_frame).div_ceil(1024);
         let frame_memory_kib = u32::try_from(for_frames).unwrap_or(u32::MAX >> 4);
         let request_memory = Arc::new(Semaphore::new(frame_memory_kib as usize));
-        let pace = |rate| Mutex::new(ConnectionRateLimiter::new(limits.span, rate));
+
+        let rate_limiter = |rate| Mutex::new(ConnectionRateLimiter::new(limits.span, rate));
         let per_listener = |entry: &ListenerLimits| ListenerQuota {
             slots: ConnectionSlots::new(entry.max_connections),
-            rate_limiter: pace(entry.max_creation_rate),
+            rate_limiter: rate_limiter(entry.max_creation_rate),
             is_for_nodes: entry.is_for_nodes,
         };
+
         NetContext {
             slots: ConnectionSlots::new(limits.max_connections),
             per_ip: IpLimits::new(limits.max_connections_per_ip),
-            rate_limiter: pace(limits.max_creation_rate),
+            rate_limiter: rate_limiter(limits.max_creation_rate),
             listeners: limits.listeners.iter().map(|entry| (entry.name.clone(), per_listener(entry))).collect(),
             limits,
             buffers: BufferPool::new(64, for_buffers),
@@ -139,36 +142,35 @@ impl NetContext {
     pub(super) fn throttle_time(&self, listener: &str) -> Duration {
         let now = TimestampMs::steady();
         let per_listener = self.listeners.get(listener);
-        let own = per_listener.map_or(Duration::ZERO, |entry| entry.rate_limiter.lock().record(now));
+        let listener_delay = per_listener.map_or(Duration::ZERO, |entry| entry.rate_limiter.lock().record(now));
         if per_listener.is_some_and(|entry| entry.is_for_nodes) {
-            own
+            listener_delay
         } else {
-            own.max(self.rate_limiter.lock().record(now))
+            listener_delay.max(self.rate_limiter.lock().record(now))
         }
     }
 
     /// Acquires a slot under the listener's and the broker's `max.connections`. Waits if none is free, like Kafka's
     /// `ConnectionQuotas.waitForConnectionSlot`.
     pub(super) async fn acquire_slots(&self, peer: SocketAddr, listener: &str) -> Option<HeldSlots> {
-        let per_listener = self.listeners.get(listener);
-        let full =
-            || limited!(info, %peer, listener, "max.connections reached; new connections must wait for a free slot");
-        let wait = async |slots: &ConnectionSlots| match slots.try_acquire() {
+        let acquire = async |slots: &ConnectionSlots| match slots.try_acquire() {
             Some(slot) => Some(slot),
             None => {
-                full();
+                limited!(info, %peer, listener, "max.connections reached; new connections must wait for a free slot");
                 slots.acquire().await
             }
         };
+
+        let per_listener = self.listeners.get(listener);
         let listener_slot = match per_listener {
-            Some(entry) => Some(wait(&entry.slots).await?),
+            Some(entry) => Some(acquire(&entry.slots).await?),
             None => None,
         };
-        let slot = match per_listener {
+        let broker_slot = match per_listener {
             Some(entry) if entry.is_for_nodes => self.slots.try_acquire(),
-            _ => Some(wait(&self.slots).await?),
+            _ => Some(acquire(&self.slots).await?),
         };
-        Some(HeldSlots { broker_slot: slot, listener_slot })
+        Some(HeldSlots { broker_slot, listener_slot })
     }
 
     pub(super) fn admit(
@@ -203,12 +205,15 @@ pub(super) struct Admitted {
 impl Drop for Admitted {
     fn drop(&mut self) {
         self.context.metrics.connection_closed(&self.listener);
-        let HeldSlots { broker_slot: place, listener_slot: own } = std::mem::take(&mut self.slots);
-        if let Some(place) = place {
-            self.context.slots.release(place);
+
+        let HeldSlots { broker_slot, listener_slot } = std::mem::take(&mut self.slots);
+        if let Some(slot) = broker_slot {
+            self.context.slots.release(slot);
         }
-        if let (Some(own), Some(entry)) = (own, self.context.listeners.get(&*self.listener)) {
-            entry.slots.release(own);
+        if let Some(slot) = listener_slot
+            && let Some(quota) = self.context.listeners.get(&*self.listener)
+        {
+            quota.slots.release(slot);
         }
         self.context.per_ip.release(self.ip);
     }

@@ -60,7 +60,7 @@ impl Outbox {
         for chunk in response.chunks {
             match chunk {
                 Chunk::File(slice) if slice.len <= MAX_COPIED_RANGE => {
-                    let copy = slice.read_if_resident().map_err(|e| UnsentRange::attach(&slice, e))?;
+                    let copy = slice.read_if_resident().map_err(|error| UnsentRange::attach(&slice, error))?;
                     self.queue(copy.map_or(Chunk::File(slice), |copy| Chunk::Bytes(copy.into())));
                 }
                 Chunk::Bytes(bytes) if bytes.is_empty() => {}
@@ -96,6 +96,7 @@ impl Outbox {
             if sent >= WRITE_QUANTUM {
                 return Ok(Progress::Yield);
             }
+
             let result = match front {
                 Chunk::File(slice) => {
                     if let Some(cold) = find_cold_range(&mut self.warm, slice) {
@@ -105,16 +106,17 @@ impl Outbox {
                 }
                 Chunk::Bytes(_) => self.send_bytes(stream),
             };
+
             match result {
                 Ok(0) => return Err(io::ErrorKind::WriteZero.into()),
-                Ok(n) => {
-                    sent += n;
-                    *total += n as u64;
-                    self.advance(n);
+                Ok(len) => {
+                    sent += len;
+                    *total += len as u64;
+                    self.advance(len);
                 }
-                Err(e) if e.kind() == io::ErrorKind::WouldBlock => return Ok(Progress::Blocked),
-                Err(e) if e.kind() == io::ErrorKind::Interrupted => {}
-                Err(e) => return Err(e),
+                Err(error) if error.kind() == io::ErrorKind::WouldBlock => return Ok(Progress::Blocked),
+                Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
+                Err(error) => return Err(error),
             }
         }
         Ok(Progress::Done)
@@ -128,23 +130,24 @@ impl Outbox {
             && taken < buf.len()
         {
             let buf = &mut buf[taken..];
-            let n = match front {
+            let len = match front {
                 Chunk::Bytes(bytes) => {
-                    let n = bytes.len().min(buf.len());
-                    buf[..n].copy_from_slice(&bytes[..n]);
-                    n
+                    let len = bytes.len().min(buf.len());
+                    buf[..len].copy_from_slice(&bytes[..len]);
+                    len
                 }
                 Chunk::File(slice) => {
                     if let Some(cold) = find_cold_range(&mut self.warm, slice) {
-                        return Ok((taken, (taken == 0).then_some(cold)));
+                        return Ok(if taken == 0 { (0, Some(cold)) } else { (taken, None) });
                     }
-                    let n = self.warm.min(slice.len).min(buf.len());
-                    slice.read_exact_at(&mut buf[..n], 0).map_err(|e| UnsentRange::attach(slice, e))?;
-                    n
+                    let len = self.warm.min(slice.len).min(buf.len());
+                    slice.read_exact_at(&mut buf[..len], 0).map_err(|error| UnsentRange::attach(slice, error))?;
+                    len
                 }
             };
-            taken += n;
-            self.advance(n);
+
+            taken += len;
+            self.advance(len);
         }
         Ok((taken, None))
     }
@@ -161,41 +164,42 @@ impl Outbox {
 
     fn send_bytes(&self, stream: &TcpStream) -> io::Result<usize> {
         match (self.chunks.front(), self.chunks.get(1)) {
-            (Some(Chunk::Bytes(one)), None) => stream.try_write(one),
+            (Some(Chunk::Bytes(bytes)), None) => stream.try_write(bytes),
             // A file range follows. Hold the bytes back so that they share its first packet.
-            (Some(Chunk::Bytes(one)), Some(Chunk::File(_))) => {
-                stream.try_io(Interest::WRITABLE, || socket::send_more(stream.as_fd(), one))
+            (Some(Chunk::Bytes(bytes)), Some(Chunk::File(_))) => {
+                stream.try_io(Interest::WRITABLE, || socket::send_more(stream.as_fd(), bytes))
             }
             _ => {
-                let mut pieces = SmallVec::<[IoSlice<'_>; MAX_IO_SLICES]>::new();
+                let mut slices = SmallVec::<[IoSlice<'_>; MAX_IO_SLICES]>::new();
                 for chunk in self.chunks.iter().take(MAX_IO_SLICES) {
                     let Chunk::Bytes(bytes) = chunk else { break };
-                    pieces.push(IoSlice::new(bytes));
+                    slices.push(IoSlice::new(bytes));
                 }
-                stream.try_write_vectored(&pieces)
+                stream.try_write_vectored(&slices)
             }
         }
     }
 
-    fn advance(&mut self, mut n: usize) {
-        while n > 0 {
+    fn advance(&mut self, mut sent: usize) {
+        while sent > 0 {
             let Some(front) = self.chunks.front_mut() else { return };
             let len = front.len();
-            if n < len {
+            if sent < len {
                 match front {
                     Chunk::Bytes(bytes) => {
-                        bytes.advance(n);
-                        self.unsent -= n;
+                        bytes.advance(sent);
+                        self.unsent -= sent;
                     }
                     Chunk::File(slice) => {
-                        slice.position += n as u64;
-                        slice.len -= n;
-                        self.warm = self.warm.saturating_sub(n);
+                        slice.position += sent as u64;
+                        slice.len -= sent;
+                        self.warm = self.warm.saturating_sub(sent);
                     }
                 }
                 return;
             }
-            n -= len;
+
+            sent -= len;
             if let Some(Chunk::Bytes(_)) = self.chunks.pop_front() {
                 self.unsent -= len;
             }

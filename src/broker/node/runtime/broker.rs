@@ -2,7 +2,7 @@
 
 mod lost_logs;
 
-use std::collections::HashSet;
+use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 
 use arc_swap::ArcSwap;
@@ -12,6 +12,7 @@ use crate::runtime::cluster::config_rules::effective_config;
 use crate::runtime::cluster::controller_link::ControllerLink;
 use crate::runtime::cluster::metadata::MetadataCache;
 use crate::runtime::cluster::peers::Peers;
+use crate::runtime::coordinators::coordinator::apply_size_limits;
 use crate::runtime::coordinators::groups::GroupCoordinator;
 use crate::runtime::coordinators::producer_ids::ProducerIdManager;
 use crate::runtime::coordinators::transactions::TransactionCoordinator;
@@ -28,6 +29,7 @@ use crate::runtime::security::quotas::Quotas;
 use crate::runtime::storage::cleaner::Cleaner;
 use crate::runtime::storage::directory_reports::DirectoryReports;
 use crate::runtime::storage::moves::mover::Mover;
+use crate::runtime::storage::tiering;
 use crate::runtime::support::response_cache::{ResponseCache, Stamp};
 use logbus_config::{BrokerConfig, TopicConfig};
 use logbus_model::{
@@ -132,7 +134,7 @@ impl Broker {
     pub fn leader_of(&self, topic: &str, topic_id: Uuid, partition: i32) -> Option<(BrokerId, LeaderEpoch)> {
         let image = self.metadata.peek();
         let topic = if topic_id.is_zero() { image.topic(topic) } else { image.topic_by_id(topic_id) }?;
-        topic.partition(partition).map(|p| (p.leader, p.leader_epoch))
+        topic.partition(partition).map(|partition| (partition.leader, partition.leader_epoch))
     }
 
     /// Returns the current leader to include in a response to a client that contacted the wrong broker (KIP-951).
@@ -169,17 +171,22 @@ impl Broker {
     pub fn describe_features(image: &MetadataImage, version: i16, response: &mut ApiVersionsResponse) {
         response.supported_features = logbus_state::metadata::SUPPORTED_FEATURES
             .iter()
-            .filter(|f| version >= 4 || f.min > 0)
-            .map(|f| SupportedFeatureKey { name: f.name.to_owned(), min_version: f.min, max_version: f.max })
+            .filter(|feature| version >= 4 || feature.min > 0)
+            .map(|feature| SupportedFeatureKey {
+                name: feature.name.to_owned(),
+                min_version: feature.min,
+                max_version: feature.max,
+            })
             .collect();
+
         let finalized = |name: &str, level: i16| FinalizedFeatureKey {
             name: name.to_owned(),
             max_version_level: level,
             min_version_level: level,
         };
         // Clients treat a missing feature as level zero.
-        let kraft_version = Some(image.kraft_version()).filter(|level| *level > 0);
-        let kraft_version = kraft_version.map(|level| finalized(KRAFT_FEATURE, level));
+        let kraft_level = image.kraft_version();
+        let kraft_version = if kraft_level > 0 { Some(finalized(KRAFT_FEATURE, kraft_level)) } else { None };
         response.finalized_features_epoch = image.offset().get();
         response.finalized_features =
             image.features().iter().map(|(name, level)| finalized(name, level)).chain(kraft_version).collect();
@@ -188,39 +195,46 @@ impl Broker {
     /// Returns the effective config of a topic.
     pub fn topic_config(&self, image: &MetadataImage, topic: &str) -> TopicConfig {
         let overrides = image.config(&ConfigResource::topic(topic));
-        let pairs = overrides.iter().flat_map(|map| map.iter().map(|(k, v)| (k.as_str(), v.as_str())));
+        let pairs = overrides.iter().flat_map(|map| map.iter().map(|(name, value)| (name.as_str(), value.as_str())));
         let mut config = TopicConfig::new(&self.in_force.load(), pairs);
-        crate::runtime::storage::tiering::protect_config(self, image, topic, &mut config);
+        tiering::protect_config(self, image, topic, &mut config);
         config
     }
 
     /// Applies the dynamic broker configs of an image.
     fn apply_dynamic_configs(&self, image: &MetadataImage) {
         let (config, dropped) = effective_config(&self.config, image, self.id);
-        for (name, why) in dropped {
-            tracing::warn!(name, "ignoring invalid dynamic config, using the next value in order of precedence: {why}");
+        for (name, reason) in dropped {
+            tracing::warn!(
+                name,
+                "ignoring invalid dynamic config, using the next value in order of precedence: {reason}"
+            );
         }
+
         self.replication.set_fetchers(fetchers_per_leader(&config));
         self.in_force.store(Arc::new(config));
     }
 
     /// Reports a replica's log directory to the controller if the metadata has a different one.
     fn report_directory(&self, topic_id: Uuid, partition: i32, state: &PartitionImage) {
+        let key = (topic_id, partition);
         let assigned = state.directory_of(self.id);
         let Ok(replica) = self.replicas.by_id(topic_id, partition) else { return };
         if replica.is_broken() && (state.leader == BrokerId::NONE || state.leader == self.id) {
             return;
         }
+
         let Some(log_dir) = self.replicas.dirs().at(&replica.log_dir()) else { return };
         let dir = log_dir.id();
-        if let Some(future) = self.replicas.futures().of((topic_id, partition))
+        if let Some(future) = self.replicas.futures().of(key)
             && (assigned == Some(dir) || assigned == Some(future.to()))
         {
             // The replica is moving between log directories. The mover reports the new directory and waits for this
             // update.
-            self.replicas.futures().nudge((topic_id, partition));
+            self.replicas.futures().nudge(key);
             return;
         }
+
         let is_gone = |id| !DirectoryId::is_reserved(id) && self.replicas.dirs().by_id(id).is_none();
         let is_led_elsewhere = state.leader != BrokerId::NONE && state.leader != self.id;
         let has_log = || log_dir.partition_path(replica.name()).is_dir();
@@ -233,15 +247,16 @@ impl Broker {
                      directory, or accept data loss with `logbus partitions elect {topic}:{partition} --unclean \
                      --execute`");
             }
+
             // After startup, a report comes from a replica that has caught up with a leader, even if the partition is
             // empty.
             if !self.replicas.has_started() {
-                self.directories.forget((topic_id, partition));
+                self.directories.forget(key);
             }
         } else if assigned == Some(dir) {
-            self.directories.forget((topic_id, partition));
+            self.directories.forget(key);
         } else {
-            self.directories.submit((topic_id, partition), dir);
+            self.directories.submit(key, dir);
         }
     }
 
@@ -339,7 +354,11 @@ impl Broker {
         if let Some(tiering) = self.replicas.tiering() {
             tiering.on_metadata(self, update);
         }
-        let mut configs: std::collections::HashMap<String, Arc<PartitionConfig>> = std::collections::HashMap::new();
+        self.apply_to_coordinators(update);
+        self.replicas.update_synced_topics(update);
+
+        // The partitions of a topic share one config.
+        let mut configs: HashMap<String, Arc<PartitionConfig>> = HashMap::new();
         let mut config_of = |topic: &str| {
             if let Some(partition_config) = configs.get(topic) {
                 return Arc::clone(partition_config);
@@ -349,25 +368,63 @@ impl Broker {
             configs.insert(topic.to_owned(), Arc::clone(&partition_config));
             partition_config
         };
-        let partitions = |topic| {
+
+        // Apply configs before starting fetchers, so that replication throttles apply from the first fetch.
+        let lower_min_isr = self.configure(update, has_new_defaults, &mut config_of);
+        let losses = self.apply_to_replicas(update, &mut config_of);
+        for (partition, config) in lower_min_isr {
+            partition.configure(config);
+
+            // The ISR may now be able to spare a damaged replica.
+            let (topic_id, index) = partition.key();
+            self.schedule_repair(topic_id, index);
+        }
+
+        for ((topic_id, index), loss) in losses {
+            if let Ok(replica) = self.replicas.by_id(topic_id, index)
+                && let Err(error) = replica.report_unknown_loss(loss.cause())
+            {
+                self.replicas.handle_log_error(&replica, &error);
+            }
+        }
+
+        if let Some(tiering) = self.replicas.tiering() {
+            tiering.on_placed(self, update);
+        }
+        self.forget_deleted_topics(update);
+        self.groups.share_leader().on_metadata(self, update);
+        self.notify_broker_changes(update);
+    }
+
+    /// Passes an update on to the coordinators, before any of them gains or loses a partition through it.
+    fn apply_to_coordinators(&self, update: &MetadataUpdate) {
+        let partition_count = |topic| {
             let topic = update.new.topic(topic)?;
             Some(i32::try_from(topic.partitions.len()).unwrap_or(i32::MAX))
         };
-        partitions(OFFSETS_TOPIC).into_iter().for_each(|count| self.groups.engine().set_partition_count(count));
-        partitions(TRANSACTIONS_TOPIC)
-            .into_iter()
-            .for_each(|count| self.transactions.engine().set_partition_count(count));
+        if let Some(count) = partition_count(OFFSETS_TOPIC) {
+            self.groups.engine().set_partition_count(count);
+        }
+        if let Some(count) = partition_count(TRANSACTIONS_TOPIC) {
+            self.transactions.engine().set_partition_count(count);
+        }
+
         if let Ok(coordinator) = self.groups.share_coordinator() {
             coordinator.on_metadata(update);
         }
         self.transactions.set_level(&self.in_force.load(), update.new.features().level(TRANSACTION_FEATURE));
-        crate::runtime::coordinators::coordinator::apply_size_limits(self, update);
+        apply_size_limits(self, update);
         self.groups.on_metadata(&self.in_force.load(), update);
-        self.replicas.update_synced_topics(update);
-        // Apply configs before starting fetchers, so that replication throttles apply from the first fetch.
-        let lower_min_isr = self.configure(update, has_new_defaults, &mut config_of);
+    }
+
+    /// Creates, updates and removes this broker's replicas, and returns the losses that the caller must record.
+    fn apply_to_replicas(
+        &self,
+        update: &MetadataUpdate,
+        config_of: &mut dyn FnMut(&str) -> Arc<PartitionConfig>,
+    ) -> Vec<(ReplicaKey, Loss)> {
+        let mut losses = Vec::new();
         let mut has_removals = false;
-        let mut lost = Vec::new();
         for change in update.changes.for_broker(self.id, &update.old, &update.new) {
             match change {
                 LocalChange::Lead { topic, topic_id, partition, state, .. }
@@ -375,13 +432,14 @@ impl Broker {
                     let name = TopicPartition::new(topic.clone(), partition);
                     let replica = AssignedReplica { me: self.id, key: (topic_id, partition), state: &state, update };
                     if let Some(loss) = self.apply_to_replica(&name, replica, config_of(topic.as_str())) {
-                        lost.push((replica.key, loss));
+                        losses.push((replica.key, loss));
                     }
                 }
                 LocalChange::Remove { topic, topic_id, partition } => {
                     self.update_coordinator(topic.as_str(), partition, None);
                     self.replication.leave((topic_id, partition));
                     self.directories.forget((topic_id, partition));
+
                     let is_deleted = update.new.topic_by_id(topic_id).is_none();
                     let removal = if is_deleted { Removal::TopicDeleted } else { Removal::NotAssigned };
                     self.replicas.remove_replica(&TopicPartition::new(topic, partition), topic_id, removal);
@@ -389,6 +447,7 @@ impl Broker {
                 }
             }
         }
+
         self.replicas.track_leaderless(update);
         if has_removals {
             self.replicas.write_removals();
@@ -397,24 +456,13 @@ impl Broker {
         if !removed.is_empty() {
             self.replicas.delete_set_aside_of(&removed);
         }
-        for (partition, config) in lower_min_isr {
-            partition.configure(config);
 
-            // The ISR may now be able to spare a damaged replica.
-            let (topic_id, index) = partition.key();
-            self.schedule_repair(topic_id, index);
-        }
-        for ((topic_id, index), loss) in lost {
-            if let Ok(replica) = self.replicas.by_id(topic_id, index) {
-                replica
-                    .report_unknown_loss(loss.cause())
-                    .unwrap_or_else(|error| self.replicas.handle_log_error(&replica, &error));
-            }
-        }
-        if let Some(tiering) = self.replicas.tiering() {
-            tiering.on_placed(self, update);
-        }
-        // Include topics that had no replica here, because groups coordinated here may have consumed them.
+        losses
+    }
+
+    /// Drops the metrics, cleaner state and committed offsets of deleted topics. That includes topics that had no replica
+    /// here, because groups coordinated here may have consumed them.
+    fn forget_deleted_topics(&self, update: &MetadataUpdate) {
         let deleted = update.changes.deleted_topics(&update.old, &update.new);
         for (name, id) in &deleted {
             self.metrics.forget_topic(name);
@@ -423,8 +471,6 @@ impl Broker {
         if !deleted.is_empty() {
             self.groups.on_topics_deleted(deleted);
         }
-        self.groups.share_leader().on_metadata(self, update);
-        self.notify_broker_changes(update);
     }
 
     /// Applies a partition's new state to this broker's replica, and returns the loss that the caller must record.
@@ -468,7 +514,8 @@ impl Broker {
         self.update_fetcher(topic_id, partition, state);
         self.report_directory(topic_id, partition, state);
         self.schedule_repair(topic_id, partition);
-        self.update_coordinator(name.topic.as_str(), partition, is_leader.then_some(state.leader_epoch));
+        let leader_epoch = if is_leader { Some(state.leader_epoch) } else { None };
+        self.update_coordinator(name.topic.as_str(), partition, leader_epoch);
 
         decision.loss
     }
@@ -485,12 +532,14 @@ impl Broker {
             self.replication.configure(&update.new);
             self.configure_directories(&update.new);
         }
+
         let partitions = if has_new_defaults {
             self.replicas.all()
         } else {
             let topics = update.changes.configs.iter().filter(|resource| resource.kind == ConfigKind::Topic);
             topics.flat_map(|topic| self.replicas.of_topic(&topic.name)).collect()
         };
+
         let mut deferred = Vec::new();
         for partition in partitions {
             let old = partition.config();
@@ -504,14 +553,12 @@ impl Broker {
         }
         deferred
     }
-}
 
-impl Broker {
     /// Starts fetching from a partition's leader if that is another broker, and stops fetching otherwise.
     fn update_fetcher(&self, topic_id: Uuid, partition: i32, state: &PartitionImage) {
-        let leads_or_waits = state.leader == self.id || state.leader == BrokerId::NONE;
+        let is_led_elsewhere = state.leader != self.id && state.leader != BrokerId::NONE;
         match self.replicas.by_id(topic_id, partition) {
-            Ok(follower) if !leads_or_waits => {
+            Ok(follower) if is_led_elsewhere => {
                 if (follower.has_damage() || follower.is_incomplete()) && !follower.is_in_isr() {
                     // A new start truncates the damage. That must precede the report of the replica's directory, after
                     // which a fetch at its old end would let it rejoin the ISR.
@@ -539,9 +586,11 @@ impl Broker {
         let dynamic = |name: &str| {
             lookup(ConfigResource::broker(self.id), name).or_else(|| lookup(ConfigResource::all_brokers(), name))
         };
+
         let rate = dynamic("replica.alter.log.dirs.io.max.bytes.per.second").and_then(|text| text.trim().parse().ok());
         let rate = rate.unwrap_or_else(|| self.config.replica_alter_log_dirs_io_max_bytes_per_second());
         self.replicas.futures().throttle().lock().set_rate(rate, TimestampMs::now());
+
         let cordoned: Vec<String> = match dynamic("cordoned.log.dirs") {
             Some(text) => text.split(',').map(|path| path.trim().to_owned()).filter(|path| !path.is_empty()).collect(),
             None => self.config.cordoned_log_dirs().to_vec(),

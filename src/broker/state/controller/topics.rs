@@ -23,8 +23,9 @@ struct CollisionKey<'a>(&'a str);
 
 impl Ord for CollisionKey<'_> {
     fn cmp(&self, other: &Self) -> Ordering {
-        let normalize = |b| if b == b'.' { b'_' } else { b };
-        self.0.bytes().map(normalize).cmp(other.0.bytes().map(normalize))
+        let (CollisionKey(name), CollisionKey(other)) = (self, other);
+        let normalize = |byte| if byte == b'.' { b'_' } else { byte };
+        name.bytes().map(normalize).cmp(other.bytes().map(normalize))
     }
 }
 
@@ -49,12 +50,14 @@ type Collisions<'a> = BTreeMap<CollisionKey<'a>, &'a str>;
 /// `_`.
 fn find_collisions<'a>(image: &'a MetadataImage, request: &'a CreateTopicsRequest) -> Collisions<'a> {
     let names = request.topics.iter().map(|topic| topic.name.as_str());
-    let wanted: BTreeSet<CollisionKey<'_>> = names.filter(|name| name.contains(['.', '_'])).map(CollisionKey).to_set();
-    if wanted.is_empty() {
+    let requested: BTreeSet<CollisionKey<'_>> =
+        names.filter(|name| name.contains(['.', '_'])).map(CollisionKey).to_set();
+    if requested.is_empty() {
         return Collisions::new();
     }
+
     let existing = image.topics().map(|topic| topic.name.as_str());
-    existing.filter(|name| wanted.contains(&CollisionKey(name))).map(|name| (CollisionKey(name), name)).to_map()
+    existing.filter(|name| requested.contains(&CollisionKey(name))).map(|name| (CollisionKey(name), name)).to_map()
 }
 
 /// Handles a CreateTopics request. `new_id` generates topic IDs, and `seed` randomizes replica placement.
@@ -68,18 +71,20 @@ pub fn create_topics(
         let text = "Excessively large number of partitions per request.";
         return reject_all(request, &Refusal::new(ErrorCode::PolicyViolation, text));
     }
+
     let mut names = BTreeSet::new();
     let duplicates: BTreeSet<&str> =
-        request.topics.iter().map(|t| t.name.as_str()).filter(|name| !names.insert(*name)).to_set();
+        request.topics.iter().map(|topic| topic.name.as_str()).filter(|name| !names.insert(*name)).to_set();
+
     let mut records = Vec::new();
     let mut results = Vec::new();
     let mut taken = find_collisions(ctx.image, request);
-    for (topic, seed) in request.topics.iter().filter(|t| !duplicates.contains(t.name.as_str())).zip(topic_seeds(seed))
-    {
+    let unique_topics = request.topics.iter().filter(|topic| !duplicates.contains(topic.name.as_str()));
+    for (topic, seed) in unique_topics.zip(topic_seeds(seed)) {
         let id = new_id();
         match create_topic(ctx, topic, id, seed, &mut taken) {
-            Ok((mut new, result)) => {
-                records.append(&mut new);
+            Ok((mut topic_records, result)) => {
+                records.append(&mut topic_records);
                 results.push(result);
             }
             Err(refusal) => results.push(error_result(&topic.name, &refusal)),
@@ -88,6 +93,7 @@ pub fn create_topics(
     if records.len() > MAX_RECORDS {
         return reject_all(request, &Refusal::too_large());
     }
+
     let duplicate_error = Refusal::new(ErrorCode::InvalidRequest, "Duplicate topic name.");
     results.extend(duplicates.into_iter().map(|name| error_result(name, &duplicate_error)));
     let response = CreateTopicsResponse { topics: results, ..CreateTopicsResponse::default() };
@@ -132,6 +138,7 @@ fn create_topic<'a>(
         return Err(Refusal::new(ErrorCode::InvalidRequest, text));
     }
     check_name(ctx.image, &topic.name, taken)?;
+
     let overrides = overrides(topic)?;
     let resource = ConfigResource::topic(&topic.name);
     let edits: Vec<ConfigEdit> = overrides
@@ -139,6 +146,7 @@ fn create_topic<'a>(
         .map(|(name, value)| ConfigEdit { name: name.clone(), op: ConfigOp::Set, value: Some(value.clone()) })
         .collect();
     let config_records = resource_records(ctx, &resource, &edits, true)?;
+
     let assignment =
         if topic.assignments.is_empty() { place(ctx, topic, seed)? } else { manual_assignment(ctx, topic)? };
 
@@ -150,14 +158,15 @@ fn create_topic<'a>(
         assignment
             .iter()
             .enumerate()
-            .map(|(index, (replicas, isr))| new_partition(ctx.image, id, index as i32, replicas, isr)),
+            .map(|(index, partition)| new_partition(ctx.image, id, index as i32, &partition.replicas, &partition.isr)),
     );
+
     let result = CreatableTopicResult {
         name: topic.name.clone(),
         topic_id: id,
         error_message: None,
         num_partitions: assignment.len() as i32,
-        replication_factor: assignment.first().map_or(-1, |(replicas, _)| replicas.len() as i16),
+        replication_factor: assignment.first().map_or(-1, |first| first.replicas.len() as i16),
         configs: Some(ctx.rules.topic_configs(ctx.image, &overrides)),
         ..CreatableTopicResult::default()
     };
@@ -179,17 +188,24 @@ fn check_name(image: &MetadataImage, name: &str, taken: &Collisions<'_>) -> Resu
 }
 
 fn overrides(topic: &CreatableTopic) -> Result<BTreeMap<String, String>, Refusal> {
-    let nulls: Vec<&str> = topic.configs.iter().filter(|c| c.value.is_none()).map(|c| c.name.as_str()).collect();
+    let nulls: Vec<&str> =
+        topic.configs.iter().filter(|config| config.value.is_none()).map(|config| config.name.as_str()).collect();
     if !nulls.is_empty() {
         let text = format!("Null value not supported for topic configs: {}", nulls.join(","));
         return Err(Refusal::new(ErrorCode::InvalidConfig, text));
     }
-    Ok(topic.configs.iter().filter_map(|c| Some((c.name.clone(), c.value.clone()?))).to_map())
+
+    Ok(topic.configs.iter().filter_map(|config| Some((config.name.clone(), config.value.clone()?))).to_map())
 }
 
-type Assignment = Vec<(Replicas, Replicas)>;
+/// The brokers of a new partition.
+struct PartitionAssignment {
+    replicas: Replicas,
+    isr: Replicas,
+}
 
-fn place(ctx: &Context<'_>, topic: &CreatableTopic, seed: u64) -> Result<Assignment, Refusal> {
+/// Chooses the brokers of each partition.
+fn place(ctx: &Context<'_>, topic: &CreatableTopic, seed: u64) -> Result<Vec<PartitionAssignment>, Refusal> {
     if topic.replication_factor < -1 || topic.replication_factor == 0 {
         let text = "Replication factor must be larger than 0, or -1 to use the default value.";
         return Err(Refusal::new(ErrorCode::InvalidReplicationFactor, text));
@@ -198,6 +214,7 @@ fn place(ctx: &Context<'_>, topic: &CreatableTopic, seed: u64) -> Result<Assignm
         let text = "Number of partitions was set to an invalid non-positive value.";
         return Err(Refusal::new(ErrorCode::InvalidPartitions, text));
     }
+
     let count = if topic.num_partitions == -1 { ctx.defaults.num_partitions } else { topic.num_partitions };
     let factor =
         if topic.replication_factor == -1 { ctx.defaults.replication_factor } else { topic.replication_factor };
@@ -205,6 +222,7 @@ fn place(ctx: &Context<'_>, topic: &CreatableTopic, seed: u64) -> Result<Assignm
         let text = format!("Unable to replicate the partition {factor} time(s): {reason}");
         Refusal::new(ErrorCode::InvalidReplicationFactor, text)
     };
+
     let mut placer = placer(ctx.image, seed);
     (0..count)
         .map(|_| {
@@ -213,12 +231,13 @@ fn place(ctx: &Context<'_>, topic: &CreatableTopic, seed: u64) -> Result<Assignm
             if isr.is_empty() {
                 return Err(unable("All brokers are currently fenced or in controlled shutdown.".to_owned()));
             }
-            Ok((replicas, isr))
+            Ok(PartitionAssignment { replicas, isr })
         })
         .collect()
 }
 
-fn manual_assignment(ctx: &Context<'_>, topic: &CreatableTopic) -> Result<Assignment, Refusal> {
+/// Validates the brokers that the request names for each partition.
+fn manual_assignment(ctx: &Context<'_>, topic: &CreatableTopic) -> Result<Vec<PartitionAssignment>, Refusal> {
     let not_both = |what: &str| {
         let text = format!("A manual partition assignment was specified, but {what} was not set to -1.");
         Err(Refusal::new(ErrorCode::InvalidRequest, text))
@@ -229,27 +248,31 @@ fn manual_assignment(ctx: &Context<'_>, topic: &CreatableTopic) -> Result<Assign
     if topic.num_partitions != -1 {
         return not_both("numPartitions");
     }
-    let bad = |text: String| Refusal::new(ErrorCode::InvalidReplicaAssignment, text);
+
+    let invalid = |text: String| Refusal::new(ErrorCode::InvalidReplicaAssignment, text);
     let mut factor = None;
     let mut partitions = BTreeMap::new();
     for assignment in &topic.assignments {
         let index = assignment.partition_index;
         if partitions.contains_key(&index) {
-            return Err(bad(format!("Found multiple manual partition assignments for partition {index}")));
+            return Err(invalid(format!("Found multiple manual partition assignments for partition {index}")));
         }
+
         let replicas: Replicas = assignment.broker_ids.iter().copied().map(BrokerId).collect();
         validate_manual_assignment(ctx.image, &replicas, factor)?;
         factor = Some(replicas.len());
+
         let isr = active_replicas(ctx.image, &replicas);
         if isr.is_empty() {
-            return Err(bad(format!(
+            return Err(invalid(format!(
                 "All brokers specified in the manual partition assignment for partition {index} are fenced or in controlled shutdown."
             )));
         }
-        partitions.insert(index, (replicas, isr));
+        partitions.insert(index, PartitionAssignment { replicas, isr });
     }
+
     if partitions.keys().copied().ne(0..partitions.len() as i32) {
-        return Err(bad("partitions should be a consecutive 0-based integer sequence".to_owned()));
+        return Err(invalid("partitions should be a consecutive 0-based integer sequence".to_owned()));
     }
     Ok(partitions.into_values().collect())
 }
@@ -261,12 +284,15 @@ pub fn delete_topics(ctx: &Context<'_>, request: &DeleteTopicsRequest) -> Decisi
         results.push(DeletableTopicResult {
             name: name.map(str::to_owned),
             topic_id: id,
-            error_code: refusal.as_ref().map_or(0, |r| r.code as i16),
-            error_message: refusal.map(|r| r.text()),
+            error_code: refusal.as_ref().map_or(0, |refusal| refusal.code as i16),
+            error_message: refusal.map(|refusal| refusal.text()),
         });
     };
     let invalid = |text: &str| Some(Refusal::new(ErrorCode::InvalidRequest, text));
-    let (mut names, mut ids) = (BTreeMap::<&str, usize>::new(), BTreeMap::<Uuid, usize>::new());
+
+    // Count how often the request names each topic.
+    let mut names = BTreeMap::<&str, usize>::new();
+    let mut ids = BTreeMap::<Uuid, usize>::new();
     for name in &request.topic_names {
         *names.entry(name).or_default() += 1;
     }
@@ -280,6 +306,7 @@ pub fn delete_topics(ctx: &Context<'_>, request: &DeleteTopicsRequest) -> Decisi
             }
         }
     }
+
     let mut to_delete: BTreeMap<Uuid, &str> = BTreeMap::new();
     for (id, times) in &ids {
         match ctx.image.topic_by_id(*id) {
@@ -303,6 +330,7 @@ pub fn delete_topics(ctx: &Context<'_>, request: &DeleteTopicsRequest) -> Decisi
             }
         }
     }
+
     let mut records = Vec::new();
     for (id, name) in to_delete {
         records.push(MetadataRecord::RemoveTopicRecord(RemoveTopicRecord { topic_id: id }));

@@ -33,7 +33,10 @@ impl ReplicaEligibility {
     #[doc(hidden)]
     pub fn of_broker(image: &MetadataImage, id: BrokerId) -> ReplicaEligibility {
         let broker = image.broker(id);
-        ReplicaEligibility { epoch: broker.map(|b| b.epoch), active: broker.is_some_and(|b| b.is_active()) }
+        ReplicaEligibility {
+            epoch: broker.map(|broker| broker.epoch),
+            active: broker.is_some_and(|broker| broker.is_active()),
+        }
     }
 
     /// Returns the eligibility of a broker's replica of one partition.
@@ -114,7 +117,8 @@ impl Follower {
     /// the full lag time to fetch, and any other follower must fetch before it can join.
     fn reset(&mut self, in_sync: bool, leader_end: Offset, now: TimestampMs) {
         let since = if in_sync { now } else { TimestampMs(0) };
-        (self.caught_up, self.last_fetch_time) = (since, since);
+        self.caught_up = since;
+        self.last_fetch_time = since;
         if self.log_end != Offset::NONE {
             self.last_fetch_leader_end = leader_end;
         }
@@ -135,16 +139,19 @@ impl Follower {
         } else if fetch.offset >= self.last_fetch_leader_end {
             self.caught_up = self.caught_up.max(self.last_fetch_time);
         }
+
         let is_repeated = fetch.offset == self.log_end && fetch.offset < self.last_fetch_leader_end;
         if !is_repeated {
             self.waiting_since = now;
         }
+
         self.log_end = fetch.offset;
         self.log_start = fetch.log_start;
         self.broker_epoch = Some(fetch.broker_epoch);
         self.eligibility = eligibility;
         self.last_fetch_leader_end = self.last_fetch_leader_end.max(leader_end);
         self.last_fetch_time = now;
+
         if fetch.log_start == FollowerFetch::OUT_OF_SPACE {
             self.forget_progress();
         }
@@ -154,7 +161,8 @@ impl Follower {
     /// until it has caught up again.
     fn forget_progress(&mut self) {
         self.eligibility = ReplicaEligibility::default();
-        (self.caught_up, self.last_fetch_time) = (TimestampMs(0), TimestampMs(0));
+        self.caught_up = TimestampMs(0);
+        self.last_fetch_time = TimestampMs(0);
     }
 
     /// Returns whether the follower keeps fetching `offset`, although the leader has records there.
@@ -205,23 +213,25 @@ impl LeaderState {
         new_epoch_start: Option<Offset>,
         now: TimestampMs,
     ) {
-        self.followers.retain(|f| assignment.replicas.contains(&f.id) && f.id != local_id);
+        self.followers.retain(|follower| assignment.replicas.contains(&follower.id) && follower.id != local_id);
+
         for id in assignment.replicas.iter().filter(|id| **id != local_id) {
             let in_sync = assignment.isr.contains(id);
-            if let Some(state) = self.followers.iter_mut().find(|f| f.id == *id) {
+            if let Some(follower) = self.followers.iter_mut().find(|follower| follower.id == *id) {
                 if let Some(log_end) = new_epoch_start {
-                    state.reset(in_sync, log_end, now);
+                    follower.reset(in_sync, log_end, now);
                 }
                 if isr_before.contains(id) && !in_sync {
                     // The controller removed this follower from the ISR.
-                    state.forget_progress();
+                    follower.forget_progress();
                 }
             } else {
-                let mut new = Follower::new(*id);
-                new.reset(in_sync, self.epoch_start, now);
-                self.followers.push(new);
+                let mut follower = Follower::new(*id);
+                follower.reset(in_sync, self.epoch_start, now);
+                self.followers.push(follower);
             }
         }
+
         if let Some(log_end) = new_epoch_start {
             self.epoch_start = log_end;
             self.proposed = None;
@@ -236,7 +246,7 @@ impl LeaderState {
         leader_end: Offset,
         now: TimestampMs,
     ) -> Option<Result<(), ErrorCode>> {
-        let follower = self.followers.iter_mut().find(|f| f.id == fetch.follower)?;
+        let follower = self.followers.iter_mut().find(|follower| follower.id == fetch.follower)?;
         if fetch.broker_epoch != -1 && eligibility.epoch.is_some_and(|epoch| epoch > fetch.broker_epoch) {
             return Some(Err(ErrorCode::NotLeaderOrFollower));
         }
@@ -245,8 +255,10 @@ impl LeaderState {
     }
 
     pub(super) fn broker_changed(&mut self, broker: BrokerId, eligibility: ReplicaEligibility) -> bool {
-        let state = self.followers.iter_mut().find(|f| f.id == broker && f.eligibility != eligibility);
-        state.map(|follower| follower.eligibility = eligibility).is_some()
+        let is_changed = |follower: &&mut Follower| follower.id == broker && follower.eligibility != eligibility;
+        let Some(follower) = self.followers.iter_mut().find(is_changed) else { return false };
+        follower.eligibility = eligibility;
+        true
     }
 
     /// Returns the lowest log end offset among the replicas that must have a record before it is committed.
@@ -289,10 +301,11 @@ impl LeaderState {
         if self.proposed.is_some() || assignment.isr.contains(&follower) {
             return None;
         }
-        let state = self.followers.iter().find(|f| f.id == follower)?;
+        let state = self.followers.iter().find(|state| state.id == follower)?;
         if !state.is_eligible() || state.log_end < high_watermark || state.log_end < self.epoch_start {
             return None;
         }
+
         let mut isr = assignment.isr.clone();
         isr.push(follower);
         Some(self.propose(local_id, assignment, isr))
@@ -310,35 +323,41 @@ impl LeaderState {
         if self.proposed.is_some() {
             return None;
         }
+
         let stays = |id: &BrokerId| {
-            let follower = self.followers.iter().find(|f| f.id == *id);
-            *id == local_id || follower.is_some_and(|f| f.is_caught_up(log_end, max_lag_ms, now))
+            let follower = self.followers.iter().find(|follower| follower.id == *id);
+            *id == local_id || follower.is_some_and(|follower| follower.is_caught_up(log_end, max_lag_ms, now))
         };
         let isr: Replicas = assignment.isr.iter().copied().filter(stays).collect();
-        (isr.len() < assignment.isr.len()).then(|| self.propose(local_id, assignment, isr))
+        if isr.len() == assignment.isr.len() {
+            return None;
+        }
+        Some(self.propose(local_id, assignment, isr))
     }
 
     fn propose(&mut self, local_id: BrokerId, assignment: &Assignment, isr: Replicas) -> IsrProposal {
         // A follower that has not fetched yet has no epoch here. If its epoch changed, the controller has already
         // removed it.
         let epoch_of = |id: BrokerId| {
-            let state = self.followers.iter().find(|f| f.id == id && id != local_id);
-            state.and_then(|f| f.broker_epoch).unwrap_or(-1)
+            let state = self.followers.iter().find(|follower| follower.id == id && id != local_id);
+            state.and_then(|follower| follower.broker_epoch).unwrap_or(-1)
         };
         let proposal = IsrProposal {
             leader_epoch: assignment.leader_epoch,
             partition_epoch: assignment.partition_epoch,
             isr: isr.iter().map(|id| (*id, epoch_of(*id))).collect(),
         };
+
         self.proposed = Some(isr);
         proposal
     }
 
     /// Returns whether `sent` is the pending proposal.
     pub(super) fn is_pending(&self, sent: &IsrProposal, assignment: &Assignment) -> bool {
-        let (LeaderEpoch(epoch), version) = (assignment.leader_epoch, assignment.partition_epoch);
-        let same = |proposed: &Replicas| proposed.iter().eq(sent.isr.iter().map(|(id, _)| id));
-        (sent.leader_epoch.0, sent.partition_epoch) == (epoch, version) && self.proposed.as_ref().is_some_and(same)
+        let has_same_members = |proposed: &Replicas| proposed.iter().eq(sent.isr.iter().map(|(id, _)| id));
+        sent.leader_epoch == assignment.leader_epoch
+            && sent.partition_epoch == assignment.partition_epoch
+            && self.proposed.as_ref().is_some_and(has_same_members)
     }
 
     /// Clears the pending proposal.

@@ -14,7 +14,7 @@ use logbus_model::{Offset, TimestampMs};
 
 impl Log {
     /// Puts an empty segment in the place of missing first segments. The log start offset then stays, which matters because
-    /// followers take a higher one for an order to delete.
+    /// followers would delete their records below a higher one.
     pub(super) fn keep_log_start(
         &mut self,
         trust: &Trust,
@@ -44,10 +44,10 @@ impl Log {
         let compacted_to = trust.compacted_to.max(self.markers.get(Marker::CompactedTo).unwrap_or_default());
         for i in 0..self.segments.len() - 1 {
             let next_base = self.segments[i + 1].base;
-            let hole = match head.clone().filter(|_| i == 0) {
-                Some(head) => Some(head),
-                None if next_base > compacted_to.max(self.start) => self.hole_after(i)?,
-                None => None,
+            let hole = match &head {
+                Some(head) if i == 0 => Some(head.clone()),
+                _ if next_base > compacted_to.max(self.start) => self.hole_after(i)?,
+                _ => None,
             };
             self.segments[i].release();
             let Some(hole) = hole.map(|hole| hole.start.max(self.start)..hole.end) else { continue };

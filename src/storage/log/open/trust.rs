@@ -8,7 +8,8 @@ use logbus_model::Offset;
 #[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct TopicTraits {
-    /// Whether it is a replica's current log, whose first segment may go only by order.
+    /// Whether it is a replica's current log. If its first segments are missing, recovery treats that as damage and keeps
+    /// the log start offset, because followers would delete their own records below a higher one.
     pub is_replica: bool,
     /// Whether the log keeps a start offset and leader epochs below its first segment.
     pub is_tiered: bool,

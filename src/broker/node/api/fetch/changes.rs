@@ -6,9 +6,9 @@ use std::sync::Arc;
 use foldhash::fast::RandomState;
 use tokio::time::{Duration, Instant};
 
-use super::super::call::Reply;
-use super::super::fetch_replicas::HIGH_WATERMARK_DELAY;
 use super::{Fetch, PartitionRead};
+use crate::api::call::Reply;
+use crate::api::fetch_replicas::HIGH_WATERMARK_DELAY;
 use crate::runtime::partitions::session_changes::SessionChanges;
 use logbus_model::TimestampMs;
 
@@ -24,21 +24,23 @@ impl Fetch {
         mut reads: Vec<PartitionRead>,
         deadline: Instant,
     ) -> Reply {
-        let index_by_slot = self.targets.iter().enumerate().map(|(at, target)| (target.slot, at));
+        let index_by_slot = self.targets.iter().enumerate().map(|(index, target)| (target.slot, index));
         let mut index_by_slot: HashMap<usize, usize, RandomState> = index_by_slot.collect();
-        let mut end = deadline;
+        let mut respond_at = deadline;
         let mut was_throttled = self.targets.iter().any(|target| target.throttled);
         if !self.broker.settings.rack_aware {
             session_changes.defer_high_watermarks();
         }
+
         loop {
             if let Some(delay) = self.high_watermark_delay(&reads) {
-                end = end.min(Instant::now() + delay);
+                respond_at = respond_at.min(Instant::now() + delay);
             }
-            if self.is_satisfied(&reads) || Instant::now() >= end {
+            if self.is_satisfied(&reads) || Instant::now() >= respond_at {
                 return self.respond(reads);
             }
-            // Wake up as soon as the throttle allows more data.
+
+            // No partition reports the end of the throttle as a change.
             let throttle_wait_ms = self.throttle().map_or(0, |mut throttle| throttle.wait_ms(TimestampMs::steady()));
             if throttle_wait_ms == 0 && was_throttled {
                 was_throttled = false;
@@ -48,10 +50,13 @@ impl Fetch {
                 continue;
             }
             was_throttled = throttle_wait_ms > 0;
+
+            // Wake up as soon as the throttle allows more data.
             let until = match u64::try_from(throttle_wait_ms) {
-                Ok(ms @ 1..) => end.min(Instant::now() + Duration::from_millis(ms)),
-                _ => end,
+                Ok(ms @ 1..) => respond_at.min(Instant::now() + Duration::from_millis(ms)),
+                _ => respond_at,
             };
+
             // Reread the changed partitions after both a notification and a timeout.
             self.timer.timeout_at(until, session_changes.wait()).await;
             self.reread(&session_changes.take(), &mut index_by_slot, &mut reads);
@@ -61,17 +66,20 @@ impl Fetch {
     /// Returns how soon to respond to a follower, if it is owed a high watermark.
     fn high_watermark_delay(&self, reads: &[PartitionRead]) -> Option<Duration> {
         self.follower?;
+
+        let is_rack_aware = self.broker.settings.rack_aware;
         let mut delay = None;
         for (target, read) in self.targets.iter().zip(reads).filter(|(_, read)| read.data.error_code == 0) {
             let sent = target.sent_high_watermark.get();
-            let is_rack_aware = self.broker.settings.rack_aware;
             if read.data.high_watermark > sent
-                && (is_rack_aware || target.partition.as_ref().is_ok_and(|p| p.needs_every_isr_member()))
+                && (is_rack_aware
+                    || target.partition.as_ref().is_ok_and(|partition| partition.needs_every_isr_member()))
             {
                 return Some(HIGH_WATERMARK_DELAY);
             }
+
             // Nothing may wake the fetch for the high watermark, so expect it wherever the follower has records above it.
-            if !is_rack_aware && target.want.fetch_offset > sent {
+            if !is_rack_aware && target.params.fetch_offset > sent {
                 delay = Some(DEFERRED_HIGH_WATERMARK_DELAY);
             }
         }
@@ -81,9 +89,9 @@ impl Fetch {
     /// Returns the replication throttle's remaining bytes, less what has already been read.
     fn throttle_budget(&self, reads: &[PartitionRead]) -> i64 {
         let throttled = self.targets.iter().zip(reads).filter(|(target, _)| target.throttled);
-        let read: usize = throttled.map(|(_, read)| read.bytes()).sum();
-        let left = self.broker.replication.throttles().leader.lock().left(TimestampMs::steady());
-        left.saturating_sub(signed(read))
+        let read_bytes: usize = throttled.map(|(_, read)| read.bytes()).sum();
+        let remaining = self.broker.replication.throttles().leader.lock().left(TimestampMs::steady());
+        remaining.saturating_sub(signed(read_bytes))
     }
 
     /// Rereads the changed partitions within the space that the others leave in the response.
@@ -99,27 +107,34 @@ impl Fetch {
         let Some(session) = &self.session else { return };
         let planned =
             session.lock_session().as_mut().map(|open| open.session.plan_changed(changed)).unwrap_or_default();
+
         let mut buffered: usize = reads.iter().map(PartitionRead::bytes).sum();
         let targets = self.authorized_targets(planned);
         let mut budget = if targets.iter().any(|target| target.throttled) { self.throttle_budget(reads) } else { 0 };
         for target in targets {
             let slot = target.slot;
-            let at = index_by_slot.get(&slot).copied();
+            let index = index_by_slot.get(&slot).copied();
+
             // Subtract the previous read, so that the partition is counted once.
-            let before = at.map_or(0, |at| reads[at].bytes());
-            buffered -= before;
-            if at.is_some_and(|at| self.targets[at].throttled) {
-                budget = budget.saturating_add(signed(before));
+            let previous_bytes = index.map_or(0, |index| reads[index].bytes());
+            buffered -= previous_bytes;
+            if index.is_some_and(|index| self.targets[index].throttled) {
+                budget = budget.saturating_add(signed(previous_bytes));
             }
+
             let is_throttled = target.throttled && budget <= 0;
-            let read =
-                self.read_one(&target, self.max_bytes.saturating_sub(buffered), buffered == 0, is_throttled, None);
+            let remaining_bytes = self.max_bytes.saturating_sub(buffered);
+            let read = self.read_one(&target, remaining_bytes, buffered == 0, is_throttled, None);
             buffered += read.bytes();
             if target.throttled {
                 budget = budget.saturating_sub(signed(read.bytes()));
             }
-            match at {
-                Some(at) => (self.targets[at], reads[at]) = (target, read),
+
+            match index {
+                Some(index) => {
+                    self.targets[index] = target;
+                    reads[index] = read;
+                }
                 None => {
                     index_by_slot.insert(slot, reads.len());
                     self.targets.push(target);

@@ -22,24 +22,31 @@ impl Fetch {
         let Some(tiering) = tiering.filter(|tiering| self.follower.is_none() || tiering.strands_followers(partition))
         else {
             // Kafka's followers take the log start offset from this response.
-            let mut read = Self::from_log_read(index, partition.remote_range(self.isolation).0, None);
+            let (offsets, _) = partition.remote_range(self.isolation);
+            let mut read = Self::from_log_read(index, offsets, None);
             read.data.error_code = ErrorCode::OffsetMovedToTieredStorage.code();
             read.data.last_stable_offset = -1;
             return read;
         };
+
         if target.preferred.is_some() {
-            return Self::from_log_read(index, partition.remote_range(self.isolation).0, target.preferred);
+            let (offsets, _) = partition.remote_range(self.isolation);
+            return Self::from_log_read(index, offsets, target.preferred);
         }
+
         let max_bytes = request.max_bytes.min(tiering.max_response_bytes().saturating_sub(response_bytes));
         let remote = match tiering.read(partition, &ReadRequest { max_bytes, ..*request }) {
             Ok(remote) => remote,
             Err(code) => return self.error_read(target, code),
         };
+
         let mut read = Self::from_log_read(index, remote.result, None);
-        read.data.records = (!remote.records.is_empty()).then_some(remote.records);
+        read.data.records = if remote.records.is_empty() { None } else { Some(remote.records) };
         if read.has_records() && self.counting == Counting::OnRead {
             partition.count_read(read.bytes());
         }
+
+        // A watched session learns of the finished load as of any other change.
         match (remote.loading, &self.session_changes) {
             (Some(loading), Some(changes)) => {
                 let changes = Arc::clone(changes);

@@ -16,6 +16,7 @@ impl Fetch {
         if self.follower.is_some() {
             return Reply::Exempt(self.encode(reads));
         }
+
         match self.broker.quotas.fetched(&self.call.origin, || reads.iter().map(PartitionRead::bytes).sum()) {
             Share::Whole(0) => Reply::Send(self.encode(reads)),
             Share::Whole(throttle_ms) => Reply::Held(Some(self.encode(reads)), throttle_ms),
@@ -33,59 +34,72 @@ impl Fetch {
             }
             mode => mode.session_id(),
         };
+
         let mut encoder = FetchEncoder::new(self.call.version, self.call.correlation_id, session_id);
         encoder.topic_count(0);
         encoder.finish(Vec::new())
     }
 
-    /// Encodes the response, omitting partitions that are unchanged in an incremental session.
-    fn encode(&self, reads: Vec<PartitionRead>) -> Response {
-        let version = self.call.version;
-        let mut kept: Vec<(&Target, PartitionRead)> = Vec::with_capacity(reads.len());
-        {
-            let mut locked = self.session.as_ref().map(|session| session.lock_session());
-            let mut session = locked.as_mut().and_then(|open| Some(&mut open.as_mut()?.session));
-            if let Some(session) = &mut session {
-                let targets = self.targets.iter().zip(&reads);
-                session.settle(targets.map(|(target, read)| (target.slot, read.outcome(target))));
+    /// Records the reads in the session and the replication throttle, and returns those that the response includes. An
+    /// incremental session omits the partitions that are unchanged.
+    fn select_for_response(&self, reads: Vec<PartitionRead>) -> Vec<(&Target, PartitionRead)> {
+        let mut selected = Vec::with_capacity(reads.len());
+
+        let mut locked = self.session.as_ref().map(|session| session.lock_session());
+        let mut session = locked.as_mut().and_then(|open| Some(&mut open.as_mut()?.session));
+        if let Some(session) = &mut session {
+            let targets = self.targets.iter().zip(&reads);
+            session.settle(targets.map(|(target, read)| (target.slot, read.outcome(target))));
+        }
+
+        for (target, read) in self.targets.iter().zip(reads) {
+            if target.throttled
+                && let Some(slice) = &read.records
+            {
+                let throttle = &self.broker.replication.throttles().leader;
+                throttle.lock().record(slice.len as u64, TimestampMs::steady());
             }
-            for (target, read) in self.targets.iter().zip(reads) {
-                let must_send = read.has_records() || read.has_urgent_fields();
-                let code = ErrorCode::from_code(read.data.error_code);
-                let hw = read.data.high_watermark;
-                let start = read.data.log_start_offset;
-                if let (true, Some(slice)) = (target.throttled, &read.records) {
-                    let throttle = &self.broker.replication.throttles().leader;
-                    throttle.lock().record(slice.len as u64, TimestampMs::steady());
-                }
-                let state = PartitionFetchStatus { error: code, high_watermark: hw, log_start: start };
-                let planned = (target.slot, &target.key);
-                if session.as_mut().is_none_or(|session| session.must_respond(self.mode, planned, must_send, state)) {
-                    kept.push((target, read));
-                }
+
+            let must_send = read.has_records() || read.has_urgent_fields();
+            let status = PartitionFetchStatus {
+                error: ErrorCode::from_code(read.data.error_code),
+                high_watermark: read.data.high_watermark,
+                log_start: read.data.log_start_offset,
+            };
+            let planned = (target.slot, &target.key);
+            if session.as_mut().is_none_or(|session| session.must_respond(self.mode, planned, must_send, status)) {
+                selected.push((target, read));
             }
         }
-        let mut encoder = FetchEncoder::new(version, self.call.correlation_id, self.mode.session_id());
-        let nodes = self.endpoints(&kept);
-        let same = |a: &(&Target, PartitionRead), b: &(&Target, PartitionRead)| {
-            a.0.key.topic_id == b.0.key.topic_id && a.0.key.topic == b.0.key.topic
+        selected
+    }
+
+    /// Encodes the response, and counts its records as traffic.
+    fn encode(&self, reads: Vec<PartitionRead>) -> Response {
+        let selected = self.select_for_response(reads);
+        let mut encoder = FetchEncoder::new(self.call.version, self.call.correlation_id, self.mode.session_id());
+        let nodes = self.endpoints(&selected);
+
+        let is_same_topic = |(a, _): &(&Target, PartitionRead), (b, _): &(&Target, PartitionRead)| {
+            a.key.topic_id == b.key.topic_id && a.key.topic == b.key.topic
         };
-        encoder.topic_count(kept.chunk_by(same).count());
+        encoder.topic_count(selected.chunk_by(is_same_topic).count());
         let mut has_failed = false;
-        for topic in kept.chunk_by(same) {
-            let key = &topic[0].0.key;
-            encoder.begin_topic(&key.topic, key.topic_id, topic.len());
+        for topic in selected.chunk_by(is_same_topic) {
+            let (first, _) = &topic[0];
+            encoder.begin_topic(&first.key.topic, first.key.topic_id, topic.len());
             let mut bytes = 0;
             let mut hosted = None;
             for (target, read) in topic {
                 let partition = target.partition.as_ref().ok();
-                match partition
-                    .zip(read.records.as_ref())
-                    .and_then(|(partition, slice)| partition.bytes_in_memory(slice))
+                if let (Some(partition), Some(slice)) = (partition, &read.records)
+                    && let Some(records) = partition.bytes_in_memory(slice)
                 {
-                    Some(records) => encoder.partition_with(&read.data, Some(Chunk::Bytes(records))),
-                    None => encoder.partition(&read.data, read.records.as_ref()),
+                    encoder.partition_with(&read.data, Some(Chunk::Bytes(records)));
+                } else {
+                    encoder.partition(&read.data, read.records.as_ref());
                 }
+
                 if self.counting == Counting::OnResponse
                     && read.has_records()
                     && let Some(partition) = partition
@@ -97,15 +111,21 @@ impl Fetch {
                 hosted = hosted.or(partition);
             }
             encoder.end_topic();
-            if let Some(partition) = hosted.filter(|_| self.follower.is_none()) {
+
+            // The name comes from a partition, because the request may have only the topic's id.
+            if self.follower.is_none()
+                && let Some(partition) = hosted
+            {
                 self.meter.count_topic(&partition.name().topic, 0, bytes);
             }
         }
+
         if self.follower.is_some() {
             self.broker.metrics.replicated(encoder.record_bytes());
         } else if self.counting != Counting::Never {
             self.broker.metrics.fetched(encoder.record_bytes());
         }
+
         let mut response = encoder.finish(nodes);
         if has_failed {
             response.mark_failed();
@@ -113,12 +133,13 @@ impl Fetch {
         response
     }
 
-    fn endpoints(&self, kept: &[(&Target, PartitionRead)]) -> Vec<NodeEndpoint> {
+    /// Returns the addresses of the leaders that the response names (KIP-951).
+    fn endpoints(&self, selected: &[(&Target, PartitionRead)]) -> Vec<NodeEndpoint> {
         let mut nodes: Vec<NodeEndpoint> = Vec::new();
-        for (_, read) in kept {
+        for (_, read) in selected {
             let node_id = read.data.current_leader.leader_id;
             if node_id >= 0
-                && nodes.iter().all(|n| n.node_id != node_id)
+                && nodes.iter().all(|node| node.node_id != node_id)
                 && let Some((host, port, rack)) = self.broker.endpoint_of(node_id, &self.call.origin.listener)
             {
                 nodes.push(NodeEndpoint { node_id, host, port, rack });

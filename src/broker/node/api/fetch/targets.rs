@@ -1,6 +1,5 @@
 //! Authorizes the partitions of a fetch and looks them up. This is the only place where a fetch gets a partition to read.
 
-use super::super::fetch_replicas::FetchingFollower;
 use super::{FETCH_BY_ID, Fetch, Target};
 use logbus_model::acl::{Operation, ResourceType};
 use logbus_model::{ErrorCode, Offset};
@@ -18,9 +17,12 @@ impl Fetch {
             }
             return plan.into_iter().map(|planned| self.target(planned)).collect();
         }
+
+        // A follower needs ClusterAction. ACLs on the topics do not replace it.
         if self.follower.is_some() {
             return plan.into_iter().map(|planned| denied(planned, ErrorCode::TopicAuthorizationFailed)).collect();
         }
+
         let image = self.broker.metadata.peek();
         let authorize = |key: &FetchKey| {
             if self.call.version >= FETCH_BY_ID {
@@ -29,6 +31,7 @@ impl Fetch {
                 permissions.check(Operation::Read, ResourceType::Topic, &key.topic)
             }
         };
+
         let mut targets: Vec<Target> = Vec::with_capacity(plan.len());
         let mut authorized = Err(ErrorCode::TopicAuthorizationFailed);
         for planned in plan {
@@ -47,34 +50,37 @@ impl Fetch {
 
     /// Looks up the partition, the high watermark that a follower last received, and whether replication is throttled.
     fn target(&self, planned: Planned) -> Target {
-        let Planned { key, want, slot, told: reported, is_fresh } = planned;
+        let Planned { key, want: params, slot, told: sent_high_watermark, is_fresh } = planned;
         let partition = if self.call.version >= FETCH_BY_ID {
             self.broker.replicas.by_id(key.topic_id, key.partition)
         } else {
             self.broker.replicas.by_name(&key.topic, key.partition)
         };
+
         // Watch before reading, so that no later append is missed.
         match (&self.session_changes, &partition, self.follower) {
             (Some(session_changes), Ok(partition), Some(_)) if is_fresh => partition.watch(session_changes, slot),
             (Some(session_changes), Ok(partition), None) => partition.watch_once(session_changes, slot),
             _ => {}
         }
-        let is_throttled =
-            |follower: FetchingFollower| partition.as_ref().is_ok_and(|p| p.is_leader_throttled(follower.id()));
-        let throttled = self.follower.is_some_and(is_throttled);
-        let reported = match (self.follower, self.mode) {
+
+        let throttled = match (self.follower, &partition) {
+            (Some(follower), Ok(partition)) => partition.is_leader_throttled(follower.id()),
+            _ => false,
+        };
+        let sent_high_watermark = match (self.follower, self.mode) {
             // A follower without a session gets a new high watermark only together with records.
             (Some(_), FetchMode::Sessionless) => Offset(i64::MAX),
-            _ => reported.map_or(Offset::NONE, Offset),
+            _ => sent_high_watermark.map_or(Offset::NONE, Offset),
         };
-        Target { key, want, slot, partition, sent_high_watermark: reported, preferred: None, throttled, denied: false }
+        Target { key, params, slot, partition, sent_high_watermark, preferred: None, throttled, denied: false }
     }
 }
 
 fn denied(Planned { key, want, slot, .. }: Planned, code: ErrorCode) -> Target {
     Target {
         key,
-        want,
+        params: want,
         slot,
         partition: Err(code),
         sent_high_watermark: Offset::NONE,

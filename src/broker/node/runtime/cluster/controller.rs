@@ -112,6 +112,7 @@ impl Controller {
         // 500 ms with the default session timeout.
         let heartbeat_wait = Duration::from_millis(settings.session_timeout_ms.unsigned_abs() / 18);
         let times: Arc<ControllerTimes> = Arc::default();
+
         let event_loop = EventLoop {
             times: Arc::clone(&times),
             jobs: jobs.downgrade(),
@@ -126,6 +127,7 @@ impl Controller {
             proposals: Arc::default(),
             last_proposal: None,
         };
+
         #[allow(clippy::disallowed_methods)] // the public signature has tokio's handle
         let task = tokio::spawn(run(event_loop, queue));
         (Controller { jobs, metadata, quorum, times, node_id, heartbeat_wait, token_secret: None }, task)
@@ -156,22 +158,24 @@ impl Controller {
             let Decision { records, answer } = decide(active, now)?;
             Ok(Decision { records, answer: Box::new(answer) as AnyAnswer })
         });
+
         let ControllerReply { answer, offset } = self.execute_boxed(command).await?;
         Ok(ControllerReply { answer: *answer.downcast().expect("a reply has the type of its command"), offset })
     }
 
     /// The part of [`Controller::execute`] that is compiled once for all commands.
     async fn execute_boxed(&self, decide: Command) -> Result<ControllerReply<AnyAnswer>, Refusal> {
-        let (send, receive) = oneshot::channel();
+        let (reply_sender, reply_receiver) = oneshot::channel();
         let enqueued = Instant::now();
         let job: Job = Box::new(move |event_loop| {
             let started = Instant::now();
             event_loop.times.queue.add(started - enqueued);
-            event_loop.process(decide, send);
+            event_loop.process(decide, reply_sender);
             event_loop.times.decision.add(started.elapsed());
         });
+
         self.jobs.send(job).await.map_err(|_| stopped())?;
-        let reply = receive.await.map_err(|_| stopped())??;
+        let reply = reply_receiver.await.map_err(|_| stopped())??;
         self.metadata.wait_published(reply.offset).await;
         Ok(reply)
     }
@@ -193,7 +197,8 @@ impl Controller {
     /// # Errors
     /// `NOT_CONTROLLER`, `STALE_BROKER_EPOCH`, `BROKER_ID_NOT_REGISTERED`.
     pub async fn allocate_producer_ids(&self, broker: BrokerId, epoch: i64) -> Result<ProducerIdBlock, Refusal> {
-        self.execute(move |active, _| allocate_producer_ids(&active.ctx(), broker, epoch)).await.map(|a| a.answer)
+        let reply = self.execute(move |active, _| allocate_producer_ids(&active.ctx(), broker, epoch)).await?;
+        Ok(reply.answer)
     }
 
     /// Registers a broker and returns its broker epoch.
@@ -206,11 +211,12 @@ impl Controller {
             let next = active.tip.offset().next();
             let decision =
                 register_broker(&active.ctx(), &active.sessions, &active.settings.cluster_id, &request, next, now)?;
+
             active.sessions.remove(id);
             active.sessions.touch(id, true, Offset::NONE, now);
             Ok(decision)
         });
-        pending.await.map(|a| a.answer)
+        pending.await.map(|reply| reply.answer)
     }
 
     /// Handles a broker heartbeat.
@@ -231,24 +237,28 @@ impl Controller {
         let id = BrokerId(request.broker_id);
         let epoch = request.broker_epoch;
         let broker_offset = request.current_metadata_offset;
+
         let pending = self.execute(move |active, now| {
             let is_comparable = reports_without_elr || active.tip.features().level(ELR_FEATURE) > 0;
             let log_infos = if is_comparable { log_infos } else { None };
             active.recovery.report(&active.tip, id, epoch, log_infos, now);
+
             let end = active.tip.offset().next();
             let ctx = Context { image: &active.tip, rules: &*active.rules, defaults: active.settings.defaults };
             broker_heartbeat(&ctx, &mut active.sessions, &request, end, now)
         });
+
         let mut pending = std::pin::pin!(pending);
         if let Ok(result) = tokio::time::timeout(self.heartbeat_wait, &mut pending).await {
-            return result.map(|a| a.answer);
+            return result.map(|reply| reply.answer);
         }
+
         // A broker sends no heartbeat while it waits for this response, so its session would expire behind a slow commit.
         // It gets its committed state now, and any change with a later heartbeat.
         let fenced = self.metadata.peek().broker(id).filter(|broker| broker.epoch == epoch).map(|broker| broker.fenced);
         match fenced {
             Some(fenced) => Ok(HeartbeatReply { caught_up: broker_offset >= epoch, fenced, should_shut_down: false }),
-            None => pending.await.map(|a| a.answer),
+            None => pending.await.map(|reply| reply.answer),
         }
     }
 
@@ -267,7 +277,8 @@ impl Controller {
 }
 
 fn seed() -> u64 {
-    Uuid::random().0 as u64
+    let Uuid(random) = Uuid::random();
+    random as u64
 }
 
 fn stopped() -> Refusal {
@@ -287,10 +298,15 @@ fn not_controller(leader: Option<BrokerId>) -> Refusal {
 /// With `padded`, a NoOpRecord goes first. A snapshot may end before any command, and Apache Kafka's controller cannot
 /// start from a snapshot that is directly followed by a BeginTransactionRecord.
 fn wrap_in_transaction(records: Vec<MetadataRecord>, padded: bool) -> impl Iterator<Item = MetadataRecord> {
-    let many = records.len() > 1;
-    let begin = many.then(|| MetadataRecord::BeginTransactionRecord(BeginTransactionRecord::default()));
-    let end = many.then(|| MetadataRecord::EndTransactionRecord(EndTransactionRecord::default()));
-    let padding = padded.then(|| MetadataRecord::NoOpRecord(NoOpRecord::default()));
+    let padding = if padded { Some(MetadataRecord::NoOpRecord(NoOpRecord::default())) } else { None };
+    let (begin, end) = if records.len() > 1 {
+        let begin = MetadataRecord::BeginTransactionRecord(BeginTransactionRecord::default());
+        let end = MetadataRecord::EndTransactionRecord(EndTransactionRecord::default());
+        (Some(begin), Some(end))
+    } else {
+        (None, None)
+    };
+
     padding.into_iter().chain(begin).chain(records).chain(end)
 }
 

@@ -161,7 +161,8 @@ fn last_used(session: &SessionChanges) -> TimestampMs {
 
 /// Returns a random positive session ID. The cache resolves the rare collision.
 fn fresh_session_id() -> i32 {
-    ((Uuid::random().0 as u32) & 0x7fff_ffff).max(1) as i32
+    let Uuid(random) = Uuid::random();
+    (random as u32 & 0x7fff_ffff).max(1) as i32
 }
 
 #[cfg(test)]

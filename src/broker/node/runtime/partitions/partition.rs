@@ -233,10 +233,12 @@ impl Partition {
             LogPresence::OnDisk(unopened) => Some(Box::new(unopened)),
         };
         let unopened_after_crash = unopened.as_ref().is_some_and(|unopened| !unopened.spec.clean_shutdown);
+
         let mut log = PartitionLog::new(Arc::clone(&home.log_dir), name.clone(), Arc::clone(&config.log), Offset::ZERO);
         log.set_compacted(config.compaction.is_some());
         let condition = if unopened.is_some() { Condition::Unopened } else { Condition::Online };
-        let current = ArcSwap::new(Arc::clone(&config));
+        let shared_config = ArcSwap::new(Arc::clone(&config));
+
         let mut inner = Inner {
             log,
             state,
@@ -259,6 +261,7 @@ impl Partition {
         if inner.unopened.is_none() {
             inner.init_state(TimestampMs::steady());
         }
+
         Partition {
             name,
             topic_id,
@@ -269,7 +272,7 @@ impl Partition {
             opening: Mutex::new(()),
             syncing: Mutex::new(()),
             gathered: Condvar::new(),
-            config: current,
+            config: shared_config,
             combiner: Combiner::default(),
             timestamp_trust: TimestampTrust::default(),
             inner: Mutex::new(inner),
@@ -312,6 +315,7 @@ impl Partition {
             if inner.unopened.is_none() {
                 return inner;
             }
+
             drop(inner);
             run_blocking(|| self.open());
         }
@@ -367,13 +371,14 @@ impl Partition {
     pub fn go_offline_with(&self, error: ErrorCode) {
         let is_removed = error != ErrorCode::KafkaStorageError;
         let before = self.condition.apply(if is_removed { Event::Removed } else { Event::DiskFailed });
+
         // Wait for a concurrent open, because the log's files may be renamed after this call.
-        let _opened = is_removed.then(|| self.opening.lock());
+        let _opening = if is_removed { Some(self.opening.lock()) } else { None };
         if !before.is_offline() || is_removed {
             // Appends check the flag under this lock, so all current waiters are failed and no new ones can be added.
             let mut inner = self.inner.lock();
             inner.waiters.fail(error);
-            if let Some(log) = inner.log.made_mut().filter(|_| is_removed) {
+            if is_removed && let Some(log) = inner.log.made_mut() {
                 // Maintenance tasks that still hold the partition would otherwise write to its files by path.
                 log.retire();
             }
@@ -416,17 +421,21 @@ impl Partition {
             inner.state.assign(assignment, Offset::ZERO, now);
             return Ok(());
         }
+
+        // A new leader reports the committed records that its log lacks before its epoch begins.
         if !was_leader && inner.state.leads_in(&assignment) && !self.is_offline() {
             let lost_end = inner.log.made().map_or(Offset::ZERO, Log::lost_end);
             if let Err(error) = self.lead_with_what_remains(&mut inner, lost_end, &assignment) {
                 self.on_storage_error_locked(&mut inner, &error);
             }
         }
+
         let end = inner.log.end_offset();
         let assigned = inner.state.assign(assignment, end, now);
         if assigned == Assigned::Leads {
             inner.log.begin_epoch(epoch)?;
         }
+
         if was_leader && !inner.state.is_leader() {
             inner.waiters.fail(ErrorCode::NotLeaderOrFollower);
         } else if matches!(assigned, Assigned::Leads | Assigned::Follows) {
@@ -444,6 +453,7 @@ impl Partition {
         self.config.store(Arc::clone(&config));
         let lowers_min_isr = config.min_insync < inner.config.min_insync;
         inner.config = config;
+
         if lowers_min_isr && inner.unopened.is_none() && !self.is_offline() {
             inner.maybe_advance_high_watermark(0, TimestampMs::steady());
             self.mark_active(&mut inner);

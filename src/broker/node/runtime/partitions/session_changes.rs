@@ -58,6 +58,7 @@ impl SessionChanges {
         if !std::mem::replace(&mut changed.listed[slot], true) {
             changed.slots.push(slot);
         }
+
         if wakes && !std::mem::replace(&mut changed.has_woken, true) {
             drop(changed);
             self.woken.notify_one();
@@ -69,7 +70,9 @@ impl SessionChanges {
         let mut changed = self.changed.lock();
         let slots = std::mem::take(&mut changed.slots);
         changed.has_woken = false;
-        slots.iter().for_each(|slot| changed.listed[*slot] = false);
+        for &slot in &slots {
+            changed.listed[slot] = false;
+        }
         slots
     }
 

@@ -51,6 +51,7 @@ impl Active {
         if records.iter().any(|record| matches!(record, MetadataRecord::ClientQuotaRecord(_))) {
             self.mutations.changed();
         }
+
         let offset = self.tip.offset() + i64::from(padded) + offsets_taken(records.len());
         self.tip = next.at(LogPosition { offset, epoch: self.epoch });
         Ok(())
@@ -113,7 +114,8 @@ impl EventLoop {
         let command: Command = Box::new(move |active, _| {
             Ok(Decision { records: decide(active).records, answer: Box::new(()) as AnyAnswer })
         });
-        self.process(command, oneshot::channel().0);
+        let (reply, _) = oneshot::channel();
+        self.process(command, reply);
     }
 
     /// Runs a command and stages its records. `reply` receives the result once they are committed.
@@ -127,6 +129,7 @@ impl EventLoop {
             let _ = reply.send(Err(not_controller(leader)));
             return;
         };
+
         let decision = match decide(active, TimestampMs::steady()) {
             Ok(decision) => decision,
             Err(refusal) => {
@@ -134,6 +137,7 @@ impl EventLoop {
                 return;
             }
         };
+
         let Decision { records, answer: response } = decision;
         // No snapshot precedes the records that bootstrap the cluster.
         let padded = records.len() > 1 && active.tip.features().metadata_version() > 0;
@@ -142,6 +146,7 @@ impl EventLoop {
             let _ = reply.send(Err(ErrorCode::UnknownServerError.into()));
             return;
         }
+
         let finish: CommitCallback = Box::new(move |result| {
             let _ = reply.send(result.map(|offset| ControllerReply { answer: response, offset }));
         });
@@ -160,9 +165,10 @@ impl EventLoop {
                 self.finish_after_last_proposal(active.epoch, staged.finish);
                 continue;
             }
-            let level = active.tip.features().metadata_version();
+
+            let metadata_version = active.tip.features().metadata_version();
             let values = wrap_in_transaction(staged.records, staged.padded)
-                .map(|r| r.to_value(record_version(&r, level)))
+                .map(|record| record.to_value(record_version(&record, metadata_version)))
                 .collect();
             match self.quorum.propose(active.epoch, values).await {
                 Ok(committed) => {
@@ -175,12 +181,14 @@ impl EventLoop {
                         times.commit.add(proposed.elapsed());
                         Ok(offset)
                     });
+
                     let (outcome, last_proposal) = watch::channel(None);
                     self.last_proposal = Some(last_proposal);
                     let finish: CommitCallback = Box::new(move |result| {
                         outcome.send_replace(Some(result.clone()));
                         (staged.finish)(result);
                     });
+
                     drop(logbus_tasks::spawn(await_commit(committed, staged.end, finish, proposals)));
                 }
                 Err(error) => {
@@ -191,8 +199,8 @@ impl EventLoop {
         }
     }
 
-    /// Responds to a command without records once everything proposed before it is committed. The tip's offset cannot
-    /// tell when that is, because the quorum writes voter changes between the controller's records.
+    /// Responds to a command without records once everything proposed before it is committed. The tip's offset does
+    /// not show when that is, because the quorum writes voter changes between the controller's records.
     fn finish_after_last_proposal(&self, epoch: LeaderEpoch, finish: CommitCallback) {
         let published = self.metadata.peek().offset();
         let Some(mut last) = self.last_proposal.clone() else { return finish(Ok(published)) };
@@ -200,10 +208,11 @@ impl EventLoop {
         if let Some(result) = outcome {
             return finish(result.map(|offset| offset.max(published)));
         }
+
         let mut leadership = self.quorum.leadership();
         logbus_tasks::spawn(async move {
             let outcome = async { last.wait_for(Option::is_some).await.ok().and_then(|outcome| outcome.clone()) };
-            let deposed = async { leadership.wait_for(|now| now.epoch != epoch).await.map(drop) };
+            let deposed = async { leadership.wait_for(|current| current.epoch != epoch).await.map(drop) };
             let result = tokio::select! {
                 outcome = outcome => outcome,
                 _ = deposed => None,
@@ -226,9 +235,9 @@ impl EventLoop {
         }
     }
 
-    fn resign(&mut self, why: &ProposeError) {
+    fn resign(&mut self, reason: &ProposeError) {
         if self.active.take().is_some() {
-            tracing::info!("no longer the active controller: {why}");
+            tracing::info!("no longer the active controller: {reason}");
         }
     }
 
@@ -236,14 +245,15 @@ impl EventLoop {
     fn handle_leadership_change(&mut self, leadership: Leadership) {
         let is_active = self.active.as_ref().is_some_and(|active| active.epoch == leadership.epoch);
         if !leadership.active {
-            let me = BrokerId(self.settings.registration.controller_id);
-            self.predecessor = leadership.leader.filter(|id| *id != me).or(self.predecessor);
+            let own_id = BrokerId(self.settings.registration.controller_id);
+            self.predecessor = leadership.leader.filter(|id| *id != own_id).or(self.predecessor);
             if self.active.is_some() {
                 self.active = None;
                 tracing::info!(epoch = leadership.epoch.get(), "no longer the active controller");
             }
             return;
         }
+
         if is_active {
             return;
         }
@@ -257,14 +267,16 @@ impl EventLoop {
             }
             return;
         }
+
         self.proposals.lost.store(false, Ordering::Release);
         self.last_proposal = None;
         let mut tip = (*self.metadata.image()).clone();
-        let open = self.quorum.open_transaction();
-        if let Some(end) = open {
+        let open_transaction = self.quorum.open_transaction();
+        if let Some(end) = open_transaction {
             // The image excludes the open transaction, but the log continues after the transaction's records.
             tip = tip.at(LogPosition { offset: end, epoch: leadership.epoch });
         }
+
         let mut sessions = BrokerSessions::new(self.settings.session_timeout_ms);
         let started = TimestampMs::steady();
         // Give every unfenced broker a full session to find the new controller. This includes this node, which may no
@@ -272,6 +284,7 @@ impl EventLoop {
         for broker in tip.brokers().filter(|broker| !broker.fenced) {
             sessions.expect(broker.id, broker.fenced, started);
         }
+
         let settings = self.settings.clone();
         let rules = Arc::clone(&self.rules);
         let tasks = periodic_tasks::tasks(&*rules, started);
@@ -280,8 +293,9 @@ impl EventLoop {
         self.active =
             Some(Active { epoch: leadership.epoch, tip, sessions, recovery, tasks, mutations, settings, rules });
         tracing::info!(epoch = leadership.epoch.get(), "became the active controller");
-        if open.is_some() {
-            tracing::warn!("aborting a metadata transaction that the previous controller left open");
+
+        if open_transaction.is_some() {
+            tracing::warn!("aborting a metadata transaction that the previous controller left open_transaction");
             self.process_own(|_| activation::abort_transaction());
         }
         self.process_own(|active| activation::activation(active));
@@ -296,14 +310,15 @@ pub(super) async fn run(mut event_loop: EventLoop, mut queue: mpsc::Receiver<Job
     let mut leadership = event_loop.quorum.leadership();
     let proposals = Arc::clone(&event_loop.proposals);
     loop {
-        let now = *leadership.borrow_and_update();
+        let current = *leadership.borrow_and_update();
         if event_loop.proposals.lost.load(Ordering::Acquire) {
             event_loop.resign(&ProposeError::Lost);
         }
-        event_loop.handle_leadership_change(now);
+        event_loop.handle_leadership_change(current);
         event_loop.run_unclean_recovery();
         event_loop.propose().await;
         event_loop.share_published_image();
+
         let deadline = event_loop.next_deadline();
         let timer: Pin<Box<dyn Future<Output = ()> + Send>> = match deadline {
             Some(wait) => Box::pin(tokio::time::sleep(wait)),
@@ -332,6 +347,7 @@ pub(super) async fn run(mut event_loop: EventLoop, mut queue: mpsc::Receiver<Job
 async fn await_commit(committed: Committed, expected: Offset, finish: CommitCallback, proposals: Arc<Proposals>) {
     let result = committed.await;
     proposals.complete(result.is_ok());
+
     if let Ok(offset) = result
         && offset < expected
     {

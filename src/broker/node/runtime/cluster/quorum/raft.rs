@@ -305,17 +305,20 @@ impl Quorum for RaftQuorum {
         values: Vec<Bytes>,
     ) -> Pin<Box<dyn Future<Output = Result<Committed, ProposeError>> + Send + 'a>> {
         Box::pin(async move {
-            let now = *self.leadership.borrow();
-            if now.leader != Some(self.node_id) || now.epoch != epoch {
+            let leadership = *self.leadership.borrow();
+            if leadership.leader != Some(self.node_id) || leadership.epoch != epoch {
                 return Err(ProposeError::NotLeader);
             }
+
             let timestamp = self.next_timestamp();
             let count = values.len();
             let values =
                 values.into_iter().map(move |bytes| Value { timestamp, bytes: bytes.into(), is_kraft_version: false });
             let mut results =
-                self.raft.client_write_many(values).await.map_err(|e| ProposeError::Stopped(e.to_string()))?;
+                self.raft.client_write_many(values).await.map_err(|error| ProposeError::Stopped(error.to_string()))?;
             self.channels.stats().count_appended(count as u64);
+
+            // The records have their place in the log. Each is reported separately when it is committed.
             let committed: Committed = Box::pin(async move {
                 let mut last = None;
                 for _ in 0..count {
@@ -345,7 +348,8 @@ impl Quorum for RaftQuorum {
     }
 
     fn summoned(&self) -> watch::Receiver<bool> {
-        watch::channel(false).1
+        let (_, never_summoned) = watch::channel(false);
+        never_summoned
     }
 
     fn change_voters(

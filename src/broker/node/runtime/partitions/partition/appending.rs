@@ -2,11 +2,13 @@
 
 use std::sync::Arc;
 
+use bytes::Bytes;
+use parking_lot::MutexGuard;
+
 use super::batched_append::{QueuedBatch, to_append};
 use super::combine::{Combiner, CombinerGuard};
 use super::{Appended, Inner, Partition, Produced};
 use crate::runtime::storage::page_cache::REPORT_BYTES;
-use bytes::Bytes;
 use logbus_client::PLAN_TOPIC;
 use logbus_log::AppendError;
 use logbus_log::producers::{AppendOrigin, ProducerRefusal};
@@ -16,7 +18,6 @@ use logbus_state::partition::Acks;
 use logbus_state::produce::{AcceptedBatch, ProduceRefusal, TransactionTerms, validate_with_record_limit};
 use logbus_tiering::METADATA_TOPIC;
 use logbus_wire::batch::BatchHeader;
-use parking_lot::MutexGuard;
 
 impl Partition {
     /// Appends a producer's batch, or queues it for the task that is currently appending. No worker blocks while
@@ -60,6 +61,8 @@ impl Partition {
         now: TimestampMs,
     ) -> Result<Produced, ProduceRefusal> {
         self.check_online().map_err(|code| ProduceRefusal::new(code, ""))?;
+
+        // Validation reads the whole batch, so it happens before any lock is taken.
         let batch = {
             let config = self.config.load();
             let mut batch = validate_with_record_limit(records, &config.produce, max_record_bytes, api_version, now)?;
@@ -67,8 +70,9 @@ impl Partition {
             self.timestamp_trust.correct(&mut batch, config.produce.decompressed_limit);
             batch
         };
+
         match self.combiner.try_acquire() {
-            Some(turn) => self.append_as_combiner(turn, &batch, acks, now).map(Produced::Now),
+            Some(guard) => self.append_as_combiner(guard, &batch, acks, now).map(Produced::Now),
             None => self.enqueue(batch, acks, now),
         }
     }
@@ -76,7 +80,7 @@ impl Partition {
     /// Appends a batch, and then the batches that other tasks queued in the meantime.
     pub(super) fn append_as_combiner(
         self: &Arc<Self>,
-        turn: CombinerGuard<QueuedBatch, &Combiner<QueuedBatch>>,
+        guard: CombinerGuard<QueuedBatch, &Combiner<QueuedBatch>>,
         batch: &AcceptedBatch,
         acks: Acks,
         now: TimestampMs,
@@ -84,12 +88,14 @@ impl Partition {
         let mut inner = self.inner.lock();
         let outcome = self.validate_and_append(&mut inner, batch, acks, now);
         self.notify_flusher(inner);
-        if let Some(turn) = turn.release() {
-            self.append_queued(turn);
+
+        if let Some(guard) = guard.release() {
+            self.append_queued(guard);
         }
         outcome
     }
 
+    /// Checks the leadership, the ISR size, the free space and the transaction, and then appends a producer's batch.
     pub(super) fn validate_and_append(
         &self,
         inner: &mut Inner,
@@ -99,22 +105,23 @@ impl Partition {
     ) -> Result<Appended, ProduceRefusal> {
         let reject = |code: ErrorCode| ProduceRefusal::new(code, "");
         self.check_online().map_err(reject)?;
+
         let validated = inner.state.validate_append(acks, inner.config.min_insync).map_err(|code| inner.refusal(code));
-        match validated.and_then(|epoch| self.check_free_space().map(|()| epoch)) {
-            Ok(epoch) => {
-                inner.check_txn_verified(batch).map_err(reject)?;
-                self.append(inner, batch, epoch, acks, AppendOrigin::Client, now).inspect_err(|refusal| {
-                    // This append found the disk full.
-                    if refusal.code == ErrorCode::KafkaStorageError && self.home.load().room.is_full() {
-                        inner.record_rejected(&batch.header, refusal.code);
-                    }
-                })
-            }
+        let epoch = match validated.and_then(|epoch| self.check_free_space().map(|()| epoch)) {
+            Ok(epoch) => epoch,
             Err(refusal) => {
                 inner.record_rejected(&batch.header, refusal.code);
-                Err(refusal)
+                return Err(refusal);
             }
-        }
+        };
+        inner.check_txn_verified(batch).map_err(reject)?;
+
+        self.append(inner, batch, epoch, acks, AppendOrigin::Client, now).inspect_err(|refusal| {
+            // This append found the disk full.
+            if refusal.code == ErrorCode::KafkaStorageError && self.home.load().room.is_full() {
+                inner.record_rejected(&batch.header, refusal.code);
+            }
+        })
     }
 
     /// Rejects records while the disk is full. The remaining space is kept for metadata and for operations that free
@@ -139,6 +146,7 @@ impl Partition {
         home.room.mark_full(&home.log_dir);
         home.room.turned_away(self.key());
         self.background.maintenance.append_rejected();
+
         let message = format!(
             "The disk of {} is full. To resume producing, delete topics or old records, or grow the disk.",
             home.log_dir.display()
@@ -151,6 +159,7 @@ impl Partition {
     pub(super) fn notify_flusher(self: &Arc<Self>, mut inner: MutexGuard<'_, Inner>) {
         let announcement = inner.commits.announce();
         drop(inner);
+
         match announcement {
             Announcement::Nobody => {}
             Announcement::Flusher => self.home.load().flusher.submit(Arc::clone(self)),
@@ -158,6 +167,7 @@ impl Partition {
         }
     }
 
+    /// Writes one validated batch to the log, and returns what its response must wait for.
     pub(super) fn append(
         &self,
         inner: &mut Inner,
@@ -168,17 +178,22 @@ impl Partition {
         now: TimestampMs,
     ) -> Result<Appended, ProduceRefusal> {
         self.ensure_topic_id(inner).map_err(|failure| self.to_produce_error(inner, AppendError::Log(failure)))?;
-        let (one, options) = to_append(batch, origin);
-        let needs_sync = origin == AppendOrigin::Coordinator && self.has_synced_transaction(&[one]);
+
+        let (log_batch, options) = to_append(batch, origin);
+        let needs_sync = origin == AppendOrigin::Coordinator && self.has_synced_transaction(&[log_batch]);
         let flush_messages = if needs_sync { Some(1) } else { inner.config.log.flush_messages };
-        let info =
-            inner.log.append(&[one], epoch, now, &options).map_err(|error| self.to_produce_error(inner, error))?;
+        let info = inner
+            .log
+            .append(&[log_batch], epoch, now, &options)
+            .map_err(|error| self.to_produce_error(inner, error))?;
+
         inner.record_accepted(&batch.header);
         if origin == AppendOrigin::Client && !info.duplicate {
             inner.clients.get_or_insert_default().traffic.record_write(batch.bytes.len(), batch.header.record_count);
         }
         let must_wait = inner.register_append(&info, batch.bytes.len(), flush_messages);
         self.after_append(inner, batch.bytes.len())?;
+
         // Internal appends wait for the whole ISR, which already includes the local sync if one is required.
         let must_wait = must_wait && origin == AppendOrigin::Client;
         Ok(inner.appended(&info, batch.header.record_count, acks, must_wait))
@@ -190,6 +205,7 @@ impl Partition {
         self.report_appended_locked(inner, REPORT_BYTES)
             .map_err(|error| self.to_produce_error(inner, AppendError::Log(error)))?;
         inner.waiters.log_grew();
+
         // The time is only needed for follower lag, so skip reading the clock if there are no followers.
         let now = if inner.state.followers().is_empty() { TimestampMs::NONE } else { TimestampMs::steady() };
         inner.maybe_advance_high_watermark(bytes, now);
@@ -217,6 +233,7 @@ impl Partition {
     ) -> Result<Appended, ErrorCode> {
         self.check_online()?;
         let header = BatchHeader::parse(&batch).map_err(|_| ErrorCode::CorruptMessage)?;
+
         let mut inner = self.inner.lock();
         self.check_online()?;
         let min_insync = inner.config.min_insync;
@@ -240,10 +257,11 @@ impl Partition {
         let code = match &error {
             AppendError::Producer(refusal) => match refusal {
                 ProducerRefusal::OutOfOrderSequence { producer_id, expected, got } => {
-                    let rejected = inner.clients.as_deref_mut().map(|clients| &mut clients.rejected);
-                    let rejected = rejected
-                        .and_then(|rejected| rejected.explains(*producer_id, *expected, *got, TimestampMs::steady()));
-                    rejected.unwrap_or(ErrorCode::OutOfOrderSequenceNumber)
+                    // If the missing batch was rejected, this one gets the same error, so that both are retried.
+                    let earlier_error = inner.clients.as_deref_mut().and_then(|clients| {
+                        clients.rejected.explains(*producer_id, *expected, *got, TimestampMs::steady())
+                    });
+                    earlier_error.unwrap_or(ErrorCode::OutOfOrderSequenceNumber)
                 }
                 ProducerRefusal::InvalidProducerEpoch { .. } => ErrorCode::InvalidProducerEpoch,
                 ProducerRefusal::CoordinatorFenced { .. } => ErrorCode::TransactionCoordinatorFenced,
@@ -264,12 +282,8 @@ impl Inner {
     #[cold]
     pub(super) fn record_rejected(&mut self, header: &BatchHeader, code: ErrorCode) {
         if header.has_producer_id() {
-            self.clients.get_or_insert_default().rejected.note(
-                header.producer_id,
-                header.base_sequence,
-                code,
-                TimestampMs::steady(),
-            );
+            let rejected = &mut self.clients.get_or_insert_default().rejected;
+            rejected.note(header.producer_id, header.base_sequence, code, TimestampMs::steady());
         }
     }
 

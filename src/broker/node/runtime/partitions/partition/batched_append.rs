@@ -33,14 +33,23 @@ pub(super) struct QueuedBatch {
     done: oneshot::Sender<Result<Appended, ProduceRefusal>>,
 }
 
+/// A batch that a combined write has appended.
+struct WrittenBatch {
+    info: AppendInfo,
+    /// Whether its response must wait for a sync.
+    must_wait: bool,
+}
+
 /// Owns the partition, so that a spawned task can hold the combiner guard.
-struct OwnedCombiner(Arc<Partition>);
+struct OwnedCombiner {
+    partition: Arc<Partition>,
+}
 
 impl Deref for OwnedCombiner {
     type Target = Combiner<QueuedBatch>;
 
     fn deref(&self) -> &Combiner<QueuedBatch> {
-        &self.0.combiner
+        &self.partition.combiner
     }
 }
 
@@ -56,6 +65,7 @@ impl Partition {
         if batch.bytes.len() <= MAX_COPIED_BATCH {
             batch.bytes = Bytes::copy_from_slice(&batch.bytes);
         }
+
         let (done, appending) = oneshot::channel();
         match self.combiner.offer(QueuedBatch { batch, acks, now, done }) {
             Offered::Queued => Ok(Produced::Soon(appending)),
@@ -80,20 +90,23 @@ impl Partition {
                     let mut inner = self.inner.lock();
                     let outcomes = self.append_combined(&mut inner, &queued);
                     self.notify_flusher(inner);
+
                     for (QueuedBatch { done, .. }, outcome) in queued.drain(..outcomes.len()).zip(outcomes) {
                         // The receiver is dropped if the client has disconnected.
                         let _ = done.send(outcome);
                     }
                 }
+
                 match guard.release() {
                     None => return,
-                    Some(still) => guard = still,
+                    Some(still_held) => guard = still_held,
                 }
             }
+
             // Without a runtime, no task can be spawned, so continue here.
             if let Ok(runtime) = Handle::try_current() {
                 let partition = Arc::clone(self);
-                let guard = guard.transfer(OwnedCombiner(Arc::clone(self)));
+                let guard = guard.transfer(OwnedCombiner { partition: Arc::clone(self) });
                 #[allow(clippy::disallowed_methods)] // the produce path avoids the allocations of a boxed task
                 runtime.spawn(async move { partition.append_queued(guard) });
                 return;
@@ -108,24 +121,26 @@ impl Partition {
         if let Err(code) = self.check_online() {
             return queued.iter().map(|_| Err(reject(code))).collect();
         }
+
         let min_insync = inner.config.min_insync;
         let validate = |entry: &QueuedBatch| {
             let epoch = inner.state.validate_append(entry.acks, min_insync)?;
             inner.check_txn_verified(&entry.batch).map(|()| epoch)
         };
         let validated: Vec<_> = queued.iter().map(validate).collect();
+
         let written = match self.write_combined(inner, queued, &validated) {
             Ok(written) => written,
             Err(failure) => {
                 let failed = |validated: Result<_, ErrorCode>| validated.map_or_else(reject, |_| failure.clone());
                 let errors: Vec<ProduceRefusal> = validated.into_iter().map(failed).collect();
-                queued
-                    .iter()
-                    .zip(&errors)
-                    .for_each(|(entry, refusal)| inner.record_rejected(&entry.batch.header, refusal.code));
+                for (entry, refusal) in queued.iter().zip(&errors) {
+                    inner.record_rejected(&entry.batch.header, refusal.code);
+                }
                 return errors.into_iter().map(Err).collect();
             }
         };
+
         let mut written = written.into_iter();
         let mut outcomes = Vec::with_capacity(queued.len());
         for (entry, validated) in queued.iter().zip(validated) {
@@ -135,11 +150,12 @@ impl Partition {
                     Err(reject(code))
                 }
                 Ok(_) => match written.next() {
-                    Some(Ok((info, must_wait))) => {
+                    Some(Ok(WrittenBatch { info, must_wait })) => {
                         inner.record_accepted(&entry.batch.header);
                         Ok(inner.appended(&info, entry.batch.header.record_count, entry.acks, must_wait))
                     }
                     Some(Err(error)) => Err(self.to_produce_error(inner, error)),
+                    // The write ended before this batch, which stays queued.
                     None => break,
                 },
             });
@@ -147,41 +163,42 @@ impl Partition {
         outcomes
     }
 
-    /// Writes a prefix of the valid batches, and returns for each whether its response must wait for a sync.
+    /// Writes a prefix of the valid batches, and returns the result of each.
     fn write_combined(
         &self,
         inner: &mut Inner,
         queued: &[QueuedBatch],
         validated: &[Result<LeaderEpoch, ErrorCode>],
-    ) -> Result<Vec<Result<(AppendInfo, bool), AppendError>>, ProduceRefusal> {
+    ) -> Result<Vec<Result<WrittenBatch, AppendError>>, ProduceRefusal> {
         // All valid batches have the current leader epoch.
         let Some(epoch) = validated.iter().find_map(|validated| validated.ok()) else { return Ok(Vec::new()) };
         let valid = queued.iter().zip(validated).filter(|(_, validated)| validated.is_ok());
         let batches: Vec<_> = valid.map(|(entry, _)| to_append(&entry.batch, AppendOrigin::Client)).collect();
         let now = queued.iter().map(|entry| entry.now).max().unwrap_or(TimestampMs::NONE);
+
         self.check_free_space()?;
         self.ensure_topic_id(inner).map_err(|failure| self.to_produce_error(inner, AppendError::Log(failure)))?;
         let infos = inner.log.append_each(&batches, epoch, now).map_err(|error| self.to_produce_error(inner, error))?;
+
         let mut visible_bytes = 0;
         let mut written = Vec::with_capacity(infos.len());
         for (info, (batch, _)) in infos.into_iter().zip(&batches) {
             written.push(info.map(|info| {
                 let must_wait = inner.register_append(&info, batch.bytes.len(), inner.config.log.flush_messages);
                 if !info.duplicate {
-                    inner
-                        .clients
-                        .get_or_insert_default()
-                        .traffic
-                        .record_write(batch.bytes.len(), batch.header.record_count);
+                    let traffic = &mut inner.clients.get_or_insert_default().traffic;
+                    traffic.record_write(batch.bytes.len(), batch.header.record_count);
                 }
-                let end = info.last_offset.next();
+
                 // Records that are held back become visible when their sync completes.
+                let end = info.last_offset.next();
                 if !info.duplicate && inner.commits.counted_end(end) == end {
                     visible_bytes += batch.bytes.len();
                 }
-                (info, must_wait)
+                WrittenBatch { info, must_wait }
             }));
         }
+
         self.after_append(inner, visible_bytes)?;
         Ok(written)
     }

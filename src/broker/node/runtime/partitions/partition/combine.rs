@@ -120,8 +120,9 @@ impl<T, C: Deref<Target = Combiner<T>>> CombinerGuard<T, C> {
     pub(super) fn drain_into(&self, max: usize, into: &mut Vec<T>) {
         let Some(combiner) = self.combiner.as_deref() else { return };
         let mut queue = combiner.queue.lock();
-        let n = queue.len().min(max);
-        into.extend(queue.drain(..n));
+        let count = queue.len().min(max);
+        into.extend(queue.drain(..count));
+
         // In `TAKEN`, the queue was already empty and the exchange fails, as intended.
         if queue.is_empty() && combiner.exchange(QUEUED, TAKEN).is_ok() {
             queue.shrink_to(RETAINED_CAPACITY);

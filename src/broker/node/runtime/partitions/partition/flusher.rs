@@ -35,6 +35,7 @@ impl Flusher {
                 partition.gather();
             }
             queued.fetch_sub(1, Ordering::Relaxed);
+
             if let Err(error) = partition.sync(TimestampMs::now(), |_| Ok(()))
                 // A partition that was deleted in the meantime may be missing its files. That is not a disk failure.
                 && !partition.is_offline()
@@ -43,6 +44,7 @@ impl Flusher {
                 on_error(&partition);
             }
         };
+
         Flusher { workers: Workers::new(threads, sync), pending, writeback: None }
     }
 

@@ -47,6 +47,7 @@ impl Inner {
         if info.duplicate {
             return self.commits.is_waiting(first, end);
         }
+
         let append = group_commit::Append { first, end, bytes };
         self.commits.appended(append, self.log.recovery_point(), flush_messages)
     }
@@ -54,13 +55,16 @@ impl Inner {
     /// Builds the result of an append, with waiters for the sync and the commit if they are still pending.
     pub(super) fn appended(&mut self, info: &AppendInfo, records: i32, acks: Acks, must_wait: bool) -> Appended {
         let end = info.last_offset.next();
+        let awaits_sync = must_wait && acks != Acks::None;
+        let awaits_commit = acks == Acks::All && self.state.high_watermark() < end;
+
         Appended {
             base_offset: info.first_offset,
             log_append_time: info.log_append_time.unwrap_or(TimestampMs::NONE),
             log_start: self.log.start_offset(),
             records,
-            durable: (must_wait && acks != Acks::None).then(|| self.waiters.add_sync(end)),
-            commit: (acks == Acks::All && self.state.high_watermark() < end).then(|| self.waiters.add_commit(end)),
+            durable: if awaits_sync { Some(self.waiters.add_sync(end)) } else { None },
+            commit: if awaits_commit { Some(self.waiters.add_commit(end)) } else { None },
         }
     }
 
@@ -79,12 +83,14 @@ impl Inner {
         self.log.on_high_watermark(high_watermark);
         let outcome = self.state.check_enough_replicas(self.config.min_insync);
         self.waiters.committed(high_watermark, outcome);
+
         // With followers, the high watermark covers earlier appends of unknown size, so each fetch must check for
         // itself.
-        let alone = self.state.is_leader() && self.state.followers().is_empty();
-        self.waiters.readable(if alone { i64::try_from(appended).unwrap_or(i64::MAX).max(1) } else { i64::MAX });
+        let is_alone = self.state.is_leader() && self.state.followers().is_empty();
+        self.waiters.readable(if is_alone { i64::try_from(appended).unwrap_or(i64::MAX).max(1) } else { i64::MAX });
+
         self.waiters.high_watermark_moved();
-        if !alone && self.state.needs_every_isr_member(self.config.min_insync) {
+        if !is_alone && self.state.needs_every_isr_member(self.config.min_insync) {
             self.waiters.wake_follower_sessions();
         }
     }

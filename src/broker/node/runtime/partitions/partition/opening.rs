@@ -116,7 +116,7 @@ impl Partition {
         if assignment.isr.len() <= 1 {
             self.settle_holes(inner)?;
         }
-        // Followers would take a higher log start offset for an order, and delete the records that they still have.
+        // With a higher log start offset, followers would delete the records that they still have.
         if lost_end <= inner.log.end_offset() || (assignment.replicas.len() > 1 && !inner.log.is_tiered()) {
             // The bucket may have the records.
             if inner.state.may_lack_remote_records() {

@@ -125,17 +125,26 @@ impl Partition {
         self.inner.lock().clients.get_or_insert_default().traffic.record_read(bytes);
     }
 
+    /// Reads a range and verifies it, if that was not done before. Starts over if the log is truncated meanwhile.
     fn read_checked(&self, request: &ReadRequest, is_counted: bool) -> Result<ReadResult, ErrorCode> {
         loop {
             let (mut result, truncations) = self.read_unchecked(request, is_counted)?;
-            if let Some(slice) = result.records.as_ref().filter(|slice| slice.is_unchecked()) {
+
+            if let Some(slice) = &result.records
+                && slice.is_unchecked()
+            {
                 let Some(valid) = self.validate_range(slice, truncations)? else { continue };
                 result.records = Some(valid);
             }
-            match result.records.as_ref().filter(|slice| result.aborted.is_some() && !slice.hot) {
-                Some(slice) if !self.verify_aborts(request.offset, slice, truncations)? => {}
-                _ => return Ok(result),
+
+            if let Some(slice) = &result.records
+                && result.aborted.is_some()
+                && !slice.hot
+                && !self.verify_aborts(request.offset, slice, truncations)?
+            {
+                continue;
             }
+            return Ok(result);
         }
     }
 
@@ -154,11 +163,14 @@ impl Partition {
                 Err(LookupError::Failed(code)) => return Err(code),
                 Err(LookupError::NotCached(path, position)) => run_blocking(|| warm(&path, position)),
             }
+
+            warmed += 1;
             // The follower's state was already updated by the first attempt.
-            (request.follower, warmed) = (None, warmed + 1);
+            request.follower = None;
         }
     }
 
+    /// Finds the range to read, under the partition's lock.
     fn look_up(
         &self,
         request: &ReadRequest,
@@ -172,19 +184,25 @@ impl Partition {
         } else {
             inner.state.check_epoch(request.current_epoch)?;
         }
+
         let start = inner.log.start_offset();
         let end = inner.log.end_offset();
         let truncations = inner.log.cuts();
         let diverging = inner.diverging(request)?;
-        if diverging.is_none() && (request.offset < start || request.offset > end) {
-            return Err(ErrorCode::OffsetOutOfRange.into());
+        // The offset of a reader that has diverged means nothing in this log.
+        if diverging.is_none() {
+            if request.offset < start || request.offset > end {
+                return Err(ErrorCode::OffsetOutOfRange.into());
+            }
+            if inner.log.is_tiered() && request.offset < inner.log.local_start_offset() {
+                return Err(ErrorCode::OffsetMovedToTieredStorage.into());
+            }
+            if let Some(follower) = &request.follower {
+                self.update_follower_state(&mut inner, request, follower)?;
+            }
         }
-        if inner.log.is_tiered() && diverging.is_none() && request.offset < inner.log.local_start_offset() {
-            return Err(ErrorCode::OffsetMovedToTieredStorage.into());
-        }
-        if let (Some(follower), None) = (&request.follower, diverging) {
-            self.update_follower_state(&mut inner, request, follower)?;
-        }
+
+        // The follower's progress may just have advanced the high watermark.
         let high_watermark = inner.state.high_watermark();
         let last_stable = inner.log.last_stable_offset(high_watermark);
         let mut result = ReadResult {
@@ -197,41 +215,42 @@ impl Partition {
                 Isolation::ReadCommitted => last_stable,
                 Isolation::Replica => end,
             },
-            aborted: (request.isolation == Isolation::ReadCommitted).then(Vec::new),
+            aborted: if request.isolation == Isolation::ReadCommitted { Some(Vec::new()) } else { None },
             diverging,
         };
         if diverging.is_some() || request.offset >= result.readable_end {
             return Ok((result, truncations));
         }
+
         let read =
             inner.log.read_from(source, request.offset, request.max_bytes, result.readable_end, request.at_least_one);
-        match read {
-            Ok(slice) => {
-                if let (Some(aborted), Some(slice)) = (&mut result.aborted, &slice) {
-                    let found = inner.log.aborted_transactions(request.offset, slice.upper_bound);
-                    *aborted = found.map_err(|error| self.on_read_error_locked(&mut inner, &error))?;
-                }
-                if let (Some(slice), true) = (&slice, is_counted) {
-                    inner.clients.get_or_insert_default().traffic.record_read(slice.len);
-                }
-                if let Some(slice) = &slice
-                    && request.isolation == Isolation::Replica
-                    && inner.state.has_follower_stalled_at(request.offset)
-                {
-                    // The records may have changed on disk. The follower's next fetch then starts the repair.
-                    inner.log.mark_unverified(slice);
-                }
-                // With a page cache limit, pages are evicted on purpose, so residency is checked on every read.
-                let trusted = self.background.page_cache.is_none();
-                result.records = slice.map(|slice| FileSlice { hot: slice.hot && trusted, ..slice });
-                // The read may have opened a file, which maintenance must release later.
-                self.mark_active(&mut inner);
-                Ok((result, truncations))
+        let slice = read.map_err(|error| match error {
+            ReadError::OutOfRange { .. } => LookupError::Failed(ErrorCode::OffsetOutOfRange),
+            ReadError::Log(LogError::NotCached { path, position }) => LookupError::NotCached(path, position),
+            ReadError::Log(error) => LookupError::Failed(self.on_read_error_locked(&mut inner, &error)),
+        })?;
+
+        if let Some(slice) = slice {
+            if let Some(aborted) = &mut result.aborted {
+                let found = inner.log.aborted_transactions(request.offset, slice.upper_bound);
+                *aborted = found.map_err(|error| self.on_read_error_locked(&mut inner, &error))?;
             }
-            Err(ReadError::OutOfRange { .. }) => Err(ErrorCode::OffsetOutOfRange.into()),
-            Err(ReadError::Log(LogError::NotCached { path, position })) => Err(LookupError::NotCached(path, position)),
-            Err(ReadError::Log(error)) => Err(self.on_read_error_locked(&mut inner, &error).into()),
+            if is_counted {
+                inner.clients.get_or_insert_default().traffic.record_read(slice.len);
+            }
+            if request.isolation == Isolation::Replica && inner.state.has_follower_stalled_at(request.offset) {
+                // The records may have changed on disk. The follower's next fetch then starts the repair.
+                inner.log.mark_unverified(&slice);
+            }
+
+            // With a page cache limit, pages are evicted on purpose, so residency is checked on every read.
+            let hot = slice.hot && self.background.page_cache.is_none();
+            result.records = Some(FileSlice { hot, ..slice });
         }
+
+        // The read may have opened a file, which maintenance must release later.
+        self.mark_active(&mut inner);
+        Ok((result, truncations))
     }
 
     /// Validates an unverified range, and returns its valid prefix. This may read from disk, so it does not hold the
@@ -240,6 +259,7 @@ impl Partition {
     pub(super) fn validate_range(&self, slice: &FileSlice, truncations: u64) -> Result<Option<FileSlice>, ErrorCode> {
         let dir = self.log_dir().join(self.name().to_string());
         let valid = run_blocking(|| slice.check(&dir));
+
         let mut inner = self.inner.lock();
         if inner.log.cuts() != truncations {
             return Ok(None);
@@ -259,6 +279,7 @@ impl Partition {
     fn verify_aborts(&self, from: Offset, slice: &FileSlice, truncations: u64) -> Result<bool, ErrorCode> {
         let mut inner = self.inner.lock();
         let Some(mut verification) = inner.log.begin_abort_verification(from, slice) else { return Ok(true) };
+
         let dir = inner.log.path();
         let mut scanned = Ok(());
         while inner.log.cuts() == truncations {
@@ -296,6 +317,7 @@ impl Partition {
         };
         let rules = inner.config.isr_rules();
         let fetched = inner.state.follower_fetched(&fetch, follower.standing, log, rules, follower.now)?;
+
         if fetched.advanced {
             inner.on_high_watermark_advanced(0);
             self.mark_active(inner);
@@ -360,10 +382,12 @@ impl Partition {
             leader_only: true,
             follower: None,
         };
+
         loop {
             let (result, truncations) = self.read_unchecked(&request, false)?;
             let Some(slice) = result.records else { return Ok((Bytes::new(), offset)) };
             let copy = self.read_verified(&slice);
+
             let mut inner = self.inner.lock();
             if inner.log.cuts() == truncations {
                 let copy = copy.map_err(|error| self.on_read_error_locked(&mut inner, &error))?;
@@ -385,8 +409,9 @@ impl Partition {
 
 /// Returns the last complete entry of any magic.
 fn last_entry(bytes: &[u8]) -> Option<LogEntry> {
-    let at = |position: u64| LogEntry::parse(&bytes[position as usize..], position, bytes.len() as u64 - position).ok();
-    std::iter::successors(at(0), |entry| at(entry.end())).last()
+    let entry_at =
+        |position: u64| LogEntry::parse(&bytes[position as usize..], position, bytes.len() as u64 - position).ok();
+    std::iter::successors(entry_at(0), |entry| entry_at(entry.end())).last()
 }
 
 impl Inner {
@@ -395,10 +420,13 @@ impl Inner {
         if request.last_fetched_epoch == LeaderEpoch::NONE {
             return Ok(None);
         }
+
         let (epoch, epoch_end) = self.log.end_offset_for_epoch(request.last_fetched_epoch);
         if epoch == LeaderEpoch::NONE {
             return Err(ErrorCode::OffsetOutOfRange);
         }
-        Ok((epoch < request.last_fetched_epoch || epoch_end < request.offset).then_some((epoch, epoch_end)))
+
+        let has_diverged = epoch < request.last_fetched_epoch || epoch_end < request.offset;
+        Ok(if has_diverged { Some((epoch, epoch_end)) } else { None })
     }
 }
