@@ -191,15 +191,14 @@ pub struct SessionRequest<'a> {
     pub changed: &'a [usize],
 }
 
+#[doc(hidden)]
 impl SessionRequest<'_> {
     /// Returns whether the request asks for a new session.
-    #[doc(hidden)]
     pub const fn opens_session(&self) -> bool {
         self.epoch == 0 && !self.wants.is_empty()
     }
 
     /// Returns the plan for a request that has no session: all the partitions that it lists.
-    #[doc(hidden)]
     pub fn plan_sessionless(&self) -> Plan {
         let planned = |(key, params): &(FetchKey, PartitionFetchParams)| Planned {
             key: key.clone(),
@@ -287,35 +286,9 @@ impl<A: Default> FetchSessions<A> {
         }
     }
 
-    /// Sets the interval from [`quiet_scan_interval_ms`]. The caller must then report each metadata change.
-    #[must_use]
-    #[doc(hidden)]
-    pub fn with_quiet_scans(mut self, quiet_scan_ms: i64) -> FetchSessions<A> {
-        self.scans.quiet_scan_ms = quiet_scan_ms;
-        self
-    }
-
-    /// Records that the metadata has changed.
-    #[doc(hidden)]
-    pub const fn metadata_changed(&mut self, now: TimestampMs) {
-        self.scans.metadata_changed_at = now;
-    }
-
-    /// Returns the schedule of full scans. It is valid until the metadata changes.
-    #[doc(hidden)]
-    pub const fn scans(&self) -> ScanSchedule {
-        self.scans
-    }
-
     /// Returns the state attached to a session, if the session exists.
     pub fn attached(&self, id: i32) -> Option<&A> {
         self.sessions.get(&id).map(|cached| &cached.attached)
-    }
-
-    /// Returns the attached state of every session.
-    #[doc(hidden)]
-    pub fn all_attached(&self) -> impl Iterator<Item = &A> {
-        self.sessions.values().map(|cached| &cached.attached)
     }
 
     /// Returns the number of sessions.
@@ -387,31 +360,6 @@ impl<A: Default> FetchSessions<A> {
         }
     }
 
-    /// Decides whether a request gets a session that the caller keeps in the attached state. `last_used` returns the time
-    /// of the latest request of such a session.
-    #[doc(hidden)]
-    pub fn admit(
-        &mut self,
-        request: &SessionRequest<'_>,
-        fresh_id: i32,
-        now: TimestampMs,
-        last_used: impl Fn(&A) -> TimestampMs,
-    ) -> Admission {
-        self.admit_by(request, fresh_id, now, &|cached| last_used(&cached.attached))
-    }
-
-    /// Gives a slot to a session that was admitted.
-    #[doc(hidden)]
-    pub fn insert(&mut self, request: &SessionRequest<'_>, id: i32, now: TimestampMs, attached: A) {
-        self.sessions.insert(id, CachedSession { session: FetchSession::new(request, now), attached });
-    }
-
-    /// Removes a session, and returns its attached state.
-    #[doc(hidden)]
-    pub fn remove(&mut self, id: i32) -> Option<A> {
-        self.sessions.remove(&id).map(|cached| cached.attached)
-    }
-
     fn session_mut(&mut self, id: i32) -> Option<&mut FetchSession> {
         self.sessions.get_mut(&id).map(|cached| &mut cached.session)
     }
@@ -448,6 +396,54 @@ impl<A: Default> FetchSessions<A> {
             self.none_stale_until = used + self.evict_after_ms;
         }
         victim.map_or(Admission::Refused, |(id, _)| Admission::Evict(id))
+    }
+}
+
+/// The cache of a caller that keeps each session in its attached state.
+#[doc(hidden)]
+impl<A: Default> FetchSessions<A> {
+    /// Sets the interval from [`quiet_scan_interval_ms`]. The caller must then report each metadata change.
+    #[must_use]
+    pub fn with_quiet_scans(mut self, quiet_scan_ms: i64) -> FetchSessions<A> {
+        self.scans.quiet_scan_ms = quiet_scan_ms;
+        self
+    }
+
+    /// Records that the metadata has changed.
+    pub const fn metadata_changed(&mut self, now: TimestampMs) {
+        self.scans.metadata_changed_at = now;
+    }
+
+    /// Returns the schedule of full scans. It is valid until the metadata changes.
+    pub const fn scans(&self) -> ScanSchedule {
+        self.scans
+    }
+
+    /// Returns the attached state of every session.
+    pub fn all_attached(&self) -> impl Iterator<Item = &A> {
+        self.sessions.values().map(|cached| &cached.attached)
+    }
+
+    /// Decides whether a request gets a session that the caller keeps in the attached state. `last_used` returns the time
+    /// of the latest request of such a session.
+    pub fn admit(
+        &mut self,
+        request: &SessionRequest<'_>,
+        fresh_id: i32,
+        now: TimestampMs,
+        last_used: impl Fn(&A) -> TimestampMs,
+    ) -> Admission {
+        self.admit_by(request, fresh_id, now, &|cached| last_used(&cached.attached))
+    }
+
+    /// Gives a slot to a session that was admitted.
+    pub fn insert(&mut self, request: &SessionRequest<'_>, id: i32, now: TimestampMs, attached: A) {
+        self.sessions.insert(id, CachedSession { session: FetchSession::new(request, now), attached });
+    }
+
+    /// Removes a session, and returns its attached state.
+    pub fn remove(&mut self, id: i32) -> Option<A> {
+        self.sessions.remove(&id).map(|cached| cached.attached)
     }
 }
 

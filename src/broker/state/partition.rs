@@ -139,25 +139,6 @@ impl PartitionState {
         self.assignment.leader == self.local_id
     }
 
-    /// Returns whether tiered storage may have records beyond the end of this replica's log.
-    #[doc(hidden)]
-    pub const fn may_lack_remote_records(&self) -> bool {
-        self.may_lack_remote_records
-    }
-
-    /// Sets whether tiered storage may have such records. A leader then serves nothing, because it would reuse offsets and
-    /// make its followers truncate.
-    #[doc(hidden)]
-    pub const fn set_may_lack_remote_records(&mut self, may_lack: bool) {
-        self.may_lack_remote_records = may_lack;
-    }
-
-    /// Returns whether this broker is the leader, but has yet to compare its log with tiered storage.
-    #[doc(hidden)]
-    pub fn is_resuming(&self) -> bool {
-        self.may_lack_remote_records && self.is_leader()
-    }
-
     /// Returns the high watermark, the first offset that consumers may not read yet.
     pub const fn high_watermark(&self) -> Offset {
         self.high_watermark
@@ -407,6 +388,26 @@ impl PartitionState {
     /// Lowers the high watermark to the log end offset after a truncation, or raises it to the log start offset.
     pub fn clamp(&mut self, log_start: Offset, log_end: Offset) {
         self.high_watermark = self.high_watermark.max(log_start).min(log_end);
+    }
+}
+
+/// The state of a tiered partition whose log may end below the records in tiered storage.
+#[doc(hidden)]
+impl PartitionState {
+    /// Returns whether tiered storage may have records beyond the end of this replica's log.
+    pub const fn may_lack_remote_records(&self) -> bool {
+        self.may_lack_remote_records
+    }
+
+    /// Sets whether tiered storage may have such records. A leader then serves nothing, because it would reuse offsets and
+    /// make its followers truncate.
+    pub const fn set_may_lack_remote_records(&mut self, may_lack: bool) {
+        self.may_lack_remote_records = may_lack;
+    }
+
+    /// Returns whether this broker is the leader, but has yet to compare its log with tiered storage.
+    pub fn is_resuming(&self) -> bool {
+        self.may_lack_remote_records && self.is_leader()
     }
 }
 

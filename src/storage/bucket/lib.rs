@@ -167,11 +167,6 @@ impl Bucket {
         self.put_if(key, bytes, Condition::None).await.map(drop)
     }
 
-    /// Like [`Bucket::put`], but fails with [`BucketErrorKind::AlreadyExists`] if the object exists.
-    pub async fn put_if_absent(&self, key: &str, bytes: Bytes) -> Result<(), BucketError> {
-        self.put_if(key, bytes, Condition::Absent).await.map(drop)
-    }
-
     /// Writes an object only if it still has this version or, for `None`, does not exist. Otherwise it fails with
     /// [`BucketErrorKind::AlreadyExists`]. No other writer may write the same bytes, because they identify the write.
     pub async fn replace(&self, key: &str, bytes: Bytes, version: Option<&Version>) -> Result<Version, BucketError> {

@@ -119,8 +119,8 @@ async fn a_directory_stores_lists_and_deletes_objects() {
     let temp = tempfile::tempdir().unwrap();
     let bucket = directory(temp.path());
     bucket.put("t/0/a", "hello".into()).await.unwrap();
-    bucket.put_if_absent("t/1/b", "x".into()).await.unwrap();
-    assert_fails(bucket.put_if_absent("t/1/b", "y".into()).await, AlreadyExists, "t/1/b");
+    bucket.replace("t/1/b", "x".into(), None).await.unwrap();
+    assert_fails(bucket.replace("t/1/b", "y".into(), None).await, AlreadyExists, "t/1/b");
     assert_eq!(bucket.get_range("t/0/a", 1..4).await.unwrap(), "ell");
     assert_fails(bucket.get_range("t/0/a", 1..6).await, Invalid, "only 5 of at least 6 bytes");
     assert_fails(bucket.get("t/0/a", 4).await, Invalid, "more than the limit");

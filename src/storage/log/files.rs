@@ -12,8 +12,6 @@ mod reserve;
 mod written;
 
 use atomic::write_over_unsynced;
-#[doc(hidden)]
-pub use atomic::{FileClass, replace_file};
 pub use atomic::{replace_unsynced, sync_dir, write_atomically, write_over};
 pub(crate) use checkpoint::read as read_text;
 pub use checkpoint::{
@@ -21,25 +19,26 @@ pub use checkpoint::{
     parse_leader_epochs, parse_offsets, read_leader_epochs, read_offsets, render_leader_epochs, render_offsets,
     write_leader_epochs, write_offsets,
 };
-#[doc(hidden)]
-pub use checkpoint::{FENCED_BROKERS_CHECKPOINT, read_fenced_brokers, write_fenced_brokers};
 pub use clean_shutdown::{CLEAN_SHUTDOWN_FILE, take_clean_shutdown, write_clean_shutdown};
-#[doc(hidden)]
-pub use clean_shutdown::{mark_starting, read_clean_shutdown};
-#[doc(hidden)]
-pub use disk_failure::{discard_unsynced_after_failure, probe_disk, record_disk_failure};
 pub use lock::DirLock;
 pub use meta_properties::{META_PROPERTIES_FILE, MetaProperties};
 pub use names::{
     DirKind, FileKind, LEADER_EPOCH_FILE, PARTITION_METADATA_FILE, delete_dir_name, future_dir_name, parse_dir_name,
     parse_file_name, segment_file_name, stray_dir_name,
 };
-#[doc(hidden)]
-pub use partition_metadata::{LogOwner, read_log_owner};
 pub use partition_metadata::{TopicIds, read_partition_metadata, write_partition_metadata};
 pub use reserve::{RESERVE_FILE, Space, free_space_for_startup, keep_reserve, spend_reserve};
 pub use written::{WRITTEN_CHECKPOINT, read_written, write_written};
 
-pub use crate::compat::files::*;
+// These are public only for the other crates of logbus.
 #[doc(hidden)]
-pub use crate::markers::distrust_checkpoints;
+pub use {
+    crate::markers::distrust_checkpoints,
+    atomic::{FileClass, replace_file},
+    checkpoint::{FENCED_BROKERS_CHECKPOINT, read_fenced_brokers, write_fenced_brokers},
+    clean_shutdown::{mark_starting, read_clean_shutdown},
+    disk_failure::{discard_unsynced_after_failure, probe_disk, record_disk_failure},
+    partition_metadata::{LogOwner, read_log_owner},
+};
+
+pub use crate::compat::files::*;

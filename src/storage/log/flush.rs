@@ -55,7 +55,6 @@ impl FlushTicket {
 }
 
 /// The unsynced changes of a log, which a sync of its whole file system can make durable.
-#[doc(hidden)]
 #[derive(Debug)]
 pub struct UnsyncedChanges {
     /// It has no files to sync.
@@ -65,7 +64,6 @@ pub struct UnsyncedChanges {
 }
 
 /// A sync of a log's directory that can run without the log's lock.
-#[doc(hidden)]
 #[derive(Debug)]
 pub struct DirectorySync {
     dir: Arc<Path>,
@@ -148,35 +146,6 @@ impl Log {
             ticket.files.push(open_for_sync(self.epochs.path())?);
         }
         Ok(ticket)
-    }
-
-    /// Returns whether a power cut could bring back a deleted segment, or lose a new one.
-    #[doc(hidden)]
-    pub fn has_unsynced_entries(&self) -> bool {
-        self.has_dir && (self.entries.unsynced().is_some() || self.own_entry.unsynced().is_some())
-    }
-
-    /// Returns whether the log's directory has never been synced, as far as this process knows.
-    #[doc(hidden)]
-    pub fn is_new(&self) -> bool {
-        self.own_entry.unsynced().is_some()
-    }
-
-    /// Returns a sync of the directory's entries.
-    #[doc(hidden)]
-    pub fn directory_sync(&self) -> DirectorySync {
-        let entries = self.entries.unsynced();
-        let own_entry = self.own_entry.unsynced();
-        DirectorySync { dir: Arc::clone(&self.dir), entries, own_entry }
-    }
-
-    /// Records that a sync of the directory has succeeded.
-    #[doc(hidden)]
-    pub fn directory_synced(&mut self, sync: &DirectorySync) {
-        if self.dir == sync.dir {
-            sync.entries.into_iter().for_each(|version| self.entries.synced(version));
-            sync.own_entry.into_iter().for_each(|version| self.own_entry.synced(version));
-        }
     }
 
     /// Syncs the directory, so that no later change of it can survive a power cut without the earlier ones.
@@ -386,6 +355,35 @@ impl Log {
     /// Returns whether [`Log::take_unlinked`] has a file.
     pub const fn has_unlinked(&self) -> bool {
         self.unlinked.is_some()
+    }
+}
+
+/// Syncs of the log's directory, for a caller that runs them without the log's lock.
+#[doc(hidden)]
+impl Log {
+    /// Returns whether a power cut could bring back a deleted segment, or lose a new one.
+    pub fn has_unsynced_entries(&self) -> bool {
+        self.has_dir && (self.entries.unsynced().is_some() || self.own_entry.unsynced().is_some())
+    }
+
+    /// Returns whether the log's directory has never been synced, as far as this process knows.
+    pub fn is_new(&self) -> bool {
+        self.own_entry.unsynced().is_some()
+    }
+
+    /// Returns a sync of the directory's entries.
+    pub fn directory_sync(&self) -> DirectorySync {
+        let entries = self.entries.unsynced();
+        let own_entry = self.own_entry.unsynced();
+        DirectorySync { dir: Arc::clone(&self.dir), entries, own_entry }
+    }
+
+    /// Records that a sync of the directory has succeeded.
+    pub fn directory_synced(&mut self, sync: &DirectorySync) {
+        if self.dir == sync.dir {
+            sync.entries.into_iter().for_each(|version| self.entries.synced(version));
+            sync.own_entry.into_iter().for_each(|version| self.own_entry.synced(version));
+        }
     }
 }
 

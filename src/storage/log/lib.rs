@@ -58,8 +58,6 @@ mod writeback;
 #[cfg(test)]
 mod tests;
 
-#[doc(hidden)]
-pub use append::crc_with;
 pub use append::{AppendInfo, AppendOptions, BatchToAppend};
 pub use catch_up::{CatchUp, MAX_REPLICA_WAIT_MS};
 pub use compaction::{Compactable, Compacted, Compaction, CompactionRules, KeyOffsets, Rewritten};
@@ -67,29 +65,30 @@ pub use config::LogConfig;
 pub use dir::{FoundLog, scan_log_dir};
 pub use error::{AppendError, LogError, ReadError};
 pub use flush::FlushTicket;
-#[doc(hidden)]
-pub use flush::{DirectorySync, UnsyncedChanges};
 pub use handle::Log;
 pub use index::{OffsetEntry, TimeEntry};
-#[doc(hidden)]
-pub use open::TopicTraits;
 pub use open::{RecoveryReport, RecoverySpec};
 pub use open_files::set_max_open_files;
 pub use page_cache::CachedRange;
 pub use read::FileSlice;
 pub use reindex::{IndexReport, IndexState, SegmentIndexes, check_indexes};
-#[doc(hidden)]
-pub use reindex::{plan_indexes, replace_indexes};
 pub use retention::{ClosedSegment, DeleteReason, DeletedSegment, RetiredFiles};
 pub use scan::LogEntry;
 pub use source::{Source, warm};
 pub use time::TimestampOffset;
 pub use txn_index::{ABORTED_TXN_LEN, AbortedTxn, read_txn_index};
-#[doc(hidden)]
-pub use valid_prefix::ValidPrefix;
 pub use verify::Unchecked;
-#[doc(hidden)]
-pub use verify_aborts::AbortVerification;
 pub use writeback::DirtyRange;
+
+// These are public only for the other crates of logbus.
+#[doc(hidden)]
+pub use {
+    append::crc_with,
+    flush::{DirectorySync, UnsyncedChanges},
+    open::TopicTraits,
+    reindex::{plan_indexes, replace_indexes},
+    valid_prefix::ValidPrefix,
+    verify_aborts::AbortVerification,
+};
 
 pub use crate::compat::root::*;

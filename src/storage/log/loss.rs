@@ -7,9 +7,9 @@ use logbus_model::{Offset, TimestampMs};
 use logbus_removal::SetAsideCause;
 use logbus_removal::set_aside::{Manifest, Offsets, Tail, tails};
 
+#[doc(hidden)]
 impl Log {
     /// Returns the offset up to which records were committed, if the log has ended below it.
-    #[doc(hidden)]
     #[inline]
     pub fn committed_to(&self) -> Option<Offset> {
         self.markers.get(Marker::CommittedTo)
@@ -19,7 +19,6 @@ impl Log {
     ///
     /// # Errors
     /// [`LogError`] if the marker cannot be written.
-    #[doc(hidden)]
     pub fn expect_records_to(&mut self, offset: Offset) -> Result<(), LogError> {
         if offset <= self.committed_to().map_or(self.end, |known| known.max(self.end)) {
             return Ok(());
@@ -33,7 +32,6 @@ impl Log {
     ///
     /// # Errors
     /// [`LogError`] if the record of the loss cannot be written.
-    #[doc(hidden)]
     pub fn settle_expected_records(
         &mut self,
         cause: SetAsideCause,
@@ -54,7 +52,6 @@ impl Log {
     ///
     /// # Errors
     /// [`LogError`] if the record of a loss cannot be written.
-    #[doc(hidden)]
     pub fn settle_holes(&mut self, now: TimestampMs) -> Result<Vec<Offsets>, LogError> {
         let known = self.markers.get(Marker::LostTo).unwrap_or_default();
         let holes = self.corruption.iter().flat_map(|corruption| &corruption.holes).filter(|hole| hole.end > known);
@@ -73,7 +70,6 @@ impl Log {
     ///
     /// # Errors
     /// [`LogError`] if the record cannot be written.
-    #[doc(hidden)]
     pub fn record_loss(&mut self, cause: SetAsideCause, lost: Offsets, now: TimestampMs) -> Result<bool, LogError> {
         let manifests = tails(&self.dir)?.into_iter().filter_map(|dir| Some((Manifest::read(&dir).ok()??, dir)));
         let has_them = |manifest: &Manifest| manifest.truncated_to == Some(lost.first) && manifest.lost.is_none();
@@ -93,13 +89,11 @@ impl Log {
     ///
     /// # Errors
     /// [`LogError`] if the marker cannot be removed.
-    #[doc(hidden)]
     pub fn forget_expected_records_above(&mut self, offset: Offset) -> Result<(), LogError> {
         if offset < self.end { self.markers.clear(&self.dir, Marker::CommittedTo) } else { Ok(()) }
     }
 
     /// Returns whether the log's directory has records that were set aside, or the record of a loss.
-    #[doc(hidden)]
     pub const fn has_set_aside(&self) -> bool {
         self.has_set_aside
     }

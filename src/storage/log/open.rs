@@ -97,8 +97,7 @@ impl Log {
     ///
     /// # Errors
     /// As for [`Log::open`].
-    #[doc(hidden)]
-    pub fn open_tiered(
+    pub(crate) fn open_tiered(
         dir: &Path,
         config: Arc<LogConfig>,
         spec: RecoverySpec,

@@ -100,7 +100,6 @@ pub fn check_indexes(
 }
 
 /// Like [`check_indexes`], and also returns the check of the whole replica.
-#[doc(hidden)]
 pub fn plan_indexes(
     replica: &Replica,
     interval: u32,
@@ -224,7 +223,6 @@ impl Observer for Rebuilder<'_> {
 ///
 /// # Errors
 /// As for [`IndexReport::write`]. No index is replaced before all old ones are set aside.
-#[doc(hidden)]
 pub fn replace_indexes(indexes: &[&IndexReport]) -> Result<Option<PathBuf>, LogError> {
     let Some(dir) = indexes.first().and_then(|index| index.path.parent()) else { return Ok(None) };
     let mut contents = Vec::new();

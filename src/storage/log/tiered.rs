@@ -36,9 +36,9 @@ impl RemotePart {
     }
 }
 
+#[doc(hidden)]
 impl Log {
     /// Returns whether the log may start below its first segment.
-    #[doc(hidden)]
     pub const fn is_tiered(&self) -> bool {
         self.is_tiered
     }
@@ -47,7 +47,6 @@ impl Log {
     ///
     /// # Errors
     /// [`LogError`]. The log is then fenced.
-    #[doc(hidden)]
     pub fn set_tiered(&mut self, is_tiered: bool) -> Result<(), LogError> {
         if std::mem::replace(&mut self.is_tiered, is_tiered) == is_tiered {
             return Ok(());
@@ -67,7 +66,6 @@ impl Log {
     }
 
     /// Returns whether the log has lost a remote part, and may therefore start later than the other replicas.
-    #[doc(hidden)]
     pub fn has_left_tiering(&self) -> bool {
         !self.is_tiered && self.markers.get(Marker::TieredFrom).is_some()
     }
@@ -76,7 +74,6 @@ impl Log {
     ///
     /// # Errors
     /// [`LogError`] if the leader epochs cannot be written, or the marker cannot be removed.
-    #[doc(hidden)]
     pub fn forget_remote_part(&mut self) -> Result<(), LogError> {
         self.check_fence()?;
         if !self.has_left_tiering() {
@@ -88,13 +85,11 @@ impl Log {
 
     /// Returns the first offset that can be read from disk.
     #[inline]
-    #[doc(hidden)]
     pub fn local_start_offset(&self) -> Offset {
         if self.is_tiered { self.start.max(self.segments[0].base) } else { self.start }
     }
 
     /// Records that the segments up to `end` have a remote copy, until the next truncation.
-    #[doc(hidden)]
     pub const fn set_deletable_end(&mut self, end: Offset) {
         self.deletable_end = end;
     }
@@ -103,7 +98,6 @@ impl Log {
     ///
     /// # Errors
     /// [`LogError`] if the age of one cannot be read.
-    #[doc(hidden)]
     pub fn segment_ages(&self, now: TimestampMs) -> Result<Vec<(ClosedSegment, Option<TimestampMs>)>, LogError> {
         let age = |(i, segment): (usize, &Segment)| {
             let mut closed = self.closed_segment(i)?;
@@ -122,7 +116,6 @@ impl Log {
     ///
     /// # Errors
     /// [`LogError`]. The log is then fenced.
-    #[doc(hidden)]
     pub fn delete_copied_segments(&mut self, end: Offset, now: TimestampMs) -> Result<Vec<(Offset, u64)>, LogError> {
         self.check_fence()?;
         let end = if self.is_tiered { end.min(self.deletable_end) } else { Offset::ZERO };
@@ -136,7 +129,6 @@ impl Log {
     ///
     /// # Errors
     /// [`LogError`] if the producer state cannot be read.
-    #[doc(hidden)]
     pub fn remote_part(&self) -> Result<RemotePart, LogError> {
         let end = self.segments[0].base;
         let epochs = self.epochs.entries().iter().copied().filter(|(_, start)| *start < end).collect();
@@ -147,7 +139,6 @@ impl Log {
     ///
     /// # Errors
     /// [`LogError`] if the leader epochs cannot be written.
-    #[doc(hidden)]
     pub fn take_remote_part_of(&mut self, other: &Log) -> Result<(), LogError> {
         if !other.is_tiered {
             return self.set_tiered(false);
@@ -162,7 +153,6 @@ impl Log {
     ///
     /// # Errors
     /// [`LogError`]. The log is then fenced, unless the disk is full before anything has changed.
-    #[doc(hidden)]
     pub fn restart_after_remote(&mut self, part: &RemotePart, now: TimestampMs) -> Result<(), LogError> {
         self.prepare_restart()?;
         let result = self.replace_with_remote(part, now);

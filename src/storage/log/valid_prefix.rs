@@ -11,7 +11,6 @@ use super::validity::Bounds;
 use logbus_model::{LeaderEpoch, Offset};
 
 /// The records before a log's first invalid batch.
-#[doc(hidden)]
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ValidPrefix {
     /// The offset after the last valid record.

@@ -59,9 +59,9 @@ impl AbortVerification {
     }
 }
 
+#[doc(hidden)]
 impl Log {
     /// Starts the verification of a range that was read from offset `from`, unless it needs none.
-    #[doc(hidden)]
     #[inline]
     pub fn begin_abort_verification(&self, from: Offset, slice: &FileSlice) -> Option<Box<AbortVerification>> {
         let fetched = from..slice.upper_bound;
@@ -76,7 +76,6 @@ impl Log {
     ///
     /// # Errors
     /// [`LogError`] if an index cannot be read.
-    #[doc(hidden)]
     pub fn next_abort_range(&mut self, verification: &mut AbortVerification) -> Result<Option<FileSlice>, LogError> {
         let AbortVerification { fetched, step_bytes, next, check } = verification;
         let verified_to = check.first_open().or(*next).unwrap_or(fetched.end);

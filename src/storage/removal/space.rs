@@ -38,12 +38,6 @@ impl DiskUsage {
         self.used.saturating_sub((self.size() * u128::from(percent) / 100) as u64)
     }
 
-    /// Returns the usage after `bytes` more were written.
-    #[must_use]
-    pub const fn after_writing(self, bytes: u64) -> DiskUsage {
-        DiskUsage { used: self.used.saturating_add(bytes), available: self.available.saturating_sub(bytes) }
-    }
-
     fn size(self) -> u128 {
         u128::from(self.used) + u128::from(self.available)
     }
@@ -57,7 +51,7 @@ mod tests {
     fn usage_is_rounded_up_as_df_does() {
         let usage = DiskUsage { used: 901, available: 99 };
         assert_eq!((usage.percent(), usage.bytes_above(90), usage.bytes_above(95)), (91, 1, 0));
-        assert_eq!(usage.after_writing(500).percent(), 100);
+        assert_eq!(DiskUsage { used: 1401, available: 0 }.percent(), 100);
         assert_eq!(DiskUsage { used: 0, available: 0 }.percent(), 0);
     }
 }

@@ -13,7 +13,6 @@ use logbus_model::{BrokerId, TimestampMs};
 use logbus_state::node_health::{NodeStatus, Readiness};
 
 /// The health of a node.
-#[doc(hidden)]
 #[derive(Debug)]
 pub struct NodeHealth {
     id: BrokerId,

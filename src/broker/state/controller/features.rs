@@ -171,7 +171,6 @@ fn validate_update(
 }
 
 /// Returns whether raising `metadata.version` adds records or fields, so that it cannot be lowered again.
-#[doc(hidden)]
 pub fn changes_metadata_format(from: i16, to: i16) -> bool {
     METADATA_CHANGING_VERSIONS.iter().any(|changed| from < *changed && *changed <= to)
 }

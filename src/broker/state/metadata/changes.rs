@@ -118,8 +118,7 @@ impl MetadataChanges {
 
     /// Returns whether these changes elect a replica that was behind while the partition relied on that of `broker`,
     /// which has not joined the ISR since.
-    #[doc(hidden)]
-    pub fn is_passed_over(&self, id: Uuid, partition: PartitionId, broker: BrokerId) -> bool {
+    pub(crate) fn is_passed_over(&self, id: Uuid, partition: PartitionId, broker: BrokerId) -> bool {
         self.passed_over.get(&(id, partition, broker)) == Some(&true)
     }
 

@@ -160,8 +160,7 @@ impl PartitionImage {
     ///
     /// Without ELR, the ISR cannot be empty. The controller instead leaves the partition without a leader in the state
     /// RECOVERING, which every `metadata.version` can store, and from which Kafka elects that member as usual.
-    #[doc(hidden)]
-    pub fn unclean_isr_member(&self) -> Option<BrokerId> {
+    pub(crate) fn unclean_isr_member(&self) -> Option<BrokerId> {
         self.last_isr_member().filter(|_| self.recovery == RecoveryState::Recovering)
     }
 

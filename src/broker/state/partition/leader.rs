@@ -28,9 +28,9 @@ pub struct ReplicaEligibility {
     pub active: bool,
 }
 
+#[doc(hidden)]
 impl ReplicaEligibility {
     /// Returns the eligibility of a broker, whatever the state of its log directories.
-    #[doc(hidden)]
     pub fn of_broker(image: &MetadataImage, id: BrokerId) -> ReplicaEligibility {
         let broker = image.broker(id);
         ReplicaEligibility {
@@ -40,7 +40,6 @@ impl ReplicaEligibility {
     }
 
     /// Returns the eligibility of a broker's replica of one partition.
-    #[doc(hidden)]
     pub fn of_replica(image: &MetadataImage, id: BrokerId, (topic, index): (Uuid, PartitionId)) -> ReplicaEligibility {
         let broker = ReplicaEligibility::of_broker(image, id);
         let partition = image.topic_by_id(topic).and_then(|topic| topic.partition(index));

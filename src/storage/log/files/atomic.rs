@@ -10,7 +10,6 @@ use crate::open_files::OPEN_FILES;
 use logbus_removal::{DeleteCause, delete_file, replace_derived, resize_derived, sync_open_dir};
 
 /// The requirements of a file that [`replace_file`] writes.
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum FileClass {
     /// Survives a system crash.
@@ -26,7 +25,6 @@ pub enum FileClass {
 ///
 /// # Errors
 /// The operating system's error. The old content is kept unless syncing the directory failed.
-#[doc(hidden)]
 pub fn replace_file(path: &Path, content: &[u8], class: FileClass) -> io::Result<()> {
     let tmp = path.with_file_name(format!(".logbus-{}.tmp", uuid::Uuid::new_v4().simple()));
     write_and_rename(&tmp, path, content, class).map_err(|error| {

@@ -19,7 +19,6 @@ pub const CLEANER_OFFSET_CHECKPOINT: &str = "cleaner-offset-checkpoint";
 /// The checkpoint of log start offsets that are above the first segment's base offset.
 pub const LOG_START_OFFSET_CHECKPOINT: &str = "log-start-offset-checkpoint";
 /// The checkpoint of the fenced brokers whose committed records this broker has synced.
-#[doc(hidden)]
 pub const FENCED_BROKERS_CHECKPOINT: &str = "logbus-fenced-brokers";
 
 /// Splits a checkpoint into the fields of each entry. Fails on a wrong version, entry count or field count.
@@ -87,7 +86,6 @@ pub fn read_offsets(path: &Path) -> Result<BTreeMap<TopicPartition, Offset>, Log
 }
 
 /// Reads the `<broker ID> <broker epoch>` lines of a log directory's [`FENCED_BROKERS_CHECKPOINT`], if it has one.
-#[doc(hidden)]
 pub fn read_fenced_brokers(dir: &Path) -> Result<BTreeMap<BrokerId, i64>, LogError> {
     let path = dir.join(FENCED_BROKERS_CHECKPOINT);
     let Some(text) = read(&path)? else { return Ok(BTreeMap::new()) };
@@ -103,7 +101,6 @@ fn parse_fenced_brokers(text: &str) -> Result<BTreeMap<BrokerId, i64>, String> {
 }
 
 /// Replaces a log directory's [`FENCED_BROKERS_CHECKPOINT`].
-#[doc(hidden)]
 pub fn write_fenced_brokers(dir: &Path, epochs: &BTreeMap<BrokerId, i64>) -> Result<(), LogError> {
     let mut text = format!("0\n{}\n", epochs.len());
     for (id, epoch) in epochs {

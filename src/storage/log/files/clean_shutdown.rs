@@ -14,7 +14,6 @@ pub const CLEAN_SHUTDOWN_FILE: &str = ".kafka_cleanshutdown";
 const STARTING_FILE: &str = "logbus-starting";
 
 /// Records a start that keeps the clean shutdown file for now. Returns `false` only if it is the first for certain.
-#[doc(hidden)]
 pub fn mark_starting(log_dir: &Path) -> bool {
     fs::File::create_new(log_dir.join(STARTING_FILE)).is_err() || sync_dir(log_dir).is_err()
 }
@@ -39,7 +38,6 @@ pub fn take_clean_shutdown(log_dir: &Path) -> Result<Option<i64>, LogError> {
 
 /// Returns the broker epoch in the clean shutdown file, or `None` if there is no file. The epoch is -1 if it cannot be
 /// parsed, because older brokers left the file empty.
-#[doc(hidden)]
 pub fn read_clean_shutdown(log_dir: &Path) -> Result<Option<i64>, LogError> {
     let path = log_dir.join(CLEAN_SHUTDOWN_FILE);
     let content = match fs::read(&path) {

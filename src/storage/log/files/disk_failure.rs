@@ -18,7 +18,6 @@ const FAILURE_MARKER: &str = "logbus-disk-failed";
 ///
 /// # Errors
 /// If the disk failed. A lack of space, memory or file descriptors is no evidence of that.
-#[doc(hidden)]
 pub fn probe_disk(dir: &Path) -> Result<(), LogError> {
     let path = dir.join(PROBE_FILE);
     let file = OpenOptions::new().write(true).create(true).truncate(false).open(&path);
@@ -30,7 +29,6 @@ pub fn probe_disk(dir: &Path) -> Result<(), LogError> {
 
 /// Leaves a marker for [`discard_unsynced_after_failure`], as far as the disk allows. A file system that accepts no
 /// changes must be mounted again, which invalidates the written offsets and the page cache too.
-#[doc(hidden)]
 pub fn record_disk_failure(dir: &Path) {
     let _ = remove_derived(&dir.join(WRITTEN_CHECKPOINT));
     let _ = File::create(dir.join(FAILURE_MARKER));
@@ -40,7 +38,6 @@ pub fn record_disk_failure(dir: &Path) {
 ///
 /// Linux marks a page as clean even if its write failed. Recovery would find such a page intact, and the hole would
 /// appear only after its eviction, so this evicts the logs first.
-#[doc(hidden)]
 pub fn discard_unsynced_after_failure(dir: &Path) -> Result<bool, LogError> {
     let marker = dir.join(FAILURE_MARKER);
     if !marker.try_exists().at("stat", &marker)? {

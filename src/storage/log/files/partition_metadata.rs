@@ -33,7 +33,6 @@ pub fn read_partition_metadata(dir: &Path) -> Result<Option<Uuid>, LogError> {
 }
 
 /// The topic that a log belongs to, according to its files.
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum LogOwner {
     /// The topic with this ID.
@@ -45,7 +44,6 @@ pub enum LogOwner {
 }
 
 /// Returns the topic that the log in `dir` belongs to.
-#[doc(hidden)]
 pub fn read_log_owner(dir: &Path) -> Result<LogOwner, LogError> {
     match read_partition_metadata(dir) {
         Ok(Some(id)) => return Ok(LogOwner::Topic(id)),

@@ -5,7 +5,6 @@ use crate::markers::{Marker, Markers};
 use logbus_model::Offset;
 
 /// What the owner of a log knows about its topic.
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct TopicTraits {
     /// Whether it is a replica's current log. If its first segments are missing, recovery treats that as damage and keeps

@@ -106,12 +106,12 @@ fn valid_snapshot(dir: &Path, offset: Offset) -> Result<Option<Vec<u8>>, LogErro
     }
 }
 
+#[doc(hidden)]
 impl Log {
     /// Returns whether the log in `dir` has a valid producer snapshot at `offset`, and syncs it.
     ///
     /// # Errors
     /// [`LogError::Io`].
-    #[doc(hidden)]
     pub fn sync_snapshot(dir: &Path, offset: Offset) -> Result<bool, LogError> {
         valid_snapshot(dir, offset).map(|bytes| bytes.is_some())
     }
@@ -120,7 +120,6 @@ impl Log {
     ///
     /// # Errors
     /// [`LogError`] if its file cannot be opened.
-    #[doc(hidden)]
     pub fn segment_to_copy(&self, base: Offset, end: Offset) -> Result<Option<SegmentToCopy>, LogError> {
         let found = self.segments.windows(2).find(|pair| (pair[0].base, pair[1].base) == (base, end));
         let Some([segment, _]) = found.filter(|_| !self.has_pending_indexes) else { return Ok(None) };
@@ -133,7 +132,6 @@ impl Log {
     ///
     /// # Errors
     /// [`LogError`] if the batches cannot be read or the file cannot be written.
-    #[doc(hidden)]
     pub fn rebuild_snapshot(&self, offset: Offset) -> Result<Vec<u8>, LogError> {
         self.check_fence()?;
         let bytes = self.producers_at(offset)?.snapshot();

@@ -27,7 +27,6 @@ pub fn segments(directory: &Path) -> io::Result<Vec<(PathBuf, i64)>> {
 }
 
 /// Describes a file of batches without its neighbors. If its name has no base offset, its first batch gives a lower bound.
-#[doc(hidden)]
 pub fn segment_of(path: &Path) -> SegmentFile {
     let named = path.file_stem().and_then(|stem| stem.to_str()?.parse().ok()).filter(|base| *base >= 0);
     let below_first = || {

@@ -48,7 +48,6 @@ pub fn read(path: &Path) -> Result<History, HistoryError> {
 }
 
 /// Like [`read`], and returns the final image as the tree of the metadata shell.
-#[doc(hidden)]
 pub fn read_tree(path: &Path, version: &str, commit: &str) -> Result<Node, HistoryError> {
     let mut image = Image::default();
     each_batch_of_log(path, &mut |batch, _| replay(&mut image, batch))?;
