@@ -191,19 +191,18 @@ pub struct SessionRequest<'a> {
     pub changed: &'a [usize],
 }
 
+#[doc(hidden)]
 impl SessionRequest<'_> {
     /// Returns whether the request asks for a new session.
-    #[doc(hidden)]
     pub const fn opens_session(&self) -> bool {
         self.epoch == 0 && !self.wants.is_empty()
     }
 
     /// Returns the plan for a request that has no session: all the partitions that it lists.
-    #[doc(hidden)]
     pub fn plan_sessionless(&self) -> Plan {
-        let planned = |(key, want): &(FetchKey, PartitionFetchParams)| Planned {
+        let planned = |(key, params): &(FetchKey, PartitionFetchParams)| Planned {
             key: key.clone(),
-            want: *want,
+            want: *params,
             slot: usize::MAX,
             told: None,
             is_fresh: true,
@@ -287,35 +286,9 @@ impl<A: Default> FetchSessions<A> {
         }
     }
 
-    /// Sets the interval from [`quiet_scan_interval_ms`]. The caller must then report each metadata change.
-    #[must_use]
-    #[doc(hidden)]
-    pub fn with_quiet_scans(mut self, quiet_scan_ms: i64) -> FetchSessions<A> {
-        self.scans.quiet_scan_ms = quiet_scan_ms;
-        self
-    }
-
-    /// Records that the metadata has changed.
-    #[doc(hidden)]
-    pub const fn metadata_changed(&mut self, now: TimestampMs) {
-        self.scans.metadata_changed_at = now;
-    }
-
-    /// Returns the schedule of full scans. It is valid until the metadata changes.
-    #[doc(hidden)]
-    pub const fn scans(&self) -> ScanSchedule {
-        self.scans
-    }
-
     /// Returns the state attached to a session, if the session exists.
     pub fn attached(&self, id: i32) -> Option<&A> {
         self.sessions.get(&id).map(|cached| &cached.attached)
-    }
-
-    /// Returns the attached state of every session.
-    #[doc(hidden)]
-    pub fn all_attached(&self) -> impl Iterator<Item = &A> {
-        self.sessions.values().map(|cached| &cached.attached)
     }
 
     /// Returns the number of sessions.
@@ -387,31 +360,6 @@ impl<A: Default> FetchSessions<A> {
         }
     }
 
-    /// Decides whether a request gets a session that the caller keeps in the attached state. `last_used` returns the time
-    /// of the latest request of such a session.
-    #[doc(hidden)]
-    pub fn admit(
-        &mut self,
-        request: &SessionRequest<'_>,
-        fresh_id: i32,
-        now: TimestampMs,
-        last_used: impl Fn(&A) -> TimestampMs,
-    ) -> Admission {
-        self.admit_by(request, fresh_id, now, &|cached| last_used(&cached.attached))
-    }
-
-    /// Gives a slot to a session that was admitted.
-    #[doc(hidden)]
-    pub fn insert(&mut self, request: &SessionRequest<'_>, id: i32, now: TimestampMs, attached: A) {
-        self.sessions.insert(id, CachedSession { session: FetchSession::new(request, now), attached });
-    }
-
-    /// Removes a session, and returns its attached state.
-    #[doc(hidden)]
-    pub fn remove(&mut self, id: i32) -> Option<A> {
-        self.sessions.remove(&id).map(|cached| cached.attached)
-    }
-
     fn session_mut(&mut self, id: i32) -> Option<&mut FetchSession> {
         self.sessions.get_mut(&id).map(|cached| &mut cached.session)
     }
@@ -451,6 +399,54 @@ impl<A: Default> FetchSessions<A> {
     }
 }
 
+/// The cache of a caller that keeps each session in its attached state.
+#[doc(hidden)]
+impl<A: Default> FetchSessions<A> {
+    /// Sets the interval from [`quiet_scan_interval_ms`]. The caller must then report each metadata change.
+    #[must_use]
+    pub fn with_quiet_scans(mut self, quiet_scan_ms: i64) -> FetchSessions<A> {
+        self.scans.quiet_scan_ms = quiet_scan_ms;
+        self
+    }
+
+    /// Records that the metadata has changed.
+    pub const fn metadata_changed(&mut self, now: TimestampMs) {
+        self.scans.metadata_changed_at = now;
+    }
+
+    /// Returns the schedule of full scans. It is valid until the metadata changes.
+    pub const fn scans(&self) -> ScanSchedule {
+        self.scans
+    }
+
+    /// Returns the attached state of every session.
+    pub fn all_attached(&self) -> impl Iterator<Item = &A> {
+        self.sessions.values().map(|cached| &cached.attached)
+    }
+
+    /// Decides whether a request gets a session that the caller keeps in the attached state. `last_used` returns the time
+    /// of the latest request of such a session.
+    pub fn admit(
+        &mut self,
+        request: &SessionRequest<'_>,
+        fresh_id: i32,
+        now: TimestampMs,
+        last_used: impl Fn(&A) -> TimestampMs,
+    ) -> Admission {
+        self.admit_by(request, fresh_id, now, &|cached| last_used(&cached.attached))
+    }
+
+    /// Gives a slot to a session that was admitted.
+    pub fn insert(&mut self, request: &SessionRequest<'_>, id: i32, now: TimestampMs, attached: A) {
+        self.sessions.insert(id, CachedSession { session: FetchSession::new(request, now), attached });
+    }
+
+    /// Removes a session, and returns its attached state.
+    pub fn remove(&mut self, id: i32) -> Option<A> {
+        self.sessions.remove(&id).map(|cached| cached.attached)
+    }
+}
+
 impl FetchSession {
     /// Creates the session that `request` opens. It has no partitions until that request is planned.
     pub fn new(request: &SessionRequest<'_>, now: TimestampMs) -> FetchSession {
@@ -485,7 +481,10 @@ impl FetchSession {
     /// INVALID_FETCH_SESSION_EPOCH or FETCH_SESSION_TOPIC_ID_ERROR.
     pub fn advance(&mut self, request: &SessionRequest<'_>, now: TimestampMs) -> Result<(), ErrorCode> {
         // Record the changes before validating, because the caller reports them only once.
-        request.changed.iter().for_each(|slot| self.touch(*slot));
+        for &slot in request.changed {
+            self.touch(slot);
+        }
+
         if self.epoch != request.epoch {
             return Err(ErrorCode::InvalidFetchSessionEpoch);
         }
@@ -513,7 +512,9 @@ impl FetchSession {
 
     /// See [`FetchSessions::plan_changed`].
     pub fn plan_changed(&mut self, changed: &[usize]) -> Vec<Planned> {
-        changed.iter().for_each(|slot| self.touch(*slot));
+        for &slot in changed {
+            self.touch(slot);
+        }
         changed.iter().filter_map(|slot| self.planned(*slot, false)).collect()
     }
 
@@ -528,16 +529,19 @@ impl FetchSession {
         let cached = self.slots.get_mut(slot).and_then(Option::as_mut);
         // The session may have advanced while its previous response was in flight.
         let Some(cached) = cached.filter(|cached| cached.key == *key) else { return true };
+
         let sent = SentState {
             high_watermark: status.high_watermark,
             log_start: status.log_start,
             error: !status.error.is_ok(),
         };
         let changed = cached.last_sent != Some(sent);
+
         // An error is repeated until it clears, and the first result after it counts as a change.
         cached.last_sent = if sent.error { None } else { Some(sent) };
         // The partition may not have existed, so rebuild its cached state on the next read.
         cached.is_new |= sent.error;
+
         matches!(mode, FetchMode::Full(_)) || has_data || changed
     }
 
@@ -545,6 +549,7 @@ impl FetchSession {
         if self.slots.is_empty() {
             self.slots.reserve_exact(request.wants.len());
         }
+
         for key in request.forgotten {
             if let Some(slot) = self.slot_by_key.remove(key) {
                 self.slots[slot] = None;
@@ -557,17 +562,19 @@ impl FetchSession {
                 due.retain(|slot| self.slots[*slot].is_some());
             }
         }
-        for (key, want) in request.wants {
+
+        for (key, params) in request.wants {
             if let Some(&slot) = self.slot_by_key.get(key) {
                 if let Some(cached) = &mut self.slots[slot] {
-                    cached.params = *want;
+                    cached.params = *params;
                 }
                 self.touch(slot);
                 continue;
             }
+
             let cached = CachedPartition {
                 key: key.clone(),
-                params: *want,
+                params: *params,
                 last_sent: None,
                 priority: ReadPriority::Touched,
                 is_new: true,
@@ -604,15 +611,16 @@ impl FetchSession {
                 cached.priority = ReadPriority::Idle;
             }
         }
+
         for (slot, outcome) in outcome {
             let Some(Some(cached)) = self.slots.get_mut(slot) else { continue };
-            let (due, list) = match outcome {
+            let (priority, list) = match outcome {
                 PartitionReadOutcome::Quiet => continue,
                 PartitionReadOutcome::Starved => (ReadPriority::Starved, &mut self.starved),
                 PartitionReadOutcome::Served => (ReadPriority::Served, &mut self.served),
             };
             if cached.priority == ReadPriority::Idle {
-                cached.priority = due;
+                cached.priority = priority;
                 list.push(slot);
             }
         }
@@ -623,24 +631,29 @@ impl FetchSession {
         let is_watched = is_watched || self.privileged;
         let is_due = |last: TimestampMs| now - last >= full_scan_ms || now < last;
         let is_full_scan = !is_watched || self.last_full_scan.is_none_or(is_due);
+
+        // Starved partitions are read first, and those that were served last.
         let mut slots = self.starved.clone();
         if is_full_scan {
-            self.last_full_scan = is_watched.then_some(now);
-            let between =
+            self.last_full_scan = if is_watched { Some(now) } else { None };
+            let is_read_in_between =
                 |cached: &CachedPartition| matches!(cached.priority, ReadPriority::Idle | ReadPriority::Touched);
-            slots.extend((0..self.slots.len()).filter(|slot| self.slots[*slot].as_ref().is_some_and(between)));
+            slots.extend(
+                (0..self.slots.len()).filter(|slot| self.slots[*slot].as_ref().is_some_and(is_read_in_between)),
+            );
         } else {
             slots.extend(&self.touched);
         }
         slots.extend(&self.served);
+
         slots.into_iter().filter_map(|slot| self.planned(slot, is_full_scan)).collect()
     }
 
     fn planned(&mut self, slot: usize, is_full_scan: bool) -> Option<Planned> {
         let cached = self.slots.get_mut(slot)?.as_mut()?;
         let is_fresh = std::mem::take(&mut cached.is_new) || is_full_scan;
-        let reported = cached.last_sent.map(|reported| reported.high_watermark);
-        Some(Planned { key: cached.key.clone(), want: cached.params, slot, told: reported, is_fresh })
+        let sent_high_watermark = cached.last_sent.map(|sent| sent.high_watermark);
+        Some(Planned { key: cached.key.clone(), want: cached.params, slot, told: sent_high_watermark, is_fresh })
     }
 }
 

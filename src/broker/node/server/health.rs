@@ -7,13 +7,12 @@ use parking_lot::Mutex;
 use tokio::sync::watch;
 
 use crate::runtime::broker::Broker;
-use crate::runtime::metadata::MetadataCache;
-use crate::runtime::quorum::Leadership;
+use crate::runtime::cluster::metadata::MetadataCache;
+use crate::runtime::cluster::quorum::Leadership;
 use logbus_model::{BrokerId, TimestampMs};
 use logbus_state::node_health::{NodeStatus, Readiness};
 
 /// The health of a node.
-#[doc(hidden)]
 #[derive(Debug)]
 pub struct NodeHealth {
     id: BrokerId,

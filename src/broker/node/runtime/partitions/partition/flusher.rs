@@ -5,9 +5,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use super::Partition;
-use crate::runtime::pending_maintenance::PartitionKey;
-use crate::runtime::workers::Workers;
-use crate::runtime::writeback::Writeback;
+use crate::runtime::storage::pending_maintenance::PartitionKey;
+use crate::runtime::storage::writeback::Writeback;
+use crate::runtime::support::workers::Workers;
 use logbus_log::Log;
 use logbus_model::TimestampMs;
 
@@ -35,6 +35,7 @@ impl Flusher {
                 partition.gather();
             }
             queued.fetch_sub(1, Ordering::Relaxed);
+
             if let Err(error) = partition.sync(TimestampMs::now(), |_| Ok(()))
                 // A partition that was deleted in the meantime may be missing its files. That is not a disk failure.
                 && !partition.is_offline()
@@ -43,6 +44,7 @@ impl Flusher {
                 on_error(&partition);
             }
         };
+
         Flusher { workers: Workers::new(threads, sync), pending, writeback: None }
     }
 
