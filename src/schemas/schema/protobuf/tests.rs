@@ -1,6 +1,7 @@
 //! Tests through the crate's interface, and what they share.
 
 mod compatibility;
+mod dynamic_message;
 mod parsing;
 mod payloads;
 mod printing;
