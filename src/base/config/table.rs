@@ -68,25 +68,9 @@ pub fn nearest(scope: Scope, name: &str) -> Option<&'static str> {
 
 /// Returns the name in `known` that is most similar to `name`, if at most a third of `name` differs.
 pub fn nearest_of<'a>(name: &str, known: impl IntoIterator<Item = &'a str>) -> Option<&'a str> {
-    let (distance, nearest) =
-        known.into_iter().map(|known| (edit_distance(name, known), known)).min_by_key(|(distance, _)| *distance)?;
+    let distances = known.into_iter().map(|known| (strsim::levenshtein(name, known), known));
+    let (distance, nearest) = distances.min_by_key(|(distance, _)| *distance)?;
     (distance <= name.len() / 3).then_some(nearest)
-}
-
-/// Returns the Levenshtein distance between two strings.
-fn edit_distance(a: &str, b: &str) -> usize {
-    let b: Vec<char> = b.chars().collect();
-    let mut row: Vec<usize> = (0..=b.len()).collect();
-    for (i, x) in a.chars().enumerate() {
-        let mut diagonal = row[0];
-        row[0] = i + 1;
-        for (j, y) in b.iter().enumerate() {
-            let replaced = diagonal + usize::from(x != *y);
-            diagonal = row[j + 1];
-            row[j + 1] = replaced.min(row[j] + 1).min(diagonal + 1);
-        }
-    }
-    row[b.len()]
 }
 
 /// Returns the names under which a broker looks up a setting, in order of precedence

@@ -57,6 +57,8 @@ fn convert(input: &mut &[u8], depth: u8) -> Result<Vec<u8>, Damaged> {
 
 #[cfg(test)]
 mod tests {
+    use x509_parser::asn1_rs::{Any, FromBer as _};
+
     use super::*;
 
     #[test]
@@ -67,5 +69,13 @@ mod tests {
             assert_eq!(to_der(&ber[..len]), Err(Damaged), "{len}");
         }
         assert_eq!(to_der(&[0x30, 0x80].repeat(100_000)), Err(Damaged));
+    }
+
+    /// The reason why `convert` finds the end of an element itself (decision 10).
+    #[test]
+    fn asn1_rs_mistakes_an_empty_context_element_for_the_end_of_contents() {
+        let ber = [0x30, 0x80, tag::CONTEXT_0, 0, 0x02, 1, 5, 0, 0];
+        assert_eq!(to_der(&ber), Ok(vec![0x30, 5, tag::CONTEXT_0, 0, 0x02, 1, 5]));
+        assert!(Any::from_ber(&ber).unwrap().1.data.is_empty());
     }
 }

@@ -1,4 +1,9 @@
-//! A DER (X.690) reader for certificates, encrypted keys and PKCS12 stores.
+//! A cursor over the DER (X.690) elements of certificates, encrypted keys and PKCS12 stores. `asn1-rs` parses them.
+
+use x509_parser::asn1_rs::{Any, FromDer as _, Length, ToDer as _};
+
+/// One byte for the tag, and up to five for the length. That is enough for any store, although `asn1-rs` accepts more.
+const MAX_HEADER_BYTES: usize = 6;
 
 /// The error for malformed input.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -57,21 +62,13 @@ impl<'a> Der<'a> {
 
     /// Reads the next element, with any tag.
     pub fn next(&mut self) -> Result<Element<'a>, Damaged> {
-        let (&tag, &first) = self.0.first().zip(self.0.get(1)).ok_or(Damaged)?;
-        let (header, len) = match first {
-            0..=0x7f => (2, usize::from(first)),
-            // Four length bytes are enough for any store. An indefinite length (0x80) is BER, not DER.
-            0x81..=0x84 => {
-                let count = usize::from(first & 0x7f);
-                let raw = self.0.get(2..2 + count).ok_or(Damaged)?;
-                (2 + count, raw.iter().fold(0, |len, byte| len << 8 | usize::from(*byte)))
-            }
-            _ => return Err(Damaged),
-        };
-        let end = header.checked_add(len).ok_or(Damaged)?;
-        let whole = self.0.get(..end).ok_or(Damaged)?;
-        self.0 = &self.0[end..];
-        Ok(Element { tag, body: &whole[header..] })
+        let (rest, Any { header, data: body }) = Any::from_der(self.0).map_err(|_| Damaged)?;
+        let Some(&[tag]) = header.raw_tag() else { return Err(Damaged) };
+        if self.0.len() - rest.len() - body.len() > MAX_HEADER_BYTES {
+            return Err(Damaged);
+        }
+        self.0 = rest;
+        Ok(Element { tag, body })
     }
 
     /// Reads the content of the next element, which must have this tag.
@@ -100,14 +97,8 @@ impl<'a> Der<'a> {
 pub fn element(tag: u8, parts: &[&[u8]]) -> Vec<u8> {
     let body = parts.concat();
     let mut out = vec![tag];
-    if body.len() < 0x80 {
-        out.push(body.len() as u8);
-    } else {
-        let len = body.len().to_be_bytes();
-        let digits = len.iter().position(|byte| *byte != 0).map_or(&len[..], |first| &len[first..]);
-        out.push(0x80 | digits.len() as u8);
-        out.extend_from_slice(digits);
-    }
+    // Writing to a `Vec` cannot fail.
+    _ = Length::Definite(body.len()).write_der_header(&mut out);
     out.extend(body);
     out
 }
@@ -135,6 +126,21 @@ mod tests {
         assert!(inner.is_empty() && der.is_empty());
         for bad in [&[0x30][..], &[0x30, 0x02, 0x00], &[0x30, 0x80, 0, 0], &[0x30, 0x84, 0xff, 0xff, 0xff, 0xff], &[]] {
             assert!(Der::new(bad).next().is_err(), "{bad:?}");
+        }
+    }
+
+    #[test]
+    fn a_length_may_be_padded_to_four_bytes_and_a_tag_has_one() {
+        assert_eq!(Der::new(&[0x04, 0x84, 0, 0, 0, 1, 0xaa]).take(tag::OCTETS), Ok(&[0xaa][..]));
+        assert_eq!(Der::new(&[0x04, 0x85, 0, 0, 0, 0, 1, 0xaa]).take(tag::OCTETS), Err(Damaged));
+        assert!(Der::new(&[0x1f, 0x04, 1, 0xaa, 0, 0]).next().is_err());
+    }
+
+    #[test]
+    fn lengths_are_written_in_their_shortest_form() {
+        for (len, header) in [(0, "0400"), (127, "047f"), (128, "048180"), (256, "04820100"), (65_536, "0483010000")] {
+            let body = vec![7; len];
+            assert_eq!(element(tag::OCTETS, &[&body]), [hex::decode(header).unwrap(), body].concat());
         }
     }
 }

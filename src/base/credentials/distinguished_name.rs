@@ -1,6 +1,8 @@
 //! Distinguished names in the format of `X500Principal.getName` (RFC 2253), which Kafka uses as a certificate's
 //! principal name.
 
+use x509_parser::asn1_rs::oid;
+
 use super::certificate::decode;
 use super::der::{Damaged, Der, Element, element, tag};
 
@@ -35,21 +37,21 @@ fn print(mut sets: Der<'_>) -> Result<String, Damaged> {
 
 fn attribute(key: &[u8], value: Element<'_>) -> String {
     let keyword = match key {
-        [0x55, 0x04, 0x03] => "CN",
-        [0x55, 0x04, 0x06] => "C",
-        [0x55, 0x04, 0x07] => "L",
-        [0x55, 0x04, 0x08] => "ST",
-        [0x55, 0x04, 0x09] => "STREET",
-        [0x55, 0x04, 0x0a] => "O",
-        [0x55, 0x04, 0x0b] => "OU",
-        [0x09, 0x92, 0x26, 0x89, 0x93, 0xf2, 0x2c, 0x64, 0x01, 0x19] => "DC",
-        [0x09, 0x92, 0x26, 0x89, 0x93, 0xf2, 0x2c, 0x64, 0x01, 0x01] => "UID",
-        _ => return format!("{}=#{}", dotted(key), hex(&element(value.tag, &[value.body]))),
+        oid!(raw 2.5.4.3) => "CN",
+        oid!(raw 2.5.4.6) => "C",
+        oid!(raw 2.5.4.7) => "L",
+        oid!(raw 2.5.4.8) => "ST",
+        oid!(raw 2.5.4.9) => "STREET",
+        oid!(raw 2.5.4.10) => "O",
+        oid!(raw 2.5.4.11) => "OU",
+        oid!(raw 0.9.2342.19200300.100.1.25) => "DC",
+        oid!(raw 0.9.2342.19200300.100.1.1) => "UID",
+        _ => return format!("{}=#{}", dotted(key), hex::encode(element(value.tag, &[value.body]))),
     };
     if STRING_TAGS.contains(&value.tag) {
         format!("{keyword}={}", escape(&String::from_utf8_lossy(value.body)))
     } else {
-        format!("{keyword}=#{}", hex(&element(value.tag, &[value.body])))
+        format!("{keyword}=#{}", hex::encode(element(value.tag, &[value.body])))
     }
 }
 
@@ -90,17 +92,11 @@ pub(crate) fn dotted(oid: &[u8]) -> String {
     arcs.iter().map(ToString::to_string).collect::<Vec<_>>().join(".")
 }
 
-fn hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
-}
-
 #[cfg(test)]
 mod tests {
-    use super::*;
+    use x509_parser::asn1_rs::Oid;
 
-    fn bytes(hex: &str) -> Vec<u8> {
-        (0..hex.len()).step_by(2).map(|at| u8::from_str_radix(&hex[at..at + 2], 16).unwrap()).collect()
-    }
+    use super::*;
 
     /// The expected values come from `new X500Principal(bytes).getName()` in Java 17.
     #[test]
@@ -146,9 +142,17 @@ mod tests {
             ("300b3109300706035504030c00", "CN="),
             ("300e310c300a06035504030c030d610d", "CN=\\\ra\\\r"),
         ] {
-            let name = bytes(name);
+            let name = hex::decode(name).unwrap();
             assert_eq!(print(Der::new(&name).enter(tag::SEQUENCE).unwrap()).unwrap(), printed);
         }
+    }
+
+    /// The reason why `dotted` does not use `Oid` (decision 10). The result is part of a principal's name.
+    #[test]
+    fn asn1_rs_misprints_a_large_second_arc() {
+        let oid = [0x88, 0x37, 0x01];
+        assert_eq!(dotted(&oid), "2.999.1");
+        assert_eq!(Oid::new(oid.as_slice().into()).to_id_string(), "3.16.55.1");
     }
 
     #[test]

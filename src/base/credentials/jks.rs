@@ -1,6 +1,7 @@
 //! The JKS keystore format, as written by `keytool -storetype JKS`.
 
 use ring::digest::{Context, SHA1_FOR_LEGACY_USE_ONLY as SHA1};
+use x509_parser::asn1_rs::oid;
 
 use super::der::{Damaged, Der, tag};
 use super::identity::{Identity, Keys, Store};
@@ -10,8 +11,8 @@ use super::pbe::PbeError;
 pub const MAGIC: [u8; 4] = [0xfe, 0xed, 0xfe, 0xed];
 /// Length of a SHA-1 digest, in bytes.
 const DIGEST_LEN: usize = 20;
-/// 1.3.6.1.4.1.42.2.17.1.1: Sun's proprietary key protection algorithm.
-const KEY_PROTECTOR: &[u8] = &[0x2b, 0x06, 0x01, 0x04, 0x01, 0x2a, 0x02, 0x11, 0x01, 0x01];
+/// Sun's proprietary key protection algorithm.
+const KEY_PROTECTOR: &[u8] = &oid!(raw 1.3.6.1.4.1.42.2.17.1.1);
 
 struct Input<'a>(&'a [u8]);
 

@@ -5,8 +5,14 @@ use std::num::NonZeroU32;
 use cbc::cipher::block_padding::Pkcs7;
 use cbc::cipher::{BlockDecryptMut as _, InnerIvInit as _, KeyIvInit as _};
 use ring::{digest, hmac, pbkdf2};
+use x509_parser::asn1_rs::oid;
 
 use super::der::{Damaged, Der, number, tag};
+
+const PBKDF2: &[u8] = &oid!(raw 1.2.840.113549.1.5.12);
+const PBES2: &[u8] = &oid!(raw 1.2.840.113549.1.5.13);
+/// `pkcs-12PbeIds` (RFC 7292, appendix C). One more byte selects the scheme.
+const PKCS12_SCHEMES: &[u8] = &oid!(raw 1.2.840.113549.1.12.1);
 
 /// Maximum number of key derivation iterations. Without a limit, a store could make loading take arbitrarily long.
 const MAX_ITERATIONS: u32 = 10_000_000;
@@ -30,10 +36,8 @@ pub enum PbeError {
 /// Decrypts `data`. `algorithm` reads the contents of its `AlgorithmIdentifier`.
 pub fn decrypt(mut algorithm: Der<'_>, password: &str, data: &[u8]) -> Result<Vec<u8>, PbeError> {
     match algorithm.take(tag::OID)? {
-        // PBES2
-        [0x2a, 0x86, 0x48, 0x86, 0xf7, 0x0d, 0x01, 0x05, 0x0d] => pbes2(algorithm, password, data),
-        // pkcs-12PbeIds (RFC 7292, appendix C)
-        [0x2a, 0x86, 0x48, 0x86, 0xf7, 0x0d, 0x01, 0x0c, 0x01, scheme] => {
+        PBES2 => pbes2(algorithm, password, data),
+        [prefix @ .., scheme] if prefix == PKCS12_SCHEMES => {
             let mut params = algorithm.enter(tag::SEQUENCE)?;
             let salt = params.take(tag::OCTETS)?;
             let rounds = bounded(params.number()?)?;
@@ -69,7 +73,7 @@ fn bounded(rounds: u32) -> Result<NonZeroU32, Damaged> {
 fn pbes2(mut algorithm: Der<'_>, password: &str, data: &[u8]) -> Result<Vec<u8>, PbeError> {
     let mut params = algorithm.enter(tag::SEQUENCE)?;
     let mut derivation = params.enter(tag::SEQUENCE)?;
-    if derivation.take(tag::OID)? != [0x2a, 0x86, 0x48, 0x86, 0xf7, 0x0d, 0x01, 0x05, 0x0c] {
+    if derivation.take(tag::OID)? != PBKDF2 {
         return Err(PbeError::Algorithm("a key derivation other than PBKDF2"));
     }
     let mut derivation = derivation.enter(tag::SEQUENCE)?;
@@ -80,10 +84,10 @@ fn pbes2(mut algorithm: Der<'_>, password: &str, data: &[u8]) -> Result<Vec<u8>,
         pbkdf2::PBKDF2_HMAC_SHA1
     } else {
         match derivation.enter(tag::SEQUENCE)?.take(tag::OID)? {
-            [0x2a, 0x86, 0x48, 0x86, 0xf7, 0x0d, 0x02, 0x07] => pbkdf2::PBKDF2_HMAC_SHA1,
-            [0x2a, 0x86, 0x48, 0x86, 0xf7, 0x0d, 0x02, 0x09] => pbkdf2::PBKDF2_HMAC_SHA256,
-            [0x2a, 0x86, 0x48, 0x86, 0xf7, 0x0d, 0x02, 0x0a] => pbkdf2::PBKDF2_HMAC_SHA384,
-            [0x2a, 0x86, 0x48, 0x86, 0xf7, 0x0d, 0x02, 0x0b] => pbkdf2::PBKDF2_HMAC_SHA512,
+            oid!(raw 1.2.840.113549.2.7) => pbkdf2::PBKDF2_HMAC_SHA1,
+            oid!(raw 1.2.840.113549.2.9) => pbkdf2::PBKDF2_HMAC_SHA256,
+            oid!(raw 1.2.840.113549.2.10) => pbkdf2::PBKDF2_HMAC_SHA384,
+            oid!(raw 1.2.840.113549.2.11) => pbkdf2::PBKDF2_HMAC_SHA512,
             _ => return Err(PbeError::Algorithm("an unknown hash in its key derivation")),
         }
     };
@@ -104,10 +108,10 @@ fn pbes2(mut algorithm: Der<'_>, password: &str, data: &[u8]) -> Result<Vec<u8>,
         };
     }
     match oid {
-        [0x60, 0x86, 0x48, 0x01, 0x65, 0x03, 0x04, 0x01, 0x02] => aes!(aes::Aes128, 16),
-        [0x60, 0x86, 0x48, 0x01, 0x65, 0x03, 0x04, 0x01, 0x16] => aes!(aes::Aes192, 24),
-        [0x60, 0x86, 0x48, 0x01, 0x65, 0x03, 0x04, 0x01, 0x2a] => aes!(aes::Aes256, 32),
-        [0x2a, 0x86, 0x48, 0x86, 0xf7, 0x0d, 0x03, 0x07] => triple_des(&key(24), iv, data),
+        oid!(raw 2.16.840.1.101.3.4.1.2) => aes!(aes::Aes128, 16),
+        oid!(raw 2.16.840.1.101.3.4.1.22) => aes!(aes::Aes192, 24),
+        oid!(raw 2.16.840.1.101.3.4.1.42) => aes!(aes::Aes256, 32),
+        oid!(raw 1.2.840.113549.3.7) => triple_des(&key(24), iv, data),
         _ => Err(PbeError::Algorithm("an unknown cipher")),
     }
 }
@@ -130,10 +134,10 @@ fn rc2_cbc(key: &[u8], iv: &[u8], data: &[u8]) -> Result<Vec<u8>, PbeError> {
 pub fn check_mac(mut mac: Der<'_>, password: &str, content: &[u8]) -> Result<(), PbeError> {
     let mut info = mac.enter(tag::SEQUENCE)?;
     let (hash, algorithm) = match info.enter(tag::SEQUENCE)?.take(tag::OID)? {
-        [0x2b, 0x0e, 0x03, 0x02, 0x1a] => (&digest::SHA1_FOR_LEGACY_USE_ONLY, hmac::HMAC_SHA1_FOR_LEGACY_USE_ONLY),
-        [0x60, 0x86, 0x48, 0x01, 0x65, 0x03, 0x04, 0x02, 0x01] => (&digest::SHA256, hmac::HMAC_SHA256),
-        [0x60, 0x86, 0x48, 0x01, 0x65, 0x03, 0x04, 0x02, 0x02] => (&digest::SHA384, hmac::HMAC_SHA384),
-        [0x60, 0x86, 0x48, 0x01, 0x65, 0x03, 0x04, 0x02, 0x03] => (&digest::SHA512, hmac::HMAC_SHA512),
+        oid!(raw 1.3.14.3.2.26) => (&digest::SHA1_FOR_LEGACY_USE_ONLY, hmac::HMAC_SHA1_FOR_LEGACY_USE_ONLY),
+        oid!(raw 2.16.840.1.101.3.4.2.1) => (&digest::SHA256, hmac::HMAC_SHA256),
+        oid!(raw 2.16.840.1.101.3.4.2.2) => (&digest::SHA384, hmac::HMAC_SHA384),
+        oid!(raw 2.16.840.1.101.3.4.2.3) => (&digest::SHA512, hmac::HMAC_SHA512),
         _ => return Err(PbeError::Algorithm("an unknown hash in its MAC")),
     };
     let expected = info.take(tag::OCTETS)?;

@@ -1,17 +1,19 @@
 //! PKCS12 stores (RFC 7292), as keytool and openssl write them.
 
+use x509_parser::asn1_rs::oid;
+
 use super::ber;
 use super::der::{Damaged, Der, tag};
 use super::identity::{Identity, Keys, Store};
 use super::pbe::{self, PbeError};
 
-const DATA: &[u8] = &[0x2a, 0x86, 0x48, 0x86, 0xf7, 0x0d, 0x01, 0x07, 0x01];
-const ENCRYPTED_DATA: &[u8] = &[0x2a, 0x86, 0x48, 0x86, 0xf7, 0x0d, 0x01, 0x07, 0x06];
+const DATA: &[u8] = &oid!(raw 1.2.840.113549.1.7.1);
+const ENCRYPTED_DATA: &[u8] = &oid!(raw 1.2.840.113549.1.7.6);
 /// `pkcs-12 bagtypes`; the last byte is the kind.
-const BAG: &[u8] = &[0x2a, 0x86, 0x48, 0x86, 0xf7, 0x0d, 0x01, 0x0c, 0x0a, 0x01];
-const LOCAL_KEY_ID: &[u8] = &[0x2a, 0x86, 0x48, 0x86, 0xf7, 0x0d, 0x01, 0x09, 0x15];
+const BAG: &[u8] = &oid!(raw 1.2.840.113549.1.12.10.1);
+const LOCAL_KEY_ID: &[u8] = &oid!(raw 1.2.840.113549.1.9.21);
 /// Oracle's attribute that marks a certificate as trusted, as opposed to part of a key's chain.
-const TRUSTED: &[u8] = &[0x60, 0x86, 0x48, 0x01, 0x86, 0xf9, 0x66, 0xad, 0xca, 0x7b, 0x01, 0x01];
+const TRUSTED: &[u8] = &oid!(raw 2.16.840.1.113894.746875.1.1);
 
 #[derive(Default)]
 struct Bags {

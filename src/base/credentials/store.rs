@@ -2,6 +2,8 @@
 
 use std::path::Path;
 
+use x509_parser::asn1_rs::oid;
+
 use super::certificate::public_key;
 use super::der::{Damaged, Der, element, tag};
 use super::identity::{Identity, Keys, Store};
@@ -89,7 +91,7 @@ pub(crate) fn identities(properties: &Properties) -> Result<Vec<Identity>, Store
 /// Adds the certificate's public key to a PKCS8 EC key. Java omits it, but the signing library requires it. Returns
 /// `None` for keys that need no change.
 fn with_public_key(key: &[u8], certificate: &[u8]) -> Option<Vec<u8>> {
-    const EC: &[u8] = &[0x2a, 0x86, 0x48, 0xce, 0x3d, 0x02, 0x01];
+    const EC: &[u8] = &oid!(raw 1.2.840.10045.2.1);
     let mut info = Der::new(key).enter(tag::SEQUENCE).ok()?;
     let version = info.take(tag::INTEGER).ok()?;
     let algorithm = info.take(tag::SEQUENCE).ok()?;

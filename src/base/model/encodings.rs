@@ -1,6 +1,6 @@
 //! Text forms that other programs define.
 
-use std::fmt::Write as _;
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 
 /// Formats a number like Java's `Double.toString`: `0.5`, `1024.0`, `2.0E7`, `Infinity`.
 #[doc(hidden)]
@@ -18,16 +18,8 @@ pub fn java_double(number: f64) -> String {
 /// Percent-encodes everything except letters, digits and `-._~` (RFC 3986).
 #[doc(hidden)]
 pub fn percent_encoded(text: &str) -> String {
-    let mut encoded = String::with_capacity(text.len());
-    for byte in text.bytes() {
-        if byte.is_ascii_alphanumeric() || b"-._~".contains(&byte) {
-            encoded.push(char::from(byte));
-        } else {
-            // Writing to a `String` cannot fail.
-            _ = write!(encoded, "%{byte:02X}");
-        }
-    }
-    encoded
+    const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
+    utf8_percent_encode(text, ESCAPED).collect()
 }
 
 #[cfg(test)]

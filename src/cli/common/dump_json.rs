@@ -130,8 +130,7 @@ pub fn add_exact_bytes(json: &mut Value, record: &RecordView<'_>) -> bool {
         let (Some(shown), Some(bytes)) = (object.get(name), bytes) else { return };
         if shown.as_str().is_none_or(|text| text.as_bytes() != bytes) {
             is_lossy |= shown.as_str().is_some() && object.get(schema_name).is_none();
-            object[hex_name] =
-                bytes.iter().flat_map(|byte| [byte >> 4, byte & 15]).filter_map(hex_digit).collect::<String>().into();
+            object[hex_name] = hex::encode(bytes).into();
         }
     };
     const KEY: [&str; 3] = ["key", "key_hex", "key_schema"];
@@ -144,10 +143,6 @@ pub fn add_exact_bytes(json: &mut Value, record: &RecordView<'_>) -> bool {
         add(shown, VALUE, header.value);
     }
     is_lossy
-}
-
-fn hex_digit(value: u8) -> Option<char> {
-    char::from_digit(value.into(), 16)
 }
 
 /// Returns the name of a file's parent directory, which is the name of its partition.

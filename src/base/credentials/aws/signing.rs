@@ -1,7 +1,5 @@
 //! AWS Signature Version 4 for presigned URLs.
 
-use std::fmt::Write as _;
-
 use logbus_model::{TimestampMs, percent_encoded};
 use ring::{digest, hmac};
 
@@ -63,23 +61,25 @@ pub fn presigned(key: &AwsKey, scope: Scope<'_>, query: &[(&str, &str)], now: Ti
     for part in [day.as_str(), region, service, "aws4_request", &text] {
         secret = hmac::sign(&hmac::Key::new(hmac::HMAC_SHA256, &secret), part.as_bytes()).as_ref().to_vec();
     }
-    query.push(("X-Amz-Signature".into(), hex(&secret)));
+    query.push(("X-Amz-Signature".into(), hex::encode(secret)));
     query
 }
 
 fn hash(text: &str) -> String {
-    hex(digest::digest(&digest::SHA256, text.as_bytes()).as_ref())
-}
-
-fn hex(bytes: &[u8]) -> String {
-    bytes.iter().fold(String::new(), |mut text, byte| {
-        let _ = write!(text, "{byte:02x}");
-        text
-    })
+    hex::encode(digest::digest(&digest::SHA256, text.as_bytes()))
 }
 
 #[cfg(test)]
 mod tests {
+    use std::sync::Arc;
+    use std::task::{Poll, Waker};
+    use std::time::Duration;
+
+    use parking_lot::Mutex;
+    use reqsign_aws_v4::{Credential, EMPTY_STRING_SHA256, RequestSigner};
+    use reqsign_core::crypto::CryptoProvider;
+    use reqsign_core::{Context, Result, SignRequest as _};
+
     use super::*;
 
     const UNRESERVED: &str = "-._~0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz";
@@ -140,5 +140,56 @@ mod tests {
             let signed = presigned(key, scope, query, now);
             assert_eq!(signed.last().unwrap(), &("X-Amz-Signature".to_owned(), signature.to_owned()), "{name}");
         }
+    }
+
+    /// Records the canonical request, which is the only text that a signer hashes.
+    #[derive(Debug, Default)]
+    struct Recorder(Mutex<String>);
+
+    impl CryptoProvider for Recorder {
+        fn sha256(&self, input: &[u8]) -> Result<[u8; 32]> {
+            *self.0.lock() = String::from_utf8_lossy(input).into_owned();
+            Ok([0; 32])
+        }
+
+        fn sha1(&self, _: &[u8]) -> Result<[u8; 20]> {
+            Ok([0; 20])
+        }
+
+        fn hmac_sha1(&self, _: &[u8], _: &[u8]) -> Result<[u8; 20]> {
+            Ok([0; 20])
+        }
+
+        fn hmac_sha256(&self, _: &[u8], _: &[u8]) -> Result<[u8; 32]> {
+            Ok([0; 32])
+        }
+    }
+
+    /// Returns the canonical request that `reqsign` signs for a presigned URL.
+    fn canonical_request_of_reqsign(request: http::request::Builder) -> String {
+        let recorder = Arc::new(Recorder::default());
+        let context = Context::new().with_crypto(recorder.clone());
+        let key = Credential { access_key_id: "id".into(), secret_access_key: "secret".into(), ..Default::default() };
+        let (mut request, ()) = request.body(()).unwrap().into_parts();
+
+        let signer = RequestSigner::new("kafka-cluster", "us-east-1");
+        let signing = signer.sign_request(&context, &mut request, Some(&key), Some(Duration::from_secs(900)));
+        let signed = std::pin::pin!(signing).poll(&mut std::task::Context::from_waker(Waker::noop()));
+        assert!(matches!(signed, Poll::Ready(Ok(()))), "{signed:?}");
+
+        recorder.0.lock().clone()
+    }
+
+    /// The reason why `presigned` does not use `reqsign` (decision 10). MSK expects a signature of only the `host`
+    /// header, and of the hash of an empty payload.
+    #[test]
+    fn reqsign_signs_an_empty_payload_only_with_a_second_header() {
+        let request = || http::Request::get("https://broker.example/?Action=kafka-cluster%3AConnect");
+
+        let plain = canonical_request_of_reqsign(request());
+        assert!(plain.ends_with("\nhost\nUNSIGNED-PAYLOAD"), "{plain}");
+
+        let with_hash = canonical_request_of_reqsign(request().header("x-amz-content-sha256", EMPTY_STRING_SHA256));
+        assert!(with_hash.ends_with(&format!("\nhost;x-amz-content-sha256\n{EMPTY_STRING_SHA256}")), "{with_hash}");
     }
 }

@@ -1,7 +1,5 @@
 //! Token endpoint requests (RFC 6749, 7521, 7523) and their responses.
 
-use std::fmt::Write as _;
-
 use serde_json::Value;
 
 use logbus_model::base64_encode;
@@ -57,18 +55,7 @@ pub fn form(pairs: &[(&str, Option<&str>)]) -> String {
 
 /// Encodes text as `java.net.URLEncoder` does.
 fn encoded(text: &str) -> String {
-    let mut out = String::with_capacity(text.len());
-    for byte in text.bytes() {
-        match byte {
-            b'a'..=b'z' | b'A'..=b'Z' | b'0'..=b'9' | b'.' | b'-' | b'*' | b'_' => out.push(char::from(byte)),
-            b' ' => out.push('+'),
-            other => {
-                // Writing to a `String` cannot fail.
-                let _ = write!(out, "%{other:02X}");
-            }
-        }
-    }
-    out
+    form_urlencoded::byte_serialize(text.as_bytes()).collect()
 }
 
 /// Extracts the token from a response body.
@@ -118,6 +105,11 @@ mod tests {
         let encoded = by_secret("id", "a b:c", None, true);
         assert_eq!(encoded.authorization.unwrap(), format!("Basic {}", base64_encode(b"id:a+b%3Ac")));
         assert_eq!(encoded.body, "grant_type=client_credentials");
+    }
+
+    #[test]
+    fn a_form_keeps_the_same_punctuation_as_java() {
+        assert_eq!(encoded("a.-*_ ~+&=%"), "a.-*_+%7E%2B%26%3D%25");
     }
 
     #[test]

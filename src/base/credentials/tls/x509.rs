@@ -1,26 +1,28 @@
 //! The raw fields of an X.509 certificate (RFC 5280, section 4.1), and its translation into the profile that `webpki` parses.
 
+use x509_parser::asn1_rs::oid;
+
 use super::Role;
 use crate::der::{Damaged, Der, element, tag};
 
-const KEY_USAGE: &[u8] = &[0x55, 0x1d, 15];
-const SUBJECT_ALT_NAME: &[u8] = &[0x55, 0x1d, 17];
-const BASIC_CONSTRAINTS: &[u8] = &[0x55, 0x1d, 19];
-const NAME_CONSTRAINTS: &[u8] = &[0x55, 0x1d, 30];
-const CRL_DISTRIBUTION_POINTS: &[u8] = &[0x55, 0x1d, 31];
-const CERTIFICATE_POLICIES: &[u8] = &[0x55, 0x1d, 32];
-const POLICY_MAPPINGS: &[u8] = &[0x55, 0x1d, 33];
-const POLICY_CONSTRAINTS: &[u8] = &[0x55, 0x1d, 36];
-const EXTENDED_KEY_USAGE: &[u8] = &[0x55, 0x1d, 37];
-const INHIBIT_ANY_POLICY: &[u8] = &[0x55, 0x1d, 54];
+const KEY_USAGE: &[u8] = &oid!(raw 2.5.29.15);
+const SUBJECT_ALT_NAME: &[u8] = &oid!(raw 2.5.29.17);
+const BASIC_CONSTRAINTS: &[u8] = &oid!(raw 2.5.29.19);
+const NAME_CONSTRAINTS: &[u8] = &oid!(raw 2.5.29.30);
+const CRL_DISTRIBUTION_POINTS: &[u8] = &oid!(raw 2.5.29.31);
+const CERTIFICATE_POLICIES: &[u8] = &oid!(raw 2.5.29.32);
+const POLICY_MAPPINGS: &[u8] = &oid!(raw 2.5.29.33);
+const POLICY_CONSTRAINTS: &[u8] = &oid!(raw 2.5.29.36);
+const EXTENDED_KEY_USAGE: &[u8] = &oid!(raw 2.5.29.37);
+const INHIBIT_ANY_POLICY: &[u8] = &oid!(raw 2.5.29.54);
 
 /// The extensions that `webpki` accepts as critical.
 const KNOWN_TO_WEBPKI: [&[u8]; 6] =
     [KEY_USAGE, SUBJECT_ALT_NAME, BASIC_CONSTRAINTS, NAME_CONSTRAINTS, CRL_DISTRIBUTION_POINTS, EXTENDED_KEY_USAGE];
 
-const ANY_PURPOSE: &[u8] = &[0x55, 0x1d, 37, 0];
-const SERVER_AUTH: &[u8] = &[0x2b, 6, 1, 5, 5, 7, 3, 1];
-const CLIENT_AUTH: &[u8] = &[0x2b, 6, 1, 5, 5, 7, 3, 2];
+const ANY_PURPOSE: &[u8] = &oid!(raw 2.5.29.37.0);
+const SERVER_AUTH: &[u8] = &oid!(raw 1.3.6.1.5.5.7.3.1);
+const CLIENT_AUTH: &[u8] = &oid!(raw 1.3.6.1.5.5.7.3.2);
 
 /// Bits of the first byte of `keyUsage`.
 const DIGITAL_SIGNATURE: u8 = 0x80;

@@ -1,7 +1,5 @@
 //! An expression as SQL, with what is known about its values.
 
-use std::fmt::Write as _;
-
 use sqlite3_parser::ast::Expr;
 
 use super::Typer;
@@ -260,9 +258,5 @@ fn quote_text(text: &str) -> String {
 }
 
 fn blob_literal(bytes: &[u8]) -> String {
-    let hex = bytes.iter().fold(String::new(), |mut hex, byte| {
-        let _ = write!(hex, "{byte:02x}");
-        hex
-    });
-    format!("x'{hex}'")
+    format!("x'{}'", hex::encode(bytes))
 }

@@ -85,14 +85,12 @@ pub fn write_float(number: impl Serialize + Into<f64> + Copy, json: &mut Vec<u8>
 
 /// Appends two lower-case digits for each byte.
 pub fn write_hex(data: &[u8], out: &mut Vec<u8>) {
-    out.extend(
-        data.iter().flat_map(|byte| [byte >> 4, byte & 15].map(|nibble| b"0123456789abcdef"[usize::from(nibble)])),
-    );
+    let start = out.len();
+    out.resize(start + 2 * data.len(), 0);
+    hex::encode_to_slice(data, &mut out[start..]).expect("the slice has two digits for each byte");
 }
 
 /// Parses pairs of hexadecimal digits.
 pub fn parse_hex(text: &str) -> Option<Vec<u8>> {
-    let digit = |byte: &u8| char::from(*byte).to_digit(16);
-    let byte = |pair: &[u8]| u8::try_from(digit(pair.first()?)? << 4 | digit(pair.get(1)?)?).ok();
-    text.as_bytes().chunks(2).map(byte).collect()
+    hex::decode(text).ok()
 }

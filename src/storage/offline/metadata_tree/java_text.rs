@@ -102,12 +102,11 @@ pub(super) fn partition(r: &PartitionRecord) -> String {
 
 /// `ScramCredentialData`
 pub(super) fn scram(r: &UserScramCredentialRecord) -> String {
-    let hex = |bytes: &[u8]| bytes.iter().map(|byte| format!("{byte:02x}")).collect::<String>();
     format!(
         "ScramCredentialData(salt={}, storedKey={}, serverKey={}, iterations={})",
-        hex(&r.salt),
-        hex(&r.stored_key),
-        hex(&r.server_key),
+        hex::encode(&r.salt),
+        hex::encode(&r.stored_key),
+        hex::encode(&r.server_key),
         r.iterations
     )
 }

@@ -199,7 +199,7 @@ async fn hot_keys(
 }
 
 fn most_frequent(counts: HashMap<Option<Vec<u8>>, BTreeMap<i32, u64>>, wanted: usize) -> Vec<HotKey> {
-    let hex = |key: &[u8]| key.iter().fold("0x".to_owned(), |text, byte| format!("{text}{byte:02x}"));
+    let hex = |key: &[u8]| format!("0x{}", hex::encode(key));
     let hot = |(key, by_partition): (Option<Vec<u8>>, BTreeMap<i32, u64>)| HotKey {
         key: key.map(|key| String::from_utf8(key).unwrap_or_else(|binary| hex(binary.as_bytes()))),
         partition: by_partition.iter().max_by_key(|(_, n)| **n).map_or(-1, |(p, _)| *p),
