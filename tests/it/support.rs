@@ -2,6 +2,7 @@
 
 pub mod admin_daemon;
 pub mod apache_kafka;
+pub mod broker;
 pub mod browser;
 pub mod certificates;
 pub mod faults;

@@ -5,7 +5,6 @@ mod connect;
 mod frontends;
 mod groups;
 mod incidents;
-mod nodes;
 mod placement;
 mod recorded;
 mod storage;

@@ -1,39 +1,22 @@
 //! `logbus broker --from-env`. `tests/suites/containers` runs the image itself.
 
-use std::io::Read as _;
-use std::os::unix::net::UnixStream;
-use std::process::{Child, Command, Stdio};
+use std::process::Command;
 
-use crate::support::harness::{
-    collect, command_result, free_port, logbus, signal_term, wait_for_exit, wait_for_output, wait_until,
-};
-
-/// Kills the process if the test fails.
-struct Running(Child);
-
-impl Drop for Running {
-    fn drop(&mut self) {
-        let _ = self.0.kill();
-        let _ = self.0.wait();
-    }
-}
+use crate::support::harness::{command_result, free_port, logbus, signal_term};
+use crate::support::node::Node;
 
 /// Starts the broker, calls `check` when it is ready, stops it, and returns its output and log.
-fn run(mut command: Command, directory: &tempfile::TempDir, check: &dyn Fn()) -> String {
-    let socket = directory.path().join("status");
-    command.arg("--status-socket").arg(&socket).stdout(Stdio::piped()).stderr(Stdio::piped());
-    let mut broker = Running(command.spawn().unwrap());
-    let (out, log) = (collect(broker.0.stdout.take().unwrap()), collect(broker.0.stderr.take().unwrap()));
-    let is_ready = wait_until(|| {
-        let mut status = String::new();
-        UnixStream::connect(&socket).and_then(|mut stream| stream.read_to_string(&mut status)).is_ok()
-            && status == "ready\n"
-    });
-    assert!(is_ready, "{}", log.lock().unwrap());
+fn run(mut command: Command, check: &dyn Fn()) -> String {
+    let home = tempfile::tempdir().unwrap();
+    command.arg("--status-socket").arg(home.path().join("status"));
+    let mut node = Node::spawn_in(home, command);
+    node.wait_for_status("ready");
     check();
-    signal_term(broker.0.id());
-    assert!(wait_for_exit(&mut broker.0).unwrap().success());
-    wait_for_output(&out) + &wait_for_output(&log)
+
+    signal_term(node.pid());
+    let result = node.wait_for_exit();
+    assert_eq!(result.code, 0);
+    result.out + &result.err
 }
 
 #[test]
@@ -65,7 +48,7 @@ fn variables_override_the_file_and_their_secrets_are_not_logged() {
             &format!("{login}\n  {credentials}\n  user_ann=\"hunter2\";\n"),
         ),
     ]);
-    let output = run(command, &directory, &|| {
+    let output = run(command, &|| {
         let mut tool = logbus(["kafka-cluster", "cluster-id", "--bootstrap-server", &format!("127.0.0.1:{port}")]);
         let result = command_result(tool.arg("--command-config").arg(&client).output().unwrap());
         assert!(result.out.contains("my-cluster"), "{result:?}");
@@ -80,7 +63,7 @@ fn without_the_flag_variables_are_ignored_with_a_warning() {
     let directory = tempfile::tempdir().unwrap();
     let mut command = logbus(["broker", "--listener", "127.0.0.1:0", "--admin-listener", "none", "--data-dir"]);
     command.arg(directory.path().join("data")).env("KAFKA_NODE_ID", "7");
-    let output = run(command, &directory, &|| {});
+    let output = run(command, &|| {});
     assert!(output.starts_with("logbus ready: node 1,"), "{output}");
     assert!(output.contains("ignoring KAFKA_NODE_ID: add --from-env"), "{output}");
 }
@@ -111,7 +94,7 @@ fn bitnamis_variables_create_scram_users_from_a_password_file() {
         ("KAFKA_CFG_CONTROLLER_QUORUM_VOTERS", &format!("0@127.0.0.1:{controller}")),
         ("KAFKA_CFG_SASL_MECHANISM_INTER_BROKER_PROTOCOL", "PLAIN"),
     ]);
-    let output = run(command, &directory, &|| {
+    let output = run(command, &|| {
         let mut tool = logbus(["kafka-cluster", "cluster-id", "--bootstrap-server", &format!("127.0.0.1:{port}")]);
         let result = command_result(tool.arg("--command-config").arg(&client).output().unwrap());
         assert!(result.out.contains("my-cluster"), "{result:?}");

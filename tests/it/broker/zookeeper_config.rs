@@ -2,19 +2,9 @@
 
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Stdio};
 
 use crate::support::harness::{Broker, CommandResult, command_result, free_port, logbus, wait_until};
-
-/// Kills the process when the test ends.
-struct Running(Child);
-
-impl Drop for Running {
-    fn drop(&mut self) {
-        let _ = self.0.kill();
-        let _ = self.0.wait();
-    }
-}
+use crate::support::node::Node;
 
 fn run(command: &str) -> CommandResult {
     command_result(logbus(command.split(' ')).output().unwrap())
@@ -103,7 +93,6 @@ fn brokers_that_follow_the_printed_lines_form_one_cluster() {
     assert!(wait_until(|| run(&format!("topics list -b 127.0.0.1:{}", ports[1])).out.contains("shared")));
 }
 
-fn start(options: &str) -> Running {
-    let mut command = logbus(format!("broker --admin-listener none {options}").split(' '));
-    Running(command.stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap())
+fn start(options: &str) -> Node {
+    Node::spawn(logbus(format!("broker --admin-listener none {options}").split(' ')))
 }

@@ -4,19 +4,15 @@
 
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Stdio};
 
 use logbus::model::{ErrorCode, Uuid};
 use logbus::wire::messages::add_raft_voter::{AddRaftVoterRequest, Listener};
 use logbus::wire::messages::remove_raft_voter::RemoveRaftVoterRequest;
 
 use crate::support::apache_kafka::{class_path, java};
-use crate::support::harness::{
-    CommandResult, command_result, free_port, logbus, signal_term, wait_for_exit, wait_until,
-};
+use crate::support::harness::{CommandResult, command_result, free_port, logbus, wait_until};
+use crate::support::node::{CLUSTER, Node, NodeBuilder};
 use crate::support::test_client::TestClient;
-
-const CLUSTER: &str = "MkU3OEVBNTcwNTJENDM2Qg";
 
 /// A node's process roles and listener ports.
 #[derive(Clone, Copy)]
@@ -33,96 +29,38 @@ enum Roles {
     },
 }
 
-struct Node {
-    home: tempfile::TempDir,
-    id: i32,
-    process: Option<Child>,
+/// Returns the config of a node that bootstraps from the controller on port `bootstrap`.
+fn config(id: usize, roles: Roles, bootstrap: u16) -> String {
+    let (names, listeners, joins) = match roles {
+        Roles::Both { broker, controller } => {
+            ("broker,controller", format!("PLAINTEXT://127.0.0.1:{broker},CONTROLLER://127.0.0.1:{controller}"), false)
+        }
+        Roles::Broker(port) => ("broker", format!("PLAINTEXT://127.0.0.1:{port}"), false),
+        Roles::Controller { port, joins } => ("controller", format!("CONTROLLER://127.0.0.1:{port}"), joins),
+    };
+    format!(
+        "process.roles={names}\nnode.id={id}\nlisteners={listeners}\n\
+         controller.listener.names=CONTROLLER\nlistener.security.protocol.map=PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT\n\
+         controller.quorum.bootstrap.servers=127.0.0.1:{bootstrap}\ncontroller.quorum.auto.join.enable={joins}\n\
+         metadata.log.max.record.bytes.between.snapshots=20000"
+    )
 }
 
-impl Node {
-    /// Formats a node that bootstraps from the controller on port `bootstrap`. A combined node starts a standalone
-    /// quorum.
-    fn format(id: i32, roles: Roles, bootstrap: u16) -> Node {
-        let node = Node { home: tempfile::tempdir().unwrap(), id, process: None };
-        node.configure(roles, bootstrap);
-        node.format_data(if matches!(roles, Roles::Both { .. }) { "--standalone" } else { "-N" });
-        node
-    }
-
-    fn format_data(&self, how: &str) {
-        let mut format = logbus(["kafka-storage", "format", "--cluster-id", CLUSTER, how, "--config"]);
-        let outcome = command_result(format.arg(self.config()).output().unwrap());
-        assert_eq!(outcome.code, 0, "{outcome:?}");
-    }
-
-    fn config(&self) -> PathBuf {
-        self.home.path().join("server.properties")
-    }
-
-    fn configure(&self, roles: Roles, bootstrap: u16) {
-        let (names, listeners, joins) = match roles {
-            Roles::Both { broker, controller } => (
-                "broker,controller",
-                format!("PLAINTEXT://127.0.0.1:{broker},CONTROLLER://127.0.0.1:{controller}"),
-                false,
-            ),
-            Roles::Broker(port) => ("broker", format!("PLAINTEXT://127.0.0.1:{port}"), false),
-            Roles::Controller { port, joins } => ("controller", format!("CONTROLLER://127.0.0.1:{port}"), joins),
-        };
-        let settings = format!(
-            "process.roles={names}\nnode.id={}\nlisteners={listeners}\n\
-             controller.listener.names=CONTROLLER\nlistener.security.protocol.map=PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT\n\
-             controller.quorum.bootstrap.servers=127.0.0.1:{bootstrap}\ncontroller.quorum.auto.join.enable={joins}\n\
-             metadata.log.max.record.bytes.between.snapshots=20000\nlog.dirs={}\nlogbus.admin.listener=\n",
-            self.id,
-            self.data().display(),
-        );
-        fs::write(self.config(), settings).unwrap();
-    }
-
-    fn data(&self) -> PathBuf {
-        self.home.path().join("data")
-    }
-
-    fn start(&mut self) {
-        let log = fs::File::options().create(true).append(true).open(self.home.path().join("log")).unwrap();
-        let mut command = logbus(["broker", "--config"]);
-        let child = command.arg(self.config()).stdin(Stdio::null()).stdout(Stdio::null()).stderr(log).spawn();
-        self.process = Some(child.unwrap());
-    }
-
-    fn stop(&mut self) {
-        let mut child = self.process.take().unwrap();
-        signal_term(child.id());
-        assert!(wait_for_exit(&mut child).is_some_and(|status| status.success()), "{}", self.log());
-    }
-
-    fn log(&self) -> String {
-        fs::read_to_string(self.home.path().join("log")).unwrap_or_default()
-    }
-
-    /// Returns the newest metadata snapshot, ignoring the bootstrap snapshot at offset 0.
-    fn snapshot(&self) -> Option<PathBuf> {
-        let entries = fs::read_dir(self.data().join("__cluster_metadata-0")).ok()?;
-        let names = entries.map(|entry| entry.unwrap().path());
-        let is_snapshot = |path: &PathBuf| {
-            let name = path.file_name().unwrap().to_string_lossy().into_owned();
-            name.ends_with(".checkpoint") && !name.starts_with(&"0".repeat(20))
-        };
-        names.filter(is_snapshot).max()
-    }
+/// Describes a node with that config. A combined node starts a standalone quorum.
+fn node(id: usize, roles: Roles, bootstrap: u16) -> NodeBuilder {
+    let quorum = if matches!(roles, Roles::Both { .. }) { "--standalone" } else { "-N" };
+    NodeBuilder::from_config(&config(id, roles, bootstrap)).format_args(&[quorum])
 }
 
-impl Drop for Node {
-    fn drop(&mut self) {
-        if let Some(mut child) = self.process.take() {
-            let _ = child.kill();
-            let _ = child.wait();
-        }
-        if std::thread::panicking() {
-            eprintln!("--- log of node {}\n{}---", self.id, self.log());
-        }
-    }
+/// Returns the newest metadata snapshot, ignoring the bootstrap snapshot at offset 0.
+fn snapshot(node: &Node) -> Option<PathBuf> {
+    let entries = fs::read_dir(node.path("data/__cluster_metadata-0")).ok()?;
+    let names = entries.map(|entry| entry.unwrap().path());
+    let is_snapshot = |path: &PathBuf| {
+        let name = path.file_name().unwrap().to_string_lossy().into_owned();
+        name.ends_with(".checkpoint") && !name.starts_with(&"0".repeat(20))
+    };
+    names.filter(is_snapshot).max()
 }
 
 /// Runs a native command against the broker on the given port.
@@ -150,28 +88,25 @@ fn voters(broker: u16) -> String {
 fn voters_join_move_and_leave_while_an_observer_follows() {
     let (first, broker, follower) = (free_port(), free_port(), free_port());
     let ports: Vec<u16> = (0..3).map(|_| free_port()).collect();
-    let mut one = Node::format(1, Roles::Both { broker, controller: first }, first);
-    let mut two = Node::format(2, Roles::Controller { port: ports[0], joins: true }, first);
-    let mut three = Node::format(3, Roles::Controller { port: ports[1], joins: false }, first);
-    let mut observer = Node::format(4, Roles::Broker(follower), first);
-    for node in [&mut one, &mut two, &mut three, &mut observer] {
-        node.start();
-    }
+    let one = node(1, Roles::Both { broker, controller: first }, first).start();
+    let mut two = node(2, Roles::Controller { port: ports[0], joins: true }, first).start();
+    let mut three = node(3, Roles::Controller { port: ports[1], joins: false }, first).start();
+    let mut observer = node(4, Roles::Broker(follower), first).start();
     let is_voter = |port: u16| voters(broker).contains(&format!("CONTROLLER://127.0.0.1:{port}\""));
     assert!(wait_until(|| is_voter(ports[0])), "node 2 auto-joins: {}", voters(broker));
     assert!(!is_voter(ports[1]), "node 3 does not auto-join");
-    let config = three.config().display().to_string();
-    assert!(wait_until(|| tool(broker, &format!("quorum add --config {config}")).code == 0));
-    let shown = done(broker, &format!("quorum add --config {config}"));
+    let file = three.config().display().to_string();
+    assert!(wait_until(|| tool(broker, &format!("quorum add --config {file}")).code == 0));
+    let shown = done(broker, &format!("quorum add --config {file}"));
     assert!(shown.starts_with("would add controller 3 with directory ID "), "{shown}");
     // A controller must catch up before it can become a voter.
-    let add = || tool(broker, &format!("quorum add --config {config} --execute"));
+    let add = || tool(broker, &format!("quorum add --config {file} --execute"));
     assert!(wait_until(|| add().code == 0 || is_voter(ports[1])), "{:?}", add());
     assert!(wait_until(|| is_voter(ports[1])), "{}", voters(broker));
 
     three.stop();
-    three.configure(Roles::Controller { port: ports[2], joins: false }, first);
-    three.start();
+    three.set_config(&config(3, Roles::Controller { port: ports[2], joins: false }, first));
+    three.restart();
     assert!(
         wait_until(|| is_voter(ports[2]) && !is_voter(ports[1])),
         "node 3 updates its endpoint: {}",
@@ -187,20 +122,20 @@ fn voters_join_move_and_leave_while_an_observer_follows() {
 
     // The observer follows with Fetch, and serves the partitions assigned to it.
     assert!(wait_until(|| tool(follower, "topics create led --assignment 4").code == 0), "{}", observer.log());
-    let fetched_snapshot = |node: &Node| node.log().contains("fetching a metadata snapshot");
-    assert!(!fetched_snapshot(&observer));
+    let fetches_snapshot = "fetching a metadata snapshot";
     observer.stop();
+    assert!(!observer.wait_for_exit().err.contains(fetches_snapshot));
 
     // Once the log starts with a snapshot, an empty broker fetches the snapshot first.
     done(broker, "topics create many --partitions 600 --replication-factor 1");
-    assert!(wait_until(|| one.snapshot().is_some()), "a snapshot is due");
+    assert!(wait_until(|| snapshot(&one).is_some()), "a snapshot is due");
     fs::remove_dir_all(observer.data()).unwrap();
-    observer.format_data("-N");
-    observer.start();
+    observer.format(&["-N"]);
+    observer.restart();
     assert!(wait_until(|| tool(follower, "topics create led-again --assignment 4").code == 0), "{}", observer.log());
-    assert!(fetched_snapshot(&observer));
+    observer.wait_for_log(fetches_snapshot);
     assert!(done(follower, "topics list").contains("many"));
-    assert_apache_kafka_reads(&one.snapshot().unwrap());
+    assert_apache_kafka_reads(&snapshot(&one).unwrap());
 }
 
 /// Checks that Kafka's metadata shell finds the topics in a snapshot that logbus wrote.
@@ -225,10 +160,8 @@ fn assert_apache_kafka_reads(snapshot: &Path) {
 #[test]
 fn a_voter_with_a_wrong_directory_id_or_endpoint_is_refused_and_the_quorum_keeps_working() {
     let (broker, first, second) = (free_port(), free_port(), free_port());
-    let mut one = Node::format(1, Roles::Both { broker, controller: first }, first);
-    let mut two = Node::format(2, Roles::Controller { port: second, joins: false }, first);
-    one.start();
-    two.start();
+    let _one = node(1, Roles::Both { broker, controller: first }, first).start();
+    let two = node(2, Roles::Controller { port: second, joins: false }, first).start();
     assert!(wait_until(|| tool(broker, "topics create before").code == 0));
     let directory_id = logbus::log::files::MetaProperties::read(&two.data()).unwrap().unwrap().directory_id.unwrap();
     let talk = TestClient::connect(&format!("127.0.0.1:{broker}"));
@@ -256,48 +189,39 @@ fn a_voter_with_a_wrong_directory_id_or_endpoint_is_refused_and_the_quorum_keeps
 
     assert!(wait_until(|| add(directory_id, second).0 == ErrorCode::None));
     done(broker, "topics create with-two-voters");
-    assert!(wait_until(|| two.snapshot().is_some()), "Apache Kafka finds a new voter's kraft.version only there");
+    assert!(wait_until(|| snapshot(&two).is_some()), "Apache Kafka finds a new voter's kraft.version only there");
 }
 
 #[test]
 fn a_voter_update_at_the_first_start_logs_no_warning() {
     let (broker, controller) = (free_port(), free_port());
-    let mut node = Node { home: tempfile::tempdir().unwrap(), id: 1, process: None };
-    node.configure(Roles::Both { broker, controller }, controller);
     // The listener has another host name, so the voter updates its endpoint while the broker registers.
     let voters = format!("1@localhost:{controller}:{}", Uuid(77_777));
-    let mut format = logbus(["kafka-storage", "format", "--cluster-id", CLUSTER, "--initial-controllers", &voters]);
-    format.args(["--add-scram", "SCRAM-SHA-512=[name=admin,password=secret]", "--config"]).arg(node.config());
-    assert_eq!(command_result(format.output().unwrap()).code, 0);
-    node.start();
+    let format_args = ["--initial-controllers", &voters, "--add-scram", "SCRAM-SHA-512=[name=admin,password=secret]"];
+    let mut node = node(1, Roles::Both { broker, controller }, controller).format_args(&format_args).start();
     assert!(wait_until(|| self::voters(broker).contains("CONTROLLER://127.0.0.1")), "{}", node.log());
     done(broker, "topics create t");
-    assert!(!node.log().contains("committed at a lower offset than expected"), "{}", node.log());
+    node.kill();
+    assert!(!node.wait_for_exit().err.contains("committed at a lower offset than expected"));
 }
 
 #[test]
 #[ignore = "slow: make test-full"]
 fn a_leader_that_returns_at_once_with_an_empty_disk_becomes_a_listed_observer() {
     let (broker, ports) = (free_port(), [free_port(), free_port(), free_port()]);
-    let mut one = Node::format(1, Roles::Both { broker, controller: ports[0] }, ports[0]);
-    let mut others =
-        [1, 2].map(|n| Node::format(n as i32 + 1, Roles::Controller { port: ports[n], joins: true }, ports[0]));
-    one.start();
-    for node in &mut others {
+    let one = node(1, Roles::Both { broker, controller: ports[0] }, ports[0]).start();
+    let others = [1, 2].map(|n| {
+        let controller = node(n + 1, Roles::Controller { port: ports[n], joins: true }, ports[0]);
         // They must still name node 1 as their leader when it returns.
-        let config = fs::read_to_string(node.config()).unwrap() + "controller.quorum.election.timeout.ms=3000\n";
-        fs::write(node.config(), config).unwrap();
-        node.start();
-    }
+        controller.properties("controller.quorum.election.timeout.ms=3000").start()
+    });
     assert!(wait_until(|| voters(broker).matches("CONTROLLER://").count() == 3), "{}", voters(broker));
     done(broker, "topics create before");
-    assert!(wait_until(|| others.iter().all(|node| node.snapshot().is_some() && node.log().contains("votes=true"))));
+    assert!(wait_until(|| others.iter().all(|node| snapshot(node).is_some() && node.log().contains("votes=true"))));
 
-    let mut empty = Node { home: tempfile::tempdir().unwrap(), id: 1, process: None };
-    empty.configure(Roles::Both { broker, controller: ports[0] }, ports[1]);
-    empty.format_data("-N");
+    let mut empty = node(1, Roles::Both { broker, controller: ports[0] }, ports[1]).format_args(&["-N"]).format();
     drop(one);
-    empty.start();
+    empty.restart();
     assert!(wait_until(|| tool(broker, "topics list").out.contains("before")));
     let directory_id = logbus::log::files::MetaProperties::read(&empty.data()).unwrap().unwrap().directory_id.unwrap();
     let quorum: serde_json::Value = serde_json::from_str(&done(broker, "quorum describe -o json")).unwrap();
@@ -307,10 +231,8 @@ fn a_leader_that_returns_at_once_with_an_empty_disk_becomes_a_listed_observer() 
 #[test]
 fn a_voter_that_was_killed_a_moment_ago_does_not_count_towards_the_remaining_majority() {
     let (broker, ports) = (free_port(), [free_port(), free_port(), free_port()]);
-    let mut one = Node::format(1, Roles::Both { broker, controller: ports[0] }, ports[0]);
-    let [mut two, mut three] =
-        [1, 2].map(|n| Node::format(n as i32 + 1, Roles::Controller { port: ports[n], joins: true }, ports[0]));
-    [&mut one, &mut two, &mut three].into_iter().for_each(Node::start);
+    let _one = node(1, Roles::Both { broker, controller: ports[0] }, ports[0]).start();
+    let [two, three] = [1, 2].map(|n| node(n + 1, Roles::Controller { port: ports[n], joins: true }, ports[0]).start());
     assert!(wait_until(|| voters(broker).matches("CONTROLLER://").count() == 3), "{}", voters(broker));
     assert!(wait_until(|| tool(broker, "quorum remove 2").code == 0));
     done(broker, "topics create before");

@@ -4,13 +4,13 @@ use std::net::TcpListener;
 use std::time::Duration;
 
 use crate::support::harness::{command_result, free_port, logbus, wait_until};
-use crate::support::node::Node;
+use crate::support::node::{Node, NodeBuilder};
 use crate::support::node_cluster::NodeCluster;
 use crate::support::slow_link::SlowLink;
 
 fn cluster_with_round_trip(round_trip: Duration) -> (NodeCluster, Vec<SlowLink>) {
     let mut links = Vec::new();
-    let cluster = NodeCluster::routed(3, "", &[], |controller| {
+    let cluster = NodeCluster::routed((0..3).map(NodeBuilder::combined), |controller| {
         let link = SlowLink::start(controller, round_trip);
         let address = link.address.clone();
         links.push(link);

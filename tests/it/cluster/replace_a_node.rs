@@ -9,9 +9,9 @@ use logbus::wire::messages::metadata::MetadataRequest;
 use logbus::wire::messages::vote::{VoteRequest, VoteRequestPartitionData, VoteRequestTopicData};
 
 use crate::support::harness::{
-    CommandResult, command_result, free_port, logbus, logbus_bin, repository, run_with_stdin, wait_until,
+    CommandResult, command_result, free_address, logbus, logbus_bin, repository, run_with_stdin, wait_until,
 };
-use crate::support::node::{CLUSTER, Node};
+use crate::support::node::{CLUSTER, Node, NodeBuilder};
 use crate::support::test_client::TestClient;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -20,8 +20,8 @@ enum Quorum {
     Dynamic,
 }
 
-/// The cluster of `docs/broker/deployment.md`. A node's ID is its index, and node 0 is the one that is replaced.
-struct Cluster {
+/// The nodes of `docs/broker/deployment.md`. A node's ID is its index, and node 0 is the one that is replaced.
+struct Deployment {
     quorum: Quorum,
     nodes: Vec<Node>,
     brokers: [String; 3],
@@ -29,10 +29,10 @@ struct Cluster {
     home: tempfile::TempDir,
 }
 
-impl Cluster {
-    fn start(quorum: Quorum) -> Cluster {
-        let free_addresses = || [(); 3].map(|()| format!("127.0.0.1:{}", free_port()));
-        let mut cluster = Cluster {
+impl Deployment {
+    fn start(quorum: Quorum) -> Deployment {
+        let free_addresses = || [(); 3].map(|()| free_address());
+        let mut cluster = Deployment {
             quorum,
             nodes: Vec::new(),
             brokers: free_addresses(),
@@ -43,7 +43,7 @@ impl Cluster {
         // The first voter comes last, so that the others already wait for it when it is formatted.
         for id in [2, 1, 0] {
             let format_args: &[&str] = if quorum == Quorum::Dynamic && id > 0 { &["-N"] } else { &[] };
-            cluster.nodes.insert(0, Node::formatted(&cluster.config(id), format_args));
+            cluster.nodes.insert(0, NodeBuilder::from_config(&cluster.config(id)).format_args(format_args).start());
         }
         cluster.nodes.iter().for_each(|node| node.wait_for_status("ready"));
         if quorum == Quorum::Dynamic {
@@ -128,11 +128,6 @@ impl Cluster {
         }
     }
 
-    fn format_standalone(&self) -> CommandResult {
-        let mut format = logbus(["kafka-storage", "format", "--cluster-id", CLUSTER, "--standalone", "--config"]);
-        command_result(format.arg(self.nodes[0].config()).output().unwrap())
-    }
-
     fn start_and_wait(&mut self, id: usize) {
         self.nodes[id].restart();
         self.nodes[id].wait_for_status("ready");
@@ -171,7 +166,7 @@ impl Cluster {
 }
 
 fn replaces_a_lost_disk(quorum: Quorum) {
-    let mut cluster = Cluster::start(quorum);
+    let mut cluster = Deployment::start(quorum);
     cluster.nodes[0].kill();
     cluster.wipe(&["second"]);
     cluster.wait_for_two_brokers();
@@ -187,7 +182,7 @@ fn replaces_a_lost_disk(quorum: Quorum) {
 }
 
 fn recovers_from_a_power_cut(quorum: Quorum) {
-    let mut cluster = Cluster::start(quorum);
+    let mut cluster = Deployment::start(quorum);
     // Stopped processes cannot react to the end of the others.
     let pids = cluster.nodes.iter().map(|node| node.pid().to_string());
     assert!(Command::new("kill").arg("-STOP").args(pids).status().unwrap().success());
@@ -205,7 +200,7 @@ fn recovers_from_a_power_cut(quorum: Quorum) {
 
 fn replaces_a_corrupt_metadata_log(quorum: Quorum) {
     const SECTION: &str = "A corrupt metadata log";
-    let mut cluster = Cluster::start(quorum);
+    let mut cluster = Deployment::start(quorum);
     cluster.nodes[0].stop();
     let segment = cluster.nodes[0].path("data/__cluster_metadata-0/00000000000000000000.log");
     let mut bytes = fs::read(&segment).unwrap();
@@ -266,12 +261,12 @@ fn a_machine_that_stays_dead_after_a_power_cut_is_replaced_in_a_dynamic_quorum()
 
 #[test]
 fn a_second_quorum_with_the_id_of_a_running_cluster_is_not_formatted() {
-    let mut cluster = Cluster::start(Quorum::Dynamic);
+    let mut cluster = Deployment::start(Quorum::Dynamic);
     cluster.nodes[0].kill();
     cluster.wipe(&["data", "second"]);
     let mut native = logbus(["storage", "format", "--cluster-id", CLUSTER, "--config"]);
     let native = command_result(native.arg(cluster.nodes[0].config()).output().unwrap());
-    for refused in [cluster.format_standalone(), native] {
+    for refused in [cluster.nodes[0].try_format(&["--standalone"]), native] {
         assert!(refused.code == 1 && refused.err.contains("a second, empty quorum"), "{refused:?}");
     }
     assert!(!cluster.nodes[0].path("data").exists());
@@ -280,10 +275,10 @@ fn a_second_quorum_with_the_id_of_a_running_cluster_is_not_formatted() {
 #[test]
 #[ignore = "slow: make test-full"]
 fn intact_voters_ignore_a_node_that_was_formatted_as_standalone_again() {
-    let mut cluster = Cluster::start(Quorum::Dynamic);
+    let mut cluster = Deployment::start(Quorum::Dynamic);
     cluster.nodes.iter_mut().for_each(Node::kill);
     cluster.wipe(&["data", "second"]);
-    assert_eq!(cluster.format_standalone().code, 0);
+    cluster.nodes[0].format(&["--standalone"]);
     // Each start raises its epoch, until that is above the real quorum's.
     for _ in 0..5 {
         cluster.start_and_wait(0);
@@ -315,7 +310,7 @@ fn intact_voters_ignore_a_node_that_was_formatted_as_standalone_again() {
 
 #[test]
 fn only_a_voter_with_a_higher_epoch_causes_an_election() {
-    let cluster = Cluster::start(Quorum::Dynamic);
+    let cluster = Deployment::start(Quorum::Dynamic);
     let before = cluster.describe_quorum();
     let leader = before["leader_id"].as_i64().unwrap() as usize;
     let epoch = before["leader_epoch"].as_i64().unwrap() as i32;

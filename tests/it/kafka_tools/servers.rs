@@ -1,23 +1,14 @@
 //! Kafka's server start and stop scripts, and the verifiable clients that system tests use.
 
 use std::net::TcpStream;
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
 
 use crate::support::apache_kafka::ApacheKafka;
 use crate::support::harness::{
-    CommandResult, collect, command_result, free_port, logbus, logbus_bin, signal_term, skip_privileged, wait_for_exit,
-    wait_for_output, wait_until,
+    CommandResult, KillOnDrop, collect, command_result, free_port, logbus, logbus_bin, signal_term, skip_privileged,
+    wait_for_exit, wait_for_output, wait_until,
 };
-
-/// A child process that is killed on drop.
-struct Running(Child);
-
-impl Drop for Running {
-    fn drop(&mut self) {
-        let _ = self.0.kill();
-        let _ = self.0.wait();
-    }
-}
+use crate::support::node::Node;
 
 fn tool(command_line: &str) -> CommandResult {
     command_result(logbus(command_line.split_whitespace()).output().unwrap())
@@ -51,8 +42,8 @@ fn kafka_named_tools_start_use_and_stop_a_broker() {
     assert_eq!(formatted.code, 0, "{formatted:?}");
 
     let mut start = logbus(["kafka-server-start"]);
-    start.arg(&config).args(["--override", "num.partitions=2"]).stdout(Stdio::null()).stderr(Stdio::null());
-    let mut broker = Running(start.spawn().unwrap());
+    start.arg(&config).args(["--override", "num.partitions=2"]);
+    let mut broker = Node::spawn(start);
     assert!(wait_until(|| TcpStream::connect(("127.0.0.1", port)).is_ok()), "the broker did not start");
 
     let server = format!("--bootstrap-server 127.0.0.1:{port}");
@@ -76,15 +67,10 @@ fn kafka_named_tools_start_use_and_stop_a_broker() {
     assert_eq!(lags, 3, "{offsets}");
 
     tool(&format!("kafka-server-stop --node-id={}", id + 1));
-    assert!(broker.0.try_wait().unwrap().is_none(), "the stop command was for another node");
+    assert!(!broker.has_exited(), "the stop command was for another node");
     let stopped = tool(&format!("kafka-server-stop --node-id={id}"));
     assert_eq!((stopped.code, stopped.out.as_str()), (0, ""), "{stopped:?}");
-    let mut status = None;
-    assert!(wait_until(|| {
-        status = broker.0.try_wait().unwrap();
-        status.is_some()
-    }));
-    assert!(status.is_some_and(|status| status.success()), "a controlled shutdown: {status:?}");
+    assert_eq!(broker.wait_for_exit().code, 0, "a controlled shutdown");
 }
 
 #[test]
@@ -120,8 +106,8 @@ fn consumer_protocol_members_follow_the_coordinators_assignment() {
     let member = || {
         let command_line =
             format!("kafka-verifiable-consumer {server} --topic t --group-id g --group-protocol consumer");
-        let mut member = Running(logbus(command_line.split_whitespace()).stdout(Stdio::piped()).spawn().unwrap());
-        let printed = collect(member.0.stdout.take().unwrap());
+        let mut member = KillOnDrop(logbus(command_line.split_whitespace()).stdout(Stdio::piped()).spawn().unwrap());
+        let printed = collect(member.stdout.take().unwrap());
         (member, printed)
     };
     // Returns the partition count of each event with the given name.
@@ -154,12 +140,12 @@ fn consumer_protocol_members_follow_the_coordinators_assignment() {
     let described = tool(&format!("groups describe g -o json -b {}", kafka.bootstrap())).out;
     assert!(described.contains("\"type\": \"consumer\"") || described.contains("\"Consumer\""), "{described}");
 
-    signal_term(second.0.id());
-    assert!(wait_for_exit(&mut second.0).is_some());
+    signal_term(second.id());
+    assert!(wait_for_exit(&mut second).is_some());
     // When a member leaves, the other one gets its partitions immediately.
     assert!(wait_until(|| sum(&printed.lock().unwrap(), "partitions_assigned") == 6), "{}", printed.lock().unwrap());
-    signal_term(first.0.id());
-    assert!(wait_for_exit(&mut first.0).is_some());
+    signal_term(first.id());
+    assert!(wait_for_exit(&mut first).is_some());
     let printed = wait_for_output(&printed);
     assert_eq!(sum(&printed, "partitions_revoked"), 6, "{printed}");
 

@@ -1,13 +1,14 @@
 //! The admin daemon without authentication: what the ACLs allow `User:ANONYMOUS`, and where the daemon may listen.
 
-use std::io::{BufRead as _, BufReader, Read as _, Write as _};
+use std::io::{Read as _, Write as _};
 use std::net::{Shutdown, TcpStream};
-use std::process::{Command, Stdio};
+use std::process::Command;
 
 use super::secured_node::{ADMIN, SecuredNode};
 use crate::support::browser::Tab;
 use crate::support::harness::{Broker, free_port, has_live_broker, logbus_bin, wait_until};
 use crate::support::http::{HttpResponse, cluster, get, request, request_as, send_to};
+use crate::support::node::Node;
 
 const AUTHORIZER: &str = "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer";
 
@@ -79,16 +80,14 @@ fn half_sent_requests_leave_file_descriptors_for_kafka_clients_and_probes() {
     let mut command = Command::new("sh");
     command.args(["-c", "ulimit -n 256 && exec \"$@\"", "sh"]).arg(logbus_bin()).args(["broker", "--data-dir"]);
     command.arg(home.path()).args(["--listener", &format!("127.0.0.1:{kafka}"), "--admin-listener", &admin]);
-    let mut broker = command.stdout(Stdio::piped()).stderr(Stdio::null()).spawn().unwrap();
-    BufReader::new(broker.stdout.take().unwrap()).read_line(&mut String::new()).unwrap();
+    let broker = Node::spawn_in(home, command);
+    broker.wait_for_ready_line();
     let half_sent =
         |_| TcpStream::connect(&admin).and_then(|mut stream| stream.write_all(b"GET /hea").map(|()| stream));
     let held: Vec<_> = (0..300).map_while(|n| half_sent(n).ok()).collect();
     let probe = send_to(&admin, "GET", "/healthz", "", "").map(|response| response.status);
-    let open_files = std::fs::read_dir(format!("/proc/{}/fd", broker.id())).map(Iterator::count);
+    let open_files = std::fs::read_dir(format!("/proc/{}/fd", broker.pid())).map(Iterator::count);
     let serves_kafka = wait_until(|| has_live_broker(kafka));
-    broker.kill().unwrap();
-    broker.wait().unwrap();
     assert_eq!((held.len(), probe.unwrap(), serves_kafka), (300, 200, true));
     assert!(open_files.unwrap() < 128);
 }

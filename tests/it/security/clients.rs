@@ -10,7 +10,7 @@ use logbus::model::TimestampMs;
 use serde_json::json;
 
 use crate::support::harness::{command_result, free_port, logbus, repository, run_with_stdin, skip, wait_until};
-use crate::support::node::Node;
+use crate::support::node::{Node, NodeBuilder};
 use crate::support::tls_proxy::fixture;
 
 const MECHANISMS: [&str; 4] = ["PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512", "OAUTHBEARER"];
@@ -39,13 +39,12 @@ fn programs(test: &str) -> Vec<(&'static str, Vec<PathBuf>)> {
 
 /// Starts a node with listeners for TLS, mutual TLS, SASL over TLS and plaintext.
 fn node([tls, mutual, login, plain]: [u16; 4]) -> Node {
-    let controller = free_port();
+    let listeners = format!(
+        "PLAIN://localhost:{plain},TLS://localhost:{tls},MUTUAL://localhost:{mutual},LOGIN://localhost:{login}"
+    );
     let module = "org.apache.kafka.common.security";
     let mut text = format!(
-        "process.roles=broker,controller\nnode.id=1\ncontroller.listener.names=CONTROLLER\n\
-         controller.quorum.bootstrap.servers=127.0.0.1:{controller}\n\
-         listeners=PLAIN://localhost:{plain},TLS://localhost:{tls},MUTUAL://localhost:{mutual},LOGIN://localhost:{login},\
-         CONTROLLER://127.0.0.1:{controller}\ninter.broker.listener.name=PLAIN\n\
+        "inter.broker.listener.name=PLAIN\n\
          listener.security.protocol.map=PLAIN:PLAINTEXT,TLS:SSL,MUTUAL:SSL,LOGIN:SASL_SSL,CONTROLLER:PLAINTEXT\n\
          ssl.keystore.type=PEM\nssl.keystore.location={}\nssl.truststore.type=PEM\nssl.truststore.location={}\n\
          listener.name.mutual.ssl.client.auth=required\nsasl.enabled.mechanisms={}\n\
@@ -62,7 +61,7 @@ fn node([tls, mutual, login, plain]: [u16; 4]) -> Node {
     ] {
         text += &format!("listener.name.login.{mechanism}.sasl.jaas.config={module}.{class} required;\n");
     }
-    Node::start(&text)
+    NodeBuilder::standalone().listeners(&listeners).properties(&text).start()
 }
 
 /// Writes the unencrypted key of the client certificate to a file, and returns its path.

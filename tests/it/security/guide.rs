@@ -1,11 +1,11 @@
 //! Runs the commands in docs/broker/security.md verbatim, from an open broker to TLS, SASL and ACLs.
 
 use std::fs;
-use std::io::{BufRead as _, BufReader};
 use std::path::Path;
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
 
 use crate::support::harness::{CommandResult, command_result, free_port, logbus_bin, repository, skip};
+use crate::support::node::Node;
 
 /// Returns the code blocks in `language` below `heading`, in order.
 pub(super) fn blocks(page: &str, heading: &str, language: &str) -> Vec<String> {
@@ -15,26 +15,13 @@ pub(super) fn blocks(page: &str, heading: &str, language: &str) -> Vec<String> {
     below.split(&opening).skip(1).map(|rest| rest.split_once("```").unwrap().0.to_owned()).collect()
 }
 
-/// A broker that was started as the page describes. Dropping it kills the process.
-struct RunningBroker(Child);
-
-impl RunningBroker {
-    fn start(directory: &Path, words: &[&str]) -> RunningBroker {
-        let mut command = Command::new(logbus_bin());
-        command.current_dir(directory).arg("broker").args(["--admin-listener", "none"]).args(words);
-        let mut child = command.stdout(Stdio::piped()).spawn().unwrap();
-        let mut ready = String::new();
-        BufReader::new(child.stdout.take().unwrap()).read_line(&mut ready).unwrap();
-        assert!(ready.starts_with("logbus ready"), "{ready}");
-        RunningBroker(child)
-    }
-}
-
-impl Drop for RunningBroker {
-    fn drop(&mut self) {
-        let _ = self.0.kill();
-        let _ = self.0.wait();
-    }
+/// Starts a broker as the page describes, and waits until it is ready.
+fn start_broker(directory: &Path, words: &[&str]) -> Node {
+    let mut command = Command::new(logbus_bin());
+    command.current_dir(directory).arg("broker").args(["--admin-listener", "none"]).args(words);
+    let node = Node::spawn(command);
+    node.wait_for_ready_line();
+    node
 }
 
 #[test]
@@ -60,8 +47,7 @@ fn the_security_guide_leads_from_plaintext_to_sasl_ssl_and_acls() {
     let (scripts, files) = (blocks(&page, section, "sh"), blocks(&page, section, "properties"));
     assert_eq!((scripts.len(), files.len()), (2, 2));
 
-    let open =
-        RunningBroker::start(directory, &["--listener", &format!("127.0.0.1:{port}"), "--data-dir", "./logbus-data"]);
+    let open = start_broker(directory, &["--listener", &format!("127.0.0.1:{port}"), "--data-dir", "./logbus-data"]);
     let prepared = shell(&scripts[0]);
     assert_eq!(prepared.code, 0, "{}{}", prepared.out, prepared.err);
     drop(open);
@@ -69,7 +55,7 @@ fn the_security_guide_leads_from_plaintext_to_sasl_ssl_and_acls() {
     fs::write(directory.join("secure.properties"), files[0].replace("9092", &port.to_string())).unwrap();
     fs::write(directory.join("admin.properties"), &files[1]).unwrap();
     fs::write(directory.join("alice.properties"), files[1].replace("admin", "alice")).unwrap();
-    let secured = RunningBroker::start(directory, &["--config", "secure.properties"]);
+    let secured = start_broker(directory, &["--config", "secure.properties"]);
     let done = shell(&scripts[1]);
     assert_eq!(done.code, 0, "{}{}", done.out, done.err);
     assert!(done.out.lines().any(|line| line == "first"), "{}", done.out);
@@ -81,7 +67,7 @@ fn the_security_guide_leads_from_plaintext_to_sasl_ssl_and_acls() {
     let section = "## The admin daemon";
     let (scripts, settings, admin) = (blocks(&page, section, "sh"), blocks(&page, section, "properties"), free_port());
     let listener = settings[0].trim().replace("8082", &admin.to_string());
-    let _with_daemon = RunningBroker::start(directory, &["--config", "secure.properties", "--override", &listener]);
+    let _with_daemon = start_broker(directory, &["--config", "secure.properties", "--override", &listener]);
     let done = shell(&scripts[0].replace("8082", &admin.to_string()));
     assert_eq!((done.code, done.out.as_str()), (0, "orders\n"), "{}", done.err);
 }

@@ -10,6 +10,7 @@ use logbus::wire::messages::incremental_alter_configs::{
 use super::logins::raw_connection::RawConnection;
 use super::secured_node::SecuredNode;
 use crate::support::harness::{CommandResult, logbus, run_with_stdin, wait_until};
+use crate::support::node::Node;
 
 const PROVIDERS: &str = "config.providers=env,dir\n\
     config.providers.env.class=org.apache.kafka.common.config.provider.EnvVarConfigProvider\n\
@@ -145,16 +146,12 @@ fn jaas_files_expand_system_properties_for_brokers_and_clients() {
 
     let options = format!("{file}=file:{at}/jaas -Dpw={SECRET}");
     let mut command = logbus(start.split(' '));
-    command.env("KAFKA_OPTS", &options).stdout(std::process::Stdio::null()).stderr(std::process::Stdio::null());
-    let mut broker = command.spawn().unwrap();
+    command.env("KAFKA_OPTS", &options);
+    let mut broker = Node::spawn(command);
     let mut listed = None;
-    wait_until(|| {
-        listed.insert(run(&list, &[("KAFKA_OPTS", &options)])).code == 0 || broker.try_wait().unwrap().is_some()
-    });
+    wait_until(|| listed.insert(run(&list, &[("KAFKA_OPTS", &options)])).code == 0 || broker.has_exited());
     let is_up = listed.as_ref().is_some_and(|listed| listed.code == 0);
     let accepts = |password| is_up && RawConnection::connect(port).plain("admin", password).error_code == 0;
     let accepted = [accepts(SECRET), accepts("${pw}")];
-    broker.kill().unwrap();
-    broker.wait().unwrap();
     assert_eq!(accepted, [true, false], "{listed:?}");
 }

@@ -4,13 +4,13 @@
 use std::fs;
 use std::io::{BufRead as _, BufReader, Write as _};
 use std::path::{Path, PathBuf};
-use std::process::{Child, ChildStdin, Command, Stdio};
+use std::process::{ChildStdin, Command, Stdio};
 
 use super::guide::blocks;
 use crate::support::harness::{
-    CommandResult, command_result, free_port, logbus, repository, run_with_stdin, skip, wait_until,
+    CommandResult, KillOnDrop, command_result, free_port, logbus, repository, run_with_stdin, skip, wait_until,
 };
-use crate::support::node::Node;
+use crate::support::node::{Node, NodeBuilder};
 
 const SECTION: &str = "## Change a running cluster";
 const TOPIC: &str = "orders";
@@ -50,17 +50,17 @@ const INITIAL_CONFIG: &str = "listeners=PLAINTEXT://k1:9092,CONTROLLER://k1:9094
                       controller.quorum.bootstrap.servers=k1:9094,k2:9094,k3:9094\n";
 
 /// Three nodes. Each has its own ports in place of the guide's, and its own directory in place of `/etc/logbus`.
-struct Cluster {
+struct GuideSetup {
     files: tempfile::TempDir,
     /// The ports of each node, in the order of [`PORTS`].
     ports: [[u16; 4]; 3],
     nodes: Vec<Node>,
 }
 
-impl Cluster {
-    fn start(files: tempfile::TempDir) -> Cluster {
+impl GuideSetup {
+    fn start(files: tempfile::TempDir) -> GuideSetup {
         let ports = [(); 3].map(|()| [(); 4].map(|()| free_port()));
-        let mut cluster = Cluster { files, ports, nodes: Vec::new() };
+        let mut cluster = GuideSetup { files, ports, nodes: Vec::new() };
         let voters = (0..3).map(|at| {
             let disk = command_result(logbus(["storage", "random-uuid"]).output().unwrap()).out;
             format!("{}@localhost:{}:{}", at + 1, ports[at][2], disk.trim())
@@ -69,7 +69,8 @@ impl Cluster {
         for at in 0..3 {
             fs::create_dir(cluster.directory(at)).unwrap();
             let settings = cluster.settings(at, &[INITIAL_CONFIG]);
-            cluster.nodes.push(Node::formatted(&settings, &["--initial-controllers", &voters]));
+            let node = NodeBuilder::from_config(&settings).format_args(&["--initial-controllers", &voters]);
+            cluster.nodes.push(node.start());
         }
         for at in 0..3 {
             assert!(wait_until(|| cluster.run("topics list --timeout 5s", at).code == 0), "node {} is not up", at + 1);
@@ -135,7 +136,7 @@ impl Cluster {
 
 /// A producer or consumer that runs until it is stopped.
 struct SteadyClient {
-    child: Child,
+    child: KillOnDrop,
     input: Option<ChildStdin>,
 }
 
@@ -148,7 +149,7 @@ impl SteadyClient {
         let mut line = String::new();
         BufReader::new(child.stdout.take().unwrap()).read_line(&mut line).unwrap();
         let input = child.stdin.take();
-        let steady = SteadyClient { child, input };
+        let steady = SteadyClient { child: KillOnDrop(child), input };
         assert_eq!(line, "running\n", "the {role}r exited");
         steady
     }
@@ -168,13 +169,6 @@ impl SteadyClient {
     }
 }
 
-impl Drop for SteadyClient {
-    fn drop(&mut self) {
-        let _ = self.child.kill();
-        let _ = self.child.wait();
-    }
-}
-
 #[test]
 #[ignore = "slow: make test-full"]
 fn a_cluster_moves_from_plaintext_to_sasl_ssl_and_to_a_new_ca_under_load() {
@@ -190,7 +184,7 @@ fn a_cluster_moves_from_plaintext_to_sasl_ssl_and_to_a_new_ca_under_load() {
     let [second_listener, inter_node, secure_only] = &steps[..] else { panic!("expected three steps: {steps:?}") };
     let files = tempfile::tempdir().unwrap();
     let [old, new] = ["old", "new"].map(|name| Authority::new(files.path(), name));
-    let mut cluster = Cluster::start(files);
+    let mut cluster = GuideSetup::start(files);
     for at in 0..3 {
         let directory = cluster.directory(at);
         fs::copy(old.file("ca.pem"), directory.join("ca.pem")).unwrap();

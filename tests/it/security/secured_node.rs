@@ -1,27 +1,22 @@
 //! A node with an authorizer, an audit log and several authentication methods.
 
 use std::fs;
-use std::path::PathBuf;
-use std::process::{Child, Command, Stdio};
-use std::sync::{Arc, Mutex};
+use std::ops::{Deref, DerefMut};
+use std::process::Command;
 
 use serde_json::Value;
 
-use crate::support::harness::{
-    CommandResult, collect, command_result, free_port, has_live_broker, logbus, run_with_stdin, signal_term,
-    wait_for_exit, wait_until,
-};
+use crate::support::harness::{CommandResult, free_port, logbus, run_with_stdin, wait_until};
+use crate::support::node::{Node, NodeBuilder};
 use crate::support::tls_proxy::fixture;
 
 /// The name and password of a PLAIN user who is not a super user.
 pub const ALICE: (&str, &str) = ("alice", "alice-secret");
 pub const ADMIN: (&str, &str) = ("admin", "admin-secret");
 
-/// A running node. Dropping it kills the process.
+/// A running [`Node`] and its ports.
 pub struct SecuredNode {
-    child: Child,
-    log: Arc<Mutex<String>>,
-    home: tempfile::TempDir,
+    node: Node,
     /// The port of the plaintext listener, whose clients are super users.
     pub plain: u16,
     /// The port of the SASL listener.
@@ -33,20 +28,16 @@ pub struct SecuredNode {
 }
 
 impl SecuredNode {
-    /// Starts a node with extra configs and environment variables. `{home}` in a config expands to the node's
-    /// directory.
+    /// Starts a node with extra configs and environment variables.
     pub fn start(more: &[&str], env: &[(&str, &str)]) -> SecuredNode {
-        let (home, [plain, sasl, ssl, admin, controller]) =
-            (tempfile::tempdir().unwrap(), [(); 5].map(|()| free_port()));
+        let [plain, sasl, ssl, admin] = [(); 4].map(|()| free_port());
+        let listeners =
+            format!("PLAINTEXT://127.0.0.1:{plain},SASL_PLAINTEXT://127.0.0.1:{sasl},SSL://127.0.0.1:{ssl}");
         let module = "org.apache.kafka.common.security.plain.PlainLoginModule required";
         let users = [ADMIN, ALICE].map(|(name, password)| format!("user_{name}=\"{password}\"")).join(" ");
         let (keys, trust) = (fixture("broker.p12"), fixture("trust.p12"));
         let settings = format!(
-            "process.roles=broker,controller\nnode.id=1\nlog.dirs={{home}}/data\n\
-             listeners=PLAINTEXT://127.0.0.1:{plain},SASL_PLAINTEXT://127.0.0.1:{sasl},SSL://127.0.0.1:{ssl},\
-             CONTROLLER://127.0.0.1:{controller}\n\
-             listener.security.protocol.map=PLAINTEXT:PLAINTEXT,SASL_PLAINTEXT:SASL_PLAINTEXT,SSL:SSL,CONTROLLER:PLAINTEXT\n\
-             controller.listener.names=CONTROLLER\ncontroller.quorum.bootstrap.servers=127.0.0.1:{controller}\n\
+            "listener.security.protocol.map=PLAINTEXT:PLAINTEXT,SASL_PLAINTEXT:SASL_PLAINTEXT,SSL:SSL,CONTROLLER:PLAINTEXT\n\
              offsets.topic.replication.factor=1\noffsets.topic.num.partitions=1\ngroup.initial.rebalance.delay.ms=0\n\
              ssl.keystore.location={keys}\nssl.keystore.type=PKCS12\nssl.keystore.password=changeit\n\
              ssl.truststore.location={trust}\nssl.truststore.type=PKCS12\nssl.truststore.password=changeit\n\
@@ -57,36 +48,14 @@ impl SecuredNode {
              org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginModule required;\n\
              authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer\n\
              super.users=User:admin;User:ANONYMOUS\n\
-             logbus.admin.listener=127.0.0.1:{admin}\nlogbus.audit.file={{home}}/audit.json\n{}\n",
+             logbus.admin.listener=127.0.0.1:{admin}\nlogbus.audit.file=@HOME/audit.json\n{}",
             more.join("\n")
         );
-        let file = home.path().join("server.properties");
-        fs::write(&file, settings.replace("{home}", &home.path().display().to_string())).unwrap();
-        let mut format = logbus(["kafka-storage", "format", "--standalone", "-t", "5L6g3nShT-eMCtK--X86sw", "-c"]);
-        let formatted = command_result(format.arg(&file).output().unwrap());
-        assert_eq!(formatted.code, 0, "{}{}", formatted.out, formatted.err);
-        let mut command = logbus(["broker", "--config"]);
-        command.arg(&file).envs(env.iter().copied());
-        let mut child = command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::piped()).spawn().unwrap();
-        let log = collect(child.stderr.take().unwrap());
-        let mut node = SecuredNode { child, log, home, plain, sasl, ssl, admin };
-        let is_ready = wait_until(|| has_live_broker(plain) || node.child.try_wait().unwrap().is_some());
-        assert!(is_ready && has_live_broker(plain), "the node did not start:\n{}", node.log());
-        node
-    }
 
-    /// Returns the path of a file in the node's directory.
-    pub fn path(&self, name: &str) -> PathBuf {
-        self.home.path().join(name)
-    }
-
-    /// Returns the node's log so far.
-    pub fn log(&self) -> String {
-        self.log.lock().unwrap().clone()
-    }
-
-    pub fn pid(&self) -> u32 {
-        self.child.id()
+        let builder = NodeBuilder::standalone().cluster_id("5L6g3nShT-eMCtK--X86sw");
+        let mut node = builder.listeners(&listeners).properties(&settings).env(env).start();
+        node.wait_for_live_broker(plain);
+        SecuredNode { node, plain, sasl, ssl, admin }
     }
 
     /// Builds a command that authenticates with PLAIN as the given user.
@@ -123,23 +92,18 @@ impl SecuredNode {
         assert!(wait_until(|| !found().is_empty()), "{fields:?} is not among\n{:#?}", self.audit_events());
         found()
     }
+}
 
-    /// Sends SIGTERM and asserts that the node shuts down cleanly.
-    pub fn stop(&mut self) {
-        signal_term(self.pid());
-        let ended = wait_for_exit(&mut self.child);
-        assert!(ended.is_some_and(|status| status.success()), "{}", self.log());
+impl Deref for SecuredNode {
+    type Target = Node;
+
+    fn deref(&self) -> &Node {
+        &self.node
     }
 }
 
-impl Drop for SecuredNode {
-    fn drop(&mut self) {
-        let _ = self.child.kill();
-        let _ = self.child.wait();
-        if std::thread::panicking() {
-            let log = self.log();
-            let from = log.ceil_char_boundary(log.len().saturating_sub(20_000));
-            eprintln!("--- the end of the log\n{}---", &log[from..]);
-        }
+impl DerefMut for SecuredNode {
+    fn deref_mut(&mut self) -> &mut Node {
+        &mut self.node
     }
 }

@@ -6,9 +6,8 @@ mod rotation;
 use std::fs;
 use std::io::{Read as _, Write as _};
 use std::net::TcpStream;
-use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
-use std::sync::{Arc, Mutex};
+use std::path::Path;
+use std::process::Command;
 
 use self::rotation::Authority;
 use logbus::client::{ClientConfig, Connection, Properties};
@@ -16,95 +15,26 @@ use logbus::wire::messages::metadata::MetadataRequest;
 
 use crate::support::apache_kafka::{class_path, java};
 use crate::support::harness::{
-    CommandResult, collect, command_result, free_port, logbus, repository, run_with_stdin, signal_term, skip,
-    test_timeout, wait_for_exit, wait_until,
+    CommandResult, command_result, free_port, logbus, repository, run_with_stdin, skip, test_timeout, wait_until,
 };
+use crate::support::node::{CLUSTER, Node, NodeBuilder};
+use crate::support::node_cluster::NodeCluster;
 use crate::support::tls_proxy::fixture;
 
-const CLUSTER: &str = "MkU3OEVBNTcwNTJENDM2Qg";
+/// Makes a node log the listener and the principal of each connection.
+const LOG_CONNECTIONS: (&str, &str) = ("LOGBUS_LOG", "info,openraft=error,logbus_broker::net=debug");
 
-/// A broker process with its own config file.
-struct Node {
-    home: tempfile::TempDir,
-    child: Option<Child>,
-    log: Arc<Mutex<String>>,
-}
-
-impl Node {
-    /// Formats a log directory for this config and starts the broker.
-    fn start(settings: &str) -> Node {
-        let mut node = Node { home: tempfile::tempdir().unwrap(), child: None, log: Arc::default() };
-        let data = node.home.path().join("data");
-        let text = format!("log.dirs={}\nlogbus.admin.listener=\n{settings}\n", data.display());
-        fs::write(node.config(), text).unwrap();
-        let how = if settings.contains("controller.quorum.voters") { "-N" } else { "--standalone" };
-        let how = if how == "-N" { vec![] } else { vec![how] };
-        let mut format = logbus(["kafka-storage", "format", "--cluster-id", CLUSTER]);
-        let outcome = command_result(format.args(how).arg("--config").arg(node.config()).output().unwrap());
-        assert_eq!(outcome.code, 0, "{outcome:?}");
-        node.restart();
-        node
-    }
-
-    fn config(&self) -> PathBuf {
-        self.home.path().join("server.properties")
-    }
-
-    fn restart(&mut self) {
-        let mut command = logbus(["broker", "--config"]);
-        command.arg(self.config()).env("LOGBUS_LOG", "info,openraft=error,logbus_broker::net=debug");
-        let mut child = command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::piped()).spawn().unwrap();
-        self.log = collect(child.stderr.take().unwrap());
-        self.child = Some(child);
-    }
-
-    fn log(&self) -> String {
-        self.log.lock().unwrap().clone()
-    }
-
-    fn wait_for_log(&self, text: &str) {
-        assert!(wait_until(|| self.log().contains(text)), "the log lacks `{text}`:\n{}", self.log());
-    }
-
-    fn kill(&mut self) {
-        let mut child = self.child.take().unwrap();
-        child.kill().unwrap();
-        child.wait().unwrap();
-    }
-
-    fn stop(&mut self) {
-        let mut child = self.child.take().unwrap();
-        signal_term(child.id());
-        assert!(wait_for_exit(&mut child).is_some_and(|status| status.success()), "{}", self.log());
-    }
-}
-
-impl Drop for Node {
-    fn drop(&mut self) {
-        if self.child.is_some() {
-            self.kill();
-        }
-        if std::thread::panicking() {
-            eprintln!("--- log of a node\n{}---", self.log());
-        }
-    }
-}
-
-/// Returns the config of a single node with these listeners (name, protocol and port). The first is the inter-broker
-/// listener.
-fn single_node_config(listeners: &[(&str, &str, u16)], more: &str) -> String {
-    let controller = free_port();
+/// Describes a single node with these listeners (name, protocol and port). The first is the inter-broker listener.
+fn single_node(listeners: &[(&str, &str, u16)], more: &str) -> NodeBuilder {
     let at: Vec<String> = listeners.iter().map(|(name, _, port)| format!("{name}://localhost:{port}")).collect();
     let map: Vec<String> = listeners.iter().map(|(name, protocol, _)| format!("{name}:{protocol}")).collect();
-    format!(
-        "process.roles=broker,controller\nnode.id=1\nlisteners={},CONTROLLER://127.0.0.1:{controller}\n\
-         controller.listener.names=CONTROLLER\nlistener.security.protocol.map={},CONTROLLER:PLAINTEXT\n\
-         controller.quorum.bootstrap.servers=127.0.0.1:{controller}\ninter.broker.listener.name={}\n\
+    let properties = format!(
+        "listener.security.protocol.map={},CONTROLLER:PLAINTEXT\ninter.broker.listener.name={}\n\
          offsets.topic.replication.factor=1\ngroup.initial.rebalance.delay.ms=0\n{more}",
-        at.join(","),
         map.join(","),
         listeners[0].0
-    )
+    );
+    NodeBuilder::standalone().listeners(&at.join(",")).properties(&properties).env(&[LOG_CONNECTIONS])
 }
 
 fn store(prefix: &str, role: &str, file: &str) -> String {
@@ -206,10 +136,9 @@ fn every_client_reads_what_it_wrote_with_and_without_a_certificate() {
     let [ssl, mutual, optional] = [(); 3].map(|()| free_port());
     let rule = "ssl.principal.mapping.rules=RULE:^CN=([^,]+),O=Test$/$1/U,DEFAULT\n";
     let settings = store("", "keystore", "broker.p12") + &store("", "truststore", "trust.p12") + rule;
-    let settings =
-        single_node_config(&[("SSL", "SSL", ssl), ("MUTUAL", "SSL", mutual), ("ASKING", "SSL", optional)], &settings);
+    let listeners = [("SSL", "SSL", ssl), ("MUTUAL", "SSL", mutual), ("ASKING", "SSL", optional)];
     let client_auth = "listener.name.mutual.ssl.client.auth=required\nlistener.name.asking.ssl.client.auth=requested\n";
-    let node = Node::start(&format!("{settings}{client_auth}"));
+    let node = single_node(&listeners, &settings).properties(client_auth).start();
     wait_for(ssl, &client(None));
     let python = repository().join(".cache/venv/bin/python");
     let kafka = class_path(test);
@@ -283,8 +212,7 @@ fn handshake_failures_are_explained_on_both_sides() {
     let settings = store("", "keystore", "broker.p12")
         + &store("", "truststore", "trust.p12")
         + &store("listener.name.old.", "keystore", "expired.pem");
-    let node =
-        Node::start(&single_node_config(&names, &format!("{settings}listener.name.mutual.ssl.client.auth=required\n")));
+    let node = single_node(&names, &settings).properties("listener.name.mutual.ssl.client.auth=required").start();
     let good = client(None);
     wait_for(ssl, &good);
     let refused = |port, properties: &str, message: &str| {
@@ -327,27 +255,23 @@ fn handshake_failures_are_explained_on_both_sides() {
 #[test]
 #[ignore = "slow: make test-full"]
 fn a_tls_only_cluster_elects_replicates_and_serves() {
-    let ports: Vec<(u16, u16)> = (0..3).map(|_| (free_port(), free_port())).collect();
-    let voters: Vec<String> =
-        ports.iter().enumerate().map(|(at, (_, port))| format!("{}@127.0.0.1:{port}", at + 1)).collect();
-    let settings = |at: usize| {
-        let (broker, controller) = ports[at];
-        format!(
-            "process.roles=broker,controller\nnode.id={}\nlisteners=SSL://127.0.0.1:{broker},CONTROLLER://127.0.0.1:{controller}\n\
-             controller.listener.names=CONTROLLER\nlistener.security.protocol.map=SSL:SSL,CONTROLLER:SSL\n\
-             controller.quorum.voters={}\nsecurity.inter.broker.protocol=SSL\nssl.client.auth=required\n\
-             broker.session.timeout.ms=3000\nbroker.heartbeat.interval.ms=500\ngroup.initial.rebalance.delay.ms=0\n{}{}",
-            at + 1,
-            voters.join(","),
-            store("", "keystore", "broker.p12"),
-            store("", "truststore", "trust.p12")
-        )
-    };
-    let mut nodes: Vec<Node> = (0..3).map(|at| Node::start(&settings(at))).collect();
+    let ports = [(); 3].map(|()| free_port());
+    let properties = format!(
+        "listener.security.protocol.map=SSL:SSL,CONTROLLER:SSL\nsecurity.inter.broker.protocol=SSL\n\
+         ssl.client.auth=required\nbroker.session.timeout.ms=3000\nbroker.heartbeat.interval.ms=500\n\
+         group.initial.rebalance.delay.ms=0\n{}{}",
+        store("", "keystore", "broker.p12"),
+        store("", "truststore", "trust.p12")
+    );
+    let builders = (1..).zip(ports).map(|(id, port)| {
+        let node = NodeBuilder::combined(id).listeners(&format!("SSL://127.0.0.1:{port}"));
+        node.properties(&properties).env(&[LOG_CONNECTIONS])
+    });
+    let mut nodes = NodeCluster::of(builders).nodes;
     let own = client(Some("client.p12"));
-    ports.iter().for_each(|(port, _)| wait_for(*port, &own));
+    ports.iter().for_each(|port| wait_for(*port, &own));
 
-    let port = |at: usize| ports[at].0;
+    let port = |at: usize| ports[at];
     assert!(wait_until(|| tool(
         "topics create t --replication-factor 3 --config min.insync.replicas=2",
         port(0),
@@ -380,7 +304,7 @@ fn tls_errors_at_startup_name_the_listener_setting_and_file() {
     let refused = |more: &str| {
         let home = tempfile::tempdir().unwrap();
         let file = home.path().join("server.properties");
-        let settings = single_node_config(&[("INSIDE", "SSL", free_port())], more);
+        let settings = single_node(&[("INSIDE", "SSL", free_port())], more).config();
         fs::write(&file, format!("log.dirs={}\n{settings}", home.path().join("data").display())).unwrap();
         let mut format = logbus(["kafka-storage", "format", "--standalone", "--cluster-id", CLUSTER, "--config"]);
         assert_eq!(command_result(format.arg(&file).output().unwrap()).code, 0);

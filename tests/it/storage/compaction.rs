@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::Path;
-use std::process::Stdio;
 
 use bytes::Bytes;
 use logbus::model::{ErrorCode, TimestampMs};
@@ -14,10 +13,9 @@ use logbus::wire::messages::offset_commit::{
 };
 
 use crate::support::apache_kafka::ApacheKafka;
-use crate::support::harness::{
-    Broker, command_result, has_live_broker, logbus, signal_term, wait_for_exit, wait_until,
-};
+use crate::support::harness::{Broker, command_result, logbus, wait_until};
 use crate::support::local_cluster::LocalCluster;
+use crate::support::node::Node;
 use crate::support::test_client::{TestClient, code};
 
 const KEYS: usize = 200;
@@ -89,15 +87,10 @@ fn compaction_keeps_the_latest_values_across_a_kill_and_a_handover_to_apache_kaf
     assert!(wait_until(|| compacted_up_to(&data, "table") > 0), "Apache Kafka compacts");
     let mut table = BTreeMap::new();
     kafka.kill_and_start_again_after(|data| {
-        let start = || {
-            let mut command = logbus(["broker", "--config"]);
-            command.arg(&properties).args(["--admin-listener", "none"]).stdout(Stdio::null()).stderr(Stdio::null());
-            let started = command.spawn().unwrap();
-            let port = bootstrap.rsplit(':').next().unwrap().parse().unwrap();
-            assert!(wait_until(|| has_live_broker(port)), "logbus starts on Kafka's directory");
-            started
-        };
-        let mut broker = start();
+        let port = bootstrap.rsplit(':').next().unwrap().parse().unwrap();
+        let mut broker =
+            Node::spawn(logbus(["broker", "--config", properties.to_str().unwrap(), "--admin-listener", "none"]));
+        broker.wait_for_live_broker(port);
         assert!(read(&bootstrap, "table").1 == by_kafka, "logbus reads what Apache Kafka has compacted");
         let before = compacted_up_to(data, "table");
         table = write(&TestClient::connect(&bootstrap), "table", 100, 200);
@@ -108,12 +101,11 @@ fn compaction_keeps_the_latest_values_across_a_kill_and_a_handover_to_apache_kaf
             records < 20_000
         };
         assert!(wait_until(is_short), "most of the 60,000 records were not removed");
-        broker.kill().unwrap();
-        broker.wait().unwrap();
-        let mut broker = start();
+        broker.kill();
+        broker.restart();
+        broker.wait_for_live_broker(port);
         assert!(read(&bootstrap, "table").1 == table, "after a kill");
-        signal_term(broker.id());
-        assert!(wait_for_exit(&mut broker).is_some_and(|status| status.success()));
+        broker.stop();
     });
     assert!(read(&bootstrap, "table").1 == table, "Apache Kafka reads what logbus has compacted");
     let before = compacted_up_to(&data, "table");

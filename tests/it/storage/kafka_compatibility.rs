@@ -2,16 +2,14 @@
 //! appended.
 
 use std::fs;
-use std::process::Stdio;
 
 use logbus::log::files::PARTITION_METADATA_FILE;
 use logbus::model::{ErrorCode, TimestampMs};
 use logbus::wire::compression::Codec;
 
 use crate::support::apache_kafka::{ApacheKafka, class_path};
-use crate::support::harness::{
-    Broker, command_result, has_live_broker, logbus, signal_term, wait_for_exit, wait_until,
-};
+use crate::support::harness::{Broker, command_result, logbus, wait_until};
+use crate::support::node::Node;
 use crate::support::test_client::{TestClient, batch_of, code};
 
 #[test]
@@ -107,16 +105,14 @@ fn apache_kafka_node_can_switch_to_logbus_and_back() {
     tool("groups reset-offsets billing --topic orders --to-latest --execute");
 
     kafka.kill_and_start_again_after(|_| {
-        let mut command = logbus(["broker", "--config"]);
-        command.arg(&properties).args(["--admin-listener", "none"]).stdout(Stdio::null()).stderr(Stdio::null());
-        let mut logbus = command.spawn().unwrap();
-        assert!(wait_until(|| has_live_broker(port_of(&bootstrap))), "logbus starts on Kafka's directory");
+        let mut broker =
+            Node::spawn(logbus(["broker", "--config", properties.to_str().unwrap(), "--admin-listener", "none"]));
+        broker.wait_for_live_broker(port_of(&bootstrap));
         write("logbus");
         assert!(tool("groups describe billing").contains(" lag 500 "), "the committed offset is unchanged");
         assert!(tool("configs describe --topic orders").contains("100000000"));
         tool("topics create later -p 2 -r 1");
-        signal_term(logbus.id());
-        assert!(wait_for_exit(&mut logbus).is_some_and(|status| status.success()));
+        broker.stop();
     });
     write("Apache Kafka again");
     assert!(tool("groups describe billing").contains(" lag 1,000 "), "the committed offset survives the switch back");

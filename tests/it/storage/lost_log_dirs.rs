@@ -3,134 +3,117 @@
 //! the directory is back.
 
 use std::fs;
-use std::path::PathBuf;
 
 use logbus::model::{ErrorCode, TimestampMs};
 use logbus::wire::messages::describe_log_dirs::DescribeLogDirsRequest;
 
 use crate::support::harness::{Broker, CommandResult, command_result, logbus, wait_until};
-use crate::support::node::CLUSTER;
 use crate::support::node_cluster::NodeCluster;
 use crate::support::test_client::{TestClient, batch_of, code};
 
 const PARTITIONS: i32 = 4;
 
-/// A broker with log directories `a`, which also holds the metadata log, and `b`. Topic `orders` has one record in
-/// every partition.
-struct JbodBroker {
-    broker: Broker,
-    root: tempfile::TempDir,
+/// Starts a broker with log directories `a`, which also holds the metadata log, and `b`. Topic `orders` has one record
+/// in every partition.
+fn start_with_two_disks() -> Broker {
+    let broker = Broker::with(&["log.dirs=@HOME/a,@HOME/b", "leader.imbalance.check.interval.seconds=1"]);
+    client(&broker).create("orders", PARTITIONS, &[]);
+    for partition in 0..PARTITIONS {
+        assert_eq!(produce(&broker, "orders", partition), ErrorCode::None);
+    }
+    broker
 }
 
-impl JbodBroker {
-    fn start() -> JbodBroker {
-        let root = tempfile::tempdir().unwrap();
-        let log_dirs = format!("log.dirs={0}/a,{0}/b", root.path().display());
-        let broker = Broker::with(&[&log_dirs, "leader.imbalance.check.interval.seconds=1"]);
-        let jbod = JbodBroker { broker, root };
-        let client = jbod.client();
-        client.create("orders", PARTITIONS, &[]);
-        for partition in 0..PARTITIONS {
-            assert_eq!(jbod.produce("orders", partition), ErrorCode::None);
-        }
-        jbod
-    }
+fn client(broker: &Broker) -> TestClient {
+    TestClient::connect(&broker.bootstrap())
+}
 
-    fn client(&self) -> TestClient {
-        TestClient::connect(&self.broker.bootstrap())
-    }
+/// Returns a partition whose log is in `dir`.
+fn partition_in(broker: &Broker, dir: &str) -> i32 {
+    let holds = |partition: &i32| broker.path(dir).join(format!("orders-{partition}")).exists();
+    (0..PARTITIONS).find(holds).unwrap()
+}
 
-    fn dir(&self, name: &str) -> PathBuf {
-        self.root.path().join(name)
-    }
+fn produce(broker: &Broker, topic: &str, partition: i32) -> ErrorCode {
+    code(&client(broker).produce(topic, partition, batch_of(b"one", TimestampMs::now())))
+}
 
-    /// Returns a partition whose log is in `dir`.
-    fn partition_in(&self, dir: &str) -> i32 {
-        let holds = |partition: &i32| self.dir(dir).join(format!("orders-{partition}")).exists();
-        (0..PARTITIONS).find(holds).unwrap()
-    }
+fn elect(broker: &Broker, words: &str) -> CommandResult {
+    let command = format!("partitions elect {words} -b {}", broker.bootstrap());
+    command_result(logbus(command.split_whitespace()).output().unwrap())
+}
 
-    fn produce(&self, topic: &str, partition: i32) -> ErrorCode {
-        code(&self.client().produce(topic, partition, batch_of(b"one", TimestampMs::now())))
-    }
-
-    fn elect(&self, words: &str) -> CommandResult {
-        let command = format!("partitions elect {words} -b {}", self.broker.bootstrap());
-        command_result(logbus(command.split_whitespace()).output().unwrap())
-    }
-
-    fn read(&self, partition: i32) -> usize {
-        self.client().read("orders", partition, 1).len()
-    }
+fn read(broker: &Broker, partition: i32) -> usize {
+    client(broker).read("orders", partition, 1).len()
 }
 
 #[test]
 fn replicas_in_a_directory_that_cannot_be_opened_return_with_the_directory() {
-    let mut jbod = JbodBroker::start();
-    let (here, lost) = (jbod.partition_in("a"), jbod.partition_in("b"));
-    jbod.broker.terminate();
+    let mut broker = start_with_two_disks();
+    let (here, lost) = (partition_in(&broker, "a"), partition_in(&broker, "b"));
+    broker.terminate();
     // Replace the lock file with a directory, which cannot be opened even by root.
-    let lock = jbod.dir("b").join(".lock");
+    let lock = broker.path("b").join(".lock");
     fs::remove_file(&lock).unwrap();
     fs::create_dir(&lock).unwrap();
 
     for _ in 0..2 {
-        jbod.broker.restart();
-        jbod.broker.wait_for_log("the replica is offline because its log directory is not available");
-        assert_eq!(jbod.read(here), 1);
-        let refused = jbod.elect("--all --unclean --dry-run");
+        broker.restart();
+        broker.wait_for_log("the replica is offline because its log directory is not available");
+        assert_eq!(read(&broker, here), 1);
+        let refused = elect(&broker, "--all --unclean --dry-run");
         assert!(refused.out.contains("refused: Eligible topic partition leaders are not available."), "{refused:?}");
-        assert_eq!(jbod.produce("orders", lost), ErrorCode::NotLeaderOrFollower);
-        assert!(!jbod.dir("a").join(format!("orders-{lost}")).exists());
-        let dirs = jbod.client().send(&DescribeLogDirsRequest::default()).results;
+        assert_eq!(produce(&broker, "orders", lost), ErrorCode::NotLeaderOrFollower);
+        assert!(!broker.path("a").join(format!("orders-{lost}")).exists());
+        let dirs = client(&broker).send(&DescribeLogDirsRequest::default()).results;
         let offline = dirs.iter().find(|dir| dir.log_dir.ends_with("/b")).unwrap();
         assert_eq!(ErrorCode::from_code(offline.error_code), ErrorCode::KafkaStorageError);
-        jbod.broker.kill();
+        broker.kill();
     }
-    jbod.broker.restart();
-    jbod.client().create("new", 1, &[]);
-    assert_eq!(jbod.produce("new", 0), ErrorCode::None, "new replicas go to the online directory");
+    broker.restart();
+    client(&broker).create("new", 1, &[]);
+    assert_eq!(produce(&broker, "new", 0), ErrorCode::None, "new replicas go to the online directory");
 
-    jbod.broker.terminate();
+    broker.terminate();
     fs::remove_dir(&lock).unwrap();
-    jbod.broker.restart();
+    broker.restart();
     for partition in 0..PARTITIONS {
-        assert_eq!(jbod.read(partition), 1, "orders-{partition}");
+        assert_eq!(read(&broker, partition), 1, "orders-{partition}");
     }
 }
 
 #[test]
 fn last_replica_on_a_replaced_disk_leads_only_after_an_unclean_election() {
-    let mut jbod = JbodBroker::start();
-    let lost = jbod.partition_in("b");
-    jbod.broker.terminate();
-    fs::rename(jbod.dir("b"), jbod.dir("away")).unwrap();
+    let mut broker = start_with_two_disks();
+    let lost = partition_in(&broker, "b");
+    broker.terminate();
+    fs::rename(broker.path("b"), broker.path("away")).unwrap();
     // A broker without a config file formats new directories automatically.
-    jbod.broker.restart();
-    jbod.broker.wait_for_log("the last in-sync replica is offline because its log directory is missing");
-    assert_eq!(jbod.produce("orders", lost), ErrorCode::NotLeaderOrFollower);
+    broker.restart();
+    broker.wait_for_log("the last in-sync replica is offline because its log directory is missing");
+    assert_eq!(produce(&broker, "orders", lost), ErrorCode::NotLeaderOrFollower);
 
-    jbod.broker.terminate();
-    fs::remove_dir_all(jbod.dir("b")).unwrap();
-    fs::rename(jbod.dir("away"), jbod.dir("b")).unwrap();
-    jbod.broker.restart();
-    assert_eq!(jbod.read(lost), 1, "the record is available when the disk is back");
+    broker.terminate();
+    fs::remove_dir_all(broker.path("b")).unwrap();
+    fs::rename(broker.path("away"), broker.path("b")).unwrap();
+    broker.restart();
+    assert_eq!(read(&broker, lost), 1, "the record is available when the disk is back");
 
-    jbod.broker.terminate();
-    fs::remove_dir_all(jbod.dir("b")).unwrap();
-    jbod.broker.restart();
-    let preview = || jbod.elect(&format!("orders:{lost} --unclean --dry-run"));
+    broker.terminate();
+    fs::remove_dir_all(broker.path("b")).unwrap();
+    broker.restart();
+    let preview = || elect(&broker, &format!("orders:{lost} --unclean --dry-run"));
     assert!(wait_until(|| preview().out.contains("broker 1, with an empty log")), "{:?}", preview());
     assert_eq!(preview().code, 0);
-    let elected = jbod.elect(&format!("orders:{lost} --unclean --yes"));
+    let elected = elect(&broker, &format!("orders:{lost} --unclean --yes"));
     assert!(elected.err.contains(&format!("all records of orders-{lost} are lost")), "{elected:?}");
     assert_eq!(elected.code, 0, "{elected:?}");
-    assert!(wait_until(|| jbod.produce("orders", lost) == ErrorCode::None));
-    let health = command_result(logbus(["health", "-b", &jbod.broker.bootstrap()]).output().unwrap());
+    assert!(wait_until(|| produce(&broker, "orders", lost) == ErrorCode::None));
+    let health = command_result(logbus(["health", "-b", &broker.bootstrap()]).output().unwrap());
     assert!(health.out.contains(&format!("orders-{lost} may have lost committed records")), "{health:?}");
-    jbod.broker.kill();
-    jbod.broker.restart();
-    assert_eq!(jbod.read(lost), 1);
+    broker.kill();
+    broker.restart();
+    assert_eq!(read(&broker, lost), 1);
 }
 
 /// Returns a cluster in which nodes 1 and 2 replicate `orders`. Both are stopped in turn, and only 2 has the last record.
@@ -148,8 +131,7 @@ fn stopped_with_a_lagging_follower(topic_options: &str) -> NodeCluster {
 fn replace_disk(cluster: &mut NodeCluster, id: usize) {
     let node = &mut cluster.nodes[id];
     fs::remove_dir_all(node.path("data")).unwrap();
-    let mut format = logbus(["kafka-storage", "format", "--cluster-id", CLUSTER, "--config"]);
-    assert!(format.arg(node.config()).output().unwrap().status.success());
+    node.format(&[]);
     node.restart();
     node.wait_for_status("ready");
 }

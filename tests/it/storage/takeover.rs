@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::process::Stdio;
 use std::sync::Arc;
 
 use logbus::log::{AppendOptions, BatchToAppend, Log, RecoverySpec};
@@ -12,7 +11,8 @@ use logbus::state::metadata::ConfigKind;
 use logbus::wire::batch::BatchHeader;
 use logbus::wire::records::metadata::{ConfigRecord, MetadataRecord};
 
-use crate::support::harness::{Broker, CommandResult, command_result, free_port, logbus, wait_for_exit};
+use crate::support::harness::{Broker, CommandResult, command_result, free_port, logbus};
+use crate::support::node::Node;
 use crate::support::test_client::{TestClient, batch_of};
 
 const ENABLE: &str = "remote.log.storage.system.enable=true";
@@ -64,11 +64,7 @@ fn refusal(data: &Path, overrides: &[&str]) -> String {
     let listener = format!("PLAINTEXT://127.0.0.1:{}", free_port());
     let mut command = logbus(["broker", "--admin-listener", "none", "--listener", &listener, "--data-dir"]);
     command.arg(data).args(overrides.iter().flat_map(|setting| ["--override", setting]));
-    let mut child = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
-    if wait_for_exit(&mut child).is_none() {
-        child.kill().unwrap();
-    }
-    let refused = command_result(child.wait_with_output().unwrap());
+    let refused = Node::spawn(command).wait_for_exit();
     assert_ne!(refused.code, 0, "{}", refused.err);
     refused.err
 }

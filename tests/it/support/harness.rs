@@ -1,15 +1,16 @@
-//! Runs a real broker process for a test, with its own directory and free ports. The test chooses how it stops.
+//! What every test needs: the `logbus` command, free ports, child processes and waits.
 
 use std::ffi::{OsStr, OsString};
 use std::hash::{BuildHasher, RandomState};
-use std::io::{BufRead, BufReader, ErrorKind, Read, Write};
+use std::io::{ErrorKind, Read, Write};
 use std::net::{TcpListener, TcpStream, UdpSocket};
-use std::ops::Range;
+use std::ops::{Deref, DerefMut, Range};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitStatus, Output, Stdio};
-use std::sync::{Arc, LazyLock, Mutex, mpsc};
+use std::sync::{Arc, LazyLock, Mutex};
 use std::time::{Duration, Instant};
 
+pub use super::broker::Broker;
 pub use super::skips::{asserts_timing, skip, skip_privileged};
 
 /// The ports of servers. They are below the ephemeral range, because an outgoing connection could otherwise take one
@@ -122,134 +123,33 @@ pub fn free_port() -> u16 {
     }
 }
 
-/// A running `logbus broker`. Dropping it kills the process and removes its directory.
-pub struct Broker {
-    child: Child,
-    stderr: Arc<Mutex<String>>,
-    ready: String,
-    directory: tempfile::TempDir,
-    kafka_port: u16,
-    admin_port: u16,
-    overrides: Vec<String>,
+/// Returns a loopback address with a [`free_port`], as `host:port`.
+pub fn free_address() -> String {
+    format!("127.0.0.1:{}", free_port())
 }
 
-impl Broker {
-    /// Starts a broker on an empty directory.
-    pub fn start() -> Broker {
-        Broker::with(&[])
-    }
+/// A child process that gets SIGKILL when it is dropped.
+pub struct KillOnDrop(pub Child);
 
-    /// Starts a broker with config overrides, each as `name=value`.
-    pub fn with(overrides: &[&str]) -> Broker {
-        Broker::in_directory(tempfile::tempdir().expect("a temporary directory"), overrides)
-    }
+impl Deref for KillOnDrop {
+    type Target = Child;
 
-    /// Starts a broker on the `data` subdirectory of `directory`, which may not exist yet.
-    pub fn in_directory(directory: tempfile::TempDir, overrides: &[&str]) -> Broker {
-        let (kafka_port, admin_port) = (free_port(), free_port());
-        let overrides: Vec<String> = overrides.iter().map(|&setting| setting.to_owned()).collect();
-        let (child, stderr, ready) = spawn(&directory.path().join("data"), kafka_port, admin_port, &overrides);
-        Broker { child, stderr, ready, directory, kafka_port, admin_port, overrides }
-    }
-
-    /// Returns the `host:port` of the Kafka listener.
-    pub fn bootstrap(&self) -> String {
-        format!("127.0.0.1:{}", self.kafka_port)
-    }
-
-    /// Returns the base URL of the admin daemon.
-    pub fn admin(&self) -> String {
-        format!("http://127.0.0.1:{}", self.admin_port)
-    }
-
-    /// Returns the data directory.
-    pub fn data(&self) -> PathBuf {
-        self.directory.path().join("data")
-    }
-
-    /// Returns the broker's ready line.
-    pub fn ready_line(&self) -> &str {
-        &self.ready
-    }
-
-    /// Returns the broker's log so far.
-    pub fn log(&self) -> String {
-        self.stderr.lock().expect("the reader does not panic").clone()
-    }
-
-    /// Waits until the log contains `text`, and returns the log. Lines arrive through a pipe, some time after the
-    /// event.
-    pub fn wait_for_log(&self, text: &str) -> String {
-        assert!(wait_until(|| self.log().contains(text)), "the log does not contain `{text}`:\n{}", self.log());
-        self.log()
-    }
-
-    /// Returns the process ID.
-    pub fn pid(&self) -> u32 {
-        self.child.id()
-    }
-
-    /// Sends SIGKILL and waits for the process to exit.
-    pub fn kill(&mut self) {
-        self.child.kill().expect("the broker is our child");
-        self.child.wait().expect("the broker is our child");
-    }
-
-    /// Sends SIGTERM and waits for the controlled shutdown.
-    pub fn terminate(&mut self) -> ExitStatus {
-        signal_term(self.pid());
-        wait_for_exit(&mut self.child)
-            .unwrap_or_else(|| panic!("the broker did not exit after SIGTERM; log:\n{}", self.log()))
-    }
-
-    /// Starts the broker again, on the same directory and ports, after [`Broker::kill`] or [`Broker::terminate`].
-    pub fn restart(&mut self) {
-        let (child, stderr, ready) = spawn(&self.data(), self.kafka_port, self.admin_port, &self.overrides);
-        (self.child, self.stderr, self.ready) = (child, stderr, ready);
+    fn deref(&self) -> &Child {
+        &self.0
     }
 }
 
-impl Drop for Broker {
+impl DerefMut for KillOnDrop {
+    fn deref_mut(&mut self) -> &mut Child {
+        &mut self.0
+    }
+}
+
+impl Drop for KillOnDrop {
     fn drop(&mut self) {
-        let _ = self.child.kill();
-        let _ = self.child.wait();
-        if std::thread::panicking() {
-            let _ = writeln!(std::io::stderr(), "--- log of the broker\n{}---", self.log());
-        }
+        let _ = self.0.kill();
+        let _ = self.0.wait();
     }
-}
-
-fn spawn(data: &Path, kafka: u16, admin: u16, overrides: &[String]) -> (Child, Arc<Mutex<String>>, String) {
-    let mut command = logbus(["broker"]);
-    command.arg("--data-dir").arg(data);
-    command.args(["--listener", &format!("PLAINTEXT://127.0.0.1:{kafka}")]);
-    command.args(["--admin-listener", &format!("127.0.0.1:{admin}")]);
-    for setting in overrides {
-        command.args(["--override", setting]);
-    }
-    let mut child = command
-        .stdin(Stdio::null())
-        .stdout(Stdio::piped())
-        .stderr(Stdio::piped())
-        .spawn()
-        .unwrap_or_else(|e| panic!("cannot start {}: {e}", logbus_bin().display()));
-    let stderr = collect(child.stderr.take().expect("piped"));
-    let mut lines = BufReader::new(child.stdout.take().expect("piped")).lines();
-    let (sender, receiver) = mpsc::channel();
-    // The thread reads on after the first line, so that the broker never blocks on a full pipe.
-    std::thread::spawn(move || {
-        while let Some(Ok(line)) = lines.next() {
-            let _ = sender.send(line);
-        }
-    });
-    let log = || stderr.lock().expect("the reader does not panic").clone();
-    let Ok(ready) = receiver.recv_timeout(test_timeout()) else {
-        let _ = child.kill();
-        let _ = child.wait();
-        panic!("the broker never became ready; log:\n{}", log());
-    };
-    assert!(ready.starts_with("logbus ready: "), "first line {ready:?}; log:\n{}", log());
-    (child, stderr, ready)
 }
 
 /// A small tmpfs that a test can fill up. Dropping it unmounts it.

@@ -1,4 +1,4 @@
-//! A multi-process test cluster managed with `logbus cluster`, and a producer load that can detect gaps.
+//! A cluster that `logbus cluster` configures, starts and stops, and a producer load that can detect gaps.
 
 use std::io::Write as _;
 use std::path::PathBuf;

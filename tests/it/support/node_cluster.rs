@@ -1,67 +1,82 @@
-//! A cluster of [`Node`]s, for tests that need each node's files, status and exit code.
+//! A cluster of [`Node`]s with a static quorum.
 
 use logbus::model::{ErrorCode, TimestampMs};
 use logbus::wire::messages::metadata::MetadataRequest;
 
-use crate::support::harness::{command_result, free_port, logbus, wait_until};
-use crate::support::node::Node;
+use crate::support::harness::{command_result, logbus, wait_until};
+use crate::support::node::{Node, NodeBuilder};
 use crate::support::test_client::{TestClient, batch_of, code};
 
-/// Nodes with both roles. A node's ID is its index.
+/// Running nodes, in the order of their builders. Its methods take a node's index, which is also its ID after
+/// [`NodeCluster::start`].
 pub struct NodeCluster {
     pub nodes: Vec<Node>,
-    addresses: Vec<String>,
+    /// The address of each node that is a broker.
+    addresses: Vec<Option<String>>,
 }
 
 impl NodeCluster {
-    /// Starts the nodes, and waits until they are ready.
-    pub fn start(count: usize, settings: &str) -> NodeCluster {
-        NodeCluster::formatted(count, settings, &[])
+    /// Starts nodes with both roles, the same properties and IDs from 0.
+    pub fn start(count: usize, properties: &str) -> NodeCluster {
+        NodeCluster::formatted(count, properties, &[])
     }
 
     /// Like [`NodeCluster::start`], with extra arguments for the format command.
-    pub fn formatted(count: usize, settings: &str, format_args: &[&str]) -> NodeCluster {
-        NodeCluster::routed(count, settings, format_args, str::to_owned)
+    pub fn formatted(count: usize, properties: &str, format_args: &[&str]) -> NodeCluster {
+        NodeCluster::of((0..count).map(|id| NodeBuilder::combined(id).properties(properties).format_args(format_args)))
     }
 
-    /// Like [`NodeCluster::formatted`]. `route` returns the address at which the nodes reach a controller listener.
+    /// Starts controllers with IDs from 101, and then a broker for each config, with IDs from 1.
+    pub fn with_dedicated_controllers(controllers: usize, broker_configs: &[&str]) -> NodeCluster {
+        let controllers = (101..).take(controllers).map(NodeBuilder::controller);
+        let brokers = (1..).zip(broker_configs).map(|(id, config)| NodeBuilder::broker(id).properties(config));
+        NodeCluster::of(controllers.chain(brokers))
+    }
+
+    /// Starts the nodes with all their controllers as voters, and waits until the brokers are ready.
+    pub fn of(builders: impl IntoIterator<Item = NodeBuilder>) -> NodeCluster {
+        NodeCluster::routed(builders, str::to_owned)
+    }
+
+    /// Like [`NodeCluster::of`]. `route` returns the address at which the nodes reach a controller listener.
     pub fn routed(
-        count: usize,
-        settings: &str,
-        format_args: &[&str],
+        builders: impl IntoIterator<Item = NodeBuilder>,
         mut route: impl FnMut(&str) -> String,
     ) -> NodeCluster {
-        let free_addresses = || (0..count).map(|_| format!("127.0.0.1:{}", free_port())).collect::<Vec<_>>();
-        let (addresses, controllers) = (free_addresses(), free_addresses());
-        let voters =
-            controllers.iter().enumerate().map(|(id, at)| format!("{id}@{}", route(at))).collect::<Vec<_>>().join(",");
-        let start = |id: usize| {
-            let config = format!(
-                "process.roles=broker,controller\nnode.id={id}\ncontroller.quorum.voters={voters}\n\
-                 controller.listener.names=CONTROLLER\nlisteners=PLAINTEXT://{},CONTROLLER://{}\n{settings}",
-                addresses[id], controllers[id]
-            );
-            Node::formatted(&config, format_args)
-        };
-        let nodes: Vec<Node> = (0..count).map(start).collect();
-        nodes.iter().for_each(|node| node.wait_for_status("ready"));
+        let builders = Vec::from_iter(builders);
+        let addresses = Vec::from_iter(builders.iter().map(|node| node.broker_address().map(str::to_owned)));
+        let voters = builders.iter().filter_map(NodeBuilder::voter);
+        let voters = Vec::from_iter(voters.map(|(id, address)| format!("{id}@{}", route(address))));
+        let quorum = format!("controller.quorum.voters={}", voters.join(","));
+
+        let nodes = Vec::from_iter(builders.into_iter().map(|node| node.properties(&quorum).start()));
+        for (node, address) in nodes.iter().zip(&addresses) {
+            if address.is_some() {
+                node.wait_for_status("ready");
+            }
+        }
         NodeCluster { nodes, addresses }
     }
 
     /// Returns a broker's `host:port`.
     pub fn address(&self, id: usize) -> &str {
-        &self.addresses[id]
+        self.addresses[id].as_deref().expect("the node is a broker")
+    }
+
+    /// Returns the addresses of all brokers, as bootstrap servers.
+    pub fn bootstrap(&self) -> String {
+        Vec::from_iter(self.addresses.iter().flatten().map(String::as_str)).join(",")
     }
 
     /// Connects to one broker.
     pub fn client(&self, id: usize) -> TestClient {
-        TestClient::connect(&self.addresses[id])
+        TestClient::connect(self.address(id))
     }
 
     /// Runs a native command and asserts that it succeeds.
     pub fn tool(&self, command_line: &str) {
         let mut command = logbus(command_line.split_whitespace());
-        let result = command_result(command.args(["-b", &self.addresses.join(",")]).output().unwrap());
+        let result = command_result(command.args(["-b", &self.bootstrap()]).output().unwrap());
         assert_eq!(result.code, 0, "{command_line}: {result:?}");
     }
 

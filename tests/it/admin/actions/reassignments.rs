@@ -4,43 +4,37 @@ use serde_json::{Value, json};
 
 use super::{Console, assert_says, paste};
 use crate::support::admin_daemon::AdminDaemon;
-use crate::support::harness::{command_result, free_port, logbus, run_with_stdin, wait_until};
-use crate::support::node::Node;
+use crate::support::harness::{command_result, logbus, run_with_stdin, wait_until};
+use crate::support::node::NodeBuilder;
+use crate::support::node_cluster::NodeCluster;
 
 /// Brokers 0 and 1 on rack a and broker 2 on rack b, with a daemon. Topic `t` has three partitions on broker 0.
 struct Racks {
     console: Console,
     daemon: AdminDaemon,
-    nodes: Vec<Node>,
-    bootstrap: String,
+    cluster: NodeCluster,
 }
 
 impl Racks {
     fn start() -> Racks {
-        let [controller, addresses @ ..] = [(); 4].map(|()| format!("127.0.0.1:{}", free_port()));
-        let start = |(id, rack): (usize, &str)| {
-            let (role, listener) =
-                if id == 0 { (",controller", format!(",CONTROLLER://{controller}")) } else { ("", String::new()) };
-            Node::start(&format!(
-                "process.roles=broker{role}\nnode.id={id}\nbroker.rack={rack}\ncontroller.quorum.voters=0@{controller}\n\
-                 controller.listener.names=CONTROLLER\nlisteners=PLAINTEXT://{}{listener}\n\
-                 listener.security.protocol.map=CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT\n",
-                addresses[id]
-            ))
-        };
-        let nodes: Vec<Node> = ["a", "a", "b"].into_iter().enumerate().map(start).collect();
-        nodes.iter().for_each(|node| node.wait_for_status("ready"));
-        let daemon = AdminDaemon::start(&["--name", "prod", "-b", &addresses[0]]);
-        let racks =
-            Racks { console: Console::new(daemon.authority(), "prod"), daemon, nodes, bootstrap: addresses[0].clone() };
+        let protocols = "listener.security.protocol.map=CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT";
+        let cluster = NodeCluster::of([
+            NodeBuilder::combined(0).properties("broker.rack=a").properties(protocols),
+            NodeBuilder::broker(1).properties("broker.rack=a").properties(protocols),
+            NodeBuilder::broker(2).properties("broker.rack=b").properties(protocols),
+        ]);
+        let daemon = AdminDaemon::start(&["--name", "prod", "-b", cluster.address(0)]);
+        let racks = Racks { console: Console::new(daemon.authority(), "prod"), daemon, cluster };
+
         racks.tool("topics create t --assignment 0,0,0");
-        assert_eq!(run_with_stdin(&mut logbus(["produce", "t", "-p", "0", "-b", &racks.bootstrap]), "a\nb\n").code, 0);
+        let mut produce = logbus(["produce", "t", "-p", "0", "-b", racks.cluster.address(0)]);
+        assert_eq!(run_with_stdin(&mut produce, "a\nb\n").code, 0);
         racks
     }
 
     #[track_caller]
     fn tool(&self, line: &str) -> String {
-        let result = command_result(logbus(line.split(' ')).args(["-b", &self.bootstrap]).output().unwrap());
+        let result = command_result(logbus(line.split(' ')).args(["-b", self.cluster.address(0)]).output().unwrap());
         assert_eq!(result.code, 0, "{line}: {result:?}");
         result.out
     }
@@ -123,7 +117,7 @@ fn reassigns_only_the_chosen_partitions_and_reports_a_broker_that_is_down() {
     racks.wait_for(json!([[0], [0], [2]]));
 
     let early = console.preview(&reassign(&[1], "replicas", &[2]));
-    racks.nodes[2].stop();
+    racks.cluster.nodes[2].stop();
     let console = &racks.console;
     assert!(wait_until(|| console.preview(&reassign(&[1], "replicas", &[2]))["token"].is_null()));
     console.assert_stale(&early, "broker 2 is not registered, or is fenced");

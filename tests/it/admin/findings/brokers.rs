@@ -10,7 +10,6 @@ use logbus::wire::messages::api_versions::ApiVersionsRequest;
 use logbus::wire::messages::metadata::MetadataRequest;
 
 use super::frontends::{Frontends, Outcome};
-use super::nodes::{self, Nodes};
 use super::start;
 use super::traffic::{STEADY, Script, Traffic};
 use crate::support::apache_kafka::ApacheKafka;
@@ -18,7 +17,7 @@ use crate::support::certificates::certificate;
 use crate::support::faults::{proxied_broker, rewrite_responses};
 use crate::support::harness::{TinyDisk, free_port, skip};
 use crate::support::local_cluster::LocalCluster;
-use crate::support::node::{CLUSTER, Node};
+use crate::support::node::{CLUSTER, Node, NodeBuilder};
 use crate::support::node_cluster::NodeCluster;
 use crate::support::test_client::TestClient;
 
@@ -30,17 +29,17 @@ pub fn a_dead_cluster_is_unreachable() -> Outcome {
 }
 
 pub fn the_only_controller_dies() -> Outcome {
-    let mut nodes = Nodes::start(1, &[""]);
-    let frontends = Frontends::start(&nodes.bootstrap);
+    let mut cluster = NodeCluster::with_dedicated_controllers(1, &[""]);
+    let frontends = Frontends::start(&cluster.bootstrap());
     frontends.agree_on(&[]);
-    nodes.controllers[0].kill();
+    cluster.nodes[0].kill();
     Some(frontends.agree_on(&["fail no-controller"]))
 }
 
 pub fn one_of_three_controllers_dies() -> Outcome {
-    let mut nodes = Nodes::start(3, &[""]);
-    let frontends = Frontends::start(&nodes.bootstrap);
-    nodes.controllers[0].kill();
+    let mut cluster = NodeCluster::with_dedicated_controllers(3, &[""]);
+    let frontends = Frontends::start(&cluster.bootstrap());
+    cluster.nodes[0].kill();
     Some(frontends.agree_on(&["fail quorum-degraded"]))
 }
 
@@ -62,14 +61,14 @@ pub fn a_dead_broker_is_one_finding() -> Outcome {
 pub fn a_throttled_follower_lags() -> Outcome {
     // If the test machine's disk were nearly full, that would be reported as the cause of the lag.
     let disk = TinyDisk::mount("a lagging follower", 100)?;
-    let mut nodes = Nodes::start(1, &["", &format!("log.dirs={}", disk.path().display())]);
-    let frontends = Frontends::start(&nodes.bootstrap);
+    let mut cluster = NodeCluster::with_dedicated_controllers(1, &["", &format!("log.dirs={}", disk.path().display())]);
+    let frontends = Frontends::start(&cluster.bootstrap());
     frontends.tool("topics create t --assignment 1:2 -c min.insync.replicas=1");
     frontends.tool("brokers throttle --rate 1kB");
 
-    nodes.brokers[1].stop();
+    cluster.nodes[2].stop();
     frontends.tool("bench produce t -n 20000 -s 1000");
-    nodes.brokers[1].restart();
+    cluster.nodes[2].restart();
     Some(frontends.agree_on(&["fail replicas-lagging:2"]))
 }
 
@@ -93,7 +92,7 @@ pub fn a_logbus_broker_joins_a_kafka_controller() -> Outcome {
     let listeners = format!("listeners=PLAINTEXT://127.0.0.1:{{port}},CONTROLLER://{controller}");
     let directory = tempfile::tempdir().unwrap();
     let kafka = ApacheKafka::start_with("a Kafka controller", directory, &[&listeners, &quorum], &["-t", CLUSTER])?;
-    let (broker, _) = nodes::start_broker(2, &quorum);
+    let broker = NodeBuilder::broker(2).properties(&quorum).start();
     broker.wait_for_status("ready");
 
     let frontends = Frontends::start(&kafka.bootstrap());
@@ -157,7 +156,7 @@ pub fn a_certificate_has_five_days_left() -> Outcome {
     let port = free_port();
     let listeners = format!("PLAINTEXT://127.0.0.1:{},SSL://localhost:{port}", free_port());
     let config = format!("listeners={listeners}\nssl.keystore.type=PEM\nssl.keystore.location={}", keystore.display());
-    let _nodes = Nodes::start(1, &[&config]);
+    let _cluster = NodeCluster::with_dedicated_controllers(1, &[&config]);
 
     let trusted = files.path().join("short.crt");
     let client =

@@ -3,9 +3,9 @@
 use std::process::Stdio;
 
 use super::frontends::{Frontends, Outcome};
-use super::nodes::Nodes;
 use crate::support::harness::{logbus, wait_until};
 use crate::support::local_cluster::LocalCluster;
+use crate::support::node_cluster::NodeCluster;
 
 pub fn a_drain_is_killed() -> Outcome {
     let cluster = LocalCluster::start(2, &[]);
@@ -40,8 +40,8 @@ pub fn a_restarted_broker_leads_nothing() -> Outcome {
 }
 
 pub fn both_replicas_are_in_one_rack() -> Outcome {
-    let nodes = Nodes::start(1, &["broker.rack=a", "broker.rack=a", "broker.rack=b"]);
-    let frontends = Frontends::start(&nodes.bootstrap);
+    let cluster = NodeCluster::with_dedicated_controllers(1, &["broker.rack=a", "broker.rack=a", "broker.rack=b"]);
+    let frontends = Frontends::start(&cluster.bootstrap());
     frontends.tool("topics create t --assignment 1:2");
     Some(frontends.agree_on(&["warn single-rack"]))
 }

@@ -124,17 +124,17 @@ fn acls_cannot_be_added_without_an_authorizer() {
 }
 
 /// A broker whose clients at 127.0.0.1 have only the ACLs that the test grants. The admin client uses another address.
-struct AclBroker {
+struct AclFixture {
     broker: Broker,
     admin: HostClient,
 }
 
-impl AclBroker {
-    fn start() -> AclBroker {
+impl AclFixture {
+    fn start() -> AclFixture {
         let settings = [AUTHORIZER, "allow.everyone.if.no.acl.found=true", "group.initial.rebalance.delay.ms=0"];
         let broker = Broker::with(&settings);
         let port = broker.bootstrap().rsplit_once(':').unwrap().1.parse().unwrap();
-        let mut fixture = AclBroker { broker, admin: HostClient::new([127, 0, 0, 2].into(), port) };
+        let mut fixture = AclFixture { broker, admin: HostClient::new([127, 0, 0, 2].into(), port) };
         let kinds = [ResourceType::Topic, ResourceType::Group, ResourceType::TransactionalId, ResourceType::Cluster];
         let admin_acls = kinds.map(|kind| AclCreation {
             resource_type: kind.code(),
@@ -242,7 +242,7 @@ impl Client {
 
 /// Checks that both clients work with the documented ACLs, and that each missing ACL causes the matching error.
 fn check(client: &Client) {
-    let mut fixture = AclBroker::start();
+    let mut fixture = AclFixture::start();
     let bootstrap = fixture.broker.bootstrap();
     let all = documented_acls();
     fixture.allow(&all);
@@ -289,7 +289,7 @@ fn apache_kafka_clients_need_exactly_the_documented_acls() {
 
 #[test]
 fn a_metadata_response_is_not_reused_for_another_client() {
-    let mut fixture = AclBroker::start();
+    let mut fixture = AclFixture::start();
     let port = fixture.broker.bootstrap().rsplit_once(':').unwrap().1.parse().unwrap();
     let mut unauthorized = HostClient::new([127, 0, 0, 1].into(), port);
     let all = MetadataRequest { topics: None, ..MetadataRequest::default() };

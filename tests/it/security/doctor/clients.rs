@@ -4,7 +4,7 @@ use std::fs;
 
 use crate::support::certificates::certificate;
 use crate::support::harness::{CommandResult, command_result, free_port, logbus, skip, wait_until};
-use crate::support::node::Node;
+use crate::support::node::{Node, NodeBuilder};
 use crate::support::tls_proxy::fixture;
 
 /// Returns the client config that trusts the fixtures' CA.
@@ -35,7 +35,7 @@ struct Fixture {
 impl Fixture {
     fn start() -> Fixture {
         let files = tempfile::tempdir().unwrap();
-        let [plain, ssl, mutual, sasl, old, elsewhere, controller] = [(); 7].map(|()| free_port());
+        let [plain, ssl, mutual, sasl, old, elsewhere] = [(); 6].map(|()| free_port());
         // Two listeners have their own keystores, with invalid certificates.
         for (name, store) in [("old", "expired.pem"), ("elsewhere", "elsewhere.pem")] {
             fs::copy(fixture(store), files.path().join(name)).unwrap();
@@ -48,13 +48,12 @@ impl Fixture {
             )
         };
         let module = "org.apache.kafka.common.security";
+        let listeners = format!(
+            "PLAIN://localhost:{plain},TLS://localhost:{ssl},MUTUAL://localhost:{mutual},\
+             LOGIN://localhost:{sasl},OLD://localhost:{old},ELSEWHERE://localhost:{elsewhere}"
+        );
         let settings = format!(
-            "process.roles=broker,controller\nnode.id=1\ncontroller.listener.names=CONTROLLER\n\
-             controller.quorum.bootstrap.servers=127.0.0.1:{controller}\n\
-             listeners=PLAIN://localhost:{plain},TLS://localhost:{ssl},MUTUAL://localhost:{mutual},\
-             LOGIN://localhost:{sasl},OLD://localhost:{old},ELSEWHERE://localhost:{elsewhere},\
-             CONTROLLER://127.0.0.1:{controller}\n\
-             listener.security.protocol.map=PLAIN:PLAINTEXT,TLS:SSL,MUTUAL:SSL,LOGIN:SASL_PLAINTEXT,OLD:SSL,\
+            "listener.security.protocol.map=PLAIN:PLAINTEXT,TLS:SSL,MUTUAL:SSL,LOGIN:SASL_PLAINTEXT,OLD:SSL,\
              ELSEWHERE:SSL,CONTROLLER:PLAINTEXT\ninter.broker.listener.name=PLAIN\n\
              ssl.keystore.type=PEM\nssl.keystore.location={}\n{}listener.name.mutual.ssl.client.auth=required\n\
              sasl.enabled.mechanisms=PLAIN,OAUTHBEARER\n\
@@ -67,7 +66,8 @@ impl Fixture {
             own("old"),
             own("elsewhere"),
         );
-        let setup = Fixture { _node: Node::start(&settings), files, plain, ssl, mutual, sasl, old, elsewhere };
+        let node = NodeBuilder::standalone().listeners(&listeners).properties(&settings).start();
+        let setup = Fixture { _node: node, files, plain, ssl, mutual, sasl, old, elsewhere };
         assert!(wait_until(|| setup.doctor(plain, "", "").code == 0), "{:?}", setup.doctor(plain, "", ""));
         setup
     }

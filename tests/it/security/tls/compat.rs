@@ -2,11 +2,11 @@
 
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
+use std::process::Command;
 
-use super::{CLUSTER, Node, consume, produce, run_ok, single_node_config, store, tool, wait_for};
+use super::{CLUSTER, Node, consume, produce, run_ok, single_node, store, tool, wait_for};
 use crate::support::apache_kafka::{class_path, program};
-use crate::support::harness::{collect, command_result, free_port, logbus, run_with_stdin, skip, wait_until};
+use crate::support::harness::{command_result, free_port, logbus, run_with_stdin, skip, wait_until};
 use crate::support::tls_proxy::fixture;
 
 fn compat(name: &str) -> String {
@@ -29,7 +29,7 @@ fn listeners_and_the_admin_daemon_accept_v1_and_p521_and_explain_sha1() {
         stores("rc2-40.p12"),
         store("listener.name.p521.", "keystore", &compat("p521.pem"))
     );
-    let node = Node::start(&single_node_config(&[("V1", "SSL", v1), ("P521", "SSL", p521)], &settings));
+    let node = single_node(&[("V1", "SSL", v1), ("P521", "SSL", p521)], &settings).start();
     wait_for(v1, &client("v1-client.pem"));
     node.wait_for_log("listener=V1 principal=User:CN=localhost,O=v1-client");
     run_ok("topics list", p521, &client("ca-true.pem"));
@@ -37,7 +37,7 @@ fn listeners_and_the_admin_daemon_accept_v1_and_p521_and_explain_sha1() {
     assert_ne!(tool("topics list --timeout 10s", v1, &client("sha1.pem")).code, 0);
     node.wait_for_log("O=sha1 is signed with SHA-1, which is insecure; reissue it with SHA-256");
 
-    let properties = node.home.path().join("client.properties");
+    let properties = node.path("client.properties");
     let metrics = |key_store: &str| {
         fs::write(&properties, client(key_store)).unwrap();
         let mut command = logbus(["metrics", "list", "-a", &format!("https://localhost:{admin}"), "--command-config"]);
@@ -113,18 +113,16 @@ impl Files {
     /// Starts both nodes on empty log directories, and replicates records between them.
     fn assert_cluster_works(&self, server: impl Fn(&Path) -> Command) {
         let start = |id: usize| {
-            let (output, writer) = std::io::pipe().unwrap();
             let mut command = server(&self.server(id));
-            command.env("KEYSTORE_PASSWORD", "changeit").stdin(Stdio::null());
-            let child = command.stdout(writer.try_clone().unwrap()).stderr(writer).spawn().unwrap();
-            Node { home: tempfile::tempdir().unwrap(), child: Some(child), log: collect(output) }
+            command.env("KEYSTORE_PASSWORD", "changeit");
+            Node::spawn(command)
         };
         let mut nodes = [start(1), start(2)];
         let properties = fs::read_to_string(self.directory.path().join("client.properties")).unwrap();
         let mut wait_until_succeeds = |words: &str, port: u16| {
             assert!(wait_until(|| {
                 for node in &mut nodes {
-                    assert_eq!(node.child.as_mut().unwrap().try_wait().unwrap(), None, "a node has exited");
+                    assert!(!node.has_exited(), "a node has exited");
                 }
                 tool(words, port, &properties).code == 0
             }));

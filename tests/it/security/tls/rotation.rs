@@ -74,8 +74,7 @@ fn certificates_are_replaced_while_clients_stay_connected() {
     put(&first);
     let port = free_port();
     let roots = store("", "truststore", &authority.path("ca.pem"));
-    let node =
-        Node::start(&single_node_config(&[("SSL", "SSL", port)], &(store("", "keystore", &store_file) + &roots)));
+    let node = single_node(&[("SSL", "SSL", port)], &(store("", "keystore", &store_file) + &roots)).start();
     let properties = format!("security.protocol=SSL\n{roots}");
     wait_for(port, &properties);
     assert!(presents(port, &first));

@@ -7,9 +7,10 @@ use std::time::Duration;
 
 use super::super::{AUTHORIZER, roles::HASH};
 use crate::support::admin_daemon::AdminDaemon;
-use crate::support::harness::{CommandResult, free_port, logbus, run_with_stdin, wait_until};
+use crate::support::harness::{CommandResult, free_address, logbus, run_with_stdin, wait_until};
 use crate::support::mock_connect::MockConnect;
-use crate::support::node::Node;
+use crate::support::node::{Node, NodeBuilder};
+use crate::support::node_cluster::NodeCluster;
 use logbus::client::{ClientConfig, Cluster, Isolation, OffsetAt, Topics};
 use logbus::ops::cluster::Side;
 use logbus::ops::configs::{self, Resource, Source};
@@ -34,23 +35,19 @@ fn block_on<T>(future: impl Future<Output = T>) -> T {
 
 impl World {
     pub fn start() -> World {
-        let address = || format!("127.0.0.1:{}", free_port());
-        let (controller, listeners) = (address(), [(); 3].map(|()| (address(), address())));
-        let start = |(id, (open, sasl)): (usize, &(String, String))| {
-            let (role, listener) =
-                if id == 0 { (",controller", format!(",CONTROLLER://{controller}")) } else { ("", String::new()) };
-            Node::start(&format!(
-                "process.roles=broker{role}\nnode.id={id}\ncontroller.quorum.voters=0@{controller}\n\
-                 controller.listener.names=CONTROLLER\nlisteners=PLAINTEXT://{open},SASL_PLAINTEXT://{sasl}{listener}\n\
-                 listener.security.protocol.map=CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT,SASL_PLAINTEXT:SASL_PLAINTEXT\n\
-                 sasl.enabled.mechanisms=PLAIN\n\
-                 listener.name.sasl_plaintext.plain.sasl.jaas.config={PLAIN} user_reader=\"secret\";\n\
-                 {AUTHORIZER}\nsuper.users=User:ANONYMOUS\nauto.leader.rebalance.enable=false\n\
-                 log.dirs=@HOME/a,@HOME/b\noffsets.topic.num.partitions=1\ntransaction.state.log.num.partitions=1\n"
-            ))
-        };
-        let nodes: Vec<Node> = listeners.iter().enumerate().map(start).collect();
-        nodes.iter().for_each(|node| node.wait_for_status("ready"));
+        let properties = format!(
+            "listener.security.protocol.map=CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT,SASL_PLAINTEXT:SASL_PLAINTEXT\n\
+             sasl.enabled.mechanisms=PLAIN\n\
+             listener.name.sasl_plaintext.plain.sasl.jaas.config={PLAIN} user_reader=\"secret\";\n\
+             {AUTHORIZER}\nsuper.users=User:ANONYMOUS\nauto.leader.rebalance.enable=false\n\
+             log.dirs=@HOME/a,@HOME/b\noffsets.topic.num.partitions=1\ntransaction.state.log.num.partitions=1"
+        );
+        let listeners = [(); 3].map(|()| (free_address(), free_address()));
+        let builders = [NodeBuilder::combined(0), NodeBuilder::broker(1), NodeBuilder::broker(2)];
+        let builders = builders.into_iter().zip(&listeners).map(|(node, (open, sasl))| {
+            node.listeners(&format!("PLAINTEXT://{open},SASL_PLAINTEXT://{sasl}")).properties(&properties)
+        });
+        let nodes = NodeCluster::of(builders).nodes;
 
         let (directory, connect, (bootstrap, sasl)) =
             (tempfile::tempdir().unwrap(), MockConnect::start(), listeners[0].clone());
