@@ -3,13 +3,13 @@
 use std::collections::BTreeSet;
 use std::io::{BufRead as _, BufReader, Read as _, Write as _};
 use std::net::TcpStream;
-use std::process::{Child, Stdio};
+use std::process::Stdio;
 
 use serde_json::{Value, json};
 
 use super::records::get_records;
 use crate::support::admin_daemon::AdminDaemon;
-use crate::support::harness::{Broker, logbus, test_timeout, wait_until};
+use crate::support::harness::{Broker, KillOnDrop, logbus, test_timeout, wait_until};
 use crate::support::http::HttpResponse;
 
 /// A daemon for one broker that has the topic `t` with two partitions.
@@ -226,23 +226,13 @@ fn collect_links(value: &Value, links: &mut Vec<String>) {
     }
 }
 
-/// A process that is killed on drop.
-struct Running(Child);
-
-impl Drop for Running {
-    fn drop(&mut self) {
-        let _ = self.0.kill();
-        let _ = self.0.wait();
-    }
-}
-
 #[test]
 fn links_resolve_and_lead_to_all_of_confluents_resources() {
     let api = Api::start();
     assert_eq!(api.post("topics", &json!({"topic_name": "-"})).status, 201);
     api.post("topics/t/records", &json!({"partition_id": 0}));
     let mut consume = logbus(["consume", "t", "-g", "g", "--from-beginning", "-b", &api.broker.bootstrap()]);
-    let _member = Running(consume.stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap());
+    let _member = KillOnDrop(consume.stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap());
     let summary = || api.get("consumer-groups/g/lag-summary").json();
     assert!(wait_until(|| summary()["max_lag_consumer_id"].as_str().is_some_and(|id| !id.is_empty())));
     let consumer = summary()["max_lag_consumer"]["related"].as_str().unwrap().to_owned();

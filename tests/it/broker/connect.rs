@@ -5,17 +5,17 @@ use std::fs::{File, OpenOptions};
 use std::io::Write as _;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Stdio};
+use std::process::Stdio;
 
 use serde_json::{Value, json};
 
 use crate::support::apache_kafka::{class_path, java, with_classes_of};
-use crate::support::harness::{Broker, free_port, logbus, run_with_stdin, wait_until};
+use crate::support::harness::{Broker, KillOnDrop, free_port, logbus, run_with_stdin, wait_until};
 use crate::support::http;
 
 /// A Connect worker. Dropping it kills the process.
 struct Worker {
-    process: Child,
+    _process: KillOnDrop,
     rest: String,
     log: PathBuf,
 }
@@ -41,7 +41,7 @@ impl Worker {
         let mut command = java(libs);
         command.arg("org.apache.kafka.connect.cli.ConnectDistributed").arg(settings);
         let command = command.stdin(Stdio::null()).stdout(log_file.try_clone().unwrap()).stderr(log_file);
-        Worker { process: command.spawn().expect("java runs"), rest, log }
+        Worker { _process: KillOnDrop(command.spawn().expect("java runs")), rest, log }
     }
 
     fn request(&self, method: &str, path: &str, body: &Value) -> Option<Value> {
@@ -76,13 +76,6 @@ impl Worker {
 
     fn read_log(&self) -> String {
         std::fs::read_to_string(&self.log).unwrap_or_default()
-    }
-}
-
-impl Drop for Worker {
-    fn drop(&mut self) {
-        let _ = self.process.kill();
-        let _ = self.process.wait();
     }
 }
 

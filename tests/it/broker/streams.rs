@@ -4,11 +4,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
 use std::path::Path;
-use std::process::{Child, Stdio};
+use std::process::Stdio;
 use std::time::Duration;
 
 use crate::support::apache_kafka::{class_path, program};
-use crate::support::harness::{logbus, run_with_stdin, test_timeout, wait_until};
+use crate::support::harness::{KillOnDrop, logbus, run_with_stdin, test_timeout, wait_until};
 use crate::support::local_cluster::LocalCluster;
 
 const WORDS: [&str; 7] = ["broker", "log", "record", "offset", "leader", "replica", "epoch"];
@@ -17,25 +17,19 @@ const PART: usize = 600;
 /// Join window between a click and an impression, in milliseconds.
 const WITHIN_MS: i64 = 5_000;
 
-/// The Streams application. Dropping it kills the process.
-struct Application(Child);
-
-impl Application {
-    /// Starts the application with `timeout` as its session timeout and transaction timeout.
-    fn start(libs: &str, cluster: &LocalCluster, directory: &Path, state: &str, timeout: Duration) -> Application {
-        let log_file = File::create(directory.join(format!("{state}.log"))).unwrap();
-        let mut command = program(libs, "WordsAndClicks");
-        command.arg(cluster.bootstrap()).arg(directory.join(state)).arg(timeout.as_millis().to_string());
-        let command = command.stdin(Stdio::null()).stdout(log_file.try_clone().unwrap()).stderr(log_file);
-        Application(command.spawn().expect("java runs"))
-    }
-}
-
-impl Drop for Application {
-    fn drop(&mut self) {
-        let _ = self.0.kill();
-        let _ = self.0.wait();
-    }
+/// Starts the Streams application with `timeout` as its session timeout and transaction timeout.
+fn start_application(
+    libs: &str,
+    cluster: &LocalCluster,
+    directory: &Path,
+    state: &str,
+    timeout: Duration,
+) -> KillOnDrop {
+    let log_file = File::create(directory.join(format!("{state}.log"))).unwrap();
+    let mut command = program(libs, "WordsAndClicks");
+    command.arg(cluster.bootstrap()).arg(directory.join(state)).arg(timeout.as_millis().to_string());
+    let command = command.stdin(Stdio::null()).stdout(log_file.try_clone().unwrap()).stderr(log_file);
+    KillOnDrop(command.spawn().expect("java runs"))
 }
 
 fn line(n: usize) -> String {
@@ -85,14 +79,14 @@ fn streams_application_counts_and_joins_exactly_once_when_it_and_a_broker_are_ki
     let base_time = logbus::model::TimestampMs::now().0 - 3_600_000;
 
     // Use a short timeout, because the test has to wait until this instance's session and transactions expire.
-    let first = Application::start(&libs, &cluster, directory.path(), "first", Duration::from_secs(20));
+    let first = start_application(&libs, &cluster, directory.path(), "first", Duration::from_secs(20));
     send_part(&cluster, base_time, 0);
     assert!(wait_until(|| !read(&cluster, "counts").is_empty()), "{}", read_log(directory.path(), "first"));
     send_part(&cluster, base_time, 1);
     drop(first);
     // The second instance has no local state. It restores from the changelogs while the leader of one of them is down.
     cluster.run_ok(&format!("kill {}", cluster.leader("counts", 0)));
-    let second = Application::start(&libs, &cluster, directory.path(), "second", test_timeout());
+    let second = start_application(&libs, &cluster, directory.path(), "second", test_timeout());
     send_part(&cluster, base_time, 2);
 
     let mut counts: BTreeMap<&str, Vec<usize>> = BTreeMap::new();

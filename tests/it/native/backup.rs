@@ -6,13 +6,13 @@ mod topics;
 use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::path::Path;
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
 
 use logbus::client::{ClientConfig, Cluster, Producer, ProducerConfig, ProducerRecord};
 use serde_json::Value;
 
 use crate::support::apache_kafka::ApacheKafka;
-use crate::support::harness::{Broker, CommandResult, command_result, logbus, run_with_stdin, wait_until};
+use crate::support::harness::{Broker, CommandResult, KillOnDrop, command_result, logbus, run_with_stdin, wait_until};
 
 const TRANSACTIONS: usize = 12;
 const RECORDS_PER_TRANSACTION: usize = 40;
@@ -23,16 +23,6 @@ const BROKER_CONFIG: [&str; 3] =
 struct Site<'a> {
     bootstrap: String,
     directory: &'a Path,
-}
-
-/// A child process that gets SIGKILL when it is dropped.
-struct Running(Child);
-
-impl Drop for Running {
-    fn drop(&mut self) {
-        let _ = self.0.kill();
-        let _ = self.0.wait();
-    }
 }
 
 impl Site<'_> {
@@ -57,8 +47,8 @@ impl Site<'_> {
         serde_json::from_str::<Value>(&self.done(&format!("{words} -o json"))).unwrap()["data"].take()
     }
 
-    fn spawn(&self, words: &str) -> Running {
-        Running(self.command(words).stdout(Stdio::null()).spawn().unwrap())
+    fn spawn(&self, words: &str) -> KillOnDrop {
+        KillOnDrop(self.command(words).stdout(Stdio::null()).spawn().unwrap())
     }
 
     fn produce(&self, words: &str, lines: &str) {

@@ -1,11 +1,11 @@
 //! `logbus bench`: all of its load reaches the broker, and its baselines work.
 
 use std::io::{BufRead as _, BufReader};
-use std::process::{Child, Stdio};
+use std::process::Stdio;
 
 use serde_json::Value;
 
-use crate::support::harness::{Broker, free_port, logbus};
+use crate::support::harness::{Broker, KillOnDrop, free_port, logbus};
 
 /// Runs `logbus bench …` and returns its JSON data.
 fn bench(words: &str) -> Value {
@@ -91,23 +91,13 @@ fn the_floor_is_measured_in_the_given_directory() {
     }
 }
 
-/// A null broker process that is killed on drop.
-struct NullBroker(Child);
-
-impl Drop for NullBroker {
-    fn drop(&mut self) {
-        let _ = self.0.kill();
-        let _ = self.0.wait();
-    }
-}
-
 #[test]
 fn the_null_broker_accepts_records_from_bench_and_produce() {
     let address = format!("127.0.0.1:{}", free_port());
     let mut command = logbus(["bench", "null-broker", "--partitions", "2", "--listener", &address]);
-    let mut null = NullBroker(command.stdout(Stdio::piped()).spawn().unwrap());
+    let mut null = KillOnDrop(command.stdout(Stdio::piped()).spawn().unwrap());
     let mut ready = String::new();
-    BufReader::new(null.0.stdout.take().unwrap()).read_line(&mut ready).unwrap();
+    BufReader::new(null.stdout.take().unwrap()).read_line(&mut ready).unwrap();
     assert_eq!(ready, format!("logbus null broker ready: kafka {address}\n"));
     let report = bench(&format!("produce anything -n 5000 --connections 2 -b {address}"));
     assert_eq!(report["records"].as_u64(), Some(5000));

@@ -13,7 +13,7 @@ use serde_json::Value;
 use crate::security::secured_node::{ADMIN, ALICE, SecuredNode};
 use crate::support::admin_daemon::AdminDaemon;
 use crate::support::apache_kafka::ApacheKafka;
-use crate::support::harness::{Broker, CommandResult, command_result, logbus, wait_until};
+use crate::support::harness::{Broker, CommandResult, KillOnDrop, command_result, logbus, wait_until};
 use crate::support::local_cluster::LocalCluster;
 use crate::support::test_client::{TestClient, batch_of};
 
@@ -269,10 +269,10 @@ fn on_apache_kafka_members_producers_and_estimates_are_shown_with_what_is_missin
     done(&bootstrap, "topics create orders -p 2");
     let mut producer = logbus(["produce", "orders", "-b", &bootstrap]);
     let mut consumer = logbus(["consume", "orders", "--group", "billing", "-b", &bootstrap]);
-    let mut running = Running([&mut producer, &mut consumer].map(|command| {
-        command.stdin(std::process::Stdio::piped()).stdout(std::process::Stdio::null()).spawn().unwrap()
-    }));
-    let mut input = running.0[0].stdin.take().unwrap();
+    let mut running = [&mut producer, &mut consumer].map(|command| {
+        KillOnDrop(command.stdin(std::process::Stdio::piped()).stdout(std::process::Stdio::null()).spawn().unwrap())
+    });
+    let mut input = running[0].stdin.take().unwrap();
     TestClient::connect(&bootstrap).produce_all("orders", 0, Codec::None, [b"once".to_vec()]);
     meanwhile(
         || input.write_all("a record\n".repeat(50).as_bytes()).unwrap(),
@@ -301,15 +301,4 @@ fn on_apache_kafka_members_producers_and_estimates_are_shown_with_what_is_missin
             assert!(has_member(&daemon.get(&format!("/api/clusters/{name}/clients")).json()));
         },
     );
-}
-
-/// Processes that end with the test.
-struct Running([std::process::Child; 2]);
-
-impl Drop for Running {
-    fn drop(&mut self) {
-        for child in &mut self.0 {
-            let _ = child.kill().and_then(|()| child.wait());
-        }
-    }
 }

@@ -1,11 +1,13 @@
 //! Checks that common dashboards show data. Prometheus scrapes three brokers with `docs/monitoring/prometheus.yml`, and
 //! runs the dashboards' queries. Each query is abbreviated to its aggregation, metric name and relevant labels.
 
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
 
 use serde_json::Value;
 
-use crate::support::harness::{command_result, free_port, logbus, repository, run_with_stdin, skip, wait_until};
+use crate::support::harness::{
+    KillOnDrop, command_result, free_port, logbus, repository, run_with_stdin, skip, wait_until,
+};
 use crate::support::http::send_to;
 use crate::support::local_cluster::LocalCluster;
 
@@ -122,7 +124,7 @@ const KMINION: &[(Aggregation, &str, &str)] = &[
 
 /// A Prometheus process for one test.
 struct Prometheus {
-    process: Child,
+    _process: KillOnDrop,
     address: String,
     _directory: tempfile::TempDir,
 }
@@ -149,7 +151,7 @@ impl Prometheus {
             skip("third-party dashboards", "no prometheus");
             return None;
         };
-        Some(Prometheus { process, address, _directory: directory })
+        Some(Prometheus { _process: KillOnDrop(process), address, _directory: directory })
     }
 
     fn get(&self, path: &str) -> Value {
@@ -163,13 +165,6 @@ impl Prometheus {
         let response = self.get(&format!("/api/v1/query?query={escaped}"));
         assert_ne!(response["status"], "error", "{query}: {response}");
         response["data"]["result"].as_array().is_some_and(|found| !found.is_empty())
-    }
-}
-
-impl Drop for Prometheus {
-    fn drop(&mut self) {
-        let _ = self.process.kill();
-        let _ = self.process.wait();
     }
 }
 

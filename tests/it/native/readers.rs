@@ -3,7 +3,7 @@
 mod positions;
 mod truncation;
 
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
 use std::sync::{Arc, Mutex};
 
 use rustix::process::{Pid, Signal, kill_process};
@@ -11,7 +11,7 @@ use serde_json::Value;
 
 use crate::admin::records::get_records;
 use crate::support::admin_daemon::AdminDaemon;
-use crate::support::harness::{CommandResult, collect, logbus, run_with_stdin, wait_until};
+use crate::support::harness::{CommandResult, KillOnDrop, collect, logbus, run_with_stdin, wait_until};
 
 /// Builds a command. `@B` stands for the bootstrap server.
 fn command(bootstrap: &str, line: &str) -> Command {
@@ -44,7 +44,7 @@ fn lines_of(page: &Value) -> String {
 /// A reader that runs until it is dropped.
 struct Reader {
     name: String,
-    child: Child,
+    child: KillOnDrop,
     out: Arc<Mutex<String>>,
     err: Arc<Mutex<String>>,
 }
@@ -58,7 +58,7 @@ impl Reader {
         let mut child = command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
         let out = collect(child.stdout.take().unwrap());
         let err = collect(child.stderr.take().unwrap());
-        Reader { name: name.to_owned(), child, out, err }
+        Reader { name: name.to_owned(), child: KillOnDrop(child), out, err }
     }
 
     fn out(&self) -> String {
@@ -84,12 +84,5 @@ impl Reader {
 
     fn signal(&self, signal: Signal) {
         kill_process(Pid::from_child(&self.child), signal).unwrap();
-    }
-}
-
-impl Drop for Reader {
-    fn drop(&mut self) {
-        let _ = self.child.kill();
-        let _ = self.child.wait();
     }
 }

@@ -1,11 +1,11 @@
 //! The admin daemon's REST API for configs, offsets, members, reassignments, records and transactions.
 
-use std::process::{Child, Stdio};
+use std::process::Stdio;
 
 use logbus::client::{ClientConfig, Cluster, Producer, ProducerConfig, ProducerRecord};
 use serde_json::{Value, json};
 
-use crate::support::harness::{Broker, logbus, run_with_stdin, wait_until};
+use crate::support::harness::{Broker, KillOnDrop, logbus, run_with_stdin, wait_until};
 use crate::support::http::{HttpResponse, cluster, exchange, get, request, send_to};
 use crate::support::local_cluster::LocalCluster;
 
@@ -27,25 +27,14 @@ fn with_records(topic: &str, records: usize) -> Broker {
     broker
 }
 
-/// A consumer process that is killed on drop.
-struct Member(Child);
-
-impl Member {
-    fn join(broker: &Broker, topic: &str, group: &str) -> Member {
-        let mut command = logbus(["consume", topic, "-g", group, "--from-beginning", "-b", &broker.bootstrap()]);
-        let member = Member(command.stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap());
-        let path = format!("{}/consumer-groups/{group}", cluster(broker));
-        let has_joined = || get(broker, &path).body.contains("\"STABLE\"");
-        assert!(wait_until(has_joined), "{}", get(broker, &path).body);
-        member
-    }
-}
-
-impl Drop for Member {
-    fn drop(&mut self) {
-        let _ = self.0.kill();
-        let _ = self.0.wait();
-    }
+/// Starts a consumer, and waits until its group is stable.
+fn join_group(broker: &Broker, topic: &str, group: &str) -> KillOnDrop {
+    let mut command = logbus(["consume", topic, "-g", group, "--from-beginning", "-b", &broker.bootstrap()]);
+    let member = KillOnDrop(command.stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap());
+    let path = format!("{}/consumer-groups/{group}", cluster(broker));
+    let has_joined = || get(broker, &path).body.contains("\"STABLE\"");
+    assert!(wait_until(has_joined), "{}", get(broker, &path).body);
+    member
 }
 
 #[test]
@@ -161,7 +150,7 @@ fn a_reset_only_previews_its_diff_by_default() {
 #[test]
 fn a_reset_of_an_active_group_is_rejected_and_names_the_members() {
     let broker = with_records("clicks", 5);
-    let _member = Member::join(&broker, "clicks", "rest-live");
+    let _member = join_group(&broker, "clicks", "rest-live");
     let group = format!("{}/consumer-groups/rest-live", cluster(&broker));
     let consumer = get(&broker, &format!("{group}/consumers")).json()["data"][0].clone();
     let id = consumer["consumer_id"].as_str().unwrap();

@@ -4,13 +4,14 @@ mod continuous;
 mod positions;
 
 use std::fmt::Write as _;
-use std::process::{Child, Stdio};
+use std::process::Stdio;
 use std::sync::{Arc, Mutex};
 
 use serde_json::{Value, json};
 
 use crate::support::harness::{
-    Broker, CommandResult, collect, logbus, run_with_stdin, signal_term, wait_for_exit, wait_for_output, wait_until,
+    Broker, CommandResult, KillOnDrop, collect, logbus, run_with_stdin, signal_term, wait_for_exit, wait_for_output,
+    wait_until,
 };
 use crate::support::local_cluster::LocalCluster;
 
@@ -18,15 +19,8 @@ struct Site(String);
 
 /// A continuous query, which gets SIGKILL when it is dropped.
 struct Running {
-    child: Child,
+    child: KillOnDrop,
     err: Arc<Mutex<String>>,
-}
-
-impl Drop for Running {
-    fn drop(&mut self) {
-        let _ = self.child.kill();
-        let _ = self.child.wait();
-    }
 }
 
 impl Site {
@@ -66,7 +60,7 @@ impl Site {
     fn start(&self, name: &str, statement: &str) -> Running {
         let words = ["sql", "--name", name, statement, "--idle-timeout", "1h", "-b", &self.0];
         let mut child = logbus(words).stderr(Stdio::piped()).spawn().unwrap();
-        Running { err: collect(child.stderr.take().unwrap()), child }
+        Running { err: collect(child.stderr.take().unwrap()), child: KillOnDrop(child) }
     }
 
     fn wait_for_rows(&self, statement: &str, expected: &Value) {

@@ -16,7 +16,7 @@ mod stored;
 mod verify;
 
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
 use std::sync::{Arc, Mutex};
 
 use logbus::client::{ClientConfig, Cluster, Producer, ProducerConfig, ProducerRecord};
@@ -26,7 +26,8 @@ use serde_json::Value;
 use tempfile::TempDir;
 
 use crate::support::harness::{
-    Broker, CommandResult, collect, logbus, run_with_stdin, signal_term, wait_for_exit, wait_for_output, wait_until,
+    Broker, CommandResult, KillOnDrop, collect, logbus, run_with_stdin, signal_term, wait_for_exit, wait_for_output,
+    wait_until,
 };
 use crate::support::test_client::TestClient;
 
@@ -157,7 +158,7 @@ impl Site {
     pub(super) fn spawn(&self, line: &str) -> Running {
         let mut child =
             self.command(line).stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::piped()).spawn().unwrap();
-        Running { err: collect(child.stderr.take().unwrap()), child }
+        Running { err: collect(child.stderr.take().unwrap()), child: KillOnDrop(child) }
     }
 
     /// Saves the files of partition 0, for [`Site::lose_later_records`].
@@ -196,7 +197,7 @@ fn runtime() -> tokio::runtime::Runtime {
 
 /// A process that gets SIGKILL when it is dropped.
 pub(super) struct Running {
-    child: Child,
+    child: KillOnDrop,
     err: Arc<Mutex<String>>,
 }
 
@@ -231,13 +232,6 @@ impl Running {
     fn stop(&mut self) -> i32 {
         signal_term(self.child.id());
         self.exit_code()
-    }
-}
-
-impl Drop for Running {
-    fn drop(&mut self) {
-        let _ = self.child.kill();
-        let _ = self.child.wait();
     }
 }
 

@@ -10,7 +10,7 @@ mod site;
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Output, Stdio};
+use std::process::{Command, Output, Stdio};
 use std::sync::{Arc, Mutex};
 
 use serde_json::Value;
@@ -21,8 +21,8 @@ use self::administration::{
 use self::site::{Running, Site};
 use crate::support::apache_kafka::{self, ApacheKafka};
 use crate::support::harness::{
-    Broker, CommandResult, collect, command_result, logbus_bin, run_with_stdin, wait_for_exit, wait_for_output,
-    wait_until,
+    Broker, CommandResult, KillOnDrop, collect, command_result, logbus_bin, run_with_stdin, wait_for_exit,
+    wait_for_output, wait_until,
 };
 
 #[test]

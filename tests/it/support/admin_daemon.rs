@@ -3,16 +3,16 @@
 use std::fs::{self, File};
 use std::io::{BufRead as _, BufReader};
 use std::path::Path;
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
 
 use rustix::process::{Pid, Signal, kill_process};
 
-use super::harness::logbus;
+use super::harness::{KillOnDrop, logbus};
 use super::http::{HttpResponse, send_to};
 
 /// A running `logbus admin`. It is killed on drop.
 pub struct AdminDaemon {
-    child: Child,
+    child: KillOnDrop,
     url: String,
     directory: tempfile::TempDir,
 }
@@ -31,7 +31,7 @@ impl AdminDaemon {
         let mut line = String::new();
         BufReader::new(child.stdout.take().unwrap()).read_line(&mut line).unwrap();
         let url = line.trim().strip_prefix("logbus admin ready: ").unwrap_or_default().to_owned();
-        let daemon = AdminDaemon { child, url, directory };
+        let daemon = AdminDaemon { child: KillOnDrop(child), url, directory };
         assert!(!daemon.url.is_empty(), "no ready line: {line}{}", daemon.log());
         daemon
     }
@@ -74,12 +74,5 @@ impl AdminDaemon {
     pub fn terminate(&mut self) {
         kill_process(Pid::from_child(&self.child), Signal::TERM).unwrap();
         assert!(self.child.wait().unwrap().success(), "{}", self.log());
-    }
-}
-
-impl Drop for AdminDaemon {
-    fn drop(&mut self) {
-        let _ = self.child.kill();
-        let _ = self.child.wait();
     }
 }

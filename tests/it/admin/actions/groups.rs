@@ -1,11 +1,11 @@
 //! Actions on groups.
 
-use std::process::{Child, Stdio};
+use std::process::Stdio;
 
 use serde_json::{Value, json};
 
 use super::{HOSTILE, Setup, assert_says, paste};
-use crate::support::harness::{logbus, wait_until};
+use crate::support::harness::{KillOnDrop, logbus, wait_until};
 
 fn reset(group: &str, to: &str, value: Option<&str>) -> Value {
     json!({"type": "reset_offsets", "group": group, "topic": "orders", "partitions": [0], "to": to, "value": value})
@@ -93,22 +93,13 @@ fn deletes_the_offsets_of_one_topic_unless_the_group_reads_it() {
     assert_eq!(committed(&setup, "g"), "4");
 
     let mut command = logbus(["consume", "other", "--group", "g", "-b", &setup.broker.bootstrap()]);
-    let _consumer = Consumer(command.stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap());
+    let _consumer = KillOnDrop(command.stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap());
     assert!(wait_until(|| console.post("preview", &delete("other")).status == 409));
     assert!(console.refusal(&delete("other"), 409).contains("stop the group's consumers first"));
     let preview = console.preview(&delete("orders"));
     assert_says(&preview, "warnings", "The undo works only while the group has no members");
     paste(&preview);
     assert_eq!(committed(&setup, "g"), "-");
-}
-
-struct Consumer(Child);
-
-impl Drop for Consumer {
-    fn drop(&mut self) {
-        let _ = self.0.kill();
-        let _ = self.0.wait();
-    }
 }
 
 #[test]
@@ -118,7 +109,7 @@ fn an_active_group_blocks_its_reset_and_its_deletion() {
     console.apply(&reset("g", "latest", None));
     let early = console.preview(&reset("g", "earliest", None));
     let mut command = logbus(["consume", "orders", "--group", "g", "-b", &setup.broker.bootstrap()]);
-    let _consumer = Consumer(command.stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap());
+    let _consumer = KillOnDrop(command.stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap());
     assert!(wait_until(|| console.preview(&reset("g", "earliest", None))["token"].is_null()));
 
     let preview = console.preview(&reset("g", "earliest", None));

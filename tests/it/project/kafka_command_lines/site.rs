@@ -74,7 +74,7 @@ impl Site {
 
 /// A tool that runs until it is stopped.
 pub(super) struct Running {
-    pub(super) child: Child,
+    pub(super) child: KillOnDrop,
     pub(super) out: Arc<Mutex<String>>,
     pub(super) err: Arc<Mutex<String>>,
 }
@@ -84,7 +84,7 @@ impl Running {
         let mut child = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
         let out = collect(child.stdout.take().unwrap());
         let err = collect(child.stderr.take().unwrap());
-        Running { child, out, err }
+        Running { child: KillOnDrop(child), out, err }
     }
 
     pub(super) fn lines(&self) -> Vec<String> {
@@ -103,12 +103,5 @@ impl Running {
         rustix::process::kill_process(pid, rustix::process::Signal::INT).unwrap();
         let status = wait_for_exit(&mut self.child).expect("the tool exits on SIGINT");
         (status.code(), wait_for_output(&self.err))
-    }
-}
-
-impl Drop for Running {
-    fn drop(&mut self) {
-        let _ = self.child.kill();
-        let _ = self.child.wait();
     }
 }

@@ -1,14 +1,14 @@
 //! An Apache Kafka broker that accepts tokens from an identity provider.
 
-use std::process::{Child, Stdio};
+use std::process::Stdio;
 use std::sync::{Arc, Mutex};
 
 use crate::support::apache_kafka::{class_path, java};
-use crate::support::harness::{collect, free_port, has_live_broker, wait_until};
+use crate::support::harness::{KillOnDrop, collect, free_port, has_live_broker, wait_until};
 
 /// A running broker. Its OAUTHBEARER listener trusts the keys at a JWKS URL.
 pub struct Kafka {
-    child: Child,
+    _child: KillOnDrop,
     _directory: tempfile::TempDir,
     /// The Java class path.
     pub libs: String,
@@ -72,15 +72,8 @@ impl Kafka {
             .unwrap();
         let output: Arc<Mutex<String>> = collect(child.stderr.take().unwrap());
         let is_ready = wait_until(|| has_live_broker(plain) || matches!(child.try_wait(), Ok(Some(_))));
-        let kafka = Kafka { child, _directory: directory, libs, port };
+        let kafka = Kafka { _child: KillOnDrop(child), _directory: directory, libs, port };
         assert!(is_ready && has_live_broker(plain), "Apache Kafka did not start:\n{}", output.lock().unwrap());
         Some(kafka)
-    }
-}
-
-impl Drop for Kafka {
-    fn drop(&mut self) {
-        let _ = self.child.kill();
-        let _ = self.child.wait();
     }
 }
