@@ -18,18 +18,18 @@ const SECRET: &str = "T0KEN-in-the-url";
 const ALERTS: &str = "/api/clusters/c/alerts";
 
 /// A broker, a Connect worker with the connector `sink`, a webhook, and a directory for the daemon's files.
-struct Site {
+struct Fixture {
     broker: Broker,
     connect: MockConnect,
     hook: Hook,
     home: tempfile::TempDir,
 }
 
-impl Site {
-    fn start() -> Site {
+impl Fixture {
+    fn start() -> Fixture {
         let connect = MockConnect::start();
         connect.add_sink("sink", &[]);
-        Site { broker: Broker::start(), connect, hook: Hook::start(), home: tempfile::tempdir().unwrap() }
+        Fixture { broker: Broker::start(), connect, hook: Hook::start(), home: tempfile::tempdir().unwrap() }
     }
 
     fn path(&self, name: &str) -> PathBuf {
@@ -75,41 +75,42 @@ fn write(path: &Path, content: &str) -> String {
 
 #[test]
 fn a_failure_gives_one_start_and_one_end_across_a_restart_and_an_outage_of_connect() {
-    let site = Site::start();
-    site.connect.fail_task_with("sink", "java.lang.NumberFormatException: 4111-1111");
-    let mut daemon = site.daemon();
-    site.hook.expect(&["firing connector-failed:sink"]);
-    let start = site.hook.requests().remove(0).body;
+    let fixture = Fixture::start();
+    fixture.connect.fail_task_with("sink", "java.lang.NumberFormatException: 4111-1111");
+    let mut daemon = fixture.daemon();
+    fixture.hook.expect(&["firing connector-failed:sink"]);
+    let start = fixture.hook.requests().remove(0).body;
     assert_eq!(start["url"], format!("{}/#/c/c/connectors/sink", daemon.url()));
-    assert_eq!(start["next"], format!("logbus connect describe sink --connect-url {}", site.connect.url()));
+    assert_eq!(start["next"], format!("logbus connect describe sink --connect-url {}", fixture.connect.url()));
     daemon.terminate();
-    assert!(!format!("{start}{}", fs::read_to_string(site.path("data/c.alerts")).unwrap()).contains("4111-1111"));
+    assert!(!format!("{start}{}", fs::read_to_string(fixture.path("data/c.alerts")).unwrap()).contains("4111-1111"));
 
-    site.connect.state().is_down = true;
-    site.connect.recover("sink");
-    let daemon = site.daemon();
+    fixture.connect.state().is_down = true;
+    fixture.connect.recover("sink");
+    let daemon = fixture.daemon();
     assert!(wait_until(|| daemon.get("/api/clusters/c/status").body.contains("cannot reach Kafka Connect")));
     wait_for_state(&daemon, "connector-failed:sink", "unknown");
-    site.hook.expect(&["firing connector-failed:sink", "firing connect-unreachable"]);
-    site.connect.state().is_down = false;
-    assert!(wait_until(|| site.hook.requests().len() == 4));
-    let end = |id: &str| site.hook.requests().split_off(2).into_iter().find(|end| end.body["id"] == id).unwrap().body;
+    fixture.hook.expect(&["firing connector-failed:sink", "firing connect-unreachable"]);
+    fixture.connect.state().is_down = false;
+    assert!(wait_until(|| fixture.hook.requests().len() == 4));
+    let end =
+        |id: &str| fixture.hook.requests().split_off(2).into_iter().find(|end| end.body["id"] == id).unwrap().body;
     assert_eq!(["connect-unreachable", "connector-failed:sink"].map(|id| end(id)["status"].clone()), ["resolved"; 2]);
     assert_eq!(end("connector-failed:sink")["started_at"], start["started_at"]);
 }
 
 #[test]
 fn an_unreachable_cluster_is_an_alert_and_resolves_no_other() {
-    let mut site = Site::start();
-    site.connect.fail_task("sink");
-    let daemon = site.daemon();
-    site.hook.expect(&["firing connector-failed:sink"]);
-    site.broker.kill();
+    let mut fixture = Fixture::start();
+    fixture.connect.fail_task("sink");
+    let daemon = fixture.daemon();
+    fixture.hook.expect(&["firing connector-failed:sink"]);
+    fixture.broker.kill();
     wait_for_state(&daemon, "cluster-unreachable", "firing");
     wait_for_state(&daemon, "connector-failed:sink", "unknown");
-    assert!(wait_until(|| site.hook.requests().iter().any(|request| request.body["id"] == "cluster-unreachable")));
+    assert!(wait_until(|| fixture.hook.requests().iter().any(|request| request.body["id"] == "cluster-unreachable")));
     let is_end = |body: &Value| body["id"] == "connector-failed:sink" && body["status"] == "resolved";
-    assert!(!site.hook.requests().iter().any(|request| is_end(&request.body)));
+    assert!(!fixture.hook.requests().iter().any(|request| is_end(&request.body)));
 }
 
 #[test]
@@ -130,11 +131,11 @@ fn a_killed_broker_is_one_alert() {
 
 #[test]
 fn a_delivery_is_retried_with_a_rotated_url_that_appears_nowhere() {
-    let site = Site::start();
-    site.hook.respond_with(307);
-    site.connect.fail_task("sink");
-    let file = write(&site.path("url"), &site.hook.url(&format!("/old/{SECRET}?sig={SECRET}\n")));
-    let mut daemon = site.daemon_with(&["--alert-webhook-file", &file, "--alert-delay", "0"]);
+    let fixture = Fixture::start();
+    fixture.hook.respond_with(307);
+    fixture.connect.fail_task("sink");
+    let file = write(&fixture.path("url"), &fixture.hook.url(&format!("/old/{SECRET}?sig={SECRET}\n")));
+    let mut daemon = fixture.daemon_with(&["--alert-webhook-file", &file, "--alert-delay", "0"]);
     assert!(wait_until(|| daemon.log().contains("HTTP 307: redirects are not followed")), "{}", daemon.log());
     let test = post(&daemon, "test", &json!({"receiver": "webhook"}));
     assert_eq!(test.status, 502, "{}", test.body);
@@ -142,13 +143,13 @@ fn a_delivery_is_retried_with_a_rotated_url_that_appears_nowhere() {
     assert!(metrics.contains(r#"logbus_alert_receiver_up{cluster="c",receiver="webhook"} 0"#), "{metrics}");
     assert!(metrics.contains(r#"logbus_alert_deliveries_total{cluster="c",receiver="webhook",outcome="failed"} 1"#));
 
-    write(&site.path("url"), &site.hook.url(&format!("/new/{SECRET}")));
-    assert!(wait_until(|| site.hook.requests().iter().any(|request| request.head.starts_with("POST /new/"))));
-    site.hook.respond_with(200);
-    site.hook.expect(&["firing connector-failed:sink"]);
-    assert!(site.hook.requests().iter().all(|request| !request.head.contains("/moved")));
+    write(&fixture.path("url"), &fixture.hook.url(&format!("/new/{SECRET}")));
+    assert!(wait_until(|| fixture.hook.requests().iter().any(|request| request.head.starts_with("POST /new/"))));
+    fixture.hook.respond_with(200);
+    fixture.hook.expect(&["firing connector-failed:sink"]);
+    assert!(fixture.hook.requests().iter().all(|request| !request.head.contains("/moved")));
     daemon.terminate();
-    let files = ["audit", "data/c.alerts"].map(|name| fs::read_to_string(site.path(name)).unwrap());
+    let files = ["audit", "data/c.alerts"].map(|name| fs::read_to_string(fixture.path(name)).unwrap());
     for text in [test.body, failing, metrics, daemon.log()].into_iter().chain(files) {
         assert!(text.contains("webhook") && !text.contains(SECRET), "{text}");
     }
@@ -156,8 +157,8 @@ fn a_delivery_is_retried_with_a_rotated_url_that_appears_nowhere() {
 
 #[test]
 fn a_mute_is_audited_survives_a_kill_and_holds_an_alert_until_it_ends() {
-    let site = Site::start();
-    let daemon = site.daemon();
+    let fixture = Fixture::start();
+    let daemon = fixture.daemon();
     for invalid in [
         json!({"duration": "0"}),
         json!({"duration": "8d"}),
@@ -171,15 +172,15 @@ fn a_mute_is_audited_survives_a_kill_and_holds_an_alert_until_it_ends() {
         201
     );
     drop(daemon);
-    site.connect.fail_task("sink");
-    let daemon = site.daemon();
+    fixture.connect.fail_task("sink");
+    let daemon = fixture.daemon();
     wait_for_state(&daemon, "connector-failed:sink", "firing");
     assert_eq!(post(&daemon, "test", &json!({"receiver": "webhook"})).status, 200);
-    site.hook.expect(&["test -"]);
+    fixture.hook.expect(&["test -"]);
     let end = || daemon.request("DELETE", &format!("{ALERTS}/mutes/1"), "", "").status;
     assert_eq!([end(), end()], [204, 404]);
-    site.hook.expect(&["test -", "firing connector-failed:sink"]);
-    let audit = fs::read_to_string(site.path("audit")).unwrap();
+    fixture.hook.expect(&["test -", "firing connector-failed:sink"]);
+    let audit = fs::read_to_string(fixture.path("audit")).unwrap();
     for change in
         ["add mute 1 of the alerts *:sink from", "end mute 1 of", "Z: upgrade", "send a test alert to receiver"]
     {
@@ -189,12 +190,12 @@ fn a_mute_is_audited_survives_a_kill_and_holds_an_alert_until_it_ends() {
 
 #[test]
 fn the_config_file_routes_to_each_type_of_receiver() {
-    let site = Site::start();
-    site.connect.add_sink("billing", &[]);
-    site.connect.fail_task("sink");
-    site.connect.fail_task("billing");
-    write(&site.path("token"), "Bearer abc\n");
-    let (bootstrap, connect, hook) = (site.broker.bootstrap(), site.connect.url(), site.hook.url(""));
+    let fixture = Fixture::start();
+    fixture.connect.add_sink("billing", &[]);
+    fixture.connect.fail_task("sink");
+    fixture.connect.fail_task("billing");
+    write(&fixture.path("token"), "Bearer abc\n");
+    let (bootstrap, connect, hook) = (fixture.broker.bootstrap(), fixture.connect.url(), fixture.hook.url(""));
     let yaml = format!(
         "clusters:
   - {{name: c, bootstrap_servers: '{bootstrap}', connect_url: '{connect}'}}
@@ -212,10 +213,10 @@ alerts:
       clusters: c
 "
     );
-    let daemon = watched(AdminDaemon::start(&["--config", &write(&site.path("admin.yaml"), &yaml)]));
+    let daemon = watched(AdminDaemon::start(&["--config", &write(&fixture.path("admin.yaml"), &yaml)]));
     let sent_to = |path: &str| {
         let find =
-            || site.hook.requests().into_iter().find(|request| request.head.starts_with(&format!("POST {path} ")));
+            || fixture.hook.requests().into_iter().find(|request| request.head.starts_with(&format!("POST {path} ")));
         assert!(wait_until(|| find().is_some()), "{path}: {}", daemon.log());
         find().unwrap()
     };
@@ -228,23 +229,23 @@ alerts:
     assert_eq!(report(&daemon)["deliveries"].as_array().unwrap().len(), 3);
     assert_eq!(daemon.get("/api/clusters/quiet/alerts").json(), json!({"report": null, "is_in_broker": false}));
     assert_eq!(
-        http::get(&site.broker, "/api/clusters/local/alerts").json(),
+        http::get(&fixture.broker, "/api/clusters/local/alerts").json(),
         json!({"report": null, "is_in_broker": true})
     );
 }
 
 #[test]
 fn a_state_that_cannot_be_read_or_saved_is_reported_and_alerts_are_still_sent() {
-    let site = Site::start();
-    fs::create_dir(site.path("data")).unwrap();
-    write(&site.path("data/c.alerts"), "{");
-    let daemon = site.daemon();
-    assert!(daemon.log().contains("cannot read the alerts in") && site.path("data/c.alerts.unreadable").exists());
-    fs::rename(site.path("data"), site.path("moved")).unwrap();
-    site.connect.fail_task("sink");
-    site.hook.expect(&["firing connector-failed:sink"]);
+    let fixture = Fixture::start();
+    fs::create_dir(fixture.path("data")).unwrap();
+    write(&fixture.path("data/c.alerts"), "{");
+    let daemon = fixture.daemon();
+    assert!(daemon.log().contains("cannot read the alerts in") && fixture.path("data/c.alerts.unreadable").exists());
+    fs::rename(fixture.path("data"), fixture.path("moved")).unwrap();
+    fixture.connect.fail_task("sink");
+    fixture.hook.expect(&["firing connector-failed:sink"]);
     assert!(report(&daemon)["state_error"].as_str().unwrap().starts_with("the state file cannot be written"));
-    fs::rename(site.path("moved"), site.path("data")).unwrap();
+    fs::rename(fixture.path("moved"), fixture.path("data")).unwrap();
     assert!(wait_until(|| report(&daemon)["state_error"].is_null()));
 }
 

@@ -20,12 +20,12 @@ const BROKER_CONFIG: [&str; 3] =
     ["log.cleaner.backoff.ms=100", "offsets.topic.num.partitions=1", "transaction.state.log.num.partitions=1"];
 
 /// Runs commands against one cluster, in a working directory that all clusters of a test share.
-struct Site<'a> {
+struct Cli<'a> {
     bootstrap: String,
     directory: &'a Path,
 }
 
-impl Site<'_> {
+impl Cli<'_> {
     fn command(&self, words: &str) -> Command {
         let mut command = logbus(words.split(' '));
         command.env("LOGBUS_BOOTSTRAP_SERVER", &self.bootstrap).env("LOGBUS_UNDO_DIR", self.directory);
@@ -142,7 +142,7 @@ impl Site<'_> {
 }
 
 /// Kills a backup and a restore halfway, resumes both, and compares the two clusters.
-fn assert_round_trip_survives_kills(source: &Site<'_>, target: &Site<'_>, groups: &[String]) {
+fn assert_round_trip_survives_kills(source: &Cli<'_>, target: &Cli<'_>, groups: &[String]) {
     // At this rate, each command stalls after its first partition.
     let backup = source.spawn("backup create saved --topic orders --no-schemas --byte-rate 1");
     assert!(wait_until(|| source.backed_up_records() > 0));
@@ -170,35 +170,35 @@ fn assert_round_trip_survives_kills(source: &Site<'_>, target: &Site<'_>, groups
     let (records, next) = target.state("orders", groups);
     assert!(records.iter().all(|record| !record["value"].to_string().contains("aborted")));
     assert_eq!((records, next), source.state("orders", groups));
-    let configs = |site: &Site<'_>| {
-        let manifest = site.done("export --topic orders");
+    let configs = |cli: &Cli<'_>| {
+        let manifest = cli.done("export --topic orders");
         manifest[manifest.find("topics:").unwrap()..].to_owned()
     };
     assert!(wait_until(|| configs(target) == configs(source)), "{}", configs(target));
     assert!(configs(target).contains("compact,delete"), "{}", configs(target));
 }
 
-fn sites(directory: &Path, bootstraps: [String; 2]) -> [Site<'_>; 2] {
-    bootstraps.map(|bootstrap| Site { bootstrap, directory })
+fn cli_pair(directory: &Path, bootstraps: [String; 2]) -> [Cli<'_>; 2] {
+    bootstraps.map(|bootstrap| Cli { bootstrap, directory })
 }
 
 #[test]
 fn a_killed_backup_and_restore_keep_every_record_and_group_in_place() {
     let (temp, brokers) = (tempfile::tempdir().unwrap(), [Broker::with(&BROKER_CONFIG), Broker::with(&BROKER_CONFIG)]);
-    let [source, target] = sites(temp.path(), brokers.each_ref().map(Broker::bootstrap));
+    let [source, target] = cli_pair(temp.path(), brokers.each_ref().map(Broker::bootstrap));
     assert_round_trip_survives_kills(&source, &target, &source.fill_orders());
 }
 
 #[test]
 fn a_restore_that_a_profile_would_block_halfway_does_not_start() {
     let (temp, broker) = (tempfile::tempdir().unwrap(), Broker::with(&BROKER_CONFIG));
-    let site = Site { bootstrap: broker.bootstrap(), directory: temp.path() };
-    site.done("topics create orders");
-    site.done("backup create nightly --topic orders");
+    let cli = Cli { bootstrap: broker.bootstrap(), directory: temp.path() };
+    cli.done("topics create orders");
+    cli.done("backup create nightly --topic orders");
     fs::write(temp.path().join("safe.properties"), "logbus.protect=kept\n").unwrap();
-    let ran = site.run("backup restore nightly --rename orders=kept --execute --command-config safe.properties");
+    let ran = cli.run("backup restore nightly --rename orders=kept --execute --command-config safe.properties");
     assert!(ran.code == 1 && ran.err.contains("topic kept is protected"), "{}", ran.err);
-    assert_eq!(site.done("topics list -o name"), "orders\n");
+    assert_eq!(cli.done("topics list -o name"), "orders\n");
 }
 
 #[test]
@@ -209,14 +209,14 @@ fn a_compacted_transactional_topic_moves_between_apache_kafka_and_logbus() {
     let broker = Broker::with(&BROKER_CONFIG);
     for bootstraps in [[kafka.bootstrap(), broker.bootstrap()], [broker.bootstrap(), kafka.bootstrap()]] {
         let temp = tempfile::tempdir().unwrap();
-        let [source, target] = sites(temp.path(), bootstraps);
+        let [source, target] = cli_pair(temp.path(), bootstraps);
         let groups = source.fill_orders();
         source.compact_orders();
         assert_round_trip_survives_kills(&source, &target, &groups);
-        for site in [source, target] {
-            site.done(&format!("groups delete {} --yes", groups.join(" ")));
-            site.done("topics delete orders --yes");
-            assert!(wait_until(|| !site.done("topics list -o name").contains("orders")));
+        for cli in [source, target] {
+            cli.done(&format!("groups delete {} --yes", groups.join(" ")));
+            cli.done("topics delete orders --yes");
+            assert!(wait_until(|| !cli.done("topics list -o name").contains("orders")));
         }
     }
 }
@@ -227,7 +227,7 @@ fn a_stream_restores_acls_schemas_and_a_point_in_time_under_another_name() {
     let config =
         ["authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer", "super.users=User:ANONYMOUS"];
     let (temp, brokers) = (tempfile::tempdir().unwrap(), [Broker::with(&config), Broker::with(&config)]);
-    let [source, target] = sites(temp.path(), brokers.each_ref().map(Broker::bootstrap));
+    let [source, target] = cli_pair(temp.path(), brokers.each_ref().map(Broker::bootstrap));
     let [from, to] = brokers.each_ref().map(|broker| format!("--schema-registry {}", broker.admin()));
     fs::write(temp.path().join("click.avsc"), r#""string""#).unwrap();
     source.done(&format!("schemas register clicks-value -f click.avsc {from}"));
@@ -261,7 +261,7 @@ fn a_stream_restores_acls_schemas_and_a_point_in_time_under_another_name() {
 #[ignore = "slow: make test-full"]
 fn a_restore_moves_no_live_group_and_appends_to_no_foreign_topic() {
     let (temp, brokers) = (tempfile::tempdir().unwrap(), [Broker::with(&BROKER_CONFIG), Broker::with(&BROKER_CONFIG)]);
-    let [source, target] = sites(temp.path(), brokers.each_ref().map(Broker::bootstrap));
+    let [source, target] = cli_pair(temp.path(), brokers.each_ref().map(Broker::bootstrap));
     source.produce("clicks", "a\nb\n");
     source.done("groups reset-offsets readers --topic clicks --to-offset 1 --execute");
     source.done("backup create saved");
@@ -281,7 +281,7 @@ fn a_restore_moves_no_live_group_and_appends_to_no_foreign_topic() {
 #[ignore = "slow: make test-full"]
 fn a_copy_by_pattern_translates_offsets_and_a_foreign_offsets_file_draws_a_warning() {
     let (temp, brokers) = (tempfile::tempdir().unwrap(), [Broker::with(&BROKER_CONFIG), Broker::with(&BROKER_CONFIG)]);
-    let [source, target] = sites(temp.path(), brokers.each_ref().map(Broker::bootstrap));
+    let [source, target] = cli_pair(temp.path(), brokers.each_ref().map(Broker::bootstrap));
     let groups = source.fill_orders();
     source.compact_orders();
     let copy = format!("copy ord* ord* --create-topics --state progress --to-bootstrap-server {}", target.bootstrap);

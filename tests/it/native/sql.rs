@@ -15,7 +15,8 @@ use crate::support::harness::{
 };
 use crate::support::local_cluster::LocalCluster;
 
-struct Site(String);
+/// Runs commands against these bootstrap servers.
+struct Cli(String);
 
 /// A continuous query, which gets SIGKILL when it is dropped.
 struct Running {
@@ -23,7 +24,7 @@ struct Running {
     err: Arc<Mutex<String>>,
 }
 
-impl Site {
+impl Cli {
     fn run(&self, words: &[&str], input: &str) -> CommandResult {
         run_with_stdin(logbus(words).args(["-b", &self.0]), input)
     }
@@ -69,11 +70,11 @@ impl Site {
     }
 }
 
-fn shop() -> (Broker, Site) {
+fn shop() -> (Broker, Cli) {
     let broker = Broker::with(&["offsets.topic.num.partitions=1", "transaction.state.log.num.partitions=1"]);
-    let site = Site(broker.bootstrap());
+    let cli = Cli(broker.bootstrap());
     for topic in ["orders -p 2", "shop.payments", "out"] {
-        site.done(&format!("topics create {topic} -c retention.ms=-1"), "");
+        cli.done(&format!("topics create {topic} -c retention.ms=-1"), "");
     }
     let orders = [
         (0, 1_000, "a", Some(r#"{"amount":10,"Key":"=x","to":{"city":"Oslo"}}"#)),
@@ -83,15 +84,15 @@ fn shop() -> (Broker, Site) {
         (1, 1_500, "c", Some(r#"{"amount":7,"#)),
         (1, 1_800, "a", Some(r#"{"amount":40}"#)),
     ];
-    site.produce("orders", &orders);
-    site.produce("shop.payments", &[(0, 1, "a", Some("paid")), (0, 2, "z", Some("paid"))]);
-    (broker, site)
+    cli.produce("orders", &orders);
+    cli.produce("shop.payments", &[(0, 1, "a", Some("paid")), (0, 2, "z", Some("paid"))]);
+    (broker, cli)
 }
 
 #[test]
 fn queries_see_fields_last_values_joins_and_cluster_state() {
-    let (_broker, site) = shop();
-    site.done("consume shop.payments --group billing --from-beginning -n 1", "");
+    let (_broker, cli) = shop();
+    cli.done("consume shop.payments --group billing --from-beginning -n 1", "");
     for (statement, expected) in [
         ("SELECT sum(amount), count(amount), count(value), count(*) FROM orders", json!([[82.5, 4, 5, 6]])),
         (
@@ -117,27 +118,27 @@ fn queries_see_fields_last_values_joins_and_cluster_state() {
             json!([["orders", 0, 1, 3, "stream", "amount"]]),
         ),
     ] {
-        assert_eq!(site.rows(statement), expected, "{statement}");
+        assert_eq!(cli.rows(statement), expected, "{statement}");
     }
 
-    let joined = site.run(
+    let joined = cli.run(
         &["sql", "SELECT count(*) n FROM orders a JOIN orders b USING (key) JOIN \"shop.payments\" USING (key)"],
         "",
     );
     assert_eq!(joined.out, "N\n9\n");
     assert!(joined.err.starts_with("scanned 8 records "), "each topic is read once: {}", joined.err);
-    let warned = site.sql("SELECT amount FROM orders").err;
+    let warned = cli.sql("SELECT amount FROM orders").err;
     assert!(warned.contains("1 record could not be decoded") && warned.contains("orders-1 at offset 0"), "{warned}");
-    assert_eq!(site.sql("SELECT key FROM orders").err, "", "unused values are not decoded");
+    assert_eq!(cli.sql("SELECT key FROM orders").err, "", "unused values are not decoded");
     let script = "\u{feff}SELECT value_Key k, timestamp t, NULL n FROM orders WHERE k NOT NULL;\r\nSELECT missing;";
-    let ran = site.run(&["sql", "-o", "csv"], script);
+    let ran = cli.run(&["sql", "-o", "csv"], script);
     assert_eq!((ran.code, ran.out.as_str()), (1, "k,t,n\n'=x,1970-01-01T00:00:01.000Z,\n"), "{}", ran.err);
     assert!(ran.err.contains("error: line 2: no such column: missing"), "{}", ran.err);
 }
 
 #[test]
 fn statements_that_would_mislead_or_write_are_refused() {
-    let (_broker, site) = shop();
+    let (_broker, cli) = shop();
     for (options, statement, message) in [
         ("", "SELECT * FROM Orders", "topic Orders does not exist"),
         ("", "SELECT * FROM shop.payments", "double quotes: \"shop.payments\""),
@@ -150,7 +151,7 @@ fn statements_that_would_mislead_or_write_are_refused() {
         ("--name=x", "INSERT INTO orders SELECT * FROM orders", "its own output"),
         ("--name=x", "INSERT INTO missing SELECT * FROM orders", "logbus topics create missing"),
     ] {
-        let ran = site.run(&["sql", statement, options][..2 + usize::from(!options.is_empty())], "");
+        let ran = cli.run(&["sql", statement, options][..2 + usize::from(!options.is_empty())], "");
         assert!(
             ran.code == 1 && ran.out.is_empty() && ran.err.contains(message),
             "{statement}\n{}{}",
@@ -162,30 +163,30 @@ fn statements_that_would_mislead_or_write_are_refused() {
 
 #[test]
 fn a_named_query_resumes_its_open_windows_and_fences_an_older_instance() {
-    let (_broker, site) = shop();
+    let (_broker, cli) = shop();
     let insert = "INSERT INTO out SELECT window_start AS start, count(*) AS n FROM tumble('orders', '1s', grace => '1s') GROUP BY 1";
     let output = "SELECT value ->> 'start', value ->> 'n' FROM out";
-    let first = site.start("counts", insert);
-    site.produce("orders", &[(1, 3_000, "d", None)]);
-    site.wait_for_rows(output, &json!([[1000, 3]]));
+    let first = cli.start("counts", insert);
+    cli.produce("orders", &[(1, 3_000, "d", None)]);
+    cli.wait_for_rows(output, &json!([[1000, 3]]));
     drop(first);
 
-    let mut second = site.start("counts", insert);
-    site.produce("orders", &[(0, 1_999, "late", None), (0, 2_999, "e", None), (1, 4_000, "f", None)]);
-    site.wait_for_rows(output, &json!([[1000, 3], [2000, 2]]));
-    let changed = site.run(&["sql", "--name", "counts", &insert.replace("'1s',", "'2s',")], "");
+    let mut second = cli.start("counts", insert);
+    cli.produce("orders", &[(0, 1_999, "late", None), (0, 2_999, "e", None), (1, 4_000, "f", None)]);
+    cli.wait_for_rows(output, &json!([[1000, 3], [2000, 2]]));
+    let changed = cli.run(&["sql", "--name", "counts", &insert.replace("'1s',", "'2s',")], "");
     assert!(changed.err.contains("had other windows"), "{}", changed.err);
 
-    let mut third = site.start("counts", insert);
+    let mut third = cli.start("counts", insert);
     assert_eq!(wait_for_exit(&mut second.child).unwrap().code(), Some(1));
     let err = wait_for_output(&second.err);
     assert!(err.contains("another instance has taken over") && err.contains("dropped 1 late record"), "{err}");
-    site.produce("orders", &[(0, 9_000, "g", None), (1, 9_000, "h", None)]);
-    site.wait_for_rows(output, &json!([[1000, 3], [2000, 2], [3000, 2], [4000, 2]]));
+    cli.produce("orders", &[(0, 9_000, "g", None), (1, 9_000, "h", None)]);
+    cli.wait_for_rows(output, &json!([[1000, 3], [2000, 2], [3000, 2], [4000, 2]]));
     signal_term(third.child.id());
     assert_eq!(wait_for_exit(&mut third.child).unwrap().code(), Some(0));
 
-    let followed = site.run(
+    let followed = cli.run(
         &["sql", "--follow", "SELECT key FROM orders WHERE timestamp >= 9000 AND partition = 1 LIMIT 1", "-o", "name"],
         "",
     );
@@ -195,24 +196,24 @@ fn a_named_query_resumes_its_open_windows_and_fences_an_older_instance() {
 #[test]
 fn an_offline_partition_fails_the_query_or_marks_it_as_partial() {
     let cluster = LocalCluster::start(3, &[]);
-    let site = Site(cluster.bootstrap().to_owned());
+    let cli = Cli(cluster.bootstrap().to_owned());
     let (alive, victim) = (cluster.controller(), cluster.controller() % 3 + 1);
     cluster.tool(&format!("topics create t -c retention.ms=-1 --assignment {alive},{victim}"));
-    site.produce("t", &[(0, 1, "a", None), (1, 1, "b", None)]);
+    cli.produce("t", &[(0, 1, "a", None), (1, 1, "b", None)]);
     cluster.run_ok(&format!("stop {victim}"));
 
-    let failed = site.sql("SELECT key FROM t");
+    let failed = cli.sql("SELECT key FROM t");
     assert_eq!((failed.code, failed.out.as_str()), (3, ""), "{}", failed.err);
     assert!(failed.err.contains("cannot read t-1"), "{}", failed.err);
-    let partial = site.run(&["sql", "SELECT key FROM t", "--allow-partial", "-o", "name"], "");
+    let partial = cli.run(&["sql", "SELECT key FROM t", "--allow-partial", "-o", "name"], "");
     assert_eq!((partial.code, partial.out.as_str()), (4, "a\n"));
     assert!(partial.err.contains("it lacks:\n  t-1"), "{}", partial.err);
-    assert_eq!(site.rows("SELECT key FROM t WHERE partition = 0"), json!([["a"]]));
+    assert_eq!(cli.rows("SELECT key FROM t WHERE partition = 0"), json!([["a"]]));
 }
 
 #[test]
 fn an_outer_join_keeps_the_rows_that_fail_a_condition_on_their_position() {
-    let (_broker, site) = shop();
+    let (_broker, cli) = shop();
     for condition in ["p.timestamp > 1", "p.offset >= 1", "p.partition = 1"] {
         let on = format!("ON o.key = p.key AND {condition}");
         for tables in [
@@ -220,50 +221,50 @@ fn an_outer_join_keeps_the_rows_that_fail_a_condition_on_their_position() {
             format!("orders o RIGHT JOIN \"shop.payments\" p {on}"),
         ] {
             let statement = format!("SELECT p.key, o.key FROM {tables} ORDER BY 1");
-            assert_eq!(site.rows(&statement), json!([["a", null], ["z", null]]), "{statement}");
+            assert_eq!(cli.rows(&statement), json!([["a", null], ["z", null]]), "{statement}");
         }
     }
     let followed = "SELECT p.key FROM \"shop.payments\" p LEFT JOIN json_each('[1]') ON offset >= 1 LIMIT 1";
-    assert_eq!(site.run(&["sql", "--follow", "--from-beginning", followed, "-o", "name"], "").out, "a\n");
+    assert_eq!(cli.run(&["sql", "--follow", "--from-beginning", followed, "-o", "name"], "").out, "a\n");
     let limited = "EXPLAIN SELECT 1 FROM orders o LEFT JOIN \"shop.payments\" p ON p.key = o.key AND p.offset >= 1";
-    assert_eq!(site.rows(limited)[2], json!(["shop.payments", 0, 1, 2, "copy", "key"]));
+    assert_eq!(cli.rows(limited)[2], json!(["shop.payments", 0, 1, 2, "copy", "key"]));
 }
 
 #[test]
 fn cluster_tables_are_partial_if_acls_hide_a_topic_or_a_group() {
     let authorizer = "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer";
     let broker = Broker::with(&[authorizer, "allow.everyone.if.no.acl.found=true", "offsets.topic.num.partitions=1"]);
-    let site = Site(broker.bootstrap());
+    let cli = Cli(broker.bootstrap());
     let codes = || {
         ["brokers", "topics", "partitions", "configs", "groups"]
-            .map(|name| site.sql(&format!("SELECT 1 FROM {name}()")).code)
+            .map(|name| cli.sql(&format!("SELECT 1 FROM {name}()")).code)
     };
-    site.done("topics create shop", "");
-    site.done("topics create hr", "");
+    cli.done("topics create shop", "");
+    cli.done("topics create hr", "");
     assert_eq!(codes(), [0; 5]);
-    site.done("acls add --group audit --allow User:other --operation read", "");
+    cli.done("acls add --group audit --allow User:other --operation read", "");
     assert!(wait_until(|| codes() == [0, 0, 0, 0, 4]), "{:?}", codes());
-    site.done("acls add --topic hr --allow User:other --operation read", "");
+    cli.done("acls add --topic hr --allow User:other --operation read", "");
     assert!(wait_until(|| codes() == [0, 4, 4, 4, 4]), "{:?}", codes());
-    let ran = site.run(&["sql", "SELECT topic FROM topics() WHERE NOT internal", "-o", "name"], "");
+    let ran = cli.run(&["sql", "SELECT topic FROM topics() WHERE NOT internal", "-o", "name"], "");
     assert!(ran.out == "shop\n" && ran.err.contains("it lacks:\n  some topics"), "{}{}", ran.out, ran.err);
-    assert_eq!(site.sql("DESCRIBE topics()").code, 0);
+    assert_eq!(cli.sql("DESCRIBE topics()").code, 0);
 }
 
 #[test]
 fn regexp_matches_the_text_of_a_number() {
-    let (_broker, site) = shop();
+    let (_broker, cli) = shop();
     let statement =
         r"SELECT 503 REGEXP '^5', 404 NOT REGEXP '^5', 2.0 REGEXP '^2\.0$', NULL REGEXP 'a', 'É' REGEXP '(?i)^(é)\b'";
-    assert_eq!(site.rows(statement), json!([[1, 1, 1, null, 1]]));
-    assert_eq!(site.rows("SELECT amount FROM orders WHERE amount REGEXP '^3'"), json!([[30.0]]));
+    assert_eq!(cli.rows(statement), json!([[1, 1, 1, null, 1]]));
+    assert_eq!(cli.rows("SELECT amount FROM orders WHERE amount REGEXP '^3'"), json!([[30.0]]));
 }
 
 #[test]
 fn a_name_that_hides_a_field_gets_a_warning() {
-    let (_broker, site) = shop();
-    site.produce("out", &[(0, 1, "a", Some(r#"{"ID":1,"id":2,"value":10}"#))]);
-    let warning = |columns| site.sql(&format!("SELECT {columns} FROM out")).err;
+    let (_broker, cli) = shop();
+    cli.produce("out", &[(0, 1, "a", Some(r#"{"ID":1,"id":2,"value":10}"#))]);
+    let warning = |columns| cli.sql(&format!("SELECT {columns} FROM out")).err;
     assert!(warning("\"id\"").contains("id selects the field ID; for the field id, write value_id"));
     assert!(warning("avg(value)").contains("the record's value; for the field value, write value_value"));
     for columns in ["*", "ID AS id", "value ->> 'value'", "value, value_value"] {
@@ -273,40 +274,40 @@ fn a_name_that_hides_a_field_gets_a_warning() {
 
 #[test]
 fn an_event_time_far_in_the_future_is_dropped_and_closes_no_window() {
-    let (_broker, site) = shop();
-    site.done("topics create events", "");
-    site.done("produce events", "{\"t\":1000}\n{\"t\":1700000000000000}\n");
+    let (_broker, cli) = shop();
+    cli.done("topics create events", "");
+    cli.done("produce events", "{\"t\":1000}\n{\"t\":1700000000000000}\n");
     let insert = "INSERT INTO out SELECT window_start AS start, count(*) AS n FROM tumble('events', '1s', time => 't') GROUP BY 1";
-    let running = site.start("counts", insert);
+    let running = cli.start("counts", insert);
     assert!(wait_until(|| running.err.lock().unwrap().contains("max_ahead; the first is events-0 at offset 1")));
-    site.done("produce events", "{\"t\":1500}\n{\"t\":2000}\n{\"t\":3000}\n");
-    site.wait_for_rows("SELECT value ->> 'start', value ->> 'n' FROM out", &json!([[1000, 2], [2000, 1]]));
+    cli.done("produce events", "{\"t\":1500}\n{\"t\":2000}\n{\"t\":3000}\n");
+    cli.wait_for_rows("SELECT value ->> 'start', value ->> 'n' FROM out", &json!([[1000, 2], [2000, 1]]));
 }
 
 #[test]
 fn a_value_of_another_type_than_the_sample_is_the_same_in_every_table() {
-    let (_broker, site) = shop();
+    let (_broker, cli) = shop();
     let mut records = vec![(0, 1, "usual", Some(r#"{"zip":5,"name":"a"}"#)); 300];
     records[150] = (0, 1, "odd", Some(r#"{"zip":"01234","name":7}"#));
     records[299].1 = 5_000;
-    site.produce("out", &records[..200]);
-    site.produce("out", &records[200..]);
-    assert_eq!(site.rows("DESCRIBE out")[6], json!(["zip", "INTEGER", "field zip"]));
+    cli.produce("out", &records[..200]);
+    cli.produce("out", &records[200..]);
+    assert_eq!(cli.rows("DESCRIBE out")[6], json!(["zip", "INTEGER", "field zip"]));
     for tables in ["out a", "latest('out') a", "out b JOIN out a USING (zip)"] {
         let statement = format!("SELECT a.zip, a.name, a.zip < 2000 FROM {tables} WHERE a.key = 'odd'");
-        assert_eq!(site.rows(&statement), json!([["01234", 7, 1]]), "{statement}");
+        assert_eq!(cli.rows(&statement), json!([["01234", 7, 1]]), "{statement}");
     }
-    assert_eq!(site.rows("SELECT count(*) FROM latest('out') a JOIN out b USING (zip)"), json!([[300]]));
+    assert_eq!(cli.rows("SELECT count(*) FROM latest('out') a JOIN out b USING (zip)"), json!([[300]]));
     let windowed = "SELECT max(zip) z, count(*) n FROM tumble('out', '1s') GROUP BY window_start LIMIT 1";
-    assert_eq!(site.run(&["sql", "--follow", "--from-beginning", windowed, "-o", "csv"], "").out, "z,n\n01234,299\n");
+    assert_eq!(cli.run(&["sql", "--follow", "--from-beginning", windowed, "-o", "csv"], "").out, "z,n\n01234,299\n");
 }
 
 #[test]
 fn a_lookup_of_a_key_by_a_number_does_not_compare_every_pair() {
-    let (_broker, site) = shop();
-    site.done("topics create customers", "");
-    site.done("produce customers -k :", &(0..50).map(|id| format!("{id:02}:plain\n")).collect::<String>());
-    site.done("produce out", &(0..60).map(|id| format!("{{\"id\":{id}}}\n")).collect::<String>());
+    let (_broker, cli) = shop();
+    cli.done("topics create customers", "");
+    cli.done("produce customers -k :", &(0..50).map(|id| format!("{id:02}:plain\n")).collect::<String>());
+    cli.done("produce out", &(0..60).map(|id| format!("{{\"id\":{id}}}\n")).collect::<String>());
     // A warning counts the paths that are applied to plain text, and thus the pairs that are compared.
     let on = "c.value ->> o.id IS NULL AND c.key = o.id";
     for (statement, expected) in [
@@ -316,7 +317,7 @@ fn a_lookup_of_a_key_by_a_number_does_not_compare_every_pair() {
         (format!("SELECT count(*) FROM out o FULL JOIN customers c ON {on}"), "60\n"),
         (format!("SELECT count(*) FROM out o WHERE NOT EXISTS (SELECT 1 FROM customers c WHERE {on})"), "10\n"),
     ] {
-        let ran = site.run(&["sql", &statement, "-o", "name"], "");
+        let ran = cli.run(&["sql", &statement, "-o", "name"], "");
         assert!(ran.out == expected && ran.err.contains(" 50 path lookups"), "{statement}\n{}{}", ran.out, ran.err);
     }
 }

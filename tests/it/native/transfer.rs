@@ -40,8 +40,8 @@ const BROKER_CONFIG: [&str; 6] = [
     "log.cleaner.backoff.ms=100",
 ];
 
-/// A broker, and the working directory of the commands.
-pub(super) struct Site {
+/// The source or the destination: a broker, and the working directory of the commands.
+pub(super) struct Side {
     broker: Broker,
     directory: Arc<TempDir>,
     /// The address and the registry of the other cluster.
@@ -49,20 +49,20 @@ pub(super) struct Site {
 }
 
 /// Starts a source and a destination, each with these further configs.
-pub(super) fn sites(overrides: [&[&str]; 2]) -> (Site, Site) {
-    sites_of(overrides.map(|more| Broker::with(&[&BROKER_CONFIG, more].concat())), tempfile::tempdir().unwrap())
+pub(super) fn sides(overrides: [&[&str]; 2]) -> (Side, Side) {
+    sides_of(overrides.map(|more| Broker::with(&[&BROKER_CONFIG, more].concat())), tempfile::tempdir().unwrap())
 }
 
-fn sites_of([source, destination]: [Broker; 2], directory: TempDir) -> (Site, Site) {
+fn sides_of([source, destination]: [Broker; 2], directory: TempDir) -> (Side, Side) {
     let directory = Arc::new(directory);
     let [from, to] = [&source, &destination].map(|broker| (broker.bootstrap(), broker.admin()));
     (
-        Site { broker: source, directory: directory.clone(), other: to },
-        Site { broker: destination, directory, other: from },
+        Side { broker: source, directory: directory.clone(), other: to },
+        Side { broker: destination, directory, other: from },
     )
 }
 
-impl Site {
+impl Side {
     /// Builds a command. `@TO` selects the other cluster as the destination, and `@SCHEMAS` both registries. `@R` is this
     /// cluster's registry.
     fn command(&self, line: &str) -> Command {
@@ -161,7 +161,7 @@ impl Site {
         Running { err: collect(child.stderr.take().unwrap()), child: KillOnDrop(child) }
     }
 
-    /// Saves the files of partition 0, for [`Site::lose_later_records`].
+    /// Saves the files of partition 0, for [`Side::lose_later_records`].
     fn snapshot(&self, topic: &str) -> TempDir {
         let saved = tempfile::tempdir().unwrap();
         copy_files(&self.broker.data().join(format!("{topic}-0")), saved.path());
@@ -239,14 +239,14 @@ impl Running {
 struct Transaction(tokio::runtime::Runtime, Producer);
 
 impl Transaction {
-    fn open(site: &Site, topic: &str, values: &[String]) -> Transaction {
-        Transaction::open_in(site, &[topic], values)
+    fn open(side: &Side, topic: &str, values: &[String]) -> Transaction {
+        Transaction::open_in(side, &[topic], values)
     }
 
-    fn open_in(site: &Site, topics: &[&str], values: &[String]) -> Transaction {
+    fn open_in(side: &Side, topics: &[&str], values: &[String]) -> Transaction {
         let config = ProducerConfig { transactional_id: Some("writer".into()), ..ProducerConfig::default() };
         let (runtime, mut producer) =
-            (runtime(), Producer::new(Cluster::new(ClientConfig::new(vec![site.broker.bootstrap()])), config));
+            (runtime(), Producer::new(Cluster::new(ClientConfig::new(vec![side.broker.bootstrap()])), config));
         runtime.block_on(async {
             producer.init_transactions().await.unwrap();
             producer.begin_transaction().unwrap();

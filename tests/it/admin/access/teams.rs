@@ -17,13 +17,13 @@ const GRANTS: &str = "access:
 ";
 
 /// A daemon with the failed connectors `pay-sink` and `other-sink`.
-struct Site {
+struct Fixture {
     setup: Setup,
     _servers: (Broker, MockConnect, Hook),
 }
 
-impl Site {
-    fn start() -> Site {
+impl Fixture {
+    fn start() -> Fixture {
         let (broker, connect, hook) = (Broker::start(), MockConnect::start(), Hook::start());
         for name in ["pay-sink", "other-sink"] {
             connect.add_sink(name, &[]);
@@ -36,10 +36,10 @@ alerts: {{delay: 0s, receivers: [{{name: pager, url: '{}'}}]}}\n{GRANTS}",
             connect.url(),
             hook.url("/")
         ));
-        let site = Site { setup, _servers: (broker, connect, hook) };
-        site.client("admin").get("/api/clusters/prod/status");
-        assert!(wait_until(|| site.listed("admin", "alerts").len() == 2), "{}", site.setup.daemon.log());
-        site
+        let fixture = Fixture { setup, _servers: (broker, connect, hook) };
+        fixture.client("admin").get("/api/clusters/prod/status");
+        assert!(wait_until(|| fixture.listed("admin", "alerts").len() == 2), "{}", fixture.setup.daemon.log());
+        fixture
     }
 
     fn client(&self, user: &str) -> Client {
@@ -55,30 +55,30 @@ alerts: {{delay: 0s, receivers: [{{name: pager, url: '{}'}}]}}\n{GRANTS}",
 
 #[test]
 fn a_team_sees_and_mutes_only_its_own_alerts() {
-    let site = Site::start();
+    let fixture = Fixture::start();
     for user in ["operator", "viewer"] {
-        assert!(wait_until(|| site.listed(user, "alerts") == ["connector-failed:pay-sink"]), "{user}");
-        assert!(!site.client(user).get(ALERTS).body.contains("other-sink"));
+        assert!(wait_until(|| fixture.listed(user, "alerts") == ["connector-failed:pay-sink"]), "{user}");
+        assert!(!fixture.client(user).get(ALERTS).body.contains("other-sink"));
     }
     let mute = |user: &str, findings: &str| {
-        site.client(user).post(&format!("{ALERTS}/mutes"), &json!({"duration": "1h", "findings": findings})).status
+        fixture.client(user).post(&format!("{ALERTS}/mutes"), &json!({"duration": "1h", "findings": findings})).status
     };
     for findings in ["", "*:*", "*:pay-*", "*:other-sink"] {
         assert_eq!(mute("operator", findings), 403, "{findings}");
     }
     assert_eq!(mute("viewer", "*:pay-sink"), 403);
     assert_eq!([mute("admin", "*:other-sink"), mute("operator", "*:pay-sink")], [201, 201]);
-    assert_eq!(site.listed("operator", "mutes"), [2]);
-    let end = |id: u64| site.client("operator").send("DELETE", &format!("{ALERTS}/mutes/{id}"), "").status;
+    assert_eq!(fixture.listed("operator", "mutes"), [2]);
+    let end = |id: u64| fixture.client("operator").send("DELETE", &format!("{ALERTS}/mutes/{id}"), "").status;
     assert_eq!([end(1), end(2)], [404, 204]);
-    assert_eq!(site.client("operator").post(&format!("{ALERTS}/test"), &json!({"receiver": "pager"})).status, 403);
+    assert_eq!(fixture.client("operator").post(&format!("{ALERTS}/test"), &json!({"receiver": "pager"})).status, 403);
 }
 
 #[test]
 fn a_team_reads_the_trace_of_its_own_connector_only_with_read_traces() {
-    let site = Site::start();
+    let fixture = Fixture::start();
     let traces =
-        |user: &str, name: &str| site.client(user).get(&format!("/api/clusters/prod/connector/traces?name={name}"));
+        |user: &str, name: &str| fixture.client(user).get(&format!("/api/clusters/prod/connector/traces?name={name}"));
     assert!(traces("operator", "pay-sink").body.contains("4111-1111"));
     for (user, name) in [("operator", "other-sink"), ("viewer", "pay-sink"), ("admin", "pay-sink")] {
         assert_eq!(traces(user, name).status, 403, "{user} {name}");

@@ -14,7 +14,7 @@ use crate::support::mock_connect::{MockConnect, SINK_CLASS};
 use logbus::model::base64_encode;
 
 /// A daemon whose cluster `prod` has the Connect clusters `cdc` and `etl`. `masked` has only `etl`, and a mask.
-struct Site {
+struct Fixture {
     daemon: AdminDaemon,
     cdc: MockConnect,
     etl: MockConnect,
@@ -22,8 +22,8 @@ struct Site {
     _broker: Broker,
 }
 
-impl Site {
-    fn start() -> Site {
+impl Fixture {
+    fn start() -> Fixture {
         let (broker, cdc, etl, home) =
             (Broker::start(), MockConnect::start(), MockConnect::start(), tempfile::tempdir().unwrap());
         let secrets = [("licence", "s3cret-1"), ("url", "db://ann:s3cret-2@db")];
@@ -42,7 +42,7 @@ impl Site {
         );
         let file = home.path().join("admin.yaml");
         fs::write(&file, config).unwrap();
-        Site { daemon: AdminDaemon::start(&["--config", file.to_str().unwrap()]), cdc, etl, home, _broker: broker }
+        Fixture { daemon: AdminDaemon::start(&["--config", file.to_str().unwrap()]), cdc, etl, home, _broker: broker }
     }
 
     fn console(&self, user: &str) -> Console {
@@ -82,43 +82,43 @@ fn update(config: &Value) -> Value {
 
 #[test]
 fn a_connector_is_validated_and_created_without_showing_its_secrets() {
-    let site = Site::start();
-    let admin = site.console("ann");
+    let fixture = Fixture::start();
+    let admin = fixture.console("ann");
     let mut config = json!({"connector.class": SINK_CLASS, "licence": "s3cret"});
-    let invalid = site.validate("ann", &create("new", &config)).json();
+    let invalid = fixture.validate("ann", &create("new", &config)).json();
     assert_eq!(invalid["invalid_keys"], json!([{"key": "topics", "errors": ["Must configure topics"]}]));
     assert!(admin.refusal(&create("new", &config), 400).contains("topics: Must configure topics"));
 
     config["topics"] = json!("orders");
     let (preview, taken) = (admin.preview(&create("new", &config)), admin.preview(&create("orders", &config)));
     assert_says(&taken, "warnings", "etl/orders already exists");
-    assert!(taken["token"].is_null() && site.etl.changes().is_empty());
+    assert!(taken["token"].is_null() && fixture.etl.changes().is_empty());
     let outcome = admin.run(&preview);
-    assert_eq!(site.config("new")["licence"], "s3cret");
-    let shown = format!("{preview}{taken}{outcome}{}", site.audit_with("Create connector etl/new"));
+    assert_eq!(fixture.config("new")["licence"], "s3cret");
+    let shown = format!("{preview}{taken}{outcome}{}", fixture.audit_with("Create connector etl/new"));
     assert!(!shown.contains("s3cret") && !shown.contains("validate"), "{shown}");
 
     let plain = admin.preview(&create(HOSTILE, &json!({"connector.class": SINK_CLASS, "topics": HOSTILE})));
     paste(&plain);
-    assert_eq!(site.config(HOSTILE)["topics"], HOSTILE);
+    assert_eq!(fixture.config(HOSTILE)["topics"], HOSTILE);
     admin.assert_stale(&plain, "already exists");
-    assert!(site.cdc.changes().is_empty());
+    assert!(fixture.cdc.changes().is_empty());
 }
 
 #[test]
 fn an_edit_keeps_secrets_under_their_keys_and_needs_an_unchanged_config() {
-    let site = Site::start();
-    let (admin, mut expected) = (site.console("ann"), site.config("orders"));
+    let fixture = Fixture::start();
+    let (admin, mut expected) = (fixture.console("ann"), fixture.config("orders"));
     let preview = admin.preview(&update(&json!({"topics": "clicks", "licence": "(hidden)", "db.host": "other"})));
     assert_eq!(preview["table"]["rows"], json!([["db.host", "(not set)", "other"], ["topics", "orders", "clicks"]]));
     assert_says(&preview, "warnings", "keeps the secret in licence, url");
     admin.run(&preview);
     (expected["topics"], expected["db.host"]) = (json!("clicks"), json!("other"));
-    assert_eq!(site.config("orders"), expected);
+    assert_eq!(fixture.config("orders"), expected);
 
     for (key, value) in [("file", "(hidden)"), ("url", "db://ann:(hidden)@other"), ("url2", "db://ann:(hidden)@db")] {
         let moved = update(&json!({key: value}));
-        assert_eq!(site.validate("ann", &moved).json()["invalid_keys"][0]["key"], key);
+        assert_eq!(fixture.validate("ann", &moved).json()["invalid_keys"][0]["key"], key);
         assert!(admin.refusal(&moved, 400).contains("contains a mask"));
     }
     assert!(admin.refusal(&update(&json!({"name": "other"})), 400).contains("cannot be renamed"));
@@ -127,38 +127,38 @@ fn an_edit_keeps_secrets_under_their_keys_and_needs_an_unchanged_config() {
     let rotation = admin.preview(&update(&json!({"licence": "s3cret-3"})));
     let words = split_commands(rotation["command"].as_str().unwrap()).remove(0);
     assert_eq!(command_result(logbus(&words[1..]).output().unwrap()).code, 2);
-    assert_eq!(site.config("orders"), expected);
+    assert_eq!(fixture.config("orders"), expected);
     let stale = admin.preview(&update(&json!({"topics": "late"})));
     admin.run(&rotation);
-    assert_eq!(site.config("orders")["licence"], "s3cret-3");
+    assert_eq!(fixture.config("orders")["licence"], "s3cret-3");
     admin.assert_stale(&stale, "the config of connector etl/orders changed");
     paste(&stale);
-    assert_eq!([&site.config("orders")["topics"], &site.config("orders")["licence"]], ["late", "s3cret-3"]);
-    let shown = format!("{preview}{rotation}{}", site.audit_with("topics=late"));
-    assert!(!shown.contains("s3cret") && site.cdc.changes().is_empty(), "{shown}");
+    assert_eq!([&fixture.config("orders")["topics"], &fixture.config("orders")["licence"]], ["late", "s3cret-3"]);
+    let shown = format!("{preview}{rotation}{}", fixture.audit_with("topics=late"));
+    assert!(!shown.contains("s3cret") && fixture.cdc.changes().is_empty(), "{shown}");
 
     // A plugin may send the stored secrets to the address that it validates.
-    site.etl.state().requests.clear();
+    fixture.etl.state().requests.clear();
     let edit = update(&json!({"db.host": "elsewhere"}));
-    site.console("otto").refusal(&edit, 403);
-    assert_eq!(site.validate("otto", &edit).status, 403);
-    assert!(site.etl.state().requests.iter().all(|(line, _)| line.starts_with("GET ")));
+    fixture.console("otto").refusal(&edit, 403);
+    assert_eq!(fixture.validate("otto", &edit).status, 403);
+    assert!(fixture.etl.state().requests.iter().all(|(line, _)| line.starts_with("GET ")));
 }
 
 #[test]
 fn connectors_of_the_same_name_have_their_own_actions_findings_and_metrics() {
-    let site = Site::start();
-    let admin = site.console("ann");
+    let fixture = Fixture::start();
+    let admin = fixture.console("ann");
     let mut pause = json!({"type": "connector", "name": "orders", "operation": "pause"});
     assert!(admin.refusal(&pause, 400).contains("name one of cdc, etl"));
     pause["connect_cluster"] = json!("etl");
     let undo = admin.apply(&pause)["undo"].take();
-    assert_eq!([&site.cdc, &site.etl].map(|each| each.state().connectors["orders"].state), ["RUNNING", "PAUSED"]);
+    assert_eq!([&fixture.cdc, &fixture.etl].map(|each| each.state().connectors["orders"].state), ["RUNNING", "PAUSED"]);
     admin.apply(&undo);
-    assert_eq!([&site.cdc, &site.etl].map(|each| each.changes().len()), [0, 2]);
+    assert_eq!([&fixture.cdc, &fixture.etl].map(|each| each.changes().len()), [0, 2]);
 
-    site.etl.fail_task("orders");
-    site.cdc.state().is_down = true;
+    fixture.etl.fail_task("orders");
+    fixture.cdc.state().is_down = true;
     let lines = [
         r#"logbus_connect_up{cluster="prod",connect_cluster="cdc"} 0"#,
         r#"logbus_connect_up{cluster="prod",connect_cluster="etl"} 1"#,
@@ -167,37 +167,39 @@ fn connectors_of_the_same_name_have_their_own_actions_findings_and_metrics() {
         r#"{cluster="prod",id="connector-failed:etl/orders""#,
         r#"{cluster="masked",id="connector-failed:orders""#,
     ];
-    let metrics = || site.get("vic", "/metrics").body;
+    let metrics = || fixture.get("vic", "/metrics").body;
     assert!(
         wait_until(|| Some(metrics()).is_some_and(|all| lines.iter().all(|line| all.contains(line)))),
         "{}",
         metrics()
     );
-    let status = site.get("vic", "/api/clusters/prod/status").json();
+    let status = fixture.get("vic", "/api/clusters/prod/status").json();
     assert_eq!((&status["level"], &status["connectors_failed"]), (&json!("fail"), &json!(1)));
     assert!(status["missing"].to_string().contains("Connect cluster cdc: "), "{status}");
 }
 
 #[test]
 fn only_a_reader_of_unmasked_records_sees_the_message_of_a_failure() {
-    let site = Site::start();
-    assert!(wait_until(|| site.get("vic", "/api/clusters/prod/connectors").json()["is_known"] == true));
-    site.etl.fail_task_with("orders", "java.lang.NumberFormatException: 4111-1111 and s3cret-1\nCaused by: 4111-1111");
+    let fixture = Fixture::start();
+    assert!(wait_until(|| fixture.get("vic", "/api/clusters/prod/connectors").json()["is_known"] == true));
+    fixture
+        .etl
+        .fail_task_with("orders", "java.lang.NumberFormatException: 4111-1111 and s3cret-1\nCaused by: 4111-1111");
     let views = ["connectors", "status", "overview", "events"].map(|view| format!("/api/clusters/prod/{view}"));
     for path in views.iter().map(String::as_str).chain(["/api/clusters", "/metrics", "/v3/clusters/prod/health"]) {
         assert!(
-            wait_until(|| site.get("rita", path).body.contains("NumberFormatException (in ConnectException)")),
+            wait_until(|| fixture.get("rita", path).body.contains("NumberFormatException (in ConnectException)")),
             "{path}"
         );
-        assert!(!site.get("rita", path).body.contains("4111-1111"), "{path}");
+        assert!(!fixture.get("rita", path).body.contains("4111-1111"), "{path}");
     }
     let restart = json!({"type": "connector", "name": "orders", "connect_cluster": "etl", "operation": "restart"});
-    assert!(!site.console("otto").preview(&restart).to_string().contains("4111-1111"));
+    assert!(!fixture.console("otto").preview(&restart).to_string().contains("4111-1111"));
 
     let traces = "/api/clusters/prod/connector/traces?name=orders&connect_cluster=etl";
-    let shown = site.get("rita", traces).body;
+    let shown = fixture.get("rita", traces).body;
     assert!(shown.contains("4111-1111 and (hidden)") && !shown.contains("s3cret"), "{shown}");
-    assert_eq!(site.get("rita", &traces.replace("etl", "cdc")).json()["traces"], json!([]));
-    assert_eq!(["vic", "ann"].map(|user| site.get(user, traces).status), [403, 403]);
-    assert_eq!(site.get("rita", "/api/clusters/masked/connector/traces?name=orders").status, 403);
+    assert_eq!(fixture.get("rita", &traces.replace("etl", "cdc")).json()["traces"], json!([]));
+    assert_eq!(["vic", "ann"].map(|user| fixture.get(user, traces).status), [403, 403]);
+    assert_eq!(fixture.get("rita", "/api/clusters/masked/connector/traces?name=orders").status, 403);
 }

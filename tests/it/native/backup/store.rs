@@ -5,7 +5,7 @@ use std::io::{BufRead as _, BufReader, Read as _, Write as _};
 use std::net::{TcpListener, TcpStream};
 use std::sync::{Arc, Mutex};
 
-use super::Site;
+use super::Cli;
 use super::topics::with_two_topics;
 use crate::support::harness::{CommandResult, command_result, free_port};
 
@@ -153,8 +153,8 @@ impl Mock {
 
 /// Runs `logbus backup VERB URL OPTIONS`, and checks its exit code.
 #[track_caller]
-fn backup(site: &Site<'_>, port: u16, code: i32, verb: &str, options: &str) -> CommandResult {
-    let mut command = site.command(format!("backup {verb} s3://bucket/saved {options}").trim_end());
+fn backup(cli: &Cli<'_>, port: u16, code: i32, verb: &str, options: &str) -> CommandResult {
+    let mut command = cli.command(format!("backup {verb} s3://bucket/saved {options}").trim_end());
     command.env("AWS_ENDPOINT_URL", format!("http://127.0.0.1:{port}")).env("AWS_REGION", "us-east-1");
     command.env("AWS_ACCESS_KEY_ID", "id").env("AWS_SECRET_ACCESS_KEY", "secret");
     let ran = command_result(command.output().unwrap());
@@ -164,47 +164,47 @@ fn backup(site: &Site<'_>, port: u16, code: i32, verb: &str, options: &str) -> C
 
 #[test]
 fn throttling_is_retried_until_the_timeout_and_not_for_a_number_of_attempts() {
-    with_two_topics(|site| {
+    with_two_topics(|cli| {
         let mock = Mock::start(Store { rejects_checksums: true, ..Store::default() });
         for (verb, options) in [("create", ""), ("restore", "--rename *=new.* --execute")] {
             mock.fail(".records", 7, 503, "SlowDown");
-            backup(site, mock.port, 0, verb, options);
+            backup(cli, mock.port, 0, verb, options);
             assert_eq!(mock.store.lock().unwrap().failure.as_ref().unwrap().requests, 0);
         }
-        assert_eq!(site.records("new.orders"), site.records("orders"));
+        assert_eq!(cli.records("new.orders"), cli.records("orders"));
     });
 }
 
 #[test]
 fn an_outage_has_another_exit_code_than_damage_or_a_missing_bucket() {
-    with_two_topics(|site| {
+    with_two_topics(|cli| {
         let (mock, closed) = (Mock::start(Store::default()), free_port());
         for words in ["create", "list", "verify", "restore", "prune --keep 1d"] {
-            let ran = backup(site, closed, 3, words, "--bucket-timeout 300ms");
+            let ran = backup(cli, closed, 3, words, "--bucket-timeout 300ms");
             assert!(ran.err.contains("s3://bucket/saved") && ran.err.contains("raise --bucket-timeout"), "{ran:?}");
         }
-        backup(site, mock.port, 0, "create", "");
+        backup(cli, mock.port, 0, "create", "");
         mock.fail(".records", usize::MAX, 503, "SlowDown");
         for words in ["verify", "restore --rename *=new.*"] {
-            assert!(!backup(site, mock.port, 3, words, "--bucket-timeout 500ms").err.contains("affects"));
+            assert!(!backup(cli, mock.port, 3, words, "--bucket-timeout 500ms").err.contains("affects"));
         }
         mock.fail("", usize::MAX, 404, "NoSuchBucket");
-        assert!(backup(site, mock.port, 1, "verify", "").err.contains("the bucket does not exist"));
+        assert!(backup(cli, mock.port, 1, "verify", "").err.contains("the bucket does not exist"));
     });
 }
 
 #[test]
 fn a_short_or_missing_object_blocks_only_its_topics() {
-    with_two_topics(|site| {
+    with_two_topics(|cli| {
         let mock = Mock::start(Store::default());
-        backup(site, mock.port, 0, "create", "--topic orders");
-        backup(site, mock.port, 0, "create", "--topic audit");
+        backup(cli, mock.port, 0, "create", "--topic orders");
+        backup(cli, mock.port, 0, "create", "--topic audit");
         let key = mock.store.lock().unwrap().objects.keys().rfind(|key| key.ends_with(".records")).unwrap().clone();
         let check = |name: &str, problem: &str| {
-            let err = backup(site, mock.port, 1, "verify", "").err;
+            let err = backup(cli, mock.port, 1, "verify", "").err;
             assert!(err.contains(problem) && err.contains("this affects topic audit\n"), "{err}");
-            backup(site, mock.port, 0, "restore", &format!("--topic orders --rename orders={name} --execute"));
-            assert_eq!(site.records(name), site.records("orders"));
+            backup(cli, mock.port, 0, "restore", &format!("--topic orders --rename orders={name} --execute"));
+            assert_eq!(cli.records(name), cli.records("orders"));
         };
         mock.store.lock().unwrap().objects.get_mut(&key).unwrap().1.truncate(30);
         check("beside-short", "the file has only 30 of");
@@ -215,11 +215,11 @@ fn a_short_or_missing_object_blocks_only_its_topics() {
 
 #[test]
 fn a_bucket_with_object_lock_gets_a_checksum_with_every_upload() {
-    with_two_topics(|site| {
+    with_two_topics(|cli| {
         // More than one part of a multipart upload.
-        site.produce("audit", &format!("{}\n", "x".repeat(500_000)).repeat(14));
+        cli.produce("audit", &format!("{}\n", "x".repeat(500_000)).repeat(14));
         let mock = Mock::start(Store { has_object_lock: true, ..Store::default() });
-        backup(site, mock.port, 0, "create", "");
-        assert!(backup(site, mock.port, 0, "verify", "").out.contains("2 topics with 20 records"));
+        backup(cli, mock.port, 0, "create", "");
+        assert!(backup(cli, mock.port, 0, "verify", "").out.contains("2 topics with 20 records"));
     });
 }

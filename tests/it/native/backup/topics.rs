@@ -6,24 +6,24 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
-use super::{BROKER_CONFIG, Site};
+use super::{BROKER_CONFIG, Cli};
 use crate::support::harness::{Broker, repository, wait_until};
 
 const DELETED_KEYS: &str = "may bring back deleted keys";
 
 /// Runs a test on a broker that has 4 records in the two partitions of `orders`, and 2 in `audit`.
-pub(super) fn with_two_topics(test: impl FnOnce(&Site<'_>)) {
+pub(super) fn with_two_topics(test: impl FnOnce(&Cli<'_>)) {
     let (temp, broker) = (tempfile::tempdir().unwrap(), Broker::with(&BROKER_CONFIG));
-    let site = Site { bootstrap: broker.bootstrap(), directory: temp.path() };
-    site.done("topics create orders -p 2");
-    site.done("topics create audit -p 1");
+    let cli = Cli { bootstrap: broker.bootstrap(), directory: temp.path() };
+    cli.done("topics create orders -p 2");
+    cli.done("topics create audit -p 1");
     for words in ["orders -p 0", "orders -p 1", "audit"] {
-        site.produce(words, &format!("{words} a\n{words} b\n"));
+        cli.produce(words, &format!("{words} a\n{words} b\n"));
     }
-    test(&site);
+    test(&cli);
 }
 
-impl Site<'_> {
+impl Cli<'_> {
     /// Checks the exit code and a part of stderr, which it returns.
     #[track_caller]
     fn expect(&self, code: i32, words: &str, text: &str) -> String {
@@ -41,47 +41,47 @@ impl Site<'_> {
 
 #[test]
 fn a_run_for_another_topic_does_not_finish_an_interrupted_one() {
-    with_two_topics(|site| {
-        let killed = site.spawn("backup create saved --topic orders --byte-rate 1");
-        assert!(wait_until(|| site.backed_up_records() > 0));
+    with_two_topics(|cli| {
+        let killed = cli.spawn("backup create saved --topic orders --byte-rate 1");
+        assert!(wait_until(|| cli.backed_up_records() > 0));
         drop(killed);
         let unfinished = "the backup of topic orders did not finish";
-        site.expect(0, "backup create saved --topic audit", unfinished);
-        assert!(site.done("backup list saved").contains("INCOMPLETE backup"));
-        assert_eq!(site.listed("saved", "complete"), json!([true, false]));
-        site.expect(0, "backup list saved", unfinished);
-        site.expect(5, "backup verify saved", unfinished);
-        site.expect(0, "backup prune saved --keep 1d", unfinished);
-        assert_eq!(site.json("backup prune saved --keep 1d")["topics"][1]["kept_by"], "no finished run");
-        site.expect(1, "backup restore saved --rename *=new.* --execute", unfinished);
-        site.expect(0, "backup restore saved --rename *=new.* --allow-incomplete", unfinished);
-        assert_eq!(site.expect(0, "backup restore saved --topic audit --rename *=new.* --execute", ""), "");
+        cli.expect(0, "backup create saved --topic audit", unfinished);
+        assert!(cli.done("backup list saved").contains("INCOMPLETE backup"));
+        assert_eq!(cli.listed("saved", "complete"), json!([true, false]));
+        cli.expect(0, "backup list saved", unfinished);
+        cli.expect(5, "backup verify saved", unfinished);
+        cli.expect(0, "backup prune saved --keep 1d", unfinished);
+        assert_eq!(cli.json("backup prune saved --keep 1d")["topics"][1]["kept_by"], "no finished run");
+        cli.expect(1, "backup restore saved --rename *=new.* --execute", unfinished);
+        cli.expect(0, "backup restore saved --rename *=new.* --allow-incomplete", unfinished);
+        assert_eq!(cli.expect(0, "backup restore saved --topic audit --rename *=new.* --execute", ""), "");
 
-        site.done("backup create saved --topic orders");
-        site.expect(0, "backup verify saved", "the backup of topic audit is stale");
-        assert_eq!(site.listed("saved", "stale"), json!([true, false]));
-        site.done("backup create saved");
-        assert_eq!(site.expect(0, "backup verify saved", ""), "");
+        cli.done("backup create saved --topic orders");
+        cli.expect(0, "backup verify saved", "the backup of topic audit is stale");
+        assert_eq!(cli.listed("saved", "stale"), json!([true, false]));
+        cli.done("backup create saved");
+        assert_eq!(cli.expect(0, "backup verify saved", ""), "");
     });
 }
 
 #[test]
 fn a_run_for_another_topic_does_not_hide_that_tombstones_may_be_missing() {
-    with_two_topics(|site| {
-        site.done("topics create prices -p 1 -c cleanup.policy=compact -c delete.retention.ms=1500");
-        site.produce("prices -k :", "a:1\n");
-        assert!(!site.expect(0, "backup create saved", "").contains(DELETED_KEYS));
-        site.produce("prices -k :", "a:2\n");
+    with_two_topics(|cli| {
+        cli.done("topics create prices -p 1 -c cleanup.policy=compact -c delete.retention.ms=1500");
+        cli.produce("prices -k :", "a:1\n");
+        assert!(!cli.expect(0, "backup create saved", "").contains(DELETED_KEYS));
+        cli.produce("prices -k :", "a:2\n");
         std::thread::sleep(Duration::from_millis(1_501));
-        site.done("backup create saved --topic audit");
-        site.expect(0, "backup list saved", DELETED_KEYS);
-        site.expect(0, "backup create saved --topic prices", DELETED_KEYS);
+        cli.done("backup create saved --topic audit");
+        cli.expect(0, "backup list saved", DELETED_KEYS);
+        cli.expect(0, "backup create saved --topic prices", DELETED_KEYS);
         // No later run can add a tombstone that is gone.
-        site.done("backup create saved");
+        cli.done("backup create saved");
         for words in ["list saved", "verify saved", "restore saved --topic prices --rename *=new.*"] {
-            site.expect(0, &format!("backup {words}"), DELETED_KEYS);
+            cli.expect(0, &format!("backup {words}"), DELETED_KEYS);
         }
-        assert!(!site.expect(0, "backup restore saved --topic audit --rename *=new.*", "").contains(DELETED_KEYS));
+        assert!(!cli.expect(0, "backup restore saved --topic audit --rename *=new.*", "").contains(DELETED_KEYS));
     });
 }
 
@@ -90,7 +90,7 @@ fn a_run_for_some_topics_does_not_narrow_the_acls_of_a_whole_backup() {
     let config =
         ["authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer", "super.users=User:ANONYMOUS"];
     let (temp, brokers) = (tempfile::tempdir().unwrap(), [Broker::with(&config), Broker::with(&config)]);
-    let [source, target] = super::sites(temp.path(), brokers.each_ref().map(Broker::bootstrap));
+    let [source, target] = super::cli_pair(temp.path(), brokers.each_ref().map(Broker::bootstrap));
     source.done("topics create audit -p 1");
     source.done("acls add --allow User:ann --operation read --topic planned");
     source.done("backup create saved");
@@ -100,9 +100,9 @@ fn a_run_for_some_topics_does_not_narrow_the_acls_of_a_whole_backup() {
 
 #[test]
 fn damage_blocks_only_the_topics_whose_records_it_hits() {
-    with_two_topics(|site| {
-        site.done("backup create saved");
-        let file = site.directory.join("saved/00000000.records");
+    with_two_topics(|cli| {
+        cli.done("backup create saved");
+        let file = cli.directory.join("saved/00000000.records");
         let intact = fs::read(&file).unwrap();
         let frame = intact.windows(8).position(|bytes| bytes == b"\x01\x00\x05audit").unwrap() - 8;
         // The length, the checksum, the topic name and a batch.
@@ -110,30 +110,30 @@ fn damage_blocks_only_the_topics_whose_records_it_hits() {
             let mut bytes = intact.clone();
             bytes[at] ^= 0x10;
             fs::write(&file, bytes).unwrap();
-            site.expect(1, "backup verify saved", "this affects topic audit\n");
-            site.expect(1, "backup restore saved --rename *=new.* --execute", "use --exclude audit\n");
+            cli.expect(1, "backup verify saved", "this affects topic audit\n");
+            cli.expect(1, "backup restore saved --rename *=new.* --execute", "use --exclude audit\n");
             let words = format!("backup restore saved --exclude audit --rename orders=at{at} --execute");
-            site.expect(0, &words, "the selected topics are intact");
-            assert_eq!(site.records(&format!("at{at}")), site.records("orders"));
+            cli.expect(0, &words, "the selected topics are intact");
+            assert_eq!(cli.records(&format!("at{at}")), cli.records("orders"));
         }
-        assert!(!site.done("topics list -o name").contains("new."));
+        assert!(!cli.done("topics list -o name").contains("new."));
     });
 }
 
 #[test]
 fn a_missing_or_foreign_file_blocks_only_its_topics() {
-    with_two_topics(|site| {
-        site.done("backup create saved");
+    with_two_topics(|cli| {
+        cli.done("backup create saved");
         for value in ["one\n", "two\n"] {
-            site.produce("audit", value);
-            site.done("backup create saved");
+            cli.produce("audit", value);
+            cli.done("backup create saved");
         }
-        let file = |index: u8| site.directory.join(format!("saved/0000000{index}.records"));
+        let file = |index: u8| cli.directory.join(format!("saved/0000000{index}.records"));
         let check = |name: &str, problem: &str| {
-            assert!(site.expect(1, "backup verify saved", problem).contains("this affects topic audit\n"));
-            site.expect(1, "backup restore saved --topic audit --rename *=new.*", problem);
-            site.expect(0, &format!("backup restore saved --topic orders --rename orders={name} --execute"), problem);
-            assert_eq!(site.records(name), site.records("orders"));
+            assert!(cli.expect(1, "backup verify saved", problem).contains("this affects topic audit\n"));
+            cli.expect(1, "backup restore saved --topic audit --rename *=new.*", problem);
+            cli.expect(0, &format!("backup restore saved --topic orders --rename orders={name} --execute"), problem);
+            assert_eq!(cli.records(name), cli.records("orders"));
         };
         // It has valid frames with the right number of records and bytes.
         fs::copy(file(1), file(2)).unwrap();
@@ -148,14 +148,14 @@ fn a_topic_that_no_longer_uploads_is_restored_despite_the_brokers_local_retentio
     let temp = tempfile::tempdir().unwrap();
     let storage = format!("logbus.remote.storage.url=file://{}", temp.path().display());
     let broker = Broker::with(&["remote.log.storage.system.enable=true", &storage, "log.local.retention.ms=60000"]);
-    let site = Site { bootstrap: broker.bootstrap(), directory: temp.path() };
-    site.done(
+    let cli = Cli { bootstrap: broker.bootstrap(), directory: temp.path() };
+    cli.done(
         "topics create t -p 1 -c remote.storage.enable=true -c remote.log.copy.disable=true -c local.retention.ms=-2",
     );
-    site.produce("t", "a\n");
-    site.done("backup create saved --topic t");
-    site.done("backup restore saved --rename t=new --execute");
-    assert_eq!(site.records("new"), site.records("t"));
+    cli.produce("t", "a\n");
+    cli.done("backup create saved --topic t");
+    cli.done("backup restore saved --rename t=new --execute");
+    assert_eq!(cli.records("new"), cli.records("t"));
 }
 
 /// The archive has the log directory of a broker, and two of its backups. `orders` has five records in each of two
@@ -172,27 +172,27 @@ fn restore_and_resume(archive: &str, stale: &str, unfinished: &str) {
     };
     let configs = [&BROKER_CONFIG[..], &["offsets.retention.minutes=2000000000"]].concat();
     let (broker, work) = (Broker::in_directory(unpack("source"), &configs), unpack("work"));
-    let site = Site { bootstrap: broker.bootstrap(), directory: work.path() };
+    let cli = Cli { bootstrap: broker.bootstrap(), directory: work.path() };
     let assert_restores = |backup: &str, prefix: &str| {
-        site.done(&format!("backup restore {backup} --rename *={prefix}.* --execute"));
-        assert_eq!(site.records(&format!("{prefix}.audit")), site.records("audit"));
-        assert_eq!(site.records(&format!("{prefix}.orders")), site.records("orders"));
-        let offsets = site.json(&format!("groups reset-offsets app --topic {prefix}.orders:0 --to-current"));
+        cli.done(&format!("backup restore {backup} --rename *={prefix}.* --execute"));
+        assert_eq!(cli.records(&format!("{prefix}.audit")), cli.records("audit"));
+        assert_eq!(cli.records(&format!("{prefix}.orders")), cli.records("orders"));
+        let offsets = cli.json(&format!("groups reset-offsets app --topic {prefix}.orders:0 --to-current"));
         assert_eq!(offsets["moves"][0]["committed"], 3);
     };
-    site.expect(0, "backup verify finished", stale);
+    cli.expect(0, "backup verify finished", stale);
     assert_restores("finished", "stored");
-    site.expect(5, "backup verify killed", unfinished);
-    site.expect(1, "backup restore killed --rename *=part.*", unfinished);
-    site.done("backup restore killed --rename *=part.* --allow-incomplete --execute");
-    assert_eq!(site.records("part.orders").len(), 5);
-    site.done("backup create killed --topic audit");
-    site.expect(5, "backup verify killed", "topic orders");
+    cli.expect(5, "backup verify killed", unfinished);
+    cli.expect(1, "backup restore killed --rename *=part.*", unfinished);
+    cli.done("backup restore killed --rename *=part.* --allow-incomplete --execute");
+    assert_eq!(cli.records("part.orders").len(), 5);
+    cli.done("backup create killed --topic audit");
+    cli.expect(5, "backup verify killed", "topic orders");
 
-    site.produce("orders -p 0", "new\n");
+    cli.produce("orders -p 0", "new\n");
     for backup in ["finished", "killed"] {
-        site.done(&format!("backup create {backup} --topic orders"));
-        site.done(&format!("backup verify {backup}"));
+        cli.done(&format!("backup create {backup} --topic orders"));
+        cli.done(&format!("backup verify {backup}"));
         assert_restores(backup, backup);
     }
 }

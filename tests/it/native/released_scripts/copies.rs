@@ -1,6 +1,6 @@
 //! Copies, standbys and failovers.
 
-use crate::native::transfer::{sites, values};
+use crate::native::transfer::{sides, values};
 
 const AUTHORIZER: [&str; 2] = [
     "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer",
@@ -10,7 +10,7 @@ const FOLLOW: &str = "--create-topics --follow --sync-interval 100ms";
 
 #[test]
 fn a_standby_by_key_fails_over_and_back() {
-    let (source, destination) = sites([&[], &[]]);
+    let (source, destination) = sides([&[], &[]]);
     source.done("topics create t");
     destination.done("topics create t -p 4");
     source.produce("t -k :", "a:1\nb:2\nc:3\nd:4\n");
@@ -30,7 +30,7 @@ fn a_standby_by_key_fails_over_and_back() {
 
 #[test]
 fn a_standby_starts_in_a_topic_that_is_in_use_and_a_plain_copy_recovers_it() {
-    let (source, destination) = sites([&[], &[]]);
+    let (source, destination) = sides([&[], &[]]);
     source.done("topics create t -c segment.ms=3600000");
     source.fill("t", 0..2);
     destination.done("topics create t -c retention.ms=86400000 -c segment.ms=7200000");
@@ -51,7 +51,7 @@ fn a_standby_starts_in_a_topic_that_is_in_use_and_a_plain_copy_recovers_it() {
 
 #[test]
 fn copies_and_standbys_need_no_read_on_the_topic_of_the_fences() {
-    let (source, destination) = sites([&[], &AUTHORIZER]);
+    let (source, destination) = sides([&[], &AUTHORIZER]);
     source.done("topics create t");
     source.fill("t", 0..3);
     destination.done("topics create other");

@@ -8,28 +8,28 @@ use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-use super::{Running, Site, shop};
+use super::{Cli, Running, shop};
 use crate::support::harness::{Broker, signal_term, wait_for_exit, wait_until};
 
 const INSERT: &str = "INSERT INTO out SELECT n FROM t";
 const GROUP: &str = "logbus-sql-q";
 
 /// Starts a broker whose topic `t` has ten records.
-fn start() -> (Broker, Site) {
-    let (broker, site) = shop();
-    site.done("topics create t", "");
-    fill(&site, 0..10);
-    (broker, site)
+fn start() -> (Broker, Cli) {
+    let (broker, cli) = shop();
+    cli.done("topics create t", "");
+    fill(&cli, 0..10);
+    (broker, cli)
 }
 
-fn fill(site: &Site, numbers: Range<u32>) {
-    site.done("produce t", &numbers.map(|n| json!({"n": n}).to_string()).collect::<Vec<_>>().join("\n"));
+fn fill(cli: &Cli, numbers: Range<u32>) {
+    cli.done("produce t", &numbers.map(|n| json!({"n": n}).to_string()).collect::<Vec<_>>().join("\n"));
 }
 
 /// Starts the query, and waits until its target has this many records.
-fn run_until(site: &Site, count: u32) -> Running {
-    let running = site.start("q", INSERT);
-    site.wait_for_rows("SELECT count(*) FROM out", &json!([[count]]));
+fn run_until(cli: &Cli, count: u32) -> Running {
+    let running = cli.start("q", INSERT);
+    cli.wait_for_rows("SELECT count(*) FROM out", &json!([[count]]));
     running
 }
 
@@ -52,7 +52,7 @@ fn save_log(broker: &Broker) -> TempDir {
 }
 
 /// Restarts the broker, which starts a new leader epoch. With a saved log, that has the effect of an unclean election.
-fn elect(broker: &mut Broker, site: &Site, saved: Option<&TempDir>) {
+fn elect(broker: &mut Broker, cli: &Cli, saved: Option<&TempDir>) {
     broker.kill();
     if let Some(saved) = saved {
         let log = broker.data().join("t-0");
@@ -61,73 +61,73 @@ fn elect(broker: &mut Broker, site: &Site, saved: Option<&TempDir>) {
         copy_files(saved.path(), &log);
     }
     broker.restart();
-    assert!(wait_until(|| site.sql("SELECT count(*) FROM t, out").code == 0));
+    assert!(wait_until(|| cli.sql("SELECT count(*) FROM t, out").code == 0));
 }
 
-fn with_cluster<T>(site: &Site, call: impl AsyncFnOnce(Cluster) -> T) -> T {
-    let connect = || Cluster::new(ClientConfig::new(vec![site.0.clone()]));
+fn with_cluster<T>(cli: &Cli, call: impl AsyncFnOnce(Cluster) -> T) -> T {
+    let connect = || Cluster::new(ClientConfig::new(vec![cli.0.clone()]));
     tokio::runtime::Runtime::new().unwrap().block_on(async { call(connect()).await })
 }
 
-fn stored_metadata(site: &Site) -> Value {
-    let committed = with_cluster(site, async |cluster| cluster.committed(GROUP, None).await.unwrap());
+fn stored_metadata(cli: &Cli) -> Value {
+    let committed = with_cluster(cli, async |cluster| cluster.committed(GROUP, None).await.unwrap());
     serde_json::from_str(&committed[&("t".to_owned(), 0)].as_ref().unwrap().metadata).unwrap()
 }
 
 #[test]
 fn a_named_query_stops_at_a_log_that_was_truncated_and_has_grown_again() {
-    let (mut broker, site) = start();
+    let (mut broker, cli) = start();
     let saved = save_log(&broker);
-    fill(&site, 10..15);
-    drop(run_until(&site, 15));
-    elect(&mut broker, &site, None);
-    fill(&site, 15..20);
-    drop(run_until(&site, 20));
+    fill(&cli, 10..15);
+    drop(run_until(&cli, 15));
+    elect(&mut broker, &cli, None);
+    fill(&cli, 15..20);
+    drop(run_until(&cli, 20));
 
-    elect(&mut broker, &site, Some(&saved));
-    fill(&site, 100..115);
-    expect_failure(site.start("q", INSERT), "t-0 was truncated to offset 10");
-    assert_eq!(site.rows("SELECT count(*) FROM out"), json!([[20]]));
+    elect(&mut broker, &cli, Some(&saved));
+    fill(&cli, 100..115);
+    expect_failure(cli.start("q", INSERT), "t-0 was truncated to offset 10");
+    assert_eq!(cli.rows("SELECT count(*) FROM out"), json!([[20]]));
 
-    site.done("groups reset-offsets logbus-sql-q --topic t --to-offset 10 --execute", "");
-    drop(run_until(&site, 35));
+    cli.done("groups reset-offsets logbus-sql-q --topic t --to-offset 10 --execute", "");
+    drop(run_until(&cli, 35));
 }
 
 #[test]
 fn a_running_query_stops_at_a_truncation_that_it_did_not_see() {
-    let (mut broker, site) = start();
+    let (mut broker, cli) = start();
     let saved = save_log(&broker);
-    fill(&site, 10..20);
-    let running = run_until(&site, 20);
+    fill(&cli, 10..20);
+    let running = run_until(&cli, 20);
     let signal = |signal| kill_process(Pid::from_child(&running.child), signal).unwrap();
     signal(Signal::STOP);
-    elect(&mut broker, &site, Some(&saved));
-    fill(&site, 100..115);
+    elect(&mut broker, &cli, Some(&saved));
+    fill(&cli, 100..115);
     signal(Signal::CONT);
     expect_failure(running, "t-0 was truncated to offset 10");
 }
 
 #[test]
 fn a_checkpoint_of_release_c217c047_resumes_and_gets_an_epoch_without_new_records() {
-    let (mut broker, site) = start();
+    let (mut broker, cli) = start();
     let saved = save_log(&broker);
-    fill(&site, 10..20);
-    with_cluster(&site, async |cluster| {
+    fill(&cli, 10..20);
+    with_cluster(&cli, async |cluster| {
         let id = cluster.metadata(Topics::Named(&["t".to_owned()])).await.unwrap().topics["t"].id;
         let stored = r#"{"query":{"topic_id":"@","target":"out","window_ms":null},"read_to":20,"closed_until":null,"definition":{"revision":1,"statement":"6NzwK0t0q9Y=","columns":{"INTEGER":["n"]}}}"#;
         let offset = CommittedOffset { offset: 20, leader_epoch: -1, metadata: stored.replace('@', &id.to_string()) };
         let codes = cluster.commit_saved(GROUP, &[(("t".to_owned(), 0), offset)]).await.unwrap();
         assert!(codes.values().all(|code| code.is_ok()), "{codes:?}");
     });
-    let running = site.start("q", INSERT);
-    assert!(wait_until(|| stored_metadata(&site)["read"] == json!({"offset": 20, "leader_epoch": 0})));
-    fill(&site, 20..21);
-    site.wait_for_rows("SELECT value FROM out", &json!([[{"n": 20}]]));
+    let running = cli.start("q", INSERT);
+    assert!(wait_until(|| stored_metadata(&cli)["read"] == json!({"offset": 20, "leader_epoch": 0})));
+    fill(&cli, 20..21);
+    cli.wait_for_rows("SELECT value FROM out", &json!([[{"n": 20}]]));
     drop(running);
 
-    elect(&mut broker, &site, Some(&saved));
-    fill(&site, 100..115);
-    expect_failure(site.start("q", INSERT), "t-0 was truncated to offset 10");
+    elect(&mut broker, &cli, Some(&saved));
+    fill(&cli, 100..115);
+    expect_failure(cli.start("q", INSERT), "t-0 was truncated to offset 10");
 }
 
 #[test]
@@ -145,31 +145,31 @@ fn a_translated_query_resumes_in_a_cluster_with_other_epochs_and_topic_ids() {
 
 #[test]
 fn a_named_query_stops_if_its_target_was_recreated() {
-    let (_broker, site) = start();
+    let (_broker, cli) = start();
     let recreate = || {
-        site.done("topics delete out --yes", "");
-        site.done("topics create out", "");
+        cli.done("topics delete out --yes", "");
+        cli.done("topics create out", "");
     };
-    drop(run_until(&site, 10));
+    drop(run_until(&cli, 10));
     recreate();
-    fill(&site, 10..20);
-    expect_failure(site.start("q", INSERT), "a target that has since been deleted and created again");
-    assert_eq!(site.rows("SELECT count(*) FROM out"), json!([[0]]));
+    fill(&cli, 10..20);
+    expect_failure(cli.start("q", INSERT), "a target that has since been deleted and created again");
+    assert_eq!(cli.rows("SELECT count(*) FROM out"), json!([[0]]));
 
-    site.done("groups delete logbus-sql-q --yes", "");
-    let running = run_until(&site, 20);
+    cli.done("groups delete logbus-sql-q --yes", "");
+    let running = run_until(&cli, 20);
     recreate();
     expect_failure(running, "a target that has since been deleted and created again");
 }
 
 #[test]
 fn a_named_query_without_offsets_warns_if_its_target_has_records() {
-    let (_broker, site) = start();
-    let first = run_until(&site, 10);
+    let (_broker, cli) = start();
+    let first = run_until(&cli, 10);
     signal_term(first.child.id());
     assert!(wait_until(|| first.err.lock().unwrap().contains("the same command resumes")));
     assert!(!first.err.lock().unwrap().contains("warning"), "{:?}", first.err);
-    site.done("groups delete logbus-sql-q --yes", "");
-    let second = run_until(&site, 20);
+    cli.done("groups delete logbus-sql-q --yes", "");
+    let second = run_until(&cli, 20);
     assert!(wait_until(|| second.err.lock().unwrap().contains("has no offsets")), "{:?}", second.err);
 }

@@ -14,7 +14,7 @@ use proptest::test_runner::{RngAlgorithm, TestRng};
 use rustix::process::Signal;
 use serde_json::Value;
 
-use super::{Site, sites};
+use super::{Side, sides};
 use crate::support::harness::{CommandResult, wait_for_exit, wait_until};
 
 const STEPS: u64 = 20;
@@ -78,8 +78,8 @@ struct Saved {
 }
 
 struct Model {
-    source: Site,
-    destination: Site,
+    source: Side,
+    destination: Side,
     random: TestRng,
     topics: BTreeMap<&'static str, Topic>,
     /// The topics with records in a damaged part of a file, while there is one.
@@ -131,8 +131,8 @@ impl Model {
     }
 
     fn run(&mut self, line: &str) -> CommandResult {
-        let site = if line.starts_with("backup restore") { &self.destination } else { &self.source };
-        let ran = site.run(line, "");
+        let side = if line.starts_with("backup restore") { &self.destination } else { &self.source };
+        let ran = side.run(line, "");
         self.history.push(format!("{line}: exit code {}", ran.code));
         ran
     }
@@ -486,7 +486,7 @@ fn random(seed: u64, step: u64) -> TestRng {
 fn play(seed: u64) -> Counts {
     // Only `backup prune` may remove expired records.
     let config: &[&str] = &["log.initial.task.delay.ms=3600000"];
-    let (source, destination) = sites([config, config]);
+    let (source, destination) = sides([config, config]);
     let mut model = Model {
         source,
         destination,

@@ -3,12 +3,12 @@
 use logbus::model::TimestampMs;
 
 use super::failover::{STANDBY, register};
-use super::{Site, sites, values};
+use super::{Side, sides, values};
 use crate::support::local_cluster::LocalCluster;
 use crate::support::test_client::batch_of;
 
 /// Copies everything, fails over and recovers. Returns the preview of the fail back.
-fn fail_over(old: &Site, active: &Site, topic: &str) -> String {
+fn fail_over(old: &Side, active: &Side, topic: &str) -> String {
     old.spawn(STANDBY).wait(|| active.offset("logbus-standby", topic).is_some());
     active.run("failover --execute", "");
     old.done("recover @TO --state s --overwrite * --execute");
@@ -17,7 +17,7 @@ fn fail_over(old: &Site, active: &Site, topic: &str) -> String {
 
 #[test]
 fn a_fail_back_keeps_the_records_that_the_active_cluster_has_deleted_or_soon_will() {
-    let (old, active) = sites([&[], &[]]);
+    let (old, active) = sides([&[], &[]]);
     old.done("topics create aged compacted trimmed whole -c retention.ms=-1");
     old.done("topics create keyed -c cleanup.policy=compact,delete");
     let month_ago = TimestampMs(TimestampMs::now().0 - 30 * 86_400_000);
@@ -55,14 +55,14 @@ fn a_fail_back_keeps_the_records_that_the_active_cluster_has_deleted_or_soon_wil
 
 #[test]
 fn a_fail_back_needs_the_latest_record_of_each_key_or_a_newer_one() {
-    let (old, active) = sites([&[], &[]]);
+    let (old, active) = sides([&[], &[]]);
     let now_ms = TimestampMs::now().0;
     // Each record has a key, a value as JSON, and its age in seconds.
-    let produce = |site: &Site, records: &[(&str, &str, i64)]| {
+    let produce = |side: &Side, records: &[(&str, &str, i64)]| {
         let line = |(key, value, age): &(&str, &str, i64)| {
             format!("{{\"key\":\"{key}\",\"value\":{value},\"timestamp\":{}}}\n", now_ms - age * 1000)
         };
-        site.produce("t --input-format json", &String::from_iter(records.iter().map(line)));
+        side.produce("t --input-format json", &String::from_iter(records.iter().map(line)));
     };
     let [first, deleted, latest, tombstone] = [("a", "1", 9), ("b", "1", 9), ("a", "2", 5), ("b", "null", 5)];
     old.done("topics create t -c cleanup.policy=compact,delete");
@@ -87,7 +87,7 @@ fn a_fail_back_needs_the_latest_record_of_each_key_or_a_newer_one() {
 #[test]
 fn a_topic_comes_back_with_its_replicas_and_configs() {
     let old = LocalCluster::start(2, &["default.replication.factor=1", "offsets.topic.num.partitions=1"]);
-    let (active, _) = sites([&[], &[]]);
+    let (active, _) = sides([&[], &[]]);
     old.tool("topics create t --assignment 2:1,1:2 -c min.insync.replicas=2");
     let to = format!("--to-bootstrap-server {} --state {}", active.broker.bootstrap(), active.path("s").display());
     active
@@ -106,7 +106,7 @@ fn a_topic_comes_back_with_its_replicas_and_configs() {
 
 #[test]
 fn a_conflict_of_schema_ids_is_named_without_advice_to_delete_a_live_subject() {
-    let (old, active) = sites([&[], &[]]);
+    let (old, active) = sides([&[], &[]]);
     old.done("topics create t");
     let failback = fail_over(&old, &active, "t");
     register(&old, "t-value", "int");

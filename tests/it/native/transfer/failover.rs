@@ -2,7 +2,7 @@
 
 use rustix::process::Signal;
 
-use super::{Site, Transaction, sites, sites_of, values};
+use super::{Side, Transaction, sides, sides_of, values};
 use crate::support::harness::{Broker, free_port, wait_until};
 use crate::support::http::request;
 
@@ -11,8 +11,8 @@ pub(super) const STANDBY: &str =
 const LAST_COPY: &str = "copy * * @TO --state s --create-topics --translate-offsets";
 
 /// Runs a standby until it has synced ten records and a group that has read them.
-pub(super) fn with_stopped_standby() -> (Site, Site) {
-    let (source, destination) = sites([&[], &[]]);
+pub(super) fn with_stopped_standby() -> (Side, Side) {
+    let (source, destination) = sides([&[], &[]]);
     source.done("topics create t");
     source.fill("t", 0..10);
     source.commit_directly("app", "t", 10);
@@ -22,9 +22,9 @@ pub(super) fn with_stopped_standby() -> (Site, Site) {
     (source, destination)
 }
 
-pub(super) fn register(site: &Site, subject: &str, kind: &str) {
+pub(super) fn register(side: &Side, subject: &str, kind: &str) {
     let body = format!(r#"{{"schema":"\"{kind}\""}}"#);
-    assert!(request(&site.broker, "POST", &format!("/subjects/{subject}/versions"), &body).json()["id"].is_number());
+    assert!(request(&side.broker, "POST", &format!("/subjects/{subject}/versions"), &body).json()["id"].is_number());
 }
 
 #[test]
@@ -86,7 +86,7 @@ fn a_restarted_standby_tells_its_own_commits_from_those_of_others() {
 
 #[test]
 fn a_redrive_continues_after_a_cutover_and_a_restore() {
-    let (source, destination) = sites([&[], &[]]);
+    let (source, destination) = sides([&[], &[]]);
     source.done("topics create dead");
     source.done("topics create t -p 6");
     Transaction::open(&source, "dead", &values(0..3)).end(false);
@@ -134,7 +134,7 @@ fn a_standby_follows_subjects_and_levels_and_a_bad_subject_stops_no_topic() {
 
 #[test]
 fn a_standby_that_falls_behind_the_cleaner_says_so_until_the_last_copy() {
-    let (source, destination) = sites([&[], &[]]);
+    let (source, destination) = sides([&[], &[]]);
     source.done("topics create t -c cleanup.policy=compact -c delete.retention.ms=1");
     source.produce("t -k :", "a:1\n");
     let mut standby = source.spawn(STANDBY);
@@ -166,7 +166,7 @@ fn two_clusters_with_the_same_id_are_told_apart_by_their_topics() {
             .success()
     );
     brokers.iter_mut().for_each(Broker::restart);
-    let (source, destination) = sites_of(brokers, tempfile::tempdir().unwrap());
+    let (source, destination) = sides_of(brokers, tempfile::tempdir().unwrap());
     assert!(wait_until(|| destination.run("topics list", "").code == 0));
     source.done("topics create t");
     source.fill("t", 0..3);
@@ -194,7 +194,7 @@ fn the_offsets_of_a_recreated_topic_are_not_translated_into_the_old_ones_copy() 
 
 #[test]
 fn progress_from_a_backup_is_refused() {
-    let (source, destination) = sites([&[], &[]]);
+    let (source, destination) = sides([&[], &[]]);
     source.done("topics create t");
     source.fill("t", 0..5);
     source.done("copy t t @TO --create-topics --state s");
@@ -218,13 +218,13 @@ fn a_failover_reports_the_last_run() {
 
 const QUERY: &str = "sql --name q INSERT/**/INTO/**/out/**/SELECT/**/value/**/FROM/**/t";
 
-fn run_query(site: &Site, end: i64) {
-    site.spawn(QUERY).wait(|| site.offset("logbus-sql-q", "t") == Some(end));
+fn run_query(side: &Side, end: i64) {
+    side.spawn(QUERY).wait(|| side.offset("logbus-sql-q", "t") == Some(end));
 }
 
 #[test]
 fn a_cutover_does_not_hide_a_truncation_from_a_named_query() {
-    let (mut source, destination) = sites([&[], &[]]);
+    let (mut source, destination) = sides([&[], &[]]);
     source.done("topics create t out");
     source.fill("t", 0..5);
     let snapshot = source.snapshot("t");
@@ -239,7 +239,7 @@ fn a_cutover_does_not_hide_a_truncation_from_a_named_query() {
 
 #[test]
 fn a_restore_names_a_query_whose_results_it_lacks() {
-    let (source, destination) = sites([&[], &[]]);
+    let (source, destination) = sides([&[], &[]]);
     source.done("topics create t out");
     source.fill("t", 0..5);
     source.done("backup create b");
@@ -250,7 +250,7 @@ fn a_restore_names_a_query_whose_results_it_lacks() {
 
 #[test]
 fn a_registry_outage_stops_only_the_topics_that_need_it_and_a_failover_names_them() {
-    let (source, destination) = sites([&[], &[]]);
+    let (source, destination) = sides([&[], &[]]);
     source.done("topics create framed plain");
     source.produce("framed --input-format json", r#"{"value_hex":"000000000102"}"#);
     let registry = format!("http://127.0.0.1:{}", free_port());

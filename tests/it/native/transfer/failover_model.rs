@@ -14,7 +14,7 @@ use proptest::test_runner::{RngAlgorithm, TestRng};
 use rustix::process::Signal;
 use serde_json::{Value, json};
 
-use super::{Codec, Running, Site, Transaction, runtime, sites};
+use super::{Codec, Running, Side, Transaction, runtime, sides};
 use crate::support::harness::wait_until;
 use crate::support::http::request;
 
@@ -52,8 +52,8 @@ type Counts = BTreeMap<&'static str, usize>;
 
 struct Model {
     /// The cluster that applications use, and the other one.
-    active: Site,
-    passive: Site,
+    active: Side,
+    passive: Side,
     random: TestRng,
     standby: Option<Running>,
     /// The number of the state directory.
@@ -86,8 +86,8 @@ fn zigzag(n: u32) -> Vec<u8> {
 }
 
 /// Returns the offsets and values of the committed records.
-fn log(site: &Site, topic: &str) -> Vec<(i64, String)> {
-    let (cluster, at) = (Cluster::new(ClientConfig::new(vec![site.broker.bootstrap()])), (topic.to_owned(), 0));
+fn log(side: &Side, topic: &str) -> Vec<(i64, String)> {
+    let (cluster, at) = (Cluster::new(ClientConfig::new(vec![side.broker.bootstrap()])), (topic.to_owned(), 0));
     let read = async {
         let ends = cluster.list_offsets(vec![(at.clone(), OffsetAt::Latest)], Isolation::ReadCommitted).await.ok()?;
         let (mut fetcher, mut log) =
@@ -106,13 +106,13 @@ fn log(site: &Site, topic: &str) -> Vec<(i64, String)> {
     runtime().block_on(async { if exists.await { read.await } else { None } }).unwrap_or_default()
 }
 
-fn decoded(site: &Site) -> Vec<String> {
-    let read = |topic| site.done(&format!("consume {topic} --from-beginning --until end -q --schema-registry @R"));
+fn decoded(side: &Side) -> Vec<String> {
+    let read = |topic| side.done(&format!("consume {topic} --from-beginning --until end -q --schema-registry @R"));
     SUBJECTS.iter().flat_map(|(topic, _)| Vec::from_iter(read(topic).lines().map(str::to_owned))).collect()
 }
 
-fn values(site: &Site, topic: &str) -> Vec<String> {
-    log(site, topic).into_iter().map(|(_, value)| value).collect()
+fn values(side: &Side, topic: &str) -> Vec<String> {
+    log(side, topic).into_iter().map(|(_, value)| value).collect()
 }
 
 impl Model {
@@ -140,7 +140,7 @@ impl Model {
         format!("copy * * @TO @SCHEMAS --state s{} --create-topics{more}", self.generation)
     }
 
-    fn start_standby(&self, from: &Site) -> Running {
+    fn start_standby(&self, from: &Side) -> Running {
         from.spawn(&self.copy(" --translate-offsets --follow --sync-interval 200ms"))
     }
 
@@ -261,9 +261,9 @@ impl Model {
 
     /// Returns whether the applications could move, and repeat or skip nothing.
     fn is_equal(&self) -> bool {
-        let unread = |site: &Site, group: &str| {
-            let from = site.offset(group, "events").unwrap_or(0);
-            log(site, "events").iter().filter(|(offset, _)| *offset >= from).count()
+        let unread = |side: &Side, group: &str| {
+            let from = side.offset(group, "events").unwrap_or(0);
+            log(side, "events").iter().filter(|(offset, _)| *offset >= from).count()
         };
         self.has_records() && GROUPS.iter().all(|group| unread(&self.active, group) == unread(&self.passive, group))
     }
@@ -445,7 +445,7 @@ impl Model {
 }
 
 fn run(seed: u32, steps: usize) -> Counts {
-    let (active, passive) = sites([&AUTHORIZER, &AUTHORIZER]);
+    let (active, passive) = sides([&AUTHORIZER, &AUTHORIZER]);
     active.done(&format!("topics create {}", TOPICS.join(" ")));
     let random = TestRng::from_seed(RngAlgorithm::ChaCha, &seed.to_be_bytes().repeat(8));
     let (standby, generation, schemas, avro, read, may_repeat, excused, counts) = Default::default();

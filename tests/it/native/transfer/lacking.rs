@@ -2,20 +2,20 @@
 
 use logbus::model::TimestampMs;
 
-use super::{Site, Transaction, sites, values};
+use super::{Side, Transaction, sides, values};
 use crate::support::test_client::batch_of;
 
 const HOUR_MS: i64 = 3_600_000;
 
 /// Writes one record with this age to `t`.
-fn produce_aged(site: &Site, hours: i64) {
+fn produce_aged(side: &Side, hours: i64) {
     let batch = batch_of(format!("{hours}h").as_bytes(), TimestampMs(TimestampMs::now().0 - hours * HOUR_MS));
-    assert_eq!(site.client().produce("t", 0, batch).error_code, 0);
+    assert_eq!(side.client().produce("t", 0, batch).error_code, 0);
 }
 
 #[test]
 fn a_hole_is_reported_until_it_is_pruned() {
-    let (source, destination) = sites([&[], &[]]);
+    let (source, destination) = sides([&[], &[]]);
     source.client().create("t", 1, &[]);
     [50, 40].iter().for_each(|hours| produce_aged(&source, *hours));
     source.done("backup create b");
@@ -43,7 +43,7 @@ fn a_hole_is_reported_until_it_is_pruned() {
 
 #[test]
 fn a_restore_into_a_topic_that_deletes_the_records_is_incomplete() {
-    let (source, destination) = sites([&[], &[]]);
+    let (source, destination) = sides([&[], &[]]);
     source.done("topics create t -c retention.ms=-1");
     produce_aged(&source, 720);
     source.done("backup create b");
@@ -58,7 +58,7 @@ fn a_restore_into_a_topic_that_deletes_the_records_is_incomplete() {
 
 #[test]
 fn a_point_in_time_before_a_topic_was_recreated_needs_its_earlier_log() {
-    let (source, destination) = sites([&[], &[]]);
+    let (source, destination) = sides([&[], &[]]);
     source.client().create("t", 1, &[]);
     produce_aged(&source, 50);
     source.done("backup create b");
@@ -74,7 +74,7 @@ fn a_point_in_time_before_a_topic_was_recreated_needs_its_earlier_log() {
 
 #[test]
 fn a_job_that_always_has_a_transaction_open_does_not_fail_a_backup() {
-    let (source, destination) = sites([&[], &[]]);
+    let (source, destination) = sides([&[], &[]]);
     source.done("topics create t");
     for round in [0, 2] {
         let transaction = Transaction::open(&source, "t", &values(round..round + 1));
@@ -89,7 +89,7 @@ fn a_job_that_always_has_a_transaction_open_does_not_fail_a_backup() {
 
 #[test]
 fn an_unfinished_topic_becomes_stale_when_it_is_deleted_or_recreated() {
-    let (source, _) = sites([&[], &[]]);
+    let (source, _) = sides([&[], &[]]);
     source.done("topics create t u other");
     source.done("backup create b");
     ["t", "u"].iter().for_each(|topic| source.fill(topic, 0..1));
@@ -109,7 +109,7 @@ fn a_topic_that_may_not_be_read_does_not_stop_the_backup_of_the_others() {
         "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer",
         "allow.everyone.if.no.acl.found=true",
     ];
-    let (source, destination) = sites([&authorizer, &[]]);
+    let (source, destination) = sides([&authorizer, &[]]);
     source.done("topics create a secret z -p 2");
     ["a", "secret", "z"].iter().for_each(|topic| source.fill(topic, 0..3));
     source.done("acls add --allow User:ANONYMOUS --operation describe,describe-configs --topic secret");
@@ -124,7 +124,7 @@ fn a_topic_that_may_not_be_read_does_not_stop_the_backup_of_the_others() {
 
 #[test]
 fn a_dead_letter_with_a_bad_origin_remains_and_does_not_stop_the_others() {
-    let (source, _) = sites([&[], &[]]);
+    let (source, _) = sides([&[], &[]]);
     source.done("topics create dead pay");
     for (origin, input) in [("gone", "1\n2\n"), ("no/name", "3\n"), ("pay", "4\n")] {
         source.produce(&format!("dead -H kafka_dlt-original-topic={origin}"), input);

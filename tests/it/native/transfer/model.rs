@@ -5,7 +5,7 @@ use std::time::Duration;
 use proptest::prelude::Rng as _;
 use proptest::test_runner::{RngAlgorithm, TestRng};
 
-use super::{Codec, Site, Transaction, sites};
+use super::{Codec, Side, Transaction, sides};
 use crate::support::harness::wait_for_output;
 
 const MAX_PARTITIONS: usize = 3;
@@ -20,8 +20,8 @@ enum Tool {
 }
 
 struct Model {
-    source: Site,
-    destination: Site,
+    source: Side,
+    destination: Side,
     tool: Tool,
     random: TestRng,
     /// The committed values of each partition, including those that retention has deleted.
@@ -77,7 +77,7 @@ impl Model {
         }
     }
 
-    fn site(&self, line: &str) -> &Site {
+    fn side(&self, line: &str) -> &Side {
         if line.starts_with("backup restore") { &self.destination } else { &self.source }
     }
 
@@ -178,7 +178,7 @@ impl Model {
             self.source.done(&lines.remove(0));
         }
         let rate = if self.below(3) == 0 { "" } else { " --byte-rate 60KB" };
-        let mut running = self.site(&lines[0]).spawn(&format!("{}{rate}", lines[0]));
+        let mut running = self.side(&lines[0]).spawn(&format!("{}{rate}", lines[0]));
         std::thread::sleep(Duration::from_millis(20 + self.below(200) as u64));
         let _ = running.child.kill();
         running.child.wait().unwrap();
@@ -206,7 +206,7 @@ impl Model {
 
     fn check(&mut self) {
         for attempt in 0.. {
-            let failed = self.lines().iter().map(|line| self.site(line).run(line, "")).find(|ran| ran.code != 0);
+            let failed = self.lines().iter().map(|line| self.side(line).run(line, "")).find(|ran| ran.code != 0);
             let Some(failed) = failed else { break };
             self.story.push(failed.err.clone());
             let error = failed.err.split_once("error: ").map_or(&*failed.err, |(_, error)| error);
@@ -236,7 +236,7 @@ impl Model {
 }
 
 fn run(tool: Tool, seed: u8, steps: usize) {
-    let (source, destination) = sites([&[], &[]]);
+    let (source, destination) = sides([&[], &[]]);
     source.done("topics create t -p 1");
     let mut model = Model {
         source,

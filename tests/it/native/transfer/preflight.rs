@@ -3,13 +3,13 @@
 use logbus::model::TimestampMs;
 use logbus::wire::batch::batches;
 
-use super::{Codec, sites, values};
+use super::{Codec, sides, values};
 use crate::support::local_cluster::LocalCluster;
 use crate::support::test_client::batch_of;
 
 #[test]
 fn a_new_topic_gets_the_effective_configs_of_its_source() {
-    let (source, destination) = sites([&["log.retention.ms=-1", "log.cleanup.policy=compact,delete"], &[]]);
+    let (source, destination) = sides([&["log.retention.ms=-1", "log.cleanup.policy=compact,delete"], &[]]);
     source.done("topics create t");
     source.produce("t -k :", "k:v\n");
     source.done("backup create b");
@@ -38,7 +38,7 @@ fn the_preview_and_the_copy_warn_about_a_new_topic_with_fewer_replicas() {
 
 #[test]
 fn a_last_copy_fails_if_the_destination_will_delete_the_records_or_the_source_has_more() {
-    let (source, destination) = sites([&["log.retention.ms=-1"], &[]]);
+    let (source, destination) = sides([&["log.retention.ms=-1"], &[]]);
     source.done("topics create t stamped");
     destination.done("topics create t");
     destination.done("topics create stamped -c message.timestamp.type=LogAppendTime -c retention.ms=-1");
@@ -56,11 +56,11 @@ fn a_last_copy_fails_if_the_destination_will_delete_the_records_or_the_source_ha
 
 #[test]
 fn batches_keep_their_codec_and_fit_the_destination() {
-    let (source, destination) = sites([&[], &[]]);
+    let (source, destination) = sides([&[], &[]]);
     source.done("topics create t");
     source.fill("t", 0..20_000);
-    let shapes = |site: &super::Site, topic| {
-        let records = site.client().fetch(topic, 0, 0).records.unwrap();
+    let shapes = |side: &super::Side, topic| {
+        let records = side.client().fetch(topic, 0, 0).records.unwrap();
         let shapes =
             batches(&records).map_while(Result::ok).map(|(header, _)| (header.codec().unwrap(), header.record_count));
         shapes.collect::<Vec<_>>()
@@ -78,7 +78,7 @@ fn batches_keep_their_codec_and_fit_the_destination() {
 
 #[test]
 fn a_new_topic_accepts_the_future_timestamps_of_its_source() {
-    let (source, destination) = sites([&["log.message.timestamp.after.max.ms=9223372036854775807"], &[]]);
+    let (source, destination) = sides([&["log.message.timestamp.after.max.ms=9223372036854775807"], &[]]);
     source.done("topics create t");
     source.client().produce("t", 0, batch_of(b"tomorrow", TimestampMs(TimestampMs::now().0 + 86_400_000)));
     source.done("copy t t @TO --create-topics");

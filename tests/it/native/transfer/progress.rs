@@ -3,7 +3,7 @@
 use logbus::model::TimestampMs;
 use rustix::process::Signal;
 
-use super::{sites, values};
+use super::{sides, values};
 use crate::support::harness::wait_until;
 use crate::support::test_client::batch_of;
 
@@ -11,7 +11,7 @@ const COPY: &str = "copy t t @TO --create-topics --translate-offsets";
 
 #[test]
 fn a_copy_starts_over_after_a_rehearsal_and_refuses_any_other_destination() {
-    let (source, destination) = sites([&[], &[]]);
+    let (source, destination) = sides([&[], &[]]);
     source.done("topics create t");
     source.fill("t", 0..100);
     for (round, store) in [(1, "--state s"), (2, "--group g")] {
@@ -24,7 +24,7 @@ fn a_copy_starts_over_after_a_rehearsal_and_refuses_any_other_destination() {
 
         source.expect(1, &format!("copy t u @TO --create-topics {store}"), "belongs to a copy of t to topic t");
         source.expect(1, &format!("copy t u --create-topics {store}"), "belongs to a copy of t to cluster");
-        assert_eq!([&source, &destination].map(|site| site.done("topics list -o name")), ["t\n"; 2]);
+        assert_eq!([&source, &destination].map(|side| side.done("topics list -o name")), ["t\n"; 2]);
         destination.recreate("t", 1);
         destination.fill("t", 0..1);
         source.expect(1, &copy, "t was recreated in the destination, and has other records");
@@ -34,7 +34,7 @@ fn a_copy_starts_over_after_a_rehearsal_and_refuses_any_other_destination() {
 
 #[test]
 fn a_log_that_was_truncated_and_has_grown_again_is_noticed_by_a_copy_and_a_backup() {
-    let (mut source, destination) = sites([&[], &[]]);
+    let (mut source, destination) = sides([&[], &[]]);
     source.done("topics create t");
     source.fill("t", 0..10);
     let snapshot = source.snapshot("t");
@@ -57,8 +57,8 @@ fn a_log_that_was_truncated_and_has_grown_again_is_noticed_by_a_copy_and_a_backu
 
 #[test]
 fn a_refused_record_is_followed_by_nothing() {
-    let (source, destination) = sites([&["message.max.bytes=9000000"], &[]]);
-    [&source, &destination].iter().for_each(|site| drop(site.done("topics create t")));
+    let (source, destination) = sides([&["message.max.bytes=9000000"], &[]]);
+    [&source, &destination].iter().for_each(|side| drop(side.done("topics create t")));
     let records = ["a".to_owned(), "x".repeat(2_000_000), "b".to_owned()];
     for record in &records {
         assert_eq!(source.client().produce("t", 0, batch_of(record.as_bytes(), TimestampMs::now())).error_code, 0);
@@ -73,8 +73,8 @@ fn a_refused_record_is_followed_by_nothing() {
 
 #[test]
 fn the_state_of_release_70414f0_resumes_unless_its_destination_is_empty() {
-    let (source, destination) = sites([&[], &[]]);
-    [&source, &destination].iter().for_each(|site| drop(site.done("topics create t")));
+    let (source, destination) = sides([&[], &[]]);
+    [&source, &destination].iter().for_each(|side| drop(side.done("topics create t")));
     source.fill("t", 0..30);
     source.done("topics trim t --offset 5 --yes");
     source.commit("app", "t", 8);
@@ -97,7 +97,7 @@ fn the_state_of_release_70414f0_resumes_unless_its_destination_is_empty() {
 
 #[test]
 fn a_restore_does_not_count_deleted_records_as_restored() {
-    let (source, _) = sites([&[], &[]]);
+    let (source, _) = sides([&[], &[]]);
     source.done("topics create t");
     source.fill("t", 0..100);
     source.done("backup create b");
@@ -108,13 +108,13 @@ fn a_restore_does_not_count_deleted_records_as_restored() {
 
 #[test]
 fn a_named_query_resumes_after_a_restore() {
-    let (source, destination) = sites([&[], &[]]);
-    let run_until = |site: &super::Site, count: u32| {
-        std::fs::write(site.path("q.sql"), "INSERT INTO out SELECT value FROM t").unwrap();
-        let mut query = site.spawn("sql --name q -f q.sql");
-        query.wait(|| site.values("out", 0).len() >= count as usize);
+    let (source, destination) = sides([&[], &[]]);
+    let run_until = |side: &super::Side, count: u32| {
+        std::fs::write(side.path("q.sql"), "INSERT INTO out SELECT value FROM t").unwrap();
+        let mut query = side.spawn("sql --name q -f q.sql");
+        query.wait(|| side.values("out", 0).len() >= count as usize);
         query.stop();
-        assert_eq!(site.values("out", 0), values(0..count));
+        assert_eq!(side.values("out", 0), values(0..count));
     };
     source.done("topics create t out");
     source.fill("t", 0..5);
@@ -122,20 +122,20 @@ fn a_named_query_resumes_after_a_restore() {
     source.done("backup create b");
     source.done("backup restore b --topic t --rename t=t-old --execute");
     destination.done("backup restore b --execute");
-    for site in [&source, &destination] {
-        site.fill("t", 5..8);
-        run_until(site, 8);
+    for side in [&source, &destination] {
+        side.fill("t", 5..8);
+        run_until(side, 8);
     }
 }
 
 #[test]
 fn share_groups_keep_their_place_in_a_copy_and_a_restore() {
-    let (source, destination) = sites([&[], &[]]);
+    let (source, destination) = sides([&[], &[]]);
     source.done("topics create t");
     source.fill("t", 0..30);
     source.done("topics trim t --offset 10 --yes");
-    let share_groups = |site: &super::Site, words: &str| {
-        site.done(&format!("kafka-share-groups --bootstrap-server {} --group workers {words}", site.broker.bootstrap()))
+    let share_groups = |side: &super::Side, words: &str| {
+        side.done(&format!("kafka-share-groups --bootstrap-server {} --group workers {words}", side.broker.bootstrap()))
     };
     share_groups(&source, "--reset-offsets --topic t --to-latest --execute");
     source.fill("t", 30..35);
@@ -152,7 +152,7 @@ fn share_groups_keep_their_place_in_a_copy_and_a_restore() {
 
 #[test]
 fn progress_that_skipped_records_does_not_count_for_a_wider_filter() {
-    let (source, _destination) = sites([&[], &[]]);
+    let (source, _destination) = sides([&[], &[]]);
     source.done("topics create t");
     source.produce("t -k :", "a:1\nb:2\n");
     for (to, filter, fault) in
@@ -168,7 +168,7 @@ fn progress_that_skipped_records_does_not_count_for_a_wider_filter() {
 
 #[test]
 fn a_last_copy_fails_if_a_group_would_skip_records_or_the_destination_has_deleted_some() {
-    let (source, destination) = sites([&[], &[]]);
+    let (source, destination) = sides([&[], &[]]);
     let (copy, verify) = (format!("{COPY} --state s"), "copy t t @TO --verify");
     source.done("topics create t -p 2");
     source.fill("t", 0..10);
@@ -192,7 +192,7 @@ fn a_last_copy_fails_if_a_group_would_skip_records_or_the_destination_has_delete
 
 #[test]
 fn a_copy_warns_if_the_cleaner_may_have_removed_tombstones_that_it_has_not_seen() {
-    let (source, _destination) = sites([&[], &[]]);
+    let (source, _destination) = sides([&[], &[]]);
     source.done("topics create t -c cleanup.policy=compact -c segment.ms=50 -c min.cleanable.dirty.ratio=0 -c delete.retention.ms=1");
     source.produce("t -k :", "a:1\n");
     source.done(&format!("{COPY} --state s"));
@@ -207,7 +207,7 @@ fn a_copy_warns_if_the_cleaner_may_have_removed_tombstones_that_it_has_not_seen(
 
 #[test]
 fn a_copy_notices_a_truncation_of_records_that_it_has_already_fetched() {
-    let (mut source, destination) = sites([&[], &[]]);
+    let (mut source, destination) = sides([&[], &[]]);
     source.done("topics create t");
     source.fill("t", 0..1);
     let snapshot = source.snapshot("t");

@@ -1,12 +1,12 @@
 //! The fence, `recover` and `failback`, and what a standby notices about its destination.
 
 use super::failover::{STANDBY, register, with_stopped_standby};
-use super::{Site, sites, values};
+use super::{Side, sides, values};
 use crate::support::http::request;
 
 const RECOVER: &str = "recover @TO --state s";
 
-fn failback(old: &Site, more: &str) -> String {
+fn failback(old: &Side, more: &str) -> String {
     format!("failback --from-bootstrap-server {}{more}", old.other.0)
 }
 
@@ -78,7 +78,7 @@ fn a_standby_follows_a_config_that_changed_while_it_was_stopped_and_reports_dele
 
 #[test]
 fn a_standby_changes_no_policy_and_keeps_what_an_operator_has_set() {
-    let (source, destination) = sites([&[], &[]]);
+    let (source, destination) = sides([&[], &[]]);
     source.done("topics create t -c message.timestamp.before.max.ms=1000000 -c segment.ms=1000000");
     destination.done("topics create t -c cleanup.policy=compact -c message.timestamp.before.max.ms=2000000");
     source.spawn(&format!("{STANDBY} --dry-run")).wait_for("topic t would get segment.ms=1000000");
@@ -107,7 +107,7 @@ fn a_failover_reports_an_accepted_gap_after_a_restart_and_a_last_copy() {
 #[test]
 fn a_failover_among_several_sources_needs_the_topics() {
     let (_lost, destination) = with_stopped_standby();
-    let (healthy, _) = sites([&[], &[]]);
+    let (healthy, _) = sides([&[], &[]]);
     healthy.done("topics create other");
     let to = destination.broker.bootstrap();
     let standby = healthy.spawn(&format!("copy other other --to-bootstrap-server {to} --create-topics --follow"));
@@ -143,7 +143,7 @@ fn a_fail_back_keeps_a_topic_whose_copy_has_deleted_records() {
 
 #[test]
 fn a_copy_without_an_offset_map_notices_deleted_records_too() {
-    let (source, destination) = sites([&[], &[]]);
+    let (source, destination) = sides([&[], &[]]);
     source.done("topics create t");
     source.fill("t", 0..10);
     let copy = "copy t t @TO --group progress --create-topics --translate-offsets";
@@ -176,9 +176,9 @@ fn a_fail_back_keeps_a_topic_whose_copy_once_had_a_gap() {
 
 #[test]
 fn a_failover_says_that_a_standby_without_notes_may_not_stop() {
-    let (site, _) = sites([&[], &[]]);
-    site.done("topics create t");
-    site.expect(4, "failover t --execute", "may not see the fence: stop it");
+    let (side, _) = sides([&[], &[]]);
+    side.done("topics create t");
+    side.expect(4, "failover t --execute", "may not see the fence: stop it");
 }
 
 #[test]
@@ -196,7 +196,7 @@ fn a_standby_that_has_lost_its_state_refuses_to_start() {
 
 #[test]
 fn an_excluded_topic_is_neither_copied_nor_missed() {
-    let (source, destination) = sites([&[], &[]]);
+    let (source, destination) = sides([&[], &[]]);
     source.done("topics create t _canary");
     source.fill("_canary", 0..3);
     source.done("copy * * @TO --exclude _* --create-topics --translate-offsets");
@@ -206,8 +206,8 @@ fn an_excluded_topic_is_neither_copied_nor_missed() {
 
 #[test]
 fn a_redrive_follows_the_last_origin_header_and_keeps_to_one_cluster() {
-    let (source, destination) = sites([&[], &[]]);
-    [&source, &destination].iter().for_each(|site| drop(site.done("topics create dead a b")));
+    let (source, destination) = sides([&[], &[]]);
+    [&source, &destination].iter().for_each(|side| drop(side.done("topics create dead a b")));
     source.produce("dead -H kafka_dlt-original-topic=a -H kafka_dlt-original-topic=b", "twice\n");
     source.produce("dead -H kafka_dlt-original-topic=b -H __streams.errors.topic=a", "streams\n");
     source.produce("dead -H kafka_original-topic=a", "retried\n");
@@ -216,14 +216,14 @@ fn a_redrive_follows_the_last_origin_header_and_keeps_to_one_cluster() {
     source.expect(1, "redrive dead", "belongs to a redrive to cluster");
     source.done("redrive dead --group own");
     source.expect(1, "redrive dead @TO --group own", "belongs to a redrive within the source cluster");
-    for site in [&source, &destination] {
-        assert_eq!(["a", "b"].map(|topic| site.values(topic, 0).join(" ")), ["streams retried", "twice"]);
+    for side in [&source, &destination] {
+        assert_eq!(["a", "b"].map(|topic| side.values(topic, 0).join(" ")), ["streams retried", "twice"]);
     }
 }
 
 #[test]
 fn a_redrive_says_once_that_an_earlier_one_has_sent_its_records_to_another_topic() {
-    let (source, _) = sites([&[], &[]]);
+    let (source, _) = sides([&[], &[]]);
     source.done("topics create dead pay scratch");
     source.produce("dead -H kafka_dlt-original-topic=pay", "first\n");
     source.done("redrive dead scratch");
@@ -241,7 +241,7 @@ fn a_redrive_says_once_that_an_earlier_one_has_sent_its_records_to_another_topic
 
 #[test]
 fn only_the_purges_of_kafka_streams_are_followed() {
-    let (source, destination) = sites([&[], &[]]);
+    let (source, destination) = sides([&[], &[]]);
     let (purged, copy) = ("app-count-repartition", "copy * * @TO --state s --create-topics --translate-offsets");
     source.done(&format!("topics create {purged} t -c retention.ms=-1"));
     [purged, "t"].iter().for_each(|topic| source.fill(topic, 0..5));
@@ -262,7 +262,7 @@ fn only_the_purges_of_kafka_streams_are_followed() {
 
 #[test]
 fn a_version_that_only_the_destination_still_has_is_a_difference() {
-    let (source, _destination) = sites([&[], &[]]);
+    let (source, _destination) = sides([&[], &[]]);
     source.done("topics create t");
     ["int", "long"].iter().for_each(|kind| register(&source, "t-value", kind));
     source.done("copy t t @TO @SCHEMAS --create-topics");
@@ -274,7 +274,7 @@ fn a_version_that_only_the_destination_still_has_is_a_difference() {
 
 #[test]
 fn a_suggested_config_change_selects_the_destination() {
-    let (source, destination) = sites([&[], &[]]);
+    let (source, destination) = sides([&[], &[]]);
     source.done("topics create t");
     destination.done("topics create t -c max.message.bytes=1000");
     let err = source.expect(0, "copy t t @TO", "logbus configs set --topic t").err;

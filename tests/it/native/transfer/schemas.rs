@@ -1,25 +1,25 @@
 //! Records mean the same in the destination.
 
-use super::{Site, sites};
+use super::{Side, sides};
 use crate::support::http::{get, request};
 
-fn register(site: &Site, subject: &str, fields: &[&str]) {
+fn register(side: &Side, subject: &str, fields: &[&str]) {
     let fields: Vec<String> =
         fields.iter().map(|name| format!(r#"{{"name":"{name}","type":"int","default":0}}"#)).collect();
     let schema = format!(r#"{{"type":"record","name":"Entry","fields":[{}]}}"#, fields.join(","));
-    std::fs::write(site.path("schema.avsc"), schema).unwrap();
-    site.done(&format!("schemas register {subject} -f schema.avsc --schema-registry @R"));
+    std::fs::write(side.path("schema.avsc"), schema).unwrap();
+    side.done(&format!("schemas register {subject} -f schema.avsc --schema-registry @R"));
 }
 
-fn decoded(site: &Site, topic: &str) -> String {
-    site.run(&format!("consume {topic} --from-beginning --until end -q --schema-registry @R"), "").out
+fn decoded(side: &Side, topic: &str) -> String {
+    side.run(&format!("consume {topic} --from-beginning --until end -q --schema-registry @R"), "").out
 }
 
 const ENTRY: &str = "{\"debit\":100,\"credit\":1}\n";
 
 #[test]
 fn a_conflicting_id_is_refused_or_rewritten() {
-    let (source, destination) = sites([&[], &[]]);
+    let (source, destination) = sides([&[], &[]]);
     register(&source, "t-value", &["debit", "credit"]);
     register(&destination, "other-value", &["credit", "debit"]);
     source.done("topics create t");
@@ -41,7 +41,7 @@ fn a_conflicting_id_is_refused_or_rewritten() {
 
 #[test]
 fn a_standby_imports_a_schema_before_its_first_record() {
-    let (source, destination) = sites([&[], &[]]);
+    let (source, destination) = sides([&[], &[]]);
     register(&source, "unrelated-value", &["x"]);
     register(&source, "t-value", &["debit"]);
     source.done("topics create t");
@@ -56,7 +56,7 @@ fn a_standby_imports_a_schema_before_its_first_record() {
 
 #[test]
 fn a_backup_keeps_the_schemas_of_the_records_that_it_keeps() {
-    let (source, destination) = sites([&[], &[]]);
+    let (source, destination) = sides([&[], &[]]);
     register(&source, "t-value", &["debit", "credit"]);
     source.done("topics create t kept");
     source.produce("t --schema-registry @R", ENTRY);
@@ -74,7 +74,7 @@ fn a_backup_keeps_the_schemas_of_the_records_that_it_keeps() {
 #[test]
 fn a_schema_of_another_subject_is_found_by_the_guid_in_a_header() {
     for options in ["", " --rewrite-schema-ids"] {
-        let (source, destination) = sites([&[], &[]]);
+        let (source, destination) = sides([&[], &[]]);
         register(&source, "other-value", &["debit", "credit"]);
         let guid =
             get(&source.broker, "/subjects/other-value/versions/1").json()["guid"].as_str().unwrap().replace('-', "");
@@ -89,7 +89,7 @@ fn a_schema_of_another_subject_is_found_by_the_guid_in_a_header() {
 #[test]
 fn an_id_is_looked_up_in_its_own_context() {
     for options in ["", " --rewrite-schema-ids"] {
-        let (source, destination) = sites([&[], &[]]);
+        let (source, destination) = sides([&[], &[]]);
         register(&source, "a-value", &["credit", "debit"]);
         register(&source, ":.eu:b-value", &["debit", "credit"]);
         if !options.is_empty() {
@@ -111,13 +111,13 @@ fn an_id_is_looked_up_in_its_own_context() {
 
 #[test]
 fn a_record_is_not_copied_if_only_a_referenced_schema_differs() {
-    let (source, destination) = sites([&[], &[]]);
-    for (site, fields) in [(&source, ["debit", "credit"]), (&destination, ["credit", "debit"])] {
-        register(site, "entry", &fields);
+    let (source, destination) = sides([&[], &[]]);
+    for (side, fields) in [(&source, ["debit", "credit"]), (&destination, ["credit", "debit"])] {
+        register(side, "entry", &fields);
         let schema = r#"{"type":"record","name":"Outer","fields":[{"name":"entry","type":"Entry"}]}"#;
         let body =
             serde_json::json!({"schema": schema, "references": [{"name": "Entry", "subject": "entry", "version": 1}]});
-        assert_eq!(request(&site.broker, "POST", "/subjects/t-value/versions", &body.to_string()).json()["id"], 2);
+        assert_eq!(request(&side.broker, "POST", "/subjects/t-value/versions", &body.to_string()).json()["id"], 2);
     }
     source.done("topics create t");
     source.produce("t --input-format json", r#"{"value_hex":"0000000002c80102"}"#);

@@ -1,7 +1,7 @@
 //! A backup says what it lacks and never gets worse, and a restore changes only what it selects.
 
 use super::failover::register;
-use super::{Transaction, sites, values};
+use super::{Transaction, sides, values};
 use crate::support::harness::free_port;
 use crate::support::http::request;
 
@@ -12,7 +12,7 @@ const AUTHORIZER: [&str; 2] = [
 
 #[test]
 fn a_run_that_cannot_see_groups_or_schemas_keeps_them_and_is_not_green() {
-    let (source, destination) = sites([&AUTHORIZER, &[]]);
+    let (source, destination) = sides([&AUTHORIZER, &[]]);
     source.done("topics create t");
     source.fill("t", 0..5);
     register(&source, "t-value", "int");
@@ -40,7 +40,7 @@ fn a_run_that_cannot_see_groups_or_schemas_keeps_them_and_is_not_green() {
 
 #[test]
 fn a_backup_is_unfinished_while_a_transaction_hides_committed_records() {
-    let (source, _) = sites([&[], &[]]);
+    let (source, _) = sides([&[], &[]]);
     source.done("topics create t");
     source.fill("t", 0..10);
     let transaction = Transaction::open(&source, "t", &values(10..11));
@@ -58,7 +58,7 @@ fn a_backup_is_unfinished_while_a_transaction_hides_committed_records() {
 
 #[test]
 fn a_recreated_topic_starts_over_in_the_same_backup_which_keeps_the_earlier_ones() {
-    let (source, destination) = sites([&[], &[]]);
+    let (source, destination) = sides([&[], &[]]);
     source.done("topics create t other");
     source.fill("t", 0..5);
     source.commit_directly("app", "t", 3);
@@ -78,7 +78,7 @@ fn a_recreated_topic_starts_over_in_the_same_backup_which_keeps_the_earlier_ones
 
 #[test]
 fn a_restore_of_some_topics_adds_only_their_schemas_and_changes_no_level() {
-    let (source, destination) = sites([&[], &[]]);
+    let (source, destination) = sides([&[], &[]]);
     source.done("topics create pay dead");
     [("hr-value", "int"), ("tmp-value", "long")].iter().for_each(|(name, kind)| register(&source, name, kind));
     source.produce("dead --input-format json", r#"{"value_hex":"000000000102"}"#);
@@ -94,9 +94,9 @@ fn a_restore_of_some_topics_adds_only_their_schemas_and_changes_no_level() {
         request(&source.broker, "DELETE", &format!("/subjects/tmp-value?permanent={permanent}"), "");
     }
     source.done("topics delete pay dead --execute");
-    for site in [&source, &destination] {
-        site.done("backup restore b --topic pay,dead --schema-registry @R --execute");
-        assert_eq!(request(&site.broker, "GET", "/subjects", "").json(), serde_json::json!(["hr-value"]));
+    for side in [&source, &destination] {
+        side.done("backup restore b --topic pay,dead --schema-registry @R --execute");
+        assert_eq!(request(&side.broker, "GET", "/subjects", "").json(), serde_json::json!(["hr-value"]));
     }
     for path in ["/config", "/config/hr-value"] {
         assert_eq!(request(&source.broker, "GET", path, "").json()["compatibilityLevel"], "FULL");
@@ -105,7 +105,7 @@ fn a_restore_of_some_topics_adds_only_their_schemas_and_changes_no_level() {
 
 #[test]
 fn a_hidden_topic_is_named_in_every_document_and_can_be_excluded() {
-    let (source, destination) = sites([&AUTHORIZER, &[]]);
+    let (source, destination) = sides([&AUTHORIZER, &[]]);
     source.done("topics create t secret");
     source.commit_directly("app", "t", 0);
     source.done("acls add --deny User:ANONYMOUS --operation all --topic secret");
@@ -130,7 +130,7 @@ fn a_hidden_topic_is_named_in_every_document_and_can_be_excluded() {
 
 #[test]
 fn a_backup_of_records_with_schema_ids_needs_a_registry_or_no_schemas() {
-    let (source, _) = sites([&[], &[]]);
+    let (source, _) = sides([&[], &[]]);
     source.done("topics create t");
     register(&source, "t-value", "int");
     source.produce("t --input-format json", r#"{"value_hex":"000000000102"}"#);
@@ -144,7 +144,7 @@ fn a_backup_of_records_with_schema_ids_needs_a_registry_or_no_schemas() {
 
 #[test]
 fn a_principal_that_cannot_list_acls_notices_when_it_loses_a_name_that_it_has_saved() {
-    let (source, _destination) = sites([&AUTHORIZER, &[]]);
+    let (source, _destination) = sides([&AUTHORIZER, &[]]);
     source.done("topics create t secret");
     source.commit_directly("audit", "t", 0);
     let (backup, copy) = ("backup create b --no-acls --no-schemas", "copy * * @TO --create-topics --state s");

@@ -2,7 +2,7 @@
 
 use rustix::process::Signal;
 
-use super::{Running, Transaction, sites, values};
+use super::{Running, Transaction, sides, values};
 use crate::support::http::send_to;
 
 const STANDBY: &str = "copy * * @TO --create-topics --follow --translate-offsets --sync-interval 200ms";
@@ -16,7 +16,7 @@ fn metrics(standby: &Running) -> String {
 
 #[test]
 fn a_standby_follows_topics_partitions_configs_and_groups_through_outages() {
-    let (mut source, mut destination) = sites([&[], &[]]);
+    let (mut source, mut destination) = sides([&[], &[]]);
     source.done("topics create t");
     source.fill("t", 0..10);
     source.done("topics trim t --offset 4 --yes");
@@ -60,7 +60,7 @@ fn a_standby_follows_topics_partitions_configs_and_groups_through_outages() {
 
 #[test]
 fn a_standby_leaves_a_group_alone_that_consumes_in_the_destination() {
-    let (source, destination) = sites([&[], &[]]);
+    let (source, destination) = sides([&[], &[]]);
     source.done("topics create t");
     source.fill("t", 0..10);
     ["member", "manual", "idle"].iter().for_each(|group| source.commit(group, "t", 2));
@@ -84,7 +84,7 @@ fn a_standby_leaves_a_group_alone_that_consumes_in_the_destination() {
 
 #[test]
 fn records_are_not_copied_back_to_where_they_came_from() {
-    let (source, destination) = sites([&[], &[]]);
+    let (source, destination) = sides([&[], &[]]);
     source.done("topics create t");
     source.fill("t", 0..3);
     let mut standby = source.spawn(STANDBY);
@@ -99,7 +99,7 @@ fn records_are_not_copied_back_to_where_they_came_from() {
 
 #[test]
 fn a_topic_that_changes_under_a_standby_stops_alone_and_fails_the_run() {
-    let (mut source, destination) = sites([&[], &[]]);
+    let (mut source, destination) = sides([&[], &[]]);
     source.done("topics create recreated truncated wiped good");
     let topics = ["recreated", "truncated", "wiped", "good"];
     topics.iter().for_each(|topic| source.fill(topic, 0..5));

@@ -10,7 +10,7 @@
 
 use std::process::Command;
 
-use super::{BROKER_CONFIG, sites, sites_of, values};
+use super::{BROKER_CONFIG, sides, sides_of, values};
 use crate::support::harness::{Broker, repository};
 
 fn resume(archive: &str) {
@@ -24,7 +24,7 @@ fn resume(archive: &str) {
     };
     let configs = [&BROKER_CONFIG[..], &["offsets.retention.minutes=2000000000"]].concat();
     let brokers = ["source", "destination"].map(|part| Broker::in_directory(unpack(part), &configs));
-    let (source, destination) = sites_of(brokers, unpack("work"));
+    let (source, destination) = sides_of(brokers, unpack("work"));
     source.fill("t", 30..40);
     source.done("copy t* t* @TO --state progress --translate-offsets=app");
     source.done("copy t by-group @TO --group mirror --translate-offsets=app");
@@ -56,14 +56,14 @@ fn format_5_resumes() {
 /// The backup has two runs. `t` was recreated between them, and the second could not reach the Schema Registry.
 #[test]
 fn format_17_keeps_a_replaced_topic_a_shortfall_and_the_cluster_of_a_redrive() {
-    let (site, _other) = sites([&[], &[]]);
+    let (side, _other) = sides([&[], &[]]);
     let archive = repository().join("tests/data/fixtures/transfers/backup-format-17.tar.gz");
     let mut tar = Command::new("tar");
-    assert!(tar.arg("-C").arg(site.path("")).arg("-xzf").arg(archive).status().unwrap().success());
-    site.expect(4, "backup restore work/backup --execute", "cannot read the schemas");
-    assert_eq!(["t-replaced-1", "t"].map(|topic| site.values(topic, 0)), [values(0..2), values(2..3)]);
+    assert!(tar.arg("-C").arg(side.path("")).arg("-xzf").arg(archive).status().unwrap().success());
+    side.expect(4, "backup restore work/backup --execute", "cannot read the schemas");
+    assert_eq!(["t-replaced-1", "t"].map(|topic| side.values(topic, 0)), [values(0..2), values(2..3)]);
 
     let state = r#"{"kind":"logbus-copy","from":"t","id":"","next":{"0":0},"ends":[],"redrives_to":"staging"}"#;
-    std::fs::write(site.path("s"), state).unwrap();
-    site.expect(1, "redrive t --state s", "belongs to a redrive to cluster staging");
+    std::fs::write(side.path("s"), state).unwrap();
+    side.expect(1, "redrive t --state s", "belongs to a redrive to cluster staging");
 }

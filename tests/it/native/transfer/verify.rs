@@ -2,12 +2,12 @@
 
 use logbus::model::TimestampMs;
 
-use super::{Transaction, sites, values};
+use super::{Transaction, sides, values};
 use crate::support::test_client::batch_of;
 
 #[test]
 fn verification_names_each_kind_of_difference() {
-    let (source, destination) = sites([&[], &[]]);
+    let (source, destination) = sides([&[], &[]]);
     let (copy, verify) = ("copy * * @TO --state s --create-topics --translate-offsets", "copy * * @TO --verify");
     source.done("topics create t");
     source.expect(5, verify, "the destination lacks topic t");
@@ -37,7 +37,7 @@ fn verification_names_each_kind_of_difference() {
 
 #[test]
 fn compacted_topics_and_copies_by_key_are_compared_by_what_they_hold() {
-    let (source, destination) = sites([&[], &[]]);
+    let (source, destination) = sides([&[], &[]]);
     source.done("topics create t -p 1 -c cleanup.policy=compact");
     source.produce("t -k :", "a:1\nb:1\na:2\n");
     destination.done("topics create t -p 1 -c cleanup.policy=compact");
@@ -54,7 +54,7 @@ fn compacted_topics_and_copies_by_key_are_compared_by_what_they_hold() {
 
 #[test]
 fn duplicates_are_not_taken_for_records_that_the_source_has_deleted() {
-    let (source, _destination) = sites([&[], &[]]);
+    let (source, _destination) = sides([&[], &[]]);
     source.done("topics create t");
     source.fill("t", 0..30);
     source.done("topics trim t --offset 20 --yes");
@@ -65,7 +65,7 @@ fn duplicates_are_not_taken_for_records_that_the_source_has_deleted() {
 
 #[test]
 fn records_that_are_due_for_deletion_may_be_missing() {
-    let (source, destination) = sites([&[], &[]]);
+    let (source, destination) = sides([&[], &[]]);
     source.done("topics create t");
     source.client().produce("t", 0, batch_of(b"expired", TimestampMs(1)));
     source.client().produce("t", 0, batch_of(b"current", TimestampMs::now()));
@@ -78,7 +78,7 @@ fn records_that_are_due_for_deletion_may_be_missing() {
 
 #[test]
 fn a_group_is_compared_across_tombstones_and_older_records() {
-    let (source, destination) = sites([&[], &[]]);
+    let (source, destination) = sides([&[], &[]]);
     source.done("topics create keyed -c cleanup.policy=compact");
     source.done("topics create trimmed tested");
     source.produce("keyed --input-format json", "{\"key\":\"a\",\"value\":\"1\"}\n{\"key\":\"a\",\"value\":null}\n");

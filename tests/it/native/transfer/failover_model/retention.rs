@@ -12,7 +12,7 @@ use logbus::wire::batch::{BatchBuilder, BuilderOptions, RecordToWrite};
 use proptest::prelude::Rng as _;
 use proptest::test_runner::{RngAlgorithm, TestRng};
 
-use super::super::{Running, Site, runtime, sites};
+use super::super::{Running, Side, runtime, sides};
 use super::{Counts, run_seeds, values};
 use crate::support::harness::wait_until;
 
@@ -83,7 +83,7 @@ enum Allowed {
 }
 
 struct Model {
-    sites: [Site; 2],
+    sides: [Side; 2],
     /// The index of the cluster that applications use.
     active: usize,
     random: TestRng,
@@ -100,8 +100,8 @@ struct Model {
 }
 
 /// Returns the effective configs of a topic, or none if it does not exist.
-fn configs_of(site: &Site, topic: &str) -> BTreeMap<String, String> {
-    let cluster = Cluster::new(ClientConfig::new(vec![site.broker.bootstrap()]));
+fn configs_of(side: &Side, topic: &str) -> BTreeMap<String, String> {
+    let cluster = Cluster::new(ClientConfig::new(vec![side.broker.bootstrap()]));
     let described = runtime().block_on(configs::describe(&cluster, &[Resource::topic(topic)], false)).unwrap();
     let entries = described.into_iter().flat_map(|each| each.result.unwrap_or_default());
     entries.filter_map(|entry| Some((entry.name, entry.value?))).collect()
@@ -122,17 +122,17 @@ impl Model {
     }
 
     /// Runs a command whose failure is acceptable. Returns its exit code and its messages.
-    fn run(&mut self, site: usize, line: &str) -> (i32, String) {
-        let ran = self.sites[site].run(line, "");
-        self.story.push(format!("in cluster {site}, `{line}` exits with {}", ran.code));
+    fn run(&mut self, side: usize, line: &str) -> (i32, String) {
+        let ran = self.sides[side].run(line, "");
+        self.story.push(format!("in cluster {side}, `{line}` exits with {}", ran.code));
         (ran.code, ran.err)
     }
 
     /// Waits for retention, and returns what a topic keeps. The result is computed where the broker takes longer: the
     /// cleaner spares the active segment, and a segment that it has rewritten may expire by the time of its file.
     fn settle(&mut self, place: Place) -> Kept {
-        let (site, topic) = (&self.sites[place.0], place.1);
-        let configs = configs_of(site, topic);
+        let (side, topic) = (&self.sides[place.0], place.1);
+        let configs = configs_of(side, topic);
         let Some(policy) = configs.get("cleanup.policy") else { return Kept::default() };
         let is_compacted = policy.contains("compact");
         let expires = policy.contains("delete") && configs["retention.ms"] != "-1";
@@ -140,11 +140,11 @@ impl Model {
             self.cleaned.insert(place);
         }
         if expires && !self.cleaned.contains(&place) {
-            self.check(wait_until(|| values(site, topic).is_empty()), &format!("retention spares {place:?}"));
+            self.check(wait_until(|| values(side, topic).is_empty()), &format!("retention spares {place:?}"));
         }
 
         let mut kept = Kept { is_compacted, ..Kept::default() };
-        for value in values(site, topic).into_iter().rev() {
+        for value in values(side, topic).into_iter().rev() {
             if expires || is_compacted && kept.has(&value, true) {
                 self.doomed.insert((place, value));
             } else {
@@ -156,34 +156,34 @@ impl Model {
 
     /// Checks that the last step has deleted only what it may.
     fn check_records(&mut self, allowed: &Allowed) {
-        let places = [0, 1].into_iter().flat_map(|site| TOPICS.map(|topic| (site, topic))).chain([(1, TEAM_TOPIC)]);
+        let places = [0, 1].into_iter().flat_map(|side| TOPICS.map(|topic| (side, topic))).chain([(1, TEAM_TOPIC)]);
         let now: BTreeMap<Place, Kept> = places.map(|place| (place, self.settle(place))).collect();
         for (place, before) in std::mem::replace(&mut self.kept, now.clone()) {
-            let (site, topic) = place;
+            let (side, topic) = place;
             for value in before.values.iter().filter(|value| !now[&place].has(value, before.is_compacted)) {
                 match allowed {
                     Allowed::Named(named) if *named == place => self.note("deleted by the operator"),
-                    Allowed::FailBack { old, discarded } if *old == site && topic != TEAM_TOPIC => self.check(
-                        discarded.contains(&topic) || now[&(1 - site, topic)].has(value, before.is_compacted),
+                    Allowed::FailBack { old, discarded } if *old == side && topic != TEAM_TOPIC => self.check(
+                        discarded.contains(&topic) || now[&(1 - side, topic)].has(value, before.is_compacted),
                         &format!("the fail back has deleted the last copy of {value} in {topic}"),
                     ),
                     _ => self.check(
                         self.doomed.contains(&(place, value.clone())),
-                        &format!("nothing has announced that cluster {site} deletes {value} in {topic}"),
+                        &format!("nothing has announced that cluster {side} deletes {value} in {topic}"),
                     ),
                 }
             }
         }
     }
 
-    fn append(&mut self, (site, topic): Place, key: &str) -> String {
+    fn append(&mut self, (side, topic): Place, key: &str) -> String {
         self.next += 1;
         let value = format!("{key}:{}", self.next);
         let timestamp = TimestampMs(TimestampMs::now().0 - 30 * DAY_MS + self.next * 1_000);
         let mut builder = BatchBuilder::new(BuilderOptions::default());
         let (key, bytes) = (Some(key.as_bytes()), Some(value.as_bytes()));
         builder.append(&RecordToWrite { timestamp, key, value: bytes, ..RecordToWrite::default() });
-        assert_eq!(self.sites[site].client().produce(topic, 0, builder.build().unwrap()).error_code, 0);
+        assert_eq!(self.sides[side].client().produce(topic, 0, builder.build().unwrap()).error_code, 0);
         value
     }
 
@@ -206,7 +206,7 @@ impl Model {
             self.generation
         );
         self.story.push(format!("in cluster {}, `{line}` starts", self.active));
-        let (standby, passive) = (self.sites[self.active].spawn(&line), &self.sites[1 - self.active]);
+        let (standby, passive) = (self.sides[self.active].spawn(&line), &self.sides[1 - self.active]);
         standby.wait(|| values(passive, SIGNAL).contains(&value) && passive.offset("logbus-standby", SIGNAL).is_some());
         standby
     }
@@ -217,10 +217,10 @@ impl Model {
         self.check_records(&Allowed::Nothing);
     }
 
-    fn set_config(&mut self, site: usize) -> Place {
+    fn set_config(&mut self, side: usize) -> Place {
         let (topic, change) = (self.pick(&TOPICS), self.pick(&CHANGES));
-        self.run(site, &format!("configs set --topic {topic} {change} --yes"));
-        (site, topic)
+        self.run(side, &format!("configs set --topic {topic} {change} --yes"));
+        (side, topic)
     }
 
     fn change_config_under_standby(&mut self) {
@@ -229,36 +229,36 @@ impl Model {
         let place = self.set_config(self.active);
         // A sync handles the topics in the order of their names.
         let limit = (2_000_000 + self.next).to_string();
-        self.sites[self.active].done(&format!("configs set --topic {SIGNAL} max.message.bytes={limit}"));
-        standby.wait(|| configs_of(&self.sites[1 - self.active], SIGNAL)["max.message.bytes"] == limit);
+        self.sides[self.active].done(&format!("configs set --topic {SIGNAL} max.message.bytes={limit}"));
+        standby.wait(|| configs_of(&self.sides[1 - self.active], SIGNAL)["max.message.bytes"] == limit);
         standby.stop();
         self.note("config under a standby");
         self.check_records(&Allowed::Named(place));
     }
 
     /// Does what an operator does by mistake, or when the disks fill.
-    fn operate(&mut self, site: usize) {
+    fn operate(&mut self, side: usize) {
         let place = if self.pick(&[true, true, false]) {
             self.note("config");
-            self.set_config(site)
+            self.set_config(side)
         } else {
             let topic = self.pick(&TOPICS);
             let extent = self.pick(&["--all", "--offset 1"]);
-            if self.run(site, &format!("topics trim {topic} {extent} --execute")).0 == 0 {
+            if self.run(side, &format!("topics trim {topic} {extent} --execute")).0 == 0 {
                 self.note("trim");
             }
-            (site, topic)
+            (side, topic)
         };
         self.check_records(&Allowed::Named(place));
     }
 
     /// Gives a topic in one cluster the cleanup policy that it has in the other.
     fn align_policies(&mut self, topic: &'static str) {
-        let site = self.pick(&[0, 1]);
-        let policy = configs_of(&self.sites[1 - site], topic)["cleanup.policy"].clone();
-        let (code, err) = self.run(site, &format!("configs set --topic {topic} cleanup.policy={policy} --yes"));
+        let side = self.pick(&[0, 1]);
+        let policy = configs_of(&self.sides[1 - side], topic)["cleanup.policy"].clone();
+        let (code, err) = self.run(side, &format!("configs set --topic {topic} cleanup.policy={policy} --yes"));
         self.check(code == 0, &err);
-        self.check_records(&Allowed::Named((site, topic)));
+        self.check_records(&Allowed::Named((side, topic)));
     }
 
     /// Follows the runbook, after which the old cluster is the standby.
@@ -273,11 +273,11 @@ impl Model {
         self.run(old, &format!("recover @TO --exclude team.* --state s{generation} --overwrite * --execute"));
         self.check_records(&Allowed::Nothing);
         for _ in 0..self.pick(&[0, 1, 2]) {
-            let site = self.pick(&[self.active, self.active, old]);
-            self.operate(site);
+            let side = self.pick(&[self.active, self.active, old]);
+            self.operate(side);
         }
 
-        let line = format!("failback --from-bootstrap-server {} --execute", self.sites[old].other.0);
+        let line = format!("failback --from-bootstrap-server {} --execute", self.sides[old].other.0);
         let (mut code, mut err) = self.run(old, &line);
         while let Some(topic) = TOPICS.into_iter().find(|topic| err.contains(&format!("topic {topic} has cleanup."))) {
             self.check_records(&Allowed::Nothing);
@@ -303,8 +303,8 @@ impl Model {
             0 => self.produce(),
             1 => self.run_standby(),
             2 => {
-                let site = self.pick(&[0, 1]);
-                self.operate(site);
+                let side = self.pick(&[0, 1]);
+                self.operate(side);
             }
             3 => self.change_config_under_standby(),
             _ => self.fail_over_and_back(),
@@ -314,7 +314,7 @@ impl Model {
 
 fn run(seed: u32, steps: usize) -> Counts {
     let mut model = Model {
-        sites: sites([&BROKER_CONFIG, &BROKER_CONFIG]).into(),
+        sides: sides([&BROKER_CONFIG, &BROKER_CONFIG]).into(),
         active: 0,
         random: TestRng::from_seed(RngAlgorithm::ChaCha, &seed.to_be_bytes().repeat(8)),
         generation: 0,
@@ -328,10 +328,10 @@ fn run(seed: u32, steps: usize) -> Counts {
     let (unlimited, compacted) = ("retention.ms=-1", "cleanup.policy=compact");
     let shared = model.pick(&["retention.ms=86400000", unlimited, compacted, compacted]);
     for (topic, config) in [("ledger", unlimited), ("prices", compacted), ("shared", shared), (SIGNAL, unlimited)] {
-        model.sites[0].client().create(topic, 1, &[config]);
+        model.sides[0].client().create(topic, 1, &[config]);
     }
     for topic in ["shared", TEAM_TOPIC] {
-        model.sites[1].client().create(topic, 1, &[compacted]);
+        model.sides[1].client().create(topic, 1, &[compacted]);
         model.append((1, topic), "team");
     }
     model.produce();

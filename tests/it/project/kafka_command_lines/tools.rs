@@ -3,14 +3,14 @@
 use super::*;
 
 /// A cluster and a working directory for shell commands.
-pub(super) struct Site {
+pub(super) struct Tools {
     pub(super) bootstrap: String,
     pub(super) data: PathBuf,
     pub(super) directory: tempfile::TempDir,
 }
 
-impl Site {
-    pub(super) fn new(bootstrap: String, data: PathBuf) -> Site {
+impl Tools {
+    pub(super) fn new(bootstrap: String, data: PathBuf) -> Tools {
         let directory = tempfile::tempdir().unwrap();
         let links = directory.path().join("bin");
         fs::create_dir(&links).unwrap();
@@ -20,7 +20,7 @@ impl Site {
                 std::os::unix::fs::symlink(logbus_bin(), links.join(name)).unwrap();
             }
         }
-        Site { bootstrap, data, directory }
+        Tools { bootstrap, data, directory }
     }
 
     /// Returns a shell command for `line`, with the address and data directory from the docs replaced by this
