@@ -3,14 +3,14 @@
 use super::*;
 
 /// A cluster and a working directory for shell commands.
-pub(super) struct Site {
+pub(super) struct Tools {
     pub(super) bootstrap: String,
     pub(super) data: PathBuf,
     pub(super) directory: tempfile::TempDir,
 }
 
-impl Site {
-    pub(super) fn new(bootstrap: String, data: PathBuf) -> Site {
+impl Tools {
+    pub(super) fn new(bootstrap: String, data: PathBuf) -> Tools {
         let directory = tempfile::tempdir().unwrap();
         let links = directory.path().join("bin");
         fs::create_dir(&links).unwrap();
@@ -20,7 +20,7 @@ impl Site {
                 std::os::unix::fs::symlink(logbus_bin(), links.join(name)).unwrap();
             }
         }
-        Site { bootstrap, data, directory }
+        Tools { bootstrap, data, directory }
     }
 
     /// Returns a shell command for `line`, with the address and data directory from the docs replaced by this
@@ -74,7 +74,7 @@ impl Site {
 
 /// A tool that runs until it is stopped.
 pub(super) struct Running {
-    pub(super) child: Child,
+    pub(super) child: KillOnDrop,
     pub(super) out: Arc<Mutex<String>>,
     pub(super) err: Arc<Mutex<String>>,
 }
@@ -84,7 +84,7 @@ impl Running {
         let mut child = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
         let out = collect(child.stdout.take().unwrap());
         let err = collect(child.stderr.take().unwrap());
-        Running { child, out, err }
+        Running { child: KillOnDrop(child), out, err }
     }
 
     pub(super) fn lines(&self) -> Vec<String> {
@@ -103,12 +103,5 @@ impl Running {
         rustix::process::kill_process(pid, rustix::process::Signal::INT).unwrap();
         let status = wait_for_exit(&mut self.child).expect("the tool exits on SIGINT");
         (status.code(), wait_for_output(&self.err))
-    }
-}
-
-impl Drop for Running {
-    fn drop(&mut self) {
-        let _ = self.child.kill();
-        let _ = self.child.wait();
     }
 }
