@@ -137,7 +137,7 @@ impl Cluster {
     #[doc(hidden)]
     #[must_use]
     pub fn for_polling(&self) -> Cluster {
-        self.inner.config.guard.origin.iter().for_each(|origin| origin.follow_new_cluster());
+        self.inner.config.network().origin.iter().for_each(|origin| origin.follow_new_cluster());
         Cluster { inner: Arc::clone(&self.inner), is_polling: true }
     }
 

@@ -1,10 +1,13 @@
 //! Client configuration, with the Java client's config names.
 
+pub(crate) mod network;
+
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use tokio::io::DuplexStream;
 
+use self::network::NetworkConfig;
 use super::cluster::OutagePolicy;
 use super::known_configs::is_known_config;
 use super::origin::Origin;
@@ -139,17 +142,22 @@ impl ClientConfig {
             .or_else(|| properties.get("bootstrap.servers"))
             .ok_or_else(|| ClientError::Config("no bootstrap server is specified".into()))?;
         let mut config = ClientConfig::new(parse_bootstrap(list)?).impatient();
+
         // An AWS token is signed for the region in the servers' names.
         let mut with_servers = properties.clone();
         with_servers.set("bootstrap.servers", config.bootstrap.join(","));
         config.security = Security::from_properties(&with_servers)?;
         config.guard = Guard::from_properties(properties)?;
-        config.guard.route = route(properties)?;
-        config.guard.has_setup_timeout = properties.get("socket.connection.setup.timeout.ms").is_some();
-        config.guard.outage_policy = OutagePolicy::from_properties(properties);
+        *config.network_mut() = NetworkConfig {
+            route: route(properties)?,
+            has_setup_timeout: properties.get("socket.connection.setup.timeout.ms").is_some(),
+            outage_policy: OutagePolicy::from_properties(properties),
+            ..NetworkConfig::default()
+        };
         if let Some(id) = properties.get("client.id").filter(|id| !id.is_empty()) {
             config.client_id = id.to_owned();
         }
+
         let take = |key, slot: &mut Duration| -> Result<()> {
             *slot = properties.millis(key)?.unwrap_or(*slot);
             Ok(())
@@ -163,28 +171,42 @@ impl ClientConfig {
         Ok(config)
     }
 
+    /// Returns how the client reaches the cluster.
+    ///
+    /// Programs build a `ClientConfig` with a struct literal, so a new field would break them. The guard is the only
+    /// field with private contents, and so it carries this one. Replacing the guard therefore resets it.
+    pub(crate) const fn network(&self) -> &NetworkConfig {
+        &self.guard.network
+    }
+
+    pub(crate) const fn network_mut(&mut self) -> &mut NetworkConfig {
+        &mut self.guard.network
+    }
+
     /// Returns the way to the cluster's addresses.
     #[doc(hidden)]
     pub const fn route(&self) -> &Route {
-        &self.guard.route
+        &self.network().route
     }
 
     /// Returns the limits for opening a socket. A command gives up early, unless the user has set a limit.
     pub(crate) fn socket_timeouts(&self, response_timeout: Option<Duration>) -> Timeouts {
-        let early = response_timeout.filter(|_| !self.guard.has_setup_timeout);
-        let step = early.map_or(self.connect_timeout, |timeout| timeout.min(self.connect_timeout));
+        let step = match response_timeout {
+            Some(timeout) if !self.network().has_setup_timeout => timeout.min(self.connect_timeout),
+            _ => self.connect_timeout,
+        };
         Timeouts { lookup: self.connect_timeout, step }
     }
 
     /// Returns whether requests are retried through an outage until the API timeout. An impatient client never does.
     pub(crate) fn retries_outages(&self) -> bool {
-        self.guard.outage_policy != OutagePolicy::Fail && self.patience.is_none()
+        self.network().outage_policy != OutagePolicy::Fail && self.patience.is_none()
     }
 
     /// Starts to track the cluster ID of the bootstrap servers, unless the config already does.
     pub(crate) fn with_origin(mut self) -> ClientConfig {
-        if self.guard.origin.as_ref().is_none_or(|origin| origin.bootstrap() != self.bootstrap) {
-            self.guard.origin = Some(Arc::new(Origin::new(self.bootstrap.clone())));
+        if self.network().origin.as_ref().is_none_or(|origin| origin.bootstrap() != self.bootstrap) {
+            self.network_mut().origin = Some(Arc::new(Origin::new(self.bootstrap.clone())));
         }
         self
     }
@@ -209,7 +231,7 @@ impl ClientConfig {
     #[doc(hidden)]
     #[must_use]
     pub fn watching_progress(mut self) -> ClientConfig {
-        self.guard.watches_progress = true;
+        self.network_mut().watches_progress = true;
         self
     }
 

@@ -23,6 +23,7 @@ use self::frames::UnexpectedTls;
 pub use self::steps::{SetupStep, SetupSteps};
 pub use self::versions::BrokerVersions;
 use self::versions::max_version_with_topic_names;
+use super::config::network::NetworkConfig;
 use super::security::{Carrier, TlsFailure};
 use super::unresponsive::Probed;
 use super::{BoxFuture, ClientConfig, ClientError, Guard, Result, capabilities};
@@ -79,6 +80,7 @@ struct Shared {
     client_id: String,
     request_timeout: Duration,
     guard: Guard,
+    network: NetworkConfig,
     /// The time at which the client must re-authenticate (KIP-368).
     expires: OnceLock<Instant>,
     /// The config for probing the broker when a response is late. `None` disables probing.
@@ -317,7 +319,7 @@ impl Connection {
         let key = request.api_key();
         self.decode(key, frame?, response)?;
         super::old_formats::convert(request, response);
-        if let (ApiKey::Metadata | ApiKey::DescribeCluster, Some(origin)) = (key, &self.shared.guard.origin) {
+        if let (ApiKey::Metadata | ApiKey::DescribeCluster, Some(origin)) = (key, &self.shared.network.origin) {
             origin.learn(self.address(), response);
         }
         self.shared.guard.redact(request, response);
@@ -391,7 +393,7 @@ impl Connection {
                 let reads_before = partial_reads();
                 match tokio::time::timeout(timeout, &mut response).await {
                     // On a slow link, every retry of a large response would time out too.
-                    Err(_) if self.shared.guard.watches_progress && partial_reads() != reads_before => {}
+                    Err(_) if self.shared.network.watches_progress && partial_reads() != reads_before => {}
                     outcome => break outcome,
                 }
             };

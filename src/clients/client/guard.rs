@@ -9,11 +9,10 @@ use std::any::Any;
 use std::sync::Arc;
 
 use self::data_loss::possible_losses;
-use super::origin::Origin;
+use super::config::network::NetworkConfig;
 use super::{ClientError, Properties, Result};
 use logbus_grants::{Grants, Privilege, Resource, glob_matches};
 use logbus_model::ErrorCode;
-use logbus_route::Route;
 use logbus_wire::api::ApiKey;
 use logbus_wire::messages as m;
 use logbus_wire::schema::Request;
@@ -62,12 +61,8 @@ pub struct Guard {
     grants: Option<Arc<Grants>>,
     /// The text that is shown before the first change.
     notice: Option<String>,
-    // These belong to `ClientConfig`, which has their accessors. It is released and can take no new field.
-    pub(crate) route: Route,
-    pub(crate) origin: Option<Arc<Origin>>,
-    pub(crate) has_setup_timeout: bool,
-    pub(crate) watches_progress: bool,
-    pub(crate) outage_policy: crate::cluster::OutagePolicy,
+    /// Carried for `ClientConfig::network`, which explains why. The guard never reads it.
+    pub(crate) network: NetworkConfig,
 }
 
 impl Guard {
@@ -87,7 +82,7 @@ impl Guard {
     /// [`ClientError::Config`] for an invalid value.
     pub fn from_properties(properties: &Properties) -> Result<Guard> {
         let read_only = properties.flag(Guard::READ_ONLY)?.unwrap_or(false);
-        let refusal = properties.get(Guard::REFUSAL).filter(|_| !read_only).map(str::to_owned);
+        let refusal = if read_only { None } else { properties.get(Guard::REFUSAL).map(str::to_owned) };
         Ok(Guard {
             profile: properties.get(Guard::PROFILE).unwrap_or_default().to_owned(),
             read_only: read_only || refusal.is_some(),
@@ -120,7 +115,9 @@ impl Guard {
     }
 
     fn give_notice(&self) {
-        self.notice.as_deref().into_iter().for_each(crate::warning::notify_once);
+        if let Some(notice) = &self.notice {
+            crate::warning::notify_once(notice);
+        }
     }
 
     /// Returns whether every change is refused.
@@ -178,25 +175,36 @@ impl Guard {
 
     pub(crate) fn check_request(&self, key: ApiKey, request: &dyn Any) -> Result<()> {
         self.check_grants(key, request)?;
+
         if self.read_only && may_create_topics(request) {
             return Err(self.read_only_error("creating a topic"));
-        } else if !is_validate_only(request) {
+        }
+        if !is_validate_only(request) {
             self.check_key(key)?;
         }
-        if self.protected.is_empty() {
-            return Ok(());
-        }
-        let found = possible_losses(request).into_iter().find_map(|loss| {
-            let glob = loss.name.map_or(self.protected.first().map(String::as_str), |name| self.matching_glob(name))?;
-            Some(match (loss.name, loss.cause) {
-                (Some(name), None) => format!("{} {name} is protected by {glob}", loss.kind),
-                (Some(name), Some(by)) => {
-                    format!("{} {name} is protected by {glob}, and {by} can cause data loss", loss.kind)
+
+        self.check_data_loss(request)
+    }
+
+    /// Returns an error if the request can lose the data of a protected name.
+    fn check_data_loss(&self, request: &dyn Any) -> Result<()> {
+        let Some(first_glob) = self.protected.first() else { return Ok(()) };
+
+        for loss in possible_losses(request) {
+            let what = if let Some(name) = loss.name {
+                let Some(glob) = self.matching_glob(name) else { continue };
+                let protected = format!("{} {name} is protected by {glob}", loss.kind);
+                match loss.cause {
+                    Some(cause) => format!("{protected}, and {cause} can cause data loss"),
+                    None => protected,
                 }
-                (None, by) => format!("{glob} protects topics, and {} can cause data loss", by.unwrap_or("it")),
-            })
-        });
-        found.map_or(Ok(()), |what| Err(ClientError::Guarded { profile: self.profile.clone(), what }))
+            } else {
+                // The request names no resource, so it can affect any.
+                format!("{first_glob} protects topics, and {} can cause data loss", loss.cause.unwrap_or("it"))
+            };
+            return Err(ClientError::Guarded { profile: self.profile.clone(), what });
+        }
+        Ok(())
     }
 
     /// Like [`Guard::check`], for a connection that sends `key` without going through this client.
@@ -245,7 +253,6 @@ impl Guard {
 }
 
 /// Checks a privilege, and reports a denial as a broker would. `subject` says what cannot be done.
-#[doc(hidden)]
 pub fn check_grant(grants: &Grants, (privilege, resource): (Privilege, Resource<'_>), subject: &str) -> Result<()> {
     grants
         .check(privilege, resource)
@@ -281,7 +288,6 @@ fn protected_globs(list: &str) -> Vec<String> {
 }
 
 /// Returns the start of a glob such as `keep[0-9]` or `keep{a,b}`, up to the syntax that logbus does not support.
-#[doc(hidden)]
 pub fn before_unsupported_syntax(glob: &str) -> Option<&str> {
     let start = glob.split_once(['[', '{'])?.0.trim().trim_start_matches(['"', '\'']);
     (!start.is_empty()).then_some(start)

@@ -58,8 +58,6 @@ pub use connection::{BrokerVersions, Connection, api_versions_request};
 pub use consumer::{Consumer, ConsumerConfig, GroupProtocol, PartitionRecords, Rebalance, StartAt};
 pub use error::{ClientError, Result};
 pub use guard::Guard;
-#[doc(hidden)]
-pub use guard::before_unsupported_syntax;
 pub use logbus_grants::glob_matches;
 pub use metadata::{Broker, Metadata, Partition, Topic, Topics};
 #[doc(hidden)]
@@ -91,7 +89,7 @@ pub use {
         FetchOptions, FetchOutcome, FetchPosition, Fetched, LastRecords, LastRecordsStart, PartitionFetch,
         PositionCheck, Validation,
     },
-    guard::check_grant,
+    guard::{before_unsupported_syntax, check_grant},
     known_configs::{is_known_config, may_be_part_of_value},
     read_error::{READ_HINT, fetch_error, is_leader_missing, is_unreadable_log, lookup_error},
     secret::Secret,

@@ -155,7 +155,7 @@ impl Origin {
         let source = self.known().as_ref().map(|known| known.source.clone()).filter(|_| !is_bootstrap);
         let Some(source) = source else { return Ok(()) };
         let mut unchecked = config.clone();
-        unchecked.guard.origin = None;
+        unchecked.network_mut().origin = None;
         let is_same = match Connection::open(&source, &unchecked).await {
             Ok(first) if first.version_of::<MetadataRequest>().is_ok() => {
                 topic_ids::are_same_cluster(&first, connection).await?

@@ -210,10 +210,10 @@ fn probe(
     needs_controller: bool,
 ) -> Pin<Box<dyn Future<Output = ProbeResult> + Send>> {
     // The address has been checked, and the probe may not be authenticated.
-    config.guard.origin = None;
+    config.network_mut().origin = None;
     // The timeout applies to each step, because all of them together take many round trips.
     config.patience = Some(timeout);
-    config.guard.has_setup_timeout = false;
+    config.network_mut().has_setup_timeout = false;
     config.request_timeout = timeout;
     if !needs_controller {
         // ApiVersions needs no authentication.

@@ -171,7 +171,7 @@ impl Cluster {
     pub(super) async fn broker(&self, id: i32) -> Result<Connection> {
         let known = |view: &MetadataCache| view.brokers.get(&id).map(Broker::address);
         let mut address = known(&self.inner.cache.lock());
-        let origin = self.inner.config.guard.origin.as_ref();
+        let origin = self.inner.config.network().origin.as_ref();
         if address.as_ref().is_none_or(|address| origin.is_some_and(|origin| origin.needs_cluster_id(address))) {
             self.fetch_metadata_from(&self.any().await?, Topics::None).await?;
             address = known(&self.inner.cache.lock()).or(address);

@@ -117,7 +117,7 @@ impl Cluster {
     pub(crate) fn warn_of_retries(&self, cause: &ClientError) {
         static HAS_WARNED: AtomicBool = AtomicBool::new(false);
         let config = self.config();
-        if config.guard.outage_policy == OutagePolicy::Retry && !HAS_WARNED.swap(true, Ordering::Relaxed) {
+        if config.network().outage_policy == OutagePolicy::Retry && !HAS_WARNED.swap(true, Ordering::Relaxed) {
             warn_once(&format!("{cause}; waiting for up to {}", humantime::format_duration(config.api_timeout)));
         }
     }

@@ -42,7 +42,7 @@ impl Cluster {
     /// Fails if the user has mapped the address of broker `id` to another broker, for example by swapping two ports.
     pub(super) async fn check_mapping(&self, id: i32, connection: Connection) -> Result<Connection> {
         let config = &self.inner.config;
-        let cluster_id = config.guard.origin.as_ref().and_then(|origin| origin.cluster_id());
+        let cluster_id = config.network().origin.as_ref().and_then(|origin| origin.cluster_id());
         if connection.accepts_mapping(id, cluster_id).await? {
             return Ok(connection);
         }

@@ -52,7 +52,7 @@ impl Connection {
             let opened = Connection::establish(address, config, steps).await;
             steps.stop();
             let connection = Connection { setup_time: steps.total_time(), ..opened? };
-            if let Some(origin) = config.guard.origin.as_ref().filter(|_| config.in_process.is_none()) {
+            if let Some(origin) = config.network().origin.as_ref().filter(|_| config.in_process.is_none()) {
                 origin.check(&connection, config).await?;
             }
             Ok(connection)
@@ -90,6 +90,7 @@ impl Connection {
             client_id: config.client_id.clone(),
             request_timeout: config.request_timeout,
             guard: config.guard.clone(),
+            network: config.network().clone(),
             expires: OnceLock::new(),
             probe_config: config.patience.map(|_| Box::new(config.clone())),
             last_probe: tokio::sync::Mutex::default(),
@@ -208,7 +209,7 @@ async fn open_socket(address: &str, config: &ClientConfig, steps: &mut SetupStep
     let opened = route.connect_in_steps(address, timeouts, &mut || steps.start(SetupStep::Tcp)).await;
     let stream =
         opened.map_err(|error| ClientError::Unreachable { tried: vec![(address.to_owned(), error.reason)] })?;
-    if config.guard.watches_progress {
+    if config.network().watches_progress {
         stream.fail_fast();
     }
     Ok(stream)

@@ -75,23 +75,25 @@ pub(super) fn possible_losses(request: &dyn Any) -> Vec<Loss<'_>> {
     }
     if let Some(r) = request.downcast_ref::<m::incremental_alter_configs::IncrementalAlterConfigsRequest>() {
         let losses = r.resources.iter().map(|resource| {
-            let mut configs = resource.configs.iter();
-            let by = configs.find(|c| can_lose(&c.name, c.value.as_deref().filter(|_| c.config_operation == SET)))?;
-            resource_loss(resource.resource_type, &resource.resource_name, &by.name)
+            let cause = resource.configs.iter().find(|config| {
+                let new_value = if config.config_operation == SET { config.value.as_deref() } else { None };
+                can_lose(&config.name, new_value)
+            })?;
+            resource_loss(resource.resource_type, &resource.resource_name, &cause.name)
         });
         return losses.flatten().collect();
     }
     if let Some(r) = request.downcast_ref::<m::alter_configs::AlterConfigsRequest>() {
         // AlterConfigs resets omitted configs to their defaults.
-        let by = "replacing all configs";
-        return r.resources.iter().filter_map(|r| resource_loss(r.resource_type, &r.resource_name, by)).collect();
+        let cause = "replacing all configs";
+        return r.resources.iter().filter_map(|r| resource_loss(r.resource_type, &r.resource_name, cause)).collect();
     }
     if let Some(r) = request.downcast_ref::<m::elect_leaders::ElectLeadersRequest>()
         && r.election_type == UNCLEAN
     {
-        let by = Some("an unclean leader election");
-        let Some(topics) = &r.topic_partitions else { return vec![Loss { kind: "topic", name: None, cause: by }] };
-        return topics.iter().map(|t| Loss { kind: "topic", name: Some(&t.topic), cause: by }).collect();
+        let cause = Some("an unclean leader election");
+        let Some(topics) = &r.topic_partitions else { return vec![Loss { kind: "topic", name: None, cause }] };
+        return topics.iter().map(|t| Loss { kind: "topic", name: Some(&t.topic), cause }).collect();
     }
     Vec::new()
 }
@@ -106,11 +108,11 @@ fn can_lose(name: &str, value: Option<&str>) -> bool {
     DESTRUCTIVE_CONFIGS.contains(&name) && !is_safe
 }
 
-fn resource_loss<'a>(kind: i8, name: &'a str, by: &'a str) -> Option<Loss<'a>> {
+fn resource_loss<'a>(kind: i8, name: &'a str, cause: &'a str) -> Option<Loss<'a>> {
     let name = match kind {
         TOPIC => Some(name),
         BROKER => None,
         _ => return None,
     };
-    Some(Loss { kind: "topic", name, cause: Some(by) })
+    Some(Loss { kind: "topic", name, cause: Some(cause) })
 }

@@ -44,8 +44,8 @@ fn of_read(request: &dyn Any) -> Option<Needs<'_>> {
         _r: m::describe_log_dirs::DescribeLogDirsRequest => Vec::new(),
         _r: m::list_groups::ListGroupsRequest => Vec::new(),
         r: m::metadata::MetadataRequest => {
-            let created = r.topics.iter().flatten().filter(|_| r.allow_auto_topic_creation);
-            topics(Produce, created.filter_map(|t| t.name.as_ref()))
+            let named = r.topics.iter().flatten().filter_map(|t| t.name.as_ref());
+            if r.allow_auto_topic_creation { topics(Produce, named) } else { Vec::new() }
         },
         r: m::list_partition_reassignments::ListPartitionReassignmentsRequest => {
             topics(See, r.topics.iter().flatten().map(|t| &t.name))
@@ -77,7 +77,7 @@ fn of_read(request: &dyn Any) -> Option<Needs<'_>> {
     }))
 }
 
-/// Returns the least that any use of a request needs. An action may require more.
+/// Returns the minimum that any use of a request needs. An action may require more.
 fn of_change(request: &dyn Any) -> Option<Needs<'_>> {
     Some(by_type!(request.downcast_ref {
         r: m::produce::ProduceRequest => topics(Produce, r.topic_data.iter().map(|t| &t.name)),
@@ -126,7 +126,7 @@ fn of_change(request: &dyn Any) -> Option<Needs<'_>> {
     }))
 }
 
-/// Whoever sees a resource may preview a change to it.
+/// A caller who sees a resource may preview a change to it.
 const fn unless_validated(validate_only: bool) -> Privilege {
     if validate_only { See } else { Change(Operator) }
 }
