@@ -6,10 +6,10 @@ use crate::cause::family;
 use crate::problem::Problem;
 use logbus_connect::{State as ConnectorState, connector_id};
 use logbus_findings::connectors::health::Outage;
-use logbus_findings::{CheckId, Finding, Impact, Kind, Severity, Subject};
+use logbus_findings::{Check, CheckId, Finding, Impact, Kind, Severity, Subject};
 use logbus_lag::{Condition, Status};
 use logbus_model::{OFFSETS_TOPIC, partition_for_coordinator};
-use logbus_ops::health::{Check, Level};
+use logbus_ops::health::Level;
 use logbus_watch::ClusterSnapshot;
 use logbus_watch::findings::unavailable_offsets_partitions;
 use logbus_watch::partition::{State, Trust};
@@ -246,7 +246,7 @@ impl<'a> Evidence<'a> {
     }
 
     fn check(&self, id: CheckId) -> Option<&Check> {
-        self.checks.iter().find(|check| check.id() == Some(id))
+        self.checks.iter().find(|check| check.id == id)
     }
 
     fn was_measured(&self, id: CheckId) -> bool {

@@ -13,9 +13,8 @@ use crate::outbox::{Failure, MAX_QUEUED, Message, Notice, Outbox};
 use crate::problem::Problem;
 use crate::tracker::{Alert, Observation, Reading, Tracker};
 use crate::{Mute, Route};
-use logbus_findings::{Finding, FindingId, Kind, Subject};
+use logbus_findings::{Check, Finding, FindingId, Kind, Subject};
 use logbus_model::SortRows as _;
-use logbus_ops::health::Check;
 use logbus_watch::ClusterSnapshot;
 
 const VERSION: u32 = 1;

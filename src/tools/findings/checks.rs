@@ -3,61 +3,8 @@
 
 use crate::reading::Reading;
 use crate::survey::Survey;
-use crate::{Finding, Severity};
-use logbus_ops::health::{Check, CheckId, Facts, Inspection, Level};
-
-/// The checks that pass only if no topic is hidden.
-const PARTITION_CHECKS: [CheckId; 6] = [
-    CheckId::Offline,
-    CheckId::UnderReplicated,
-    CheckId::UnderMinIsr,
-    CheckId::LeaderImbalance,
-    CheckId::HeldBack,
-    CheckId::IsrChanges,
-];
-
-/// What a survey could not see. A problem that it has seen is real, but seeing none then proves nothing.
-#[derive(Debug, Default)]
-pub(crate) struct Coverage {
-    has_silent_nodes: bool,
-    has_hidden_topics: bool,
-    /// Older clusters reveal a broker that is down only through the replica lists.
-    lists_fenced_brokers: bool,
-    /// The description of what ACLs hide.
-    hidden: Option<String>,
-}
-
-impl Coverage {
-    pub(crate) fn of(facts: &Facts) -> Coverage {
-        Coverage { has_silent_nodes: !facts.evidence.is_complete(), ..Coverage::default() }
-    }
-
-    pub(crate) fn of_inspection(inspection: &Inspection) -> Coverage {
-        let Inspection { facts, visibility, lists_fenced_brokers, .. } = inspection;
-        let mut hidden = visibility.gap();
-        if hidden.is_none() && facts.under_min_isr.is_none() && facts.evidence.is_complete() {
-            hidden = Some("the view is partial: the configs of some topics cannot be read".to_owned());
-        }
-        Coverage {
-            has_hidden_topics: !visibility.all_topics,
-            lists_fenced_brokers: *lists_fenced_brokers,
-            hidden,
-            ..Coverage::of(facts)
-        }
-    }
-
-    /// Makes a check unknown that passes only for what the survey has seen.
-    fn qualify(&self, id: CheckId, check: &mut Check) {
-        let needs_topics = PARTITION_CHECKS.contains(&id) || id == CheckId::FencedBrokers && !self.lists_fenced_brokers;
-        if self.has_silent_nodes {
-            check.mark_incomplete();
-        } else if needs_topics && self.has_hidden_topics {
-            check.level = Level::Unknown;
-            check.value = None;
-            "ok for the visible topics".clone_into(&mut check.detail);
-        }
-    }
-}
+use crate::{Check, CheckId, Finding, Severity};
+use logbus_ops::health::Level;
 
 /// Returns a check for each reading of the survey. `findings` are those of the whole snapshot.
 pub(crate) fn derive(survey: &Survey, findings: &[Finding]) -> Vec<Check> {
@@ -65,7 +12,7 @@ pub(crate) fn derive(survey: &Survey, findings: &[Finding]) -> Vec<Check> {
     for reading in &survey.readings {
         let mut check = check(reading, findings.iter().chain(&survey.withheld));
         if check.level == Level::Ok {
-            survey.coverage.qualify(reading.check, &mut check);
+            survey.coverage.qualify(&mut check);
         }
         checks.push(check);
     }
@@ -75,10 +22,10 @@ pub(crate) fn derive(survey: &Survey, findings: &[Finding]) -> Vec<Check> {
 }
 
 fn check<'a>(reading: &Reading, findings: impl Iterator<Item = &'a Finding>) -> Check {
-    let Reading { check, value, limit, unit, .. } = *reading;
+    let Reading { check: id, value, limit, unit, .. } = *reading;
     let causes = findings.filter_map(|finding| Some((severity_in(reading, finding)?, finding)));
     let detail = reading.detail.clone();
-    let mut check = Check { check: check.title(), level: Level::Unknown, value, limit, unit, detail, next: None };
+    let mut check = Check { id, level: Level::Unknown, value, limit, unit, detail, next: None };
 
     if let Some((severity, worst)) = causes.min_by_key(|(severity, _)| *severity) {
         check.level = severity.level();
@@ -109,7 +56,7 @@ fn severity_in(reading: &Reading, finding: &Finding) -> Option<Severity> {
 
 /// Returns what ACLs hid from the checks, if anything. The cluster must not be called healthy then.
 pub fn hidden(checks: &[Check]) -> Option<&str> {
-    checks.iter().find(|check| check.id() == Some(CheckId::Hidden)).map(|check| check.detail.as_str())
+    checks.iter().find(|check| check.id == CheckId::Hidden).map(|check| check.detail.as_str())
 }
 
 #[cfg(test)]

@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 
 use crate::notices::{Notice, Notices, counting};
-use crate::{Finding, Kind, Severity, Subject};
+use crate::{Check, CheckId, Finding, Kind, Severity, Subject};
 use logbus_model::{SuggestedCommand, format};
-use logbus_ops::health::{Check, CheckId, Level};
+use logbus_ops::health::Level;
 
 /// Returns one finding for each partition with a corrupt replica.
 pub(crate) fn evaluate(notices: &Notices) -> Vec<Finding> {

@@ -4,11 +4,11 @@ use crate::group_lag::{self, RecordLimits};
 use crate::rewinds::Rewind;
 use crate::snapshot::{ConnectFacts, Snapshot, TierFacts};
 use crate::survey::Survey;
-use crate::{Finding, Kind, Severity, Subject};
+use crate::{Check, CheckId, Finding, Kind, Severity, Subject};
 use crate::{checks, cluster, connectors, group, notices, remote_metadata, uploads};
 use logbus_connect::ConnectorRef;
 use logbus_model::SortRows as _;
-use logbus_ops::health::{Check, CheckId, Level};
+use logbus_ops::health::Level;
 
 /// The result of [`Snapshot::evaluate`].
 #[derive(Debug)]
@@ -134,7 +134,7 @@ fn count_rewinds(checks: &mut Vec<Check>, findings: &[Finding]) {
 
     let id = CheckId::LostRecords;
     let lost = findings.iter().filter(|finding| finding.id.kind == Kind::RecordsLost).count();
-    checks.retain(|check| check.id() != Some(id));
+    checks.retain(|check| check.id != id);
     let check = notices::counting(id, Level::Fail, lost + rewound.len(), first.cause.clone(), first.next.clone());
     checks.insert(0, check);
 }
@@ -162,6 +162,6 @@ mod tests {
         let Evaluation { findings, checks } = snapshot.evaluate();
         assert_eq!(findings, [rewind.finding()]);
         let [check] = &checks[..] else { panic!("{checks:?}") };
-        assert_eq!((check.id(), check.level, check.value), (Some(CheckId::LostRecords), Level::Fail, Some(1.0)));
+        assert_eq!((check.id, check.level, check.value), (CheckId::LostRecords, Level::Fail, Some(1.0)));
     }
 }

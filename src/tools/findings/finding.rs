@@ -9,8 +9,8 @@ use crate::notices::{LostRecords, SetAsideRecords};
 use crate::remote_metadata::MissingMetadata;
 use crate::rewinds::Rewind;
 use crate::uploads::UploadBacklog;
-use crate::{FindingId, Kind, Subject};
-use logbus_ops::health::{CheckId, Level, Unit};
+use crate::{CheckId, FindingId, Kind, Subject};
+use logbus_ops::health::{Level, Unit};
 
 /// The severity of a finding, worst first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]

@@ -5,10 +5,10 @@ use serde::Serialize;
 use crate::cluster::count;
 use crate::group_lag::TopicVerdict;
 use crate::group_loss;
-use crate::{Evidence, Finding, Kind, Severity, Subject};
+use crate::{Check, CheckId, Evidence, Finding, Kind, Severity, Subject};
 use logbus_lag::{Age, AgeSource, Assessment, Expectation, Policy, Role, Status, Supervision};
 use logbus_model::{SuggestedCommand, format};
-use logbus_ops::health::{Check, CheckId, Level, Unit};
+use logbus_ops::health::{Level, Unit};
 use logbus_ops::lag::{AssessedLag, Verdict, gap_hint};
 
 pub use logbus_lag::Condition;
@@ -433,7 +433,7 @@ pub fn check(groups: &[GroupVerdict], is_complete: bool) -> Check {
     };
     let parts = [Some(summary).filter(|summary| !summary.is_empty()), undecided(groups), left_out(groups)];
     let detail = Vec::from_iter(parts.into_iter().flatten()).join("; ");
-    Check { check: CheckId::Groups.title(), level, value, limit: 0.0, unit: Unit::Count, detail, next }
+    Check { id: CheckId::Groups, level, value, limit: 0.0, unit: Unit::Count, detail, next }
 }
 
 /// Describes the groups whose status is unknown.
@@ -475,9 +475,13 @@ fn empty_services<'a>(groups: impl Iterator<Item = (&'a str, bool)>, policy: &Po
 
 /// Makes the check of the groups warn of absent services, unless it has a problem already.
 pub(crate) fn warn_of(check: &mut Check, absent: &[Finding]) {
-    if let Some(first) = absent.first().filter(|_| check.id() == Some(CheckId::Groups) && check.level > Level::Warn) {
-        (check.level, check.value) = (Level::Warn, Some(absent.len() as f64));
-        (check.detail, check.next) = (first.cause.clone(), Some(first.next.clone()));
+    let Some(first) = absent.first() else { return };
+
+    if check.id == CheckId::Groups && check.level > Level::Warn {
+        check.level = Level::Warn;
+        check.value = Some(absent.len() as f64);
+        check.detail.clone_from(&first.cause);
+        check.next = Some(first.next.clone());
     }
 }
 

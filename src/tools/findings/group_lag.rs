@@ -5,12 +5,13 @@
 use std::collections::BTreeMap;
 
 use crate::cluster::count;
+use crate::coverage::qualify_lag;
 use crate::group::{self, PartitionState};
 use crate::survey::Survey;
-use crate::{Evidence, Finding, GroupVerdict, Kind, Severity, Subject};
+use crate::{Check, CheckId, Evidence, Finding, GroupVerdict, Kind, Severity, Subject};
 use logbus_lag::{Assessment, Condition, Policy, Status};
 use logbus_model::{SortRows as _, SuggestedCommand};
-use logbus_ops::health::{Check, CheckId, GroupLag, Level, Limits, Unit};
+use logbus_ops::health::{GroupLag, Level, Limits, Unit};
 
 /// The lags that the limits in records apply to.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -108,8 +109,10 @@ impl RecordLimits<'_> {
     /// Returns the check of the lags in records, and a finding for each group that fails only this check.
     pub fn evaluate(&self, survey: &Survey, groups: &[GroupVerdict]) -> (Check, Vec<Finding>) {
         let Some(measured) = &survey.lags else { return (lag_check(None, self.limits), Vec::new()) };
-        let (check, findings) = self.compare(measured, groups);
-        (survey.lag_coverage.qualify(check), findings)
+
+        let (mut check, findings) = self.compare(measured, groups);
+        qualify_lag(&mut check, &survey.lag_coverage);
+        (check, findings)
     }
 
     fn compare(&self, measured: &[GroupLag], groups: &[GroupVerdict]) -> (Check, Vec<Finding>) {
@@ -188,7 +191,7 @@ pub(crate) fn lag_check(lags: Option<&[GroupLag]>, limits: &Limits) -> Check {
 pub fn checks(groups: &[GroupVerdict], is_complete: bool) -> impl Iterator<Item = Check> + use<> {
     let rebalancing = Vec::from_iter(groups.iter().filter(|group| group.condition == Condition::Rebalancing));
     let loops = rebalancing.first().map(|first| Check {
-        check: CheckId::RebalanceLoops.title(),
+        id: CheckId::RebalanceLoops,
         level: Level::Warn,
         value: Some(rebalancing.len() as f64),
         limit: 0.0,

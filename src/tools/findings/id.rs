@@ -1,10 +1,8 @@
-//! The stable IDs of findings. Alerts and scripts match on these names, so a released name never changes.
+//! The stable IDs of findings and health checks. Alerts and scripts match on these names, so a released name never changes.
 
 use std::fmt;
 
 use serde::{Serialize, Serializer};
-
-use logbus_ops::health::CheckId;
 
 macro_rules! kinds {
     ($($(#[$doc:meta])* $variant:ident = $name:literal $(in $check:ident)?,)*) => {
@@ -150,6 +148,69 @@ kinds! {
     RemoteDeletionOverdue = "remote-deletion-overdue" in RemoteDeletions,
     /// Remote segments belong to no log, and nothing orders their deletion.
     RemoteSegmentsOrphaned = "remote-segments-orphaned" in OrphanedSegments,
+}
+
+macro_rules! check_ids {
+    ($($variant:ident = $title:literal,)*) => {
+        /// The ID of a health check.
+        #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+        #[serde(rename_all = "kebab-case")]
+        pub enum CheckId {
+            $(#[doc = $title] $variant,)*
+        }
+
+        impl CheckId {
+            /// Returns the name in tables, JSON and metrics.
+            pub const fn title(self) -> &'static str {
+                match self {
+                    $(CheckId::$variant => $title,)*
+                }
+            }
+        }
+    };
+}
+
+check_ids! {
+    Controller = "missing active controller",
+    UnreachableBrokers = "brokers that do not answer",
+    FencedBrokers = "fenced brokers",
+    Offline = "offline partitions",
+    UncleanRecovery = "partitions waiting for a replica",
+    PowerCutProtection = "partitions at risk in a power cut",
+    UnderReplicated = "under-replicated partitions",
+    UnderMinIsr = "partitions under min ISR",
+    Reassignments = "partitions being moved",
+    StoppedPlan = "moves that nothing will start",
+    LeftoverThrottle = "brokers with a leftover throttle",
+    LeaderImbalance = "leader imbalance",
+    SingleRack = "partitions in one rack",
+    FewerReplicas = "partitions with fewer replicas",
+    Quorum = "quorum voters not following",
+    OfflineDirs = "offline log directories",
+    LostRecords = "partitions with lost records",
+    SetAside = "records set aside",
+    CorruptSegments = "partitions with corrupt segments",
+    Uncleanable = "replicas not compacted",
+    Tombstones = "compacted partitions missing a replica",
+    Disk = "disk",
+    Uploads = "delayed uploads",
+    RemoteMetadata = "partitions missing remote metadata",
+    SharedBucket = "brokers with another bucket",
+    UnreachableBucket = "brokers that cannot reach the bucket",
+    RemoteSegments = "partitions with unreadable objects",
+    RemoteDeletions = "overdue remote deletions",
+    OrphanedSegments = "orphaned remote partitions",
+    Lag = "consumer lag",
+    Groups = "groups not keeping up",
+    RebalanceLoops = "groups in a rebalance loop",
+    HeldBack = "partitions held back",
+    Latency = "request p99",
+    IsrChanges = "ISR changes",
+    Network = "network",
+    Certificates = "certificates to replace",
+    Coordinators = "unavailable coordinators",
+    Connectors = "failed connectors",
+    Hidden = "hidden by ACLs",
 }
 
 impl Kind {

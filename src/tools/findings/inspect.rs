@@ -137,10 +137,11 @@ impl Sample {
         let Evaluation { findings, checks } = snapshot.evaluate();
 
         let unknown = checks.iter().filter(|check| check.level == Level::Unknown);
-        let unknown = unknown.filter_map(|c| Some(Unknown { check: c.id()?, reason: c.detail.clone() })).collect();
+        let unknown = unknown.map(|check| Unknown { check: check.id, reason: check.detail.clone() }).collect();
+        let advises_unclean_election = snapshot.survey.as_ref().is_some_and(|survey| survey.advises_unclean_election);
         let groups = if snapshot.groups.unchecked.is_none() { snapshot.groups.verdicts } else { Vec::new() };
         let doubts = groups.iter().filter_map(GroupVerdict::doubt).chain(snapshot.groups.service_doubts).collect();
-        Report { findings, unknown, checks, groups, doubts, facts, connect_errors }
+        Report { findings, unknown, checks, groups, doubts, facts, connect_errors, advises_unclean_election }
     }
 }
 

@@ -21,11 +21,13 @@
 //! | [`rewinds`] | End offsets that went backward |
 //! | [`survey`] | The costly facts, such as latency and transactions |
 
+mod check;
 pub mod checks;
 pub mod cluster;
 pub mod compat;
 pub mod connectors;
 pub mod corrupt_segments;
+mod coverage;
 mod evaluation;
 pub mod explanation;
 mod finding;
@@ -46,12 +48,12 @@ pub mod survey;
 pub mod uploads;
 pub mod wait;
 
+pub use check::Check;
 pub use evaluation::Evaluation;
 pub use finding::{Evidence, Finding, Impact, Outage, Severity};
 pub use group::{Condition, GroupVerdict};
-pub use id::{FindingId, Kind, Subject};
+pub use id::{CheckId, FindingId, Kind, Subject};
 pub use inspect::{GROUP_SAMPLE, Groups, Options, Sample, expiring_backlogs, fetch_notices, inspect, take_survey};
-pub use logbus_ops::health::CheckId;
 pub use report::{Report, Unknown};
 pub use snapshot::Snapshot;
 pub use wait::HealthPoller;

@@ -7,9 +7,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 
 use crate::cluster::count;
-use crate::{Evidence, Finding, Kind, Severity, Subject};
+use crate::{Check, CheckId, Evidence, Finding, Kind, Severity, Subject};
 use logbus_model::{CollectRows, SuggestedCommand, format};
-use logbus_ops::health::{Check, CheckId, Level, Unit};
+use logbus_ops::health::{Level, Unit};
 use logbus_ops::times::rfc3339;
 
 /// The kinds of notice, as `runtime/storage/storage_notices.rs` of the broker names them. Unknown kinds are ignored.
@@ -261,15 +261,7 @@ fn set_aside_check(notices: &Notices) -> Option<Check> {
 }
 
 pub(crate) fn counting(id: CheckId, level: Level, value: usize, detail: String, next: String) -> Check {
-    Check {
-        check: id.title(),
-        level,
-        value: Some(value as f64),
-        limit: 0.0,
-        unit: Unit::Count,
-        detail,
-        next: Some(next),
-    }
+    Check { id, level, value: Some(value as f64), limit: 0.0, unit: Unit::Count, detail, next: Some(next) }
 }
 
 /// Returns the command that lists what is set aside. It runs on the broker's machine.

@@ -1,8 +1,8 @@
 //! A measured value and its limit. A rule turns it into a finding, and a check shows it.
 
-use crate::{Evidence, Finding, Kind, Severity, Subject};
+use crate::{CheckId, Evidence, Finding, Kind, Severity, Subject};
 use logbus_model::format;
-use logbus_ops::health::{CheckId, Unit};
+use logbus_ops::health::Unit;
 
 /// Maximum number of items to name in a detail. The rest are counted.
 pub(crate) const MAX_NAMED: usize = 5;

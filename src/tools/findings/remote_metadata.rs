@@ -3,9 +3,9 @@
 use serde::Serialize;
 
 use crate::cluster::count;
-use crate::{Evidence, Finding, Kind, Severity, Subject};
+use crate::{Check, CheckId, Evidence, Finding, Kind, Severity, Subject};
 use logbus_model::{SuggestedCommand, format};
-use logbus_ops::health::{Check, CheckId, Unit};
+use logbus_ops::health::Unit;
 use logbus_ops::tiering::{Gap, METADATA_TOPIC, Tiers};
 
 /// The partitions that have remote offsets without a finished segment.
@@ -65,7 +65,7 @@ pub fn evaluate(tiers: &Tiers) -> Option<Finding> {
 pub fn check(tiers: &Tiers) -> Option<Check> {
     let Finding { severity, effects, next, .. } = evaluate(tiers)?;
     Some(Check {
-        check: CheckId::RemoteMetadata.title(),
+        id: CheckId::RemoteMetadata,
         level: severity.level(),
         value: Some(gaps(tiers).count() as f64),
         limit: 0.0,

@@ -6,9 +6,9 @@ use serde::Serialize;
 
 use crate::cluster::count;
 use crate::notices::{Notice, Notices};
-use crate::{Evidence, Finding, Kind, Severity, Subject};
+use crate::{Check, CheckId, Evidence, Finding, Kind, Severity, Subject};
 use logbus_model::{CollectRows, SuggestedCommand, format};
-use logbus_ops::health::{Check, CheckId, Level, Unit};
+use logbus_ops::health::{Level, Unit};
 
 /// The kinds of finding and their checks. A notice has the name of its finding.
 const KINDS: [(Kind, CheckId); 5] = [
@@ -51,9 +51,16 @@ pub(crate) fn evaluate(notices: &Notices) -> Vec<Finding> {
 pub(crate) fn checks(notices: &Notices) -> Vec<Check> {
     let check = |(kind, id): &(Kind, CheckId)| {
         let (Finding { cause, next, .. }, value) = finding(*kind, notices)?;
-        let check = id.title();
         let value = Some(value as f64);
-        Some(Check { check, level: Level::Fail, value, limit: 0.0, unit: Unit::Count, detail: cause, next: Some(next) })
+        Some(Check {
+            id: *id,
+            level: Level::Fail,
+            value,
+            limit: 0.0,
+            unit: Unit::Count,
+            detail: cause,
+            next: Some(next),
+        })
     };
     KINDS.iter().filter_map(check).collect()
 }

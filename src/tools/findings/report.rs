@@ -2,9 +2,9 @@
 
 use serde::Serialize;
 
-use crate::{Finding, GroupVerdict, Kind};
+use crate::{Check, CheckId, Finding, GroupVerdict, Kind};
 use logbus_connect::ConnectError;
-use logbus_ops::health::{Check, CheckId, Facts, Level};
+use logbus_ops::health::{Facts, Level};
 
 /// Something that could not be checked. Having no finding about it proves nothing.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -32,6 +32,8 @@ pub struct Report {
     pub facts: Facts,
     /// The error of each Connect cluster that did not return its connectors.
     pub connect_errors: Vec<ConnectError>,
+    /// Whether the check of the offline partitions suggests an unclean election.
+    pub(crate) advises_unclean_election: bool,
 }
 
 impl Report {
@@ -42,8 +44,8 @@ impl Report {
 
     /// Returns the findings that are listed under a check. Each finding is under exactly one.
     pub fn of_check(&self, check: &Check) -> impl Iterator<Item = &Finding> {
-        let id = check.id();
-        self.findings.iter().filter(move |finding| finding.check() == id)
+        let id = check.id;
+        self.findings.iter().filter(move |finding| finding.check() == Some(id))
     }
 
     /// Returns whether a check only repeats the cause or the effects of a finding.
@@ -51,15 +53,15 @@ impl Report {
         let has = |is_cause: fn(&Finding) -> bool| self.findings.iter().any(is_cause);
         let has_outage = has(|finding| matches!(finding.id.kind, Kind::BrokerDown | Kind::NoController));
         let has_impact = has(|finding| finding.impact().is_some());
-        match check.id() {
+        match check.id {
             // That advice is in no finding.
-            Some(CheckId::Offline) if check.next.as_ref().is_some_and(|next| next.contains("--unclean")) => false,
+            CheckId::Offline if self.advises_unclean_election && check.next.is_some() => false,
             _ if self.of_check(check).next().is_some() => true,
-            Some(CheckId::Offline | CheckId::UnderReplicated | CheckId::UnderMinIsr | CheckId::Tombstones) => {
+            CheckId::Offline | CheckId::UnderReplicated | CheckId::UnderMinIsr | CheckId::Tombstones => {
                 has_impact && check.level != Level::Unknown
             }
-            Some(CheckId::Quorum | CheckId::LeaderImbalance | CheckId::IsrChanges | CheckId::Latency) => has_outage,
-            Some(CheckId::Lag | CheckId::RebalanceLoops) => {
+            CheckId::Quorum | CheckId::LeaderImbalance | CheckId::IsrChanges | CheckId::Latency => has_outage,
+            CheckId::Lag | CheckId::RebalanceLoops => {
                 check.level != Level::Unknown && has(|finding| finding.check() == Some(CheckId::Groups))
             }
             _ => false,
@@ -68,7 +70,7 @@ impl Report {
 
     /// Returns a check, if it applies to this cluster.
     pub fn check(&self, id: CheckId) -> Option<&Check> {
-        self.checks.iter().find(|check| check.id() == Some(id))
+        self.checks.iter().find(|check| check.id == id)
     }
 
     /// Returns the reason why a check has no result.

@@ -13,11 +13,11 @@ mod unclean;
 use serde::{Deserialize, Serialize};
 
 use self::transactions::OpenTransaction;
-use crate::checks::Coverage;
 use crate::cluster::{self, Storage};
+use crate::coverage::Coverage;
 use crate::reading::{Outcome, Reading};
-use crate::{Evidence, Finding, Kind};
-use logbus_ops::health::{self, CheckId, Facts, GroupLag, Inspection, LagCoverage, Limits};
+use crate::{CheckId, Evidence, Finding, Kind};
+use logbus_ops::health::{self, Facts, GroupLag, Inspection, LagCoverage, Limits};
 use logbus_ops::transactions::HeldBack;
 
 /// The kinds that one bad moment in a short sample can cause.
@@ -45,6 +45,9 @@ pub struct Survey {
     pub(crate) lags: Option<Vec<GroupLag>>,
     #[serde(skip)]
     pub(crate) lag_coverage: LagCoverage,
+    /// Whether the reading of the offline partitions suggests an unclean election.
+    #[serde(skip)]
+    pub(crate) advises_unclean_election: bool,
     /// The hanging transactions, of any age.
     #[serde(skip)]
     pub hanging: Vec<HeldBack>,
@@ -108,7 +111,7 @@ impl Survey {
         if let Some(waiting) = recovery::evaluate(&inspection.recoveries, |id| facts.live.contains(&id)) {
             survey.add([waiting], facts);
         } else if let Some(offline) = survey.readings.iter_mut().find(|reading| reading.check == CheckId::Offline) {
-            unclean::advise(offline, facts, metadata);
+            survey.advises_unclean_election = unclean::advise(offline, facts, metadata);
         }
         survey.add(rules::coordinators(&inspection.unavailable_coordinators), facts);
         survey.readings.extend(tombstones::reading(facts, inspection.compacted_topics.as_ref(), limits));

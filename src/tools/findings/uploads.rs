@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 use serde::Serialize;
 
 use crate::cluster::count;
-use crate::{Evidence, Finding, Kind, Severity, Subject};
+use crate::{Check, CheckId, Evidence, Finding, Kind, Severity, Subject};
 use logbus_model::format;
-use logbus_ops::health::{Check, CheckId, Level, Unit};
+use logbus_ops::health::{Level, Unit};
 use logbus_ops::tiering::{Cause, Delay, METADATA_TOPIC, Tiers, Uploads};
 
 const NEXT: &str = "logbus runbook stalled-uploads";
@@ -129,7 +129,7 @@ pub fn check(tiers: &Tiers) -> Check {
     };
     let value = Some(behind().count() as f64);
     let next = worst.map(|_| NEXT.to_owned());
-    Check { check: CheckId::Uploads.title(), level, value, limit: 0.0, unit: Unit::Count, detail, next }
+    Check { id: CheckId::Uploads, level, value, limit: 0.0, unit: Unit::Count, detail, next }
 }
 
 #[cfg(test)]

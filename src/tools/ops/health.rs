@@ -6,7 +6,6 @@
 pub mod certificates;
 mod consumers;
 mod facts;
-mod id;
 mod inspection;
 mod lags;
 mod power_cuts;
@@ -19,7 +18,6 @@ pub use facts::{Facts, GroupLag, gather};
 #[doc(hidden)]
 pub use {
     consumers::LagCoverage,
-    id::CheckId,
     inspection::{Inspection, UnavailableCoordinator, inspect, voters_not_following},
     power_cuts::UnprotectedPartitions,
 };

@@ -1,4 +1,4 @@
-//! Deprecated items of earlier releases. Nothing in logbus uses them.
+//! Items of earlier releases. Nothing in logbus uses them.
 
 #![allow(missing_docs, deprecated)]
 
@@ -108,6 +108,13 @@ pub(crate) mod snapshot {
 pub(crate) mod verdict {
     #[deprecated(note = "use `GroupStatus`")]
     pub use crate::verdict::GroupStatus as Doing;
+}
+
+impl crate::ClusterSnapshot {
+    /// Returns the health check for the connectors, as `logbus health` reports it.
+    pub fn connectors_check(&self) -> Option<logbus_ops::health::Check> {
+        crate::inventory::survey::connectors_check(self).map(logbus_findings::compat::released_check)
+    }
 }
 
 impl crate::parts::PollResult {

@@ -14,7 +14,6 @@ use logbus_connect::{ConnectClient, Connector, ConnectorRef, State};
 use logbus_findings::connectors::health::{self, Outage};
 use logbus_grants::{Grants, Resource};
 use logbus_model::CollectRows;
-use logbus_ops::health::Check;
 
 /// Minimum time between polls, because each response has every connector's config.
 const MIN_INTERVAL: Duration = Duration::from_secs(2);
@@ -148,11 +147,6 @@ impl ClusterSnapshot {
     pub fn current_connectors(&self) -> impl Iterator<Item = ConnectorRef<'_>> {
         let outages = self.connect_outages();
         self.all_connectors().filter(move |connector| is_current(connector, &outages))
-    }
-
-    /// Returns the health check for the connectors, as `logbus health` reports it.
-    pub fn connectors_check(&self) -> Option<Check> {
-        self.connectors().map(|_| health::check(self.current_connectors(), &self.connect_outages()))
     }
 }
 
@@ -331,6 +325,16 @@ mod tests {
         let grant = logbus_grants::Grant { resources, ..logbus_grants::Grant::of(logbus_grants::Role::Viewer) };
         state.retain_visible(None, &Grants::from_iter([grant]));
         assert!(state.by_cluster().all(|(_, state)| state.connectors.is_empty()));
+    }
+
+    #[test]
+    fn a_check_has_the_same_json_as_the_released_type() {
+        for state in [State::Running, State::Failed] {
+            let snapshot = after(vec![sink(state)]);
+            let check = crate::inventory::survey::connectors_check(&snapshot).unwrap();
+            let released = snapshot.connectors_check().unwrap();
+            assert_eq!(serde_json::to_string(&check).unwrap(), serde_json::to_string(&released).unwrap());
+        }
     }
 
     #[test]

@@ -8,7 +8,7 @@ use tokio::sync::{OwnedMutexGuard, watch};
 use tokio::time::{Instant, timeout};
 
 use logbus_client::Cluster;
-use logbus_ops::health::{Check, CheckId};
+use logbus_findings::{Check, CheckId};
 use logbus_tasks::JoinSet;
 use logbus_watch::ClusterSnapshot;
 use logbus_watch::inventory::survey::{self, SurveyPoller};
@@ -128,6 +128,6 @@ impl Shared {
 /// Returns the checks other than that of the connectors, which readers evaluate from the latest poll.
 fn checks(snapshot: &ClusterSnapshot) -> Vec<Check> {
     let mut checks = survey::evaluate(snapshot).checks;
-    checks.retain(|check| check.id() != Some(CheckId::Connectors));
+    checks.retain(|check| check.id != CheckId::Connectors);
     checks
 }

@@ -19,9 +19,9 @@ use logbus_client::Topics;
 use logbus_findings::connectors::health::Outage;
 use logbus_findings::group_lag::Reach;
 use logbus_findings::snapshot::ConnectFacts;
-use logbus_findings::{Groups, Kind, Options, Sample};
+use logbus_findings::{Check, Groups, Kind, Options, Sample};
 use logbus_ops::evidence::Evidence;
-use logbus_ops::health::{Check, Level, Limits};
+use logbus_ops::health::{Level, Limits};
 use logbus_watch::ClusterSnapshot;
 use logbus_watch::document::Finding;
 use logbus_watch::inventory::survey::full_snapshot;
@@ -102,7 +102,7 @@ pub(crate) struct HealthCheck {
 impl From<Check> for HealthCheck {
     fn from(check: Check) -> HealthCheck {
         HealthCheck {
-            check: check.check,
+            check: check.title(),
             level: level_name(check.level),
             value: check.value,
             limit: check.limit,

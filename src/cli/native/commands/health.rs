@@ -15,8 +15,8 @@ use crate::reporter::Reporter;
 use crate::style::Style;
 use crate::table::Table;
 use logbus_findings::group_lag::Reach;
-use logbus_findings::{CheckId, Evidence, Finding, Groups, Options};
-use logbus_ops::health::{Check, Level, Limits, Sampling, Unit};
+use logbus_findings::{Check, CheckId, Evidence, Finding, Groups, Options};
+use logbus_ops::health::{Level, Limits, Sampling, Unit};
 use logbus_shortfall::{Part, Shortfall};
 
 /// Check cluster health; exit code 5 if a check fails
@@ -131,7 +131,7 @@ impl Args {
         let rows: Vec<Row<'_>> =
             checks.iter().map(|check| Row { check, findings: report.of_check(check).collect() }).collect();
         let is_failure = |check: &&Check| check.level == Level::Fail || self.strict && check.level == Level::Warn;
-        let names = || checks.iter().filter(is_failure).map(|check| check.check.to_owned()).collect();
+        let names = || checks.iter().filter(is_failure).map(|check| check.title().to_owned()).collect();
         reporter.show_pages(
             "health",
             &rows,
@@ -159,7 +159,7 @@ impl Args {
             }
             return Ok(());
         }
-        let names: Vec<&str> = failed.iter().map(|check| check.check).collect();
+        let names: Vec<&str> = failed.iter().map(|check| check.title()).collect();
         let next = failed.iter().find_map(|check| check.next.as_deref());
         let error = CliError::failed(format!("the cluster is unhealthy: {}", names.join(", ")));
         let mut hint = match next {
@@ -198,7 +198,7 @@ fn table(checks: &[Check], style: Style) -> Table {
                 Level::Unknown => "",
             }
             .to_owned(),
-            check.check.to_owned(),
+            check.title().to_owned(),
             display::or_empty(check.value, |found| format_value(found, check.unit, style)),
             if style.is_exact() { limit } else { format!("({limit})") },
             check.detail.clone(),

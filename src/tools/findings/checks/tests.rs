@@ -3,11 +3,12 @@ use std::time::Duration;
 
 use super::*;
 use crate::compat::evaluate;
+use crate::coverage::Coverage;
 use crate::{Kind, Subject};
 use logbus_client::At;
 use logbus_model::ErrorCode;
 use logbus_ops::Refusal;
-use logbus_ops::health::{GroupLag, Limits, certificates};
+use logbus_ops::health::{Facts, GroupLag, Limits, certificates};
 use logbus_ops::log_dirs::LogDirDescription;
 use logbus_ops::transactions::{HeldBack, HeldBackReport, Producer};
 
@@ -163,7 +164,7 @@ fn a_check_follows_a_finding_that_is_newer_than_its_reading() {
     let finding = Finding::new(Kind::NoController, Subject::Cluster, Severity::Fail, cause, "logbus quorum describe");
 
     let check = derive(&survey, &[finding]).remove(0);
-    assert_eq!((check.id(), check.level), (Some(CheckId::Controller), Level::Fail));
+    assert_eq!((check.id, check.level), (CheckId::Controller, Level::Fail));
     assert_eq!(check.detail, "no active controller");
 }
 
@@ -171,7 +172,7 @@ fn a_check_follows_a_finding_that_is_newer_than_its_reading() {
 fn a_reading_above_its_limit_never_passes() {
     let facts = Facts { offline: vec![("t".into(), 0)], ..Facts::default() };
     let checks = derive(&Survey::of(&facts, &Limits::default()), &[]);
-    assert_eq!(checks.iter().find(|check| check.id() == Some(CheckId::Offline)).unwrap().level, Level::Unknown);
+    assert_eq!(checks.iter().find(|check| check.id == CheckId::Offline).unwrap().level, Level::Unknown);
 }
 
 #[test]
@@ -183,7 +184,7 @@ fn a_partial_view_keeps_failures_and_withholds_passes() {
     let partitions = crate::snapshot::NodeFacts::of(&facts, &[]).partitions;
 
     let checks = derive(&survey, &crate::cluster::evaluate(&[], &[], partitions.into_iter(), 85.0));
-    let level = |name| checks.iter().find(|check| check.check == name).unwrap().level;
+    let level = |name| checks.iter().find(|check| check.title() == name).unwrap().level;
     assert_eq!((level("offline partitions"), level("under-replicated partitions")), (Level::Fail, Level::Unknown));
     assert_eq!(hidden(&checks), Some("some topics"));
 }

@@ -1,13 +1,12 @@
 //! Describes failed connectors and tasks. `health`, `top`, `connect` and the admin daemon all use these sentences.
 
-use logbus_model::{SortRows as _, SuggestedCommand};
-use logbus_ops::health::{Check, CheckId, Level, Unit};
 use serde::Serialize;
 
+use crate::{Check, CheckId};
 use logbus_connect::{ConnectClient, ConnectError, ConnectorRef, State};
+use logbus_model::{SortRows as _, SuggestedCommand};
+use logbus_ops::health::{Level, Unit};
 
-/// The name of the health check.
-pub const CHECK: &str = CheckId::Connectors.title();
 /// Maximum number of connectors or tasks to name. The rest are counted.
 const MAX_NAMED: usize = 3;
 
@@ -119,7 +118,7 @@ pub fn check<'a>(connectors: impl IntoIterator<Item = ConnectorRef<'a>>, outages
         (_, Some(worst)) => (worst.level, Some(failed as f64), Some(worst.next.clone())),
         (_, None) => (Level::Ok, Some(0.0), None),
     };
-    Check { check: CHECK, level, value, limit: 0.0, unit: Unit::Count, detail: named.join("; "), next }
+    Check { id: CheckId::Connectors, level, value, limit: 0.0, unit: Unit::Count, detail: named.join("; "), next }
 }
 
 #[cfg(test)]

@@ -3,11 +3,11 @@
 use std::time::Duration;
 
 use crate::reading::{Outcome, Reading};
-use crate::{Kind, Severity};
+use crate::{CheckId, Kind, Severity};
 use logbus_client::{BoxFuture, Cluster, ErrorKind, PLAN_TOPIC, Permission};
 use logbus_model::{format, plural};
 use logbus_ops::Result;
-use logbus_ops::health::{CheckId, Facts, Unit};
+use logbus_ops::health::{Facts, Unit};
 use logbus_ops::reassign::progress::Progress;
 use logbus_ops::reassign::{requests, throttle};
 use logbus_reassignment::{OpenPlan, Plans, Unread, has_throttle_rates};

@@ -3,10 +3,9 @@
 use std::collections::BTreeSet;
 
 use crate::reading::{Outcome, Reading, abbreviated_list};
-use crate::{Kind, Severity};
+use crate::{CheckId, Kind, Severity};
 use logbus_client::{At, Metadata};
 use logbus_model::SuggestedCommand;
-use logbus_ops::health::CheckId;
 
 /// Returns only what is a problem. A topic that is being reassigned is left out.
 pub(super) fn evaluate(metadata: &Metadata, moving: &[At]) -> Vec<Outcome> {

@@ -3,11 +3,12 @@
 
 use std::collections::BTreeSet;
 
+use crate::CheckId;
 use crate::reading::{MAX_NAMED, Reading, abbreviated_list, partition_list};
 use logbus_model::{CollectRows as _, SuggestedCommand, plural};
 use logbus_ops::causes::Cause;
 use logbus_ops::evidence::Missing;
-use logbus_ops::health::{CheckId, Facts, Limits, Unit};
+use logbus_ops::health::{Facts, Limits, Unit};
 use logbus_ops::transactions::HeldBack;
 
 pub(super) fn controller(facts: &Facts) -> Reading {

@@ -1,9 +1,8 @@
 //! Offline partitions that have a running replica, and whose controller waits for others that may have more records.
 
 use crate::reading::{MAX_NAMED, Outcome, Reading, abbreviated_list};
-use crate::{Kind, Severity};
+use crate::{CheckId, Kind, Severity};
 use logbus_model::{CollectRows as _, SuggestedCommand, format};
-use logbus_ops::health::CheckId;
 use logbus_wire::messages::describe_recoveries::PartitionRecovery;
 
 /// Returns a failure while the controller waits.

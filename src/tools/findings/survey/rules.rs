@@ -1,10 +1,10 @@
 //! The rules for the costly facts that need only a few lines each.
 
 use crate::reading::{Outcome, Reading, abbreviated_list, partition_list};
-use crate::{Kind, Severity};
+use crate::{CheckId, Kind, Severity};
 use logbus_model::{CollectRows as _, SortRows as _, SuggestedCommand, plural};
 use logbus_ops::health::{
-    CheckId, Facts, Level, Limits, UnavailableCoordinator, Unit, UnprotectedPartitions, certificates,
+    Facts, Level, Limits, UnavailableCoordinator, Unit, UnprotectedPartitions, certificates,
     voters_not_following,
 };
 

@@ -2,9 +2,10 @@
 
 use std::collections::{BTreeSet, HashSet};
 
+use crate::CheckId;
 use crate::reading::{Reading, partition_list};
 use logbus_client::At;
-use logbus_ops::health::{CheckId, Facts, Limits, Unit};
+use logbus_ops::health::{Facts, Limits, Unit};
 
 /// Returns a reading if too many under-replicated partitions are compacted, or may be. `compacted` is `None` if the
 /// configs of their topics cannot be read.

@@ -5,19 +5,20 @@ use logbus_client::{Metadata, Partition};
 use logbus_model::{SuggestedCommand, plural};
 use logbus_ops::health::Facts;
 
-/// Adds the unclean election and its risk to the reading of the offline partitions.
-pub(super) fn advise(offline: &mut Reading, facts: &Facts, metadata: &Metadata) {
+/// Adds the unclean election and its risk to the reading of the offline partitions. Returns whether any needs one.
+pub(super) fn advise(offline: &mut Reading, facts: &Facts, metadata: &Metadata) -> bool {
     // Stale metadata must not lead to advice that can lose records.
     if !offline.is_above_limit() || !facts.evidence.is_complete() {
-        return;
+        return false;
     }
 
     let partitions = metadata.topics.iter().flat_map(|(name, t)| t.partitions.iter().map(move |p| (name.as_str(), p)));
     let live: Vec<i32> = facts.live.iter().copied().filter(|id| metadata.brokers.contains_key(id)).collect();
-    if let Some((text, command)) = advice(partitions, &live) {
-        offline.detail = format!("{}; {text}", offline.detail);
-        offline.next = Some(command.into());
-    }
+    let Some((text, command)) = advice(partitions, &live) else { return false };
+
+    offline.detail = format!("{}; {text}", offline.detail);
+    offline.next = Some(command.into());
+    true
 }
 
 /// Returns whether a partition without a leader has all its brokers running, and only out-of-sync replicas online.

@@ -3,13 +3,13 @@
 use std::collections::BTreeSet;
 
 use super::summarize;
-use crate::{GroupVerdict, Options, Report, checks, inspect};
+use crate::{CheckId, GroupVerdict, Options, Report, checks, inspect};
 use logbus_client::{ClientError, Cluster};
 use logbus_lag::Policy;
 use logbus_model::ErrorCode;
 use logbus_ops::Result;
 use logbus_ops::evidence::Evidence;
-use logbus_ops::health::{CheckId, Level};
+use logbus_ops::health::Level;
 
 /// Repeats the default checks of `logbus health`, for a caller that waits until they pass.
 #[derive(Debug, Default)]
@@ -66,7 +66,7 @@ fn objections(report: &Report) -> Result<Vec<String>> {
     }
 
     let failed = report.checks.iter().filter(|check| check.level == Level::Fail);
-    let mut reasons = Vec::from_iter(failed.map(|check| format!("{}: {}", check.check, check.detail)));
+    let mut reasons = Vec::from_iter(failed.map(|check| format!("{}: {}", check.title(), check.detail)));
     if let Some(unknown) = report.unknown_about(CheckId::LostRecords) {
         reasons.push(format!("it is unknown whether records were lost: {}", unknown.reason));
     }

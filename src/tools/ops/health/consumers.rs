@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use super::{Check, Facts, Level};
+use super::Facts;
 use logbus_client::Visibility;
 
 /// The groups that the measured lags do not fully cover.
@@ -19,9 +19,9 @@ pub(super) struct LagGaps {
 pub struct LagCoverage {
     gaps: LagGaps,
     /// Whether some node, or the listing of the groups, has failed.
-    has_outage: bool,
+    pub has_outage: bool,
     /// Whether ACLs hide groups or topics.
-    is_partial_view: bool,
+    pub is_partial_view: bool,
 }
 
 impl LagCoverage {
@@ -35,47 +35,16 @@ impl LagCoverage {
         !self.has_outage && !self.is_partial_view && !self.gaps.has_unlisted && self.gaps.incomplete.is_empty()
     }
 
-    /// Returns a check of the measured lags, which passes only if they are all that there are.
-    pub fn qualify(&self, mut check: Check) -> Check {
-        if self.has_outage && check.level == Level::Ok {
-            check.mark_incomplete();
+    /// Names the groups whose lag could not be measured, if there are any.
+    pub fn unmeasured_groups(&self) -> Option<String> {
+        if self.gaps.has_unlisted {
+            return Some("some groups".to_owned());
         }
-        qualify_lag(&mut check, &self.gaps);
-        if self.is_partial_view && check.level == Level::Ok {
-            (check.level, check.value, check.detail) = (Level::Unknown, None, "ok for the visible groups".to_owned());
-        }
-        check
-    }
-}
 
-/// Marks the lag check as incomplete. A lower bound can prove that a limit is exceeded, but not that it is met.
-fn qualify_lag(check: &mut Check, gaps: &LagGaps) {
-    let unknown = match (gaps.has_unlisted, gaps.incomplete.first(), gaps.incomplete.len()) {
-        (true, ..) => "some groups".to_owned(),
-        (false, None, _) => return,
-        (false, Some(group), 1) => group.clone(),
-        (false, Some(group), n) => format!("{group} and {} more", n - 1),
-    };
-    if matches!(check.level, Level::Fail | Level::Warn) {
-        check.detail = format!("{}; this is a lower bound, because the lag of {unknown} is unknown", check.detail);
-    } else {
-        (check.level, check.value, check.detail) = (Level::Unknown, None, format!("the lag of {unknown} is unknown"));
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::health::CheckId;
-
-    #[test]
-    fn an_incomplete_lag_can_fail_but_cannot_pass() {
-        let qualified = |level| {
-            let mut check = Check { level, value: Some(18.0), limit: 9.0, ..Check::unknown(CheckId::Lag, "g on t") };
-            qualify_lag(&mut check, &LagGaps { incomplete: ["g".to_owned()].into(), ..LagGaps::default() });
-            (check.level, check.value)
-        };
-        assert_eq!(qualified(Level::Ok), (Level::Unknown, None));
-        assert_eq!(qualified(Level::Fail), (Level::Fail, Some(18.0)));
+        let first = self.gaps.incomplete.first()?;
+        Some(match self.gaps.incomplete.len() - 1 {
+            0 => first.clone(),
+            more => format!("{first} and {more} more"),
+        })
     }
 }

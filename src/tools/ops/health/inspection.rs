@@ -16,17 +16,21 @@ use logbus_wire::messages::describe_recoveries::PartitionRecovery;
 const MAX_VOTER_FETCH_AGE_MS: i64 = 10_000;
 
 /// All measurements of one sample.
-#[doc(hidden)]
 #[derive(Debug)]
 pub struct Inspection {
+    /// The measurements that the library also returns.
     pub facts: Facts,
     /// The metadata at the end of the sample.
     pub metadata: Metadata,
     /// The brokers that only replica lists name.
     pub unregistered: Vec<i32>,
+    /// Whether the cluster can list its fenced brokers.
     pub lists_fenced_brokers: bool,
+    /// What the ACLs of the principal let it see.
     pub visibility: Visibility,
+    /// How much of the cluster the lags cover.
     pub lag_coverage: LagCoverage,
+    /// The partitions at risk in a power cut.
     pub unprotected: UnprotectedPartitions,
     /// The controller's unclean recoveries, if partitions are offline.
     pub recoveries: Vec<PartitionRecovery>,
@@ -37,15 +41,15 @@ pub struct Inspection {
 }
 
 /// A coordinator that has failed to load its state.
-#[doc(hidden)]
 #[derive(Debug)]
 pub struct UnavailableCoordinator {
+    /// The ID of its broker.
     pub broker: i32,
+    /// The description of the failure.
     pub problem: String,
 }
 
 /// Samples a cluster.
-#[doc(hidden)]
 pub async fn inspect(cluster: &Cluster, sampling: Sampling) -> Result<Inspection> {
     let (gathered, visibility) = tokio::join!(gather_with_gaps(cluster, sampling), cluster.visibility());
     let Gathered { facts, gaps, unregistered, metadata, unprotected } = gathered?;
@@ -77,7 +81,6 @@ pub async fn inspect(cluster: &Cluster, sampling: Sampling) -> Result<Inspection
 }
 
 /// Returns the voters that have not fetched from the leader recently.
-#[doc(hidden)]
 pub fn voters_not_following(quorum: &Quorum) -> Vec<i32> {
     quorum.voters.iter().filter(|v| !quorum.is_current(v, MAX_VOTER_FETCH_AGE_MS)).map(|v| v.id).collect()
 }

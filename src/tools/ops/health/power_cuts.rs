@@ -4,10 +4,11 @@ use crate::log_comparison::Obstacle;
 use logbus_client::Metadata;
 
 /// The partitions whose logs the controller cannot compare.
-#[doc(hidden)]
 #[derive(Debug, Default)]
 pub struct UnprotectedPartitions {
+    /// The number of partitions.
     pub count: usize,
+    /// Whether the active controller is a logbus node.
     pub has_logbus_controller: bool,
     /// The reason, and what follows from it.
     pub why: String,

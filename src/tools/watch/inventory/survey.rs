@@ -12,7 +12,7 @@ use crate::recording::Recorder;
 use crate::snapshot::ClusterSnapshot;
 use logbus_client::Cluster;
 use logbus_findings::survey::Survey;
-use logbus_findings::{Evaluation, FindingId, Snapshot, take_survey};
+use logbus_findings::{Check, Evaluation, FindingId, Snapshot, connectors, take_survey};
 use logbus_ops::health::Sampling;
 
 const SAMPLING: Sampling = Sampling { sample: Duration::from_secs(1), network: None };
@@ -131,6 +131,11 @@ pub fn full_snapshot(cluster: &ClusterSnapshot) -> Snapshot {
 /// Returns the findings and the checks.
 pub fn evaluate(cluster: &ClusterSnapshot) -> Evaluation {
     full_snapshot(cluster).evaluate()
+}
+
+/// Returns the check of the connectors from their latest poll, which needs no survey.
+pub fn connectors_check(cluster: &ClusterSnapshot) -> Option<Check> {
+    cluster.connectors().map(|_| connectors::health::check(cluster.current_connectors(), &cluster.connect_outages()))
 }
 
 /// Returns the IDs of the problems that the polls show. When they change, the last survey is out of date.

@@ -12,6 +12,7 @@ use super::view;
 use crate::clusters::Caller;
 use logbus_model::SortRows as _;
 use logbus_watch::document::Broker;
+use logbus_watch::inventory::survey::connectors_check;
 use logbus_watch::rows::{self, Row as _};
 
 /// Number of rows in each list.
@@ -25,7 +26,7 @@ pub(super) async fn get_overview(Caller(state): Caller) -> Json<Value> {
     let overview = view(&state, |snapshot| {
         let health = report.map(|report| {
             let mut checks = report.checks.clone().unwrap_or_default();
-            checks.extend(snapshot.connectors_check());
+            checks.extend(connectors_check(snapshot));
             checks.sort_rows_by_key(|check| check.level);
             json!({"at": report.at, "checks": checks, "error": report.checks.as_ref().err()})
         });

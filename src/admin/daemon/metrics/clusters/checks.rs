@@ -6,9 +6,10 @@ use super::Source::{Cluster, Total};
 use super::view::View;
 use super::{Family, gauge};
 use crate::metrics::prometheus::{Samples, flag};
-use logbus_findings::{CheckId, Finding, Kind, Subject};
+use logbus_findings::{Check, CheckId, Finding, Kind, Subject};
 use logbus_model::CollectRows as _;
-use logbus_ops::health::{Check, Level, Unit};
+use logbus_ops::health::{Level, Unit};
+use logbus_watch::inventory::survey::connectors_check;
 use logbus_watch::parts::Part;
 use logbus_watch::rows;
 
@@ -83,10 +84,10 @@ fn findings(view: &View<'_>, out: &mut Samples<'_>) {
 
 /// Returns the checks of the last run, and that of the connectors, which is evaluated from their latest poll.
 fn checks(view: &View<'_>) -> Vec<Check> {
-    let connectors = view.cluster.connectors_check();
-    let is_other = |check: &&Check| connectors.as_ref().is_none_or(|connectors| connectors.check != check.check);
+    let connectors = connectors_check(view.cluster);
+    let is_other = |check: &&Check| connectors.as_ref().is_none_or(|connectors| connectors.id != check.id);
     // `logbus_group_verdict` has the groups. As a check, they would also trigger the critical alert for failed checks.
-    let is_exported = |check: &&Check| is_other(check) && check.id() != Some(CheckId::Groups);
+    let is_exported = |check: &&Check| is_other(check) && check.id != CheckId::Groups;
     last_run(view).iter().filter(is_exported).chain(&connectors).cloned().collect()
 }
 
@@ -110,12 +111,12 @@ const fn labels(check: &Check) -> [(&'static str, &'static str); 2] {
         Unit::Percent => "percent",
         Unit::PerMinute => "per-minute",
     };
-    [("check", check.check), ("unit", unit)]
+    [("check", check.title()), ("unit", unit)]
 }
 
 fn levels(view: &View<'_>, out: &mut Samples<'_>) {
     for check in checks(view) {
-        out.add_state(&[("check", check.check)], "level", &["ok", "warn", "fail", "unknown"], name(check.level));
+        out.add_state(&[("check", check.title())], "level", &["ok", "warn", "fail", "unknown"], name(check.level));
     }
 }
 
@@ -123,7 +124,7 @@ fn details(view: &View<'_>, out: &mut Samples<'_>) {
     for check in checks(view).iter().filter(|check| matches!(check.level, Level::Fail | Level::Warn)) {
         let next = check.next.as_deref().unwrap_or_default();
         out.add(
-            &[("check", check.check), ("level", name(check.level)), ("detail", &check.detail), ("next", next)],
+            &[("check", check.title()), ("level", name(check.level)), ("detail", &check.detail), ("next", next)],
             1.0,
         );
     }

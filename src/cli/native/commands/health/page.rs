@@ -6,9 +6,9 @@ use crate::style::Style;
 use crate::wrap::wrapped;
 use logbus_cli_common::terminal::cell;
 use logbus_findings::group::{left_out, undecided};
-use logbus_findings::{CheckId, Finding, Report, Severity};
+use logbus_findings::{Check, CheckId, Finding, Report, Severity};
 use logbus_model::plural;
-use logbus_ops::health::{Check, Level};
+use logbus_ops::health::Level;
 
 const MAX_FINDINGS: usize = 10;
 /// The width of a level and the space after it.
@@ -43,7 +43,7 @@ fn checks(report: &Report) -> String {
     let (passing, others): (Vec<&Check>, Vec<&Check>) =
         report.checks.iter().partition(|check| check.level == Level::Ok);
     // Without `--network`, that check was not requested.
-    let is_requested = |check: &&Check| check.id() != Some(CheckId::Network) || report.facts.network.is_some();
+    let is_requested = |check: &&Check| check.id != CheckId::Network || report.facts.network.is_some();
     let unexplained = others.into_iter().filter(|check| !report.is_explained(check)).filter(is_requested);
     let is_hidden_by_outage = |check: &&Check| check.level == Level::Unknown && !report.facts.evidence.is_complete();
     let (hidden, shown): (Vec<&Check>, Vec<&Check>) = unexplained.partition(is_hidden_by_outage);
@@ -74,5 +74,5 @@ fn line(check: &Check) -> String {
     let value = check.value.map(|value| format!("{} (limit {})", show(value), show(check.limit)));
     let detail = Some(check.detail.clone()).filter(|detail| !detail.is_empty());
     let about = Vec::from_iter(value.into_iter().chain(detail)).join(", ");
-    wrapped(level, &format!("{}: {}", check.check, if about.is_empty() { "unknown" } else { &about }), INDENT)
+    wrapped(level, &format!("{}: {}", check.title(), if about.is_empty() { "unknown" } else { &about }), INDENT)
 }
