@@ -14,6 +14,7 @@ use logbus_actions::ActionError;
 use logbus_client::{At, Consumer, PartitionRecords};
 use logbus_records::{Decoder, Query};
 use logbus_text::display;
+use logbus_wire::batch::Record;
 
 /// The counts for the summary.
 #[derive(Default)]
@@ -72,13 +73,15 @@ impl Printer<'_> {
     /// Drops the partitions that start at or after their end, and returns the number of offsets to read.
     pub fn start(&mut self, consumer: &mut Consumer) -> u64 {
         let positions: Vec<(At, i64)> = consumer.positions().map(|(at, next)| (at.clone(), next)).collect();
+
         let mut offsets = 0;
         for (at, next) in positions {
-            let left = self.ends.get(&at).map(|end| end.saturating_sub(next));
-            if left.is_some_and(|left| left <= 0) {
-                consumer.drop_partition(&at.0, at.1);
+            let remaining = self.ends.get(&at).map(|end| end.saturating_sub(next));
+            if remaining.is_some_and(|remaining| remaining <= 0) {
+                let (topic, partition) = &at;
+                consumer.drop_partition(topic, *partition);
             } else {
-                offsets = left.unwrap_or(0).unsigned_abs().saturating_add(offsets);
+                offsets = remaining.unwrap_or(0).unsigned_abs().saturating_add(offsets);
                 self.open.insert(at);
             }
         }
@@ -104,15 +107,22 @@ impl Printer<'_> {
         if self.ends.is_empty() {
             return;
         }
+
+        // A partition continues at its first polled record, or at the consumer's position if it has none.
         let mut starts: BTreeMap<At, i64> = consumer.positions().map(|(at, next)| (at.clone(), next)).collect();
         starts.extend(polled.iter().rev().map(|records| ((records.topic.clone(), records.partition), records.start())));
+
         for (at, start) in starts {
-            let (Some(&expected), Some(&end)) = (self.positions.get(&at), self.ends.get(&at)) else { continue };
-            if start.min(end) > expected {
-                *self.deleted.entry(at.clone()).or_default() += start.min(end).abs_diff(expected);
+            let Some(&expected) = self.positions.get(&at) else { continue };
+            let Some(&end) = self.ends.get(&at) else { continue };
+
+            let reached = start.min(end);
+            if reached > expected {
+                *self.deleted.entry(at.clone()).or_default() += reached.abs_diff(expected);
             }
             if start >= end && self.open.remove(&at) {
-                consumer.drop_partition(&at.0, at.1);
+                let (topic, partition) = &at;
+                consumer.drop_partition(topic, *partition);
             }
         }
     }
@@ -134,10 +144,12 @@ impl Printer<'_> {
             ends.get(&(records.topic.clone(), records.partition)).copied().unwrap_or(i64::MAX)
         };
         let ends: Vec<i64> = polled.iter().map(end_of).collect();
-        let failures = self.decoder.failures();
+
+        let failures_before = self.decoder.failures();
         let searched =
             if self.query.is_empty() { Vec::new() } else { search::search(self.query, self.decoder, polled, &end_of) };
-        self.totals.unsearchable += self.decoder.failures() - failures;
+        self.totals.unsearchable += self.decoder.failures() - failures_before;
+
         let mut searched = searched.into_iter();
         let progress = self.progress.clone();
         let printed = progress.suspend(|| {
@@ -145,16 +157,19 @@ impl Printer<'_> {
                 .iter()
                 .zip(ends)
                 .try_for_each(|(records, end)| self.print_partition(records, end, searched.next(), consumer, out));
+
             // Flush so that the user, or the next command in a pipe, sees records as they arrive.
             let flushed = out.flush();
             (self.print_warnings)(self.decoder);
             printed.and(flushed.map_err(Stop::from))
         });
+
         progress.set_message(format!("{} found", display::grouped(self.totals.records as i64)));
         progress.set_position(self.totals.scanned);
         printed
     }
 
+    /// Prints the records before `end`, or only the matches of a search, and moves the consumer past them.
     fn print_partition(
         &mut self,
         records: &PartitionRecords,
@@ -163,46 +178,58 @@ impl Printer<'_> {
         consumer: &mut Consumer,
         out: &mut BufWriter<StdoutLock<'_>>,
     ) -> Result<(), Stop> {
-        let at = (records.topic.clone(), records.partition);
+        let topic = &records.topic;
+        let partition = records.partition;
+        let at = (topic.clone(), partition);
         if end < i64::MAX && !self.open.contains(&at) {
             return Ok(());
         }
         if self.is_full() {
-            consumer.used_until(&at.0, at.1, records.start());
+            consumer.used_until(topic, partition, records.start());
             return Ok(());
         }
+
         let mut written = Ok(());
         let mut scratch = Scratch::default();
         let mut found = matches.as_ref().map(|matches| matches.found.iter().peekable());
         let mut scanned = 0;
-        let mut visit = |record: &logbus_wire::batch::Record<'_>| {
+        let mut visit = |record: &Record<'_>| {
             if record.offset.0 >= end {
                 return false;
             }
             if let Some(found) = &mut found {
-                let Some((_, count)) = found.next_if(|(offset, _)| *offset == record.offset.0) else {
+                let Some(matched) = found.next_if(|matched| matched.offset == record.offset.0) else {
                     return found.peek().is_some();
                 };
-                scanned = *count;
+                scanned = matched.scanned;
             }
+
             self.totals.records += 1;
             self.totals.bytes +=
                 [record.key, record.value].iter().flatten().map(|bytes| bytes.len() as u64).sum::<u64>();
-            written = self.format.write(&records.topic, records.partition, record, self.decoder, &mut scratch, out);
+            written = self.format.write(topic, partition, record, self.decoder, &mut scratch, out);
             written.is_ok() && !self.is_full()
         };
         let has_output = matches.as_ref().is_none_or(|matches| !matches.found.is_empty());
         let mut next = if has_output { records.for_each(&mut visit) } else { Ok(records.start()) };
-        if let Some(matches) = matches.filter(|_| written.is_ok() && !self.is_full()) {
-            (next, scanned) = (matches.next, matches.scanned);
+
+        // If every match was printed, the records after the last one are consumed too.
+        if let Some(matches) = matches
+            && written.is_ok()
+            && !self.is_full()
+        {
+            next = matches.next;
+            scanned = matches.scanned;
         }
         self.totals.scanned += scanned;
+
         let next = next.map_err(|error| Stop::Failed(error.into()))?;
-        consumer.used_until(&at.0, at.1, next);
+        consumer.used_until(topic, partition, next);
         written?;
+
         if next >= end {
             self.open.remove(&at);
-            consumer.drop_partition(&at.0, at.1);
+            consumer.drop_partition(topic, partition);
         }
         Ok(())
     }

@@ -20,6 +20,7 @@ use logbus_offline::dump::{
 };
 use logbus_text::display;
 use logbus_text::table::Table;
+use logbus_wire::batch::BatchError;
 
 /// Options for dumping a log segment.
 #[derive(Clone, Copy)]
@@ -53,7 +54,7 @@ pub enum EntryError {
     Io(#[from] io::Error),
     /// A record or the file's name could not be decoded.
     #[error("{0}")]
-    Message(String),
+    Undecodable(String),
 }
 
 /// The columns of CSV output.
@@ -120,12 +121,17 @@ impl<'a> SegmentWriter<'a> {
             Item::Damage(problem, bytes) if matches!(format, Format::Json | Format::Yaml) => (problem, bytes),
             Item::Damage(..) => return Ok(()),
         };
+
+        // The header of a damaged batch may still be readable.
         let partition = &self.partition;
         let range = problem.bytes.clone().unwrap_or_default();
-        let batch = bytes.and_then(|bytes| Batch::parse(bytes).ok());
-        if let Some(batch) = batch.filter(|batch| !filter.filters_records() && filter.may_hold(batch)) {
+        if let Some(Ok(batch)) = bytes.map(Batch::parse)
+            && !filter.filters_records()
+            && filter.may_hold(&batch)
+        {
             write_value(format, &batch_json(partition, &batch, range.start), out)?;
         }
+
         write_value(format, &problem_json(partition, problem), out)?;
         if problem.kind == ProblemKind::TornTail {
             let position = range.start;
@@ -140,21 +146,23 @@ impl<'a> SegmentWriter<'a> {
         let DumpOptions { deep, decoder, schemas, filter, format, columns, replica, outcomes } = self.options;
         let partition = &self.partition;
         let position = valid.entry.position;
-        let for_batches = matches!(format, Format::Json | Format::Yaml);
-        let batch_error = |source: logbus_wire::batch::BatchError| EntryError::Message(source.to_string());
+
+        let batch_error = |source: BatchError| EntryError::Undecodable(source.to_string());
         let batch = Batch::parse(bytes).map_err(batch_error)?;
         if !filter.may_hold(&batch) {
             return Ok(());
         }
-        // With a record filter, a batch is printed only before its first matching record.
-        let mut batch_written = !for_batches;
-        if for_batches && !filter.filters_records() {
+
+        // Only JSON and YAML show batches. With a record filter, a batch is printed before its first matching record.
+        let shows_batches = matches!(format, Format::Json | Format::Yaml);
+        let mut is_batch_pending = shows_batches && filter.filters_records();
+        if shows_batches && !is_batch_pending {
             write_value(format, &batch_json(partition, &batch, position), out)?;
-            batch_written = true;
         }
-        if !deep && for_batches {
+        if shows_batches && !deep {
             return Ok(());
         }
+
         let is_in_transaction =
             valid.entry.header.is_some_and(|header| header.is_transactional() && !header.is_control());
         let mut rows = Table::new(&COLUMNS);
@@ -165,28 +173,41 @@ impl<'a> SegmentWriter<'a> {
             if format == Format::Name {
                 return Ok(writeln!(out, "{partition}:{}", record.offset.0)?);
             }
-            if !std::mem::replace(&mut batch_written, true) {
+            if is_batch_pending {
+                is_batch_pending = false;
                 write_value(format, &batch_json(partition, &batch, position), out)?;
             }
+
             let control = if batch.is_control() { Some(control_record(&record).map_err(batch_error)?) } else { None };
-            let mut json = record_json(partition, &batch, &record, control, decoder).map_err(EntryError::Message)?;
-            schemas.iter().for_each(|schemas| add_decoded(&mut json, schemas, partition, &record));
+            let mut json =
+                record_json(partition, &batch, &record, control, decoder).map_err(EntryError::Undecodable)?;
+            if let Some(schemas) = schemas {
+                add_decoded(&mut json, schemas, partition, &record);
+            }
             let is_lossy = matches!(decoder, Some(Decoder::Plain { .. })) && add_exact_bytes(&mut json, &record);
+
             if is_in_transaction && decoder.is_some() {
                 json["transaction"] = outcomes().of(valid).into();
             }
-            match replica.filter(|_| valid.is_placed).map(|replica| replica.is_deleted(&valid.entry, record.offset)) {
-                Some(Some(true)) => json["deleted"] = "yes".into(),
-                Some(None) => json["deleted"] = "probably".into(),
-                Some(Some(false)) | None => {}
+            if valid.is_placed
+                && let Some(replica) = replica
+            {
+                match replica.is_deleted(&valid.entry, record.offset) {
+                    Some(true) => json["deleted"] = "yes".into(),
+                    None => json["deleted"] = "probably".into(),
+                    Some(false) => {}
+                }
             }
-            if !for_batches {
-                self.lossy_records += u64::from(is_lossy);
-                rows.row(cells(partition, &batch, &record, &json));
-                return Ok(());
+
+            if shows_batches {
+                return write_value(format, &json, out);
             }
-            write_value(format, &json, out)
+            self.lossy_records += u64::from(is_lossy);
+            rows.row(cells(partition, &batch, &record, &json));
+            Ok(())
         });
+
+        // Print the rows before an undecodable record too.
         if !rows.is_empty() {
             let rows = if columns.is_empty() { rows } else { rows.with_columns(columns) };
             out.write_all(rows.csv(false).as_bytes())?;
@@ -210,6 +231,7 @@ fn cells(partition: &str, batch: &Batch<'_>, record: &RecordView<'_>, json: &Val
         Some(all) if !all.is_empty() => json["headers"].to_string(),
         _ => String::new(),
     };
+
     [
         partition.to_owned(),
         record.offset.0.to_string(),
@@ -232,10 +254,11 @@ pub fn entries(path: &Path, format: Format, out: &mut dyn Write) -> Result<bool,
     let name = path.file_name().and_then(|name| name.to_str()).unwrap_or_default();
     let (stem, extension) = name.split_once('.').unwrap_or((name, ""));
     let base = || {
-        let name_error =
-            |e| EntryError::Message(format!("the file name does not start with the segment's base offset ({e})"));
-        stem.parse::<i64>().map_err(name_error)
+        stem.parse::<i64>().map_err(|error| {
+            EntryError::Undecodable(format!("the file name does not start with the segment's base offset ({error})"))
+        })
     };
+
     let lines: Vec<Value> = match extension {
         "index" => OffsetIndexFile::open(path, base()?)?
             .entries
@@ -283,6 +306,9 @@ pub fn entries(path: &Path, format: Format, out: &mut dyn Write) -> Result<bool,
             .collect(),
         _ => return Ok(false),
     };
-    lines.iter().try_for_each(|line| write_value(format, line, out))?;
+
+    for line in &lines {
+        write_value(format, line, out)?;
+    }
     Ok(true)
 }

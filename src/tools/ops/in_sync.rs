@@ -71,7 +71,7 @@ pub async fn min_isrs(cluster: &Cluster, topics: &[&str]) -> Result<BTreeMap<Str
     Ok(values.into_iter().map(|(topic, value)| (topic, value.ok().map(parse))).to_map())
 }
 
-/// Serializes a `min.insync.replicas` of 0, which stands for an unknown one, as null.
+/// Serializes a `min.insync.replicas` of 0, which means that it is unknown, as null.
 pub(crate) fn serialize_min_isr<S: serde::Serializer>(min_isr: &usize, out: S) -> Result<S::Ok, S::Error> {
     if *min_isr == 0 { out.serialize_none() } else { out.serialize_some(min_isr) }
 }

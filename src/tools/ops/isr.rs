@@ -14,7 +14,7 @@ use super::log_dirs::{self, LogDirDescription};
 use super::quorum::{self, Quorum};
 use super::reassign::requests::moving;
 use super::replica_offsets::ReplicaOffsets;
-use super::topics::{self, DescribedTopic};
+use super::topics::{self, DescribedPartition, DescribedTopic};
 use crate::Result;
 use logbus_client::{Cluster, OffsetAt, Topics};
 use logbus_model::CollectRows as _;
@@ -75,7 +75,8 @@ pub enum OutOfSyncReason {
 struct Brokers {
     live: BTreeSet<i32>,
     fenced: BTreeSet<i32>,
-    silent: BTreeMap<i32, i64>,
+    /// Milliseconds since each node last fetched from the quorum.
+    silent_ms: BTreeMap<i32, i64>,
     quorum: Option<Quorum>,
 }
 
@@ -84,7 +85,37 @@ struct Brokers {
 /// # Errors
 /// [`crate::OpsError`] if the cluster is unreachable or a named topic cannot be described.
 pub async fn out_of_sync(cluster: &Cluster, names: Option<&[String]>) -> Result<Vec<OutOfSync>> {
-    let mut described: Vec<DescribedTopic> = Vec::new();
+    let topics = describe_topics(cluster, names).await?;
+    let brokers = brokers(cluster).await?;
+
+    // A replica that a reassignment is adding is expected to be out of sync.
+    let mut partitions = topics.iter().flat_map(|topic| &topic.partitions);
+    let is_under_replicated = partitions.any(|partition| partition.isr.len() < partition.replicas.len());
+    let moving = if is_under_replicated { moving(cluster, None).await.unwrap_or_default() } else { BTreeMap::new() };
+
+    let mut rows = Vec::new();
+    for topic in &topics {
+        for partition in &topic.partitions {
+            let reassignment = moving.get(&(topic.name.clone(), partition.partition));
+            let adding = reassignment.map_or(&[][..], |reassignment| &reassignment.adding);
+            for replica in in_sync::out_of_sync(&partition.replicas, &partition.isr, partition.leader, adding) {
+                rows.push(unmeasured_row(topic, partition, replica, &brokers));
+            }
+        }
+    }
+
+    measure_lag(cluster, &brokers.live, &mut rows).await;
+    if let Some(quorum) = &brokers.quorum
+        && !rows.is_empty()
+    {
+        let topic_ids = topics.into_iter().map(|topic| (topic.name, topic.id)).to_map();
+        since::fill(cluster, quorum, &topic_ids, &mut rows).await;
+    }
+    Ok(rows)
+}
+
+async fn describe_topics(cluster: &Cluster, names: Option<&[String]>) -> Result<Vec<DescribedTopic>> {
+    let mut described = Vec::new();
     for (name, topic) in topics::describe(cluster, names, PARTITIONS_PER_REQUEST).await? {
         match topic {
             Ok(topic) => described.push(topic),
@@ -93,37 +124,27 @@ pub async fn out_of_sync(cluster: &Cluster, names: Option<&[String]>) -> Result<
             Err(_) => {}
         }
     }
-    let brokers = brokers(cluster).await?;
-    let is_short = described.iter().flat_map(|topic| &topic.partitions).any(|p| p.isr.len() < p.replicas.len());
-    let moving = if is_short { moving(cluster, None).await.unwrap_or_default() } else { BTreeMap::new() };
-    let mut found = Vec::new();
-    for topic in &described {
-        for p in &topic.partitions {
-            let adding = moving.get(&(topic.name.clone(), p.partition)).map_or(&[][..], |moving| &moving.adding);
-            for replica in in_sync::out_of_sync(&p.replicas, &p.isr, p.leader, adding) {
-                found.push(OutOfSync {
-                    topic: topic.name.clone(),
-                    partition: p.partition,
-                    leader: p.leader,
-                    isr: p.isr.clone(),
-                    min_isr: topic.known_min_isr().unwrap_or(0),
-                    replica,
-                    behind_records: None,
-                    behind_bytes: None,
-                    since_ms: None,
-                    why: classify(&brokers.live, &brokers.fenced, &p.offline, replica),
-                    full_disk: None,
-                    silent_ms: brokers.silent.get(&replica).copied().filter(|_| !brokers.live.contains(&replica)),
-                });
-            }
-        }
+    Ok(described)
+}
+
+/// Describes a replica without the fields that need further requests.
+fn unmeasured_row(topic: &DescribedTopic, partition: &DescribedPartition, replica: i32, brokers: &Brokers) -> OutOfSync {
+    let silent_ms = if brokers.live.contains(&replica) { None } else { brokers.silent_ms.get(&replica).copied() };
+
+    OutOfSync {
+        topic: topic.name.clone(),
+        partition: partition.partition,
+        leader: partition.leader,
+        isr: partition.isr.clone(),
+        min_isr: topic.known_min_isr().unwrap_or(0),
+        replica,
+        why: classify(&brokers.live, &brokers.fenced, &partition.offline, replica),
+        silent_ms,
+        behind_records: None,
+        behind_bytes: None,
+        since_ms: None,
+        full_disk: None,
     }
-    measure_lag(cluster, &brokers.live, &mut found).await;
-    if let Some(quorum) = brokers.quorum.filter(|_| !found.is_empty()) {
-        let topics = described.into_iter().map(|topic| (topic.name, topic.id)).to_map();
-        since::fill(cluster, &quorum, &topics, &mut found).await;
-    }
-    Ok(found)
 }
 
 fn classify(live: &BTreeSet<i32>, fenced: &BTreeSet<i32>, offline: &[i32], replica: i32) -> OutOfSyncReason {
@@ -137,59 +158,75 @@ fn classify(live: &BTreeSet<i32>, fenced: &BTreeSet<i32>, offline: &[i32], repli
 
 async fn brokers(cluster: &Cluster) -> Result<Brokers> {
     let live: BTreeSet<i32> = cluster.metadata(Topics::None).await?.brokers.into_keys().to_set();
+
     // Neither the fenced brokers nor the quorum are needed to find out-of-sync replicas.
     let fenced = match cluster::listed_brokers(cluster).await {
-        Ok(nodes) => nodes.nodes.into_iter().filter(|node| node.fenced).map(|node| node.id).collect(),
+        Ok(listed) => listed.nodes.into_iter().filter(|node| node.fenced).map(|node| node.id).collect(),
         Err(_) => BTreeSet::new(),
     };
-    let mut silent = BTreeMap::new();
+
     // Without an active controller, there is no response.
     let limit = cluster.extend_for_latency(QUORUM_TIMEOUT);
     let quorum = timeout(limit, quorum::describe(cluster, Side::Brokers)).await.ok().and_then(Result::ok);
+
+    // The leader's own last fetch is the current time on its clock.
+    let mut silent_ms = BTreeMap::new();
     if let Some(quorum) = &quorum
         && let Some(now) = quorum.leader().and_then(|leader| leader.last_fetch)
     {
         for replica in quorum.voters.iter().chain(&quorum.observers) {
-            silent.extend(replica.last_fetch.map(|then| (replica.id, (now - then).max(0))));
+            if let Some(last_fetch) = replica.last_fetch {
+                silent_ms.insert(replica.id, (now - last_fetch).max(0));
+            }
         }
     }
-    Ok(Brokers { live, fenced, silent, quorum })
+
+    Ok(Brokers { live, fenced, silent_ms, quorum })
 }
 
 /// Fills in how far each replica is behind, from log end offsets and from sizes on disk.
-async fn measure_lag(cluster: &Cluster, live: &BTreeSet<i32>, found: &mut [OutOfSync]) {
-    let involved: BTreeSet<i32> =
-        found.iter().flat_map(|f| f.leader.into_iter().chain([f.replica])).filter(|id| live.contains(id)).to_set();
-    let involved: Vec<i32> = involved.into_iter().collect();
-    let sizes = log_dirs::describe(cluster, &involved).await;
-    let replicas = found.iter().flat_map(|f| {
-        let brokers = f.leader.into_iter().chain([f.replica]).filter(|id| live.contains(id));
-        brokers.map(|id| (id, (f.topic.clone(), f.partition)))
-    });
-    let ends = ReplicaOffsets::read(cluster, replicas.collect(), OffsetAt::Latest).await;
-    for f in found {
-        let Some(leader) = f.leader else { continue };
-        let at = (f.topic.clone(), f.partition);
-        let end = |broker: i32| ends.get(broker, &at);
-        f.behind_records = end(leader).zip(end(f.replica)).map(|(ahead, behind)| (ahead - behind).max(0));
-        let size = |broker: i32| {
-            let dirs = sizes.get(&broker)?.as_ref().ok()?;
-            replica_size(dirs, &f.topic, f.partition)
-        };
-        f.full_disk = sizes.get(&f.replica).and_then(|dirs| dirs.as_ref().ok()).and_then(|dirs| {
-            log_dirs::full_disk(dirs.iter().filter(|dir| contains_replica(dir, &f.topic, f.partition)))
-        });
-        f.behind_bytes = size(leader).zip(size(f.replica)).map(|(ahead, behind)| (ahead - behind).max(0));
+async fn measure_lag(cluster: &Cluster, live: &BTreeSet<i32>, rows: &mut [OutOfSync]) {
+    // Each replica is compared with its leader, and only live brokers can respond.
+    let mut replicas = Vec::new();
+    for row in &*rows {
+        let brokers = row.leader.into_iter().chain([row.replica]).filter(|id| live.contains(id));
+        replicas.extend(brokers.map(|id| (id, (row.topic.clone(), row.partition))));
+    }
+    let brokers = Vec::from_iter(replicas.iter().map(|(id, _)| *id).to_set());
+
+    let log_dirs = log_dirs::describe(cluster, &brokers).await;
+    let end_offsets = ReplicaOffsets::read(cluster, replicas, OffsetAt::Latest).await;
+
+    let dirs_of = |broker: i32| log_dirs.get(&broker)?.as_ref().ok();
+    for row in rows {
+        let Some(leader) = row.leader else { continue };
+
+        let at = (row.topic.clone(), row.partition);
+        row.behind_records = distance(end_offsets.get(leader, &at), end_offsets.get(row.replica, &at));
+
+        let size_on = |broker: i32| replica_size(dirs_of(broker)?, &row.topic, row.partition);
+        row.behind_bytes = distance(size_on(leader), size_on(row.replica));
+
+        if let Some(dirs) = dirs_of(row.replica) {
+            let own_dirs = dirs.iter().filter(|dir| contains_replica(dir, &row.topic, row.partition));
+            row.full_disk = log_dirs::full_disk(own_dirs);
+        }
     }
 }
 
+/// Returns how far a follower is behind, if both values are known. They are not read at the same instant, so the
+/// follower may appear to be ahead.
+fn distance(leader: Option<i64>, follower: Option<i64>) -> Option<i64> {
+    Some((leader? - follower?).max(0))
+}
+
 fn contains_replica(dir: &LogDirDescription, topic: &str, partition: i32) -> bool {
-    dir.replicas.iter().any(|r| r.partition == partition && r.topic == topic)
+    dir.replicas.iter().any(|replica| replica.partition == partition && replica.topic == topic)
 }
 
 fn replica_size(dirs: &[LogDirDescription], topic: &str, partition: i32) -> Option<i64> {
-    let mut replicas = dirs.iter().flat_map(|dir| &dir.replicas);
-    replicas.find(|r| !r.is_future && r.partition == partition && r.topic == topic).map(|r| r.size)
+    let mut current = dirs.iter().flat_map(|dir| &dir.replicas).filter(|replica| !replica.is_future);
+    current.find(|replica| replica.partition == partition && replica.topic == topic).map(|replica| replica.size)
 }
 
 #[cfg(test)]

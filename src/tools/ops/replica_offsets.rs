@@ -1,4 +1,4 @@
-//! Requests offsets from each replica of a partition. Other lookups ask only its leader.
+//! Requests offsets from each replica of a partition. Other lookups go only to its leader.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -20,6 +20,7 @@ impl ReplicaOffsets {
         for (broker, at) in replicas {
             by_broker.entry(broker).or_default().insert(at);
         }
+
         let mut requests = JoinSet::new();
         for (broker, partitions) in by_broker {
             let cluster = cluster.clone();
@@ -40,6 +41,7 @@ async fn read_from(cluster: &Cluster, broker: i32, partitions: &BTreeSet<At>, of
         let wanted = ListOffsetsPartition { partition_index: *partition, timestamp, current_leader_epoch: -1 };
         by_topic.entry(topic.as_str()).or_default().push(wanted);
     }
+
     let topic =
         |(name, partitions): (&str, Vec<ListOffsetsPartition>)| ListOffsetsTopic { name: name.to_owned(), partitions };
     let request = ListOffsetsRequest {
@@ -49,10 +51,13 @@ async fn read_from(cluster: &Cluster, broker: i32, partitions: &BTreeSet<At>, of
     };
     let Ok(connection) = cluster.connection(Target::Broker(broker)).await else { return BTreeMap::new() };
     let Ok(response) = connection.send(&request).await else { return BTreeMap::new() };
+
     let mut offsets = BTreeMap::new();
     for topic in response.topics {
-        for p in topic.partitions.into_iter().filter(|p| p.error_code == 0 && p.offset >= 0) {
-            offsets.insert((topic.name.clone(), p.partition_index), p.offset);
+        for partition in topic.partitions {
+            if partition.error_code == 0 && partition.offset >= 0 {
+                offsets.insert((topic.name.clone(), partition.partition_index), partition.offset);
+            }
         }
     }
     offsets

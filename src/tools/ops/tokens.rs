@@ -47,6 +47,10 @@ fn requester(kind: &str, name: &str, owner: String) -> String {
 
 /// Creates a token for `owner`, or for the caller, with a maximum lifetime of `max_lifetime_ms`. -1 uses the brokers'
 /// default.
+///
+/// # Errors
+/// [`crate::OpsError`] if the cluster is unreachable or rejects the request. It does so if tokens are disabled, if the
+/// connection is unauthenticated or itself uses a token, or if the caller may not create a token for `owner`.
 pub async fn create(
     cluster: &Cluster,
     owner: Option<&Principal>,
@@ -82,7 +86,7 @@ pub async fn create(
 /// Describes the tokens of `owners`, or all tokens that the caller may see.
 ///
 /// # Errors
-/// As for [`create`].
+/// [`crate::OpsError`] if the cluster is unreachable, tokens are disabled, or the connection may not request tokens.
 pub async fn describe(cluster: &Cluster, owners: &[Principal]) -> Result<Vec<Token>> {
     let owner = |(kind, name): &Principal| DescribeDelegationTokenOwner {
         principal_type: kind.clone(),
@@ -111,7 +115,7 @@ pub async fn describe(cluster: &Cluster, owners: &[Principal]) -> Result<Vec<Tok
 /// Renews a token for `period_ms`, and returns its new expiry time.
 ///
 /// # Errors
-/// As for [`create`].
+/// As for [`describe`], and if the token is unknown or has expired, or the caller may not renew it.
 pub async fn renew(cluster: &Cluster, hmac: &[u8], period_ms: i64) -> Result<i64> {
     let request = RenewDelegationTokenRequest { hmac: hmac.to_vec().into(), renew_period_ms: period_ms };
     let response = cluster.request(Target::Controller, &request).await?;
@@ -122,7 +126,7 @@ pub async fn renew(cluster: &Cluster, hmac: &[u8], period_ms: i64) -> Result<i64
 /// Expires a token after `period_ms`, or immediately if that is negative. Returns its new expiry time.
 ///
 /// # Errors
-/// As for [`create`].
+/// As for [`renew`].
 pub async fn expire(cluster: &Cluster, hmac: &[u8], period_ms: i64) -> Result<i64> {
     let request = ExpireDelegationTokenRequest { hmac: hmac.to_vec().into(), expiry_time_period_ms: period_ms };
     let response = cluster.request(Target::Controller, &request).await?;

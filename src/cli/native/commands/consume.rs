@@ -24,7 +24,7 @@ use crate::reporter::Reporter;
 use logbus_actions::Context;
 use logbus_actions::undo::Journal;
 use logbus_client::{At, Cluster, Consumer, ConsumerConfig, Isolation, ReadWarning, StartAt};
-use logbus_model::{TimestampMs, plural};
+use logbus_model::{Properties, TimestampMs, plural};
 use logbus_record_io::consume::format::Formatter;
 use logbus_record_io::consume::{Printer, Stop, Totals};
 use logbus_records::{Decoder, Query};
@@ -33,7 +33,9 @@ use logbus_transfer::bounded::Omission;
 use logbus_transfer::read::parse_start;
 
 /// Maximum duration of a poll.
-const POLL: Duration = Duration::from_secs(1);
+const POLL_TIMEOUT: Duration = Duration::from_secs(1);
+/// Size of the buffer for stdout.
+const OUTPUT_BUFFER_BYTES: usize = 64 << 10;
 const FROM_HINT: &str = "use --from-beginning to read existing records";
 
 /// Consume records from topics
@@ -98,11 +100,14 @@ fn parse_from(text: &str) -> Result<StartAt, String> {
 }
 
 fn parse_until(text: &str) -> Result<Until, String> {
-    Ok(match (text, text.parse::<i64>()) {
-        ("end" | "latest", _) => Until::End,
-        (_, Ok(n)) if n >= 0 => Until::Offset(n),
-        _ => Until::Time(display::parse_time(text, TimestampMs::now().0)?),
-    })
+    if matches!(text, "end" | "latest") {
+        return Ok(Until::End);
+    }
+
+    match text.parse::<i64>() {
+        Ok(offset) if offset >= 0 => Ok(Until::Offset(offset)),
+        _ => display::parse_time(text, TimestampMs::now().0).map(Until::Time),
+    }
 }
 
 impl Args {
@@ -117,41 +122,55 @@ impl Args {
             note!("hint: --format selects what is printed, as in --format '{{key}}: {{value}}'");
         }
 
-        let mut config = ConsumerConfig::from_properties(&properties)?;
+        let mut config = self.consumer_config(&properties)?;
+        let query = self.conditions.query();
+        let decoder = self.decoding.decoder(&self.connect)?;
+        if !query.is_empty() && config.group.is_none() {
+            self.set_search_range();
+        }
+
+        // If retention overtakes a read of existing records, it goes on with the oldest record that is left.
+        let starts_at_offset = matches!(self.from, Some(StartAt::Offset(_)));
+        if (self.until.is_some() || starts_at_offset) && properties.get("auto.offset.reset").is_none() {
+            config.reset = Some(StartAt::Earliest);
+        }
+
+        let started = Instant::now();
+        let mut totals = Totals::default();
+        let result = block_on(self.read_undoably(Cluster::new(client), config, &query, &decoder, &mut totals))?;
+
+        // Skip the summary if the command failed before reading anything.
+        if !self.quiet && (result.is_ok() || totals.records > 0) {
+            print_summary(&query, &totals, started.elapsed());
+        }
+        self.report(&result?, &query, &decoder, &totals)
+    }
+
+    fn consumer_config(&self, properties: &Properties) -> Result<ConsumerConfig, CliError> {
+        let mut config = ConsumerConfig::from_properties(properties)?;
         config.group = self.group(config.group.take())?;
         if self.read_committed {
             config.isolation = Isolation::ReadCommitted;
         }
+
         // A group starts where its reset policy says. Any other read keeps `auto.offset.reset=none`.
         if self.from_beginning && (config.group.is_some() || config.reset.is_some()) {
             config.reset = Some(StartAt::Earliest);
         }
-        let query = self.conditions.query();
-        let decoder = self.decoding.decoder(&self.connect)?;
-        if !query.is_empty() && config.group.is_none() {
-            let from = *self.from.get_or_insert(StartAt::Earliest);
-            let waits_for_records = self.idle.is_some() || from == StartAt::Latest;
-            self.until = self.until.or((!waits_for_records).then_some(Until::End));
+        Ok(config)
+    }
+
+    /// Makes a search cover the existing records, unless the options select another range.
+    fn set_search_range(&mut self) {
+        let from = *self.from.get_or_insert(StartAt::Earliest);
+        let waits_for_records = self.idle.is_some() || from == StartAt::Latest;
+        if self.until.is_none() && !waits_for_records {
+            self.until = Some(Until::End);
         }
-        let starts_at_offset = matches!(self.from, Some(StartAt::Offset(_)));
-        if (self.until.is_some() || starts_at_offset) && properties.get("auto.offset.reset").is_none() {
-            // If retention overtakes the read, it goes on with the oldest record that is left.
-            config.reset = Some(StartAt::Earliest);
-        }
-        let started = Instant::now();
-        let mut totals = Totals::default();
-        let result = block_on(self.read_undoably(Cluster::new(client), config, &query, &decoder, &mut totals))?;
-        // Skip the summary if the command failed before reading anything.
-        if !self.quiet && (result.is_ok() || totals.records > 0) {
-            let count = display::grouped(totals.records as i64);
-            let elapsed = display::duration(started.elapsed());
-            if query.is_empty() {
-                note!("read {} ({}) in {elapsed}", plural(count, "record"), display::size(totals.bytes as i64));
-            } else {
-                note!("found {count} of {} in {elapsed}", plural(display::grouped(totals.scanned as i64), "record"));
-            }
-        }
-        let ends = result?;
+    }
+
+    /// Reports what the read left out or could not decode, and returns the exit code.
+    fn report(&self, ends: &Ends, query: &Query, decoder: &Decoder, totals: &Totals) -> Result<Exit, CliError> {
         if !query.is_empty() && ends.after_time > 0 {
             note!(
                 "note: --until ends at the first later record, so the search left out {}; if timestamps are out of \
@@ -159,10 +178,13 @@ impl Args {
                 plural(display::grouped(ends.after_time as i64), "offset")
             );
         }
+
         let mut reporter = Reporter::new(&Output::default());
-        ends.report(&mut reporter, self.max_messages.is_some_and(|max| totals.records >= max));
-        let unusable = query.unusable_fields();
-        for problem in &unusable {
+        let has_enough_records = self.max_messages.is_some_and(|max| totals.records >= max);
+        ends.report(&mut reporter, has_enough_records);
+
+        let unusable_fields = query.unusable_fields();
+        for problem in &unusable_fields {
             note!("warning: {problem}");
         }
         if totals.unsearchable > 0 {
@@ -170,7 +192,8 @@ impl Args {
             return reporter.finish();
         }
         let exit = reporter.finish()?;
-        if !unusable.is_empty() {
+
+        if !unusable_fields.is_empty() {
             if query.fields.is_empty() {
                 note!("hint: read a record with -f json and without --key to see its key");
             } else {
@@ -178,11 +201,9 @@ impl Args {
             }
             return Ok(Exit::Partly);
         }
-        if (decoder.has_schemas() || decoder.has_formats())
-            && decoder.failures() > 0
-            && !self.quiet
-            && self.format != Formatter::Json
-        {
+
+        let decodes = decoder.has_schemas() || decoder.has_formats();
+        if decodes && decoder.failures() > 0 && !self.quiet && self.format != Formatter::Json {
             let count = display::grouped(decoder.failures() as i64);
             note!("warning: {count} of the keys and values could not be decoded; `-f json` shows their offsets");
         }
@@ -191,11 +212,14 @@ impl Args {
 
     /// Returns the group to join. That of an application's file is ignored, because its backlog would be committed away.
     fn group(&self, configured: Option<String>) -> Result<Option<String>, CliError> {
-        let Some(configured) = configured.filter(|_| self.group.is_none()) else { return Ok(self.group.clone()) };
+        if self.group.is_some() || configured.is_none() {
+            return Ok(self.group.clone());
+        }
+
         let source = self.connect.resolve()?.source_of("group.id").clone();
         let selects_records = self.from.is_some() || self.until.is_some() || !self.partitions.is_empty();
         let reason = match source {
-            Source::CommandLine if !selects_records => return Ok(Some(configured)),
+            Source::CommandLine if !selects_records => return Ok(configured),
             Source::CommandLine => "a group cannot be combined with --from, --until or --partitions",
             _ => "only --group joins a group",
         };
@@ -207,16 +231,16 @@ impl Args {
     async fn partitions(&self, cluster: &Cluster) -> Result<Vec<At>, CliError> {
         let mut all = BTreeSet::new();
         for name in &self.topics {
-            let existing = Vec::from_iter(cluster.topic(name, true).await?.partitions.iter().map(|p| p.index));
+            let topic = cluster.topic(name, true).await?;
+            let existing = Vec::from_iter(topic.partitions.iter().map(|partition| partition.index));
             if let Some(index) = self.partitions.iter().find(|index| !existing.contains(index)) {
                 let count = plural(existing.len(), "partition");
-                return Err(CliError::failed(format!(
-                    "{name}: partition {index} does not exist: the topic has {count}"
-                ))
-                .with_hint("`logbus topics describe` lists its partitions"));
+                let message = format!("{name}: partition {index} does not exist: the topic has {count}");
+                return Err(CliError::failed(message).with_hint("`logbus topics describe` lists its partitions"));
             }
-            let chosen = if self.partitions.is_empty() { &existing } else { &self.partitions };
-            all.extend(chosen.iter().map(|index| (name.clone(), *index)));
+
+            let selected = if self.partitions.is_empty() { &existing } else { &self.partitions };
+            all.extend(selected.iter().map(|index| (name.clone(), *index)));
         }
         Ok(Vec::from_iter(all))
     }
@@ -237,6 +261,8 @@ impl Args {
             }
             _ => None,
         };
+
+        // A read that fails may have committed offsets too.
         let result = self.read(cluster.clone(), &partitions, config, query, decoder, totals).await;
         if let Some(before) = before {
             before.record(&Context { journal: Journal::of_user(), ..Context::new(cluster) }).await;
@@ -253,26 +279,9 @@ impl Args {
         decoder: &Decoder,
         totals: &mut Totals,
     ) -> Result<Ends, CliError> {
-        let mut ends = Ends::default();
         let is_bounded = self.until.is_some() || self.max_messages.is_some() || self.idle.is_some();
-        let mut stalls = Stalls::new(is_bounded.then_some(cluster.config().api_timeout));
-        let mut consumer = if config.group.is_some() {
-            Consumer::subscribe(cluster, config, self.topics.clone())?
-        } else {
-            if self.from.is_none() && !self.from_beginning && !self.quiet && std::io::stderr().is_terminal() {
-                match self.until {
-                    None => note!("waiting for new records in {}; {FROM_HINT}", self.topics.join(", ")),
-                    Some(Until::Offset(_)) => {}
-                    Some(_) => note!("note: without --from, the read starts at the end; {FROM_HINT}"),
-                }
-            }
-            let from = self.from.unwrap_or(if self.from_beginning { StartAt::Earliest } else { StartAt::Latest });
-            let (wanted, until) = positions::resolve(&cluster, partitions, from, self.until).await;
-            if let Some(until) = until {
-                ends = Ends::find(&cluster, partitions, until, config.isolation).await?;
-            }
-            Consumer::assign(cluster, config, wanted).await.map_err(ends::read_error)?
-        };
+        let stall_timeout = if is_bounded { Some(cluster.config().api_timeout) } else { None };
+        let (mut consumer, mut ends) = self.open_consumer(cluster, partitions, config).await?;
         if self.partitions.is_empty() && self.until.is_none() {
             consumer.follow_new_partitions(partitions);
         }
@@ -294,52 +303,96 @@ impl Args {
         if !query.is_empty() && !self.quiet {
             printer.progress = search::progress_bar(offsets);
         }
-        let stdout = std::io::stdout();
-        let mut out = BufWriter::with_capacity(64 << 10, stdout.lock());
-        let mut last = Instant::now();
-        let mut stop = std::pin::pin!(interrupted());
-        let outcome = loop {
-            if printer.is_full() || (self.until.is_some() && printer.open.is_empty()) {
-                break Ok(());
-            }
-            let idle = self.idle.filter(|_| consumer.stall().is_none());
-            let wait = idle.map_or(POLL, |idle| idle.saturating_sub(last.elapsed()).min(POLL));
-            printer.before_poll(&consumer);
-            let polled = tokio::select! {
-                polled = consumer.poll(wait) => polled,
-                () = &mut stop => break Ok(()),
-            };
-            let batches = match polled {
-                Ok(batches) => batches,
-                Err(e) => break Err(e.into()),
-            };
-            self.handle_warnings(&mut consumer, &mut printer);
-            printer.after_poll(&mut consumer, &batches);
-            match printer.print(&batches, &mut consumer, &mut out) {
-                Ok(()) => {}
-                Err(Stop::Closed) => break Ok(()),
-                Err(Stop::Failed(error)) => break Err(error.into()),
-            }
-            if !batches.is_empty() {
-                last = Instant::now();
-            }
-            if let Err(error) = stalls.check(consumer.stall(), last.elapsed(), &printer.progress) {
-                break Err(error);
-            }
-            // A partition that cannot be read is not idle.
-            if self.idle.is_some_and(|idle| last.elapsed() >= idle) && consumer.stall().is_none() {
-                break Ok(());
-            }
-        };
+
+        let outcome = self.poll_until_done(&mut consumer, &mut printer, Stalls::new(stall_timeout)).await;
         printer.progress.finish_and_clear();
         if outcome.is_ok() {
             self.handle_warnings(&mut consumer, &mut printer);
         }
         ends.deleted = printer.deleted;
+
+        // Leave the group even after an error, but report that error first.
         let closed = consumer.close().await;
         outcome?;
         closed?;
         Ok(ends)
+    }
+
+    /// Joins the group, or assigns the partitions at their start positions. Also returns where the read ends.
+    async fn open_consumer(
+        &self,
+        cluster: Cluster,
+        partitions: &[At],
+        config: ConsumerConfig,
+    ) -> Result<(Consumer, Ends), CliError> {
+        if config.group.is_some() {
+            return Ok((Consumer::subscribe(cluster, config, self.topics.clone())?, Ends::default()));
+        }
+
+        if self.from.is_none() && !self.from_beginning && !self.quiet && std::io::stderr().is_terminal() {
+            match self.until {
+                None => note!("waiting for new records in {}; {FROM_HINT}", self.topics.join(", ")),
+                Some(Until::Offset(_)) => {}
+                Some(_) => note!("note: without --from, the read starts at the end; {FROM_HINT}"),
+            }
+        }
+
+        let from = self.from.unwrap_or(if self.from_beginning { StartAt::Earliest } else { StartAt::Latest });
+        let (starts, until) = positions::resolve(&cluster, partitions, from, self.until).await;
+        let ends = match until {
+            Some(until) => Ends::find(&cluster, partitions, until, config.isolation).await?,
+            None => Ends::default(),
+        };
+
+        let consumer = Consumer::assign(cluster, config, starts).await.map_err(ends::read_error)?;
+        Ok((consumer, ends))
+    }
+
+    /// Prints records until the read reaches one of its limits, the user interrupts it, or stdout is closed.
+    async fn poll_until_done(
+        &self,
+        consumer: &mut Consumer,
+        printer: &mut Printer<'_>,
+        mut stalls: Stalls,
+    ) -> Result<(), CliError> {
+        let mut out = BufWriter::with_capacity(OUTPUT_BUFFER_BYTES, std::io::stdout().lock());
+        let mut last_records = Instant::now();
+        let mut interrupt = std::pin::pin!(interrupted());
+
+        loop {
+            if printer.is_full() || (self.until.is_some() && printer.open.is_empty()) {
+                return Ok(());
+            }
+
+            let timeout = match self.idle {
+                Some(idle) if consumer.stall().is_none() => {
+                    idle.saturating_sub(last_records.elapsed()).min(POLL_TIMEOUT)
+                }
+                _ => POLL_TIMEOUT,
+            };
+            printer.before_poll(consumer);
+            let batches = tokio::select! {
+                polled = consumer.poll(timeout) => polled?,
+                () = &mut interrupt => return Ok(()),
+            };
+            self.handle_warnings(consumer, printer);
+            printer.after_poll(consumer, &batches);
+
+            match printer.print(&batches, consumer, &mut out) {
+                Ok(()) => {}
+                Err(Stop::Closed) => return Ok(()),
+                Err(Stop::Failed(error)) => return Err(error.into()),
+            }
+            if !batches.is_empty() {
+                last_records = Instant::now();
+            }
+
+            // A partition that cannot be read is not idle.
+            stalls.check(consumer.stall(), last_records.elapsed(), &printer.progress)?;
+            if self.idle.is_some_and(|idle| last_records.elapsed() >= idle) && consumer.stall().is_none() {
+                return Ok(());
+            }
+        }
     }
 
     /// Prints the consumer's warnings, and moves the end of a truncated partition.
@@ -354,6 +407,16 @@ impl Args {
                 printer.end_at(at, *to);
             }
         }
+    }
+}
+
+fn print_summary(query: &Query, totals: &Totals, elapsed: Duration) {
+    let count = display::grouped(totals.records as i64);
+    let elapsed = display::duration(elapsed);
+    if query.is_empty() {
+        note!("read {} ({}) in {elapsed}", plural(count, "record"), display::size(totals.bytes as i64));
+    } else {
+        note!("found {count} of {} in {elapsed}", plural(display::grouped(totals.scanned as i64), "record"));
     }
 }
 

@@ -23,7 +23,7 @@ use clap::{Args, ValueEnum};
 
 use self::damage::Damage;
 use self::error::{ShowError, print_error};
-use self::paths::{Resolver, Target, only_segments, total_bytes};
+use self::paths::{Resolver, Segments, Target, only_segments, total_bytes};
 use self::summary::Summary;
 use crate::connection::ConnectionArgs;
 use crate::decoding::{Decoding, print_warnings};
@@ -154,16 +154,18 @@ impl DumpLog {
     pub fn run(&self) -> Result<Exit, CliError> {
         let filter = self.filter()?;
         if self.wants_contents() {
-            let decoder =
-                self.decoding.decoder(&ConnectionArgs::new(None, self.profile.clone(), self.command_config.clone()))?;
+            let connect = ConnectionArgs::new(None, self.profile.clone(), self.command_config.clone());
+            let decoder = self.decoding.decoder(&connect)?;
             self.schemas.get_or_init(|| Arc::new(decoder));
         }
+
         if let Some(urls) = remote::urls(&self.paths)? {
             if self.compare {
                 return Err(CliError::usage("--compare takes directories, not URLs"));
             }
             return remote::run(self, &urls, &filter);
         }
+
         let mut paths = Vec::new();
         let mut damage = Damage::default();
         for path in &self.paths {
@@ -172,12 +174,15 @@ impl DumpLog {
                 Err(error) => print_error(path, ShowError::Io(error), &mut damage, &mut io::stderr()),
             }
         }
+        // A comparison that leaves out a replica could name the wrong one as the longest.
         if self.compare && damage.has_failed {
             return Ok(Exit::Failed);
         }
+
         let total = paths.iter().map(|path| total_bytes(path)).sum();
         self.with_streams(total, &mut |progress, out, err| {
-            Ok(damage.exit().or(self.dump(&paths, &filter, progress, out, err)?))
+            let exit = self.dump(&paths, &filter, progress, out, err)?;
+            Ok(damage.exit().or(exit))
         })
     }
 
@@ -185,29 +190,37 @@ impl DumpLog {
     fn with_streams(&self, total_bytes: u64, dump: &mut Dump<'_>) -> Result<Exit, CliError> {
         let progress = Progress::new(total_bytes);
         let mut out = progress.stdout();
-        let code = dump(&progress, &mut *out, &mut *progress.stderr())?;
+        let exit = dump(&progress, &mut *out, &mut *progress.stderr())?;
         progress.finish();
+
         let flushed = out.flush();
-        self.schemas.get().into_iter().for_each(|decoder| print_warnings(decoder));
+        if let Some(decoder) = self.schemas.get() {
+            print_warnings(decoder);
+        }
+
         match flushed {
-            Ok(()) => Ok(code),
-            Err(error) if error.kind() == io::ErrorKind::BrokenPipe => Ok(code),
+            Ok(()) => Ok(exit),
+            Err(error) if error.kind() == io::ErrorKind::BrokenPipe => Ok(exit),
             Err(_) => Ok(Exit::Failed),
         }
     }
 
     fn filter(&self) -> Result<Filter, CliError> {
+        let offsets = self.from_offset.unwrap_or(i64::MIN)..=self.to_offset.unwrap_or(i64::MAX);
+
         let now = TimestampMs::now().0;
-        let time = |text: &Option<String>| {
+        let parse_time = |text: &Option<String>| {
             text.as_deref().map(|text| display::parse_time(text, now)).transpose().map_err(CliError::usage)
         };
-        let from = time(&self.from_time)?;
-        let to = time(&self.to_time)?;
-        let times = (from.is_some() || to.is_some()).then(|| from.unwrap_or(i64::MIN)..=to.unwrap_or(i64::MAX));
+        let times = match (parse_time(&self.from_time)?, parse_time(&self.to_time)?) {
+            (None, None) => None,
+            (from, to) => Some(from.unwrap_or(i64::MIN)..=to.unwrap_or(i64::MAX)),
+        };
+
         let exact = self.key.as_ref().map(|key| KeyMatch::Exact(key.clone().into_bytes()));
         let prefix = self.key_prefix.as_ref().map(|start| KeyMatch::Prefix(start.clone().into_bytes()));
         let pattern = self.key_regex.clone().map(KeyMatch::Pattern);
-        let offsets = self.from_offset.unwrap_or(i64::MIN)..=self.to_offset.unwrap_or(i64::MAX);
+
         Ok(Filter { offsets, times, key: exact.or(prefix).or(pattern) })
     }
 
@@ -219,10 +232,11 @@ impl DumpLog {
         out: &mut dyn Write,
         err: &mut dyn Write,
     ) -> Result<Exit, CliError> {
-        let (damage, resolver) = Default::default();
-        let mut run = Run { args: self, filter, progress, out, err, damage, resolver };
-        let done = if self.compare { run.compare(paths) } else { run.dump(paths).map(|()| Exit::Done) };
-        match done {
+        let mut run =
+            Run { args: self, filter, progress, out, err, damage: Damage::default(), resolver: Resolver::default() };
+        let result = if self.compare { run.compare(paths) } else { run.dump(paths).map(|()| Exit::Done) };
+
+        match result {
             Ok(exit) => Ok(run.damage.exit().or(exit)),
             Err(ShowError::Io(error)) if error.kind() == io::ErrorKind::BrokenPipe => Ok(run.damage.exit()),
             Err(ShowError::Cli(error)) => Err(error),
@@ -281,7 +295,7 @@ impl DumpLog {
 
     /// Returns the decoder for schemas, unless the records belong to an internal topic.
     fn schemas(&self, decode: Decode) -> Option<&logbus_records::Decoder> {
-        self.schemas.get().filter(|_| decode == Decode::Text).map(Arc::as_ref)
+        if decode == Decode::Text { self.schemas.get().map(Arc::as_ref) } else { None }
     }
 }
 
@@ -299,46 +313,62 @@ struct Run<'a> {
 impl Run<'_> {
     fn dump(&mut self, paths: &[PathBuf]) -> Result<(), ShowError> {
         let args = self.args;
-        let reads_logs = args.rebuild_indexes || args.summary.is_some();
-        let targets = self.resolver.targets(paths, reads_logs, &mut self.damage, self.err);
-        let is_directory = |target: &Target| matches!(target, Target::Directory(_));
+        let needs_whole_logs = args.rebuild_indexes || args.summary.is_some();
+        let targets = self.resolver.targets(paths, needs_whole_logs, &mut self.damage, self.err);
+
         if args.only_verifies_indexes()
             && (args.wants_records() || args.summary.is_some())
-            && targets.iter().any(is_directory)
+            && targets.iter().any(Target::is_directory)
         {
             let error = CliError::usage("a directory's indexes are not verified while its records are printed");
             return Err(error.with_hint("run dump-log on the directory without other options").into());
         }
+
         if targets.is_empty() && !self.damage.has_failed {
             writeln!(self.err, "note: the log directory has no partitions")?;
-            if !reads_logs {
+            if !needs_whole_logs {
                 // Its checkpoints may show that it should have some.
                 return if args.wants_records() { self.dump_files(&[]) } else { self.check(&[]) };
             }
         }
-        if reads_logs {
-            let all = only_segments(targets, &mut self.damage, self.err);
-            return match args.summary {
-                _ if all.is_empty() && self.damage.has_failed => Ok(()),
-                Some(summary) => self.summarize(summary, &all),
-                None => self.rebuild(&all),
-            };
+
+        if needs_whole_logs { self.summarize_or_rebuild(targets) } else { self.check_or_print(&targets) }
+    }
+
+    fn summarize_or_rebuild(&mut self, targets: Vec<Target>) -> Result<(), ShowError> {
+        let all = only_segments(targets, &mut self.damage, self.err);
+        if all.is_empty() && self.damage.has_failed {
+            return Ok(());
         }
-        // A glob may include other files, which are ignored.
+
+        match self.args.summary {
+            Some(summary) => self.summarize(summary, &all),
+            None => self.rebuild(&all),
+        }
+    }
+
+    /// Checks directories and prints files, in the order of the command line. If records are requested, it prints the
+    /// files of the directories instead.
+    fn check_or_print(&mut self, targets: &[Target]) -> Result<(), ShowError> {
+        // A glob may include other files, which are ignored unless there is nothing else.
         let is_unknown =
             |target: &Target| matches!(target, Target::File(path) if path.exists() && !files::can_dump(path));
-        if let [Target::File(path), ..] = targets.as_slice()
+        if let [Target::File(path), ..] = targets
             && targets.iter().all(is_unknown)
         {
-            let error = CliError::failed(format!("{}: not a log segment, index or snapshot", path.display()));
+            let error = CliError::failed(format!("{}: {}", path.display(), ShowError::UnknownFileType));
             return Err(error.with_hint("a file needs its original extension, such as .log").into());
         }
-        let is_checked = |target: &Target| is_directory(target) && !args.wants_records();
+
+        // Consecutive directories share one table.
+        let wants_records = self.args.wants_records();
+        let is_checked = |target: &Target| target.is_directory() && !wants_records;
         for run in targets.chunk_by(|a, b| is_checked(a) == is_checked(b)) {
-            let directories = run.iter().filter(|target| is_checked(target)).filter_map(Target::segments);
-            match directories.cloned().collect::<Vec<_>>().as_slice() {
-                [] => self.dump_files(run)?,
-                directories => self.check(directories)?,
+            if is_checked(&run[0]) {
+                let directories: Vec<Segments> = run.iter().filter_map(Target::segments).cloned().collect();
+                self.check(&directories)?;
+            } else {
+                self.dump_files(run)?;
             }
         }
         Ok(())

@@ -1,6 +1,7 @@
 //! `logbus isr`.
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use crate::connection::ConnectionArgs;
 use crate::display;
@@ -17,7 +18,8 @@ use logbus_ops::OpsError;
 use logbus_ops::isr::{self, OutOfSync, OutOfSyncReason};
 use logbus_reassignment::inherited_rates;
 
-const NOTE_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(2);
+/// Timeout for the requests behind a note. The replicas matter more, so a broker that hangs must not delay them.
+const NOTE_TIMEOUT: Duration = Duration::from_secs(2);
 /// With more replicas than this, the output is grouped by cause.
 const MAX_ROWS: usize = 10;
 /// Maximum number of topics to name for one cause.
@@ -35,6 +37,14 @@ pub struct Args {
     output: Listing,
 }
 
+/// The out-of-sync replicas, and the possible causes that their rows do not show.
+struct Inspection {
+    replicas: Vec<OutOfSync>,
+    visibility: Visibility,
+    throttle_note: Option<String>,
+    remote_segment_note: Option<String>,
+}
+
 impl Args {
     /// Runs the command.
     pub fn run(self) -> Result<Exit, CliError> {
@@ -42,73 +52,94 @@ impl Args {
     }
 
     fn report(self, reporter: &mut Reporter) -> Result<(), CliError> {
-        let names = (!self.topics.is_empty()).then_some(self.topics);
-        let operation = |cluster: Cluster| async move {
-            let found = isr::out_of_sync(&cluster, names.as_deref()).await?;
-            let view = if names.is_none() { cluster.visibility().await? } else { Visibility::COMPLETE };
-            let lagging = found.iter().filter(|f| f.why == OutOfSyncReason::Lagging && !waits_for_leader(f));
-            let lagging = Vec::from_iter(lagging.map(|f| (f.topic.as_str(), f.leader, f.replica)));
-            let throttle = match lagging.is_empty() {
-                true => None,
-                // The replicas matter more than the throttle, so a broker that hangs must not delay them for long.
-                false => {
-                    let limit = cluster.extend_for_latency(NOTE_TIMEOUT);
-                    match tokio::time::timeout(limit, inherited_rates::explain(&cluster, &lagging)).await {
-                        Ok(Ok(sentence)) => sentence,
-                        _ => Some("the replication throttles could not be read".to_owned()),
-                    }
-                }
-            };
-            let unreadable = explain_unreadable_segments(&cluster, &found).await;
-            Ok::<_, OpsError>((found, view, throttle, unreadable))
-        };
-        let ((found, view, throttle, unreadable), evidence) =
-            self.connect.run_with_evidence("querying all brokers", operation)?;
+        let topics = if self.topics.is_empty() { None } else { Some(self.topics.clone()) };
+        let operation = |cluster: Cluster| async move { inspect(&cluster, topics.as_deref()).await };
+        let (inspection, evidence) = self.connect.run_with_evidence("querying all brokers", operation)?;
         reporter.add_evidence(&evidence);
-        if found.is_empty() && self.output.is_table() {
+
+        let replicas = &inspection.replicas;
+        let visibility = inspection.visibility;
+        if replicas.is_empty() && self.output.is_table() {
             if reporter.is_complete() {
-                let visible = if view.all_topics { "" } else { " of the topics that this principal may describe" };
-                note!("all replicas{visible} are in sync");
+                let scope = if visibility.all_topics { "" } else { " of the topics that this principal may describe" };
+                note!("all replicas{scope} are in sync");
             }
             reporter.set_has_result(false);
             return Ok(());
         }
-        reporter.note_view(view.ignoring_cluster().ignoring_groups());
-        let names = || found.iter().map(|f| format!("{}:{}", f.topic, f.partition)).collect();
-        let is_grouped = !self.output.is_wide() && found.len() > MAX_ROWS;
-        let page = |_| if is_grouped { by_cause(&found) } else { table(&found, Style::Human).render_with(true) };
-        reporter.show_pages("isr", &found, names, page, |_, style| table(&found, style))?;
+        reporter.note_view(visibility.ignoring_cluster().ignoring_groups());
+
+        let is_grouped = !self.output.is_wide() && replicas.len() > MAX_ROWS;
+        let names = || replicas.iter().map(|row| format!("{}:{}", row.topic, row.partition)).collect();
+        let page = |_| if is_grouped { by_cause(replicas) } else { table(replicas, Style::Human).render_with(true) };
+        reporter.show_pages("isr", replicas, names, page, |_, style| table(replicas, style))?;
+
         if self.output.is_table() {
-            let out: BTreeSet<i32> = found.iter().map(|f| f.replica).collect();
-            let next: Vec<String> = out.iter().map(|id| format!("logbus brokers describe {id}")).collect();
-            if found.iter().any(|f| f.since_ms.is_none()) {
-                note!(
-                    "SINCE is unknown for some replicas: it comes from the metadata log, which needs access to the \
-                     controller listener; `logbus cluster history` reads it from the log files"
-                );
-            }
-            throttle.iter().for_each(|sentence| note!("note: {sentence}; see `logbus brokers throttle`"));
-            unreadable.iter().for_each(|sentence| note!("note: {sentence}; see `logbus health`"));
-            if is_grouped && !self.output.is_arranged() {
-                note!("hint: -o wide lists every replica");
-            }
-            note!("next: {}", next.join("   "));
+            self.print_notes(&inspection, is_grouped);
         }
         Ok(())
+    }
+
+    fn print_notes(&self, inspection: &Inspection, is_grouped: bool) {
+        if inspection.replicas.iter().any(|row| row.since_ms.is_none()) {
+            note!(
+                "SINCE is unknown for some replicas: it comes from the metadata log, which needs access to the \
+                 controller listener; `logbus cluster history` reads it from the log files"
+            );
+        }
+        if let Some(text) = &inspection.throttle_note {
+            note!("note: {text}; see `logbus brokers throttle`");
+        }
+        if let Some(text) = &inspection.remote_segment_note {
+            note!("note: {text}; see `logbus health`");
+        }
+        if is_grouped && !self.output.is_arranged() {
+            note!("hint: -o wide lists every replica");
+        }
+
+        let brokers: BTreeSet<i32> = inspection.replicas.iter().map(|row| row.replica).collect();
+        let commands: Vec<String> = brokers.iter().map(|id| format!("logbus brokers describe {id}")).collect();
+        note!("next: {}", commands.join("   "));
+    }
+}
+
+/// Inspects the given topics, or all that the principal may describe.
+async fn inspect(cluster: &Cluster, topics: Option<&[String]>) -> Result<Inspection, OpsError> {
+    let replicas = isr::out_of_sync(cluster, topics).await?;
+    let visibility = if topics.is_none() { cluster.visibility().await? } else { Visibility::COMPLETE };
+
+    let throttle_note = explain_throttles(cluster, &replicas).await;
+    let remote_segment_note = explain_unreadable_segments(cluster, &replicas).await;
+    Ok(Inspection { replicas, visibility, throttle_note, remote_segment_note })
+}
+
+/// Describes a replication throttle that slows a lagging replica down, if there is one.
+async fn explain_throttles(cluster: &Cluster, replicas: &[OutOfSync]) -> Option<String> {
+    let fetching = replicas.iter().filter(|row| row.why == OutOfSyncReason::Lagging && !waits_for_leader(row));
+    let fetching = Vec::from_iter(fetching.map(|row| (row.topic.as_str(), row.leader, row.replica)));
+    if fetching.is_empty() {
+        return None;
+    }
+
+    let limit = cluster.extend_for_latency(NOTE_TIMEOUT);
+    match tokio::time::timeout(limit, inherited_rates::explain(cluster, &fetching)).await {
+        Ok(Ok(explanation)) => explanation,
+        _ => Some("the replication throttles could not be read".to_owned()),
     }
 }
 
 /// Names a lagging partition whose leader cannot read a remote segment, if there is one.
-async fn explain_unreadable_segments(cluster: &Cluster, found: &[OutOfSync]) -> Option<String> {
-    let lagging = Vec::from_iter(found.iter().filter(|f| f.why == OutOfSyncReason::Lagging));
-    let leaders: BTreeSet<i32> = lagging.iter().filter_map(|f| f.leader).collect();
+async fn explain_unreadable_segments(cluster: &Cluster, replicas: &[OutOfSync]) -> Option<String> {
+    let lagging = Vec::from_iter(replicas.iter().filter(|row| row.why == OutOfSyncReason::Lagging));
+    let leaders: BTreeSet<i32> = lagging.iter().filter_map(|row| row.leader).collect();
     let leaders = Vec::from_iter(leaders);
+
     let limit = cluster.extend_for_latency(NOTE_TIMEOUT);
     let notices = tokio::time::timeout(limit, fetch_notices(cluster, &leaders, BTreeSet::new())).await.ok()?;
 
     let notice = notices
         .of_kind(Kind::RemoteSegmentUnreadable.name())
-        .find(|notice| lagging.iter().any(|f| f.topic == notice.topic && f.partition == notice.partition))?;
+        .find(|notice| lagging.iter().any(|row| row.topic == notice.topic && row.partition == notice.partition))?;
     Some(format!(
         "remote segments of {}-{} cannot be read, and a new replica needs the last one to join the ISR",
         cell(&notice.topic),
@@ -117,76 +148,104 @@ async fn explain_unreadable_segments(cluster: &Cluster, found: &[OutOfSync]) -> 
 }
 
 /// Describes the replicas in one paragraph for each broker and reason.
-fn by_cause(found: &[OutOfSync]) -> String {
-    let cause = |f: &OutOfSync| (f.replica, f.why as u8, waits_for_leader(f), f.full_disk);
-    let mut sorted: Vec<&OutOfSync> = found.iter().collect();
+fn by_cause(replicas: &[OutOfSync]) -> String {
+    let cause = |row: &OutOfSync| (row.replica, row.why as u8, waits_for_leader(row), row.full_disk);
+
     // The user's topics come before the internal ones.
-    sorted.sort_rows_by_key(|f| (cause(f), f.topic.starts_with("__"), f.topic.clone()));
-    sorted.chunk_by(|a, b| cause(a) == cause(b)).map(paragraph).collect::<Vec<_>>().join("\n")
+    let mut sorted: Vec<&OutOfSync> = replicas.iter().collect();
+    sorted.sort_rows_by_key(|row| (cause(row), row.topic.starts_with("__"), row.topic.clone()));
+
+    let paragraphs: Vec<String> = sorted.chunk_by(|a, b| cause(a) == cause(b)).map(paragraph).collect();
+    paragraphs.join("\n")
 }
 
+/// Describes replicas that have the same cause and are sorted by topic.
 fn paragraph(replicas: &[&OutOfSync]) -> String {
-    let style = Style::Human;
-    let now = TimestampMs::now().0;
-    let since = replicas.iter().filter_map(|f| f.since_ms).min();
-    let time = since.map_or_else(String::new, |since| format!(" for {}", style.millis((now - since).max(0))));
-    let mut effects = vec![format!("{} out of sync{time}", plural(replicas.len(), "replica"))];
-    let bytes: Option<i64> = replicas.iter().map(|f| f.behind_bytes).sum();
-    effects.extend(bytes.map(|bytes| format!("{} behind", style.size(bytes))));
-    let offline = replicas.iter().filter(|f| f.leader.is_none()).count();
-    let too_few = replicas.iter().filter(|f| f.leader.is_some() && f.isr.len() < f.min_isr).count();
-    for (count, state) in [(offline, "offline"), (too_few, "under min ISR")] {
-        effects.extend((count > 0).then(|| format!("{} {state}", plural(count, "partition"))));
-    }
-    let mut topics = replicas.chunk_by(|a, b| a.topic == b.topic);
-    let mut names: Vec<String> =
-        topics.by_ref().take(MAX_TOPICS).map(|of| format!("{} ({})", cell(&of[0].topic), of.len())).collect();
-    if let more @ 1.. = topics.count() {
-        names.push(format!("and {more} more"));
-    }
-    format!("{}\n  {}\n  topics: {}\n", reason(replicas[0], style), effects.join(", "), names.join(", "))
+    let cause = reason(replicas[0], Style::Human);
+    format!("{cause}\n  {}\n  topics: {}\n", effects(replicas).join(", "), topic_counts(replicas).join(", "))
 }
 
-fn table(found: &[OutOfSync], style: Style) -> Table {
+/// Lists how long and how far the replicas are behind, and what that does to their partitions.
+fn effects(replicas: &[&OutOfSync]) -> Vec<String> {
+    let style = Style::Human;
+    let duration = match replicas.iter().filter_map(|row| row.since_ms).min() {
+        Some(since) => format!(" for {}", style.millis((TimestampMs::now().0 - since).max(0))),
+        None => String::new(),
+    };
+    let mut effects = vec![format!("{} out of sync{duration}", plural(replicas.len(), "replica"))];
+
+    // The total is unknown unless every replica reports its size.
+    let behind_bytes: Option<i64> = replicas.iter().map(|row| row.behind_bytes).sum();
+    if let Some(bytes) = behind_bytes {
+        effects.push(format!("{} behind", style.size(bytes)));
+    }
+
+    let offline = replicas.iter().filter(|row| row.leader.is_none()).count();
+    if offline > 0 {
+        effects.push(format!("{} offline", plural(offline, "partition")));
+    }
+    let under_min_isr = replicas.iter().filter(|row| row.leader.is_some() && row.isr.len() < row.min_isr).count();
+    if under_min_isr > 0 {
+        effects.push(format!("{} under min ISR", plural(under_min_isr, "partition")));
+    }
+    effects
+}
+
+/// Lists the first topics, each with its number of replicas, and counts the other topics.
+fn topic_counts(replicas: &[&OutOfSync]) -> Vec<String> {
+    let mut topics = replicas.chunk_by(|a, b| a.topic == b.topic);
+    let mut counts: Vec<String> =
+        topics.by_ref().take(MAX_TOPICS).map(|rows| format!("{} ({})", cell(&rows[0].topic), rows.len())).collect();
+
+    let more = topics.count();
+    if more > 0 {
+        counts.push(format!("and {more} more"));
+    }
+    counts
+}
+
+fn table(replicas: &[OutOfSync], style: Style) -> Table {
+    let now = TimestampMs::now().0;
+
     let mut table =
         Table::new(&["TOPIC", ">P", ">LEADER", "ISR", ">MIN", ">OUT", "SINCE", ">BEHIND REC", ">BEHIND BYTES", "WHY"]);
-    let now = TimestampMs::now().0;
-    for f in found {
+    for row in replicas {
         table.row([
-            f.topic.clone(),
-            f.partition.to_string(),
-            display::or_empty(f.leader, |id| id.to_string()),
-            display::ids(&f.isr),
-            display::min_isr(f.min_isr),
-            f.replica.to_string(),
-            display::or_empty(f.since_ms, |since| style.millis((now - since).max(0))),
-            display::or_empty(f.behind_records, |records| records.to_string()),
-            display::or_empty(f.behind_bytes, |bytes| style.size(bytes)),
-            reason(f, style),
+            row.topic.clone(),
+            row.partition.to_string(),
+            display::or_empty(row.leader, |id| id.to_string()),
+            display::ids(&row.isr),
+            display::min_isr(row.min_isr),
+            row.replica.to_string(),
+            display::or_empty(row.since_ms, |since| style.millis((now - since).max(0))),
+            display::or_empty(row.behind_records, |records| records.to_string()),
+            display::or_empty(row.behind_bytes, |bytes| style.size(bytes)),
+            reason(row, style),
         ]);
     }
     table
 }
 
 /// Returns whether a live replica has no leader to fetch from.
-fn waits_for_leader(f: &OutOfSync) -> bool {
-    f.why == OutOfSyncReason::Lagging && f.leader.is_none()
+fn waits_for_leader(row: &OutOfSync) -> bool {
+    row.why == OutOfSyncReason::Lagging && row.leader.is_none()
 }
 
-fn reason(f: &OutOfSync, style: Style) -> String {
-    let id = f.replica;
-    let silent = f.silent_ms.map_or_else(String::new, |ms| format!("; no heartbeat for {}", style.millis(ms)));
-    match f.why {
-        OutOfSyncReason::NotRegistered => format!("broker {id} is down or not registered{silent}"),
+fn reason(row: &OutOfSync, style: Style) -> String {
+    let id = row.replica;
+    let heartbeat = row.silent_ms.map_or_else(String::new, |ms| format!("; no heartbeat for {}", style.millis(ms)));
+
+    match row.why {
+        OutOfSyncReason::NotRegistered => format!("broker {id} is down or not registered{heartbeat}"),
         OutOfSyncReason::Fenced => {
-            format!("broker {id} is fenced: it is starting, stopping or not sending heartbeats{silent}")
+            format!("broker {id} is fenced: it is starting, stopping or not sending heartbeats{heartbeat}")
         }
         OutOfSyncReason::OfflineDir => format!("a log directory of broker {id} is offline"),
-        OutOfSyncReason::Lagging if waits_for_leader(f) => {
+        OutOfSyncReason::Lagging if waits_for_leader(row) => {
             format!("broker {id} is up, but the partition has no leader")
         }
         OutOfSyncReason::Lagging => {
-            let disk = f.full_disk.map_or_else(String::new, |percent| format!("; its disk is {percent} % full"));
+            let disk = row.full_disk.map_or_else(String::new, |percent| format!("; its disk is {percent} % full"));
             format!("broker {id} is up but lagging{disk}")
         }
     }

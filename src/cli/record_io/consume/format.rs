@@ -48,6 +48,17 @@ pub enum Field {
     Headers,
 }
 
+/// The reason why an output format is invalid.
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+pub enum FormatError {
+    /// The text is neither the name of a format nor a template.
+    #[error("unknown format `{0}`: expected value, json, or a template with fields such as {{key}}")]
+    UnknownFormat(String),
+    /// A template has a placeholder with this name.
+    #[error("unknown field {{{0}}}: expected topic, partition, offset, time, timestamp, key, value or headers")]
+    UnknownField(String),
+}
+
 /// A buffer for decoding, which is reused from record to record.
 pub type Scratch = Vec<u8>;
 
@@ -56,44 +67,13 @@ impl Formatter {
     ///
     /// # Errors
     /// Fails if the template has no fields or an unknown field.
-    pub fn parse(text: &str) -> Result<Formatter, String> {
+    pub fn parse(text: &str) -> Result<Formatter, FormatError> {
         match text {
-            "value" => return Ok(Formatter::Value),
-            "json" => return Ok(Formatter::Json),
-            _ => {}
+            "value" => Ok(Formatter::Value),
+            "json" => Ok(Formatter::Json),
+            _ if text.contains('{') => parse_template(text).map(Formatter::Template),
+            _ => Err(FormatError::UnknownFormat(text.to_owned())),
         }
-        if !text.contains('{') {
-            return Err(format!(
-                "unknown format `{text}`: expected value, json, or a template with fields such as {{key}}"
-            ));
-        }
-        let mut parts = Vec::new();
-        let mut plain = String::new();
-        let mut rest = text.chars().peekable();
-        while let Some(c) = rest.next() {
-            match c {
-                '\\' => plain.push(match rest.next() {
-                    Some('t') => '\t',
-                    Some('n') => '\n',
-                    Some('0') => '\0',
-                    Some(other) => other,
-                    None => '\\',
-                }),
-                '{' => {
-                    let name: String = rest.by_ref().take_while(|c| *c != '}').collect();
-                    if !plain.is_empty() {
-                        parts.push(Part::Text(std::mem::take(&mut plain)));
-                    }
-                    parts.push(Part::Field(field(&name)?));
-                }
-                c => plain.push(c),
-            }
-        }
-        if !plain.ends_with('\n') {
-            plain.push('\n');
-        }
-        parts.push(Part::Text(plain));
-        Ok(Formatter::Template(parts))
     }
 
     /// Writes one record.
@@ -120,7 +100,38 @@ impl Formatter {
     }
 }
 
-fn field(name: &str) -> Result<Field, String> {
+fn parse_template(text: &str) -> Result<Vec<Part>, FormatError> {
+    let mut parts = Vec::new();
+    let mut literal = String::new();
+    let mut rest = text.chars();
+    while let Some(c) = rest.next() {
+        match c {
+            '\\' => literal.push(match rest.next() {
+                Some('t') => '\t',
+                Some('n') => '\n',
+                Some('0') => '\0',
+                Some(other) => other,
+                None => '\\',
+            }),
+            '{' => {
+                let name: String = rest.by_ref().take_while(|c| *c != '}').collect();
+                if !literal.is_empty() {
+                    parts.push(Part::Text(std::mem::take(&mut literal)));
+                }
+                parts.push(Part::Field(parse_field(&name)?));
+            }
+            c => literal.push(c),
+        }
+    }
+
+    if !literal.ends_with('\n') {
+        literal.push('\n');
+    }
+    parts.push(Part::Text(literal));
+    Ok(parts)
+}
+
+fn parse_field(name: &str) -> Result<Field, FormatError> {
     Ok(match name {
         "topic" => Field::Topic,
         "partition" => Field::Partition,
@@ -130,11 +141,7 @@ fn field(name: &str) -> Result<Field, String> {
         "key" => Field::Key,
         "value" => Field::Value,
         "headers" => Field::Headers,
-        other => {
-            return Err(format!(
-                "unknown field {{{other}}}: expected topic, partition, offset, time, timestamp, key, value or headers"
-            ));
-        }
+        other => return Err(FormatError::UnknownField(other.to_owned())),
     })
 }
 
@@ -155,6 +162,7 @@ fn write_field(
             (_, bytes) => bytes,
         })
     };
+
     match field {
         Field::Topic => out.write_all(topic.as_bytes()),
         Field::Partition => write!(out, "{partition}"),
@@ -171,6 +179,7 @@ fn write_field(
                 }
                 out.write_all(header.key)?;
                 out.write_all(b"=")?;
+
                 let value = header.value.unwrap_or_default();
                 match header_number(header.key, value) {
                     Some(number) => write!(out, "{number}")?,
@@ -223,7 +232,8 @@ mod tests {
 
     #[test]
     fn error_names_the_unknown_field() {
-        assert!(Formatter::parse("{colour}").unwrap_err().contains("{colour}"));
-        assert!(Formatter::parse("vlaue").is_err());
+        let error = |text| Formatter::parse(text).unwrap_err().to_string();
+        assert!(error("{colour}").starts_with("unknown field {colour}: "));
+        assert!(error("vlaue").ends_with("a template with fields such as {key}"));
     }
 }

@@ -10,12 +10,20 @@ const MIN_PARALLEL_BYTES: usize = 256 << 10;
 
 /// The result of searching the fetched records of one partition.
 pub struct Matches {
-    /// The offsets of the matching records, each with the number of records up to and including it.
-    pub found: Vec<(i64, u64)>,
+    /// The matching records.
+    pub found: Vec<Match>,
     /// The number of records that were searched.
     pub scanned: u64,
     /// The offset at which the search stopped, or the error of a corrupt batch after the matches.
     pub next: Result<i64, ClientError>,
+}
+
+/// A matching record.
+pub struct Match {
+    /// Its offset.
+    pub offset: i64,
+    /// The number of records up to and including it.
+    pub scanned: u64,
 }
 
 /// Searches the records of a poll, with one partition at a time on each core. `end_of` returns the offset to stop before.
@@ -39,7 +47,7 @@ pub fn search(
                 let is_in_range = record.offset.0 < end;
                 scanned += u64::from(is_in_range);
                 if is_in_range && query.matches(decoder, &records.topic, record, &mut buffer) {
-                    found.push((record.offset.0, scanned));
+                    found.push(Match { offset: record.offset.0, scanned });
                 }
                 is_in_range
             });
@@ -47,6 +55,7 @@ pub fn search(
         }
         results
     };
+
     let is_large = polled.iter().map(|records| records.bytes).sum::<usize>() >= MIN_PARALLEL_BYTES;
     let threads = if is_large { logbus_offline::dump::cores().min(polled.len()) } else { 1 };
     let mut results = std::thread::scope(|scope| {
@@ -57,6 +66,7 @@ pub fn search(
         }
         results
     });
+
     results.sort_by_key(|(index, _)| *index);
     results.into_iter().map(|(_, matches)| matches).collect()
 }

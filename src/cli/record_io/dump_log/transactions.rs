@@ -19,15 +19,19 @@ pub fn read(
     progress: &Progress,
 ) -> (Activity, Vec<Problem>) {
     let (mut activity, checks) = read_once(replica, segments.clone(), filter, progress, &[]);
+
     let (missing, mut losses) = replica.find_missing(segments.start, &checks);
     losses.extend(missing.iter().map(|problem| problem.offset));
     // A marker is missing somewhere in these offsets.
     let in_loss = |gap: &Offset| missing.iter().filter_map(|problem| problem.lost).any(|lost| lost.contains(*gap));
     losses.extend(gaps_after(&replica.segments[segments.start..], &checks).into_iter().filter(in_loss));
+
+    // The losses are known only now, so read again to find the transactions that they interrupt.
     if !losses.is_empty() {
         losses.sort_rows();
-        activity = read_once(replica, segments, filter, &Progress::none(), &losses).0;
+        (activity, _) = read_once(replica, segments, filter, &Progress::none(), &losses);
     }
+
     (activity, checks.into_iter().flat_map(|check| check.problems).chain(missing).collect())
 }
 
@@ -47,14 +51,17 @@ fn read_once(
     progress: &Progress,
     mut losses: &[Offset],
 ) -> (Activity, Vec<SegmentCheck>) {
-    let mut activity = Activity::default();
-    let mut checks = Vec::new();
     let end = replica.segments.get(segments.end).map_or(i64::MAX, |next| next.base.0 - 1);
     let filter = Filter { offsets: *filter.offsets.start()..=end.min(*filter.offsets.end()), ..filter.clone() };
+
+    let mut activity = Activity::default();
+    let mut checks = Vec::new();
     for (index, segment) in replica.segments.iter().enumerate().skip(segments.start) {
+        // Later segments are read only for the markers of open transactions.
         if index >= segments.end && activity.open_since().is_none() {
             break;
         }
+
         let mut file_progress = progress.file(segment.path.metadata().map_or(0, |file| file.len()));
         let check = replica.read(index, &mut |item| {
             if let Item::Batch(batch, _) = item {
@@ -68,6 +75,7 @@ fn read_once(
             }
             activity.on_item(item, &filter)
         });
+
         let is_unread = check.problems.last().is_some_and(|problem| problem.bytes.is_none());
         if is_unread || (segment.next_base.is_none() && !losses.is_empty()) {
             activity.interrupt();
@@ -80,14 +88,23 @@ fn read_once(
 /// The outcome of each transaction in a part of a log.
 #[derive(Debug, Default)]
 pub struct Outcomes {
-    /// The producer, the first and last offset, and the outcome, in order.
-    transactions: Vec<(i64, i64, i64, &'static str)>,
+    /// Sorted by producer and first offset.
+    transactions: Vec<Transaction>,
+}
+
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct Transaction {
+    producer_id: i64,
+    first_offset: i64,
+    last_offset: i64,
+    outcome: &'static str,
 }
 
 impl Outcomes {
     /// Reads the transactions that have records in these segments of a replica.
     pub fn of_replica(replica: &Replica, segments: Range<usize>) -> Outcomes {
-        Outcomes::new(read(replica, segments, &Filter::default(), &Progress::none()).0)
+        let (activity, _) = read(replica, segments, &Filter::default(), &Progress::none());
+        Outcomes::new(activity)
     }
 
     /// Reads the transactions that end in one file. Later segments may have the markers of the others.
@@ -101,21 +118,34 @@ impl Outcomes {
     }
 
     fn new(activity: Activity) -> Outcomes {
-        let row =
-            |txn: TransactionActivity| Some((txn.producer_id, txn.first_offset?, txn.last_offset, txn.state.name()));
-        let mut transactions: Vec<_> = activity.transactions().into_iter().filter_map(row).collect();
+        let with_records = |txn: TransactionActivity| {
+            Some(Transaction {
+                producer_id: txn.producer_id,
+                first_offset: txn.first_offset?,
+                last_offset: txn.last_offset,
+                outcome: txn.state.name(),
+            })
+        };
+
+        let mut transactions: Vec<_> = activity.transactions().into_iter().filter_map(with_records).collect();
         transactions.sort_rows();
         Outcomes { transactions }
     }
 
     /// Returns the outcome of a transactional batch: `committed`, `aborted`, `open` or `unknown`.
     pub fn of(&self, batch: &ValidBatch) -> &'static str {
-        let Some(header) = batch.entry.header.filter(|_| batch.is_placed) else { return UNKNOWN };
-        let producer = header.producer_id.0;
+        if !batch.is_placed {
+            return UNKNOWN;
+        }
+        let Some(header) = batch.entry.header else { return UNKNOWN };
+        let producer_id = header.producer_id.0;
         let offset = header.base_offset.0;
-        let after = self.transactions.partition_point(|txn| (txn.0, txn.1) <= (producer, offset));
+
+        // Only the producer's last transaction that starts at or before the batch can contain it.
+        let after =
+            self.transactions.partition_point(|txn| (txn.producer_id, txn.first_offset) <= (producer_id, offset));
         match self.transactions[..after].last() {
-            Some(&(id, _, last, outcome)) if id == producer && offset <= last => outcome,
+            Some(txn) if txn.producer_id == producer_id && offset <= txn.last_offset => txn.outcome,
             _ => UNKNOWN,
         }
     }

@@ -6,9 +6,9 @@ use std::path::{Path, PathBuf};
 use bytes::Bytes;
 
 use super::error::{IoContext as _, LocalError};
-use logbus_config::{BrokerConfig, Role, SecurityProtocol};
+use logbus_config::{BrokerConfig, Listener, Role, SecurityProtocol};
 use logbus_log::files::MetaProperties;
-use logbus_log::storage::{FormatRequest, format_storage};
+use logbus_log::storage::{FormatError, FormatRequest, format_storage};
 use logbus_model::{BrokerId, Properties, SortRows as _, TimestampMs, Uuid};
 
 /// The name of a node's config file.
@@ -45,21 +45,22 @@ impl Node {
         let path = dir.join(PROPERTIES);
         let bytes = fs::read(&path).at("read", &path)?;
         let (config, _) = BrokerConfig::from_properties(&Properties::parse(&bytes))
-            .map_err(|e| LocalError::Settings { path, reason: e.to_string() })?;
-        let address = |is_controller: bool| {
-            let mut listeners = config.listeners().iter();
-            let found = listeners.find(|l| config.is_controller_listener(&l.name) == is_controller)?;
-            // The nodes are local, so a wildcard listener is reachable on the loopback address.
-            let host = if found.host.is_empty() || found.is_wildcard() { "127.0.0.1" } else { &found.host };
-            Some(logbus_model::address(host, found.port))
+            .map_err(|error| LocalError::Settings { path, reason: error.to_string() })?;
+
+        let is_broker = config.has_role(Role::Broker);
+        let is_controller = config.has_role(Role::Controller);
+        let first_address = |for_controllers: bool| {
+            let is_wanted = |listener: &&Listener| config.is_controller_listener(&listener.name) == for_controllers;
+            config.listeners().iter().find(is_wanted).map(local_address)
         };
+
         Ok(Node {
             id: config.node_id().get(),
             dir: dir.to_owned(),
-            is_broker: config.has_role(Role::Broker),
-            is_controller: config.has_role(Role::Controller),
-            kafka: address(false).filter(|_| config.has_role(Role::Broker)),
-            controller: address(true).filter(|_| config.has_role(Role::Controller)),
+            is_broker,
+            is_controller,
+            kafka: if is_broker { first_address(false) } else { None },
+            controller: if is_controller { first_address(true) } else { None },
             admin: config.admin_listener().map(|(host, port)| logbus_model::address(host, port)),
             config,
         })
@@ -68,12 +69,14 @@ impl Node {
     /// Returns the URL of its built-in Schema Registry, if it serves one.
     #[doc(hidden)]
     pub fn schema_registry_url(&self) -> Option<String> {
-        let listener =
-            self.config.admin_security_listener().filter(|_| self.is_broker && self.config.schema_registry_enable())?;
+        if !self.is_broker || !self.config.schema_registry_enable() {
+            return None;
+        }
+
+        let listener = self.config.admin_security_listener()?;
         let is_tls = matches!(listener.protocol, SecurityProtocol::Ssl | SecurityProtocol::SaslSsl);
         let scheme = if is_tls { "https" } else { "http" };
-        let host = if listener.host.is_empty() || listener.is_wildcard() { "127.0.0.1" } else { &listener.host };
-        Some(format!("{scheme}://{}", logbus_model::address(host, listener.port)))
+        Some(format!("{scheme}://{}", local_address(listener)))
     }
 
     /// Returns the path of its config file.
@@ -97,6 +100,12 @@ impl Node {
     }
 }
 
+/// Returns `host:port` of a listener. The nodes are local, so a wildcard listener is reachable on the loopback address.
+fn local_address(listener: &Listener) -> String {
+    let host = if listener.host.is_empty() || listener.is_wildcard() { "127.0.0.1" } else { &listener.host };
+    logbus_model::address(host, listener.port)
+}
+
 /// Returns the directory of node `id`.
 pub(super) fn node_dir(dir: &Path, id: i32) -> PathBuf {
     dir.join(format!("{NODE_DIR_PREFIX}{id}"))
@@ -107,20 +116,22 @@ pub(super) fn node_dir(dir: &Path, id: i32) -> PathBuf {
 /// # Errors
 /// [`LocalError::NoCluster`] if there are none, or any error from reading a node's config.
 pub fn nodes(dir: &Path) -> Result<Vec<Node>, LocalError> {
-    let mut found = Vec::new();
     // Node 1's config is written last. Without it, any other nodes are left over from an interrupted creation.
     if !node_dir(dir, 1).join(PROPERTIES).exists() {
         return Err(LocalError::NoCluster(dir.to_owned()));
     }
+
+    let mut nodes = Vec::new();
     for entry in fs::read_dir(dir).at("list", dir)? {
         let path = entry.at("list", dir)?.path();
         let is_node = path.file_name().is_some_and(|name| name.to_string_lossy().starts_with(NODE_DIR_PREFIX));
         if is_node && path.join(PROPERTIES).exists() {
-            found.push(Node::read(&path)?);
+            nodes.push(Node::read(&path)?);
         }
     }
-    found.sort_rows_by_key(|node| node.id);
-    Ok(found)
+
+    nodes.sort_rows_by_key(|node| node.id);
+    Ok(nodes)
 }
 
 /// Selects the nodes with the given IDs, or all nodes if `ids` is empty.
@@ -129,6 +140,7 @@ pub fn pick(dir: &Path, nodes: Vec<Node>, ids: &[i32]) -> Result<Vec<Node>, Loca
         let known = nodes.iter().map(|node| node.id).collect();
         return Err(LocalError::NoNode { id, dir: dir.to_owned(), known });
     }
+
     Ok(nodes.into_iter().filter(|node| ids.is_empty() || ids.contains(&node.id)).collect())
 }
 
@@ -140,10 +152,12 @@ pub fn pick(dir: &Path, nodes: Vec<Node>, ids: &[i32]) -> Result<Vec<Node>, Loca
 pub fn format(nodes: &[Node], bootstrap: &[Bytes]) -> Result<(), LocalError> {
     let mut cluster_id = None;
     for dir in nodes.iter().flat_map(|node| node.config.log_dirs()) {
-        let found = MetaProperties::read(&dir).map_err(logbus_log::storage::FormatError::from)?;
-        cluster_id = cluster_id.or(found.map(|meta| meta.cluster_id));
+        if let Some(meta) = MetaProperties::read(&dir).map_err(FormatError::from)? {
+            cluster_id.get_or_insert(meta.cluster_id);
+        }
     }
     let cluster_id = cluster_id.unwrap_or_else(|| Uuid::random().to_string());
+
     for node in nodes {
         let request = FormatRequest {
             cluster_id: &cluster_id,
@@ -169,6 +183,7 @@ pub fn lock(dir: &Path) -> Result<File, LocalError> {
     fs::create_dir_all(dir).at("create", dir)?;
     let path = dir.join("lock");
     let file = File::create(&path).at("create", &path)?;
+
     match file.try_lock() {
         Ok(()) => Ok(file),
         Err(TryLockError::WouldBlock) => Err(LocalError::Busy(dir.to_owned())),

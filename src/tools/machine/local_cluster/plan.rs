@@ -6,8 +6,7 @@ use std::path::Path;
 
 use super::error::{IoContext as _, LocalError};
 use super::layout::{Node, PROPERTIES, node_dir, nodes};
-use logbus_model::Properties;
-use logbus_model::plural;
+use logbus_model::{Properties, plural};
 
 /// The distance from a node's client port to its controller port, and from there to its admin port.
 const PORT_STRIDE: u16 = 100;
@@ -43,23 +42,27 @@ struct Ports {
 /// # Errors
 /// [`LocalError::Exists`], [`LocalError::Plan`] or an I/O error.
 pub fn create(dir: &Path, plan: &Plan) -> Result<Vec<Node>, LocalError> {
-    if let Ok(found) = nodes(dir) {
-        return Err(LocalError::Exists { dir: dir.to_owned(), nodes: found.len() });
+    if let Ok(existing) = nodes(dir) {
+        return Err(LocalError::Exists { dir: dir.to_owned(), nodes: existing.len() });
     }
+
     let controllers = plan.voters()?;
     let ports = match plan.base_port {
         Some(base) => fixed_ports(base, plan.nodes)?,
-        None => free_ports(plan.nodes).map_err(|e| LocalError::Plan(format!("cannot find free ports: {e}")))?,
+        None => free_ports(plan.nodes).map_err(|error| LocalError::Plan(format!("cannot find free ports: {error}")))?,
     };
     let dir = std::path::absolute(dir).at("find", dir)?;
+
     // Write node 1 last, because its file marks the cluster as complete.
     for id in (1..=plan.nodes).rev() {
         let home = node_dir(&dir, i32::from(id));
         fs::create_dir_all(&home).at("create", &home)?;
+
         let path = home.join(PROPERTIES);
-        let text = render_config(id, &ports, controllers, &home, plan);
-        fs::write(&path, text).at("write", &path)?;
+        let config = node_config(id, &ports, controllers, &home, plan);
+        fs::write(&path, render_config(&config)).at("write", &path)?;
     }
+
     nodes(&dir)
 }
 
@@ -72,19 +75,23 @@ impl Plan {
     /// Validates the node count, controller count and ports.
     pub fn check(&self) -> Result<(), LocalError> {
         self.voters()?;
-        self.base_port.map_or(Ok(()), |base| fixed_ports(base, self.nodes).map(drop))
+        if let Some(base) = self.base_port {
+            fixed_ports(base, self.nodes)?;
+        }
+        Ok(())
     }
 
+    /// Returns the number of controllers, after validating it and the node count.
     fn voters(&self) -> Result<u16, LocalError> {
-        if self.nodes == 0 || self.nodes > MAX_NODES {
+        let nodes = self.nodes;
+        if nodes == 0 || nodes > MAX_NODES {
             return Err(LocalError::Plan(format!(
-                "invalid number of nodes {}: must be between 1 and {MAX_NODES}",
-                self.nodes
+                "invalid number of nodes {nodes}: must be between 1 and {MAX_NODES}"
             )));
         }
-        let voters = self.controllers.unwrap_or(if self.nodes < DEFAULT_VOTERS { 1 } else { DEFAULT_VOTERS });
-        if voters == 0 || voters > self.nodes {
-            let nodes = self.nodes;
+
+        let voters = self.controllers.unwrap_or(if nodes < DEFAULT_VOTERS { 1 } else { DEFAULT_VOTERS });
+        if voters == 0 || voters > nodes {
             return Err(LocalError::Plan(format!(
                 "invalid number of controllers {voters}: must be between 1 and the number of nodes ({nodes})"
             )));
@@ -93,44 +100,56 @@ impl Plan {
     }
 }
 
-fn render_config(id: u16, ports: &[Ports], controllers: u16, home: &Path, plan: &Plan) -> String {
+/// Returns the config of node `id`: the defaults of a local cluster, with the plan's overrides.
+fn node_config(id: u16, ports: &[Ports], controllers: u16, home: &Path, plan: &Plan) -> Properties {
     let is_controller = id <= controllers;
+    let roles = if is_controller { "broker,controller" } else { "broker" };
+
     let own = ports[usize::from(id - 1)];
-    let voters = (1..=controllers).zip(ports);
-    let voters = voters.map(|(id, p)| format!("{id}@127.0.0.1:{}", p.controller)).collect::<Vec<_>>();
-    let addresses = ports.iter().take(usize::from(controllers));
-    let addresses = addresses.map(|p| format!("127.0.0.1:{}", p.controller)).collect::<Vec<_>>();
-    let replicas = plan.nodes.min(3).to_string();
-    let in_sync = if plan.nodes < 3 { "1" } else { "2" }.to_owned();
     let mut listeners = format!("PLAINTEXT://127.0.0.1:{}", own.kafka);
     if is_controller {
         listeners.push_str(&format!(",CONTROLLER://127.0.0.1:{}", own.controller));
     }
-    let mut settings: Properties = [
-        ("process.roles", if is_controller { "broker,controller".to_owned() } else { "broker".to_owned() }),
+
+    let mut voters = Vec::new();
+    let mut voter_addresses = Vec::new();
+    for (voter, voter_ports) in (1..=controllers).zip(ports) {
+        let address = format!("127.0.0.1:{}", voter_ports.controller);
+        voters.push(format!("{voter}@{address}"));
+        voter_addresses.push(address);
+    }
+
+    let replication_factor = plan.nodes.min(3).to_string();
+    let min_isr = if plan.nodes < 3 { "1" } else { "2" }.to_owned();
+    let defaults = [
+        ("process.roles", roles.to_owned()),
         ("node.id", id.to_string()),
         ("listeners", listeners),
         ("controller.listener.names", "CONTROLLER".to_owned()),
         ("controller.quorum.voters", voters.join(",")),
-        ("controller.quorum.bootstrap.servers", addresses.join(",")),
+        ("controller.quorum.bootstrap.servers", voter_addresses.join(",")),
         ("log.dirs", home.join("data").display().to_string()),
         ("logbus.admin.listener", format!("127.0.0.1:{}", own.admin)),
-        ("default.replication.factor", replicas.clone()),
-        ("min.insync.replicas", in_sync.clone()),
-        ("offsets.topic.replication.factor", replicas.clone()),
-        ("transaction.state.log.replication.factor", replicas.clone()),
-        ("transaction.state.log.min.isr", in_sync.clone()),
-        ("share.coordinator.state.topic.replication.factor", replicas),
-        ("share.coordinator.state.topic.min.isr", in_sync),
+        ("default.replication.factor", replication_factor.clone()),
+        ("min.insync.replicas", min_isr.clone()),
+        ("offsets.topic.replication.factor", replication_factor.clone()),
+        ("transaction.state.log.replication.factor", replication_factor.clone()),
+        ("transaction.state.log.min.isr", min_isr.clone()),
+        ("share.coordinator.state.topic.replication.factor", replication_factor),
+        ("share.coordinator.state.topic.min.isr", min_isr),
         ("group.initial.rebalance.delay.ms", "0".to_owned()),
-    ]
-    .into_iter()
-    .collect();
+    ];
+
+    let mut config: Properties = defaults.into_iter().collect();
     for (name, value) in &plan.settings {
-        settings.set(name, value);
+        config.set(name, value);
     }
+    config
+}
+
+fn render_config(config: &Properties) -> String {
     let mut text = "# A node of a local cluster. Edit it, then stop and start the node.\n".to_owned();
-    for (name, value) in settings.iter() {
+    for (name, value) in config.iter() {
         text.push_str(&property_line(name, value));
     }
     text
@@ -145,16 +164,17 @@ fn property_line(name: &str, value: &str) -> String {
 }
 
 fn fixed_ports(base: u16, nodes: u16) -> Result<Vec<Ports>, LocalError> {
-    let port = |node: u16, group: u16| base.checked_add(group * PORT_STRIDE + node);
-    let ports_for = |node| Some(Ports { kafka: port(node, 0)?, controller: port(node, 1)?, admin: port(node, 2)? });
-    let all: Option<Vec<Ports>> = (0..nodes).map(ports_for).collect();
-    all.filter(|_| base > 0).ok_or_else(|| {
-        let last = u16::MAX - 2 * PORT_STRIDE - nodes + 1;
-        LocalError::Plan(format!(
-            "invalid base port {base}: must be between 1 and {last} for {}",
+    // The highest port is the admin port of the last node.
+    let max_base = u16::MAX - 2 * PORT_STRIDE - nodes + 1;
+    if !(1..=max_base).contains(&base) {
+        return Err(LocalError::Plan(format!(
+            "invalid base port {base}: must be between 1 and {max_base} for {}",
             plural(nodes, "node")
-        ))
-    })
+        )));
+    }
+
+    let ports = |kafka: u16| Ports { kafka, controller: kafka + PORT_STRIDE, admin: kafka + 2 * PORT_STRIDE };
+    Ok((base..base + nodes).map(ports).collect())
 }
 
 fn free_ports(nodes: u16) -> std::io::Result<Vec<Ports>> {
@@ -169,6 +189,7 @@ fn reserve_port() -> std::io::Result<u16> {
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?;
     let address = listener.local_addr()?;
     let _client = TcpStream::connect(address)?;
+
     // The side that closes first enters TIME_WAIT.
     drop(listener.accept()?);
     Ok(address.port())

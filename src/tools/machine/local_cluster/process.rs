@@ -56,24 +56,44 @@ pub fn spawn(node: &Node, binary: &Path) -> Result<Started, LocalError> {
     let log = OpenOptions::new().create(true).append(true).open(&log_path).at("open", &log_path)?;
     let ready_path = node.ready_path();
     let ready = File::create(&ready_path).at("create", &ready_path)?;
+
     let mut command = Command::new(binary);
     command.arg("broker").arg("--config").arg(node.properties());
     command.stdin(Stdio::null()).stdout(ready).stderr(log).process_group(0);
     let mut child = command.spawn().at("start", binary)?;
-    let written = write_pid_file(node, child.id());
-    if written.is_err() {
+
+    if let Err(error) = write_pid_file(node, child.id()) {
         // Without a pid file no later command could find the process, so kill it.
         let _ = child.kill();
         let _ = child.wait();
+        return Err(error);
     }
-    written?;
     Ok(Started { node: node.clone(), child })
 }
 
+/// The contents of a pid file. The start time distinguishes the process from a later one with the same PID.
+struct PidFile<'a> {
+    pid: u32,
+    start: u64,
+    /// The clock of the start time.
+    clock: &'a str,
+}
+
+impl PidFile<'_> {
+    fn parse(text: &str) -> Option<PidFile<'_>> {
+        let mut fields = text.split_whitespace();
+        let pid = fields.next()?.parse().ok()?;
+        let start = fields.next()?.parse().ok()?;
+        let clock = fields.next()?;
+        Some(PidFile { pid, start, clock })
+    }
+}
+
 fn write_pid_file(node: &Node, pid: u32) -> Result<(), LocalError> {
-    let path = node.pid_path();
     // If it has already exited, the caller that waits for it reports that.
     let Some(ProcessState { start, .. }) = state(node, pid)? else { return Ok(()) };
+
+    let path = node.pid_path();
     fs::write(&path, format!("{pid} {start} {}\n", start_clock(node)?)).at("write", &path)
 }
 
@@ -92,18 +112,19 @@ fn state(node: &Node, pid: u32) -> Result<Option<ProcessState>, LocalError> {
 pub fn process_of(node: &Node) -> Result<Option<Process>, LocalError> {
     let path = node.pid_path();
     let text = match fs::read_to_string(&path) {
-        Err(e) if e.kind() == io::ErrorKind::NotFound => return Ok(None),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
         other => other.at("read", &path)?,
     };
-    let mut fields = text.split_whitespace();
-    let mut number = || fields.next().and_then(|text| text.parse::<u64>().ok());
-    let (Some(pid), Some(start)) = (number(), number()) else { return Ok(None) };
-    let (Ok(pid), clock) = (u32::try_from(pid), fields.next()) else { return Ok(None) };
-    if clock != Some(&start_clock(node)?) {
+
+    let Some(PidFile { pid, start, clock }) = PidFile::parse(&text) else { return Ok(None) };
+    if clock != start_clock(node)? {
         return Ok(None);
     }
-    let same = state(node, pid)?.filter(|found| found.start == start);
-    Ok(same.map(|found| Process { pid, is_paused: found.is_paused, start }))
+
+    match state(node, pid)? {
+        Some(running) if running.start == start => Ok(Some(Process { pid, is_paused: running.is_paused, start })),
+        _ => Ok(None),
+    }
 }
 
 /// Sends a signal to a node's process. Does nothing if the process has exited.
@@ -141,6 +162,7 @@ pub fn wait_until_ready(started: &mut [Started], timeout: Duration) -> Result<()
             }
             waiting = Some(process.node.clone());
         }
+
         match waiting {
             None => return Ok(()),
             Some(node) if Instant::now() >= deadline => return Err(timeout_error(&node, "was not ready", timeout)),
@@ -170,6 +192,7 @@ pub fn tail_of_log(node: &Node) -> Vec<String> {
         file.read_to_end(&mut bytes)?;
         Ok(String::from_utf8_lossy(&bytes).into_owned())
     };
+
     let text = read().unwrap_or_default();
     let lines: Vec<&str> = text.lines().collect();
     lines.iter().skip(lines.len().saturating_sub(LOG_LINES)).map(|line| (*line).to_owned()).collect()

@@ -11,7 +11,6 @@ use super::process::{Process, process_of};
 use logbus_client::{ClientConfig, Cluster, Metadata, Target, Topics};
 use logbus_wire::messages::describe_quorum::{
     DescribeQuorumRequest, DescribeQuorumRequestPartitionData, DescribeQuorumRequestTopicData,
-    DescribeQuorumResponsePartitionData,
 };
 
 /// The timeout for a request to one node. A paused node accepts connections but never responds.
@@ -76,6 +75,7 @@ pub struct NodeStatus {
 /// [`LocalError::File`] if a pid file cannot be read. An unreachable cluster is not an error.
 pub async fn status(nodes: &[Node]) -> Result<Vec<NodeStatus>, LocalError> {
     let processes = nodes.iter().map(process_of).collect::<Result<Vec<_>, _>>()?;
+
     let mut view = None;
     for (node, process) in nodes.iter().zip(&processes) {
         if let (Some(address), Some(Process { is_paused: false, .. })) = (&node.kafka, process) {
@@ -85,36 +85,51 @@ pub async fn status(nodes: &[Node]) -> Result<Vec<NodeStatus>, LocalError> {
             break;
         }
     }
+
     Ok(nodes.iter().zip(processes).map(|(node, process)| node_status(node, process, view.as_ref())).collect())
 }
 
 /// The state that the cluster reports.
 struct ClusterView {
     metadata: Metadata,
-    /// The active controller and the voters.
-    quorum: Option<(i32, Vec<i32>)>,
+    quorum: Option<Quorum>,
+    /// The number of partitions that each broker leads.
     leaders: BTreeMap<i32, usize>,
+}
+
+/// The members of the metadata quorum.
+struct Quorum {
+    leader: i32,
+    voters: Vec<i32>,
 }
 
 async fn describe_cluster(address: &str) -> Option<ClusterView> {
     let mut config = ClientConfig::new(vec![address.to_owned()]);
     config.set_timeout(REQUEST_TIMEOUT);
     let cluster = Cluster::new(config);
+
     let metadata = cluster.metadata(Topics::All).await.ok()?;
-    let partition = DescribeQuorumRequestPartitionData { partition_index: 0 };
-    let topic =
-        DescribeQuorumRequestTopicData { topic_name: "__cluster_metadata".to_owned(), partitions: vec![partition] };
-    let response = cluster.request(Target::Any, &DescribeQuorumRequest { topics: vec![topic] }).await.ok();
-    let quorum = response.and_then(|response| response.topics.into_iter().next()?.partitions.into_iter().next());
-    let known = |quorum: &DescribeQuorumResponsePartitionData| quorum.error_code == 0;
-    let quorum = quorum
-        .filter(known)
-        .map(|quorum| (quorum.leader_id, quorum.current_voters.iter().map(|voter| voter.replica_id).collect()));
+    let quorum = describe_quorum(&cluster).await;
+
     let mut leaders = BTreeMap::new();
     for partition in metadata.topics.values().flat_map(|topic| &topic.partitions) {
         *leaders.entry(partition.leader).or_default() += 1;
     }
     Some(ClusterView { metadata, quorum, leaders })
+}
+
+async fn describe_quorum(cluster: &Cluster) -> Option<Quorum> {
+    let partitions = vec![DescribeQuorumRequestPartitionData { partition_index: 0 }];
+    let topic = DescribeQuorumRequestTopicData { topic_name: "__cluster_metadata".to_owned(), partitions };
+    let response = cluster.request(Target::Any, &DescribeQuorumRequest { topics: vec![topic] }).await.ok()?;
+
+    let partition = response.topics.first()?.partitions.first()?;
+    if partition.error_code != 0 {
+        return None;
+    }
+
+    let voters = partition.current_voters.iter().map(|voter| voter.replica_id).collect();
+    Some(Quorum { leader: partition.leader_id, voters })
 }
 
 fn node_status(node: &Node, process: Option<Process>, view: Option<&ClusterView>) -> NodeStatus {
@@ -126,13 +141,15 @@ fn node_status(node: &Node, process: Option<Process>, view: Option<&ClusterView>
         (Some(_), Some(view)) if !node.is_broker || view.metadata.brokers.contains_key(&node.id) => NodeState::Ok,
         (Some(_), Some(_)) => NodeState::NotServing,
     };
+
     let quorum = match view.and_then(|view| view.quorum.as_ref()) {
-        Some((leader, _)) if *leader == node.id => Some(QuorumRole::Leader),
-        Some((_, voters)) if voters.contains(&node.id) => Some(QuorumRole::Voter),
+        Some(quorum) if quorum.leader == node.id => Some(QuorumRole::Leader),
+        Some(quorum) if quorum.voters.contains(&node.id) => Some(QuorumRole::Voter),
         Some(_) => Some(QuorumRole::Observer),
         None if node.is_controller => None,
         None => Some(QuorumRole::Observer),
     };
+
     NodeStatus {
         id: node.id,
         state,

@@ -1,7 +1,7 @@
 //! Removes the members of a group (`removeMembersFromConsumerGroup` in the Java admin client).
 
-use super::describe_one;
 use super::reset::{ResetPlan, execute};
+use super::{Member, describe_one};
 use crate::{OpsError, Result};
 use logbus_client::{ClientError, Cluster, Target};
 use logbus_model::ErrorCode;
@@ -19,32 +19,36 @@ const MAX_ATTEMPTS: usize = 5;
 pub async fn evict(cluster: &Cluster, group: &str) -> Result<Vec<String>> {
     let described = match describe_one(cluster, group).await {
         Ok(described) => described,
-        Err(e) if e.code() == Some(ErrorCode::GroupIdNotFound) => return Ok(Vec::new()),
-        Err(e) => return Err(e.into()),
-    };
-    // Identify a static member by its instance ID, because its member ID changes on every restart.
-    let identity = |m: &super::Member| MemberIdentity {
-        member_id: if m.instance_id.is_some() { String::new() } else { m.id.clone() },
-        group_instance_id: m.instance_id.clone(),
-        reason: Some(REASON.to_owned()),
+        Err(error) if error.code() == Some(ErrorCode::GroupIdNotFound) => return Ok(Vec::new()),
+        Err(error) => return Err(error.into()),
     };
     if described.members.is_empty() {
         return Ok(Vec::new());
     }
+
     let members = described.members.iter().map(identity).collect();
     let request = LeaveGroupRequest { group_id: group.to_owned(), members, ..LeaveGroupRequest::default() };
     let response = cluster.request(Target::Group(group), &request).await?;
+
     ClientError::check(response.error_code, None, || format!("cannot remove the members of group {group}"))?;
     for member in &response.members {
-        if ErrorCode::from_code(member.error_code) != ErrorCode::UnknownMemberId {
-            let member_name =
-                member.group_instance_id.as_deref().filter(|id| !id.is_empty()).unwrap_or(&member.member_id);
-            ClientError::check(member.error_code, None, || {
-                format!("cannot remove member {member_name} from group {group}")
-            })?;
+        if ErrorCode::from_code(member.error_code) == ErrorCode::UnknownMemberId {
+            continue;
         }
+        let name = member.group_instance_id.as_deref().filter(|id| !id.is_empty()).unwrap_or(&member.member_id);
+        ClientError::check(member.error_code, None, || format!("cannot remove member {name} from group {group}"))?;
     }
+
     Ok(described.members.into_iter().map(|member| member.id).collect())
+}
+
+/// Identifies a static member by its instance ID, because its member ID changes on every restart.
+fn identity(member: &Member) -> MemberIdentity {
+    MemberIdentity {
+        member_id: if member.instance_id.is_some() { String::new() } else { member.id.clone() },
+        group_instance_id: member.instance_id.clone(),
+        reason: Some(REASON.to_owned()),
+    }
 }
 
 /// Removes the group's members and applies the reset while the group is empty. Retries if they rejoin first. Returns

@@ -5,13 +5,12 @@ use std::ops::RangeInclusive;
 
 use serde::Serialize;
 
-use super::OffsetRows;
-use super::{DescribedGroup, describe_one};
+use super::{DescribedGroup, Member, OffsetRows, describe_one};
 use crate::{OpsError, Result, csv};
 use logbus_client::{
     At, Backoff, ClientError, Cluster, FoundOffset, Isolation, OffsetAt, Topics, is_leader_missing, lookup_error,
 };
-use logbus_model::{CollectRows, ErrorCode, TimestampMs};
+use logbus_model::{ErrorCode, TimestampMs};
 
 pub use crate::compat::groups_reset::*;
 
@@ -77,6 +76,10 @@ impl OffsetReset {
     pub fn change(&self) -> Option<i64> {
         self.committed.map(|committed| self.new - committed)
     }
+
+    pub(crate) fn at(&self) -> At {
+        (self.topic.clone(), self.partition)
+    }
 }
 
 /// The plan for an offset reset.
@@ -98,45 +101,72 @@ struct LogOffsets {
     at_time: Option<FoundOffset>,
 }
 
-/// Returns the new offset of a partition, the timestamp of its record, and a note if it was clamped.
-fn target(
-    to: &ResetTo,
-    at: &At,
-    committed: Option<i64>,
-    log: LogOffsets,
-) -> Result<(i64, Option<i64>, Option<ClampReason>)> {
-    let clamp = |requested: i64| {
-        if requested > log.end {
-            (log.end, None, Some(ClampReason::PastEnd))
-        } else if requested < log.start {
-            (log.start, None, Some(ClampReason::BeforeStart))
+/// The new offset of a partition.
+#[derive(Debug, PartialEq, Eq)]
+struct NewOffset {
+    offset: i64,
+    /// The timestamp of its record, for a reset by time.
+    time_ms: Option<i64>,
+    note: Option<ClampReason>,
+}
+
+impl NewOffset {
+    const fn exact(offset: i64) -> NewOffset {
+        NewOffset { offset, time_ms: None, note: None }
+    }
+
+    const fn clamped(offset: i64, reason: ClampReason) -> NewOffset {
+        NewOffset { offset, time_ms: None, note: Some(reason) }
+    }
+}
+
+impl LogOffsets {
+    /// Returns the offset of the log that is nearest to `requested`.
+    const fn nearest(&self, requested: i64) -> NewOffset {
+        if requested > self.end {
+            NewOffset::clamped(self.end, ClampReason::PastEnd)
+        } else if requested < self.start {
+            NewOffset::clamped(self.start, ClampReason::BeforeStart)
         } else {
-            (requested, None, None)
+            NewOffset::exact(requested)
         }
-    };
+    }
+}
+
+/// Returns the new offset of a partition.
+fn target(to: &ResetTo, at: &At, committed: Option<i64>, log: LogOffsets) -> Result<NewOffset> {
     Ok(match to {
-        ResetTo::Earliest => (log.start, None, None),
-        ResetTo::Latest => (log.end, None, None),
-        ResetTo::Current => committed.map_or((log.end, None, None), clamp),
-        ResetTo::Offset(offset) => clamp(*offset),
-        ResetTo::ShiftBy(n) => {
+        ResetTo::Earliest => NewOffset::exact(log.start),
+        ResetTo::Latest => NewOffset::exact(log.end),
+        ResetTo::Current => match committed {
+            Some(committed) => log.nearest(committed),
+            None => NewOffset::exact(log.end),
+        },
+        ResetTo::Offset(offset) => log.nearest(*offset),
+        ResetTo::ShiftBy(records) => {
             let Some(committed) = committed else {
                 return Err(OpsError::Invalid(format!(
-                    "Cannot shift offset for partition {}-{} since there is no current committed offset",
-                    at.0, at.1
+                    "Cannot shift offset for partition {} since there is no current committed offset",
+                    partition_name(at)
                 )));
             };
-            clamp(committed.saturating_add(*n))
+            log.nearest(committed.saturating_add(*records))
         }
-        ResetTo::Time(_) => match log.at_time.filter(|found| found.offset >= 0) {
-            Some(found) => (found.offset, Some(found.timestamp), None),
-            None => (log.end, None, Some(ClampReason::NothingThatLate)),
+        ResetTo::Time(_) => match log.at_time {
+            Some(found) if found.offset >= 0 => {
+                NewOffset { offset: found.offset, time_ms: Some(found.timestamp), note: None }
+            }
+            _ => NewOffset::clamped(log.end, ClampReason::NothingThatLate),
         },
         ResetTo::Each(offsets) => match offsets.get(at) {
-            Some(&offset) => clamp(offset),
-            None => return Err(OpsError::Invalid(format!("no offset specified for partition {}-{}", at.0, at.1))),
+            Some(&offset) => log.nearest(offset),
+            None => return Err(OpsError::Invalid(format!("no offset specified for partition {}", partition_name(at)))),
         },
     })
+}
+
+fn partition_name((topic, partition): &At) -> String {
+    format!("{topic}-{partition}")
 }
 
 /// Plans a reset without changing anything. A group that does not exist yet is treated as empty.
@@ -158,40 +188,56 @@ pub struct PlanWithLogs {
 }
 
 async fn plan_with_logs(cluster: &Cluster, group: &str, scope: &Scope, to: &ResetTo) -> Result<PlanWithLogs> {
-    let ((state, committed), logs) = match scope {
+    let (current, logs) = match scope {
         // The partitions do not depend on the group, so both are read at once.
         Scope::Topics(_) => {
             let none = BTreeMap::new();
-            let (found, logs) = tokio::join!(state_and_offsets(cluster, group), read_logs(cluster, scope, to, &none));
-            (found?, logs?)
+            let (current, logs) = tokio::join!(read_group(cluster, group), read_logs(cluster, scope, to, &none));
+            (current?, logs?)
         }
         Scope::Committed => {
-            let (state, committed) = state_and_offsets(cluster, group).await?;
-            let logs = read_logs(cluster, scope, to, &committed).await?;
-            ((state, committed), logs)
+            let current = read_group(cluster, group).await?;
+            let logs = read_logs(cluster, scope, to, &current.committed).await?;
+            (current, logs)
         }
     };
 
     let ranges = logs.iter().map(|(_, log)| log.start..=log.end).collect();
-    let plan = ResetPlan { group: group.to_owned(), state, moves: resets(to, &committed, logs)? };
+    let moves = resets(to, &current.committed, logs)?;
+    let plan = ResetPlan { group: group.to_owned(), state: current.state, moves };
     Ok(PlanWithLogs { plan, logs: ranges })
 }
 
+/// A group before the reset.
+struct CurrentGroup {
+    state: String,
+    committed: BTreeMap<At, i64>,
+}
+
 /// Returns a group's state and its committed offsets.
-async fn state_and_offsets(cluster: &Cluster, group: &str) -> Result<(String, BTreeMap<At, i64>)> {
-    let (described, committed) = tokio::join!(describe_one(cluster, group), cluster.committed(group, None));
+async fn read_group(cluster: &Cluster, group: &str) -> Result<CurrentGroup> {
+    let (described, offsets) = tokio::join!(describe_one(cluster, group), cluster.committed(group, None));
 
     let state = match described {
         Ok(described) => described.state,
-        Err(e) if e.code() == Some(ErrorCode::GroupIdNotFound) => "Dead".into(),
-        Err(e) => return Err(e.into()),
+        Err(error) if error.code() == Some(ErrorCode::GroupIdNotFound) => "Dead".into(),
+        Err(error) => return Err(error.into()),
     };
-    let committed = match committed {
-        Ok(all) => all.into_iter().filter_map(|(at, c)| Some((at, c.ok()?.offset))).filter(|(_, o)| *o >= 0).to_map(),
-        Err(e) if e.code() == Some(ErrorCode::GroupIdNotFound) => BTreeMap::new(),
-        Err(e) => return Err(e.into()),
+    let offsets = match offsets {
+        Ok(offsets) => offsets,
+        Err(error) if error.code() == Some(ErrorCode::GroupIdNotFound) => BTreeMap::new(),
+        Err(error) => return Err(error.into()),
     };
-    Ok((state, committed))
+
+    let mut committed = BTreeMap::new();
+    for (at, result) in offsets {
+        if let Ok(commit) = result
+            && commit.offset >= 0
+        {
+            committed.insert(at, commit.offset);
+        }
+    }
+    Ok(CurrentGroup { state, committed })
 }
 
 /// Like [`plan`], but retries while a partition has no leader or the coordinator is unavailable, until the client's API
@@ -200,10 +246,10 @@ async fn state_and_offsets(cluster: &Cluster, group: &str) -> Result<(String, BT
 /// # Errors
 /// See [`plan`].
 pub async fn plan_after_elections(cluster: &Cluster, group: &str, scope: &Scope, to: &ResetTo) -> Result<ResetPlan> {
-    Ok(plan_patiently(cluster, group, scope, to).await?.plan)
+    Ok(plan_with_retries(cluster, group, scope, to).await?.plan)
 }
 
-pub(crate) async fn plan_patiently(
+pub(crate) async fn plan_with_retries(
     cluster: &Cluster,
     group: &str,
     scope: &Scope,
@@ -216,6 +262,7 @@ pub(crate) async fn plan_patiently(
             Err(error) => error,
             planned => return planned,
         };
+
         let is_retriable = match &error {
             OpsError::Leaderless { .. } => true,
             // If no broker responds at all, there is no election to wait for.
@@ -249,11 +296,16 @@ fn resets(to: &ResetTo, committed: &BTreeMap<At, i64>, logs: Vec<(At, LogOffsets
     let mut moves = Vec::with_capacity(logs.len());
     for (at, log) in logs {
         let current = committed.get(&at).copied();
-        let (new, time_ms, note) = target(to, &at, current, log)?;
-        moves.push(OffsetReset { topic: at.0, partition: at.1, committed: current, new, time_ms, note });
+        let NewOffset { offset, time_ms, note } = target(to, &at, current, log)?;
+
+        let (topic, partition) = at;
+        moves.push(OffsetReset { topic, partition, committed: current, new: offset, time_ms, note });
     }
     Ok(moves)
 }
+
+/// The result of one ListOffsets lookup for each partition.
+type Lookup = BTreeMap<At, Result<FoundOffset, ErrorCode>>;
 
 /// Looks up the offsets of each partition of a reset.
 async fn read_logs(
@@ -263,49 +315,62 @@ async fn read_logs(
     committed: &BTreeMap<At, i64>,
 ) -> Result<Vec<(At, LogOffsets)>> {
     let partitions = partitions(cluster, scope, to, committed).await?;
-    let list_offsets = |at: OffsetAt| {
-        cluster.list_offsets(partitions.iter().map(|p| (p.clone(), at)).collect::<Vec<_>>(), Isolation::ReadUncommitted)
+
+    let list_offsets = |offset: OffsetAt| {
+        let wanted = Vec::from_iter(partitions.iter().map(|at| (at.clone(), offset)));
+        cluster.list_offsets(wanted, Isolation::ReadUncommitted)
     };
     let (starts, ends) = tokio::join!(list_offsets(OffsetAt::Earliest), list_offsets(OffsetAt::Latest));
     let starts = starts?;
     let ends = ends?;
     let times = match to {
-        ResetTo::Time(at) => list_offsets(OffsetAt::Time(*at)).await?,
-        _ => BTreeMap::new(),
+        ResetTo::Time(time) => Some(list_offsets(OffsetAt::Time(*time)).await?),
+        _ => None,
     };
-    // A leader may fail between two requests, so check that every response has the partition.
-    let responses = [Some(&starts), Some(&ends), matches!(to, ResetTo::Time(_)).then_some(&times)];
-    let is_known = |at: &At| responses.iter().flatten().all(|response| matches!(response.get(at), Some(Ok(_))));
-    let is_gone = |at: &At| matches!(ends.get(at), Some(Err(ErrorCode::UnknownTopicOrPartition)));
-    let named = |all: &mut dyn Iterator<Item = &At>| all.map(|(t, p)| format!("{t}-{p}")).collect::<Vec<String>>();
-    let gone = named(&mut partitions.iter().filter(|at| is_gone(at)));
+
     // The group may have offsets for deleted topics. Waiting for a broker to return would not help with those.
-    if !gone.is_empty() {
-        return Err(unknown_partitions(&gone));
+    let is_deleted = |at: &&At| matches!(ends.get(*at), Some(Err(ErrorCode::UnknownTopicOrPartition)));
+    let deleted: Vec<String> = partitions.iter().filter(is_deleted).map(partition_name).collect();
+    if !deleted.is_empty() {
+        return Err(unknown_partitions(&deleted));
     }
-    let mut errors = responses.into_iter().flatten().flatten().filter_map(|(at, found)| Some((at, found.err()?)));
-    if let Some(((topic, partition), code)) = errors.find(|(_, code)| !is_leader_missing(*code)) {
-        return Err(lookup_error(&format!("{topic}-{partition}"), code).into());
-    }
-    let leaderless = named(&mut partitions.iter().filter(|at| !is_known(at)));
-    if !leaderless.is_empty() {
-        return Err(OpsError::Leaderless { partitions: leaderless.join(",") });
-    }
-    let known = |map: &BTreeMap<At, Result<FoundOffset, ErrorCode>>, at: &At| {
-        map.get(at).and_then(|r| r.as_ref().ok().copied())
-    };
+
+    let mut lookups = vec![&starts, &ends];
+    lookups.extend(&times);
+    check_lookups(&partitions, &lookups)?;
+
+    let found = |lookup: &Lookup, at: &At| lookup.get(at).copied()?.ok();
     let mut logs = Vec::with_capacity(partitions.len());
     for at in partitions {
         let log = LogOffsets {
-            start: known(&starts, &at).map_or(0, |f| f.offset),
-            end: known(&ends, &at).map_or(0, |f| f.offset),
-            at_time: known(&times, &at),
+            start: found(&starts, &at).map_or(0, |start| start.offset),
+            end: found(&ends, &at).map_or(0, |end| end.offset),
+            at_time: times.as_ref().and_then(|times| found(times, &at)),
         };
         logs.push((at, log));
     }
     Ok(logs)
 }
 
+/// Fails unless every lookup has an offset for every partition. A leader may fail between two requests.
+fn check_lookups(partitions: &BTreeSet<At>, lookups: &[&Lookup]) -> Result<()> {
+    for (at, result) in lookups.iter().copied().flatten() {
+        if let Err(code) = *result
+            && !is_leader_missing(code)
+        {
+            return Err(lookup_error(&partition_name(at), code).into());
+        }
+    }
+
+    let has_offsets = |at: &At| lookups.iter().all(|lookup| matches!(lookup.get(at), Some(Ok(_))));
+    let leaderless: Vec<String> = partitions.iter().filter(|at| !has_offsets(at)).map(partition_name).collect();
+    if !leaderless.is_empty() {
+        return Err(OpsError::Leaderless { partitions: leaderless.join(",") });
+    }
+    Ok(())
+}
+
+/// Returns the partitions of a reset. Fails if one that the caller named does not exist.
 async fn partitions(
     cluster: &Cluster,
     scope: &Scope,
@@ -316,28 +381,33 @@ async fn partitions(
         (Scope::Topics(topics), _) => topics.clone(),
         (Scope::Committed, ResetTo::Each(offsets)) => {
             let mut topics: BTreeMap<&String, Vec<i32>> = BTreeMap::new();
-            offsets.keys().for_each(|(topic, partition)| topics.entry(topic).or_default().push(*partition));
+            for (topic, partition) in offsets.keys() {
+                topics.entry(topic).or_default().push(*partition);
+            }
             topics.into_iter().map(|(topic, partitions)| (topic.clone(), Some(partitions))).collect()
         }
         (Scope::Committed, _) => return Ok(committed.keys().cloned().collect()),
     };
 
+    // Request the metadata of all topics at once, so that the loop finds it in the client.
     cluster.recent_metadata(&Vec::from_iter(topics.iter().map(|(name, _)| name.clone()))).await?;
 
     let mut all = BTreeSet::new();
     let mut missing = Vec::new();
-    for (name, wanted) in topics {
-        let known = cluster.topic(&name, false).await?.partitions;
-        match wanted {
-            None => all.extend(known.iter().map(|p| (name.clone(), p.index))),
-            Some(wanted) => {
-                let (existing, unknown): (Vec<i32>, Vec<i32>) =
-                    wanted.into_iter().partition(|p| known.iter().any(|k| k.index == *p));
-                missing.extend(unknown.iter().map(|p| format!("{name}-{p}")));
-                all.extend(existing.into_iter().map(|p| (name.clone(), p)));
+    for (name, selected) in topics {
+        let topic = cluster.topic(&name, false).await?;
+        let existing = Vec::from_iter(topic.partitions.iter().map(|partition| partition.index));
+
+        for index in selected.as_ref().unwrap_or(&existing) {
+            let at = (name.clone(), *index);
+            if selected.is_none() || existing.contains(index) {
+                all.insert(at);
+            } else {
+                missing.push(partition_name(&at));
             }
         }
     }
+
     if missing.is_empty() { Ok(all) } else { Err(unknown_partitions(&missing)) }
 }
 
@@ -356,8 +426,10 @@ fn unknown_partitions(names: &[String]) -> OpsError {
 /// rejects the commit.
 pub async fn execute(cluster: &Cluster, plan: &ResetPlan) -> Result<()> {
     check_inactive(cluster, &plan.group).await?;
-    let offsets: Vec<(At, i64)> = plan.moves.iter().map(|m| ((m.topic.clone(), m.partition), m.new)).collect();
-    Ok(check_all_committed(&offsets, &cluster.commit_offsets(&plan.group, &offsets).await?)?)
+
+    let offsets: Vec<(At, i64)> = plan.moves.iter().map(|change| (change.at(), change.new)).collect();
+    let codes = cluster.commit_offsets(&plan.group, &offsets).await?;
+    Ok(check_all_committed(&offsets, &codes)?)
 }
 
 /// Checks that the coordinator accepted every partition. The error names the first failure and counts the successes.
@@ -365,7 +437,8 @@ fn check_all_committed(offsets: &[(At, i64)], codes: &BTreeMap<At, ErrorCode>) -
     let code = |at: &At| codes.get(at).copied().unwrap_or(ErrorCode::UnknownServerError);
     let failed: Vec<&At> = offsets.iter().map(|(at, _)| at).filter(|at| !code(at).is_ok()).collect();
     let Some(first) = failed.first() else { return Ok(()) };
-    let mut subject = format!("cannot reset the offset of {}-{}", first.0, first.1);
+
+    let mut subject = format!("cannot reset the offset of {}", partition_name(first));
     if offsets.len() > 1 {
         subject.push_str(&format!(" ({} of {} partitions were reset)", offsets.len() - failed.len(), offsets.len()));
     }
@@ -386,18 +459,20 @@ pub async fn check_inactive(cluster: &Cluster, group: &str) -> Result<()> {
 }
 
 fn active_group_error(group: &DescribedGroup) -> OpsError {
-    let member = |m: &super::Member| {
-        let assignment: Vec<String> = m.assignment.iter().map(|(t, p)| format!("{t}-{p}")).collect();
-        format!("{}  {}  client {}  {}", m.id, m.host.trim_start_matches('/'), m.client_id, assignment.join(","))
+    let describe = |member: &Member| {
+        let host = member.host.trim_start_matches('/');
+        let assignment: Vec<String> = member.assignment.iter().map(partition_name).collect();
+        format!("{}  {host}  client {}  {}", member.id, member.client_id, assignment.join(","))
     };
-    let n = group.members.len();
+
+    let count = group.members.len();
+    let noun = if count == 1 { "member" } else { "members" };
     OpsError::Blocked {
         message: format!(
-            "group {} has {n} active member{}; offsets can be reset only while the group is empty",
-            group.group,
-            if n == 1 { "" } else { "s" }
+            "group {} has {count} active {noun}; offsets can be reset only while the group is empty",
+            group.group
         ),
-        details: group.members.iter().map(member).collect(),
+        details: group.members.iter().map(describe).collect(),
         hint: "stop the consumers; if they were killed, wait for their sessions to time out".into(),
     }
 }
@@ -422,22 +497,24 @@ pub fn parse_csv(text: &str, group: &str) -> Result<BTreeMap<At, i64>> {
 /// Returns [`OpsError::Invalid`] with the line number of a malformed row.
 pub fn parse_csv_rows(text: &str, group: &str) -> Result<OffsetRows> {
     let mut rows = OffsetRows::default();
-    for (at, row) in csv::read(text)?.into_iter().filter(|row| !super::origin::is_origin_row(row)).enumerate() {
+    for (index, row) in csv::read(text)?.into_iter().filter(|row| !super::origin::is_origin_row(row)).enumerate() {
+        // A spreadsheet pads a row with empty fields.
         let mut fields: Vec<&str> = row.fields.iter().map(String::as_str).collect();
         while fields.len() > 3 && fields.last().is_some_and(|field| field.trim().is_empty()) {
             fields.pop();
         }
+
         let invalid = |reason: &str| OpsError::Invalid(format!("line {}: {reason}", row.line));
         let malformed = || invalid(&format!("expected TOPIC,PARTITION,OFFSET but found `{}`", fields.join(",")));
-        let (topic, partition, offset) = match fields.as_slice() {
-            [topic, partition, offset] => (topic, partition, offset),
-            [_, topic, partition, offset] => (topic, partition, offset),
-            _ => return Err(malformed()),
+        let ([topic, partition, offset] | [_, topic, partition, offset]) = fields.as_slice() else {
+            return Err(malformed());
         };
         let topic = topic.trim();
         let partition = partition.trim();
         let offset = offset.trim();
-        if at == 0 && [partition, offset].map(str::to_ascii_lowercase) == ["partition", "offset"] {
+
+        let is_header = partition.eq_ignore_ascii_case("partition") && offset.eq_ignore_ascii_case("offset");
+        if index == 0 && is_header {
             continue;
         }
         // Skip the rows of other groups without validating them.
@@ -447,13 +524,15 @@ pub fn parse_csv_rows(text: &str, group: &str) -> Result<OffsetRows> {
         {
             continue;
         }
+
         if topic.is_empty() {
             return Err(malformed());
         }
-        let at = partition.parse().map_err(|_| malformed())?;
+        let partition = partition.parse().map_err(|_| malformed())?;
         let offset = offset.parse().map_err(|_| invalid(&format!("invalid offset `{offset}`: use digits only")))?;
-        rows.insert(row.line, (topic.to_owned(), at), offset);
+        rows.insert(row.line, (topic.to_owned(), partition), offset);
     }
+
     if rows.offsets.is_empty() {
         return Err(OpsError::Invalid(format!("the file has no offsets for group {group}")));
     }
@@ -462,8 +541,8 @@ pub fn parse_csv_rows(text: &str, group: &str) -> Result<OffsetRows> {
 
 /// Formats a plan as CSV that [`parse_csv`] can read.
 pub fn to_csv(plan: &ResetPlan) -> String {
-    let line = |m: &OffsetReset| {
-        csv::line([m.topic.as_str(), &m.partition.to_string(), &m.new.to_string()], csv::Quotes::Needed)
+    let line = |change: &OffsetReset| {
+        csv::line([change.topic.as_str(), &change.partition.to_string(), &change.new.to_string()], csv::Quotes::Needed)
     };
     plan.moves.iter().map(line).collect()
 }
@@ -493,8 +572,8 @@ mod tests {
     }
 
     fn to(to: &ResetTo, committed: Option<i64>) -> (i64, Option<ClampReason>) {
-        let (new, _, note) = target(to, &at(), committed, LOG).unwrap();
-        (new, note)
+        let new = target(to, &at(), committed, LOG).unwrap();
+        (new.offset, new.note)
     }
 
     #[test]
@@ -527,7 +606,7 @@ mod tests {
         assert_eq!(to(&time, None), (100, Some(ClampReason::NothingThatLate)));
         let found = FoundOffset { offset: 42, timestamp: 7, leader_epoch: 0 };
         let log = LogOffsets { at_time: Some(found), ..LOG };
-        assert_eq!(target(&time, &at(), None, log).unwrap(), (42, Some(7), None));
+        assert_eq!(target(&time, &at(), None, log).unwrap(), NewOffset { offset: 42, time_ms: Some(7), note: None });
     }
 
     #[test]

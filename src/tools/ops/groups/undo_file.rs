@@ -1,7 +1,7 @@
 //! Undo files for offset resets. Each one holds a group's offsets from before a reset.
 
 use std::fs::File;
-use std::io::Write as _;
+use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
 
 use super::origin::Origin;
@@ -22,12 +22,13 @@ pub fn for_undo(group: &str) -> PathBuf {
 /// Returns whether an undo has changed the group's offsets since these were saved. `origin` is that of their file.
 #[doc(hidden)]
 pub fn was_undone_since(reset: &SavedOffsets, origin: &Origin) -> bool {
-    let files = undo::files(&format!("undone-{}", reset.group)).into_iter();
     // Two clusters may have the same ID, but their topics do not.
+    let files = undo::files(&format!("undone-{}", reset.group)).into_iter();
     let files = files.filter(|file| Origin::from_attribute(file).differences(origin).is_empty());
-    files.filter_map(|file| read(&file).ok()).any(|undo| {
-        (&undo.group, &undo.cluster_id) == (&reset.group, &reset.cluster_id) && undo.taken_ms >= reset.taken_ms
-    })
+
+    files
+        .filter_map(|file| read(&file).ok())
+        .any(|undo| undo.group == reset.group && undo.cluster_id == reset.cluster_id && undo.taken_ms >= reset.taken_ms)
 }
 
 /// Returns the offsets from before the last reset of this group and cluster that was made on this host.
@@ -61,6 +62,7 @@ fn read(file: &Path) -> Result<SavedOffsets> {
              undone instead"
             .to_owned(),
     };
+
     let text = read_text(file).map_err(|e| unreadable(e.to_string()))?;
     SavedOffsets::parse(&text).map_err(|e| unreadable(e.to_string()))
 }
@@ -74,26 +76,27 @@ pub async fn write(cluster: &Cluster, group: &str, partitions: &[At], file: Opti
     let mut topics: Vec<String> = partitions.iter().map(|(topic, _)| topic.clone()).collect();
     topics.dedup();
     let (saved, origin) = tokio::join!(save_existing(cluster, group, partitions), Origin::of(cluster, &topics));
-    let (saved, origin) = (saved?, origin?);
+    let saved = saved?;
+    let origin = origin?;
 
     // Never overwrite: an existing undo file may be the only record of earlier offsets.
-    let created = match file {
-        Some(path) => File::create_new(path).map(|file| (path.to_owned(), file)).map_err(|e| (path.to_owned(), e)),
-        None => undo::create(&file_label(group)),
+    let (path, mut file) = match file {
+        Some(path) => (path.to_owned(), File::create_new(path).map_err(|error| write_error(path, &error))?),
+        None => undo::create(&file_label(group)).map_err(|(path, error)| write_error(&path, &error))?,
     };
-    let written = created.and_then(|(path, mut file)| {
-        // An attribute, because earlier releases reject unknown fields.
-        origin.set_attribute(&file);
-        match file.write_all(saved.to_json().as_bytes()).and_then(|()| file.sync_all()) {
-            Ok(()) => Ok(path),
-            Err(e) => Err((path, e)),
-        }
-    });
-    written.map_err(|(path, e)| OpsError::Blocked {
-        message: format!("cannot write undo file {}, so nothing was changed: {e}", path.display()),
-        details: Vec::new(),
-        hint: "set LOGBUS_UNDO_DIR to use another directory, or use --backup to name the file".to_owned(),
-    })
+
+    // The origin goes into an attribute, because earlier releases reject unknown fields.
+    origin.set_attribute(&file);
+    let written = file.write_all(saved.to_json().as_bytes()).and_then(|()| file.sync_all());
+    written.map_err(|error| write_error(&path, &error))?;
+    Ok(path)
+}
+
+fn write_error(path: &Path, error: &io::Error) -> OpsError {
+    OpsError::blocked(
+        format!("cannot write undo file {}, so nothing was changed: {error}", path.display()),
+        "set LOGBUS_UNDO_DIR to use another directory, or use --backup to name the file",
+    )
 }
 
 async fn save_existing(cluster: &Cluster, group: &str, partitions: &[At]) -> Result<SavedOffsets> {
@@ -101,7 +104,9 @@ async fn save_existing(cluster: &Cluster, group: &str, partitions: &[At]) -> Res
         // A request that names a deleted topic fails, but the topic may still have committed offsets.
         Err(OpsError::Client(e)) if e.code().is_some() => {
             let mut all = saved::save(cluster, group, None).await?;
-            all.offsets.retain(|s| partitions.iter().any(|at| at.0 == s.topic && at.1 == s.partition));
+            all.offsets.retain(|offset| {
+                partitions.iter().any(|(topic, partition)| *topic == offset.topic && *partition == offset.partition)
+            });
             Ok(all)
         }
         other => other,
@@ -112,7 +117,7 @@ async fn save_existing(cluster: &Cluster, group: &str, partitions: &[At]) -> Res
 /// Returns the file if it cannot be removed.
 #[doc(hidden)]
 pub fn discard(file: PathBuf) -> Option<PathBuf> {
-    std::fs::remove_file(&file).err().map(|_| file)
+    if std::fs::remove_file(&file).is_ok() { None } else { Some(file) }
 }
 
 /// Returns the undo file of a failed change if any offset may have changed, and discards it otherwise.

@@ -42,9 +42,12 @@ pub async fn restore(
     undo_file: Option<&Path>,
 ) -> Result<OffsetsChanged, OffsetsError> {
     reset::check_inactive(cluster, &saved.group).await?;
+
     let partitions: Vec<At> = saved.offsets.iter().map(|offset| (offset.topic.clone(), offset.partition)).collect();
     let undo_file = undo_file::write(cluster, &saved.group, &partitions, undo_file).await?;
-    outcome(cluster, saved::restore(cluster, saved).await.map(|()| Vec::new()), undo_file).await
+
+    let evicted = saved::restore(cluster, saved).await.map(|()| Vec::new());
+    outcome(cluster, evicted, undo_file).await
 }
 
 /// Returns the result of a commit, and keeps the undo file only if an offset may have changed.
@@ -56,7 +59,8 @@ pub(crate) async fn outcome(
     match evicted {
         Ok(evicted) => Ok(OffsetsChanged { undo_file, evicted }),
         Err(cause) => {
-            Err(OffsetsError { undo_file: undo_file::keep_if_changed(cluster, undo_file, &cause).await, cause })
+            let undo_file = undo_file::keep_if_changed(cluster, undo_file, &cause).await;
+            Err(OffsetsError { cause, undo_file })
         }
     }
 }

@@ -9,7 +9,7 @@ use crate::quorum::Quorum;
 use logbus_client::{Cluster, Connection};
 use logbus_model::{CollectRows as _, Uuid};
 use logbus_offline::metadata_tree::{MetadataBatch, TreeError};
-use logbus_wire::batch::batches;
+use logbus_wire::batch::{BatchError, batches};
 use logbus_wire::messages::fetch::{FetchPartition, FetchRequest, FetchTopic, PartitionData};
 use logbus_wire::records::metadata::MetadataRecord;
 
@@ -23,64 +23,80 @@ const MAX_STEPS: usize = 40;
 const FETCH_BYTES: i32 = 4 << 20;
 
 /// Fills in when each replica left the ISR, if the log shows it. `topics` maps topic names to IDs.
-pub(super) async fn fill(
-    cluster: &Cluster,
-    quorum: &Quorum,
-    topics: &BTreeMap<String, Uuid>,
-    found: &mut [OutOfSync],
-) -> Option<()> {
-    let leader = quorum.nodes.iter().find(|node| node.id == quorum.leader_id)?;
-    let (_, address) = leader.endpoints.first()?.split_once("://")?;
-    let mut config = cluster.config().clone();
-    config.set_timeout(cluster.extend_for_latency(TIMEOUT));
-    let connection = Connection::open(address, &config).await.ok()?;
-    let at = |f: &OutOfSync| Some((*topics.get(&f.topic)?, f.partition, f.replica));
-    let mut search = Search::for_replicas(found.iter().filter_map(at));
+pub(super) async fn fill(cluster: &Cluster, quorum: &Quorum, topics: &BTreeMap<String, Uuid>, rows: &mut [OutOfSync]) {
+    let Some(connection) = connect_to_leader(cluster, quorum).await else { return };
+
+    let replica_of =
+        |row: &OutOfSync| Some(Replica { topic: *topics.get(&row.topic)?, partition: row.partition, broker: row.replica });
+    let mut search = Search::for_replicas(rows.iter().filter_map(replica_of));
+
     let mut end = quorum.high_watermark;
     for _ in 0..MAX_STEPS {
         let from = (end - RECORDS_PER_STEP).max(0);
-        let Some((from, records)) = read(&connection, quorum, from, end).await else { break };
-        records.iter().rev().for_each(|(time, record)| search.visit(*time, record));
-        if search.is_done() || from == 0 || from >= end {
+        let Some(LogRange { start, records }) = read(&connection, quorum, from, end).await else { break };
+        for (time, record) in records.iter().rev() {
+            search.visit(*time, record);
+        }
+
+        if search.is_done() || start == 0 || start >= end {
             break;
         }
-        end = from;
+        end = start;
     }
-    for f in found {
-        f.since_ms = at(f).and_then(|replica| search.found.get(&replica).copied());
+
+    for row in rows {
+        row.since_ms = replica_of(row).and_then(|replica| search.found.get(&replica).copied());
     }
-    Some(())
 }
 
-/// Returns the actual start offset and the timestamped records in `from..end`. The log may start after `from`.
-async fn read(
-    connection: &Connection,
-    quorum: &Quorum,
-    mut from: i64,
-    end: i64,
-) -> Option<(i64, Vec<(i64, MetadataRecord)>)> {
-    let mut records = Vec::new();
+async fn connect_to_leader(cluster: &Cluster, quorum: &Quorum) -> Option<Connection> {
+    let leader = quorum.nodes.iter().find(|node| node.id == quorum.leader_id)?;
+    let (_, address) = leader.endpoints.first()?.split_once("://")?;
+
+    let mut config = cluster.config().clone();
+    config.set_timeout(cluster.extend_for_latency(TIMEOUT));
+    Connection::open(address, &config).await.ok()
+}
+
+/// Consecutive records of the metadata log.
+struct LogRange {
+    /// The offset at which they start.
+    start: i64,
+    /// The records, each with its timestamp.
+    records: Vec<(i64, MetadataRecord)>,
+}
+
+/// Reads the records in `from..end`. The log may start after `from`.
+async fn read(connection: &Connection, quorum: &Quorum, from: i64, end: i64) -> Option<LogRange> {
+    let mut start = from;
     let mut next = from;
+    let mut records = Vec::new();
     let mut scratch = Vec::new();
+
     while next < end {
         let data = fetch(connection, quorum, next).await?;
         if data.snapshot_id.end_offset > next {
-            (from, next) = (data.snapshot_id.end_offset, data.snapshot_id.end_offset);
+            // A snapshot has replaced the older records.
+            start = data.snapshot_id.end_offset;
+            next = start;
             continue;
         }
+
         let bytes = data.records.filter(|bytes| !bytes.is_empty())?;
         for batch in batches(&bytes) {
             let (header, batch) = batch.ok()?;
             next = header.next_offset().get();
-            let broken =
-                |error: logbus_wire::batch::BatchError| TreeError::Batch { position: 0, reason: error.to_string() };
-            let batch = MetadataBatch::read(header, batch, &mut scratch, broken).ok()?;
-            let in_range = |offset: i64| (from..end).contains(&offset);
-            let batch = batch.into_iter().flat_map(|batch| batch.records);
-            records.extend(batch.filter(|(offset, ..)| in_range(*offset)).map(|(_, time, record)| (time, record)));
+
+            let batch_error = |error: BatchError| TreeError::Batch { position: 0, reason: error.to_string() };
+            let batch = MetadataBatch::read(header, batch, &mut scratch, batch_error).ok()?;
+            for (offset, time, record) in batch.into_iter().flat_map(|batch| batch.records) {
+                if (start..end).contains(&offset) {
+                    records.push((time, record));
+                }
+            }
         }
     }
-    Some((from, records))
+    Some(LogRange { start, records })
 }
 
 async fn fetch(connection: &Connection, quorum: &Quorum, from: i64) -> Option<PartitionData> {
@@ -105,12 +121,21 @@ async fn fetch(connection: &Connection, quorum: &Quorum, from: i64) -> Option<Pa
         ..FetchRequest::default()
     };
     let response = connection.send(&request).await.ok()?;
+
     let data = response.responses.into_iter().next()?.partitions.into_iter().next()?;
-    (response.error_code == 0 && data.error_code == 0 && data.diverging_epoch.epoch < 0).then_some(data)
+    if response.error_code != 0 || data.error_code != 0 || data.diverging_epoch.epoch >= 0 {
+        return None;
+    }
+    Some(data)
 }
 
-/// A replica: topic, partition, broker.
-type Replica = (Uuid, i32, i32);
+/// A replica. The order of the fields keeps the replicas of a partition together.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+struct Replica {
+    topic: Uuid,
+    partition: i32,
+    broker: i32,
+}
 
 /// A backward search of the log, until each replica is found in the ISR or is first assigned.
 #[derive(Default)]
@@ -130,22 +155,29 @@ impl Search {
     }
 
     fn visit(&mut self, time: i64, record: &MetadataRecord) {
-        let (topic, partition, isr, adding, is_first) = match record {
-            MetadataRecord::PartitionRecord(r) => (r.topic_id, r.partition_id, Some(&r.isr), None, true),
-            MetadataRecord::PartitionChangeRecord(r) => {
-                (r.topic_id, r.partition_id, r.isr.as_ref(), r.adding_replicas.as_ref(), false)
+        let (topic, partition, isr, adding) = match record {
+            MetadataRecord::PartitionRecord(new) => (new.topic_id, new.partition_id, Some(&new.isr), None),
+            MetadataRecord::PartitionChangeRecord(change) => {
+                (change.topic_id, change.partition_id, change.isr.as_ref(), change.adding_replicas.as_ref())
             }
             _ => return,
         };
-        let here: Vec<Replica> =
-            self.pending.range((topic, partition, i32::MIN)..=(topic, partition, i32::MAX)).map(|(r, _)| *r).collect();
-        for replica in here {
-            let is_in = isr.map(|isr| isr.contains(&replica.2));
-            let begins = is_first || adding.is_some_and(|adding| adding.contains(&replica.2));
-            if is_in == Some(false) || (begins && is_in.is_none()) {
+        let is_new_partition = matches!(record, MetadataRecord::PartitionRecord(_));
+
+        let first = Replica { topic, partition, broker: i32::MIN };
+        let last = Replica { topic, partition, broker: i32::MAX };
+        let replicas: Vec<Replica> = self.pending.range(first..=last).map(|(replica, _)| *replica).collect();
+
+        for replica in replicas {
+            // A change that leaves the ISR as it is does not list it.
+            let is_in_sync = isr.map(|isr| isr.contains(&replica.broker));
+            let is_assigned = is_new_partition || adding.is_some_and(|adding| adding.contains(&replica.broker));
+            if is_in_sync == Some(false) || (is_assigned && is_in_sync.is_none()) {
                 self.pending.insert(replica, Some(time));
             }
-            if is_in == Some(true) || begins {
+
+            // Older records do not matter once the replica is in sync or first appears.
+            if is_in_sync == Some(true) || is_assigned {
                 let since = self.pending.remove(&replica).flatten();
                 self.found.extend(since.map(|since| (replica, since)));
             }
@@ -172,11 +204,12 @@ mod tests {
 
     /// Returns when broker 3 left the ISR, in a log whose records are one second apart.
     fn since(log: &[MetadataRecord]) -> Option<i64> {
-        let mut search = Search::for_replicas([(TOPIC, 0, 3)].into_iter());
+        let replica = Replica { topic: TOPIC, partition: 0, broker: 3 };
+        let mut search = Search::for_replicas([replica].into_iter());
         for (n, record) in log.iter().enumerate().rev() {
             search.visit(1_000 * n as i64, record);
         }
-        search.found.get(&(TOPIC, 0, 3)).copied()
+        search.found.get(&replica).copied()
     }
 
     #[test]

@@ -25,6 +25,7 @@ where
     let mut rest = topics;
     let mut max_topics = MAX_TOPICS;
     while !rest.is_empty() {
+        // A batch has at least one topic, however large that is.
         let mut length = 1;
         let mut sum = records(&rest[0]);
         while length < rest.len().min(max_topics) {
@@ -34,19 +35,21 @@ where
             }
             length += 1;
         }
+
         let (batch, later) = rest.split_at(length);
         let results = send(batch).await?;
         if length > 1 && results.iter().any(is_too_large) {
             max_topics = length / 2;
             continue;
         }
+
         outcomes.extend(results);
         rest = later;
     }
     Ok(outcomes)
 }
 
-/// Whether the whole request was rejected for its size. A topic policy returns the same error code.
+/// Returns whether the whole request was rejected for its size. A topic policy returns the same error code.
 fn is_too_large<R>(outcome: &Outcome<R>) -> bool {
     let Err(refusal) = &outcome.result else { return false };
     refusal.code == ErrorCode::PolicyViolation && refusal.text().to_ascii_lowercase().contains("excessively large")

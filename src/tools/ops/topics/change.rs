@@ -12,7 +12,10 @@ use logbus_wire::messages::create_partitions::{
 use logbus_wire::messages::create_topics::{
     CreatableReplicaAssignment, CreatableTopic, CreatableTopicConfig, CreatableTopicResult, CreateTopicsRequest,
 };
-use logbus_wire::messages::delete_topics::{DeleteTopicState, DeleteTopicsRequest};
+use logbus_wire::messages::delete_topics::{DeletableTopicResult, DeleteTopicState, DeleteTopicsRequest};
+
+/// The partition count or replication factor that leaves the choice to the controller or to the assignment.
+const UNSPECIFIED: i16 = -1;
 
 /// A topic to create.
 #[derive(Clone, Debug, Default)]
@@ -45,7 +48,8 @@ pub struct CreatedTopic {
 /// # Errors
 /// [`crate::OpsError`] if the cluster is unreachable. Rejections are returned per topic.
 pub async fn create(cluster: &Cluster, topics: &[NewTopic], validate_only: bool) -> Result<Vec<Outcome<CreatedTopic>>> {
-    Ok(create_checking_min_isr(cluster, topics, validate_only).await?.0)
+    let (outcomes, _) = create_checking_min_isr(cluster, topics, validate_only).await?;
+    Ok(outcomes)
 }
 
 /// As [`create`], and also returns the topics whose `min.insync.replicas`, their own or the cluster's default, exceeds
@@ -58,70 +62,100 @@ pub async fn create_checking_min_isr(
     topics: &[NewTopic],
     validate_only: bool,
 ) -> Result<(Vec<Outcome<CreatedTopic>>, Vec<MinIsrExcess>)> {
-    let records = |t: &NewTopic| 1 + t.assignment.len().max(t.partitions.map_or(1, record_count)) + t.configs.len();
-    let outcomes = in_batches(topics, records, |batch| create_batch(cluster, batch, validate_only)).await?;
+    let results = in_batches(topics, metadata_records, |batch| create_batch(cluster, batch, validate_only)).await?;
+
+    let mut outcomes = Vec::with_capacity(results.len());
     let mut excesses = Vec::new();
-    let outcomes = outcomes.into_iter().map(|Outcome { name, result }| {
-        let result = result.map(|(topic, excess)| {
+    for Outcome { name, result } in results {
+        let result = result.map(|Creation { topic, excess }| {
             excesses.extend(excess);
             topic
         });
-        Outcome { name, result }
-    });
-    Ok((outcomes.collect(), excesses))
+        outcomes.push(Outcome { name, result });
+    }
+    Ok((outcomes, excesses))
+}
+
+/// A created topic, and whether its `min.insync.replicas` exceeds its replication factor.
+struct Creation {
+    topic: CreatedTopic,
+    excess: Option<MinIsrExcess>,
+}
+
+/// Estimates the metadata records of a new topic: one for the topic, and one for each partition and config.
+fn metadata_records(topic: &NewTopic) -> usize {
+    let partitions = topic.assignment.len().max(topic.partitions.map_or(1, record_count));
+    1 + partitions + topic.configs.len()
 }
 
 fn record_count(partitions: i32) -> usize {
     usize::try_from(partitions).unwrap_or(0)
 }
 
-async fn create_batch(
-    cluster: &Cluster,
-    topics: &[NewTopic],
-    validate_only: bool,
-) -> Result<Vec<Outcome<(CreatedTopic, Option<MinIsrExcess>)>>> {
-    let creatable = |t: &NewTopic| CreatableTopic {
-        name: t.name.clone(),
-        num_partitions: if t.assignment.is_empty() { t.partitions.unwrap_or(-1) } else { -1 },
-        replication_factor: if t.assignment.is_empty() { t.replication_factor.unwrap_or(-1) } else { -1 },
-        assignments: (0..)
-            .zip(&t.assignment)
-            .map(|(partition_index, ids)| CreatableReplicaAssignment { partition_index, broker_ids: ids.clone() })
-            .collect(),
-        configs: t
-            .configs
-            .iter()
-            .map(|(name, value)| CreatableTopicConfig { name: name.clone(), value: Some(value.clone()) })
-            .collect(),
-    };
+async fn create_batch(cluster: &Cluster, topics: &[NewTopic], validate_only: bool) -> Result<Vec<Outcome<Creation>>> {
     let request = CreateTopicsRequest {
-        topics: topics.iter().map(creatable).collect(),
+        topics: topics.iter().map(creatable_topic).collect(),
         timeout_ms: timeout_ms(cluster),
         validate_only,
     };
     let response = cluster.request(Target::Controller, &request).await?;
-    let outcome = |t: CreatableTopicResult| {
-        let excess = topics.iter().find(|wanted| wanted.name == t.name).and_then(|wanted| min_isr_excess(wanted, &t));
-        let created = CreatedTopic {
-            id: t.topic_id.to_string(),
-            partitions: t.num_partitions,
-            replication_factor: t.replication_factor,
+
+    let mut outcomes = Vec::with_capacity(response.topics.len());
+    for created in response.topics {
+        let requested = topics.iter().find(|requested| requested.name == created.name);
+        let excess = requested.and_then(|requested| min_isr_excess(requested, &created));
+        let topic = CreatedTopic {
+            id: created.topic_id.to_string(),
+            partitions: created.num_partitions,
+            replication_factor: created.replication_factor,
         };
-        Outcome { result: Refusal::check(t.error_code, t.error_message).map(|()| (created, excess)), name: t.name }
-    };
-    Ok(response.topics.into_iter().map(outcome).collect())
+
+        let result = Refusal::check(created.error_code, created.error_message).map(|()| Creation { topic, excess });
+        outcomes.push(Outcome { name: created.name, result });
+    }
+    Ok(outcomes)
 }
 
-/// Old brokers, and callers without DescribeConfigs, get no values in the response, so fall back to those in the
-/// request.
-fn min_isr_excess(wanted: &NewTopic, created: &CreatableTopicResult) -> Option<MinIsrExcess> {
+fn creatable_topic(topic: &NewTopic) -> CreatableTopic {
+    let assignments = (0..)
+        .zip(&topic.assignment)
+        .map(|(partition_index, ids)| CreatableReplicaAssignment { partition_index, broker_ids: ids.clone() })
+        .collect();
+    let configs = topic
+        .configs
+        .iter()
+        .map(|(name, value)| CreatableTopicConfig { name: name.clone(), value: Some(value.clone()) })
+        .collect();
+
+    // The controller rejects a request that has both an assignment and one of the two counts.
+    let partitions = if topic.assignment.is_empty() { topic.partitions } else { None };
+    let replication_factor = if topic.assignment.is_empty() { topic.replication_factor } else { None };
+
+    CreatableTopic {
+        name: topic.name.clone(),
+        num_partitions: partitions.unwrap_or(i32::from(UNSPECIFIED)),
+        replication_factor: replication_factor.unwrap_or(UNSPECIFIED),
+        assignments,
+        configs,
+    }
+}
+
+/// Compares `min.insync.replicas` with the replication factor. The response has neither if the broker is old or the
+/// caller lacks DescribeConfigs, so the values of the request are the fallback.
+fn min_isr_excess(requested: &NewTopic, created: &CreatableTopicResult) -> Option<MinIsrExcess> {
     const KEY: &str = "min.insync.replicas";
-    let reported = created.configs.iter().flatten().find(|config| config.name == KEY).and_then(|c| c.value.as_ref());
-    let requested = wanted.configs.iter().find(|(name, _)| name == KEY).map(|(_, value)| value);
-    let factor = usize::try_from(created.replication_factor).ok();
-    let factor = factor.or(wanted.assignment.first().map(Vec::len));
-    let factor = factor.or(wanted.replication_factor.and_then(|factor| usize::try_from(factor).ok()));
-    MinIsrExcess::check(&wanted.name, reported.or(requested)?.trim().parse().ok()?, factor?)
+
+    let reported = created.configs.iter().flatten().find(|config| config.name == KEY);
+    let in_response = reported.and_then(|config| config.value.as_ref());
+    let in_request = requested.configs.iter().find(|(name, _)| name == KEY).map(|(_, value)| value);
+    let min_isr = in_response.or(in_request)?.trim().parse().ok()?;
+
+    let replication_factor = usize::try_from(created.replication_factor)
+        .ok()
+        .or(requested.assignment.first().map(Vec::len))
+        .or(requested.replication_factor.and_then(|factor| usize::try_from(factor).ok()))?;
+
+    MinIsrExcess::check(&requested.name, min_isr, replication_factor)
 }
 
 /// A request to add partitions to a topic.
@@ -144,7 +178,8 @@ pub async fn create_partitions(
     topics: &[NewPartitions],
     validate_only: bool,
 ) -> Result<Vec<Outcome>> {
-    in_batches(topics, |t| record_count(t.count), |batch| create_partitions_batch(cluster, batch, validate_only)).await
+    let records = |topic: &NewPartitions| record_count(topic.count);
+    in_batches(topics, records, |batch| create_partitions_batch(cluster, batch, validate_only)).await
 }
 
 async fn create_partitions_batch(
@@ -152,20 +187,27 @@ async fn create_partitions_batch(
     topics: &[NewPartitions],
     validate_only: bool,
 ) -> Result<Vec<Outcome>> {
-    let topic = |t: &NewPartitions| CreatePartitionsTopic {
-        name: t.topic.clone(),
-        count: t.count,
-        assignments: (!t.assignment.is_empty())
-            .then(|| t.assignment.iter().map(|ids| CreatePartitionsAssignment { broker_ids: ids.clone() }).collect()),
-    };
     let request = CreatePartitionsRequest {
-        topics: topics.iter().map(topic).collect(),
+        topics: topics.iter().map(create_partitions_topic).collect(),
         timeout_ms: timeout_ms(cluster),
         validate_only,
     };
     let response = cluster.request(Target::Controller, &request).await?;
-    let results = response.results.into_iter();
-    Ok(results.map(|t| Outcome { name: t.name, result: Refusal::check(t.error_code, t.error_message) }).collect())
+
+    let outcomes = response
+        .results
+        .into_iter()
+        .map(|topic| Outcome { name: topic.name, result: Refusal::check(topic.error_code, topic.error_message) });
+    Ok(outcomes.collect())
+}
+
+fn create_partitions_topic(NewPartitions { topic, count, assignment }: &NewPartitions) -> CreatePartitionsTopic {
+    let assignments = if assignment.is_empty() {
+        None
+    } else {
+        Some(assignment.iter().map(|ids| CreatePartitionsAssignment { broker_ids: ids.clone() }).collect())
+    };
+    CreatePartitionsTopic { name: topic.clone(), count: *count, assignments }
 }
 
 /// Deletes topics and their records.
@@ -177,6 +219,7 @@ pub async fn delete(cluster: &Cluster, names: &[String]) -> Result<Vec<Outcome>>
         // One protected topic stops the whole deletion, even if it is in a later batch.
         cluster.config().guard.check(&DeleteTopicsRequest { topic_names: names.to_vec(), ..Default::default() })?;
     }
+
     in_batches(names, |_| 1, |batch| delete_batch(cluster, batch)).await
 }
 
@@ -190,9 +233,10 @@ async fn delete_batch(cluster: &Cluster, names: &[String]) -> Result<Vec<Outcome
         request.topic_names = names.to_vec();
     }
     let response = cluster.request(Target::Controller, &request).await?;
-    let outcome = |t: logbus_wire::messages::delete_topics::DeletableTopicResult| Outcome {
-        name: t.name.unwrap_or_default(),
-        result: Refusal::check(t.error_code, t.error_message),
+
+    let outcome = |topic: DeletableTopicResult| Outcome {
+        name: topic.name.unwrap_or_default(),
+        result: Refusal::check(topic.error_code, topic.error_message),
     };
     Ok(response.responses.into_iter().map(outcome).collect())
 }

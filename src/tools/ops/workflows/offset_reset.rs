@@ -6,7 +6,7 @@
 use std::path::Path;
 
 use crate::Result;
-use crate::groups::reset::{self, ResetPlan, ResetTo, Scope};
+use crate::groups::reset::{self, OffsetReset, ResetPlan, ResetTo, Scope};
 use crate::groups::undoable::outcome;
 pub use crate::groups::undoable::{OffsetsChanged, OffsetsError, restore};
 use crate::groups::{execute_evicting, share, undo_file};
@@ -40,7 +40,7 @@ pub async fn plan_with_logs(
     scope: &Scope,
     to: &ResetTo,
 ) -> Result<reset::PlanWithLogs> {
-    let planned = reset::plan_patiently(cluster, group, scope, to).await?;
+    let planned = reset::plan_with_retries(cluster, group, scope, to).await?;
     share::reject_share_group(cluster, &planned.plan).await?;
     Ok(planned)
 }
@@ -58,8 +58,10 @@ pub async fn apply(
     if members == ActiveMembers::Reject {
         reset::check_inactive(cluster, &plan.group).await?;
     }
-    let partitions: Vec<At> = plan.moves.iter().map(|m| (m.topic.clone(), m.partition)).collect();
+
+    let partitions: Vec<At> = plan.moves.iter().map(OffsetReset::at).collect();
     let undo_file = undo_file::write(cluster, &plan.group, &partitions, undo_file).await?;
+
     let evicted = match members {
         ActiveMembers::Reject => reset::execute(cluster, plan).await.map(|()| Vec::new()),
         ActiveMembers::Evict => execute_evicting(cluster, plan).await,

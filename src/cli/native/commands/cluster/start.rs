@@ -2,20 +2,22 @@
 
 use std::time::{Duration, Instant};
 
-use super::status::table;
-use super::{ClusterDir, status::node_statuses};
+use super::ClusterDir;
+use super::status::{node_statuses, table};
 use crate::display;
 use crate::error::{CliError, Exit};
 use crate::output::Output;
 use logbus_broker::format::bootstrap_values;
 use logbus_machine::local_cluster::{
-    LocalError, Node, NodeState, Plan, create, format, lock, nodes, pick, process_of, spawn, wait_until_ready,
+    self, LocalError, Node, NodeState, NodeStatus, Plan, process_of, spawn, wait_until_ready,
 };
 
 /// Default size of a new cluster: the smallest that survives the loss of one node.
 const DEFAULT_NODES: u16 = 3;
 /// Maximum time to wait until every node sees the others as ready.
 const PROPAGATION_TIMEOUT: Duration = Duration::from_secs(3);
+/// Interval between polls during that time.
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Create a local cluster, or start its stopped nodes
 #[derive(Debug, clap::Args)]
@@ -55,27 +57,24 @@ pub struct Args {
 
 impl Args {
     pub(super) fn run(self) -> Result<Exit, CliError> {
-        let plan = self.plan()?;
+        let dir = &self.home.dir;
+
         // Validate first, so that an invalid command creates nothing, not even the lock directory.
-        plan.iter().try_for_each(Plan::check)?;
-        if !self.ids.is_empty() {
-            nodes(&self.home.dir)?;
+        let plan = self.plan()?;
+        if let Some(plan) = &plan {
+            plan.check()?;
         }
-        let lock = lock(&self.home.dir)?;
-        let all = match nodes(&self.home.dir) {
-            Ok(found) if plan.is_some() => {
-                return Err(LocalError::Exists { dir: self.home.dir, nodes: found.len() }.into());
-            }
-            Ok(found) => found,
-            Err(LocalError::NoCluster(_)) if self.ids.is_empty() => {
-                create(&self.home.dir, &plan.unwrap_or_else(|| Plan::of(DEFAULT_NODES)))?
-            }
-            Err(e) => return Err(e.into()),
-        };
-        format(&all, &bootstrap_values())?;
-        let chosen = pick(&self.home.dir, all.clone(), &self.ids)?;
-        start(&chosen, self.timeout)?;
+        if !self.ids.is_empty() {
+            local_cluster::nodes(dir)?;
+        }
+
+        let lock = local_cluster::lock(dir)?;
+        let all = self.find_or_create(plan)?;
+        local_cluster::format(&all, &bootstrap_values())?;
+        let selected = local_cluster::pick(dir, all.clone(), &self.ids)?;
+        start(&selected, self.timeout)?;
         drop(lock);
+
         self.report(&all)
     }
 
@@ -83,13 +82,18 @@ impl Args {
     fn plan(&self) -> Result<Option<Plan>, CliError> {
         let mut settings = Vec::new();
         for pair in &self.overrides {
-            let (key, value) = pair
-                .split_once('=')
-                .ok_or_else(|| CliError::usage(format!("invalid --override {pair}: expected KEY=VALUE")))?;
+            let Some((key, value)) = pair.split_once('=') else {
+                return Err(CliError::usage(format!("invalid --override {pair}: expected KEY=VALUE")));
+            };
             settings.push((key.trim().to_owned(), value.trim().to_owned()));
         }
+
         let has_flags = self.nodes.is_some() || self.controllers.is_some() || self.base_port.is_some();
-        Ok((has_flags || !settings.is_empty()).then(|| Plan {
+        if !has_flags && settings.is_empty() {
+            return Ok(None);
+        }
+
+        Ok(Some(Plan {
             nodes: self.nodes.unwrap_or(DEFAULT_NODES),
             controllers: self.controllers,
             base_port: self.base_port,
@@ -97,28 +101,39 @@ impl Args {
         }))
     }
 
-    fn report(&self, all: &[Node]) -> Result<Exit, CliError> {
-        let mut found = node_statuses(all)?;
-        // A node is ready once the controller unfences it, but the other nodes learn of that slightly later.
-        let deadline = Instant::now() + PROPAGATION_TIMEOUT;
-        while found.iter().any(|node| node.state == NodeState::NotServing) && Instant::now() < deadline {
-            std::thread::sleep(Duration::from_millis(50));
-            found = node_statuses(all)?;
-        }
-        let servers: Vec<String> = found.iter().filter_map(|node| node.kafka.clone()).collect();
-        self.output.show("local-cluster", &found, || servers.clone(), |wide, style| table(&found, wide, style))?;
-        if self.output.is_table() {
-            let option = self.home.dir_flag();
-            note!("\nexport LOGBUS_BOOTSTRAP_SERVER={}", servers.join(","));
-            let registries: Vec<String> = all.iter().filter_map(Node::schema_registry_url).collect();
-            if !registries.is_empty() {
-                note!("export {}={}", logbus_registry::URL_VARIABLE, registries.join(","));
+    /// Returns the nodes of the existing cluster, or creates a cluster. A plan applies only to a new one.
+    fn find_or_create(&self, plan: Option<Plan>) -> Result<Vec<Node>, LocalError> {
+        let dir = &self.home.dir;
+        match local_cluster::nodes(dir) {
+            Ok(nodes) if plan.is_some() => Err(LocalError::Exists { dir: dir.clone(), nodes: nodes.len() }),
+            Err(LocalError::NoCluster(_)) if self.ids.is_empty() => {
+                local_cluster::create(dir, &plan.unwrap_or_else(|| Plan::of(DEFAULT_NODES)))
             }
-            note!(
-                "stop the cluster with `logbus cluster stop{option}`; `logbus cluster kill 2{option}` simulates a \
-                 crash of node 2"
-            );
+            result => result,
         }
+    }
+
+    /// Prints the state of the nodes, and how to connect to them.
+    fn report(&self, all: &[Node]) -> Result<Exit, CliError> {
+        let statuses = wait_for_propagation(all)?;
+        let servers: Vec<String> = statuses.iter().filter_map(|node| node.kafka.clone()).collect();
+        let names = || servers.clone();
+        self.output.show("local-cluster", &statuses, names, |wide, style| table(&statuses, wide, style))?;
+        if !self.output.is_table() {
+            return Ok(Exit::Done);
+        }
+
+        note!("\nexport LOGBUS_BOOTSTRAP_SERVER={}", servers.join(","));
+        let registries: Vec<String> = all.iter().filter_map(Node::schema_registry_url).collect();
+        if !registries.is_empty() {
+            note!("export {}={}", logbus_registry::URL_VARIABLE, registries.join(","));
+        }
+
+        let option = self.home.dir_flag();
+        note!(
+            "stop the cluster with `logbus cluster stop{option}`; `logbus cluster kill 2{option}` simulates a \
+             crash of node 2"
+        );
         Ok(Exit::Done)
     }
 }
@@ -126,12 +141,27 @@ impl Args {
 /// Starts all stopped nodes before waiting for any, because none is ready until a majority of the quorum is up.
 fn start(nodes: &[Node], timeout: Duration) -> Result<(), CliError> {
     let binary = logbus_platform::process::executable()
-        .map_err(|e| CliError::failed(format!("cannot find the logbus executable: {e}")))?;
+        .map_err(|error| CliError::failed(format!("cannot find the logbus executable: {error}")))?;
+
     let mut started = Vec::new();
     for node in nodes {
         if process_of(node)?.is_none() {
             started.push(spawn(node, &binary)?);
         }
     }
+
     Ok(wait_until_ready(&mut started, timeout)?)
+}
+
+/// Returns the status of the nodes once the cluster lists all that are running, or after a timeout. A node is ready
+/// when the controller unfences it, but the other nodes learn of that slightly later.
+fn wait_for_propagation(nodes: &[Node]) -> Result<Vec<NodeStatus>, CliError> {
+    let mut statuses = node_statuses(nodes)?;
+
+    let deadline = Instant::now() + PROPAGATION_TIMEOUT;
+    while statuses.iter().any(|node| node.state == NodeState::NotServing) && Instant::now() < deadline {
+        std::thread::sleep(POLL_INTERVAL);
+        statuses = node_statuses(nodes)?;
+    }
+    Ok(statuses)
 }

@@ -22,9 +22,10 @@ pub struct Args {
 
 impl Args {
     pub(super) fn run(self) -> Result<Exit, CliError> {
-        let found = node_statuses(&self.home.nodes(&[])?)?;
-        let names = || found.iter().filter_map(|node| node.kafka.clone()).collect();
-        self.output.show("local-cluster", &found, names, |wide, style| table(&found, wide, style))?;
+        let statuses = node_statuses(&self.home.nodes(&[])?)?;
+
+        let names = || statuses.iter().filter_map(|node| node.kafka.clone()).collect();
+        self.output.show("local-cluster", &statuses, names, |wide, style| table(&statuses, wide, style))?;
         Ok(Exit::Done)
     }
 }
@@ -52,13 +53,14 @@ const fn role(role: QuorumRole) -> &'static str {
     }
 }
 
-pub(super) fn table(found: &[NodeStatus], wide: bool, style: Style) -> Table {
+pub(super) fn table(statuses: &[NodeStatus], wide: bool, style: Style) -> Table {
     let mut columns = vec![">NODE", "STATE", "QUORUM", ">LEADERS", "KAFKA", "ADMIN", ">PID", ">UP"];
     if wide {
         columns.extend(["CONTROLLER", "DIR"]);
     }
+
     let mut table = Table::new(&columns);
-    for node in found {
+    for node in statuses {
         let mut row = vec![
             node.id.to_string(),
             state(node.state).to_owned(),

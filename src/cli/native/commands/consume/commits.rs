@@ -21,6 +21,7 @@ pub async fn prepare(cluster: &Cluster, group: &str, partitions: &[At]) -> Resul
     for (topic, _) in partitions {
         cluster.config().guard.check_commit(group, topic)?;
     }
+
     note::warn(&[format!("this search commits offsets, so group {group} skips the records that do not match")]);
     note!("hint: leave out --group to search without committing");
 
@@ -49,8 +50,10 @@ impl Before {
             undo_file::discard(self.file);
             return;
         }
+
         let mut report = Report { has_changes: true, undo: Some(Undo::Offsets(self.file)), ..Report::default() };
         undo::record(context, format!("commit the offsets of group {} in a search", self.group), &mut report).await;
+
         note::warn(&report.warnings);
         if let Some(command) = report.undo_command() {
             note!("to undo: {command}");
@@ -59,9 +62,8 @@ impl Before {
 
     /// Returns whether the group is known to have the same offsets as before.
     async fn is_unchanged(&self, cluster: &Cluster) -> bool {
-        let Some(before) = read_text(&self.file).ok().and_then(|text| SavedOffsets::parse(&text).ok()) else {
-            return false;
-        };
+        let Ok(text) = read_text(&self.file) else { return false };
+        let Ok(before) = SavedOffsets::parse(&text) else { return false };
         saved::diff(cluster, &before).await.is_ok_and(|rows| rows.iter().all(|row| row.committed == row.new))
     }
 }

@@ -16,51 +16,70 @@ use logbus_transfer::bounded::{Extents, Leaders, Omission, Outage, TRANSACTION_W
 pub struct Ends {
     /// The offset to stop before in each partition. Empty without `--until`.
     pub offsets: BTreeMap<At, i64>,
+    /// The offsets that an open transaction keeps out of the read.
     held_back: BTreeMap<At, Range<i64>>,
+    /// Whether there are committed records among those.
     hides_committed_records: bool,
+    /// The number of offsets in each partition that were deleted before they were read.
     pub deleted: BTreeMap<At, u64>,
     /// The number of offsets from the first record after the time of `--until` to the end.
     pub after_time: u64,
 }
 
 impl Ends {
+    /// Looks up the offset at which each partition ends.
     pub async fn find(cluster: &Cluster, all: &[At], until: Until, isolation: Isolation) -> Result<Ends, CliError> {
         if let Until::Offset(offset) = until {
             return Ok(Ends { offsets: all.iter().map(|at| (at.clone(), offset)).collect(), ..Ends::default() });
         }
+
         let extents = Extents::take(Leaders::All(cluster), all, isolation, TRANSACTION_WAIT).await?;
         let extents = match extents.require_all() {
             Ok(extents) => extents,
             Err(error) => return Err(read_error(cluster.check_way_to_leaders(all).await.err().unwrap_or(error))),
         };
-        let mut timed = BTreeMap::new();
+
+        let mut at_time = BTreeMap::new();
         if let Until::Time(ms) = until {
             let wanted: Vec<_> = all.iter().map(|at| (at.clone(), OffsetAt::Time(TimestampMs(ms)))).collect();
-            // Uncommitted records count, because they tell whether the time lies before those that are held back.
-            timed = cluster.list_offsets(wanted, Isolation::ReadUncommitted).await?;
+            // Uncommitted records count, because they show whether the time is before those that are held back.
+            at_time = cluster.list_offsets(wanted, Isolation::ReadUncommitted).await?;
         }
+
         let mut ends = Ends::default();
         for (at, extent) in extents.known() {
-            let failed = |code| read_error(lookup_error(&format!("{}-{}", at.0, at.1), code));
-            let found = timed.get(at).copied().transpose().map_err(failed)?;
-            let by_time = found.map(|found| found.offset).filter(|offset| *offset >= 0);
-            let wanted = 0..by_time.unwrap_or(i64::MAX);
-            ends.offsets.insert(at.clone(), wanted.end.min(extent.end));
-            ends.after_time += wanted.end.min(extent.end).abs_diff(extent.end);
-            ends.held_back.extend(extent.held_back_in(&wanted).map(|held| (at.clone(), held)));
+            let (topic, partition) = at;
+            let limit = match at_time.get(at) {
+                Some(Err(code)) => return Err(read_error(lookup_error(&format!("{topic}-{partition}"), *code))),
+                Some(Ok(found)) if found.offset >= 0 => found.offset,
+                _ => i64::MAX,
+            };
+
+            let end = limit.min(extent.end);
+            ends.offsets.insert(at.clone(), end);
+            ends.after_time += end.abs_diff(extent.end);
+            if let Some(held) = extent.held_back_in(&(0..limit)) {
+                ends.held_back.insert(at.clone(), held);
+            }
         }
+
         for (at, held) in &ends.held_back {
-            ends.hides_committed_records =
-                ends.hides_committed_records || hides_committed_records(cluster, at, held).await;
+            if hides_committed_records(cluster, at, held).await {
+                ends.hides_committed_records = true;
+                break;
+            }
         }
         Ok(ends)
     }
 
-    /// Reports what was left out. `is_satisfied` means that the user got as many records as they asked for.
-    pub fn report(&self, reporter: &mut Reporter, is_satisfied: bool) {
+    /// Reports what was left out. Records that are held back do not matter once `--max-messages` is reached.
+    pub fn report(&self, reporter: &mut Reporter, has_enough_records: bool) {
         Omission::deleted(&self.deleted).iter().for_each(warn);
-        let held_back = self.held_back.iter().filter(|_| !is_satisfied).map(|(at, held)| (at, held.clone()));
-        for omission in Omission::held_back(held_back) {
+        if has_enough_records {
+            return;
+        }
+
+        for omission in Omission::held_back(self.held_back.iter().map(|(at, held)| (at, held.clone()))) {
             if self.hides_committed_records { reporter.add(omission.shortfall()) } else { warn(&omission) }
         }
     }

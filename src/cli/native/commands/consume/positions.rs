@@ -28,6 +28,7 @@ pub(super) async fn resolve(
         let found = cluster.list_offsets(wanted, Isolation::ReadUncommitted).await.unwrap_or_default();
         found.into_iter().filter_map(|(partition, found)| Some((partition, found.ok()?.offset))).collect()
     };
+
     let is_time = async |n: i64| EPOCH_MS.contains(&n) && offsets(OffsetAt::Latest).await.values().all(|end| *end < n);
     if let StartAt::Offset(n) = from
         && is_time(n).await
@@ -39,6 +40,7 @@ pub(super) async fn resolve(
     {
         until = Some(Until::Time(n));
     }
+
     if let Some(Until::Offset(wanted)) = until {
         let shorter = Vec::from_iter(offsets(OffsetAt::Latest).await.into_iter().filter(|(_, end)| *end < wanted));
         note_of_waiting(wanted, &shorter);
@@ -75,7 +77,7 @@ pub(super) async fn resolve(
 fn warn_of_later_starts(wanted: i64, later: &[(At, i64)]) {
     if !later.is_empty() {
         let wanted = display::grouped(wanted);
-        note::warn(&[format!("offset {wanted} was deleted, so the read starts later: {}", places(later))]);
+        note::warn(&[format!("offset {wanted} was deleted, so the read starts later: {}", list_offsets(later))]);
     }
 }
 
@@ -85,7 +87,7 @@ fn warn_of_earlier_starts(wanted: i64, ends: &[(At, i64)]) {
     }
 
     let offset = display::grouped(wanted);
-    note::warn(&[format!("offset {offset} is beyond the end, so the read starts at the end: {}", places(ends))]);
+    note::warn(&[format!("offset {offset} is beyond the end, so the read starts at the end: {}", list_offsets(ends))]);
     if EPOCH_SECONDS.contains(&wanted) {
         note!("hint: for a Unix time, write --from @{wanted}");
     }
@@ -94,12 +96,12 @@ fn warn_of_earlier_starts(wanted: i64, ends: &[(At, i64)]) {
 fn note_of_waiting(wanted: i64, ends: &[(At, i64)]) {
     if !ends.is_empty() {
         let wanted = display::grouped(wanted);
-        note!("note: offset {wanted} is beyond the end, so the read waits for more records: {}", places(ends));
+        note!("note: offset {wanted} is beyond the end, so the read waits for more records: {}", list_offsets(ends));
     }
 }
 
 /// Lists an offset of each partition, as in `orders-0 at 40`.
-fn places(offsets: &[(At, i64)]) -> String {
-    let place = |((topic, index), offset): &(At, i64)| format!("{topic}-{index} at {}", display::grouped(*offset));
-    logbus_actions::list(offsets.iter().map(place))
+fn list_offsets(offsets: &[(At, i64)]) -> String {
+    let item = |((topic, index), offset): &(At, i64)| format!("{topic}-{index} at {}", display::grouped(*offset));
+    logbus_actions::list(offsets.iter().map(item))
 }

@@ -40,6 +40,7 @@ pub fn progress_bar(offsets: u64) -> ProgressBar {
     if offsets == 0 || !terminal::supports_progress_bar() {
         return ProgressBar::hidden();
     }
+
     let style = ProgressStyle::with_template("searching {wide_bar} {percent}%  {msg}  {eta} left");
     ProgressBar::new(offsets).with_style(style.unwrap_or_else(|_| ProgressStyle::default_bar()))
 }

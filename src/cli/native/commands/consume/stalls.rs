@@ -38,14 +38,18 @@ impl Stalls {
         if self.timeout.is_some_and(|timeout| since.elapsed().min(waited) >= timeout) {
             return Err(read_error(error.clone()));
         }
+
         let text = error.to_string();
         if since.elapsed() >= WARN_AFTER && self.reported.as_ref() != Some(&text) {
             let error = read_error(error.clone());
             progress.suspend(|| {
                 note::warn(&[format!("{}; retrying", error.to_string().trim_end_matches('.'))]);
+
                 // A bounded read prints the hint when it fails.
                 if self.timeout.is_none() {
-                    error.lines().iter().skip(1).for_each(|line| note!("{line}"));
+                    for line in error.lines().iter().skip(1) {
+                        note!("{line}");
+                    }
                 }
             });
             self.reported = Some(text);

@@ -16,7 +16,7 @@ use crate::table::Table;
 use logbus_cli_common::terminal::line_for_err;
 use logbus_comparison::{Comparison, have_same_latest_records};
 use logbus_log::check::{LogDir, Replica, Unverified};
-use logbus_log::files::{parse_dir_name, read_partition_metadata};
+use logbus_log::files::{META_PROPERTIES_FILE, parse_dir_name, read_partition_metadata};
 use logbus_model::{Offset, plural};
 use logbus_offline::dump::DumpError;
 use logbus_record_io::dump_log::problem_json;
@@ -28,8 +28,7 @@ struct Row {
     last_offset: Option<i64>,
     leader_epoch: Option<i32>,
     records: u64,
-    /// `longest`, `same`, `behind`, `sparser`, `diverged` or `damaged`; or `intact` if no replica is the longest.
-    state: &'static str,
+    state: State,
     damaged_at: Option<i64>,
     /// The first offset with other records than the longest replica has, or than any other if there is none.
     diverges_at: Option<i64>,
@@ -42,10 +41,45 @@ struct Row {
     problems: Vec<serde_json::Value>,
 }
 
+/// How a replica compares with the longest intact one.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum State {
+    Longest,
+    Same,
+    /// It ends earlier.
+    Behind,
+    /// One of the two has a gap where the other has a batch, as after compaction.
+    Sparser,
+    Diverged,
+    Damaged,
+    /// It has no damage, and no replica is the longest.
+    Intact,
+}
+
+impl State {
+    const fn name(self) -> &'static str {
+        match self {
+            State::Longest => "longest",
+            State::Same => "same",
+            State::Behind => "behind",
+            State::Sparser => "sparser",
+            State::Diverged => "diverged",
+            State::Damaged => "damaged",
+            State::Intact => "intact",
+        }
+    }
+}
+
+impl Serialize for State {
+    fn serialize<S: serde::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.serialize_str(self.name())
+    }
+}
+
 impl Row {
     /// Returns whether a consumer that reads it to its end has the same result as with the longest replica.
     fn matches_longest(&self) -> bool {
-        matches!(self.state, "longest" | "same") || self.same_latest_records == Some(true)
+        matches!(self.state, State::Longest | State::Same) || self.same_latest_records == Some(true)
     }
 }
 
@@ -60,10 +94,12 @@ impl Run<'_> {
             bar.set_position(*read);
         });
         let longest = comparison.longest_intact();
+
         let rows: Vec<Row> = (0..replicas.len()).map(|i| row(&comparison, &replicas, i, longest)).collect();
         let names = || longest.map(|i| dirs[i].display().to_string()).into_iter().collect();
         let text = self.args.output.render("replicas", &rows, names, |_, style| table(&rows, style))?;
         self.out.write_all(text.as_bytes())?;
+
         for contents in &comparison.replicas {
             self.damage.report(&contents.report.problems, false, self.out, self.err)?;
             // The other replicas show whether one starts late or ends early.
@@ -72,6 +108,7 @@ impl Run<'_> {
         }
         self.out.flush()?;
         self.damage.print_limits(rows.len(), true, self.err)?;
+
         let log_start = longest.and_then(|longest| log_start_warning(&comparison, &replicas, &replicas[longest]));
         for line in verdict(&rows, longest).into_iter().chain(log_start) {
             writeln!(self.err, "{}", line_for_err(&line))?;
@@ -83,6 +120,7 @@ impl Run<'_> {
                 "warning: {dir} changed while it was read, so this result may be wrong; stop its broker"
             )?;
         }
+
         let are_same = rows.iter().all(Row::matches_longest);
         if !are_same && self.damage.exit() == Exit::Done {
             writeln!(
@@ -99,6 +137,7 @@ fn open(dirs: &[PathBuf]) -> Result<Vec<Replica>, ShowError> {
     if dirs.len() < 2 {
         return Err(CliError::usage("--compare needs at least two directories").with_hint(HINT).into());
     }
+
     let mut replicas = Vec::new();
     let mut seen = HashSet::new();
     let mut partitions = HashSet::new();
@@ -114,15 +153,20 @@ fn open(dirs: &[PathBuf]) -> Result<Vec<Replica>, ShowError> {
         if !seen.insert(dir.canonicalize()?) {
             return Err(refuse("is given twice").into());
         }
+
         // A copy may have any name, but not that of another topic's or partition's replica.
         topic_ids.extend(read_partition_metadata(dir).ok().flatten());
-        partitions.extend(partition.filter(|_| LogDir::path_of(dir).join("meta.properties").exists()));
+        let is_in_log_dir = LogDir::path_of(dir).join(META_PROPERTIES_FILE).exists();
+        if is_in_log_dir {
+            partitions.extend(partition);
+        }
         if topic_ids.len() > 1 {
             return Err(refuse("has another topic ID in partition.metadata than the directories before it").into());
         }
         if partitions.len() > 1 {
             return Err(refuse("is a replica of another partition than the directories before it").into());
         }
+
         replicas.push(replica);
     }
     Ok(replicas)
@@ -131,23 +175,30 @@ fn open(dirs: &[PathBuf]) -> Result<Vec<Replica>, ShowError> {
 fn row(comparison: &Comparison, replicas: &[Replica], i: usize, longest: Option<usize>) -> Row {
     let replica = &replicas[i];
     let contents = &comparison.replicas[i];
+
     let others = longest.map_or(0..comparison.replicas.len(), |longest| longest..longest + 1);
     let diverges_at = others.filter_map(|other| comparison.diverge_at(i, other)).min();
     let fills_gap_at = longest.and_then(|longest| comparison.fills_gap_at(i, longest));
-    let state = match longest.map(|longest| (longest, &comparison.replicas[longest])) {
-        _ if contents.damaged_at().is_some() => "damaged",
-        _ if diverges_at.is_some() => "diverged",
-        None => "intact",
-        Some((longest, _)) if longest == i => "longest",
-        Some((_, longest)) if contents.end < longest.end => "behind",
-        Some((longest, _)) if comparison.fills_gap_at(longest, i).or(fills_gap_at).is_some() => "sparser",
-        Some(_) => "same",
+
+    let state = match longest {
+        _ if contents.damaged_at().is_some() => State::Damaged,
+        _ if diverges_at.is_some() => State::Diverged,
+        None => State::Intact,
+        Some(longest) if longest == i => State::Longest,
+        Some(longest) if contents.end < comparison.replicas[longest].end => State::Behind,
+        Some(longest) if comparison.fills_gap_at(longest, i).or(fills_gap_at).is_some() => State::Sparser,
+        Some(_) => State::Same,
     };
+    let same_latest_records = match longest {
+        Some(longest) if state == State::Sparser => Some(have_same_latest_records(replica, &replicas[longest])),
+        _ => None,
+    };
+
     let number = |offset: Option<Offset>| offset.map(|offset| offset.0);
     Row {
         replica: replica.dir.clone(),
         first_offset: contents.start.0,
-        last_offset: (contents.start < contents.end).then(|| contents.end.0 - 1),
+        last_offset: if contents.start < contents.end { Some(contents.end.0 - 1) } else { None },
         leader_epoch: Some(contents.epoch.0).filter(|epoch| *epoch >= 0),
         records: contents.report.segments.iter().map(|segment| segment.records).sum(),
         state,
@@ -155,9 +206,7 @@ fn row(comparison: &Comparison, replicas: &[Replica], i: usize, longest: Option<
         diverges_at: number(diverges_at),
         only_here_from: number(longest.and_then(|longest| comparison.exceeds_from(i, longest))),
         fills_gap_at: number(fills_gap_at),
-        same_latest_records: longest
-            .filter(|_| state == "sparser")
-            .map(|longest| have_same_latest_records(replica, &replicas[longest])),
+        same_latest_records,
         problems: contents.report.problems.iter().map(|problem| problem_json(&replica.name, problem)).collect(),
     }
 }
@@ -165,14 +214,15 @@ fn row(comparison: &Comparison, replicas: &[Replica], i: usize, longest: Option<
 fn table(rows: &[Row], style: Style) -> Table {
     let mut table = Table::new(&["REPLICA", ">FIRST", ">LAST", ">EPOCH", ">RECORDS", "STATE"]);
     for row in rows {
-        let at = if row.state == "damaged" { row.damaged_at } else { row.diverges_at };
+        let state = row.state.name();
+        let at = if row.state == State::Damaged { row.damaged_at } else { row.diverges_at };
         table.row([
             row.replica.display().to_string(),
             style.grouped(row.first_offset),
             or_empty(row.last_offset, |offset| style.grouped(offset)),
             or_empty(row.leader_epoch, |epoch| epoch.to_string()),
             style.grouped(signed(row.records)),
-            at.map_or(row.state.to_owned(), |at| format!("{} at {}", row.state, style.grouped(at))),
+            at.map_or(state.to_owned(), |at| format!("{state} at {}", style.grouped(at))),
         ]);
     }
     table
@@ -188,11 +238,13 @@ fn verdict(rows: &[Row], longest: Option<usize>) -> Vec<String> {
         };
         return vec![format!("No replica is the longest intact one: {cause}. Keep all of them.")];
     };
+
     let name = longest.replica.display();
     let mut lines = vec![format!("The longest intact replica is {name}.")];
     if !longest.problems.is_empty() {
         lines.push(format!("warning: it has {} too; see above", plural(longest.problems.len(), "problem")));
     }
+
     for row in rows {
         let other = row.replica.display();
         if let Some(from) = row.only_here_from {
@@ -207,7 +259,9 @@ fn verdict(rows: &[Row], longest: Option<usize>) -> Vec<String> {
             )),
             None => {}
         }
-        if let Some(at) = row.fills_gap_at.filter(|_| !row.matches_longest()) {
+        if let Some(at) = row.fills_gap_at
+            && !row.matches_longest()
+        {
             lines.push(format!(
                 "warning: {other} has records at offset {at}, where {name} has a gap from compaction or from a loss; keep a copy, but do not replay it"
             ));
@@ -226,8 +280,13 @@ fn verdict(rows: &[Row], longest: Option<usize>) -> Vec<String> {
 fn log_start_warning(comparison: &Comparison, replicas: &[Replica], longest: &Replica) -> Option<String> {
     let known = replicas.iter().map(Replica::log_start).max()?;
     let start = comparison.replicas.iter().filter_map(|contents| contents.probable_log_start).fold(known, Offset::max);
+    if longest.segments.first()?.base >= start {
+        return None;
+    }
+
     let certainty = if start == known { "were" } else { "were probably" };
-    longest.segments.first().filter(|first| first.base < start).map(|_| {
-        format!("warning: the records below offset {start} {certainty} deleted, and a copy of the replica serves them unless it gets that log start offset")
-    })
+    Some(format!(
+        "warning: the records below offset {start} {certainty} deleted, and a copy of the replica serves them unless \
+         it gets that log start offset"
+    ))
 }

@@ -40,16 +40,22 @@ impl Damage {
         let problems: Vec<&Problem> = problems.into_iter().collect();
         self.has_problems |= !problems.is_empty();
         self.has_failed |= problems.iter().any(|problem| problem.kind == ProblemKind::Unreadable);
+
         for run in problems.chunk_by(|a, b| remedy(a) == remedy(b) && a.file.parent() == b.file.parent()) {
+            // On a terminal, the errors follow the output that they refer to.
             out.flush()?;
-            run.iter().try_for_each(|problem| writeln!(err, "error: {}", line_for_err(&problem.to_string())))?;
+            for problem in run {
+                writeln!(err, "error: {}", line_for_err(&problem.to_string()))?;
+            }
             writeln!(err, "hint: {}", line_for_err(&hint(run[0], has_records)))?;
         }
         Ok(())
     }
 
     pub(super) fn add_unverified(&mut self, unverified: impl IntoIterator<Item = Unverified>) {
-        unverified.into_iter().for_each(|what| *self.unverified.entry(what).or_default() += 1);
+        for what in unverified {
+            *self.unverified.entry(what).or_default() += 1;
+        }
     }
 
     /// Prints what a check of `replicas` directories did not examine.
@@ -59,6 +65,7 @@ impl Damage {
             let scope = if replicas > 1 { format!(" ({})", plural(count, "replica")) } else { String::new() };
             writeln!(err, "  {}{scope}", what.explanation())?;
         }
+
         writeln!(err, "  the records inside valid batches; --deep-iteration decodes them")?;
         if !are_compared {
             writeln!(err, "  whether the topic ID and the records match other replicas; see --compare")?;
@@ -98,6 +105,7 @@ fn hint(problem: &Problem, has_records: bool) -> String {
     const RUNBOOK: &str = "docs/runbooks/corrupt-partition.md";
     let dump = |path: &Path| SuggestedCommand::new("dump-log").arg(path.display());
     let dir = problem.file.parent().filter(|dir| !dir.as_os_str().is_empty()).unwrap_or(Path::new("."));
+
     match remedy(problem) {
         Remedy::FixAccess => {
             "run the command as the broker's user, and check the kernel's log for disk errors".to_owned()

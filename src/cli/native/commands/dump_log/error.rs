@@ -12,15 +12,15 @@ use logbus_record_io::dump_log::EntryError;
 pub(super) fn print_error(path: &Path, failure: ShowError, damage: &mut Damage, err: &mut dyn Write) {
     let text = match failure {
         ShowError::Dump(error) => error.to_string(),
-        ShowError::Io(error) => format!("{}: {error}", path.display()),
-        ShowError::Message(text) => format!("{}: {text}", path.display()),
         ShowError::Cli(error) => error.to_string(),
+        other => format!("{}: {other}", path.display()),
     };
     let hint = if path.exists() {
         "expected a partition directory, such as logbus-data/clicks-0, or a file in one"
     } else {
         "check the path; `logbus storage info` shows what a log directory contains"
     };
+
     let _ = writeln!(err, "error: {text}\nhint: {hint}");
     damage.has_failed = true;
 }
@@ -38,24 +38,29 @@ pub(super) fn exception_message(text: &str) -> String {
     }
 }
 
-/// Reason why a path could not be dumped.
-#[derive(Debug)]
+/// The reason why a path could not be dumped.
+#[derive(Debug, thiserror::Error)]
 pub(super) enum ShowError {
-    Dump(DumpError),
-    Io(io::Error),
-    Message(String),
+    #[error(transparent)]
+    Dump(#[from] DumpError),
+    #[error(transparent)]
+    Io(#[from] io::Error),
+    #[error("no such file or directory")]
+    NoSuchFile,
+    #[error("no log segments in this directory")]
+    NoSegments,
+    #[error("not a segment that is named after its offset")]
+    NotASegment,
+    #[error("not a log segment, index or snapshot")]
+    UnknownFileType,
+    #[error("-o csv and -o name only apply to records: use -o json or -o yaml for indexes and snapshots")]
+    FormatNeedsRecords,
+    /// The file's contents or its name could not be decoded.
+    #[error("{0}")]
+    Undecodable(String),
+    /// An error that ends the command, and not only the dump of one path.
+    #[error("{0}")]
     Cli(CliError),
-}
-
-impl std::fmt::Display for ShowError {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        match self {
-            ShowError::Dump(error) => error.fmt(f),
-            ShowError::Io(error) => error.fmt(f),
-            ShowError::Message(text) => f.write_str(text),
-            ShowError::Cli(error) => error.fmt(f),
-        }
-    }
 }
 
 impl From<CliError> for ShowError {
@@ -64,24 +69,12 @@ impl From<CliError> for ShowError {
     }
 }
 
-impl From<io::Error> for ShowError {
-    fn from(error: io::Error) -> ShowError {
-        ShowError::Io(error)
-    }
-}
-
-impl From<DumpError> for ShowError {
-    fn from(error: DumpError) -> ShowError {
-        ShowError::Dump(error)
-    }
-}
-
 impl From<EntryError> for ShowError {
     fn from(error: EntryError) -> ShowError {
         match error {
             EntryError::Dump(error) => ShowError::Dump(error),
             EntryError::Io(error) => ShowError::Io(error),
-            EntryError::Message(text) => ShowError::Message(text),
+            EntryError::Undecodable(reason) => ShowError::Undecodable(reason),
         }
     }
 }

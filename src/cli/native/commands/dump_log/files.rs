@@ -5,7 +5,7 @@ use std::path::Path;
 use std::sync::{Arc, OnceLock};
 
 use super::error::{ShowError, exception_message, print_error};
-use super::paths::{NO_SUCH_FILE, Segments, Target, bytes_to_read};
+use super::paths::{Segments, Target, bytes_to_read};
 use super::{Decode, DumpLog, Run};
 use crate::error::CliError;
 use crate::output::Format;
@@ -32,6 +32,7 @@ enum Job<'a> {
     Empty(&'a Segments),
 }
 
+/// A message from the thread that dumps a file to the one that prints.
 enum Piece {
     Output(Chunk),
     Done(Result<SegmentCheck, ShowError>),
@@ -55,6 +56,7 @@ impl Run<'_> {
         let progress = self.progress;
         args.output.check_stream()?;
         self.out.write_all(args.header()?.as_bytes())?;
+
         let outcomes: Vec<_> = targets.iter().map(|_| OnceLock::new()).collect();
         let mut jobs = Vec::new();
         for (target, outcomes) in targets.iter().zip(&outcomes) {
@@ -66,11 +68,14 @@ impl Run<'_> {
                 Target::File(path) => jobs.push(Job::File(path, self.resolver.replica_of(path))),
             }
         }
-        // Without that file, deleted records look like others.
-        let of_log_dirs = self.resolver.log_dirs.iter().flat_map(|log_dir| &log_dir.problems);
-        let log_starts =
-            of_log_dirs.filter(|problem| args.wants_contents() && problem.file.ends_with(LOG_START_OFFSET_CHECKPOINT));
-        self.damage.report(log_starts, true, self.out, self.err)?;
+
+        // Without the checkpoint of the log start offsets, deleted records look like others.
+        if args.wants_contents() {
+            let problems = self.resolver.log_dirs.iter().flat_map(|log_dir| &log_dir.problems);
+            let problems = problems.filter(|problem| problem.file.ends_with(LOG_START_OFFSET_CHECKPOINT));
+            self.damage.report(problems, true, self.out, self.err)?;
+        }
+
         let mut result = Ok(());
         let mut checks = Vec::new();
         in_order(
@@ -82,7 +87,9 @@ impl Run<'_> {
                 let is_read = in_chunks(&mut |chunk| emit(Piece::Output(chunk)), &mut |out, err| {
                     done = Some(args.run_job(job, filter, &mut file_progress, out, err));
                 });
-                done.filter(|_| is_read).map(|done| emit(Piece::Done(done)));
+                if is_read && let Some(done) = done {
+                    emit(Piece::Done(done));
+                }
             },
             |job, piece| {
                 result = self.write_piece(job, piece, &mut checks);
@@ -92,26 +99,34 @@ impl Run<'_> {
         result
     }
 
-    /// `checks` collects the results of the current replica's segments.
+    /// Prints a file's output, or its damage at the end. `checks` collects the results of the current replica's segments.
     fn write_piece(&mut self, job: &Job<'_>, piece: Piece, checks: &mut Vec<SegmentCheck>) -> Result<(), ShowError> {
-        if matches!((job, &piece), (Job::Segment(all, index, _), Piece::Done(_)) if *index == all.range.start) {
-            checks.clear();
-        }
-        let check = match piece {
+        let result = match piece {
             Piece::Output(Chunk::Stdout(bytes)) => return Ok(self.out.write_all(&bytes)?),
             Piece::Output(Chunk::Stderr(bytes)) => {
-                return Ok(self.out.flush().and_then(|()| self.err.write_all(&bytes))?);
+                self.out.flush()?;
+                return Ok(self.err.write_all(&bytes)?);
             }
-            Piece::Done(Err(ShowError::Cli(error))) => return Err(ShowError::Cli(error)),
-            Piece::Done(Err(failure)) => {
+            Piece::Done(result) => result,
+        };
+
+        let is_first_segment = matches!(job, Job::Segment(all, index, _) if *index == all.range.start);
+        if is_first_segment {
+            checks.clear();
+        }
+
+        let check = match result {
+            Ok(check) => check,
+            Err(ShowError::Cli(error)) => return Err(ShowError::Cli(error)),
+            Err(failure) => {
                 self.out.flush()?;
                 print_error(job.path(), failure, &mut self.damage, self.err);
                 return Ok(());
             }
-            Piece::Done(Ok(check)) => check,
         };
-        let is_selected = |problem: &&Problem| is_selected(problem, self.filter);
-        self.damage.report(check.problems.iter().filter(is_selected), self.args.wants_records(), self.out, self.err)?;
+        let problems = check.problems.iter().filter(|problem| is_selected(problem, self.filter));
+        self.damage.report(problems, self.args.wants_records(), self.out, self.err)?;
+
         let all = match job {
             Job::Segment(all, ..) => {
                 checks.push(check);
@@ -126,10 +141,19 @@ impl Run<'_> {
         if checks.len() < all.range.len() {
             return Ok(());
         }
-        let missing: Vec<Problem> =
-            all.replica.find_missing(all.range.start, checks).0.iter().filter(is_selected).cloned().collect();
-        for problem in missing.iter().filter(|_| matches!(self.args.output.format, Format::Json | Format::Yaml)) {
-            lines::write_value(self.args.output.format, &lines::problem_json(&all.replica.name, problem), self.out)?;
+        self.report_missing(all, checks)
+    }
+
+    /// Reports the offsets that are missing around segments that have all been read.
+    fn report_missing(&mut self, all: &Segments, checks: &[SegmentCheck]) -> Result<(), ShowError> {
+        let (mut missing, _) = all.replica.find_missing(all.range.start, checks);
+        missing.retain(|problem| is_selected(problem, self.filter));
+
+        let format = self.args.output.format;
+        if matches!(format, Format::Json | Format::Yaml) {
+            for problem in &missing {
+                lines::write_value(format, &lines::problem_json(&all.replica.name, problem), self.out)?;
+            }
         }
         Ok(self.damage.report(&missing, self.args.wants_records(), self.out, self.err)?)
     }
@@ -167,6 +191,7 @@ impl DumpLog {
                     read: &|visit| Ok(replica.read(*index, visit)),
                 };
                 let mut check = self.dump_batches(&source, filter, progress, out, err)?;
+
                 if self.only_verifies_indexes() {
                     let report = replica.check_segments(*index..index + 1, &mut |_, _: &ValidBatch| {});
                     check.problems.extend(report.problems.into_iter().filter(|problem| !problem.is_in_log()));
@@ -175,16 +200,18 @@ impl DumpLog {
             }
             Job::File(path, replica) => {
                 let dumped = self.dump_file(path, filter, progress, out, err);
-                let replica = replica.as_ref().filter(|_| !self.index_sanity_check);
-                match (replica.map(|replica| problems_of(path, replica)).unwrap_or_default(), dumped) {
-                    // They explain more than the error that they caused in the dump.
-                    (problems, Ok(_) | Err(ShowError::Message(_) | ShowError::Dump(_))) if !problems.is_empty() => {
-                        let mut check = SegmentCheck::default();
-                        check.problems = problems;
-                        Ok(check)
-                    }
-                    (_, dumped) => dumped,
+                let problems = match replica {
+                    Some(replica) if !self.index_sanity_check => problems_of(path, replica),
+                    _ => Vec::new(),
+                };
+                if problems.is_empty() || matches!(dumped, Err(ShowError::Io(_) | ShowError::Cli(_))) {
+                    return dumped;
                 }
+
+                // The problems explain more than the error that they caused in the dump.
+                let mut check = SegmentCheck::default();
+                check.problems = problems;
+                Ok(check)
             }
         }
     }
@@ -200,11 +227,12 @@ impl DumpLog {
     ) -> Result<SegmentCheck, ShowError> {
         // Kafka's tool ignores a name with an unknown suffix without checking that the file exists.
         if !path.try_exists()? {
-            return Err(ShowError::Message(NO_SUCH_FILE.to_owned()));
+            return Err(ShowError::NoSuchFile);
         }
         if !matches!(path.extension().and_then(|extension| extension.to_str()), Some("log" | "checkpoint")) {
             return self.dump_entries(path, out, err).map(|()| SegmentCheck::default());
         }
+
         let segment = segment_of(path);
         let outcomes = OnceLock::new();
         let outcomes = || outcomes.get_or_init(|| Outcomes::of_file(&segment));
@@ -221,13 +249,16 @@ impl DumpLog {
         err: &mut dyn Write,
     ) -> Result<SegmentCheck, ShowError> {
         let path = source.path;
-        let decode = self.decode(source.path);
+        let decode = self.decode(path);
         let schemas = self.schemas(decode);
+
+        // The default format is that of `kafka-dump-log`.
         if self.output.is_table() {
             let mut printer =
                 BatchPrinter::start(&path.to_string_lossy(), &self.kafka_options(decode)?, filter, schemas, out)?;
             return source.visit(progress, &mut |item| Ok(print_text(&mut printer, path, item, out)?));
         }
+
         self.refuse_verification()?;
         let decoder = match decode {
             Decode::Auto | Decode::Text => Decoder::Plain { key: Plain::Text, value: Plain::Text },
@@ -240,7 +271,7 @@ impl DumpLog {
         let columns = self.output.chosen_columns(&Table::new(&lines::COLUMNS))?;
         let options = lines::DumpOptions {
             deep: self.wants_records(),
-            decoder: self.wants_contents().then_some(decoder),
+            decoder: if self.wants_contents() { Some(decoder) } else { None },
             schemas,
             filter,
             format: self.output.format,
@@ -248,6 +279,7 @@ impl DumpLog {
             replica: source.replica,
             outcomes: &|| (source.outcomes)(),
         };
+
         let mut writer = SegmentWriter::new(path, options);
         let check = source.visit(progress, &mut |item| Ok(writer.write(item, out)?))?;
         if writer.lossy_records > 0 {
@@ -258,21 +290,22 @@ impl DumpLog {
         Ok(check)
     }
 
+    /// Prints an index or a producer snapshot.
     fn dump_entries(&self, path: &Path, out: &mut dyn Write, err: &mut dyn Write) -> Result<(), ShowError> {
-        let unknown = || ShowError::Message("not a log segment, index or snapshot".to_owned());
         if self.output.is_table() {
             let file = path.to_string_lossy();
             let options = self.kafka_options(Decode::Text)?;
             let streams = &mut Streams { out, err };
             return Ok(dump_files(std::iter::once(&*file), &options, &Filter::default(), &mut |_| (), streams)?);
         }
+
         self.refuse_verification()?;
         if !matches!(self.output.format, Format::Json | Format::Yaml) {
-            return Err(ShowError::Message(
-                "-o csv and -o name only apply to records: use -o json or -o yaml for indexes and snapshots".to_owned(),
-            ));
+            return Err(ShowError::FormatNeedsRecords);
         }
-        lines::entries(path, self.output.format, out)?.then_some(()).ok_or_else(unknown)
+
+        let is_known = lines::entries(path, self.output.format, out)?;
+        if is_known { Ok(()) } else { Err(ShowError::UnknownFileType) }
     }
 
     fn refuse_verification(&self) -> Result<(), CliError> {
@@ -297,8 +330,9 @@ impl DumpLog {
             (self.verify_index_only, "verify-index-only"),
             (self.index_sanity_check, "index-sanity-check"),
         ];
+
         let args: Vec<String> = flags.iter().filter(|(is_on, _)| *is_on).map(|(_, name)| format!("--{name}")).collect();
-        jopt::parse(OPTIONS, &args).map_err(|error| ShowError::Message(error.to_string()))
+        jopt::parse(OPTIONS, &args).map_err(|error| ShowError::Undecodable(error.to_string()))
     }
 }
 
@@ -323,7 +357,7 @@ impl Source<'_> {
                 progress.set_position(batch.entry.position);
             }
             print(item).map_err(|error| match error {
-                ShowError::Message(reason) => Halt::BadRecords(reason),
+                ShowError::Undecodable(reason) => Halt::BadRecords(reason),
                 error => {
                     failure = Some(error);
                     Halt::Stop
@@ -339,8 +373,12 @@ fn print_text(printer: &mut BatchPrinter<'_>, path: &Path, item: Item<'_>, out: 
         Item::Batch(batch, bytes) => return printer.print(batch.entry.position, bytes, out),
         Item::Damage(problem, bytes) => (problem, bytes),
     };
+
     let range = problem.bytes.clone().unwrap_or_default();
-    bytes.map_or(Ok(()), |bytes| printer.print_header(range.start, bytes, out))?;
+    if let Some(bytes) = bytes {
+        printer.print_header(range.start, bytes, out)?;
+    }
+
     let count = range.end - range.start;
     let name = path.file_name().unwrap_or_default().display();
     match problem.kind {
@@ -358,12 +396,14 @@ fn problems_of(path: &Path, replica: &Replica) -> Vec<Problem> {
     let Some((offset, kind, "")) = path.file_name().and_then(|name| parse_file_name(name.to_str()?)) else {
         return Vec::new();
     };
+
     let index = match kind {
         FileKind::Log => None,
         FileKind::Snapshot => replica.segments.iter().rposition(|segment| segment.base < offset).or(Some(0)),
         _ => replica.segments.iter().position(|segment| segment.base == offset),
     };
     let Some(index) = index.filter(|index| *index < replica.segments.len()) else { return Vec::new() };
+
     let mut problems = replica.check_segments(index..index + 1, &mut |_, _: &ValidBatch| {}).problems;
     problems.retain(|problem| {
         problem.file.file_name() == path.file_name() || (problem.is_in_log() && kind != FileKind::Snapshot)
@@ -375,8 +415,8 @@ impl From<Stop> for ShowError {
     fn from(stop: Stop) -> ShowError {
         match stop {
             Stop::Io(error) => ShowError::Io(error),
-            Stop::Usage(text) | Stop::Failure(text) => ShowError::Message(exception_message(&text)),
-            Stop::Exit(_) => ShowError::Message("the dump ended unexpectedly".to_owned()),
+            Stop::Usage(text) | Stop::Failure(text) => ShowError::Undecodable(exception_message(&text)),
+            Stop::Exit(_) => ShowError::Undecodable("the dump ended unexpectedly".to_owned()),
         }
     }
 }

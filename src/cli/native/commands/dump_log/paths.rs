@@ -32,7 +32,20 @@ pub(super) enum Target {
     File(PathBuf),
 }
 
+impl Segments {
+    /// Returns whether both are in one replica, with no other segment between them.
+    fn touches(&self, other: &Segments) -> bool {
+        Arc::ptr_eq(&self.replica, &other.replica)
+            && self.range.start <= other.range.end
+            && other.range.start <= self.range.end
+    }
+}
+
 impl Target {
+    pub(super) const fn is_directory(&self) -> bool {
+        matches!(self, Target::Directory(_))
+    }
+
     pub(super) const fn segments(&self) -> Option<&Segments> {
         match self {
             Target::Directory(segments) | Target::Segments(segments) => Some(segments),
@@ -71,17 +84,20 @@ impl Resolver {
                 }
                 continue;
             }
-            let is_joined = joins_any
-                || parse_dir_name(&partition_of(path)).is_some()
-                || [LEADER_EPOCH_FILE, PARTITION_METADATA_FILE].iter().any(|name| path.with_file_name(name).exists());
-            match (is_joined.then(|| self.segment(path)).flatten(), targets.last_mut()) {
-                (Some(next), Some(Target::Segments(run)))
-                    if Arc::ptr_eq(&run.replica, &next.replica) && run.range.end == next.range.start =>
-                {
-                    run.range.end = next.range.end;
-                }
-                (Some(segments), _) => targets.push(Target::Segments(segments)),
-                (None, _) => targets.push(Target::File(path.clone())),
+
+            let segment = if joins_any || is_in_partition_dir(path) { self.segment(path) } else { None };
+            let Some(segment) = segment else {
+                targets.push(Target::File(path.clone()));
+                continue;
+            };
+
+            if let Some(Target::Segments(previous)) = targets.last_mut()
+                && Arc::ptr_eq(&previous.replica, &segment.replica)
+                && previous.range.end == segment.range.start
+            {
+                previous.range.end = segment.range.end;
+            } else {
+                targets.push(Target::Segments(segment));
             }
         }
         targets
@@ -89,22 +105,28 @@ impl Resolver {
 
     /// Returns the replicas at or under `path`.
     fn replicas_in(&mut self, path: &Path) -> Vec<Result<Arc<Replica>, ShowError>> {
-        match partitions(path) {
-            Err(error) => vec![Err(error.into())],
-            Ok(dirs) if dirs.is_empty() && !path.join(META_PROPERTIES_FILE).exists() => {
-                // A replica's other files may show that it has lost all of its segments.
-                let emptied = self.open(path).ok().filter(|replica| !replica.find_missing(0, &[]).0.is_empty());
-                vec![emptied.ok_or_else(|| ShowError::Message("no log segments in this directory".to_owned()))]
-            }
-            Ok(dirs) => {
-                let replicas = dirs.iter().map(|dir| self.open(dir)).collect();
-                if dirs != [path] {
-                    let log_dir = self.log_dir_of(&path.join("_"));
-                    log_dir.problems.extend(log_dir.missing_replicas(&dirs));
-                }
-                replicas
-            }
+        let dirs = match partitions(path) {
+            Ok(dirs) => dirs,
+            Err(error) => return vec![Err(error.into())],
+        };
+
+        if dirs.is_empty() && !path.join(META_PROPERTIES_FILE).exists() {
+            // A replica's other files may show that it has lost all of its segments.
+            let emptied = self.open(path).ok().filter(|replica| {
+                let (missing, _) = replica.find_missing(0, &[]);
+                !missing.is_empty()
+            });
+            return vec![emptied.ok_or(ShowError::NoSegments)];
         }
+
+        let replicas = dirs.iter().map(|dir| self.open(dir)).collect();
+        let is_log_dir = dirs != [path];
+        if is_log_dir {
+            // `log_dir_of` takes a directory inside the log directory, whose name does not matter.
+            let log_dir = self.log_dir_of(&path.join("_"));
+            log_dir.problems.extend(log_dir.missing_replicas(&dirs));
+        }
+        replicas
     }
 
     /// Returns the replica that a file is in.
@@ -113,7 +135,11 @@ impl Resolver {
     }
 
     fn segment(&mut self, file: &Path) -> Option<Segments> {
-        let replica = file.extension().filter(|extension| *extension == "log").and_then(|_| self.replica_of(file))?;
+        if file.extension()? != "log" {
+            return None;
+        }
+
+        let replica = self.replica_of(file)?;
         let index = replica.segments.iter().position(|segment| segment.path.file_name() == file.file_name())?;
         Some(Segments { replica, range: index..index + 1 })
     }
@@ -122,6 +148,7 @@ impl Resolver {
         if let Some(replica) = self.replicas.get(dir) {
             return Ok(Arc::clone(replica));
         }
+
         let replica = Arc::new(list_replica(dir, self.log_dir_of(dir)).map_err(DumpError::from)?);
         self.replicas.insert(dir.to_owned(), Arc::clone(&replica));
         Ok(replica)
@@ -138,10 +165,17 @@ impl Resolver {
     }
 }
 
+/// Returns whether the directory of a file has the name or the other files of a partition's directory.
+fn is_in_partition_dir(file: &Path) -> bool {
+    parse_dir_name(&partition_of(file)).is_some()
+        || [LEADER_EPOCH_FILE, PARTITION_METADATA_FILE].iter().any(|name| file.with_file_name(name).exists())
+}
+
 /// Lists a replica. If a running broker is replacing compacted segments, it waits until they are in place.
 fn list_replica(dir: &Path, log_dir: &LogDir) -> Result<Replica, LogError> {
     const PAUSE: Duration = Duration::from_millis(10);
     const MAX_PAUSES: usize = 1_000;
+
     let mut replica = Replica::open_in(dir, log_dir)?;
     for _ in 0..MAX_PAUSES {
         if !replica.is_being_compacted() {
@@ -160,38 +194,31 @@ pub(super) fn list_with_checkpoints(dir: &Path) -> Result<Replica, LogError> {
 
 /// Returns the segments among the targets, each only once. Prints an error for any other file.
 pub(super) fn only_segments(targets: Vec<Target>, damage: &mut Damage, err: &mut dyn Write) -> Vec<Segments> {
-    let mut found: Vec<Segments> = Vec::new();
+    let mut merged: Vec<Segments> = Vec::new();
     for target in targets {
-        match target {
-            Target::Directory(next) | Target::Segments(next) => {
-                let overlaps = |known: &Segments| {
-                    Arc::ptr_eq(&known.replica, &next.replica)
-                        && known.range.start <= next.range.end
-                        && next.range.start <= known.range.end
-                };
-                match found.iter_mut().find(|known| overlaps(known)) {
-                    Some(known) => {
-                        known.range = known.range.start.min(next.range.start)..known.range.end.max(next.range.end)
-                    }
-                    None => found.push(next),
-                }
-            }
+        let next = match target {
+            Target::Directory(segments) | Target::Segments(segments) => segments,
             Target::File(path) => {
-                let text = if path.exists() { "not a segment that is named after its offset" } else { NO_SUCH_FILE };
-                print_error(&path, ShowError::Message(text.to_owned()), damage, err);
+                let error = if path.exists() { ShowError::NotASegment } else { ShowError::NoSuchFile };
+                print_error(&path, error, damage, err);
+                continue;
             }
+        };
+
+        match merged.iter_mut().find(|known| known.touches(&next)) {
+            Some(known) => known.range = known.range.start.min(next.range.start)..known.range.end.max(next.range.end),
+            None => merged.push(next),
         }
     }
-    found
+    merged
 }
-
-pub(super) const NO_SUCH_FILE: &str = "no such file or directory";
 
 /// Returns the total size of the log segments at or under `path`, for the progress bar.
 pub(super) fn total_bytes(path: &Path) -> u64 {
     if !path.is_dir() {
         return bytes_to_read(path);
     }
+
     let segments = |dir: &PathBuf| logbus_offline::dump::segments(dir).unwrap_or_default();
     partitions(path).unwrap_or_default().iter().flat_map(segments).map(|(log, _)| bytes_to_read(&log)).sum()
 }

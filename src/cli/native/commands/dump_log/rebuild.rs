@@ -21,14 +21,8 @@ impl Run<'_> {
         let args = self.args;
         let progress = self.progress;
         let dirs: Vec<PathBuf> = all.iter().map(|segments| segments.replica.dir.clone()).collect();
-        let _locks = lock(&dirs).map_err(|error| {
-            CliError::failed(error.to_string()).with_hint(match error {
-                ReindexError::Locked(_) => "stop the broker first: a running broker maintains its own indexes",
-                ReindexError::Log(_) => {
-                    "run the command as the broker's user; without this option, it only checks the indexes"
-                }
-            })
-        })?;
+        let _locks = lock(&dirs).map_err(|error| lock_error(&error))?;
+
         let mut rows = Vec::new();
         let mut problems = Vec::new();
         let mut set_aside = Vec::new();
@@ -44,13 +38,8 @@ impl Run<'_> {
             |_, done| {
                 match done {
                     Ok(repair) => {
-                        let is_left = |problem: &Problem| {
-                            !matches!(problem.kind, ProblemKind::MissingIndex | ProblemKind::WrongIndex)
-                                || repair.indexes.iter().any(|index| {
-                                    index.file == problem.file && !index.rebuilt && index.state != "unknown"
-                                })
-                        };
-                        problems.extend(repair.report.problems.into_iter().filter(is_left));
+                        let found = repair.report.problems.into_iter();
+                        problems.extend(found.filter(|problem| remains(problem, &repair.indexes)));
                         rows.extend(repair.indexes);
                         set_aside.extend(repair.set_aside);
                     }
@@ -59,29 +48,30 @@ impl Run<'_> {
                 true
             },
         );
+
         write(&rows, &args.output, self.out)?;
         self.damage.report(&problems, false, self.out, self.err)?;
-        let unknown = rows.iter().filter(|row| row.state == "unknown").count();
-        if let Some(reason) = rows.iter().find(|row| row.state == "unknown").and_then(|row| row.reason.as_ref()) {
-            failures.push(format!("{} can be neither verified nor rebuilt: {reason}", plural(unknown, "index")));
+
+        let unknown: Vec<&Index> = rows.iter().filter(|row| row.state == "unknown").collect();
+        if let Some(reason) = unknown.first().and_then(|row| row.reason.as_ref()) {
+            failures.push(format!("{} can be neither verified nor rebuilt: {reason}", plural(unknown.len(), "index")));
         }
-        let count = rows.iter().filter(|row| !matches!(row.state, "ok" | "unknown")).count();
-        match (count, args.dry_run) {
-            _ if !args.output.is_table() => {}
-            (0, _) if failures.is_empty() => {
-                writeln!(self.err, "nothing to rebuild: all indexes match their log segments")?
+
+        if args.output.is_table() {
+            let count = rows.iter().filter(|row| !matches!(row.state, "ok" | "unknown")).count();
+            let indexes = plural(count, "index");
+            if count > 0 && args.dry_run {
+                writeln!(self.err, "would rebuild {indexes}. Nothing was changed: leave out --dry-run to rebuild")?;
+            } else if count > 0 {
+                writeln!(self.err, "rebuilt {indexes}")?;
+            } else if failures.is_empty() {
+                writeln!(self.err, "nothing to rebuild: all indexes match their log segments")?;
             }
-            (0, _) => {}
-            (_, true) => writeln!(
-                self.err,
-                "would rebuild {}. Nothing was changed: leave out --dry-run to rebuild",
-                plural(count, "index")
-            )?,
-            (_, false) => writeln!(self.err, "rebuilt {}", plural(count, "index"))?,
         }
         for dir in set_aside {
             writeln!(self.err, "note: the old indexes are set aside in {}", line_for_err(&dir.display().to_string()))?;
         }
+
         for failure in &failures {
             writeln!(self.err, "error: {}", line_for_err(failure))?;
             writeln!(
@@ -92,6 +82,20 @@ impl Run<'_> {
         self.damage.has_failed |= !failures.is_empty();
         Ok(())
     }
+}
+
+fn lock_error(error: &ReindexError) -> CliError {
+    let hint = match error {
+        ReindexError::Locked(_) => "stop the broker first: a running broker maintains its own indexes",
+        ReindexError::Log(_) => "run the command as the broker's user; without this option, it only checks the indexes",
+    };
+    CliError::failed(error.to_string()).with_hint(hint)
+}
+
+/// Returns whether a problem still needs to be reported. An index that cannot be verified has an error of its own.
+fn remains(problem: &Problem, indexes: &[Index]) -> bool {
+    let is_in_index = matches!(problem.kind, ProblemKind::MissingIndex | ProblemKind::WrongIndex);
+    !is_in_index || indexes.iter().any(|index| index.file == problem.file && !index.rebuilt && index.state != "unknown")
 }
 
 /// Prints one row for each index.

@@ -11,7 +11,7 @@ use super::{Run, ShowError};
 use crate::display;
 use crate::style::Style;
 use crate::table::Table;
-use logbus_log::check::{Problem, Replica, Report, SegmentFile, Unverified, ValidBatch};
+use logbus_log::check::{Problem, Replica, Report, Unverified, ValidBatch};
 use logbus_model::SortRows as _;
 use logbus_offline::dump::{SegmentSummary, cores, in_order};
 use logbus_record_io::dump_log::problem_json;
@@ -45,16 +45,20 @@ impl Run<'_> {
                 true
             },
         );
+
         let rows: Vec<Row> = checked.iter().flat_map(|(replica, report)| rows(replica, report)).collect();
         let names = || rows.iter().map(|row| row.file.display().to_string()).collect();
         let table = |wide, style| segment_table(&rows, all.len() > 1, wide, style);
         self.out.write_all(self.args.output.render("segments", &rows, names, table)?.as_bytes())?;
+
+        // Take the problems of the log directories, so that a later table does not repeat them.
         let log_dirs = self.resolver.log_dirs.iter_mut().flat_map(|log_dir| std::mem::take(&mut log_dir.problems));
         self.damage.report(&log_dirs.collect::<Vec<_>>(), false, self.out, self.err)?;
         for (_, report) in checked {
             self.damage.report(&report.problems, false, self.out, self.err)?;
             self.damage.add_unverified(report.unverified);
         }
+
         self.out.flush()?;
         if !all.is_empty() {
             self.damage.print_limits(all.len(), false, self.err)?;
@@ -67,6 +71,7 @@ impl Run<'_> {
 /// files never stop changing, only the problems that every check has found count.
 fn check_until_settled(replica: &Arc<Replica>, progress: &Progress) -> (Arc<Replica>, Report) {
     const MAX_REPEATS: usize = 3;
+
     let mut replica = Arc::clone(replica);
     let mut report = check(&replica, progress);
     let mut persistent = report.problems.clone();
@@ -77,6 +82,7 @@ fn check_until_settled(replica: &Arc<Replica>, progress: &Progress) -> (Arc<Repl
             report.unverified.insert(Unverified::Changing);
             break;
         }
+
         let Ok(relisted) = list_with_checkpoints(&replica.dir) else { break };
         replica = Arc::new(relisted);
         report = check(&replica, &Progress::none());
@@ -88,40 +94,53 @@ fn check_until_settled(replica: &Arc<Replica>, progress: &Progress) -> (Arc<Repl
 
 fn check(replica: &Replica, progress: &Progress) -> Report {
     let mut bar = progress.file(bytes_of(replica));
-    let mut segment = 0;
-    let mut before = 0;
+    let mut current = 0;
+    let mut earlier_bytes = 0;
+
     replica.check(&mut |index, batch: &ValidBatch| {
-        if index > segment {
-            before += replica.segments[segment..index].iter().map(|done| bytes_to_read(&done.path)).sum::<u64>();
-            segment = index;
+        if index > current {
+            earlier_bytes += replica.segments[current..index].iter().map(|done| bytes_to_read(&done.path)).sum::<u64>();
+            current = index;
         }
-        bar.set_position(before + batch.entry.position);
+        bar.set_position(earlier_bytes + batch.entry.position);
     })
 }
 
 fn rows(replica: &Replica, report: &Report) -> Vec<Row> {
-    let mut problems: Vec<Vec<&Problem>> = vec![Vec::new(); replica.segments.len()];
+    let mut by_segment: Vec<Vec<&Problem>> = vec![Vec::new(); replica.segments.len()];
     for problem in &report.problems {
-        let by_offset = replica.segments.partition_point(|segment| segment.base <= problem.offset).saturating_sub(1);
-        // Bytes after a segment's last batch are at the base offset of the next one.
-        let own = (by_offset.saturating_sub(1)..by_offset).find(|&index| replica.segments[index].path == problem.file);
-        problems.get_mut(own.unwrap_or(by_offset)).into_iter().for_each(|problems| problems.push(problem));
+        if let Some(problems) = by_segment.get_mut(segment_index(replica, problem)) {
+            problems.push(problem);
+        }
     }
-    let segments = replica.segments.iter().zip(&report.segments).zip(problems);
-    let row = |((segment, check), problems): ((&SegmentFile, _), Vec<&Problem>)| {
+
+    let mut rows = Vec::new();
+    for ((segment, check), problems) in replica.segments.iter().zip(&report.segments).zip(by_segment) {
         let mut kinds: Vec<String> = problems.iter().map(|problem| problem.kind.name().replace('_', " ")).collect();
         kinds.sort_rows();
         kinds.dedup();
-        Row {
+
+        rows.push(Row {
             partition: replica.name.clone(),
             file: segment.path.clone(),
             summary: SegmentSummary::of(segment.base, check),
             problems: problems.iter().map(|problem| problem_json(&replica.name, problem)).collect(),
             not_examined: report.unverified.iter().map(|what| what.name()).collect(),
             state: if kinds.is_empty() { "ok".to_owned() } else { kinds.join(", ") },
-        }
-    };
-    segments.map(row).collect()
+        });
+    }
+    rows
+}
+
+/// Returns the index of the segment whose row shows a problem.
+fn segment_index(replica: &Replica, problem: &Problem) -> usize {
+    let by_offset = replica.segments.partition_point(|segment| segment.base <= problem.offset).saturating_sub(1);
+
+    // Bytes after a segment's last batch are at the base offset of the next one.
+    match by_offset.checked_sub(1) {
+        Some(previous) if replica.segments[previous].path == problem.file => previous,
+        _ => by_offset,
+    }
 }
 
 fn segment_table(rows: &[Row], is_several: bool, wide: bool, style: Style) -> Table {
@@ -131,6 +150,7 @@ fn segment_table(rows: &[Row], is_several: bool, wide: bool, style: Style) -> Ta
     for row in rows {
         table.row(cells(row, style));
     }
+
     match (wide, is_several) {
         // Programs may read the columns of CSV by position.
         (true, _) => table,

@@ -63,6 +63,7 @@ impl Run<'_> {
                 true
             },
         );
+
         write(summary, read, &self.args.output, self.out)?;
         Ok(self.damage.report(&problems, false, self.out, self.err)?)
     }
@@ -73,6 +74,7 @@ fn transactions_of(mut activity: Activity) -> Vec<Transaction> {
     let unknown = activity.take_interrupted().into_iter().map(|activity| Transaction { activity, state: UNKNOWN });
     let known =
         activity.transactions().into_iter().map(|activity| Transaction { state: activity.state.name(), activity });
+
     let (mut all, ended): (Vec<_>, Vec<_>) = known.partition(|txn| txn.activity.state == TransactionEnd::Open);
     all.extend(unknown.chain(ended));
     all
@@ -88,12 +90,12 @@ pub(super) fn write(
     let several = read.len() > 1;
     let text = match summary {
         Summary::Producers => {
-            let rows = rows(read, Activity::producers, |p| (p.open_since.is_none(), 0));
+            let rows = rows(read, Activity::producers, |producer| producer.open_since.is_some());
             let names = || rows.iter().map(|row| row.row.producer_id.to_string()).collect();
             output.render("producers", &rows, names, |wide, style| producers(&rows, several || wide, wide, style))?
         }
         Summary::Transactions => {
-            let rows = rows(read, transactions_of, |t| (t.activity.state != TransactionEnd::Open, 0));
+            let rows = rows(read, transactions_of, |txn| txn.activity.state == TransactionEnd::Open);
             let name =
                 |t: &TransactionActivity| format!("{}@{}", t.producer_id, t.first_offset.unwrap_or(t.last_offset));
             let names = || rows.iter().map(|row| name(&row.row.activity)).collect();
@@ -109,14 +111,15 @@ pub(super) fn write(
 fn rows<T>(
     read: Vec<(String, Activity)>,
     extract: impl Fn(Activity) -> Vec<T>,
-    order: impl Fn(&T) -> (bool, i64),
+    is_open: impl Fn(&T) -> bool,
 ) -> Vec<PartitionRow<T>> {
     let mut rows = Vec::new();
     for (partition, activity) in read {
         rows.extend(extract(activity).into_iter().map(|row| PartitionRow { partition: partition.clone(), row }));
     }
+
     // The sort is stable, which keeps the order within a partition.
-    rows.sort_rows_by_key(|row| order(&row.row));
+    rows.sort_rows_by_key(|row| !is_open(&row.row));
     rows
 }
 
@@ -126,17 +129,24 @@ fn build_table<T>(
     with_partition: bool,
     cells: impl Fn(&T) -> Vec<String>,
 ) -> Table {
-    let mut table = Table::new(
-        &with_partition.then_some("PARTITION").into_iter().chain(columns.iter().copied()).collect::<Vec<_>>(),
-    );
-    for row in rows {
-        table.row(with_partition.then(|| row.partition.clone()).into_iter().chain(cells(&row.row)));
+    let mut columns = columns.to_vec();
+    if with_partition {
+        columns.insert(0, "PARTITION");
+    }
+
+    let mut table = Table::new(&columns);
+    for PartitionRow { partition, row } in rows {
+        let mut cells = cells(row);
+        if with_partition {
+            cells.insert(0, partition.clone());
+        }
+        table.row(cells);
     }
     table
 }
 
 fn time(ms: i64, style: Style) -> String {
-    display::or_empty((ms >= 0).then_some(ms), |ms| style.time(ms))
+    if ms < 0 { display::EMPTY.to_owned() } else { style.time(ms) }
 }
 
 fn producers(rows: &[PartitionRow<ProducerActivity>], with_partition: bool, wide: bool, style: Style) -> Table {
@@ -151,9 +161,12 @@ fn producers(rows: &[PartitionRow<ProducerActivity>], with_partition: bool, wide
         ">ABORTED",
         ">OPEN SINCE OFFSET",
     ];
-    columns.extend(wide.then_some([">LAST SEQ", "LAST RECORD"]).into_iter().flatten());
+    if wide {
+        columns.extend([">LAST SEQ", "LAST RECORD"]);
+    }
+
     build_table(&columns, rows, with_partition, |p| {
-        let known = |id: i64| display::or_empty((id >= 0).then_some(id), |id| id.to_string());
+        let known = |id: i64| if id < 0 { display::EMPTY.to_owned() } else { id.to_string() };
         let mut cells = vec![
             known(p.producer_id),
             known(i64::from(p.epoch)),
@@ -184,7 +197,10 @@ fn transaction_table(rows: &[PartitionRow<Transaction>], with_partition: bool, w
         "BEGAN",
         "LAST RECORD",
     ];
-    columns.extend(wide.then_some(">COORD EPOCH"));
+    if wide {
+        columns.push(">COORD EPOCH");
+    }
+
     build_table(&columns, rows, with_partition, |Transaction { activity: t, state }| {
         let mut cells = vec![
             (*state).to_owned(),

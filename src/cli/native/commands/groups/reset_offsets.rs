@@ -14,12 +14,13 @@ use crate::display;
 use crate::error::{CliError, Exit};
 use crate::output::{Output, print_out};
 use crate::table::Table;
+use logbus_actions::Report;
 use logbus_actions::groups::{OffsetChanges, Reset, ResetOffsets};
 use logbus_client::read_text;
 use logbus_model::TimestampMs;
 use logbus_ops::groups::origin::Origin;
 use logbus_ops::groups::reset::{self, ResetPlan, ResetTo, Scope};
-use logbus_ops::groups::{Member, describe_one, saved};
+use logbus_ops::groups::{describe_one, saved};
 use logbus_ops::times;
 
 /// Reset a group's offsets; shows the plan unless --execute is given
@@ -102,14 +103,19 @@ struct To {
 }
 
 impl To {
+    /// Returns the text of `--from-file`.
     fn read_file(&self) -> Result<Option<String>, CliError> {
-        self.from_file.as_ref().map(|path| read_text(path).map_err(|e| CliError::file("read", path, &e))).transpose()
+        let Some(path) = &self.from_file else { return Ok(None) };
+        read_text(path).map(Some).map_err(|error| CliError::file("read", path, &error))
     }
 
     /// Returns the IDs in the text of the offsets file, or else those in its extended attribute.
     fn origin(&self, text: &str) -> Origin {
         let in_text = Origin::parse(text);
-        self.from_file.as_deref().filter(|_| in_text == Origin::default()).map_or(in_text, Origin::from_attribute)
+        match &self.from_file {
+            Some(path) if in_text == Origin::default() => Origin::from_attribute(path),
+            _ => in_text,
+        }
     }
 
     fn target(&self, group: &str, file: Option<&str>) -> Result<ResetTo, CliError> {
@@ -122,12 +128,12 @@ impl To {
             ResetTo::Current
         } else if let Some(offset) = self.to_offset {
             ResetTo::Offset(offset)
-        } else if let Some(n) = self.shift_by {
-            ResetTo::ShiftBy(n)
+        } else if let Some(records) = self.shift_by {
+            ResetTo::ShiftBy(records)
         } else if let Some(text) = &self.to_datetime {
             ResetTo::Time(TimestampMs(display::parse_time(text, now).map_err(CliError::usage)?))
-        } else if let Some(back) = self.by_duration {
-            ResetTo::Time(TimestampMs(now - back.as_millis() as i64))
+        } else if let Some(duration) = self.by_duration {
+            ResetTo::Time(TimestampMs(now - duration.as_millis() as i64))
         } else if let Some(text) = file {
             ResetTo::Each(reset::parse_csv(text, group)?)
         } else {
@@ -140,42 +146,75 @@ impl Args {
     pub(super) fn run(self) -> Result<Exit, CliError> {
         let file = self.to.read_file()?;
         let to = self.to.target(&self.group, file.as_deref())?;
-        let scope = match (self.topics.is_empty(), self.all_topics, &to) {
-            (false, _, _) => Scope::Topics(self.topics.clone()),
-            (true, true, _) | (true, false, ResetTo::Each(_)) => Scope::Committed,
-            _ => Scope::Topics(vec![(self.only_topic()?, None)]),
-        };
+        let scope = self.scope(&to)?;
+
+        // Reject invalid output options before anything is changed.
         let empty = ResetPlan { group: self.group.clone(), state: String::new(), moves: Vec::new() };
         self.output.validate(&empty, |_, _| Table::new(&Reset::COLUMNS))?;
-        let reset = ResetOffsets::new(empty.group, scope, to);
-        let action = ResetOffsets { evict: self.evict, undo_file: self.backup.clone(), ..reset };
-        let runs = self.yes || self.execute && !self.evict;
-        let (mut report, reset) = self.connect.act(action, !runs)?;
-        let plan = &reset.plan;
+
+        // An eviction disrupts running consumers, so --execute is not enough for it.
+        let is_confirmed = self.yes || (self.execute && !self.evict);
+        let action = ResetOffsets {
+            evict: self.evict,
+            undo_file: self.backup.clone(),
+            ..ResetOffsets::new(self.group.clone(), scope, to)
+        };
+        let (report, reset) = self.connect.act(action, !is_confirmed)?;
+
         if let Some(text) = &file {
-            self.warn_about_origin(&self.to.origin(text), plan)?;
+            self.warn_about_origin(&self.to.origin(text), &reset.plan)?;
         }
-        if self.execute && !runs && report.has_changes {
+        if self.execute && !is_confirmed && report.has_changes {
             return self.preview_eviction();
         }
+        self.print(report, &reset)
+    }
+
+    /// Returns the partitions to reset. An offsets file names its own.
+    fn scope(&self, to: &ResetTo) -> Result<Scope, CliError> {
+        if !self.topics.is_empty() {
+            Ok(Scope::Topics(self.topics.clone()))
+        } else if self.all_topics || matches!(to, ResetTo::Each(_)) {
+            Ok(Scope::Committed)
+        } else {
+            Ok(Scope::Topics(vec![(self.only_topic()?, None)]))
+        }
+    }
+
+    /// Prints the planned or applied reset, and returns the exit code.
+    fn print(&self, mut report: Report, reset: &Reset) -> Result<Exit, CliError> {
+        let plan = &reset.plan;
+
+        // The first line is the report's summary. The others go to stderr if a program reads stdout.
         let remarks = report.lines.split_off(1);
         if self.export || !self.output.is_table() {
-            remarks.iter().for_each(|line| note!("{line}"));
+            for line in &remarks {
+                note!("{line}");
+            }
         }
+
         if self.export {
             print_out(&reset::to_csv(plan))?;
             self.export_origin(plan)?;
             return Ok(print_notes(&report));
         }
-        let names = || plan.moves.iter().map(|m| format!("{}-{}", m.topic, m.partition)).collect();
+
+        let names = || plan.moves.iter().map(|change| format!("{}-{}", change.topic, change.partition)).collect();
         self.output.show("reset-offsets", plan, names, |_, style| reset.table(style))?;
+
         // The plan is useful before the consumers are stopped, so active members fail only an explicit --dry-run.
-        if let Some(error) = report.blocked.take_if(|_| self.dry_run && report.has_changes) {
+        if self.dry_run
+            && report.has_changes
+            && let Some(error) = report.blocked.take()
+        {
             return Err(error.into());
         }
+
         let exit = print_notes(&report);
         if self.output.is_table() {
-            remarks.iter().try_for_each(|line| print_out(&format!("{line}\n")))?;
+            for line in &remarks {
+                print_out(&format!("{line}\n"))?;
+            }
             print_out(&summary(&reset.changes, self.execute || self.yes))?;
         }
         Ok(exit)
@@ -185,14 +224,17 @@ impl Args {
     fn only_topic(&self) -> Result<String, CliError> {
         let saved = self.connect.run(async |cluster| saved::save(&cluster, &self.group, None).await)?;
         let topics = BTreeSet::from_iter(saved.offsets.into_iter().map(|offset| offset.topic));
-        topics.first().filter(|_| topics.len() == 1).cloned().ok_or_else(|| {
-            CliError::usage("no topics given: add --topic NAME or --all-topics")
-                .with_hint(format!("`{}` shows the group's topics", describe_command(&self.group)))
-        })
+
+        match topics.first() {
+            Some(topic) if topics.len() == 1 => Ok(topic.clone()),
+            _ => Err(CliError::usage("no topics given: add --topic NAME or --all-topics")
+                .with_hint(format!("`{}` shows the group's topics", describe_command(&self.group)))),
+        }
     }
 
+    /// Returns the IDs of the cluster and of the plan's topics.
     fn origin_of(&self, plan: &ResetPlan) -> Result<Origin, CliError> {
-        let mut topics: Vec<String> = plan.moves.iter().map(|m| m.topic.clone()).collect();
+        let mut topics: Vec<String> = plan.moves.iter().map(|change| change.topic.clone()).collect();
         topics.dedup();
         self.connect.run(|cluster| async move { Origin::of(&cluster, &topics).await })
     }
@@ -203,9 +245,9 @@ impl Args {
         if self.with_ids {
             return print_out(&self.origin_of(plan)?.to_lines());
         }
-        if fstat(io::stdout()).is_ok_and(|stat| FileType::from_raw_mode(stat.st_mode).is_file())
-            && !self.origin_of(plan)?.set_attribute(io::stdout())
-        {
+
+        let is_file = fstat(io::stdout()).is_ok_and(|stat| FileType::from_raw_mode(stat.st_mode).is_file());
+        if is_file && !self.origin_of(plan)?.set_attribute(io::stdout()) {
             note!("hint: the file cannot store the cluster and topic IDs as an attribute; --with-ids adds them");
         }
         Ok(())
@@ -216,6 +258,7 @@ impl Args {
         if *exported == Origin::default() {
             return Ok(());
         }
+
         let differences = exported.differences(&self.origin_of(plan)?);
         if !differences.is_empty() {
             crate::note::warn(&differences);
@@ -229,8 +272,13 @@ impl Args {
         let group = self.group.clone();
         let described =
             self.connect.run(|cluster| async move { Ok::<_, CliError>(describe_one(&cluster, &group).await?) })?;
-        let member = |m: &Member| format!("{}  {}  client {}\n", m.id, m.host.trim_start_matches('/'), m.client_id);
-        let members: String = described.members.iter().map(member).collect();
+
+        let mut members = String::new();
+        for member in &described.members {
+            let host = member.host.trim_start_matches('/');
+            members.push_str(&format!("{}  {host}  client {}\n", member.id, member.client_id));
+        }
+
         print_out(&format!(
             "{members}would remove these members from group {}. Nothing was changed: add --yes to remove them.\n",
             self.group
@@ -239,9 +287,9 @@ impl Args {
     }
 }
 
-fn summary(changes: &OffsetChanges, executed: bool) -> String {
+fn summary(changes: &OffsetChanges, is_executed: bool) -> String {
     let effect = changes.effect();
-    match executed {
+    match is_executed {
         true if changes.skipped_and_replayed() == (0, 0) => format!("done: {effect}.\n"),
         true => format!("done: the group will {effect}.\n"),
         false if changes.changed().next().is_none() => format!("would {effect}.\n"),

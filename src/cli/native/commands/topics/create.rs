@@ -5,6 +5,7 @@ use crate::connection::ConnectionArgs;
 use crate::error::{CliError, Exit};
 use crate::output::Output;
 use crate::table::Table;
+use logbus_actions::Report;
 use logbus_actions::topics::CreateTopics;
 use logbus_model::ErrorCode;
 use logbus_ops::Outcome;
@@ -41,55 +42,85 @@ pub struct Args {
     output: Output,
 }
 
+/// The replicas of each partition.
 #[derive(Clone, Debug)]
 struct Assignment(Vec<Vec<i32>>);
 
-fn parse_assignment(text: &str) -> Result<Assignment, String> {
-    let ids = |part: &str| part.split(':').map(|id| id.trim().parse::<i32>()).collect::<Result<Vec<_>, _>>();
-    let parsed = text.split(',').map(ids).collect::<Result<Vec<_>, _>>();
-    parsed.map(Assignment).map_err(|_| format!("`{text}` is not a replica assignment such as 1:2,2:3"))
+#[derive(Debug, thiserror::Error)]
+#[error("`{0}` is not a replica assignment such as 1:2,2:3")]
+struct InvalidAssignment(String);
+
+fn parse_assignment(text: &str) -> Result<Assignment, InvalidAssignment> {
+    let mut partitions = Vec::new();
+    for partition in text.split(',') {
+        let replicas: Result<Vec<i32>, _> = partition.split(':').map(|id| id.trim().parse()).collect();
+        partitions.push(replicas.map_err(|_| InvalidAssignment(text.to_owned()))?);
+    }
+    Ok(Assignment(partitions))
 }
 
 impl Args {
     pub(super) fn run(self) -> Result<Exit, CliError> {
-        let new = |name: &String| NewTopic {
-            name: name.clone(),
-            partitions: self.partitions,
-            replication_factor: self.replication_factor,
-            assignment: self.assignment.clone().map_or_else(Vec::new, |a| a.0),
-            configs: self
-                .configs
-                .iter()
-                .map(|(name, value)| (name.clone(), without_unit(name, value.clone())))
-                .collect(),
-        };
-        let action = CreateTopics { topics: self.names.iter().map(new).collect(), if_not_exists: self.if_not_exists };
+        // Reject invalid output options before anything is created.
         self.output.validate(&[(); 0], |_, _| table(&[]))?;
+
+        let topics = self.names.iter().map(|name| self.new_topic(name)).collect();
+        let action = CreateTopics { topics, if_not_exists: self.if_not_exists };
         let (mut report, outcomes) = self.connect.act(action, self.dry_run)?;
+
         if self.output.is_table() {
             print_lines(&report, None)?;
         } else {
-            let names = || outcomes.iter().filter(|o| o.result.is_ok()).map(|o| o.name.clone()).collect();
+            let created = outcomes.iter().filter(|outcome| outcome.result.is_ok());
+            let names = || created.map(|outcome| outcome.name.clone()).collect();
             self.output.show("created-topics", &outcomes, names, |_, _| table(&outcomes))?;
         }
-        let errors = report.items.iter_mut().filter_map(|item| item.error.as_mut());
-        for error in errors.filter(|error| !self.if_not_exists && error.code == Some(ErrorCode::TopicAlreadyExists)) {
-            error.hint.get_or_insert_default().push_str("; add --if-not-exists to ignore this error");
+
+        if !self.if_not_exists {
+            suggest_if_not_exists(&mut report);
         }
-        // Nothing was replaced, so nobody needs the hint.
+        // A new topic replaces nothing, so leave out the hint about `logbus undo`.
         report.journal_id = None;
         Ok(print_notes(&report))
+    }
+
+    fn new_topic(&self, name: &str) -> NewTopic {
+        let assignment = match &self.assignment {
+            Some(Assignment(partitions)) => partitions.clone(),
+            None => Vec::new(),
+        };
+        let configs = self.configs.iter().map(|(key, value)| (key.clone(), without_unit(key, value.clone()))).collect();
+
+        NewTopic {
+            name: name.to_owned(),
+            partitions: self.partitions,
+            replication_factor: self.replication_factor,
+            assignment,
+            configs,
+        }
+    }
+}
+
+/// Adds `--if-not-exists` to the hint of each topic that already exists.
+fn suggest_if_not_exists(report: &mut Report) {
+    for item in &mut report.items {
+        if let Some(error) = &mut item.error
+            && error.code == Some(ErrorCode::TopicAlreadyExists)
+        {
+            error.hint.get_or_insert_default().push_str("; add --if-not-exists to ignore this error");
+        }
     }
 }
 
 fn table(outcomes: &[Outcome<CreatedTopic>]) -> Table {
     let mut table = Table::new(&["TOPIC", ">PARTITIONS", ">RF", "ID", "REFUSED"]);
-    for outcome in outcomes {
-        let row = match &outcome.result {
-            Ok(t) => [t.partitions.to_string(), t.replication_factor.to_string(), t.id.clone(), String::new()],
-            Err(refusal) => [String::new(), String::new(), String::new(), refusal.text().to_owned()],
-        };
-        table.row(std::iter::once(outcome.name.clone()).chain(row));
+    for Outcome { name, result } in outcomes {
+        table.row(match result {
+            Ok(CreatedTopic { id, partitions, replication_factor }) => {
+                [name.clone(), partitions.to_string(), replication_factor.to_string(), id.clone(), String::new()]
+            }
+            Err(refusal) => [name.clone(), String::new(), String::new(), String::new(), refusal.text().to_owned()],
+        });
     }
     table
 }
