@@ -1,91 +1,18 @@
 //! The console's requests and responses for the actions of `logbus_actions`.
 
-mod action;
 pub(crate) mod editors;
-mod input;
-pub(crate) mod maintenance;
+mod fields;
+pub(crate) mod input;
+pub(crate) mod limits;
+mod lockout;
+pub(crate) mod released;
 pub(crate) mod render;
 pub(crate) mod request;
+pub(crate) mod runner;
+pub(crate) mod sentences;
+mod undo;
 mod users;
 
-pub use action::{AclBinding, Action, ConfigResource, ConnectorOperation, Header, NewRecord, ResetTarget, Scalar};
-
-use crate::ApiResult;
-use crate::access::Role;
-use logbus_client::{BoxFuture, Cluster, Properties};
-
-/// Previews and runs actions in place of the built-in ones.
-pub trait ActionRunner: Send + Sync {
-    /// Previews an action without changing anything. The preview's [`Plan`] runs it.
-    fn preview<'a>(&'a self, context: &'a ActionContext, action: &'a Action) -> BoxFuture<'a, ApiResult<Preview>>;
-}
-
-/// A caller's access to the cluster that an action changes.
-#[derive(Clone)]
-pub struct ActionContext {
-    /// The caller's own client, so that their ACLs and the profile's restrictions apply.
-    pub cluster: Cluster,
-    /// The caller's role.
-    pub role: Role,
-    /// The cluster's name in the daemon.
-    pub cluster_name: String,
-    /// The cluster's client properties.
-    pub properties: Properties,
-    /// Options that select the cluster in a command, such as ` -C prod`.
-    pub command_options: String,
-    /// The cluster's Schema Registry, or the reason why its config is invalid.
-    pub registry: crate::ApiResult<Option<logbus_registry::RegistryClient>>,
-}
-
-/// Makes exactly the change that was previewed. It fails if the previewed state has changed in a way that matters.
-pub type Plan = Box<dyn FnOnce(ActionContext) -> BoxFuture<'static, ApiResult<Outcome>> + Send>;
-
-/// The effect that an action would have.
-#[derive(Default)]
-pub struct Preview {
-    /// Sentences about the effect.
-    pub lines: Vec<String>,
-    /// Sentences about data loss, or about the reason why the action cannot run now.
-    pub warnings: Vec<String>,
-    /// The affected resources.
-    pub table: Option<Table>,
-    /// The equivalent command, with secrets masked.
-    pub command: String,
-    /// The command for the audit log, if `command` holds the content of a record.
-    pub audit_command: Option<String>,
-    /// The name that the user must type, because the action is irreversible.
-    pub confirm_with: Option<String>,
-    /// Whether the action deletes, skips or denies something.
-    pub is_destructive: bool,
-    /// Whether the action deletes records. That requires the admin role, whatever the action.
-    pub deletes_records: bool,
-    /// The change, or `None` if there is nothing to do or the action is blocked.
-    pub plan: Option<Plan>,
-}
-
-/// Rows of text under a header.
-#[derive(Debug, Default)]
-pub struct Table {
-    /// The columns.
-    pub columns: Vec<Column>,
-    /// The rows, each with one cell per column.
-    pub rows: Vec<Vec<String>>,
-}
-
-/// A column of a [`Table`].
-#[derive(Debug, serde::Serialize)]
-pub struct Column {
-    /// The header.
-    pub name: String,
-    /// Whether the cells are numbers.
-    pub is_numeric: bool,
-}
-
-/// The result of an action that ran.
-#[derive(Default, serde::Serialize)]
-pub struct Outcome {
-    /// Sentences about the result, the summary first.
-    pub lines: Vec<String>,
-    /// The action that reverts this one.
-    pub undo: Option<Action>,
-}
+pub use fields::{AclBinding, ConfigResource, ConnectorOperation, Header, NewRecord, ResetTarget, Scalar};
+pub use released::Action;
+pub use runner::{ActionContext, ActionRunner, Column, Outcome, Plan, Preview, Table};

@@ -1,22 +1,29 @@
-//! Converts the console's requests to actions, and their undos back to requests.
+//! Converts the console's requests to the actions of `logbus_actions`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
-use super::{AclBinding, Action, ConfigResource, ConnectorOperation, NewRecord, ResetTarget, Scalar};
+use super::fields::{AclBinding, ConfigResource, ConnectorOperation, NewRecord, ResetTarget, Scalar};
+use super::request::Request;
+use super::sentences::capitalize;
+use super::users;
+use crate::access::Role;
 use crate::clusters::CONNECT_TIMEOUT;
-use crate::clusters::undo_files::{Subject, UndoFiles};
+use crate::clusters::undo_files::Subject;
 use logbus_actions::acls::{AclChange, ChangeAcls, parse_principal};
 use logbus_actions::configs::AlterConfigs;
 use logbus_actions::connectors::{ChangeConnector, ConnectorChange};
-use logbus_actions::groups::{DeleteGroup, OffsetsSource, ResetOffsets, RestoreOffsets};
+use logbus_actions::credentials::DeleteUser;
+use logbus_actions::groups::{DeleteGroup, DeleteOffsets, OffsetsSource, ResetOffsets, RestoreOffsets};
 use logbus_actions::partitions::{
-    CancelReassignments, ChangeThrottles, ElectLeaders, Goal, Partitions, Reassign, throttle,
+    BALANCE_TOLERANCE_PERCENT, CancelReassignments, ChangeThrottles, ElectLeaders, Goal, Partitions, Placement,
+    Reassign, throttle,
 };
-use logbus_actions::produce::ProduceRecord;
+use logbus_actions::produce::{ProduceRecord, ResendRecord};
 use logbus_actions::quotas::{self, AlterQuotas};
-use logbus_actions::topics::{AddPartitions, CreateTopics, DeleteTopics};
-use logbus_actions::{ActionError, AnyAction, Result, Undo};
+use logbus_actions::schemas::{DeleteSchemas, RegisterSchema};
+use logbus_actions::topics::{AddPartitions, CreateTopics, DeleteTopics, TrimTopic};
+use logbus_actions::{ActionError, AnyAction, Result};
 use logbus_connect::{Restart, Transition};
 use logbus_model::{CollectRows as _, TimestampMs};
 use logbus_ops::acls::{Acl, CLUSTER_NAME, Entry, Filter, Operation, Pattern, PatternType, Permission, ResourceType};
@@ -25,23 +32,41 @@ use logbus_ops::configs::{Change, Resource};
 use logbus_ops::elections::ElectionType;
 use logbus_ops::groups::reset::{ResetTo, Scope};
 use logbus_ops::quotas::{EntityType, Part};
-use logbus_ops::times::parse_time;
+use logbus_ops::records::TrimTo;
+use logbus_ops::times::{parse_deletion_time, parse_time};
 use logbus_ops::topics::NewTopic;
 use logbus_text::units::without_unit;
 
 /// The default replication throttle of a reassignment, as in `top`.
 const DEFAULT_THROTTLE: &str = "50MB";
 
+/// Returns a short imperative description, which holds no secret and no record content, and the role that is required.
+pub(crate) fn title_and_role(request: &Request) -> (String, Role) {
+    // Neither depends on the content of an undo file.
+    let (title, role) = match parse(request.clone(), &|_, _| Ok(PathBuf::new())) {
+        Ok(action) => action.title_and_role(),
+        Err(_) => ("invalid action".to_owned(), Role::Admin),
+    };
+
+    let title = match request {
+        Request::RestoreOffsets { group, .. } => format!("Restore the offsets of group {group}"),
+        Request::RestoreReplicas { broker, .. } => format!("Move the replicas back to broker {broker}"),
+        Request::RestoreAssignment { topic, .. } => format!("Restore the replicas of topic {topic}"),
+        _ => capitalize(&title),
+    };
+    (title, role)
+}
+
 /// Returns the action for a request. `undo_file` resolves the ID of an undo file.
 pub(super) fn parse(
-    request: Action,
+    request: Request,
     undo_file: &dyn Fn(&str, &Subject) -> Result<PathBuf>,
 ) -> Result<Box<dyn AnyAction>> {
     Ok(match request {
-        Action::ElectLeaders { topic, partition } => {
+        Request::ElectLeaders { topic, partition } => {
             Box::new(ElectLeaders(ElectionType::Preferred, select(topic, partition)?))
         }
-        Action::CreateTopic { topic: name, partitions, replication_factor, configs } => {
+        Request::CreateTopic { topic: name, partitions, replication_factor, configs } => {
             // The protocol reads -1 as the cluster's default.
             if partitions.is_some_and(|n| n < 1) || replication_factor.is_some_and(|n| n < 1) {
                 return Err(ActionError::usage(
@@ -53,9 +78,9 @@ pub(super) fn parse(
             let topic = NewTopic { name, partitions, replication_factor, configs, ..NewTopic::default() };
             Box::new(CreateTopics { topics: vec![topic], if_not_exists: false })
         }
-        Action::AddPartitions { topic, partitions } => Box::new(AddPartitions { topic, count: partitions }),
-        Action::DeleteTopic { topic } => Box::new(DeleteTopics { names: vec![topic], if_exists: false }),
-        Action::AlterConfigs { resource_type, name, set, delete } => {
+        Request::AddPartitions { topic, partitions } => Box::new(AddPartitions { topic, count: partitions }),
+        Request::DeleteTopic { topic } => Box::new(DeleteTopics { names: vec![topic], if_exists: false }),
+        Request::AlterConfigs { resource_type, name, set, delete } => {
             let changes = merge_changes(set, delete)?.into_iter().map(|(name, value)| {
                 (name.clone(), value.map_or(Change::Unset, |value| Change::Set(without_unit(&name, value))))
             });
@@ -65,80 +90,95 @@ pub(super) fn parse(
                 measures_impact: true,
             })
         }
-        Action::ResetOffsets { group, topic, partitions, to, value } => {
+        Request::ResetOffsets { group, topic, partitions, to, value } => {
             Box::new(ResetOffsets::new(group, scope(topic, partitions)?, target(to, value)?))
         }
-        Action::DeleteGroup { group } => Box::new(DeleteGroup(group)),
-        Action::RestoreOffsets { group, undo_id } => {
+        Request::DeleteGroup { group } => Box::new(DeleteGroup(group)),
+        Request::RestoreOffsets { group, undo_id } => {
             let source = OffsetsSource::File(undo_file(&undo_id, &Subject::Group(group))?);
             Box::new(RestoreOffsets { source, undo_file: None })
         }
-        Action::DrainBroker { broker, throttle } => reassign(Goal::Drain(vec![broker]), throttle)?,
-        Action::RestoreReplicas { broker, undo_id, throttle } => {
+        Request::DrainBroker { broker, throttle } => reassign(Goal::Drain(vec![broker]), throttle)?,
+        Request::RestoreReplicas { broker, undo_id, throttle } => {
             reassign(Goal::File(undo_file(&undo_id, &Subject::Broker(broker))?), throttle)?
         }
-        Action::CancelReassignments { topic, partition } => {
+        Request::CancelReassignments { topic, partition } => {
             Box::new(CancelReassignments { partitions: select(topic, partition)?, prior_throttles: None })
         }
-        Action::ClearThrottles {} => Box::new(ChangeThrottles::default()),
-        Action::CreateAcl(binding) => Box::new(ChangeAcls(AclChange::Create(vec![new_acl(&binding)?]), Side::Brokers)),
-        Action::DeleteAcl(binding) => {
+        Request::ClearThrottles {} => Box::new(ChangeThrottles::default()),
+        Request::CreateAcl(binding) => Box::new(ChangeAcls(AclChange::Create(vec![new_acl(&binding)?]), Side::Brokers)),
+        Request::DeleteAcl(binding) => {
             let Acl { pattern, entry } = parse_acl(&binding)?;
             Box::new(ChangeAcls(AclChange::Delete(vec![Filter::exactly(&pattern, &entry)]), Side::Brokers))
         }
-        Action::AlterQuota { user, client_id, set, delete } => {
+        Request::AlterQuota { user, client_id, set, delete } => {
             Box::new(quotas(user, client_id, merge_changes(set, delete)?)?)
         }
-        Action::Produce(NewRecord { topic, partition, key, value, headers, .. }) => {
+        Request::Produce(NewRecord { topic, partition, key, value, headers, .. }) => {
             let headers = headers.into_iter().map(|header| (header.name, header.value)).collect();
             Box::new(ProduceRecord { topic, partition, key, value, headers })
         }
-        Action::Connector { name, operation } => Box::new(ChangeConnector {
+        Request::DeleteRecords { topic, partitions, offset, time, all } => {
+            Box::new(TrimTopic { topic, partitions: chosen(partitions)?, to: trim_target(offset, time, all)? })
+        }
+        Request::ResendRecord { offset: ..0, .. } => {
+            return Err(ActionError::usage("the offset must not be negative"));
+        }
+        Request::ResendRecord { topic, partition, offset, to, key, value, headers, kept_headers } => {
+            let destination = to.unwrap_or_else(|| topic.clone());
+            let headers = headers.map(|all| all.into_iter().map(|header| (header.name, header.value)).collect());
+            Box::new(ResendRecord { topic, partition, offset, destination, key, value, headers, kept_headers })
+        }
+        Request::DeleteOffsets { group, topic } => Box::new(DeleteOffsets { group, topics: vec![(topic, None)] }),
+        Request::SetReplicationFactor { replication_factor: 0, .. } => {
+            return Err(ActionError::usage("the replication factor must be at least 1"));
+        }
+        Request::SetReplicationFactor { topic, replication_factor, throttle } => {
+            reassign(Goal::ReplicationFactor(topic, replication_factor.into()), throttle)?
+        }
+        Request::ReassignPartitions { topic, partitions, replicas, onto, throttle } => {
+            let to = match (replicas, onto) {
+                (Some(replicas), None) => Placement::Replicas(replicas),
+                (None, Some(brokers)) => Placement::Onto(brokers),
+                _ => return Err(ActionError::usage("a reassignment needs exactly one of `replicas` and `onto`")),
+            };
+            reassign(Goal::Partitions((topic, chosen(partitions)?), to), throttle)?
+        }
+        Request::RestoreAssignment { topic, undo_id, throttle } => {
+            reassign(Goal::File(undo_file(&undo_id, &Subject::Topic(topic))?), throttle)?
+        }
+        Request::Rebalance { throttle } => {
+            reassign(Goal::Rebalance { replicas: true, leaders: true, tolerance: BALANCE_TOLERANCE_PERCENT }, throttle)?
+        }
+        Request::UndoRebalance { undo_id, throttle } => {
+            reassign(Goal::File(undo_file(&undo_id, &Subject::Cluster)?), throttle)?
+        }
+        Request::SetPassword { user, mechanism, iterations, password } => {
+            Box::new(users::set(user, &mechanism, iterations, password)?)
+        }
+        Request::DeleteUser { user, mechanism: Some(mechanism) } => Box::new(users::delete(user, &mechanism)?),
+        Request::DeleteUser { user, mechanism: None } => Box::new(DeleteUser(user)),
+        Request::RegisterSchema(new) => Box::new(RegisterSchema {
+            definition: new.definition(),
+            file: new.file().to_owned(),
+            subject: new.subject,
+            normalize: new.normalize,
+        }),
+        Request::DeleteSchemas { subject, version, permanent } => {
+            Box::new(DeleteSchemas { subject, version: version.map(|number| Some(number.cast_signed())), permanent })
+        }
+        Request::CreateConnector(edit) => Box::new(edit.creation()),
+        Request::UpdateConnector(edit) => Box::new(edit.update()),
+        Request::Connector { name, connect_cluster, operation } => Box::new(ChangeConnector {
             name,
-            connect_cluster: None,
+            connect_cluster,
             change: connector_change(operation),
             timeout: CONNECT_TIMEOUT,
         }),
     })
 }
 
-/// Returns the request that reverts one that has run.
-pub(super) fn undo(mut request: Action, undo: Undo, files: &UndoFiles) -> Option<Action> {
-    match (&mut request, undo) {
-        (
-            Action::ResetOffsets { group, .. } | Action::DeleteGroup { group } | Action::RestoreOffsets { group, .. },
-            Undo::Offsets(file),
-        ) => {
-            let undo_id = files.register(Subject::Group(group.clone()), file);
-            request = Action::RestoreOffsets { group: group.clone(), undo_id };
-        }
-        (Action::DrainBroker { broker, throttle }, Undo::Replicas(file)) => {
-            let undo_id = files.register(Subject::Broker(*broker), file);
-            request = Action::RestoreReplicas { broker: *broker, undo_id, throttle: throttle.take() };
-        }
-        (Action::AlterConfigs { set, delete, .. } | Action::AlterQuota { set, delete, .. }, Undo::Values(old)) => {
-            *delete = old.iter().filter(|(_, value)| value.is_none()).map(|(name, _)| name.clone()).collect();
-            *set = old.into_iter().filter_map(|(name, value)| Some((name, Scalar(value?)))).to_map();
-        }
-        (Action::CreateAcl(binding), Undo::Acls) => request = Action::DeleteAcl(binding.clone()),
-        (Action::DeleteAcl(binding), Undo::Acls) => request = Action::CreateAcl(binding.clone()),
-        (Action::Connector { operation, .. }, Undo::Connector(transition)) => {
-            *operation = connector_operation(transition);
-        }
-        _ => return None,
-    }
-    Some(request)
-}
-
-pub(super) const fn connector_operation(transition: Transition) -> ConnectorOperation {
-    match transition {
-        Transition::Pause => ConnectorOperation::Pause,
-        Transition::Resume => ConnectorOperation::Resume,
-        Transition::Stop => ConnectorOperation::Stop,
-    }
-}
-
-pub(super) const fn connector_change(operation: ConnectorOperation) -> ConnectorChange {
+const fn connector_change(operation: ConnectorOperation) -> ConnectorChange {
     match operation {
         ConnectorOperation::Pause => ConnectorChange::Transition(Transition::Pause),
         ConnectorOperation::Resume => ConnectorChange::Transition(Transition::Resume),
@@ -157,14 +197,14 @@ fn select(topic: Option<String>, partition: Option<i32>) -> Result<Partitions> {
 }
 
 /// Checks a list of partitions. `None` selects all.
-pub(super) fn chosen(partitions: Option<Vec<i32>>) -> Result<Option<Vec<i32>>> {
+fn chosen(partitions: Option<Vec<i32>>) -> Result<Option<Vec<i32>>> {
     match partitions.as_deref() {
         Some([]) => Err(ActionError::usage("the list of partitions is empty: omit it to select all partitions")),
         _ => Ok(partitions),
     }
 }
 
-pub(super) fn reassign(goal: Goal, rate: Option<Scalar>) -> Result<Box<dyn AnyAction>> {
+fn reassign(goal: Goal, rate: Option<Scalar>) -> Result<Box<dyn AnyAction>> {
     let rate = throttle::parse_rate(rate.as_ref().map_or(DEFAULT_THROTTLE, |rate| &rate.0));
     let rate = rate.map_err(|reason| ActionError::usage(format!("invalid throttle: {reason}")))?;
     Ok(Box::new(Reassign::in_batches(goal, Some(rate))))
@@ -188,6 +228,21 @@ fn target(to: ResetTarget, value: Option<Scalar>) -> Result<ResetTo> {
         (ResetTarget::Shift, Some(text)) => number(text).map(ResetTo::ShiftBy),
         (_, Some(_)) => Err("a reset to the earliest or latest offset takes no value".to_owned()),
         (_, None) => Err("the reset needs a value: a time, an offset or a number of records".to_owned()),
+    };
+    target.map_err(ActionError::usage)
+}
+
+fn trim_target(offset: Option<Scalar>, time: Option<String>, all: bool) -> Result<TrimTo> {
+    let target = match (offset, time, all) {
+        (Some(Scalar(text)), None, false) => match text.trim().parse() {
+            Ok(offset @ 0..) => Ok(TrimTo::Offset(offset)),
+            _ => Err(format!("`{text}` is not an offset")),
+        },
+        (None, Some(text), false) => {
+            parse_deletion_time(&text, TimestampMs::now().0).map(TimestampMs).map(TrimTo::Time)
+        }
+        (None, None, true) => Ok(TrimTo::End),
+        _ => Err("a deletion of records needs exactly one of `offset`, `time` and `all`".to_owned()),
     };
     target.map_err(ActionError::usage)
 }

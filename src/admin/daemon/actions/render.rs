@@ -1,10 +1,13 @@
-//! Previews an action for the console, and turns its reports into sentences for a browser.
+//! Previews an action for the console, and prepares its run.
 
 use std::sync::Arc;
 
-use super::maintenance::Maintenance;
-use super::request::{Request, Run, RunResponse};
-use super::{Action, ActionContext, Column, NewRecord, Preview, Table, editors, users};
+use super::fields::NewRecord;
+use super::request::Request;
+use super::runner::{ActionContext, Column, Preview, Run, RunResponse, Table};
+use super::sentences::sentences;
+use super::{input, lockout, undo};
+use crate::access::ClientChange;
 use crate::clusters::ClusterContext;
 use crate::clusters::undo_files::{self, ON_DAEMON_HOST};
 use crate::error::one_line;
@@ -25,45 +28,31 @@ pub(crate) async fn preview(
     caller: &ClusterContext,
     request: &Request,
 ) -> ApiResult<(Preview, Option<Run>, Vec<BrokerImpact>)> {
-    let action = request.clone().parse(&caller.managed.undo_files)?;
+    let action = input::parse(request.clone(), &|id, subject| caller.managed.undo_files.find(id, subject))?;
     check_resend(caller, request).await?;
     let context = context(caller, request)?;
-    // The command for the audit log lacks the record. The one in the dialog has its key and headers among the options.
-    let content =
-        if let Some(Action::Produce(record)) = request.public() { Some(record_arguments(record)) } else { None };
     let dialog = action.dialog(&context).await?;
-    // An active group's details are its members, which the group's page already shows.
-    let brief = |error: &ActionError| match request {
-        Request::Editor(_) => one_line(error),
-        _ => one_line(&ActionError { details: Vec::new(), ..error.clone() }),
-    };
-    let (mut warnings, note) = match request {
-        Request::Maintenance(request) => (users::lockout_warnings(caller, request), request.command_note()),
-        Request::Public(Action::RestoreOffsets { .. } | Action::RestoreReplicas { .. }) => {
-            (Vec::new(), Some(undo_files::command_note()))
-        }
-        Request::Editor(request) => (Vec::new(), request.command_note()),
-        Request::Public(_) => (Vec::new(), None),
-    };
-    warnings.extend(dialog.report.warnings.iter().cloned().chain(dialog.obstacles().map(brief)));
+
+    let mut warnings = lockout::warnings(caller, request);
+    warnings.extend(dialog.report.warnings.iter().cloned());
+    warnings.extend(dialog.obstacles().map(|error| obstacle_text(request, error)));
+
     let mut report = dialog.report;
     let mut command = dialog.command;
-    let mut audit_command = None;
-    if let Request::Maintenance(request) = request
-        && let Some(input) = request.command_input()
-    {
+    report.lines.extend(command_note(request));
+    if let Some(input) = command_input(request) {
         command = format!("{} | {command}", with_connection_options(&input, &context.command_options));
     }
-    match content {
-        Some(Some((options, input))) => {
-            let complete = format!("{} <<< {input}", command.replacen("logbus produce", &options, 1));
-            audit_command = Some(std::mem::replace(&mut command, complete));
-        }
-        Some(None) => report.lines.push(
-            "the command omits the record, because `logbus produce` cannot send line breaks or these headers".into(),
-        ),
-        None => report.lines.extend(note),
+
+    // The command for the audit log lacks the record. The one in the dialog has its key and headers among the options.
+    let mut audit_command = None;
+    if let Request::Produce(record) = request
+        && let Some((options, input)) = record_arguments(record)
+    {
+        let complete = format!("{} <<< {input}", command.replacen("logbus produce", &options, 1));
+        audit_command = Some(std::mem::replace(&mut command, complete));
     }
+
     let preview = Preview {
         lines: sentences(report.lines),
         warnings: sentences(warnings),
@@ -81,14 +70,54 @@ pub(crate) async fn preview(
     Ok((preview, dialog.confirm.map(|confirm| plan(caller, context, request.clone(), confirm)), report.brokers))
 }
 
+/// Describes the reason why an action cannot run now.
+fn obstacle_text(request: &Request, error: &ActionError) -> String {
+    if matches!(request.client_change(), Some(ClientChange::Subject(_) | ClientChange::Connector(_))) {
+        return one_line(error);
+    }
+    // An active group's details are its members, which the group's page already shows.
+    one_line(&ActionError { details: Vec::new(), ..error.clone() })
+}
+
+/// Returns a sentence about what the equivalent command needs beyond its arguments.
+fn command_note(request: &Request) -> Option<String> {
+    Some(match request {
+        Request::RestoreOffsets { .. }
+        | Request::RestoreReplicas { .. }
+        | Request::RestoreAssignment { .. }
+        | Request::UndoRebalance { .. } => undo_files::command_note(),
+        Request::SetPassword { .. } => "the command reads the password from stdin".to_owned(),
+        Request::RegisterSchema(new) => format!("the command reads the schema from {}", new.file()),
+        Request::Produce(record) if record_arguments(record).is_none() => {
+            "the command omits the record, because `logbus produce` cannot send line breaks or these headers".to_owned()
+        }
+        Request::ResendRecord { .. } if request.edits_record() => {
+            "the command reads the record from stdin, in the form of `logbus consume -o json`".to_owned()
+        }
+        Request::ResendRecord { .. } => "the command keeps the old timestamp".to_owned(),
+        _ => return None,
+    })
+}
+
+/// Returns the command whose output the equivalent command reads, if there is one.
+fn command_input(request: &Request) -> Option<SuggestedCommand> {
+    let Request::ResendRecord { topic, partition, offset, .. } = request else { return None };
+    if request.edits_record() {
+        return None;
+    }
+
+    let consume = SuggestedCommand::new("consume").arg(topic).option("-p", partition).option("--from", offset);
+    Some(consume.option("-n", 1).option("-o", "json"))
+}
+
 /// Checks that the caller may see the record, if the request sends one again. To edit it, they must see all of its key
 /// and value: an edit could store a placeholder, and another header could make the mask miss a field of the copy.
 async fn check_resend(caller: &ClusterContext, request: &Request) -> ApiResult<()> {
-    let Request::Maintenance(resend @ Maintenance::ResendRecord { topic, partition, offset, to, .. }) = request else {
+    let Request::ResendRecord { topic, partition, offset, to, .. } = request else {
         return Ok(());
     };
     caller.grants.check(Privilege::ReadRecords, Resource::Topic(topic)).map_err(Problem::forbidden)?;
-    if !resend.edits_record() || Mask::from_properties(&caller.managed.config.properties).is_empty() {
+    if !request.edits_record() || Mask::from_properties(&caller.managed.config.properties).is_empty() {
         return Ok(());
     }
 
@@ -122,13 +151,19 @@ fn context(caller: &ClusterContext, request: &Request) -> ApiResult<Context> {
     let mut context = caller.action_context();
     let config = &caller.managed.config;
     match request {
-        Request::Public(Action::Produce(NewRecord { raw: false, .. }))
-        | Request::Maintenance(Maintenance::ResendRecord { .. }) => {
+        Request::Produce(NewRecord { raw: false, .. }) | Request::ResendRecord { .. } => {
             context.registry = caller.registry()?;
             context.command_options += &config.registry_options;
         }
-        Request::Public(Action::Connector { .. }) => context = editors::connect_context(caller, None)?,
-        Request::Editor(request) => context = request.context(caller)?,
+        Request::RegisterSchema(_) | Request::DeleteSchemas { .. } => {
+            context.registry = caller.registry()?;
+            context.command_options = format!("{}{}", config.registry_options, config.options_without_brokers());
+        }
+        Request::Connector { .. } | Request::CreateConnector(_) | Request::UpdateConnector(_) => {
+            let client = caller.connect_client(request.connect_cluster())?;
+            context.command_options = config.connect_options(&client);
+            context.connect = Some(client);
+        }
         _ => {}
     }
     Ok(context)
@@ -146,7 +181,7 @@ fn plan(caller: &ClusterContext, context: Context, request: Request, confirm: Co
             let problems = report.errors().take(10).map(one_line).chain(warnings);
             let lines = sentences(report.lines.iter().cloned().chain(problems));
             let has_errors = report.errors().next().is_some();
-            let undo = report.undo.and_then(|undo| request.undo(undo, &managed.undo_files));
+            let undo = report.undo.and_then(|undo| undo::reverse(request, undo, &managed.undo_files));
             Ok(RunResponse { lines, has_errors, undo })
         })
     })
@@ -176,34 +211,4 @@ fn table(table: table::Table) -> Table {
         Column { name, is_numeric: side == Side::Right }
     };
     Table { columns: columns.into_iter().map(column).collect(), rows }
-}
-
-fn sentences(lines: impl IntoIterator<Item = String>) -> Vec<String> {
-    let sentence = |line: String| {
-        let text = capitalize(&line);
-        // A full stop after a command would be copied with it.
-        if text.ends_with('.') || text.contains(": logbus ") { text } else { text + "." }
-    };
-    lines.into_iter().map(|line| sentence(join_list(&line))).collect()
-}
-
-/// Capitalizes a line, unless it starts with a name such as `min.insync.replicas`.
-pub(crate) fn capitalize(line: &str) -> String {
-    let is_word = |word: &str| !word.is_empty() && word != "logbus" && word.bytes().all(|c| c.is_ascii_lowercase());
-    if line.split(' ').next().is_some_and(is_word) { line[..1].to_uppercase() + &line[1..] } else { line.to_owned() }
-}
-
-/// Joins a warning that has one item per indented line.
-fn join_list(warning: &str) -> String {
-    let mut text = String::new();
-    for line in warning.split("\n  ") {
-        text.push_str(match text.chars().last() {
-            None => "",
-            Some(':' | '.') => " ",
-            Some(_) if line.ends_with('.') => ". ",
-            Some(_) => "; ",
-        });
-        text.push_str(line);
-    }
-    text
 }

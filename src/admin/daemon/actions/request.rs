@@ -1,107 +1,183 @@
-//! Every request of the console, and the response to its run. The public [`Action`] and [`Outcome`] cannot grow, so
-//! newer actions have private types.
+//! The changes that the console can request.
 
-use serde::de::Error as _;
-use serde::{Deserialize, Deserializer, Serialize};
-use serde_json::Value;
+use std::collections::{BTreeMap, BTreeSet};
 
-use super::action::check_names;
-use super::editors::EditorAction;
-use super::maintenance::Maintenance;
-use super::{Action, ActionContext, Outcome, Plan, input};
-use crate::ApiResult;
-use crate::access::Role;
-use crate::clusters::undo_files::UndoFiles;
-use logbus_actions::{AnyAction, Undo};
-use logbus_client::BoxFuture;
+use serde::{Deserialize, Serialize};
+
+use super::editors::{ConnectorEdit, NewSchema};
+use super::fields::{AclBinding, ConfigResource, ConnectorOperation, Header, NewRecord, ResetTarget, Scalar};
+use super::users::Password;
+use crate::access::ClientChange;
+use logbus_connect::connector_id;
 
 /// A change that the console requests. It has no `Debug`, because it may hold secrets and records.
-#[derive(Clone, Serialize)]
-#[serde(untagged)]
+///
+/// Without `partitions`, a request applies to the whole topic. `throttle` is a rate such as `50MB`. `undo_id` identifies
+/// an undo file, so that no path comes from a client.
+#[derive(Clone, Serialize, Deserialize)]
+#[serde(tag = "type", rename_all = "snake_case", deny_unknown_fields)]
 pub(crate) enum Request {
-    /// An action that an [`ActionRunner`](super::ActionRunner) can also take.
-    Public(Action),
-    Maintenance(Maintenance),
-    Editor(EditorAction),
-}
-
-impl<'de> Deserialize<'de> for Request {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Request, D::Error> {
-        // An untagged enum would hide which field is wrong.
-        let json = Value::deserialize(deserializer)?;
-        let request = match json["type"].as_str() {
-            Some(kind) if Maintenance::TYPES.contains(&kind) => serde_json::from_value(json).map(Request::Maintenance),
-            _ if EditorAction::is_in(&json) => serde_json::from_value(json).map(Request::Editor),
-            _ => serde_json::from_value(json).map(Request::Public),
-        };
-        request.map_err(D::Error::custom)
-    }
+    /// Elects the preferred leaders of a partition, a topic or the whole cluster.
+    ElectLeaders { topic: Option<String>, partition: Option<i32> },
+    /// Creates a topic. The cluster's defaults apply to omitted fields.
+    CreateTopic {
+        topic: String,
+        partitions: Option<i32>,
+        replication_factor: Option<i16>,
+        #[serde(default)]
+        configs: BTreeMap<String, Scalar>,
+    },
+    /// Increases a topic's number of partitions to a new total.
+    AddPartitions { topic: String, partitions: i32 },
+    /// Deletes a topic and its records.
+    DeleteTopic { topic: String },
+    /// Sets and deletes config overrides. `name` is the topic or the broker ID.
+    AlterConfigs {
+        resource_type: ConfigResource,
+        name: Option<Scalar>,
+        #[serde(default)]
+        set: BTreeMap<String, Scalar>,
+        #[serde(default)]
+        delete: Vec<String>,
+    },
+    /// Resets a group's offsets for a topic, or for all topics that it has committed offsets for.
+    ResetOffsets {
+        group: String,
+        topic: Option<String>,
+        partitions: Option<Vec<i32>>,
+        to: ResetTarget,
+        value: Option<Scalar>,
+    },
+    /// Deletes a group and its offsets.
+    DeleteGroup { group: String },
+    /// Undoes a reset or a group's deletion.
+    RestoreOffsets { group: String, undo_id: String },
+    /// Moves all replicas off a broker.
+    DrainBroker { broker: i32, throttle: Option<Scalar> },
+    /// Undoes a drain.
+    RestoreReplicas { broker: i32, undo_id: String, throttle: Option<Scalar> },
+    /// Cancels the reassignments of a partition, a topic or the whole cluster.
+    CancelReassignments { topic: Option<String>, partition: Option<i32> },
+    /// Removes all replication throttles.
+    ClearThrottles {},
+    /// Creates an ACL.
+    CreateAcl(AclBinding),
+    /// Deletes exactly one ACL.
+    DeleteAcl(AclBinding),
+    /// Sets and deletes the quotas of a user, a client ID or both. `<default>` names the default entity.
+    AlterQuota {
+        user: Option<String>,
+        client_id: Option<String>,
+        #[serde(default)]
+        set: BTreeMap<String, Scalar>,
+        #[serde(default)]
+        delete: Vec<String>,
+    },
+    /// Produces one record to an existing topic.
+    Produce(NewRecord),
+    /// Deletes the records before an offset, those before a time, or all.
+    DeleteRecords {
+        topic: String,
+        partitions: Option<Vec<i32>>,
+        offset: Option<Scalar>,
+        time: Option<String>,
+        #[serde(default)]
+        all: bool,
+    },
+    /// Produces a record again. The parts that are absent stay as they are.
+    ResendRecord {
+        topic: String,
+        partition: i32,
+        offset: i64,
+        /// The topic of the copy. It may be the origin of a dead letter, and defaults to `topic`.
+        to: Option<String>,
+        key: Option<String>,
+        value: Option<String>,
+        headers: Option<Vec<Header>>,
+        /// The positions of the original's headers that stay in addition to `headers`.
+        #[serde(default)]
+        kept_headers: BTreeSet<usize>,
+    },
+    /// Deletes a group's committed offsets for one topic.
+    DeleteOffsets { group: String, topic: String },
+    /// Changes the replication factor of a topic.
+    SetReplicationFactor { topic: String, replication_factor: u16, throttle: Option<Scalar> },
+    /// Reassigns partitions to exactly the `replicas`, or spreads them `onto` brokers.
+    ReassignPartitions {
+        topic: String,
+        partitions: Option<Vec<i32>>,
+        replicas: Option<Vec<i32>>,
+        onto: Option<Vec<i32>>,
+        throttle: Option<Scalar>,
+    },
+    /// Undoes a reassignment within a topic.
+    RestoreAssignment { topic: String, undo_id: String, throttle: Option<Scalar> },
+    /// Balances replicas and leaders across the brokers.
+    Rebalance { throttle: Option<Scalar> },
+    /// Undoes a rebalance.
+    UndoRebalance { undo_id: String, throttle: Option<Scalar> },
+    /// Sets a user's password for one SCRAM mechanism, which creates the user if necessary.
+    SetPassword { user: String, mechanism: String, iterations: Option<i32>, password: Password },
+    /// Deletes a user's credential for one SCRAM mechanism, or for all.
+    DeleteUser { user: String, mechanism: Option<String> },
+    /// Registers a schema under a subject.
+    RegisterSchema(NewSchema),
+    /// Deletes a subject, or one version of it.
+    DeleteSchemas {
+        subject: String,
+        version: Option<u32>,
+        #[serde(default)]
+        permanent: bool,
+    },
+    /// Changes the state of a connector, or deletes it. `connect_cluster` selects one of several Connect clusters.
+    Connector {
+        name: String,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        connect_cluster: Option<String>,
+        operation: ConnectorOperation,
+    },
+    /// Creates a connector.
+    CreateConnector(ConnectorEdit),
+    /// Changes the config of a connector.
+    UpdateConnector(ConnectorEdit),
 }
 
 impl Request {
-    /// Returns the request as a public action, if it is one.
-    pub(crate) const fn public(&self) -> Option<&Action> {
-        if let Request::Public(action) = self { Some(action) } else { None }
+    /// Returns the Connect cluster, if the request names one.
+    pub(crate) fn connect_cluster(&self) -> Option<&str> {
+        match self {
+            Request::Connector { connect_cluster, .. }
+            | Request::CreateConnector(ConnectorEdit { connect_cluster, .. })
+            | Request::UpdateConnector(ConnectorEdit { connect_cluster, .. }) => connect_cluster.as_deref(),
+            _ => None,
+        }
     }
 
-    /// Returns a short imperative description, and the role that the action requires.
-    pub(crate) fn title_and_role(&self) -> (String, Role) {
-        match self {
-            Request::Public(action) => (action.title(), action.required_role()),
-            Request::Maintenance(request) => request.title_and_role(),
-            Request::Editor(request) => {
-                let (title, role) = request.action().title_and_role();
-                (super::render::capitalize(&title), role)
+    /// Returns what the request changes, if brokers do not audit it.
+    pub(crate) fn client_change(&self) -> Option<ClientChange> {
+        Some(match self {
+            Request::ResetOffsets { group, .. } | Request::RestoreOffsets { group, .. } => {
+                ClientChange::Offsets(group.clone())
             }
-        }
-    }
-
-    /// Checks the number and the lengths of the names in the request.
-    pub(crate) fn check_limits(&self) -> Result<(), String> {
-        match self {
-            Request::Public(action) => action.check_limits(),
-            Request::Maintenance(request) => check_names(request.names()),
-            Request::Editor(request) => request.check(),
-        }
-    }
-
-    pub(super) fn parse(self, files: &UndoFiles) -> logbus_actions::Result<Box<dyn AnyAction>> {
-        match self {
-            Request::Public(action) => input::parse(action, &|id, subject| files.find(id, subject)),
-            Request::Maintenance(request) => request.parse(&|id, subject| files.find(id, subject)),
-            Request::Editor(request) => Ok(request.action()),
-        }
-    }
-
-    /// Returns the request that reverts this one after it has run.
-    pub(super) fn undo(self, undo: Undo, files: &UndoFiles) -> Option<Request> {
-        match self {
-            Request::Public(action) => input::undo(action, undo, files).map(Request::Public),
-            Request::Maintenance(request) => request.undo(undo, files),
-            Request::Editor(request) => request.undo(undo).map(Request::Editor),
-        }
-    }
-}
-
-/// Like [`Plan`], for any request.
-pub(crate) type Run = Box<dyn FnOnce(ActionContext) -> BoxFuture<'static, ApiResult<RunResponse>> + Send>;
-
-/// Like [`Outcome`], for any request.
-#[derive(Default, Serialize)]
-pub(crate) struct RunResponse {
-    pub(super) lines: Vec<String>,
-    /// Whether a part of the action failed, or the cluster has not confirmed it. The lines then include the errors.
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
-    pub(super) has_errors: bool,
-    pub(super) undo: Option<Request>,
-}
-
-/// Adapts the plan of an [`ActionRunner`](super::ActionRunner).
-pub(crate) fn run_of(plan: Plan) -> Run {
-    Box::new(|context| {
-        Box::pin(async {
-            let Outcome { lines, undo } = plan(context).await?;
-            Ok(RunResponse { lines, has_errors: false, undo: undo.map(Request::Public) })
+            Request::Produce(record) => ClientChange::Records(record.topic.clone()),
+            Request::ResendRecord { topic, to, .. } => ClientChange::Records(to.as_ref().unwrap_or(topic).clone()),
+            Request::RegisterSchema(NewSchema { subject, .. }) | Request::DeleteSchemas { subject, .. } => {
+                ClientChange::Subject(subject.clone())
+            }
+            Request::Connector { name, .. }
+            | Request::CreateConnector(ConnectorEdit { name, .. })
+            | Request::UpdateConnector(ConnectorEdit { name, .. }) => {
+                ClientChange::Connector(connector_id(self.connect_cluster(), name))
+            }
+            _ => return None,
         })
-    })
+    }
+
+    /// Returns whether the request changes a record that it sends again.
+    pub(super) const fn edits_record(&self) -> bool {
+        match self {
+            Request::ResendRecord { key, value, headers, .. } => key.is_some() || value.is_some() || headers.is_some(),
+            _ => false,
+        }
+    }
 }

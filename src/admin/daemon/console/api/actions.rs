@@ -15,9 +15,11 @@ use serde::{Deserialize, Serialize};
 use self::tokens::{Owner, Pending, Tokens};
 use crate::access::audit::AuditNote;
 use crate::access::{ClientChange, Role};
-use crate::actions::maintenance::Maintenance;
-use crate::actions::request::{Request, RunResponse, run_of};
-use crate::actions::{Action, ActionContext, Column, Table, render};
+use crate::actions::released::action_of;
+use crate::actions::request::Request;
+use crate::actions::runner::{RunResponse, run_of};
+use crate::actions::sentences::capitalize;
+use crate::actions::{ActionContext, Column, Table, input, limits, render};
 use crate::clusters::{Caller, ClusterContext};
 use crate::http::routing::post;
 use crate::{ApiResult, Daemon, Problem};
@@ -89,61 +91,59 @@ async fn preview(
     daemon: &Daemon,
     tokens: &Tokens,
     caller: &ClusterContext,
-    action: &Request,
+    request: &Request,
 ) -> ApiResult<PreviewResponse> {
     if !daemon.config().offers_actions {
         return Err(Problem::not_found("this admin daemon offers no actions"));
     }
-    action.check_limits().map_err(Problem::bad_request)?;
-    let client_change = match action {
-        Request::Editor(action) => Some(action.client_change()),
-        Request::Maintenance(Maintenance::ResendRecord { topic, to, .. }) => {
-            Some(ClientChange::Records(to.as_ref().unwrap_or(topic).clone()))
-        }
-        _ => action.public().and_then(client_change),
-    };
+    limits::check(request).map_err(Problem::bad_request)?;
+    let client_change = request.client_change();
     authorize_service(caller, client_change.as_ref()).await?;
-    let (mut preview, run, brokers) = match (&daemon.config().actions, action.public()) {
+
+    let (mut preview, run, brokers) = match (&daemon.config().actions, action_of(request.clone())) {
         (Some(runner), Some(action)) => {
-            let mut preview = runner.preview(&context(caller), action).await?;
+            let mut preview = runner.preview(&context(caller), &action).await?;
             let run = preview.plan.take().map(run_of);
             (preview, run, Vec::new())
         }
         // The built-in action would bypass the rules of the runner that replaces it.
         (Some(_), None) => return Err(Problem::not_found("this admin daemon does not offer this action")),
-        (None, _) => render::preview(caller, action).await?,
+        (None, _) => render::preview(caller, request).await?,
     };
 
-    let (title, role) = action.title_and_role();
+    let (title, role) = input::title_and_role(request);
     // The built-in runner has checked the grants, and checks them again when it runs.
     let role = match daemon.config().actions {
         None => Role::Viewer,
         Some(_) if preview.deletes_records => Role::Admin,
         Some(_) => role,
     };
+
     let token = match (check_role(caller, role), run) {
         (Ok(()), Some(plan)) => {
             let description = format!("{title}: {}", preview.audit_command.as_ref().unwrap_or(&preview.command));
+            let title = match changed_values(request, preview.table.as_ref()) {
+                Some(values) => format!("{title} ({values})"),
+                None => title.clone(),
+            };
             let pending = Pending {
-                title: action
-                    .public()
-                    .and_then(|action| changed_values(action, preview.table.as_ref()))
-                    .map_or(title.clone(), |values| format!("{title} ({values})")),
+                title,
                 plan,
                 role,
                 confirm_with: preview.confirm_with.clone(),
                 client_change,
                 description: shortened(description),
-                bytes: estimate_bytes(action, preview.table.as_ref()),
+                bytes: estimate_bytes(request, preview.table.as_ref()),
             };
             Some(tokens.issue(owner(caller), pending, Instant::now())?)
         }
         (_, None) => None,
         (Err(denial), _) => {
-            preview.warnings.push(render::capitalize(&denial.into_message()) + ".");
+            preview.warnings.push(capitalize(&denial.into_message()) + ".");
             None
         }
     };
+
     Ok(PreviewResponse {
         title,
         lines: preview.lines,
@@ -187,6 +187,7 @@ async fn run(
             _ => Ok(()),
         }
     })?;
+
     // A task of its own continues if the client disconnects, so that no change stops halfway.
     let task = logbus_tasks::spawn(async move {
         authorize_service(&caller, pending.client_change.as_ref()).await?;
@@ -195,6 +196,7 @@ async fn run(
         caller.managed.recorder.note(format!("{}: run in the console{user}", pending.title));
         Ok(outcome)
     });
+
     match tokio::time::timeout(RUN_TIMEOUT, task).await {
         Ok(Ok(outcome)) => outcome,
         Ok(Err(_)) => {
@@ -211,23 +213,15 @@ async fn run(
 }
 
 /// Returns the names and values in the preview of a config or quota change, in which secrets are masked.
-fn changed_values(action: &Action, table: Option<&Table>) -> Option<String> {
-    let rows = &table.filter(|_| matches!(action, Action::AlterConfigs { .. } | Action::AlterQuota { .. }))?.rows;
+fn changed_values(request: &Request, table: Option<&Table>) -> Option<String> {
+    if !matches!(request, Request::AlterConfigs { .. } | Request::AlterQuota { .. }) {
+        return None;
+    }
+
+    let rows = &table?.rows;
     let values =
         rows.iter().filter_map(|row| row.first_chunk()).map(|[name, old, new]| format!("{name}: {old} -> {new}"));
     Some(shortened(logbus_actions::list(values)))
-}
-
-/// Returns what an action changes, if brokers do not audit it.
-fn client_change(action: &Action) -> Option<ClientChange> {
-    match action {
-        Action::ResetOffsets { group, .. } | Action::RestoreOffsets { group, .. } => {
-            Some(ClientChange::Offsets(group.clone()))
-        }
-        Action::Connector { name, .. } => Some(ClientChange::Connector(name.clone())),
-        Action::Produce(record) => Some(ClientChange::Records(record.topic.clone())),
-        _ => None,
-    }
 }
 
 /// Checks the role for an action of another runner, whose targets are unknown.
@@ -268,10 +262,10 @@ fn owner(caller: &ClusterContext) -> Owner {
 }
 
 /// Estimates the memory of a plan, which holds the action's values and about as much as the preview's table.
-fn estimate_bytes(action: &Request, table: Option<&Table>) -> usize {
+fn estimate_bytes(request: &Request, table: Option<&Table>) -> usize {
     let cells = table.into_iter().flat_map(|table| table.rows.iter().flatten());
-    let action_bytes = serde_json::to_vec(action).map_or(0, |json| json.len());
-    action_bytes + cells.map(|cell| cell.len() + size_of::<String>()).sum::<usize>()
+    let request_bytes = serde_json::to_vec(request).map_or(0, |json| json.len());
+    request_bytes + cells.map(|cell| cell.len() + size_of::<String>()).sum::<usize>()
 }
 
 fn shortened(text: String) -> String {

@@ -8,7 +8,8 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 
 use crate::access::audit::AuditNote;
-use crate::actions::editors::EditorAction;
+use crate::actions::limits;
+use crate::actions::request::Request;
 use crate::clusters::{Caller, ClusterContext};
 use crate::{ApiResult, Problem};
 use logbus_actions::ActionError;
@@ -103,21 +104,21 @@ pub(super) async fn list_plugin_keys(
 }
 
 /// Returns the invalid keys of the action `create_connector` or `update_connector`.
-pub(super) async fn validate(caller: ApiResult<Caller>, body: Result<Json<EditorAction>, JsonRejection>) -> Response {
+pub(super) async fn validate(caller: ApiResult<Caller>, body: Result<Json<Request>, JsonRejection>) -> Response {
     let validated = async { invalid_keys(&caller?.0, &body?.0).await };
     (Extension(AuditNote::Preview), validated.await.map(Json)).into_response()
 }
 
-async fn invalid_keys(state: &ClusterContext, action: &EditorAction) -> ApiResult<Value> {
+async fn invalid_keys(state: &ClusterContext, action: &Request) -> ApiResult<Value> {
     // A plugin may validate a config by sending its secrets to the address in it, so this needs what the change needs.
     // The rule of the route requires the admin role.
     state.cluster.config().guard.check_change("validating a connector's config")?;
     state.authorize_cluster(Operation::Alter).await?;
-    action.check().map_err(Problem::bad_request)?;
+    limits::check(action).map_err(Problem::bad_request)?;
     let client = state.connect_client(action.connect_cluster())?;
     let result = match action {
-        EditorAction::CreateConnector(edit) => edit.creation().validate(&client).await.map(drop),
-        EditorAction::UpdateConnector(edit) => edit.update().validate(&client).await.map(drop),
+        Request::CreateConnector(edit) => edit.creation().validate(&client).await.map(drop),
+        Request::UpdateConnector(edit) => edit.update().validate(&client).await.map(drop),
         _ => return Err(Problem::bad_request("expected the action create_connector or update_connector")),
     };
     match result {

@@ -7,7 +7,7 @@ use axum::http::StatusCode;
 use parking_lot::Mutex;
 
 use crate::access::{ClientChange, Role};
-use crate::actions::request::Run;
+use crate::actions::runner::Run;
 use crate::{ApiResult, Problem};
 use logbus_model::Uuid;
 
@@ -117,7 +117,7 @@ fn evict(entries: &mut VecDeque<Entry>, limits: Limits, new_bytes: usize, is_sel
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::actions::request::RunResponse;
+    use crate::actions::runner::RunResponse;
 
     fn owner(cluster: &str, user: &str) -> Owner {
         Owner { cluster: cluster.to_owned(), user: Some(user.to_owned()), kafka_user: None }
