@@ -15,7 +15,6 @@ use logbus_wire::api::ApiKey;
 
 #[doc(hidden)]
 pub use self::release::releases;
-pub use crate::compat::brokers::*;
 
 /// A cluster and its brokers.
 #[derive(Clone, Debug, Serialize)]

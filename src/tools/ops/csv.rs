@@ -6,8 +6,6 @@ use super::{OpsError, Result};
 
 pub use logbus_text::csv::{Quotes, escape_formula, line};
 
-pub use crate::compat::csv::*;
-
 /// A row of a CSV file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Row {

@@ -12,8 +12,6 @@ use logbus_wire::messages::describe_load::DescribeLoadRequest;
 use logbus_wire::messages::describe_recoveries::{PartitionRecovery, ReplicaRecovery};
 use logbus_wire::messages::elect_leaders::{ElectLeadersRequest, TopicPartitions, brokers_down_message};
 
-pub use crate::compat::elections::*;
-
 /// The type of leader election (Kafka's `ElectionType`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "kebab-case")]

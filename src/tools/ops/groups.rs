@@ -34,5 +34,3 @@ pub use offsets::{PartitionLag, all_partition_offsets, offsets, offsets_of};
 pub(crate) use offsets::{Partitions, committed_by_listed, rows_of};
 #[doc(hidden)]
 pub use unavailable::Unavailable;
-
-pub use crate::compat::groups::*;

@@ -22,8 +22,6 @@ pub use {
     power_cuts::UnprotectedPartitions,
 };
 
-pub use crate::compat::health::*;
-
 /// Thresholds for the checks. A value above its limit fails.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Limits {

@@ -7,8 +7,6 @@ use crate::configs;
 use logbus_client::{At, Capability, ClientError, Cluster, Metadata, Partition};
 use logbus_model::CollectRows as _;
 
-pub use crate::compat::in_sync::*;
-
 /// Replicas that reassignments are adding, by partition. They are expected to be out of sync.
 pub type AddingReplicas = BTreeMap<At, Vec<i32>>;
 

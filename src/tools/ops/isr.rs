@@ -19,8 +19,6 @@ use crate::Result;
 use logbus_client::{Cluster, OffsetAt, Topics};
 use logbus_model::CollectRows as _;
 
-pub use crate::compat::isr::*;
-
 /// Maximum number of partitions per request.
 const PARTITIONS_PER_REQUEST: i32 = 2_000;
 /// Timeout for DescribeQuorum, which gives the time of each broker's last fetch.
@@ -128,7 +126,12 @@ async fn describe_topics(cluster: &Cluster, names: Option<&[String]>) -> Result<
 }
 
 /// Describes a replica without the fields that need further requests.
-fn unmeasured_row(topic: &DescribedTopic, partition: &DescribedPartition, replica: i32, brokers: &Brokers) -> OutOfSync {
+fn unmeasured_row(
+    topic: &DescribedTopic,
+    partition: &DescribedPartition,
+    replica: i32,
+    brokers: &Brokers,
+) -> OutOfSync {
     let silent_ms = if brokers.live.contains(&replica) { None } else { brokers.silent_ms.get(&replica).copied() };
 
     OutOfSync {

@@ -84,5 +84,3 @@ pub async fn current_lag(cluster: &Cluster, groups: &[String]) -> Result<Lags> {
 pub fn lag_ms(since: i64, now: i64) -> i64 {
     (now - since).max(0)
 }
-
-pub use crate::compat::lag::*;

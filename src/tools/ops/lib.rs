@@ -57,5 +57,3 @@ pub mod usage;
 pub mod workflows;
 
 pub use error::{OpsError, Outcome, Refusal, Result};
-
-pub use crate::compat::root::*;

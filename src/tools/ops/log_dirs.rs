@@ -10,8 +10,6 @@ use logbus_model::{CollectRows as _, ErrorCode};
 use logbus_tasks::JoinSet;
 use logbus_wire::messages::describe_log_dirs::{DescribeLogDirsRequest, DescribeLogDirsResponse};
 
-pub use crate::compat::log_dirs::*;
-
 /// One directory of one broker.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct LogDirDescription {

@@ -27,5 +27,3 @@ pub use spec::{Declared, DeclaredConfigs, DeclaredQuota, DeclaredTopic, Declared
 pub use state::{Kinds, Read, read};
 pub use validate::{Rejection, Validation, preview, validate};
 pub use yaml::{MAX_BYTES, describe_yaml_error};
-
-pub use crate::compat::manifest::*;

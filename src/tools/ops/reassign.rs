@@ -22,8 +22,6 @@ pub use plan::{Move, Plan, PlanError};
 
 use logbus_client::At;
 
-pub use crate::compat::reassign::*;
-
 /// Formats a partition as `topic-partition`.
 pub fn name(at: &At) -> String {
     format!("{}-{}", at.0, at.1)

@@ -11,8 +11,6 @@ use logbus_client::{
 use logbus_model::{CollectRows as _, ErrorCode, TimestampMs};
 use logbus_wire::messages::delete_records::{DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsTopic};
 
-pub use crate::compat::records::*;
-
 /// The result for one partition: its new log start offset, or an error.
 pub type Deleted = Result<i64, ErrorCode>;
 

@@ -11,8 +11,6 @@ use logbus_client::{ClientConfig, Cluster, Connection};
 use logbus_tasks::JoinSet;
 use logbus_wire::messages::produce::{PartitionProduceData, ProduceRequest, TopicProduceData};
 
-pub use crate::compat::throttle::*;
-
 /// The user name of an unauthenticated client.
 pub const ANONYMOUS_USER: &str = "ANONYMOUS";
 

@@ -1,5 +1,3 @@
 //! Parses and formats human-readable times and durations.
 
 pub use logbus_text::times::*;
-
-pub use crate::compat::times::*;

@@ -15,8 +15,6 @@ pub use list::{ListedTopic, TopicDetail, list, sizes};
 pub use list::{SizedTopic, list_with_tiers};
 pub use rate::{Written, rates};
 
-pub use crate::compat::topics::*;
-
 /// The sizes of logs, including their remote tier.
 #[doc(hidden)]
 pub mod log_size {

@@ -25,8 +25,6 @@ use logbus_tasks::JoinSet;
 use logbus_wire::messages::describe_transactions::DescribeTransactionsRequest;
 use logbus_wire::messages::list_transactions::ListTransactionsRequest;
 
-pub use crate::compat::transactions::*;
-
 /// A transactional id in a list.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Listed {

@@ -2,5 +2,3 @@
 
 pub mod offset_reset;
 pub mod topic_deletion;
-
-pub use crate::compat::drain;

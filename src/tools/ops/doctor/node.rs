@@ -10,8 +10,6 @@ use logbus_client::{ClientConfig, ClientError, Connection};
 use logbus_model::SuggestedCommand;
 use logbus_wire::messages::describe_cluster::{DescribeClusterRequest, DescribeClusterResponse};
 
-pub use crate::compat::doctor_node::*;
-
 /// The settings that a node uses to connect to brokers or to controllers.
 #[derive(Clone, Debug)]
 pub struct PeerLink {

@@ -12,8 +12,6 @@ use logbus_client::{
 };
 use logbus_model::{ErrorCode, TimestampMs};
 
-pub use crate::compat::groups_reset::*;
-
 /// The target of an offset reset.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ResetTo {

@@ -20,8 +20,6 @@ use logbus_wire::messages::describe_share_group_offsets::{
 };
 use logbus_wire::messages::share_group_describe::{self, ShareGroupDescribeRequest};
 
-pub use crate::compat::groups_share::*;
-
 /// A share group's start offset in one partition.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct StartOffset {

@@ -26,8 +26,9 @@ const FETCH_BYTES: i32 = 4 << 20;
 pub(super) async fn fill(cluster: &Cluster, quorum: &Quorum, topics: &BTreeMap<String, Uuid>, rows: &mut [OutOfSync]) {
     let Some(connection) = connect_to_leader(cluster, quorum).await else { return };
 
-    let replica_of =
-        |row: &OutOfSync| Some(Replica { topic: *topics.get(&row.topic)?, partition: row.partition, broker: row.replica });
+    let replica_of = |row: &OutOfSync| {
+        Some(Replica { topic: *topics.get(&row.topic)?, partition: row.partition, broker: row.replica })
+    };
     let mut search = Search::for_replicas(rows.iter().filter_map(replica_of));
 
     let mut end = quorum.high_watermark;

@@ -8,8 +8,6 @@ use crate::{OpsError, Refusal, Result};
 use logbus_client::{At, Cluster, ErrorKind, Topics};
 use logbus_model::{CollectRows as _, ErrorCode, plural};
 
-pub use crate::compat::reassign_apply::*;
-
 /// Fails if a reassignment is in progress, because a new plan would start from an outdated layout.
 ///
 /// # Errors

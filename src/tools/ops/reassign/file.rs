@@ -12,8 +12,6 @@ pub use super::requests::LogDirs;
 use logbus_client::At;
 use logbus_model::CollectRows;
 
-pub use crate::compat::reassign_file::*;
-
 /// The log directory name that lets the broker choose.
 pub const ANY_LOG_DIR: &str = "any";
 

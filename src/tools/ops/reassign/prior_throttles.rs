@@ -11,8 +11,6 @@ use crate::configs::{self, Change, Resource, Source};
 use logbus_client::{Cluster, Topics};
 use logbus_model::CollectRows as _;
 
-pub use crate::compat::reassign_prior_throttles::*;
-
 /// Configs by name. Unset configs are absent.
 type Settings = BTreeMap<String, String>;
 

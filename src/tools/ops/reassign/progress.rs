@@ -10,8 +10,6 @@ use crate::Result;
 use logbus_client::{At, Cluster, Topics};
 use logbus_model::CollectRows as _;
 
-pub use crate::compat::reassign_progress::*;
-
 /// The progress of one partition.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PartitionProgress {

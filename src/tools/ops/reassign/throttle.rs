@@ -14,8 +14,6 @@ use logbus_wire::messages::incremental_alter_configs::{
 
 pub use crate::configs::throttle_rates::{FOLLOWER_RATE, LEADER_RATE, LOG_DIRS_RATE};
 
-pub use crate::compat::reassign_throttle::*;
-
 /// Topic config: the replicas that are throttled as leaders.
 pub const LEADER_REPLICAS: &str = "leader.replication.throttled.replicas";
 /// Topic config: the replicas that are throttled as followers.

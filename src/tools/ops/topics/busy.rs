@@ -9,8 +9,6 @@ use crate::transactions::describe_producers;
 use logbus_client::{At, Cluster, FoundOffset, Isolation, Metadata, OffsetAt, Topics};
 use logbus_model::{CollectRows as _, ErrorCode, TimestampMs, Uuid};
 
-pub use crate::compat::topics_busy::*;
-
 /// A producer that wrote within this time counts as active.
 const RECENT_MS: i64 = 10_000;
 /// Time to wait for auto-creation. A producer usually refreshes its metadata 100 ms after it learns of the deletion,

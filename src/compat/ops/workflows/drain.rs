@@ -1,9 +1,9 @@
 //! Plans the drain of a broker. [`apply::start`] and [`apply::finish`] run the plan, like any other reassignment.
 
-use crate::OpsError;
-use crate::reassign::plan::{self, Plan, PlanError};
-use crate::reassign::{apply, gather};
+use crate::ops::reassign::{apply, gather};
 use logbus_client::Cluster;
+use logbus_ops::OpsError;
+use logbus_ops::reassign::plan::{self, Plan, PlanError};
 
 /// The reason that a drain cannot be planned.
 #[derive(Debug, thiserror::Error)]

@@ -4,14 +4,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use crate::reassign::apply::{nothing_moves, out_of_sync, settle, topic_ids};
-use crate::reassign::prior_throttles::PriorThrottles;
-use crate::reassign::progress::{self, Progress};
-use crate::reassign::throttle::{self, FOLLOWER_RATE, LEADER_RATE};
-use crate::reassign::{Move, Plan, PlanError, file, gather, name, requests};
-use crate::{OpsError, Result};
 use logbus_client::{At, Cluster, Topics};
 use logbus_model::{CollectRows as _, SuggestedCommand, plural};
+use logbus_ops::reassign::apply::{nothing_moves, out_of_sync, settle, topic_ids};
+use logbus_ops::reassign::prior_throttles::PriorThrottles;
+use logbus_ops::reassign::progress::{self, Progress};
+use logbus_ops::reassign::throttle::{self, FOLLOWER_RATE, LEADER_RATE};
+use logbus_ops::reassign::{Move, Plan, PlanError, file, gather, name, requests};
+use logbus_ops::{OpsError, Result};
 
 /// Interval between progress polls.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
