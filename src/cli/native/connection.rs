@@ -11,7 +11,7 @@ use parking_lot::Mutex;
 use super::error::CliError;
 use super::route::RouteOptions;
 use super::{client_file, confirm, display, nearest, note, progress};
-use logbus_actions::undo::Journal;
+use logbus_actions::journal::Journal;
 use logbus_actions::{Action, Context, Report};
 use logbus_cli_common::run_future::run_future;
 use logbus_client::LocalBoxFuture;

@@ -5,7 +5,7 @@ mod mistakes;
 use std::collections::BTreeSet;
 
 use crate::command::Optional as _;
-use crate::undo::Step;
+use crate::journal::Step;
 use crate::{Action, ActionError, Context, Item, Purpose, Report, Result, Risk, Undo, list};
 use logbus_client::Cluster;
 use logbus_model::{CollectRows as _, SuggestedCommand};

@@ -3,8 +3,8 @@
 use std::future::Future;
 use std::sync::Arc;
 
+use crate::journal::Journal;
 use crate::partitions::ReassignmentWatcher;
-use crate::undo::Journal;
 use crate::{Report, Resources, Result};
 use logbus_client::Cluster;
 use logbus_connect::ConnectClient;

@@ -1,7 +1,7 @@
 //! Unregisters brokers.
 
+use crate::journal::Step;
 use crate::partitions::reassign::named;
-use crate::undo::Step;
 use crate::{Action, ActionError, Context, Purpose, Report, Result};
 use logbus_client::Topics;
 use logbus_model::{SuggestedCommand, plural};

@@ -9,7 +9,7 @@ use self::impact::{SECRET, min_isr_warning, old_and_new, removal_warning, value_
 pub(crate) use self::together::AlterConfigsTogether;
 use crate::command::set_and_unset;
 use crate::error::or_hint;
-use crate::undo::Step;
+use crate::journal::Step;
 use crate::{Action, Context, Purpose, Report, Resources, Result, Risk, Role, Undo, list};
 use logbus_client::Cluster;
 use logbus_grants as grants;

@@ -13,7 +13,8 @@ pub use delete_offsets::DeleteOffsets;
 pub use reset::{Reset, ResetOffsets};
 pub use restore::{OffsetsSource, RestoreOffsets};
 
-use crate::{ActionError, Context, Result, undo};
+use crate::journal::later_changes::has_committed;
+use crate::{ActionError, Context, Result};
 use logbus_client::{At, Cluster};
 use logbus_model::{ErrorCode, SuggestedCommand};
 use logbus_ops::groups::saved;
@@ -44,7 +45,9 @@ fn members_hint(group: &str) -> String {
 async fn committing(context: &Context, group: &str, offsets: &[(At, Option<i64>)]) -> Committing {
     let partitions = Vec::from_iter(offsets.iter().map(|(at, _)| at.clone()));
     match Box::pin(usage::committing(&context.cluster, group, &partitions)).await {
-        Committing::Possibly | Committing::Unknown if undo::has_committed(context, group, offsets).await => {
+        Committing::Possibly | Committing::Unknown
+            if has_committed(&context.cluster, context.journal.as_ref(), group, offsets).await =>
+        {
             Committing::No
         }
         committing => committing,

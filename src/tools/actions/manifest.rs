@@ -6,8 +6,8 @@ use std::sync::Arc;
 use crate::acls::{AclChange, ChangeAcls};
 use crate::command::Optional as _;
 use crate::credentials::AlterCredential;
+use crate::journal::Step;
 use crate::topics::{AddPartitions, DeleteTopics};
-use crate::undo::Step;
 use crate::{Action, ActionError, BoxedAction, Context, Purpose, Report, Resources, Result, Risk, risks_of};
 use logbus_client::{Cluster, Topics};
 use logbus_model::{SuggestedCommand, plural};
@@ -179,7 +179,7 @@ impl Action for ApplyManifest {
         };
         let Some(last) = plan.changes.iter().rfind(is_created) else { return Ok(true) };
         let metadata = context.cluster.metadata(Topics::Named(std::slice::from_ref(&last.name))).await?;
-        crate::topics::find(&metadata, &last.name).map(|_| true)
+        crate::metadata::find_topic(&metadata, &last.name).map(|_| true)
     }
 }
 

@@ -21,8 +21,8 @@ pub use throttle::ChangeThrottles;
 pub use throttle_plan::ThrottlePlan;
 pub use watcher::ReassignmentWatcher;
 
-use crate::{Resources, Result, list, topics};
-use logbus_client::{At, Cluster, Partition, Topics};
+use crate::{Result, list, topics};
+use logbus_client::{At, Cluster};
 
 /// The allowed deviation of a broker's disk usage and traffic from the mean.
 pub const BALANCE_TOLERANCE_PERCENT: u8 = 10;
@@ -64,14 +64,4 @@ impl Partitions {
             .flatten()
             .map(|(topic, index)| index.map_or_else(|| topic.clone(), |index| format!("{topic}:{index}")))
     }
-}
-
-/// Returns the current metadata of each partition.
-pub(crate) async fn describe(cluster: &Cluster, partitions: Vec<At>) -> Result<Vec<Option<Partition>>> {
-    let metadata =
-        cluster.metadata(Topics::Named(&Resources::topics(partitions.iter().map(|at| &at.0)).topics)).await?;
-    let find = |(topic, index): &At| {
-        Ok(topics::find(&metadata, topic)?.partitions.iter().find(|p| p.index == *index).cloned())
-    };
-    partitions.iter().map(find).collect()
 }

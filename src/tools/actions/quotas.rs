@@ -2,7 +2,7 @@
 
 use crate::command::set_and_unset;
 use crate::error::or_hint;
-use crate::undo::Step;
+use crate::journal::Step;
 use crate::{Action, Context, Purpose, Report, Result, Undo, list};
 use logbus_client::Cluster;
 use logbus_model::SuggestedCommand;

@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use crate::undo::{self, Step};
+use crate::journal::{self, Step};
 use crate::{ActionError, Result};
 use logbus_connect::Transition;
 use logbus_model::SuggestedCommand;
@@ -126,8 +126,8 @@ impl Report {
     /// the command applies the undo file.
     pub fn undo_command(&self) -> Option<SuggestedCommand> {
         match self.journal_id {
-            Some(id) if self.undo_may_delete_records => Some(undo::preview_command(id)),
-            Some(id) => Some(undo::command(id)),
+            Some(id) if self.undo_may_delete_records => Some(journal::preview_command(id)),
+            Some(id) => Some(journal::undo_command(id)),
             None => self.undo.as_ref()?.command(),
         }
     }

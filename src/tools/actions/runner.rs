@@ -8,7 +8,7 @@ use tokio::time::{Instant, sleep, timeout, timeout_at};
 use crate::erased::{AnyOutcome, AnyValue, BoxedAction, ErasedAction, restore_output};
 use crate::report::without_repeats;
 use crate::resources::TopicIds;
-use crate::{Action, ActionError, Context, Purpose, Report, Result, Risk, Role, undo};
+use crate::{Action, ActionError, Context, Purpose, Report, Result, Risk, Role, record};
 use logbus_client::{BoxFuture, ErrorKind, check_grant};
 use logbus_grants::{Grant, Grants, Privilege, Resource};
 
@@ -68,9 +68,10 @@ pub fn preview_or_run<A: Action>(
 
 /// Returns the warnings of an action's preview, for a caller that makes the same change in another way.
 pub async fn risks_of(context: &Context, action: BoxedAction) -> Vec<String> {
-    assess(context, &*action.0)
-        .await
-        .map_or_else(|error| Vec::from_iter(unknown_risks(&error)), |(_, report)| report.warnings)
+    match assess(context, &*action.0).await {
+        Ok((_, report)) => report.warnings,
+        Err(error) => Vec::from_iter(unknown_risks(&error)),
+    }
 }
 
 impl BoxedAction {
@@ -80,9 +81,13 @@ impl BoxedAction {
 
     /// Like [`preview_or_run`].
     pub fn preview_or_run(self, context: &Context, dry_run: bool) -> BoxFuture<'_, Result<AnyOutcome>> {
-        match dry_run {
-            true => Box::pin(async move { Ok(plan_and_describe(context, self.0, false).await?.0) }),
-            false => Box::pin(async move { self.prepare(context).await?.run(context).await }),
+        if dry_run {
+            Box::pin(async move {
+                let (outcome, _) = plan_and_describe(context, self.0, false).await?;
+                Ok(outcome)
+            })
+        } else {
+            Box::pin(async move { self.prepare(context).await?.run(context).await })
         }
     }
 
@@ -101,9 +106,11 @@ async fn plan_and_describe(
     check_grants(context, Privilege::See, &action.targets(None))?;
     let plan = action.plan(context, Purpose::Preview).await?;
     check_grants(context, Privilege::See, &action.targets(Some(&plan)))?;
+
     let resources = action.resources(&plan);
     let topic_ids = TopicIds::read(&context.cluster, &resources.topics).await?;
     let (mut report, output) = action.preview(context, &plan).await?;
+
     // Only a preview counts the records that a config change deletes, and so only it can require more for them.
     let privilege = if is_run_later && report.risk == Risk::DeletesRecords {
         Privilege::Change(Role::Admin)
@@ -112,8 +119,9 @@ async fn plan_and_describe(
     };
     report.denied = match authorize(context, privilege, &action.targets(Some(&plan))) {
         Ok(()) => resources.authorize(&context.cluster).await.err(),
-        denied => denied.err(),
+        Err(denial) => Some(denial),
     };
+
     let change = PreviewedChange { action, plan, warnings: report.warnings.clone(), topic_ids, privilege };
     Ok(((report, output), change))
 }
@@ -160,23 +168,32 @@ async fn recheck(
         None => action.difference(plan, &action.plan(context, purpose).await?),
         recreated => recreated,
     };
-    let Some(change) = difference else { return Ok(()) };
-    Err(ActionError::blocked(format!("{change} after the preview, so the action was not run"), "preview it again"))
+
+    if let Some(change) = difference {
+        let message = format!("{change} after the preview, so the action was not run");
+        return Err(ActionError::blocked(message, "preview it again"));
+    }
+    Ok(())
 }
 
 async fn prepare(context: &Context, action: Box<dyn ErasedAction>) -> Result<Pending> {
     (context.audit)(action.title());
     authorize(context, action.privilege(), &action.targets(None))?;
+
     let mut plan = action.plan(context, Purpose::Run).await?;
     let mut purpose = Purpose::Run;
     let mut report = Report::default();
     if action.needs_assessment() {
         check_grants(context, action.privilege(), &action.targets(Some(&plan)))?;
         match assess(context, &*action).await {
-            Ok(assessed) => ((plan, report), purpose) = (assessed, Purpose::Assess),
+            Ok(assessed) => {
+                (plan, report) = assessed;
+                purpose = Purpose::Assess;
+            }
             Err(error) => report.warnings.extend(unknown_risks(&error)),
         }
     }
+
     check_grants(context, action.privilege(), &action.targets(Some(&plan)))?;
     Ok(Pending { report, action, plan, purpose })
 }
@@ -192,7 +209,10 @@ async fn assess(context: &Context, action: &dyn ErasedAction) -> Result<(AnyValu
 
 /// A change that the cluster's state does not allow fails with its own error.
 fn unknown_risks(error: &ActionError) -> Option<String> {
-    (!error.is_conflict()).then(|| format!("the risks of this change could not be checked: {}", error.message))
+    if error.is_conflict() {
+        return None;
+    }
+    Some(format!("the risks of this change could not be checked: {}", error.message))
 }
 
 impl Pending {
@@ -216,7 +236,9 @@ impl Pending {
         let resources = self.action.resources(&self.plan);
         resources.authorize(&context.cluster).await?;
         let ids = TopicIds::read(&context.cluster, &resources.topics).await?;
+
         confirm(&self.report)?;
+
         recheck(context, &*self.action, &self.plan, &ids, self.purpose).await?;
         Ok(self.run_without_warnings(context).await?)
     }
@@ -232,7 +254,11 @@ impl Pending {
 pub(crate) fn check_grants(context: &Context, privilege: Privilege, targets: &[Resource<'_>]) -> Result<()> {
     let of_role = Grants::from_iter([Grant::of(context.role)]);
     let grants = context.cluster.config().guard.grants().unwrap_or(&of_role);
-    Ok(targets.iter().try_for_each(|target| check_grant(grants, (privilege, *target), "you cannot run this action"))?)
+
+    for target in targets {
+        check_grant(grants, (privilege, *target), "you cannot run this action")?;
+    }
+    Ok(())
 }
 
 fn authorize(context: &Context, privilege: Privilege, targets: &[Resource<'_>]) -> Result<()> {
@@ -251,13 +277,16 @@ async fn execute(
         (context.audit)(format!("{}: {details}", action.title()));
     }
     action.resources(plan).authorize(&context.cluster).await?;
+
     let (mut report, output) = action.run(context, plan).await?;
     if report.has_changes && report.failure().is_none() {
-        report.problems.extend(verify(VERIFY_TIMEOUT, &|| action.verify(context, plan, &output)).await.err());
+        let verified = verify(VERIFY_TIMEOUT, &|| action.verify(context, plan, &output)).await;
+        report.problems.extend(verified.err());
     }
+
     if report.failure().is_none() {
         report.warnings = without_repeats(warnings.into_iter().chain(std::mem::take(&mut report.warnings)));
-        Box::pin(undo::record(context, action.journal_title(plan), &mut report)).await;
+        Box::pin(record(context, action.journal_title(plan), &mut report)).await;
     }
     Ok((report, output))
 }
@@ -267,6 +296,7 @@ async fn verify<'a>(timeout: Duration, is_applied: &(dyn Fn() -> BoxFuture<'a, R
     let deadline = Instant::now() + timeout;
     let mut pause = Duration::from_millis(2);
     let mut reason = "no broker responded".to_owned();
+
     while Instant::now() < deadline {
         match timeout_at(deadline, is_applied()).await {
             Ok(Ok(true)) => return Ok(()),
@@ -279,6 +309,7 @@ async fn verify<'a>(timeout: Duration, is_applied: &(dyn Fn() -> BoxFuture<'a, R
         sleep(pause).await;
         pause = MAX_POLL_INTERVAL.min(pause * 2);
     }
+
     let seconds = timeout.as_secs();
     let message = format!("the cluster accepted the change, but has not confirmed it after {seconds}s: {reason}");
     Err(ActionError::failed(message).with_hint(

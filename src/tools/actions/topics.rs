@@ -11,19 +11,18 @@ pub use create::CreateTopics;
 pub use delete::DeleteTopics;
 pub use trim::TrimTopic;
 
+use crate::metadata::{LIST_HINT, find_topic};
 use crate::{ActionError, Result};
-use logbus_client::{ClientError, Cluster, Metadata, Topic, Topics};
+use logbus_client::{Cluster, Topic, Topics};
 use logbus_config::Scope;
 use logbus_config::table;
 use logbus_model::{ErrorCode, SuggestedCommand};
 use logbus_ops::Refusal;
 use logbus_ops::configs::{self, Resource};
 
-const LIST_HINT: &str = "`logbus topics list` shows the existing topics";
-
 /// Returns the current metadata of a topic, and never creates it.
 pub(crate) async fn fetch(cluster: &Cluster, name: &str) -> Result<Topic> {
-    find(&cluster.metadata(Topics::Named(&[name.to_owned()])).await?, name).cloned()
+    find_topic(&cluster.metadata(Topics::Named(&[name.to_owned()])).await?, name).cloned()
 }
 
 /// Returns the effective value of a topic's config.
@@ -33,17 +32,6 @@ pub(crate) async fn config(cluster: &Cluster, topic: &str, name: &str) -> Result
     let entries = entries.map_err(|refusal| refusal.about(format!("cannot describe the configs of topic {topic}")))?;
     let value = entries.into_iter().find(|entry| entry.name == name).and_then(|entry| entry.value);
     value.ok_or_else(|| ActionError::failed(format!("the cluster does not report {name} for topic {topic}")))
-}
-
-pub(crate) fn find<'a>(metadata: &'a Metadata, name: &str) -> Result<&'a Topic> {
-    let unknown = ErrorCode::UnknownTopicOrPartition;
-    match metadata.topics.get(name).filter(|topic| topic.error != unknown) {
-        Some(topic) if topic.error.is_ok() => Ok(topic),
-        Some(topic) => Err(ClientError::refused(format!("cannot describe topic {name}"), topic.error, None).into()),
-        None => {
-            Err(ActionError::failed(format!("topic {name} does not exist")).with_code(unknown).with_hint(LIST_HINT))
-        }
-    }
 }
 
 /// Converts a broker's error, and adds a hint.

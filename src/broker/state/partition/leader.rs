@@ -4,7 +4,7 @@
 use super::isr::{Altered, IsrProposal};
 use super::{Assignment, IsrRules};
 use crate::metadata::{MetadataImage, Replicas};
-use logbus_model::{BrokerId, ErrorCode, LeaderEpoch, Offset, PartitionId, TimestampMs, Uuid};
+use logbus_model::{BrokerId, ErrorCode, Offset, PartitionId, TimestampMs, Uuid};
 
 /// How long a follower fetches one offset before it counts as stalled. A follower that only waits for its turn in a full
 /// response gets its records sooner.

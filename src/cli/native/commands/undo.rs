@@ -9,8 +9,9 @@ use crate::connection::{ConnectionArgs, block_on};
 use crate::error::{CliError, Exit};
 use crate::output::{Output, print_out};
 use crate::table::Table;
+use logbus_actions::journal::{ClusterIdentity, Entry, Journal, Step, preview_command};
 use logbus_actions::partitions::Goal;
-use logbus_actions::undo::{self, ClusterIdentity, Entry, Journal, LaterChanges, Reversal, Step};
+use logbus_actions::undo::{self, LaterChanges, Reversal};
 use logbus_actions::{AnyAction, Context, Dialog, Report, Risk};
 use logbus_model::TimestampMs;
 use logbus_reassignment::AtEnd;
@@ -242,7 +243,7 @@ impl Args {
         if self.selects_last() {
             let message =
                 format!("change {id} was not undone, because `last` cannot select an undo that deletes records");
-            let hint = format!("if you mean this change, use its number: `{}`", undo::preview_command(id));
+            let hint = format!("if you mean this change, use its number: `{}`", preview_command(id));
             return Err(CliError::failed(message).with_hint(hint));
         }
         Ok(())

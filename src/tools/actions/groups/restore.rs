@@ -3,7 +3,9 @@
 use std::path::PathBuf;
 
 use super::{OffsetChanges, Selection, check_group_name, hidden_offsets, offsets_hint, with_topics};
-use crate::{Action, ActionError, Context, Purpose, Report, Resources, Result, Role, Undo, undo};
+use crate::journal::later_changes::overwritten_by;
+use crate::journal::undo_command;
+use crate::{Action, ActionError, Context, Purpose, Report, Resources, Result, Role, Undo};
 use logbus_client::{Cluster, read_text};
 use logbus_grants::Resource;
 use logbus_model::{ErrorCode, SuggestedCommand, plural};
@@ -72,7 +74,7 @@ impl Action for RestoreOffsets {
     fn commands(&self, _: Option<&Self::Plan>) -> Vec<SuggestedCommand> {
         let command = match &self.source {
             OffsetsSource::File(file) => SuggestedCommand::new("groups undo-reset").arg(file.display()),
-            OffsetsSource::Journal(id, _) => return vec![undo::command(*id)],
+            OffsetsSource::Journal(id, _) => return vec![undo_command(*id)],
             OffsetsSource::LastUndoFile(group) => SuggestedCommand::new("groups undo-reset").arg(group),
             OffsetsSource::Clone(from, to, topics) => {
                 with_topics(SuggestedCommand::new("groups clone").arg(from).arg(to), topics)
@@ -114,7 +116,7 @@ impl Action for RestoreOffsets {
         let mut changes = OffsetChanges::read(cluster, &saved.group, saved::diff(cluster, &saved).await?).await;
         changes.warnings.extend(recreated.iter().map(|text| format!("{text}, so the group may skip records")));
         if let Some(file) = file.as_deref().filter(|_| !is_foreign && !is_undone) {
-            changes.warnings.extend(undo::overwritten_by(context, file).await?);
+            changes.warnings.extend(overwritten_by(cluster, context.journal.as_ref(), file).await?);
         }
         if let OffsetsSource::Clone(from, _, topics) = &self.source
             && topics.is_empty()

@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use super::{Partitions, describe};
+use super::Partitions;
 use crate::command::Optional as _;
-use crate::{Action, ActionError, Context, Item, Purpose, Report, Resources, Result, Risk, Role, list};
+use crate::{Action, ActionError, Context, Item, Purpose, Report, Resources, Result, Risk, Role, list, metadata};
 use logbus_client::{At, Partition};
 use logbus_grants::Resource;
 use logbus_model::{ErrorCode, SortRows as _, SuggestedCommand, plural};
@@ -84,7 +84,7 @@ impl Action for ElectLeaders {
 
     async fn verify(&self, context: &Context, _: &Self::Plan, results: &Vec<ElectionRow>) -> Result<bool> {
         let is_led = |p: &Partition| p.replicas.first() == Some(&p.leader) || self.is_unclean() && p.leader >= 0;
-        Ok(describe(&context.cluster, elected(results)).await?.iter().flatten().all(is_led))
+        Ok(metadata::partitions(&context.cluster, elected(results)).await?.iter().flatten().all(is_led))
     }
 }
 

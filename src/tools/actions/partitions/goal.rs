@@ -108,7 +108,7 @@ impl Goal {
             }
             Goal::Resume => SuggestedCommand::new("partitions reassign resume"),
             Goal::File(file) => SuggestedCommand::new("partitions reassign apply").arg(file.display()),
-            Goal::Undo(id, _) => crate::undo::command(*id),
+            Goal::Undo(id, _) => crate::journal::undo_command(*id),
             Goal::Partitions(partitions, to) => to.command(partitions),
             Goal::ReplicationFactor(topic, n) => SuggestedCommand::new("topics alter").arg(topic).option("-r", n),
             Goal::Rebalance { replicas, leaders, tolerance } => SuggestedCommand::new("brokers rebalance")

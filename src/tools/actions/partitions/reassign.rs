@@ -15,7 +15,8 @@ use self::start::Start;
 use super::throttle::{down_broker_lines, rate_argument};
 use super::{Constraints, Goal, Placement};
 use crate::command::Optional as _;
-use crate::undo::{Step, overwritten_by};
+use crate::journal::Step;
+use crate::journal::later_changes::overwritten_by;
 use crate::{Action, ActionError, Context, Purpose, Report, Resources, Result, Risk, Role, Undo, list};
 use logbus_client::{At, Cluster};
 use logbus_model::SuggestedCommand;
@@ -133,7 +134,7 @@ impl Action for Reassign {
             report.risk = Risk::Destructive;
         }
         if let Goal::File(file) = &self.goal {
-            report.warnings.extend(overwritten_by(context, file).await?);
+            report.warnings.extend(overwritten_by(&context.cluster, context.journal.as_ref(), file).await?);
         }
         if report.has_changes {
             report.lines.extend(output.pace());
@@ -235,7 +236,7 @@ impl Action for Reassign {
             return Ok(true);
         }
         // While a partition moves, it has both its old and its new replicas.
-        let now = super::describe(&context.cluster, planned.plan.changes().map(Move::at).collect()).await?;
+        let now = crate::metadata::partitions(&context.cluster, planned.plan.changes().map(Move::at).collect()).await?;
         let has_started = |(m, now): (&Move, Option<logbus_client::Partition>)| {
             now.is_none_or(|p| m.to.iter().all(|id| p.replicas.contains(id)))
         };

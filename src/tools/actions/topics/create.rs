@@ -2,7 +2,8 @@
 
 use crate::command::Optional as _;
 use crate::configs::impact::min_isr_warning;
-use crate::undo::Step;
+use crate::journal::Step;
+use crate::metadata::find_topic;
 use crate::{Action, Context, Purpose, Report, Result, Role, list};
 use logbus_client::{Cluster, Topics};
 use logbus_grants::Resource;
@@ -76,7 +77,7 @@ impl Action for CreateTopics {
     async fn verify(&self, context: &Context, (): &(), outcomes: &Self::Output) -> Result<bool> {
         let names: Vec<String> = outcomes.iter().filter(|o| o.result.is_ok()).map(|o| o.name.clone()).collect();
         let metadata = context.cluster.metadata(Topics::Named(&names)).await?;
-        names.iter().try_for_each(|name| super::find(&metadata, name).map(drop)).map(|()| true)
+        names.iter().try_for_each(|name| find_topic(&metadata, name).map(drop)).map(|()| true)
     }
 }
 

@@ -5,9 +5,10 @@ use std::time::Duration;
 
 use tokio::time::timeout;
 
-use super::{find, readers, refused};
+use super::{readers, refused};
 use crate::command::Optional as _;
-use crate::undo::{Step, TopicState};
+use crate::journal::{Step, TopicState};
+use crate::metadata::find_topic;
 use crate::{Action, ActionError, Context, Purpose, Report, Resources, Result, Risk, list};
 use logbus_client::{At, Metadata, Topic, Topics};
 use logbus_grants::Resource;
@@ -87,10 +88,10 @@ impl Action for DeleteTopics {
         let mut report =
             Report { risk: Risk::DeletesRecords, confirm_with: Some(self.names.join(" ")), ..plan.report() };
         for name in &self.names {
-            self.add(&mut report, name, find(&plan.metadata, name).map(|topic| would_delete(topic, &plan.logs)));
+            self.add(&mut report, name, find_topic(&plan.metadata, name).map(|topic| would_delete(topic, &plan.logs)));
         }
         if report.has_changes {
-            let existing = self.names.iter().filter_map(|name| find(&plan.metadata, name).ok());
+            let existing = self.names.iter().filter_map(|name| find_topic(&plan.metadata, name).ok());
             if existing.clone().any(|topic| records(topic, &plan.logs) != Some(0)) {
                 report.warnings.push("the records are deleted permanently".to_owned());
             }
@@ -138,7 +139,7 @@ impl Action for DeleteTopics {
 
     async fn verify(&self, context: &Context, plan: &Plan, deleted: &Vec<String>) -> Result<bool> {
         let now = context.cluster.metadata(Topics::Named(&self.names)).await?;
-        let id = |metadata, name| find(metadata, name).ok().map(|topic| topic.id);
+        let id = |metadata, name| find_topic(metadata, name).ok().map(|topic| topic.id);
         Ok(deleted.iter().all(|name| id(&now, name).is_none() || id(&now, name) != id(&plan.metadata, name)))
     }
 }

@@ -4,8 +4,7 @@ use crate::reading::{Outcome, Reading, abbreviated_list, partition_list};
 use crate::{CheckId, Kind, Severity};
 use logbus_model::{CollectRows as _, SortRows as _, SuggestedCommand, plural};
 use logbus_ops::health::{
-    Facts, Level, Limits, UnavailableCoordinator, Unit, UnprotectedPartitions, certificates,
-    voters_not_following,
+    Facts, Level, Limits, UnavailableCoordinator, Unit, UnprotectedPartitions, certificates, voters_not_following,
 };
 
 pub(super) fn reassignments(facts: &Facts) -> Outcome {

@@ -155,12 +155,12 @@ fn a_standby_that_falls_behind_the_cleaner_says_so_until_the_last_copy() {
 #[test]
 fn two_clusters_with_the_same_id_are_told_apart_by_their_topics() {
     let mut brokers = [(); 2].map(|()| Broker::with(&super::BROKER_CONFIG));
-    brokers.iter_mut().for_each(Broker::kill);
+    brokers.iter_mut().for_each(|broker| broker.kill());
     std::fs::remove_dir_all(brokers[1].data()).unwrap();
     assert!(
         std::process::Command::new("cp")
             .arg("-a")
-            .args(brokers.each_ref().map(Broker::data))
+            .args(brokers.each_ref().map(|broker| broker.data()))
             .status()
             .unwrap()
             .success()

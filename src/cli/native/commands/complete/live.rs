@@ -9,7 +9,7 @@ use clap::Parser;
 use super::Candidate;
 use super::line::{CompletionContext, NameKind};
 use crate::connection::{ConnectionArgs, block_on};
-use logbus_actions::undo::{ClusterIdentity, Journal};
+use logbus_actions::journal::{ClusterIdentity, Journal};
 use logbus_cli_common::terminal::cell;
 use logbus_client::{Cluster, Topics};
 use logbus_log::files::{FileClass, replace_file};

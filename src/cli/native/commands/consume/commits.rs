@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use crate::error::CliError;
 use crate::note;
-use logbus_actions::{Context, Report, Undo, undo};
+use logbus_actions::{Context, Report, Undo, record};
 use logbus_client::{At, Cluster, read_text};
 use logbus_ops::OpsError;
 use logbus_ops::groups::saved::{self, SavedOffsets};
@@ -52,7 +52,7 @@ impl Before {
         }
 
         let mut report = Report { has_changes: true, undo: Some(Undo::Offsets(self.file)), ..Report::default() };
-        undo::record(context, format!("commit the offsets of group {} in a search", self.group), &mut report).await;
+        record(context, format!("commit the offsets of group {} in a search", self.group), &mut report).await;
 
         note::warn(&report.warnings);
         if let Some(command) = report.undo_command() {

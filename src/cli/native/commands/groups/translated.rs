@@ -5,7 +5,8 @@ use crate::connection::block_on;
 use crate::display;
 use crate::error::{CliError, Exit};
 use crate::table::Table;
-use logbus_actions::undo::{self, Journal};
+use logbus_actions::journal::Journal;
+use logbus_actions::record_undo_files;
 use logbus_actions::{Context, Report, Undo};
 use logbus_cli_common::terminal::line_for_err;
 use logbus_client::Cluster;
@@ -43,7 +44,7 @@ pub fn report_problems(destination: &Cluster, groups: &[GroupTranslation]) -> Re
     let context = Context { journal: Journal::of_user(), ..Context::new(destination.clone()) };
     let mut report = Report { has_changes: !files.is_empty(), ..Report::default() };
     let title = format!("commit the translated offsets of {}", plural(files.len(), "group"));
-    block_on(undo::record_undo_files(&context, title, &files, &mut report))?;
+    block_on(record_undo_files(&context, title, &files, &mut report))?;
     crate::note::warn(&report.warnings);
     let undos = Vec::from_iter(files.into_iter().map(Undo::Offsets));
     if let Some(hint) = report.undo_hint() {

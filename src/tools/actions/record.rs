@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
 
-use super::journal::NewEntry;
-use super::step::{Commit, OffsetStep};
-use super::{ClusterIdentity, Journal, Step, TopicState};
+use crate::journal::step::{Commit, OffsetStep};
+use crate::journal::store::NewEntry;
+use crate::journal::{ClusterIdentity, Journal, Step, TopicState};
 use crate::resources::TopicIds;
 use crate::{ActionError, Context, Report, Resources, Result, Undo};
 use logbus_client::{Cluster, read_text};

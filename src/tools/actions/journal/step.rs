@@ -50,31 +50,31 @@ pub enum Step {
 /// A group's offset in one partition, before and after a change.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct OffsetStep {
-    pub(super) group: String,
-    pub(super) topic: String,
-    pub(super) partition: i32,
-    pub(super) old: Option<Commit>,
-    pub(super) new: Option<i64>,
+    pub(crate) group: String,
+    pub(crate) topic: String,
+    pub(crate) partition: i32,
+    pub(crate) old: Option<Commit>,
+    pub(crate) new: Option<i64>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Commit {
-    pub(super) offset: i64,
-    pub(super) leader_epoch: i32,
-    pub(super) metadata: String,
+pub(crate) struct Commit {
+    pub(crate) offset: i64,
+    pub(crate) leader_epoch: i32,
+    pub(crate) metadata: String,
 }
 
 impl OffsetStep {
-    pub(super) fn at(&self) -> At {
+    pub(crate) fn at(&self) -> At {
         (self.topic.clone(), self.partition)
     }
 
-    pub(super) fn old_offset(&self) -> Option<i64> {
+    pub(crate) fn old_offset(&self) -> Option<i64> {
         self.old.as_ref().map(|commit| commit.offset)
     }
 
     /// Returns the commit that reverts it.
-    pub(super) fn saved(&self) -> SavedOffset {
+    pub(crate) fn saved(&self) -> SavedOffset {
         let (leader_epoch, metadata) =
             self.old.clone().map_or((-1, String::new()), |commit| (commit.leader_epoch, commit.metadata));
         let (topic, partition) = self.at();
@@ -125,12 +125,12 @@ impl Step {
     }
 
     /// Returns whether it changes which records are kept. Only a preview of its undo can show whether that deletes any.
-    pub(super) fn changes_retention(&self) -> bool {
+    pub(crate) fn changes_retention(&self) -> bool {
         matches!(self, Step::Config { name, .. } if RETENTION_WORDS.iter().any(|word| name.contains(word)))
     }
 
     /// Returns the topic that must not have been recreated since. An undo file has the IDs of its own topics.
-    pub(super) fn topic(&self) -> Option<&String> {
+    pub(crate) fn topic(&self) -> Option<&String> {
         match self {
             Step::NewTopic { name: topic, .. }
             | Step::Offset(OffsetStep { topic, .. })
@@ -144,7 +144,7 @@ impl Step {
 }
 
 impl StoredAcl {
-    pub(super) fn to_acl(&self) -> Acl {
+    pub(crate) fn to_acl(&self) -> Acl {
         let kind = ResourceType::from_code(self.resource_type);
         let pattern = PatternType::from_code(self.pattern_type);
         let entry = Entry {
@@ -157,14 +157,14 @@ impl StoredAcl {
     }
 }
 
-pub(super) fn resource_of(resource_type: i8, name: &str) -> Option<Resource> {
+pub(crate) fn resource_of(resource_type: i8, name: &str) -> Option<Resource> {
     use configs::ResourceType::{Broker, BrokerLogger, ClientMetrics, Group, Topic};
     let kind =
         [Topic, Broker, BrokerLogger, ClientMetrics, Group].into_iter().find(|kind| *kind as i8 == resource_type)?;
     Some(Resource { kind, name: name.to_owned() })
 }
 
-pub(super) fn entity_of(entity: &BTreeMap<String, Option<String>>) -> Vec<Part> {
+pub(crate) fn entity_of(entity: &BTreeMap<String, Option<String>>) -> Vec<Part> {
     let part = |kind: EntityType| Some(Part { kind, name: entity.get(kind.name())?.clone() });
     EntityType::ALL.into_iter().filter_map(part).collect()
 }

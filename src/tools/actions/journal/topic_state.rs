@@ -45,7 +45,7 @@ impl TopicState {
         self.configs.is_some()
     }
 
-    pub(super) fn to_new_topic(&self, name: &str) -> NewTopic {
+    pub(crate) fn to_new_topic(&self, name: &str) -> NewTopic {
         NewTopic {
             name: name.to_owned(),
             partitions: None,

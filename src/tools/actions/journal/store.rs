@@ -44,11 +44,11 @@ pub struct Entry {
 }
 
 /// A change to record.
-pub(super) struct NewEntry {
-    pub(super) cluster: ClusterIdentity,
-    pub(super) title: String,
-    pub(super) steps: Vec<Step>,
-    pub(super) undo_file: Option<PathBuf>,
+pub(crate) struct NewEntry {
+    pub(crate) cluster: ClusterIdentity,
+    pub(crate) title: String,
+    pub(crate) steps: Vec<Step>,
+    pub(crate) undo_file: Option<PathBuf>,
 }
 
 impl Entry {
@@ -115,7 +115,7 @@ impl Journal {
         Ok(files.flatten().filter_map(id).to_set().into_iter().rev().collect())
     }
 
-    pub(super) fn add(&self, new: NewEntry) -> Result<Entry> {
+    pub(crate) fn add(&self, new: NewEntry) -> Result<Entry> {
         let Some(undoing) = &self.undoing else { return self.create(new, false) };
         let mut recorded = undoing.recorded.lock();
         let entry = match recorded.take() {
@@ -190,7 +190,7 @@ impl Journal {
     }
 
     /// Returns the latest change for which an undo file was written.
-    pub(super) fn entry_of(&self, file: &Path) -> Option<Entry> {
+    pub(crate) fn entry_of(&self, file: &Path) -> Option<Entry> {
         let file = fs::canonicalize(file).ok()?;
         let is_same =
             |own: &PathBuf| own.file_name() == file.file_name() && fs::canonicalize(own).is_ok_and(|own| own == file);
