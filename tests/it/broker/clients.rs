@@ -19,7 +19,7 @@ const PARTITIONS: i32 = 6;
 
 /// The cluster under test.
 enum Cluster {
-    Logbus(Broker),
+    Logbus(Box<Broker>),
     Kafka(ApacheKafka),
 }
 
@@ -27,7 +27,7 @@ impl Cluster {
     fn start(test: &str) -> Option<Cluster> {
         match std::env::var("LOGBUS_CLIENTS_ON").as_deref() {
             Ok("apache-kafka") => ApacheKafka::start(test).map(Cluster::Kafka),
-            _ => Some(Cluster::Logbus(Broker::with(&["group.initial.rebalance.delay.ms=0"]))),
+            _ => Some(Cluster::Logbus(Box::new(Broker::with(&["group.initial.rebalance.delay.ms=0"])))),
         }
     }
 

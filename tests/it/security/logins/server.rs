@@ -6,7 +6,7 @@ use crate::support::apache_kafka::ApacheKafka;
 use crate::support::harness::{Broker, CommandResult, command_result, free_port, logbus, run_with_stdin};
 
 enum Process {
-    Logbus(Broker),
+    Logbus(Box<Broker>),
     Apache(ApacheKafka),
 }
 
@@ -113,7 +113,7 @@ impl Server {
             assert_eq!(done.code, 0, "{}{}", done.out, done.err);
         }
         let lines: Vec<&str> = lines.iter().map(String::as_str).collect();
-        Server::new(Process::Logbus(Broker::in_directory(directory, &lines)), [plain, sasl, short])
+        Server::new(Process::Logbus(Box::new(Broker::in_directory(directory, &lines))), [plain, sasl, short])
     }
 
     /// Starts Apache Kafka with the same config and users. If it is not installed, prints a line on stderr and returns
