@@ -27,6 +27,8 @@ use logbus_ops::topics::DescribedTopic;
 use logbus_ops::{OpsError, Refusal};
 use logbus_wire::api::ApiKey;
 
+const TIMEOUT: &str = "org.apache.kafka.common.errors.TimeoutException";
+
 /// The Java share consumer's error for brokers that do not support share groups.
 const NO_SHARE_GROUPS: &str = "The cluster does not support the share group protocol using ShareGroupHeartbeat API version 1 or later. This version of the API was introduced in Apache Kafka v4.1.";
 
@@ -85,9 +87,15 @@ impl Failure {
         Failure::new(&format!("org.apache.kafka.common.errors.{}", code.exception()), message)
     }
 
+    /// Creates the failure of a call whose broker has not responded within the API timeout.
+    #[doc(hidden)]
+    pub fn unreachable(call: &str) -> Failure {
+        report::unreachable();
+        Failure::new(TIMEOUT, format!("Timed out waiting for a node assignment. Call: {call}"))
+    }
+
     /// Converts `error` to the exception that the Java admin client would throw. `call` is Java's name for the request.
     pub fn from_ops_error(error: &OpsError, call: &str) -> Failure {
-        const TIMEOUT: &str = "org.apache.kafka.common.errors.TimeoutException";
         match error {
             // Brokers send no message for this error, and our client's message differs from Java's.
             OpsError::Client(ClientError::Refused { code: code @ ErrorCode::UnknownTopicOrPartition, .. }) => {
@@ -104,10 +112,7 @@ impl Failure {
             OpsError::Client(ClientError::Refused { code, message, .. }) => {
                 Failure::from_code(*code, message.as_deref())
             }
-            OpsError::Client(error) if error.is_unreachable() => {
-                report::unreachable();
-                Failure::new(TIMEOUT, format!("Timed out waiting for a node assignment. Call: {call}"))
-            }
+            OpsError::Client(error) if error.is_unreachable() => Failure::unreachable(call),
             OpsError::Client(ClientError::Unsupported { api, detail, .. }) => {
                 let message = match detail == ClientError::REQUEST_UNKNOWN {
                     true if *api == ApiKey::ShareGroupHeartbeat => NO_SHARE_GROUPS.to_owned(),

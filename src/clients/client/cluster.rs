@@ -192,7 +192,7 @@ impl Cluster {
             let request = if retries.is_retry { retry_request } else { request };
             let sent_at = Instant::now();
             let exchange = connection.exchange_with_probe(request, cap, self.inner.config.request_timeout);
-            let frame = self.limit_attempt(retries.time_left(), R::KEY.name(), connection.address(), exchange).await;
+            let frame = retries.limit_exchange(connection.address(), exchange).await;
             if let Err(error) = connection.read_response(request, frame, &mut response) {
                 retries.record(Failure::Send(error));
             } else if R::retriable(&response).is_some()

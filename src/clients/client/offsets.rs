@@ -172,7 +172,9 @@ impl Cluster {
             };
             return Ok(ListOffsetsResponse { topics: items.iter().map(partition).collect(), ..Default::default() });
         }
-        connection.send(&request(items, isolation, self.config().request_timeout.as_millis() as i32)).await
+
+        let request = request(items, isolation, self.config().request_timeout.as_millis() as i32);
+        self.unless_fenced(connection.address(), Box::pin(connection.send(&request))).await
     }
 }
 

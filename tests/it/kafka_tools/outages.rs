@@ -11,6 +11,7 @@ use tempfile::NamedTempFile;
 use crate::support::harness::{
     Broker, CommandResult, collect, command_result, free_port, logbus, run_with_stdin, wait_until,
 };
+use crate::support::node::NodeBuilder;
 use crate::support::node_cluster::NodeCluster;
 
 const HEALTH_CHECKS: [&str; 4] = [
@@ -151,6 +152,51 @@ fn health_checks_pass_while_a_broker_hangs_and_the_quorum_is_lost() {
     // Kafka's tool needs a controller for these.
     assert_eq!(exit_code("kafka-topics @B --describe"), 1);
     assert_eq!(exit_code("kafka-topics @B --create --topic u"), 1);
+}
+
+/// Starts two brokers, on which group `g` has a lag of 1 in the partition that broker 2 leads, and stops that broker.
+fn with_hung_leader(session_timeout_ms: u32) -> NodeCluster {
+    let configs = format!("broker.session.timeout.ms={session_timeout_ms}\noffsets.topic.num.partitions=1");
+    let nodes = [NodeBuilder::controller(0), NodeBuilder::broker(1), NodeBuilder::broker(2)];
+    let cluster = NodeCluster::of(nodes.map(|node| node.properties(&configs)));
+    cluster.tool("topics create __consumer_offsets --assignment 1");
+    cluster.tool("topics create t --assignment 2:1");
+    cluster.produce(2, "t", b"record");
+    cluster.tool("groups reset-offsets g --topic t --to-earliest --execute");
+
+    let hanging = Pid::from_raw(cluster.nodes[2].pid().cast_signed()).unwrap();
+    kill_process(hanging, Signal::STOP).unwrap();
+    cluster
+}
+
+#[test]
+fn group_tools_turn_to_the_new_leaders_once_a_hung_broker_is_fenced() {
+    let cluster = with_hung_leader(6_000);
+
+    // No timeout ends an attempt before the tool gives up.
+    let file = client_file("request.timeout.ms=120000\nsocket.connection.setup.timeout.ms=120000\n");
+    let tool = format!("kafka-consumer-groups @B --timeout 120000 --command-config {}", file.path().display());
+    let run_patiently = |action: &str| run(&format!("{tool} {action}"), cluster.address(1));
+    let (listed, described) = std::thread::scope(|scope| {
+        let listing = scope.spawn(|| run_patiently("--list"));
+        let described = run_patiently("--describe --group g");
+        (listing.join().unwrap(), described)
+    });
+
+    assert_eq!(listed.out, "g\n", "{listed:?}");
+    let row = Vec::from_iter(described.out.lines().last().unwrap().split_whitespace().take(6));
+    assert_eq!(row, ["g", "t", "0", "0", "1", "1"], "{described:?}");
+}
+
+#[test]
+fn a_leader_that_hangs_until_the_timeout_is_an_error_and_not_a_missing_lag() {
+    let cluster = with_hung_leader(600_000);
+
+    let mut describe = command("kafka-consumer-groups @B --describe --group g --timeout 2000", cluster.address(1));
+    let result = run_with_stdin(describe.env("LOGBUS_STRICT", "1"), "");
+
+    assert!(result.out.contains("TimeoutException") && !result.out.contains("LAG"), "{result:?}");
+    assert_ne!(result.code, 0, "{result:?}");
 }
 
 #[test]

@@ -353,6 +353,11 @@ async fn describe(cluster: &Cluster, options: &Options, streams: &mut Streams<'_
                     .await
                     .map_err(|e| Failure::from_ops_error(&e, "listConsumerGroupOffsets").inside(EXECUTION))?,
             };
+            // Only a partition without a leader is printed without its lag.
+            if rows.iter().any(|row| row.error == Some(ErrorCode::BrokerNotAvailable)) {
+                return Err(Failure::unreachable("listOffsets(api=LIST_OFFSETS)").inside(EXECUTION).into());
+            }
+
             if group.state != "Dead" {
                 report::row(DESCRIBED, || with_offsets(group, &rows));
             }

@@ -21,6 +21,7 @@ use logbus_reassignment::AtEnd;
 #[command(after_help = "\
 The list has the changes that this user made from this machine, but not those of the Kafka-named tools.
 Whatever has changed again since is left as it is, and so is a new topic that has received records.
+Offsets that have only moved forward are reverted with a warning, because consumers move them after every reset.
 An undo that deletes records asks first on a terminal. Without that question, it needs its number instead of `last`.
 An undo is listed too, and can be undone by its number.
 

@@ -184,7 +184,7 @@ impl Cluster {
                 message,
             )
         })?;
-        match self.open(&address).await {
+        match self.unless_fenced(&address, Box::pin(self.open(&address))).await {
             Err(error) => Err(Box::pin(self.explain_unreachable(&address, error)).await),
             Ok(connection) if self.inner.config.route().is_mapped(&address) => {
                 Box::pin(self.check_mapping(id, connection)).await

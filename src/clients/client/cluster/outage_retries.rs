@@ -4,10 +4,10 @@
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 
 use super::Cluster;
-use crate::metadata::{Metadata, Topics};
+use crate::metadata::{Broker, Metadata, Topics};
 use crate::security::TlsFailure;
 use crate::warning::warn_once;
 use crate::{BoxFuture, ClientError, Connection, Properties, Result};
@@ -18,6 +18,8 @@ const POLICY_CONFIG: &str = "internal.outage.policy";
 const WARNING_DELAY: Duration = Duration::from_secs(5);
 /// Time that an attempt gets even if it starts just before the deadline, so that it reports the real cause.
 const MIN_ATTEMPT_TIME: Duration = Duration::from_millis(500);
+/// Interval at which a request without a response checks that its broker is still in the metadata.
+const FENCING_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// What a client does while brokers are unreachable.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -111,6 +113,35 @@ impl Cluster {
         self.warn_of_retries(&timed_out(Duration::from_millis(first_wait.as_millis() as u64)));
         let done = timeout(limit.saturating_sub(first_wait), attempt).await;
         done.unwrap_or_else(|_| Err(timed_out(self.config().api_timeout)))
+    }
+
+    /// Ends an attempt once the cluster has fenced the broker at `address`, so that the caller can turn to the new leaders
+    /// and coordinators. A hung broker would otherwise use up the whole API timeout. It has no effect on a client that
+    /// does not retry through outages.
+    pub(crate) async fn unless_fenced<T>(&self, address: &str, attempt: BoxFuture<'_, Result<T>>) -> Result<T> {
+        if !self.config().retries_outages() {
+            return attempt.await;
+        }
+
+        tokio::select! {
+            biased;
+            done = attempt => done,
+            error = self.wait_until_fenced(address) => Err(error),
+        }
+    }
+
+    fn wait_until_fenced<'a>(&'a self, address: &'a str) -> BoxFuture<'a, ClientError> {
+        Box::pin(async move {
+            loop {
+                sleep(FENCING_CHECK_INTERVAL).await;
+                if let Ok(metadata) = self.recent_metadata(&[]).await
+                    && !metadata.brokers.values().map(Broker::address).any(|live| live == address)
+                {
+                    let reason = "it does not respond, and the cluster has fenced it".to_owned();
+                    return ClientError::Unreachable { tried: vec![(address.to_owned(), reason)] };
+                }
+            }
+        })
     }
 
     /// Reports the first cause for which this process waits.

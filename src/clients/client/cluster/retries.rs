@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use super::outage_retries::is_retriable;
 use super::{Cluster, MAX_RECONNECTS, Target};
+use crate::connection::ResponseFrame;
 use crate::routing::is_transient;
 use crate::unresponsive::{is_forwarded, is_metadata_change};
 use crate::{Backoff, BoxFuture, ClientError, Connection, Guard, Result, Topics};
@@ -44,8 +45,26 @@ impl<'a> Retries<'a> {
     }
 
     /// Returns the time that is left for further attempts.
-    pub(super) fn time_left(&self) -> Duration {
+    fn time_left(&self) -> Duration {
         self.backoff.left()
+    }
+
+    /// Waits for the response of the broker at `address`, for as long as that can help.
+    pub(super) fn limit_exchange<'b>(
+        &'b self,
+        address: &'b str,
+        exchange: BoxFuture<'b, Result<ResponseFrame>>,
+    ) -> BoxFuture<'b, Result<ResponseFrame>> {
+        if !self.cluster.config().retries_outages() {
+            return exchange;
+        }
+
+        let exchange = match self.target {
+            // The address may be that of a bootstrap server, which the metadata does not list.
+            Target::Any | Target::Controller => exchange,
+            _ => Box::pin(self.cluster.unless_fenced(address, exchange)),
+        };
+        Box::pin(self.cluster.limit_attempt(self.time_left(), self.key.name(), address, exchange))
     }
 
     /// Records the failure of an attempt.

@@ -69,6 +69,25 @@ pub async fn list_unsorted(
     states: &[String],
     types: &[String],
 ) -> Result<(Vec<ListedGroup>, Vec<(i32, Refusal)>)> {
+    let (groups, failed_brokers) = list_once(cluster, states, types).await?;
+    if failed_brokers.is_empty() {
+        return Ok((groups, failed_brokers));
+    }
+
+    // The groups of a broker that was fenced meanwhile have moved to the others.
+    match cluster.recent_metadata(&[]).await {
+        Ok(metadata) if failed_brokers.iter().any(|(id, _)| !metadata.brokers.contains_key(id)) => {
+            list_once(cluster, states, types).await
+        }
+        _ => Ok((groups, failed_brokers)),
+    }
+}
+
+async fn list_once(
+    cluster: &Cluster,
+    states: &[String],
+    types: &[String],
+) -> Result<(Vec<ListedGroup>, Vec<(i32, Refusal)>)> {
     let metadata = cluster.recent_metadata(&[]).await?;
     let selects_all = types.iter().any(|kind| kind.eq_ignore_ascii_case(CLASSIC));
     let types = if selects_all && !cluster.supports(Capability::GroupTypes).await? { &[] } else { types };
