@@ -21,7 +21,7 @@ from .checks import read_as_client, stored_values
 from .online import Step, meanwhile, write_to
 from .oracle import Excuse, Expected, Violation
 from .servers import Server
-from .world import World, data, disks_with, metadata_log
+from .world import REMOTE_METADATA, World, data, disks_with, metadata_log
 
 MOVE_THROTTLE = "replica.alter.log.dirs.io.max.bytes.per.second"
 # Longer than any timer after which a broker could take the absence of a topic for its deletion.
@@ -457,7 +457,9 @@ def elect_stale_replica(world: World, partition: Expected | None = None) -> None
         online.upload(world, partition)
     write_to(world, partition, 3)
     take_down(world, current, "stop")
-    allow_loss(world, partition, [stale])
+    # If the remote metadata has a new leader, an upload's end that only the stopped broker has was never committed.
+    absent = [current] if world.state((REMOTE_METADATA, 0)).leader > 0 else []
+    allow_loss_from(world, partition, survivors.surviving_end(world, partition, [stale], absent), is_evident=True)
     bring_up(world, stale)
     _accept_loss(world, [partition])
     world.has_damaged_files = True
