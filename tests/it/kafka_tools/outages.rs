@@ -200,6 +200,28 @@ fn a_leader_that_hangs_until_the_timeout_is_an_error_and_not_a_missing_lag() {
 }
 
 #[test]
+fn a_partition_without_a_leader_makes_the_description_of_a_group_partial() {
+    let configs = "offsets.topic.num.partitions=1\nshare.coordinator.state.topic.num.partitions=1";
+    let mut cluster = NodeCluster::with_dedicated_controllers(1, &[configs; 2]);
+    let address = cluster.address(1).to_owned();
+    cluster.tool("topics create __share_group_state --assignment 1");
+    cluster.tool("topics create __consumer_offsets --assignment 1");
+    cluster.tool("topics create t --assignment 1,2");
+    cluster.tool("groups reset-offsets g --topic t --to-earliest --execute");
+    let reset = run("kafka-share-groups @B --reset-offsets --group s --topic t --to-earliest --execute", &address);
+    assert_eq!(reset.code, 0, "{reset:?}");
+    cluster.nodes[2].stop();
+
+    for line in ["kafka-consumer-groups @B --describe --group g", "kafka-share-groups @B --describe --group s"] {
+        let strict = run_with_stdin(command(line, &address).env("LOGBUS_STRICT", "1"), "");
+        assert_eq!((run(line, &address).code, strict.code), (0, 4), "{line}: {strict:?}");
+    }
+
+    let shared = run("kafka-share-groups @B --describe --group s", &address);
+    assert!(shared.err.contains("Skipping return offset for t-1"), "{shared:?}");
+}
+
+#[test]
 fn a_deprecated_option_adds_no_line_to_the_records() {
     let broker = Broker::start();
     assert_eq!(run("kafka-console-producer @B --topic t", &broker.bootstrap()).code, 0);

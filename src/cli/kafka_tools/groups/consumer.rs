@@ -357,6 +357,10 @@ async fn describe(cluster: &Cluster, options: &Options, streams: &mut Streams<'_
             if rows.iter().any(|row| row.error == Some(ErrorCode::BrokerNotAvailable)) {
                 return Err(Failure::unreachable("listOffsets(api=LIST_OFFSETS)").inside(EXECUTION).into());
             }
+            for row in rows.iter().filter(|row| row.is_unknown()) {
+                let reason = row.reason().unwrap_or_default();
+                report::missing(format!("the lag of {}-{} is unknown: {reason}", row.topic, row.partition));
+            }
 
             if group.state != "Dead" {
                 report::row(DESCRIBED, || with_offsets(group, &rows));

@@ -17,7 +17,7 @@ use logbus_client::{At, ClientError, Cluster};
 use logbus_kafka_common::cluster::{Failure, block_on, connect};
 use logbus_kafka_common::grammar::jopt::{Opt, Options, Type, parse};
 use logbus_kafka_common::grammar::options;
-use logbus_kafka_common::grammar::usage::{HELP, Stop, Streams, VERSION, forbid, help_or_version, require};
+use logbus_kafka_common::grammar::usage::{HELP, Stop, Streams, VERSION, forbid, help_or_version, log4j, require};
 use logbus_kafka_common::java::{hash_map_order, hash_map_order_copied, partition_map_order};
 use logbus_kafka_common::report;
 use logbus_model::ErrorCode;
@@ -279,9 +279,21 @@ async fn describe(cluster: &Cluster, options: &Options, streams: &mut Streams<'_
         let rows = share::start_offsets(cluster, &name).await.map_err(|error| {
             Failure::from_ops_error(&error, "describeShareGroupOffsets").inside(EXECUTION).inside(RUNTIME)
         })?;
+        warn_of_skipped_offsets(&rows, streams)?;
         offsets.insert(name, rows);
     }
     Ok(offsets.iter().try_for_each(|(name, rows)| text::print_offsets(name, rows, verbose, streams.out))?)
+}
+
+/// Reports the partitions that the table leaves out, as Java's admin client does.
+fn warn_of_skipped_offsets(rows: &[share::StartOffset], streams: &mut Streams<'_>) -> std::io::Result<()> {
+    for share::StartOffset { topic, partition, error, .. } in rows {
+        let Some(code) = *error else { continue };
+        let cause = Failure::from_code(code, None).message;
+        let warning = format!("Skipping return offset for {topic}-{partition} due to error {}: {cause}", code.code());
+        log4j("WARN", warning, streams.err)?;
+    }
+    Ok(())
 }
 
 async fn delete(cluster: &Cluster, options: &Options, out: &mut dyn Write) -> Result<(), ActionError> {
