@@ -72,6 +72,12 @@ impl RetiredFiles {
         Ok(self.0.iter().try_for_each(|path| delete_file(path, DeleteCause::Retired))?)
     }
 
+    /// Returns whether there are no files.
+    #[doc(hidden)]
+    pub fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
     /// Returns the size of the files.
     #[doc(hidden)]
     pub fn bytes(&self) -> u64 {

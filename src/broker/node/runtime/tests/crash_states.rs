@@ -25,10 +25,10 @@ use self::workload::{Done, STEPS, Step, Workload};
 
 const CRASHES_PER_HISTORY: usize = 4;
 const STATES_PER_CRASH: usize = 20;
-/// Seeds that found a rare fault. They run whenever `CRASH_SEED` is not set.
-const RARE_SEEDS: [usize; 10] = [252, 267, 458, 510, 648, 694, 895, 1092, 1122, 1202];
-/// Those seeds repeat their histories only with this many of the [`STEPS`].
-const STEPS_OF_RARE_SEEDS: usize = 29;
+/// Seeds that found a rare fault, by the number of [`STEPS`] with which they repeat their histories. They run whenever
+/// `CRASH_SEED` is not set.
+const RARE_SEEDS: [(usize, &[usize]); 2] =
+    [(29, &[252, 267, 458, 510, 648, 694, 895, 1092, 1122, 1202]), (31, &[891, 893, 899, 998, 1198])];
 
 /// How often each kind of step took effect, and each kind of crash was checked.
 type Counts = BTreeMap<String, usize>;
@@ -123,12 +123,13 @@ fn every_crash_state_recovers_without_loss_holes_or_resurrected_records() {
     let histories = setting("CRASH_STATES", 2_400).div_ceil(CRASHES_PER_HISTORY * STATES_PER_CRASH);
     let mut counts = Counts::new();
     let mut failures = Vec::new();
-    let rare = RARE_SEEDS.into_iter().filter(|seed| *seed >= histories && std::env::var_os("CRASH_SEED").is_none());
+    let rare = RARE_SEEDS.iter().flat_map(|(_, seeds)| seeds.iter().copied());
+    let rare = rare.filter(|seed| *seed >= histories && std::env::var_os("CRASH_SEED").is_none());
     for seed in (setting("CRASH_SEED", 0)..).take(histories).chain(rare) {
         let policy = Policy::ALL[seed % Policy::ALL.len()];
         let rng = Rng::new(seed as u64);
         let dirs = [&*live, &*scratch];
-        let steps = if RARE_SEEDS.contains(&seed) { &STEPS[..STEPS_OF_RARE_SEEDS] } else { STEPS };
+        let steps = RARE_SEEDS.iter().find(|(_, seeds)| seeds.contains(&seed)).map_or(STEPS, |(n, _)| &STEPS[..*n]);
         let mut history = History { rng, policy, steps, dirs, counts: &mut counts, log: Vec::new() };
         if let Err(failure) = history.run() {
             println!("CRASH_SEED={seed} ({policy:?}): {failure}\n  {}\n", history.log.join("\n  "));

@@ -283,6 +283,11 @@ impl Partition {
         let is_urgent = self.home.load().room.is_full();
         let retired = inner.log.take_retired(if is_urgent { TimestampMs(i64::MAX) } else { now });
         drop(inner);
+
+        // Until the new first leader epoch is durable, only these files show recovery that no segment was lost.
+        if !retired.is_empty() && !is_urgent {
+            self.sync_directory()?;
+        }
         retired.remove()?;
         Ok(deleted)
     }

@@ -247,6 +247,8 @@ impl Partition {
 fn prepare_swap(inner: &Inner, copy: &mut Log, now: TimestampMs) -> Result<(), LogError> {
     copy.delete_records(inner.log.start_offset())?;
     copy.flush(copy.end_offset(), now)?;
+    // A partition that has never held a record has no log from which the copy could learn this.
+    copy.set_tiered(inner.log.is_tiered())?;
     if let Some(current) = inner.log.made() {
         copy.take_producers_of(current);
         copy.take_remote_part_of(current)?;

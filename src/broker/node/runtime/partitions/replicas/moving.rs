@@ -8,7 +8,7 @@ use tracing::{error, info, warn};
 use super::Replicas;
 use super::removal::has_topic_id;
 use crate::runtime::partitions::partition::Partition;
-use crate::runtime::storage::log_dirs::LogDir;
+use crate::runtime::storage::log_dirs::{LogDir, LogDirs};
 use crate::runtime::storage::moves::FutureReplica;
 use crate::runtime::storage::offset_checkpoints::CheckpointFile;
 use logbus_log::{Log, LogError, files};
@@ -50,7 +50,7 @@ impl Replicas {
             // no directories.
             let can_promote =
                 known == Some(dir.id()) || (!is_named && known != Some(DirectoryId::LOST) && self.dirs.all_online());
-            match can_promote.then(|| promote(dir, name, topic_id)) {
+            match can_promote.then(|| promote(&self.dirs, dir, name, topic_id)) {
                 Some(Ok(true)) => return Some(dir),
                 Some(Err(failure)) => error!(partition = %name, error = %failure, "cannot use the future log"),
                 _ => {}
@@ -190,11 +190,17 @@ impl Replicas {
 }
 
 /// Renames a future log to become the current log, if it belongs to this topic.
-fn promote(dir: &LogDir, name: &TopicPartition, topic_id: Uuid) -> Result<bool, LogError> {
+fn promote(dirs: &LogDirs, dir: &LogDir, name: &TopicPartition, topic_id: Uuid) -> Result<bool, LogError> {
     let Some(copy) = dir.future(name) else { return Ok(false) };
     if files::read_partition_metadata(&copy)? != Some(topic_id) {
         return Ok(false);
     }
+
+    // The last run may have been killed before it synced the removal of the old log, which a power cut would then undo.
+    for other in dirs.iter().filter(|other| !other.is_offline()) {
+        files::sync_dir(other.path())?;
+    }
+
     let path = dir.partition_path(name);
     logbus_removal::rename(&copy, &path)?;
     files::sync_dir(dir.path())?;
