@@ -6,6 +6,9 @@ use std::time::{Duration, Instant};
 /// Number of counter sets. Threads share one only if there are more threads than that.
 const STRIPES: usize = 64;
 
+/// Number of threads that have taken a stripe.
+static THREADS: AtomicUsize = AtomicUsize::new(0);
+
 /// The counters of one thread, aligned so that they share no cache line with those of another.
 #[derive(Debug, Default)]
 #[repr(align(128))]
@@ -39,15 +42,19 @@ impl Meter {
 
     /// Returns the total time of the polls that have finished.
     pub(crate) fn finished(&self) -> Duration {
-        self.stripes.iter().map(|stripe| Duration::from_nanos(stripe.finished_nanos.load(Ordering::Relaxed))).sum()
+        Duration::from_nanos(self.used_stripes().map(|stripe| stripe.finished_nanos.load(Ordering::Relaxed)).sum())
     }
 
     pub(crate) fn is_running(&self) -> bool {
-        self.stripes.iter().any(|stripe| stripe.running.load(Ordering::Relaxed) > 0)
+        self.used_stripes().any(|stripe| stripe.running.load(Ordering::Relaxed) > 0)
+    }
+
+    /// The monitor reads them a hundred times a second, which is a noticeable share of a lightly loaded broker's work.
+    fn used_stripes(&self) -> impl Iterator<Item = &Stripe> {
+        self.stripes.iter().take(THREADS.load(Ordering::Relaxed))
     }
 
     fn own_stripe(&self) -> &Stripe {
-        static THREADS: AtomicUsize = AtomicUsize::new(0);
         thread_local! {
             static THREAD: usize = THREADS.fetch_add(1, Ordering::Relaxed);
         }
