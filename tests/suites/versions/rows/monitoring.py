@@ -164,7 +164,7 @@ def top_in_a_terminal(c: Check) -> None:
     c.cleanup.callback(tmux, "kill-server")
     lag = f"{sum(billing_lags(c)):,}"
     # The columns of the groups differ once one of them has a problem.
-    press("", rf"app-billing +(Empty +0 +)?{lag} ")
+    press("", rf"app-billing +(\S+ +Empty +0 +)?{lag} ")
     press("2", rf"app-flights +3 +3 +{len(c.world.flights):,} .*{'3 under-replicated' if c.down else 'ok'}")
     press("5", *(node.address for node in c.cluster.running_nodes()))
     press("4 / billing Enter Enter", *(rf"app-flights +{n} .* {lag:,} " for n, lag in enumerate(billing_lags(c))))
