@@ -119,7 +119,7 @@ pub mod profiles {
 
 #[deprecated(note = "use `manifest`")]
 pub mod declared {
-    pub use crate::ops::manifest::*;
+    pub use super::manifest::*;
 }
 
 #[deprecated(note = "use `offline::dump`")]
@@ -323,7 +323,7 @@ pub mod reassign {
 
     #[deprecated(note = "use `reassign::prior_throttles`")]
     pub mod standing {
-        pub use crate::ops::reassign::prior_throttles::*;
+        pub use super::prior_throttles::*;
     }
 
     pub mod apply {

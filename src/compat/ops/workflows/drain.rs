@@ -1,6 +1,6 @@
 //! Plans the drain of a broker. [`apply::start`] and [`apply::finish`] run the plan, like any other reassignment.
 
-use crate::ops::reassign::{apply, gather};
+use crate::compat::ops::reassign::{apply, gather};
 use logbus_client::Cluster;
 use logbus_ops::OpsError;
 use logbus_ops::reassign::plan::{self, Plan, PlanError};
