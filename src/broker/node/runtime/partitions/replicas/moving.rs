@@ -197,8 +197,11 @@ fn promote(dirs: &LogDirs, dir: &LogDir, name: &TopicPartition, topic_id: Uuid) 
     }
 
     // The last run may have been killed before it synced the removal of the old log, which a power cut would then undo.
+    // A failure on another disk must not keep the only complete log from being used.
     for other in dirs.iter().filter(|other| !other.is_offline()) {
-        files::sync_dir(other.path())?;
+        if let Err(failure) = files::sync_dir(other.path()) {
+            warn!(partition = %name, error = %failure, "cannot sync a log directory; promoting the future log anyway");
+        }
     }
 
     let path = dir.partition_path(name);
