@@ -3,5 +3,14 @@
 
 #![allow(missing_docs, deprecated)]
 
+pub mod admin;
 pub mod broker;
+pub mod cli;
+pub mod credentials;
+pub mod log;
+pub mod machine;
 pub mod ops;
+pub mod sim;
+pub mod state;
+pub mod tui;
+pub mod watch;

@@ -15,12 +15,13 @@
 //! The other modules are the binary's internals. Their documented items stay, because earlier releases exported them.
 //! An item that is `#[doc(hidden)]` is public only for another crate of logbus, and may change in any release.
 
+#[macro_use(renamed)]
+extern crate logbus_model as _;
+
 mod compat;
 
-pub use compat::{broker, ops};
+pub use compat::{admin, broker, cli, credentials, log, machine, ops, sim, state, tui, watch};
 pub use {
-    logbus_cli as cli, logbus_client as client, logbus_config as config, logbus_credentials as credentials,
-    logbus_embedded_admin as admin, logbus_java_regex as java_regex, logbus_log as log, logbus_machine as machine,
-    logbus_model as model, logbus_offline as offline, logbus_sim as sim, logbus_state as state, logbus_tui as tui,
-    logbus_watch as watch, logbus_wire as wire,
+    logbus_client as client, logbus_config as config, logbus_java_regex as java_regex, logbus_model as model,
+    logbus_offline as offline, logbus_wire as wire,
 };

@@ -1,24 +1,25 @@
 //! `logbus top`: a live view of the cluster in the terminal.
 //!
 //! The crate follows the Elm architecture. [`model`] holds the cluster state and the UI state. [`update`] is pure and
-//! is the only writer of the model. [`view`] renders the model. [`run`] owns the clock and the polling tasks, and
-//! `play` replaces them with a recording. Any other I/O is an [`Effect`] in the model, which [`run`] executes and
+//! is the only writer of the model. [`view`] renders the model. `live` owns the clock and the pollers, and
+//! `play` replaces them with a recording. Any other I/O is an [`Effect`] in the model, which `tasks` executes and
 //! completes with an event.
 //!
 //! The cluster state and its wording come from `logbus_watch`. This crate must contain no rules about the cluster and
 //! no widget state.
 
-mod compat;
 mod dialog;
 mod export;
 mod json;
 mod keys;
+mod live;
 mod load;
 mod menu;
 mod model;
 mod navigation;
 mod once;
 pub mod operations;
+mod options;
 mod play;
 mod position;
 mod record;
@@ -27,6 +28,7 @@ mod rows;
 mod run;
 mod search;
 mod sort_keys;
+mod tasks;
 mod terminal;
 mod text;
 mod update;
@@ -34,12 +36,11 @@ mod view;
 
 pub use dialog::Dialog;
 pub use model::{Details, Model, Notice, Open, Place, Screen, Ui};
+pub use options::{Options, TopError, colour_from_env};
 pub use play::replay;
 pub use replay::{Replay, moment_of};
-pub use run::{Options, TopError, colour_from_env, poll_once, run};
+pub use run::{poll_once, run};
 #[doc(hidden)]
 pub use run::{poll_view, run_view};
 pub use update::{Effect, Event, Key, update};
 pub use view::{Theme, draw, frame_as_text};
-
-pub use crate::compat::root::*;

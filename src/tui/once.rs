@@ -9,15 +9,16 @@ use tokio::time::Instant;
 
 use super::load;
 use super::model::Model;
-use super::run::{Options, TopError};
-use super::update::{Event, update};
+use super::options::{Options, TopError};
+use super::update::{Event, apply_event, observe};
 use super::view::frame_as_text;
 use logbus_watch::connect;
 use logbus_watch::findings::{MissingData, missing_data, of_cluster, part_warnings};
 use logbus_watch::inventory::survey;
 use logbus_watch::load::{LoadResult, poll};
 use logbus_watch::parts::Part;
-use logbus_watch::poller::{Source, now_ms, poll_all};
+use logbus_watch::poller::{Source, now_ms};
+use logbus_watch::polling::{Observation, poll_all};
 
 /// Time to wait for the sizes and uploads of tiered topics.
 const TIERS_TIMEOUT: Duration = Duration::from_secs(12);
@@ -28,14 +29,19 @@ pub(super) async fn print(
     model: Model,
     options: &Options,
 ) -> Result<Vec<MissingData>, TopError> {
-    let (model, lacks) = poll_twice(source, model, options).await?;
+    let (model, missing) = poll_twice(source, model, options).await?;
+    print_frame(&model, options)?;
+    Ok(missing)
+}
+
+/// Prints the screen as text.
+pub(super) fn print_frame(model: &Model, options: &Options) -> io::Result<()> {
     let (width, height) = options.size.unwrap_or_else(size_from_env);
-    match io::stdout().lock().write_all(frame_as_text(&model, width, height).as_bytes()) {
+    match io::stdout().lock().write_all(frame_as_text(model, width, height).as_bytes()) {
         // The reader closed the pipe.
-        Err(e) if e.kind() == io::ErrorKind::BrokenPipe => {}
-        written => written?,
+        Err(error) if error.kind() == io::ErrorKind::BrokenPipe => Ok(()),
+        written => written,
     }
-    Ok(lacks)
 }
 
 /// Polls twice, one interval apart, so that rates can be computed. Also returns the data that is missing.
@@ -49,6 +55,8 @@ pub(super) async fn poll_twice(
     let all: Vec<Part> = Part::ALL.into_iter().chain(needs).collect();
     let again: Vec<Part> = all.iter().copied().filter(is_polled_again).collect();
     let second_poll = Instant::now() + options.interval;
+
+    // The slow polls run beside the two rounds.
     let connect_polls = Vec::from_iter(source.connect_clients().into_iter().map(|client| {
         (client.cluster().map(str::to_owned), logbus_tasks::spawn(async move { connect::poll(&client).await }))
     }));
@@ -57,17 +65,20 @@ pub(super) async fn poll_twice(
     let surveying = source.survey_poller().map(|poller| logbus_tasks::spawn(poller.poll_once()));
     let wanted = source.load_source().zip(load::wanted(&model));
     let load = wanted.map(|(source, part)| logbus_tasks::spawn(async move { poll(&source, part).await }));
+
     for parts in [all, again] {
-        let polled = poll_all(source, parts).await;
-        model = polled.into_iter().fold(model, |model, polled| update(model, Event::Looked(Box::new(polled))));
-        if let (Some(since), None) =
-            (model.picture.seen.failing(Part::Brokers), model.picture.seen.last(Part::Partitions))
+        for poll in poll_all(source, parts).await {
+            observe(&mut model, Observation::Part(Box::new(poll)));
+        }
+        if let Some(since) = model.picture.seen.failing(Part::Brokers)
+            && model.picture.seen.last(Part::Partitions).is_none()
         {
             return Err(TopError::Unanswered(since.why.clone()));
         }
         tokio::time::sleep_until(second_poll).await;
     }
-    model = update(model, Event::Tick(now_ms()));
+    apply_event(&mut model, Event::Tick(now_ms()));
+
     // Without tiered storage, only forecasts need the whole inventory, so the frame does not wait for it.
     let limit = if model.picture.uses_tiered_storage() { TIERS_TIMEOUT } else { Duration::ZERO };
     let polled = tokio::time::timeout(limit, &mut inventory).await;
@@ -77,11 +88,13 @@ pub(super) async fn poll_twice(
     }
     model.picture.take_plans(source.plans());
     model.picture.take_notices(source.notices().await);
+
     for (cluster, connectors) in connect_polls {
         let result = connectors.await.unwrap_or_else(|error| Err(error.to_string()));
         // The frame keeps its time, so that a slow Connect does not make the brokers' data look stale.
         model.picture.take_connectors_of(cluster.as_deref(), result, model.picture.now);
     }
+
     if let Some(surveying) = surveying {
         // A survey waits for the nodes that do not respond, and the frame names those already.
         if of_cluster(&model.picture).iter().any(logbus_findings::Finding::hides_data) && !surveying.is_finished() {
@@ -91,6 +104,7 @@ pub(super) async fn poll_twice(
             survey::apply(&mut model.picture, result);
         }
     }
+
     let mut missing_load = Vec::new();
     if let Some(load) = load {
         let result = load.await.unwrap_or_else(|error| std::panic::resume_unwind(error.into_panic()));
@@ -103,15 +117,16 @@ pub(super) async fn poll_twice(
         };
         model.picture.take_load(result, model.picture.now);
     }
+
     let missing_for_tab = needs.into_iter().flat_map(|part| part_warnings(&model.picture, part)).chain(missing_load);
     let missing_for_tab = missing_for_tab.map(|text| MissingData { text, next: "logbus doctor".to_owned() });
-    let lacks = missing_data(&model.picture).into_iter().chain(missing_for_tab).collect();
-    Ok((model, lacks))
+    let missing = missing_data(&model.picture).into_iter().chain(missing_for_tab).collect();
+    Ok((model, missing))
 }
 
 /// Returns the terminal size. In a pipe, uses `COLUMNS` and `LINES`, or else 80×24, the smallest size that the layout
 /// is designed for.
-pub(super) fn size_from_env() -> (u16, u16) {
+fn size_from_env() -> (u16, u16) {
     if io::stdout().is_terminal()
         && let Ok(size) = terminal::size()
     {

@@ -6,8 +6,6 @@ use std::future::Future;
 use logbus_ops::groups::reset::ResetPlan;
 use logbus_ops::reassign;
 
-pub use crate::compat::operations::*;
-
 /// An operation that changes the cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Operation {

@@ -1,18 +1,16 @@
 //! `top --replay`: shows a recording. It sends no requests and allows no operations.
 
-use std::io::{self, Write as _};
 use std::time::{Duration, Instant};
 
 use ratatui::DefaultTerminal;
-use tokio::sync::mpsc;
 
 use super::model::Model;
-use super::once::size_from_env;
+use super::once::print_frame;
+use super::options::{Options, TopError};
 use super::replay::Replay;
-use super::run::{Options, TopError, apply, initial_model};
-use super::terminal::{TerminalGuard, read_keys, stop_signal};
+use super::terminal::{Input, TerminalGuard, spawn_input_reader, stop_signal};
 use super::update::{Effect, Event, update};
-use super::view::{Theme, draw, frame_as_text};
+use super::view::draw;
 use logbus_watch::recording::{Player, Recording};
 
 /// Time between frames during playback.
@@ -24,19 +22,17 @@ pub async fn replay(recording: Recording, at: Option<i64>, options: Options) -> 
     let (from, until) = recording.span();
     let events = recording.events.clone();
     let damage = recording.damage.clone();
-    let mut model = initial_model(&options);
+    let mut model = options.initial_model();
     model.replay = Some(Replay { from, until, events, speed: 1, damage });
+
     let mut player = Player::new(recording);
     // Skip the first interval, in which the first responses are still arriving.
     let first = from.saturating_add(i64::try_from(options.interval.as_millis()).unwrap_or(0));
     model = seek_model(model, &mut player, at.unwrap_or(if options.once { until } else { first }));
     if options.once {
-        let (width, height) = options.size.unwrap_or_else(size_from_env);
-        return match io::stdout().lock().write_all(frame_as_text(&model, width, height).as_bytes()) {
-            Err(e) if e.kind() != io::ErrorKind::BrokenPipe => Err(e.into()),
-            _ => Ok(()),
-        };
+        return Ok(print_frame(&model, &options)?);
     }
+
     let mut terminal = TerminalGuard::enter()?;
     play(model, &mut player, &options, &mut terminal.0).await
 }
@@ -47,29 +43,30 @@ async fn play(
     options: &Options,
     terminal: &mut DefaultTerminal,
 ) -> Result<(), TopError> {
-    let theme = if options.colour { Theme::coloured() } else { Theme::plain() };
-    let (events, mut inbox) = mpsc::unbounded_channel();
-    std::thread::spawn(move || read_keys(&events));
+    let theme = options.theme();
+    let mut inputs = spawn_input_reader();
     let mut clock = tokio::time::interval(FRAME_INTERVAL);
     clock.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     let mut stop = std::pin::pin!(stop_signal());
     let mut last = Instant::now();
+
     while !model.quit {
         let mut rows = 0;
         terminal.draw(|frame| rows = draw(&model, &theme, frame.area(), frame.buffer_mut()))?;
         model = update(model, Event::Drawn(rows));
-        tokio::select! {
+
+        let first = tokio::select! {
             biased;
             () = &mut stop => break,
-            first = inbox.recv() => {
-                let Some(first) = first else { break };
-                model = apply(model, first);
+            input = inputs.recv() => input,
+            _ = clock.tick() => None,
+        };
+        for input in first.into_iter().chain(std::iter::from_fn(|| inputs.try_recv().ok())) {
+            if let Input::Key(key) = input {
+                model = update(model, Event::Key(key));
             }
-            _ = clock.tick() => {}
         }
-        while let Ok(next) = inbox.try_recv() {
-            model = apply(model, next);
-        }
+
         let elapsed = last.elapsed();
         let speed = model.replay.as_ref().map_or(1, |replay| replay.speed);
         last = Instant::now();
@@ -77,6 +74,7 @@ async fn play(
             let to = model.picture.now.saturating_add(i64::try_from((elapsed * speed).as_millis()).unwrap_or(0));
             model = seek_model(model, player, to);
         }
+
         for effect in std::mem::take(&mut model.effects) {
             model = match effect {
                 Effect::Seek(to) => seek_model(model, player, to),

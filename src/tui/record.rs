@@ -9,30 +9,23 @@ use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
-use tokio::sync::{mpsc, watch};
+use tokio::sync::watch;
 
 use super::dialog::outcome_event;
-use super::run::{
-    ConnectPoll, TopError, spawn_connect_poller, spawn_inventory_poller, spawn_pollers, spawn_survey_poller,
-};
+use super::options::TopError;
 use super::terminal::stop_signal;
 use super::update::Event;
 use logbus_watch::events::Incident;
 use logbus_watch::format;
-use logbus_watch::inventory::Inventory;
-use logbus_watch::inventory::survey::{self, SurveyResult};
-use logbus_watch::parts::PollResult;
 use logbus_watch::poller::Source;
+use logbus_watch::polling::{Observation, Observer};
 use logbus_watch::recording::Recorder;
 
 /// Number of poll results queued for a slow disk. Further ones are dropped, because later polls supersede them.
 const QUEUE_CAPACITY: usize = 64;
 
 enum Entry {
-    Polled(Box<PollResult>),
-    Connectors(ConnectPoll),
-    Inventory(Inventory, i64),
-    Survey(SurveyResult),
+    Observation(Observation),
     Done(Incident),
     Interval(Duration),
 }
@@ -51,34 +44,22 @@ impl RecordingWriter {
         let failed = |source| TopError::Unrecorded { path: path.to_owned(), source };
         let file = File::create_new(path).map_err(failed)?;
         let recorder = Recorder::new(interval).map_err(failed)?.with_lag_policy(source.lag_policy());
+
         let (entries, inbox) = sync_channel(QUEUE_CAPACITY);
         let thread = std::thread::spawn(move || write(file, recorder, &inbox));
         Ok(RecordingWriter { path: path.to_owned(), started: Instant::now(), entries, thread })
     }
 
-    /// Records an event if it belongs in a recording.
-    pub(super) fn record(&self, event: &Event) {
-        let entry = match event {
-            Event::Looked(polled) => Entry::Polled(polled.clone()),
-            Event::Done(act, at, result) => Entry::Done(outcome_event(act, *at, result)),
-            _ => return,
-        };
-        let _ = self.entries.try_send(entry);
+    /// Records the result of a poller.
+    pub(super) fn record(&self, observation: Observation) {
+        let _ = self.entries.try_send(Entry::Observation(observation));
     }
 
-    /// Records the result of a Connect poll.
-    pub(super) fn record_connectors(&self, poll: ConnectPoll) {
-        let _ = self.entries.try_send(Entry::Connectors(poll));
-    }
-
-    /// Records the result of a poll of configs and ACLs.
-    pub(super) fn record_inventory(&self, inventory: Inventory, at: i64) {
-        let _ = self.entries.try_send(Entry::Inventory(inventory, at));
-    }
-
-    /// Records the costly facts.
-    pub(super) fn record_survey(&self, result: SurveyResult) {
-        let _ = self.entries.try_send(Entry::Survey(result));
+    /// Records the event if it is the outcome of an operation.
+    pub(super) fn record_outcome(&self, event: &Event) {
+        if let Event::Done(operation, at, result) = event {
+            let _ = self.entries.try_send(Entry::Done(outcome_event(operation, *at, result)));
+        }
     }
 
     /// Records a change of the poll interval.
@@ -97,6 +78,7 @@ impl RecordingWriter {
         drop(entries);
         let written = thread.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic));
         let bytes = written.map_err(|source| TopError::Unrecorded { path: path.clone(), source })?;
+
         let time = format::duration_ms(u64::try_from(started.elapsed().as_millis()).unwrap_or(u64::MAX));
         let size = format::bytes(bytes);
         let path = path.display();
@@ -111,12 +93,10 @@ fn write(mut file: File, mut recorder: Recorder, inbox: &Receiver<Entry>) -> io:
         written += bytes.len() as u64;
         file.write_all(&bytes)
     };
+
     for entry in inbox {
         append(match entry {
-            Entry::Polled(polled) => recorder.take(*polled)?,
-            Entry::Connectors((cluster, result, at)) => recorder.take_connectors_of(cluster.as_deref(), result, at)?,
-            Entry::Inventory(inventory, at) => recorder.take_inventory(inventory, at)?,
-            Entry::Survey(result) => survey::record(&mut recorder, result)?,
+            Entry::Observation(observation) => observation.record(&mut recorder)?,
             Entry::Done(incident) => recorder.note(incident)?,
             Entry::Interval(interval) => {
                 recorder.pace(interval)?;
@@ -124,6 +104,7 @@ fn write(mut file: File, mut recorder: Recorder, inbox: &Receiver<Entry>) -> io:
             }
         })?;
     }
+
     append(recorder.finish()?)?;
     file.sync_all()?;
     Ok(written)
@@ -137,27 +118,18 @@ pub(super) async fn run_headless(
 ) -> Result<(), TopError> {
     let path = writer.path.display();
     let _ = writeln!(io::stderr(), "recording to {path} without a terminal; stop with Ctrl-C or SIGTERM");
-    let (events, mut inbox) = mpsc::unbounded_channel();
-    let (_pace, paced) = watch::channel(interval);
-    let on_result = move |polled| events.send(Event::Looked(Box::new(polled))).is_ok();
-    let mut pollers = spawn_pollers(source, &paced, None, on_result);
-    let mut connectors = spawn_connect_poller(&**source, interval, &mut pollers);
-    let mut inventories = spawn_inventory_poller(source, &paced, &mut pollers);
-    let mut surveys = spawn_survey_poller(&**source, &mut pollers);
+
+    let (_interval_tx, interval) = watch::channel(interval);
+    let mut observer = Observer::start(source, &interval, None);
     let mut stop = std::pin::pin!(stop_signal());
     while !writer.has_failed() {
         tokio::select! {
             () = &mut stop => break,
-            Some(poll) = connectors.recv() => writer.record_connectors(poll),
-            Some((inventory, at)) = inventories.recv() => writer.record_inventory(inventory, at),
-            Some(result) = surveys.recv() => writer.record_survey(result),
-            event = inbox.recv() => match event {
-                Some(event) => writer.record(&event),
-                None => break,
-            },
+            Some(observation) = observer.next() => writer.record(observation),
         }
     }
-    drop(pollers);
+
+    drop(observer);
     let _ = writeln!(io::stderr(), "{}", writer.finish()?);
     Ok(())
 }

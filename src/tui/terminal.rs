@@ -4,11 +4,11 @@ use std::io::{self, IsTerminal as _};
 use std::time::Duration;
 
 use ratatui::DefaultTerminal;
-use ratatui::crossterm::event::{self, Event as Input, KeyCode, KeyEventKind, KeyModifiers};
+use ratatui::crossterm::event::{self, Event, KeyCode, KeyEventKind, KeyModifiers};
 use tokio::sync::mpsc;
 
-use super::run::TopError;
-use super::update::{Event, Key};
+use super::options::TopError;
+use super::update::Key;
 
 /// Returns whether both stdin and stdout are terminals.
 pub(super) fn is_interactive() -> bool {
@@ -35,31 +35,41 @@ impl Drop for TerminalGuard {
     }
 }
 
-/// Reads keys until the receiver is dropped. Runs on its own thread because terminal reads block.
-pub(super) fn read_keys(events: &mpsc::UnboundedSender<Option<Event>>) {
-    while !events.is_closed() {
-        let input = match event::poll(Duration::from_millis(200)) {
-            Ok(false) => continue,
-            Ok(true) => event::read(),
-            Err(e) => Err(e),
-        };
-        let sent = match input {
-            Ok(Input::Key(key)) if key.kind != KeyEventKind::Release => match translate(key.code, key.modifiers) {
-                Some(key) => events.send(Some(Event::Key(key))),
-                None => Ok(()),
-            },
-            Ok(Input::Resize(..)) => events.send(None),
-            Ok(_) => Ok(()),
-            // The terminal is gone, so quit.
-            Err(_) => {
-                let _ = events.send(Some(Event::Key(Key::Interrupt)));
-                return;
+/// Something that the user did in the terminal.
+pub(super) enum Input {
+    Key(Key),
+    Resize,
+}
+
+/// Reads the terminal until the receiver is dropped. It uses a thread, because those reads block.
+pub(super) fn spawn_input_reader() -> mpsc::UnboundedReceiver<Input> {
+    let (sender, inputs) = mpsc::unbounded_channel();
+    std::thread::spawn(move || {
+        while !sender.is_closed() {
+            match read_input() {
+                Ok(Some(input)) => _ = sender.send(input),
+                Ok(None) => {}
+                // The terminal is gone, so quit.
+                Err(_) => {
+                    let _ = sender.send(Input::Key(Key::Interrupt));
+                    return;
+                }
             }
-        };
-        if sent.is_err() {
-            return;
         }
+    });
+    inputs
+}
+
+/// Waits briefly for an input that `top` uses.
+fn read_input() -> io::Result<Option<Input>> {
+    if !event::poll(Duration::from_millis(200))? {
+        return Ok(None);
     }
+    Ok(match event::read()? {
+        Event::Key(key) if key.kind != KeyEventKind::Release => translate(key.code, key.modifiers).map(Input::Key),
+        Event::Resize(..) => Some(Input::Resize),
+        _ => None,
+    })
 }
 
 fn translate(code: KeyCode, modifiers: KeyModifiers) -> Option<Key> {

@@ -10,7 +10,8 @@ use super::operations::{Operation, OperationResult, Preview};
 use super::{menu, navigation, position, replay, rows, search, sort_keys};
 use logbus_watch::ClusterSnapshot;
 use logbus_watch::details::{DetailsRequest, DetailsResponse};
-use logbus_watch::parts::PollResult;
+use logbus_watch::parts::{Poll, PollResult};
+use logbus_watch::polling::Observation;
 
 /// An input to [`update`].
 #[derive(Clone, Debug)]
@@ -85,48 +86,60 @@ pub enum Key {
 
 const MIN_INTERVAL: Duration = Duration::from_millis(250);
 const MAX_INTERVAL: Duration = Duration::from_secs(60);
+
 /// Applies `event` and returns the new model.
 #[must_use]
 pub fn update(mut model: Model, event: Event) -> Model {
-    match event {
-        Event::Key(Key::Interrupt) => model.quit = true,
-        Event::Key(key) if model.dialog.is_some() => {
-            let effect;
-            (model.dialog, effect) = model.dialog.take().map_or((None, None), |dialog| dialog::press(dialog, key));
-            match effect {
-                Some(Effect::Inquire(DetailsRequest::Records(reading))) => position::go_to_number(&mut model, reading),
-                Some(Effect::Go(time)) if model.replay.is_none() => search::start_at_time(&mut model, &time),
-                Some(Effect::Go(text)) => replay::seek_to_text(&mut model, &text),
-                effect => model.effects.extend(effect),
-            }
-        }
-        Event::Key(key) if model.ui.editing_filter => edit_filter(&mut model, key),
-        Event::Key(key) if model.ui.help => leave_help(&mut model, key),
-        Event::Key(key) => {
-            if let Some(action) = action(key, model.replay.is_some()) {
-                handle_action(&mut model, action);
-            }
-        }
-        Event::Looked(polled) => apply_poll(&mut model, *polled),
-        Event::Tick(now) if !model.ui.frozen => {
-            model.picture.now = model.picture.now.max(now);
-            navigation::refresh(&mut model);
-        }
-        Event::Tick(_) => {}
-        Event::Told(question, response) => navigation::on_details(&mut model, &question, response),
-        Event::Foreseen(act, result) => dialog::show_preview(&mut model, act, result),
-        Event::Done(act, at, result) => dialog::show_outcome(&mut model, act, at, result),
-        Event::Replayed(snapshot, read) => replay::shown(&mut model, *snapshot, read),
-        Event::Drawn(rows) => model.ui.page = rows.max(1),
-    }
+    apply_event(&mut model, event);
     model
 }
 
-fn apply_poll(model: &mut Model, polled: PollResult) {
-    if model.ui.frozen && model.picture.seen.last(polled.part).is_some() {
+pub(super) fn apply_event(model: &mut Model, event: Event) {
+    match event {
+        Event::Key(Key::Interrupt) => model.quit = true,
+        Event::Key(key) if model.dialog.is_some() => {
+            let (dialog, effect) = model.dialog.take().map_or((None, None), |dialog| dialog::press(dialog, key));
+            model.dialog = dialog;
+            match effect {
+                Some(Effect::Inquire(DetailsRequest::Records(reading))) => position::go_to_number(model, reading),
+                Some(Effect::Go(time)) if model.replay.is_none() => search::start_at_time(model, &time),
+                Some(Effect::Go(text)) => replay::seek_to_text(model, &text),
+                effect => model.effects.extend(effect),
+            }
+        }
+        Event::Key(key) if model.ui.editing_filter => edit_filter(model, key),
+        Event::Key(key) if model.ui.help => leave_help(model, key),
+        Event::Key(key) => {
+            if let Some(action) = action(key, model.replay.is_some()) {
+                handle_action(model, action);
+            }
+        }
+        Event::Looked(polled) => observe(model, Observation::Part(Box::new(Poll::from_released(*polled)))),
+        Event::Tick(now) if !model.ui.frozen => {
+            model.picture.now = model.picture.now.max(now);
+            navigation::refresh(model);
+        }
+        Event::Tick(_) => {}
+        Event::Told(question, response) => navigation::on_details(model, &question, response),
+        Event::Foreseen(act, result) => dialog::show_preview(model, act, result),
+        Event::Done(act, at, result) => dialog::show_outcome(model, act, at, result),
+        Event::Replayed(snapshot, read) => replay::shown(model, *snapshot, read),
+        Event::Drawn(rows) => model.ui.page = rows.max(1),
+    }
+}
+
+/// Applies the result of a poller. A frozen screen takes only the parts that it has none of, and the connectors.
+pub(super) fn observe(model: &mut Model, observation: Observation) {
+    let is_shown = match &observation {
+        Observation::Part(poll) => model.picture.seen.last(poll.result.part).is_some(),
+        Observation::Connectors { .. } => false,
+        Observation::Inventory { .. } | Observation::Survey(_) => true,
+    };
+    if model.ui.frozen && is_shown {
         return;
     }
-    model.picture.take(polled);
+
+    observation.apply_to(&mut model.picture);
     sync_cursor(model);
 }
 

@@ -20,7 +20,7 @@ HERE = Path(__file__).resolve().parent
 # Types without a public path that moved to another crate since the release. Their old crate re-exports them.
 MOVED: dict[str, str] = {}
 ADVICE = {
-    "break": "Restore it; a renamed item keeps a #[deprecated] alias in its crate's compat.rs.",
+    "break": "Restore it; a renamed item keeps its old name with renamed!, in src/compat or its crate's compat.rs.",
     "new": "Keep it private, mark it #[doc(hidden)], or add `new PATH` to tests/api/changes.txt.",
     "stale": "Remove the line from tests/api/changes.txt.",
 }

@@ -106,19 +106,21 @@ pub(crate) struct Identified {
 
 /// Identifies a caller by the `Authorization` header, or else by the session cookie.
 pub(crate) async fn identify(daemon: &Daemon, request: &Parts) -> ApiResult<Identified> {
-    let from_header = Credentials::from_headers(&request.headers);
-    let session = daemon.sessions().find(&request.headers).filter(|_| from_header.is_none());
-    let Some(session) = session else {
-        let identity = authenticate(daemon, request, from_header.as_ref()).await.map_err(|problem| {
-            let is_foreign = from_header.is_none() && daemon.sessions().has_only_foreign_cookie(&request.headers);
-            if is_foreign {
-                problem.with_hint(format!("the session is unknown here; {OTHER_PROCESS}"))
-            } else {
-                problem
-            }
-        })?;
+    if let Some(credentials) = Credentials::from_headers(&request.headers) {
+        let identity = authenticate(daemon, request, Some(&credentials)).await?;
         return Ok(Identified { identity, has_session: false });
+    }
+
+    let Some(session) = daemon.sessions().find(&request.headers) else {
+        return match authenticate(daemon, request, None).await {
+            Ok(identity) => Ok(Identified { identity, has_session: false }),
+            Err(problem) if daemon.sessions().has_only_foreign_cookie(&request.headers) => {
+                Err(problem.with_hint(format!("the session is unknown here; {OTHER_PROCESS}")))
+            }
+            Err(problem) => Err(problem),
+        };
     };
+
     let mut identity = match &session.proof {
         Proof::Verified(identity) => identity.clone(),
         Proof::Credentials(credentials) => {
@@ -139,6 +141,7 @@ async fn authenticate(daemon: &Daemon, request: &Parts, credentials: Option<&Cre
     let Some(ConnectInfo(connection)) = request.extensions.get::<ConnectInfo<ConnectionInfo>>() else {
         return Err(Problem::internal("internal error: the client address is unknown"));
     };
+
     let attempt = Attempt { credentials, connection, path: request.uri.path() };
     authenticator.authenticate(attempt).await.inspect_err(|problem| {
         if let Some(credentials) = credentials {

@@ -1,6 +1,7 @@
 //! The clusters that the daemon manages, and the selection of one for a request.
 
 mod alerts;
+mod cached_data;
 mod caller;
 mod connectors;
 mod evidence;
@@ -10,9 +11,9 @@ pub(crate) mod monitor;
 mod monitoring_client;
 mod own_plans;
 pub(crate) mod probe;
+mod recently_used;
 pub(crate) mod recorder;
 mod renewal;
-mod scoped;
 pub(crate) mod undo_files;
 
 use std::collections::BTreeMap;
@@ -30,10 +31,10 @@ pub(crate) use caller::{Caller, ClusterContext};
 pub(crate) use connectors::CONNECT_TIMEOUT;
 pub use renewal::ReadProperties;
 
-use self::caller::{CachedData, Callers};
+use self::cached_data::CachedData;
+use self::caller::Callers;
 use self::lag_cache::LagCache;
-use self::probe::Probe;
-use self::probe::ProbeConfig;
+use self::probe::{Probe, ProbeConfig};
 use self::recorder::Recorder;
 use self::undo_files::UndoFiles;
 use crate::access::{GrantTable, Identity};
@@ -204,11 +205,13 @@ impl ManagedCluster {
     pub(crate) fn start(self: &Arc<Self>) {
         self.own.monitor.start(self.config.polling);
         self.recorder.start();
+
         if let Some(read) = self.config.read_properties.clone() {
             logbus_tasks::spawn(renewal::follow(Arc::downgrade(self), read));
         }
         self.probe.start(&self.config);
         logbus_tasks::spawn(own_plans::resume(Arc::downgrade(self)));
+
         if let Some(alerter) = &self.alerter {
             alerter.start();
             logbus_tasks::spawn(alerts::feed(Arc::clone(&self.own.monitor), Arc::clone(alerter)));

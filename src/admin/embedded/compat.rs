@@ -2,25 +2,9 @@
 
 #![allow(missing_docs, deprecated)]
 
-pub(crate) mod root {
-    #[deprecated(note = "use `AllowedHosts`")]
-    pub type Names = crate::AllowedHosts;
-}
-
-pub(crate) mod metrics {
-
-    #[deprecated(note = "use `MetricsSource`")]
-    pub use crate::MetricsSource;
-}
+use logbus_model::renamed;
 
 impl crate::AdminState {
-    #[deprecated(note = "use `with_allowed_hosts`")]
-    pub fn with_names(self, names: crate::AllowedHosts) -> crate::AdminState {
-        self.with_allowed_hosts(names)
-    }
-
-    #[deprecated(note = "use `for_broker`")]
-    pub fn of_broker(broker: std::sync::Arc<logbus_broker::Broker>) -> crate::AdminState {
-        Self::for_broker(broker)
-    }
+    renamed!(fn with_names(self: Self, names: crate::AllowedHosts) -> crate::AdminState = Self::with_allowed_hosts);
+    renamed!(fn of_broker(broker: std::sync::Arc<logbus_broker::Broker>) -> crate::AdminState = Self::for_broker);
 }

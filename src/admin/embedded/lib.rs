@@ -39,8 +39,6 @@ use logbus_client::Cluster;
 use logbus_connect::URL_CONFIG;
 use logbus_model::shell_word;
 
-pub use crate::compat::root::*;
-
 /// The name of the broker's own cluster in the console.
 const CLUSTER_NAME: &str = "local";
 /// The name of the history file in the broker's first log directory.

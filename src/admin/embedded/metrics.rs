@@ -2,5 +2,3 @@
 
 pub use logbus_admin::metrics::broker_names::*;
 pub use logbus_admin::metrics::{Kind, Metric, Page};
-
-pub use crate::compat::metrics::*;

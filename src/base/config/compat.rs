@@ -2,31 +2,18 @@
 
 #![allow(missing_docs, deprecated)]
 
+use logbus_model::renamed;
+
 pub(crate) mod root {
     #[deprecated(note = "use `ConfigValidationError`")]
     pub use crate::ConfigValidationError as ConfigRefusal;
 }
 
 impl crate::BrokerConfig {
-    #[deprecated(note = "use `admin_security_listener`")]
-    pub fn admin_door(&self) -> Option<&crate::Listener> {
-        self.admin_security_listener()
-    }
-
-    #[deprecated(note = "use `admin_requires_authentication`")]
-    pub fn admin_asks_for_logins(&self) -> bool {
-        self.admin_requires_authentication()
-    }
-
-    #[deprecated(note = "use `listener_value`")]
-    pub fn of_listener(&self, listener: &str, name: &str) -> Option<&str> {
-        self.listener_value(listener, name)
-    }
-
-    #[deprecated(note = "use `non_default_u32`")]
-    pub fn chosen(&self, name: &str) -> Option<u32> {
-        self.non_default_u32(name)
-    }
+    renamed!(fn admin_door(self: &Self) -> Option<&crate::Listener> = Self::admin_security_listener);
+    renamed!(fn admin_asks_for_logins(self: &Self) -> bool = Self::admin_requires_authentication);
+    renamed!(fn of_listener(self: &Self, listener: &str, name: &str) -> Option<&str> = Self::listener_value);
+    renamed!(fn chosen(self: &Self, name: &str) -> Option<u32> = Self::non_default_u32);
 
     #[deprecated(note = "use `value(\"num.recovery.threads.per.data.dir\")`")]
     pub fn num_recovery_threads_per_data_dir(&self) -> i32 {
@@ -60,15 +47,9 @@ impl crate::BrokerConfig {
 }
 
 impl crate::ConfigError {
-    #[deprecated(note = "use `kafka_message`")]
-    pub fn as_kafka_says(&self) -> String {
-        self.kafka_message()
-    }
+    renamed!(fn as_kafka_says(self: &Self) -> String = Self::kafka_message);
 }
 
 impl crate::Listener {
-    #[deprecated(note = "use `is_wildcard`")]
-    pub fn is_on_every_address(&self) -> bool {
-        self.is_wildcard()
-    }
+    renamed!(fn is_on_every_address(self: &Self) -> bool = Self::is_wildcard);
 }

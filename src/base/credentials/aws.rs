@@ -15,5 +15,3 @@ pub use msk::{bearer_token, is_acknowledged, payload, region_of};
 pub use profiles::{Profile, Profiles};
 pub use signing::{AwsKey, Scope, presigned};
 pub use sources::{CredentialSource, Sources, parse_process_output};
-
-pub use crate::compat::aws::*;

@@ -36,5 +36,3 @@ pub use principal_mapping::KerberosMapping;
 pub use principal_mapping::PrincipalMapping;
 pub use scram::Scram;
 pub use scram_server::{ClientFirst, ScramCredential, ScramServer};
-
-pub use crate::compat::root::*;

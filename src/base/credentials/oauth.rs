@@ -31,5 +31,3 @@ pub use rules::{Refusal, TokenRules};
 
 #[cfg(test)]
 mod vectors;
-
-pub use crate::compat::oauth::*;

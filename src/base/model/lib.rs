@@ -15,6 +15,7 @@ mod offset;
 mod plural;
 mod principal;
 mod properties;
+mod renamed;
 mod rows;
 mod scram;
 mod suggested_command;

@@ -57,5 +57,4 @@ mod users;
 mod vote;
 mod voters;
 
-pub use crate::compat::api::*;
 pub(crate) use crate::runtime::support::log_limit;

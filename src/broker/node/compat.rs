@@ -37,6 +37,7 @@ use logbus_log::{Log, LogError};
 use logbus_model::acl::Operation;
 use logbus_model::{
     BrokerId, ErrorCode, LeaderEpoch, Offset, Principal, ProducerEpoch, ProducerId, ScramMechanism, TimestampMs, Uuid,
+    renamed,
 };
 use logbus_state::groups::GroupConfig;
 use logbus_state::metadata::MetadataImage;
@@ -155,54 +156,6 @@ pub(crate) mod outbound {
     }
 }
 
-pub(crate) mod api {
-    #[deprecated(note = "use `api::call`")]
-    pub mod dispatch {
-        pub use crate::api::call::*;
-    }
-
-    #[deprecated(note = "use `api::pipeline`")]
-    pub mod gate {
-        pub use crate::api::pipeline::*;
-    }
-
-    #[deprecated(note = "use `api::sasl`")]
-    pub mod login {
-        pub use crate::api::sasl::*;
-    }
-}
-
-pub(crate) mod api_api_versions {
-    #[deprecated(note = "use `api::table::served`")]
-    pub use crate::api::table::served;
-}
-
-pub(crate) mod api_call {
-    #[deprecated(note = "use `Reply`")]
-    pub use crate::api::call::Reply as Answer;
-
-    #[deprecated(note = "use `ListenerRole`")]
-    pub use crate::runtime::security::origin::ListenerRole as Face;
-
-    #[deprecated(note = "use `api::pipeline::Session`")]
-    pub use crate::api::pipeline::Session;
-
-    #[deprecated(note = "use `respond_later`")]
-    pub fn answer_later<R, F, Fut>(
-        service: &crate::api::call::Service,
-        call: crate::api::call::Call,
-        request: R,
-        handler: F,
-    ) -> crate::api::call::Dispatched
-    where
-        R: logbus_wire::schema::Request + Send + 'static,
-        F: FnOnce(std::sync::Arc<crate::Broker>, crate::api::call::Call, R) -> Fut + Send + 'static,
-        Fut: std::future::Future<Output = R::Response> + Send + 'static,
-    {
-        crate::api::call::respond_later(service, call, request, handler)
-    }
-}
-
 pub(crate) mod api_fetch {
     use crate::api::call::{Call, Dispatched, Service};
 
@@ -227,26 +180,6 @@ fn serve_alone(
     serve(service, call, input, connection)
 }
 
-pub(crate) mod api_on_behalf {
-    #[deprecated(note = "use `chunk_bytes`")]
-    pub async fn bytes_of(chunk: crate::api::response::Chunk) -> std::io::Result<bytes::Bytes> {
-        crate::api::on_behalf::chunk_bytes(chunk).await
-    }
-
-    #[deprecated(note = "use `dispatch_and_wait`")]
-    pub async fn served(
-        session: &mut crate::api::pipeline::Session,
-        frame: bytes::Bytes,
-    ) -> (crate::api::call::Reply, std::time::Duration) {
-        crate::api::on_behalf::dispatch_and_wait(session, frame).await
-    }
-}
-
-pub(crate) mod api_pipeline {
-    #[deprecated(note = "use `CompletedRequest`")]
-    pub type Worked = crate::api::pipeline::CompletedRequest;
-}
-
 pub(crate) mod api_produce {
     use crate::api::call::{Call, Dispatched, Service};
 
@@ -256,341 +189,88 @@ pub(crate) mod api_produce {
     }
 }
 
-pub(crate) mod api_sasl {
-    #[deprecated(note = "use `Authenticator`")]
-    pub type Login = crate::api::sasl::Authenticator;
-
-    #[deprecated(note = "use `audit_certificate_authentication`")]
-    pub fn by_certificate(
-        broker: &crate::Broker,
-        listener: &std::sync::Arc<str>,
-        peer: std::net::SocketAddr,
-        outcome: Result<&logbus_model::Principal, &str>,
-    ) {
-        crate::api::sasl::audit_certificate_authentication(broker, listener, peer, outcome)
-    }
-}
-
-pub(crate) mod net {
-    #[deprecated(note = "use `ClientIdentity`")]
-    pub type Asker = crate::net::ClientIdentity;
-
-    #[deprecated(note = "use `connect_remote_for`")]
-    pub async fn reach_for(
-        broker: &std::sync::Arc<crate::Broker>,
-        caller: &crate::net::ClientIdentity,
-        address: &str,
-    ) -> Result<tokio::io::DuplexStream, logbus_client::ClientError> {
-        crate::net::connect_remote_for(broker, caller, address).await
-    }
-}
-
-pub(crate) mod runtime_access {
-    #[deprecated(note = "use `Permissions`")]
-    pub use crate::runtime::security::access::Permissions as Rights;
-}
-
-pub(crate) mod runtime_audit {
-    #[deprecated(note = "use `EventDetails`")]
-    pub use crate::runtime::security::audit::EventDetails as What;
-}
-
-pub(crate) mod runtime_authentication {
-    #[deprecated(note = "use `Authenticator`")]
-    pub type Logins = crate::runtime::security::authentication::Authenticator;
-
-    #[deprecated(note = "use `AuthenticationStats`")]
-    pub type Tally = crate::runtime::security::authentication::AuthenticationStats;
-
-    #[deprecated(note = "use `CredentialSource`")]
-    pub use crate::runtime::security::authentication::CredentialSource as Way;
-}
-
-pub(crate) mod runtime_cleaner {
-    #[deprecated(note = "use `CleanerStats`")]
-    pub type CleanerWork = crate::runtime::storage::cleaner::CleanerStats;
-}
-
-pub(crate) mod runtime_controller {
-    #[deprecated(note = "use `ControllerReply`")]
-    pub type Answered<A> = crate::runtime::cluster::controller::ControllerReply<A>;
-
-    #[deprecated(note = "use `HeartbeatGuard`")]
-    pub type Lifeline = crate::runtime::cluster::controller::HeartbeatGuard;
-}
-
-pub(crate) mod runtime_directory_reports {
-    #[deprecated(note = "use `DirectoryReports`")]
-    pub type DirectoryNews = crate::runtime::storage::directory_reports::DirectoryReports;
-}
-
-pub(crate) mod runtime_durations {
-    #[deprecated(note = "use `DurationsSnapshot`")]
-    pub type Spread = crate::runtime::monitoring::durations::DurationsSnapshot;
-}
-
-pub(crate) mod runtime_groups {
-    #[deprecated(note = "use `runtime::coordinator::LogFuture`")]
-    pub use crate::runtime::coordinators::coordinator::LogFuture;
-
-    #[deprecated(note = "use `CoordinatorLog`")]
-    pub use crate::runtime::coordinators::coordinator::CoordinatorLog as OffsetsLog;
-}
-
-pub(crate) mod runtime_log_dirs {
-    #[deprecated(note = "use `DiskSpace`")]
-    pub type Room = crate::runtime::storage::log_dirs::DiskSpace;
-}
-
-pub(crate) mod runtime_metrics {
-    #[deprecated(note = "use `FailedRequests`")]
-    pub type Refused = crate::runtime::monitoring::metrics::FailedRequests;
-}
-
-pub(crate) mod runtime_moves {
-    #[deprecated(note = "use `FutureReplicas`")]
-    pub type Futures = crate::runtime::storage::moves::FutureReplicas;
-}
-
-pub(crate) mod runtime_offset_checkpoints {
-    #[deprecated(note = "use `CheckpointedOffsets`")]
-    pub type Book = crate::runtime::storage::offset_checkpoints::CheckpointedOffsets;
-
-    #[deprecated(note = "use `OffsetCheckpoints`")]
-    pub type Books = crate::runtime::storage::offset_checkpoints::OffsetCheckpoints;
-}
-
-pub(crate) mod runtime_origin {
-    #[deprecated(note = "use `ListenerRole`")]
-    pub use crate::runtime::security::origin::ListenerRole as Face;
-}
-
-pub(crate) mod runtime_page_cache {
-    #[deprecated(note = "use `REPORT_BYTES`")]
-    pub use crate::runtime::storage::page_cache::REPORT_BYTES as TELL_EVERY;
-
-    #[deprecated(note = "use `MIN_REPORT_BYTES`")]
-    pub use crate::runtime::storage::page_cache::MIN_REPORT_BYTES as TELL_SOMETIMES;
-}
-
-pub(crate) mod runtime_partition {
-    #[deprecated(note = "use `FollowerOutcome`")]
-    pub use crate::runtime::partitions::partition::FollowerOutcome as Followed;
-
-    #[deprecated(note = "use `LogDirContext`")]
-    pub type Home = crate::runtime::partitions::partition::LogDirContext;
-
-    #[deprecated(note = "use `LeaderResponse`")]
-    pub type LeaderAnswer = crate::runtime::partitions::partition::LeaderResponse;
-
-    #[deprecated(note = "use `MoveProgress`")]
-    pub type Look = crate::runtime::partitions::partition::MoveProgress;
-
-    #[deprecated(note = "use `ReadResult`")]
-    pub type ReadAnswer = crate::runtime::partitions::partition::ReadResult;
-
-    #[deprecated(note = "use `LogPresence`")]
-    pub use crate::runtime::partitions::partition::LogPresence as Standing;
-}
-
-pub(crate) mod runtime_peers_security {
-    #[deprecated(note = "use `PeerKind`")]
-    pub use crate::runtime::cluster::peers::security::PeerKind as Toward;
-}
-
-pub(crate) mod runtime_pending_maintenance {
-    #[deprecated(note = "use `PendingMaintenance`")]
-    pub type Chores = crate::runtime::storage::pending_maintenance::PendingMaintenance;
-}
-
-pub(crate) mod runtime_producer_ids {
-    #[deprecated(note = "use `ProducerIdManager`")]
-    pub type ProducerIdStock = crate::runtime::coordinators::producer_ids::ProducerIdManager;
-}
-
-pub(crate) mod runtime_quorum {
-    #[deprecated(note = "use `MetadataFetchResult`")]
-    pub use crate::runtime::cluster::quorum::MetadataFetchResult as Stretch;
-}
-
-pub(crate) mod runtime_request_times {
-    #[deprecated(note = "use `RequestTimesSnapshot`")]
-    pub type RequestSpread = crate::runtime::monitoring::request_times::RequestTimesSnapshot;
-}
-
-pub(crate) mod runtime_response_cache {
-    #[deprecated(note = "use `ResponseCache`")]
-    pub type AnswerCache = crate::runtime::support::response_cache::ResponseCache;
-
-    #[deprecated(note = "use `CacheKey`")]
-    pub type Question = crate::runtime::support::response_cache::CacheKey;
-}
-
-pub(crate) mod runtime_session_changes {
-    #[deprecated(note = "use `SessionChanges`")]
-    pub type Inbox = crate::runtime::partitions::session_changes::SessionChanges;
-}
-
-pub(crate) mod runtime_transactions {
-    #[deprecated(note = "use `TransactionalProducer`")]
-    pub type Asker = crate::runtime::coordinators::transactions::TransactionalProducer;
-
-    #[deprecated(note = "use `verify_transaction`")]
-    pub async fn vouch(
-        broker: &std::sync::Arc<crate::Broker>,
-        requester: &crate::runtime::coordinators::transactions::TransactionalProducer,
-        partitions: &[std::sync::Arc<crate::runtime::partitions::partition::Partition>],
-    ) -> Vec<Result<Option<logbus_state::partition::VerificationGuard>, logbus_model::ErrorCode>> {
-        crate::runtime::coordinators::transactions::verify_transaction(broker, requester, partitions).await
-    }
-}
-
 impl Broker {
-    #[deprecated(note = "use `permissions`")]
-    pub fn rights(&self, origin: &Arc<Origin>) -> Permissions {
-        self.permissions(origin)
-    }
+    renamed!(fn rights(self: &Self, origin: &Arc<Origin>) -> Permissions = Self::permissions);
 
-    #[deprecated(note = "use `leader_hint`")]
-    pub fn leader_to_name(&self, topic: &str, topic_id: Uuid, partition: i32) -> Option<(BrokerId, LeaderEpoch)> {
-        self.leader_hint(topic, topic_id, partition)
-    }
+    renamed!(
+        fn leader_to_name(self: &Self, topic: &str, topic_id: Uuid, partition: i32)
+            -> Option<(BrokerId, LeaderEpoch)> = Self::leader_hint
+    );
 
-    #[deprecated(note = "use `replica_eligibility`")]
-    pub fn standing(&self, id: BrokerId) -> ReplicaEligibility {
-        self.replica_eligibility(id)
-    }
-
-    #[deprecated(note = "use `handle_corrupt_replica`")]
-    pub fn damaged(&self, partition: &Arc<Partition>) -> bool {
-        self.handle_corrupt_replica(partition)
-    }
+    renamed!(fn standing(self: &Self, id: BrokerId) -> ReplicaEligibility = Self::replica_eligibility);
+    renamed!(fn damaged(self: &Self, partition: &Arc<Partition>) -> bool = Self::handle_corrupt_replica);
 }
 
 impl Call {
-    #[deprecated(note = "use `cache_key`")]
-    pub fn question(&self, body: Bytes) -> CacheKey {
-        self.cache_key(body)
-    }
+    renamed!(fn question(self: &Self, body: Bytes) -> CacheKey = Self::cache_key);
 }
 
 impl Session {
-    #[deprecated(note = "use `apply_quotas`")]
-    pub fn pause_after(&self, request: CompletedRequest, reply: &mut Reply) -> u32 {
-        self.apply_quotas(request, reply)
-    }
+    renamed!(fn pause_after(self: &Self, request: CompletedRequest, reply: &mut Reply) -> u32 = Self::apply_quotas);
+    renamed!(fn own(broker: Arc<Broker>, listener: Arc<str>) -> Session = Self::in_process);
 
-    #[deprecated(note = "use `in_process`")]
-    pub fn own(broker: Arc<Broker>, listener: Arc<str>) -> Session {
-        Self::in_process(broker, listener)
-    }
+    renamed!(
+        fn known(broker: Arc<Broker>, listener: Arc<str>, peer: SocketAddr, principal: Principal)
+            -> Session = Self::authenticated
+    );
 
-    #[deprecated(note = "use `authenticated`")]
-    pub fn known(broker: Arc<Broker>, listener: Arc<str>, peer: SocketAddr, principal: Principal) -> Session {
-        Self::authenticated(broker, listener, peer, principal)
-    }
-
-    #[deprecated(note = "use `accepted_at`")]
-    pub fn since(self, accepted: tokio::time::Instant) -> Session {
-        self.accepted_at(accepted)
-    }
-
-    #[deprecated(note = "use `authentication_deadline`")]
-    pub fn login_deadline(&self) -> Option<tokio::time::Instant> {
-        self.authentication_deadline()
-    }
-
-    #[deprecated(note = "use `max_frame_bytes`")]
-    pub fn most_bytes(&self) -> Option<usize> {
-        self.max_frame_bytes()
-    }
+    renamed!(fn since(self: Self, accepted: tokio::time::Instant) -> Session = Self::accepted_at);
+    renamed!(fn login_deadline(self: &Self) -> Option<tokio::time::Instant> = Self::authentication_deadline);
+    renamed!(fn most_bytes(self: &Self) -> Option<usize> = Self::max_frame_bytes);
 }
 
 impl crate::api::sasl::Authenticator {
-    #[deprecated(note = "use `max_frame_bytes`")]
-    pub fn most_bytes(&self) -> Option<usize> {
-        self.max_frame_bytes()
-    }
+    renamed!(fn most_bytes(self: &Self) -> Option<usize> = Self::max_frame_bytes);
 
-    #[deprecated(note = "use `intercept`")]
-    pub fn take(&mut self, service: &Service, origin: &mut Arc<Origin>, frame: &Bytes) -> Option<Dispatched> {
-        self.intercept(service, origin, frame)
-    }
+    renamed!(
+        fn take(self: &mut Self, service: &Service, origin: &mut Arc<Origin>, frame: &Bytes)
+            -> Option<Dispatched> = Self::intercept
+    );
 }
 
 impl Api {
-    #[deprecated(note = "use `required_cluster_operation`")]
-    pub const fn gate_right(&self) -> Option<Operation> {
-        self.required_cluster_operation()
-    }
-
-    #[deprecated(note = "use `is_authorized`")]
-    pub fn lets_in(&self, permissions: &Permissions) -> bool {
-        self.is_authorized(permissions)
-    }
+    renamed!(const fn gate_right(self: &Self) -> Option<Operation> = Self::required_cluster_operation);
+    renamed!(fn lets_in(self: &Self, permissions: &Permissions) -> bool = Self::is_authorized);
 }
 
 impl Access {
-    #[deprecated(note = "use `permissions`")]
-    pub fn rights(&self, image: &Arc<MetadataImage>, origin: &Arc<Origin>) -> Permissions {
-        self.permissions(image, origin)
-    }
+    renamed!(
+        fn rights(self: &Self, image: &Arc<MetadataImage>, origin: &Arc<Origin>) -> Permissions = Self::permissions
+    );
 }
 
 impl crate::runtime::security::authentication::Authenticator {
-    #[deprecated(note = "use `decoy_credential`")]
-    pub fn made_up(
-        &self,
-        cluster_id: &str,
-        mechanism: ScramMechanism,
-        name: &str,
-        template: Option<(&[u8], i32)>,
-    ) -> ScramCredential {
-        self.decoy_credential(cluster_id, mechanism, name, template)
-    }
+    renamed!(
+        fn made_up(self: &Self, cluster_id: &str, mechanism: ScramMechanism, name: &str, template: Option<(&[u8], i32)>)
+            -> ScramCredential = Self::decoy_credential
+    );
 }
 
 impl BearerRules {
-    #[deprecated(note = "use `validate`")]
-    pub fn judge(&self, token: &str, now: TimestampMs) -> Result<Bearer, BearerRefusal> {
-        self.validate(token, now)
-    }
+    renamed!(fn judge(self: &Self, token: &str, now: TimestampMs) -> Result<Bearer, BearerRefusal> = Self::validate);
 }
 
 impl Cleaner {
-    #[deprecated(note = "use `is_uncleanable`")]
-    pub fn is_set_aside(&self, partition: &Partition) -> bool {
-        self.is_uncleanable(partition)
-    }
+    renamed!(fn is_set_aside(self: &Self, partition: &Partition) -> bool = Self::is_uncleanable);
 }
 
 impl ControllerLink {
-    #[deprecated(note = "use `monitor_outages`")]
-    pub async fn mind_absence(self) {
-        self.monitor_outages().await
-    }
+    renamed!(async fn mind_absence(self: Self) = Self::monitor_outages);
 
-    #[deprecated(note = "use `keep_registered`")]
-    pub async fn stay_enrolled(self, own: RegisterControllerRecord, metadata: Arc<MetadataCache>) {
-        self.keep_registered(own, metadata).await
-    }
+    renamed!(
+        async fn stay_enrolled(self: Self, own: RegisterControllerRecord, metadata: Arc<MetadataCache>)
+            = Self::keep_registered
+    );
 
-    #[deprecated(note = "use `report_directory_id`")]
-    pub async fn tell_directory(self, own: Voter, cluster_id: String, metadata: Arc<MetadataCache>) {
-        self.report_directory_id(own, cluster_id, metadata).await
-    }
+    renamed!(
+        async fn tell_directory(self: Self, own: Voter, cluster_id: String, metadata: Arc<MetadataCache>)
+            = Self::report_directory_id
+    );
 }
 
 impl DiskSpace {
-    #[deprecated(note = "use `mark_full`")]
-    pub fn ran_out(&self, dir: &Path) {
-        self.mark_full(dir)
-    }
-
-    #[deprecated(note = "use `mark_available`")]
-    pub fn came_back(&self, dir: &Path) {
-        self.mark_available(dir)
-    }
+    renamed!(fn ran_out(self: &Self, dir: &Path) = Self::mark_full);
+    renamed!(fn came_back(self: &Self, dir: &Path) = Self::mark_available);
 }
 
 impl GroupCoordinator {
@@ -626,93 +306,54 @@ impl GroupCoordinator {
 }
 
 impl LogDir {
-    #[deprecated(note = "use `checkpoints`")]
-    pub const fn books(&self) -> &Mutex<OffsetCheckpoints> {
-        self.checkpoints()
-    }
-
-    #[deprecated(note = "use `disk_space`")]
-    pub const fn room(&self) -> &Arc<DiskSpace> {
-        self.disk_space()
-    }
+    renamed!(const fn books(self: &Self) -> &Mutex<OffsetCheckpoints> = Self::checkpoints);
+    renamed!(const fn room(self: &Self) -> &Arc<DiskSpace> = Self::disk_space);
 }
 
 impl LogDirs {
-    #[deprecated(note = "use `all_online`")]
-    pub fn is_whole(&self) -> bool {
-        self.all_online()
-    }
+    renamed!(fn is_whole(self: &Self) -> bool = Self::all_online);
 }
 
 impl Metrics {
-    #[deprecated(note = "use `record_response`")]
-    pub fn answered(&self, api: i16, time: RequestTime) {
-        self.record_response(api, time)
-    }
+    renamed!(fn answered(self: &Self, api: i16, time: RequestTime) = Self::record_response);
 }
 
 impl Origin {
-    #[deprecated(note = "use `set_api`")]
-    pub fn names(this: &mut Arc<Origin>, api: ApiKey) {
-        Self::set_api(this, api)
-    }
+    renamed!(fn names(this: &mut Arc<Origin>, api: ApiKey) = Self::set_api);
 }
 
 impl Partition {
-    #[deprecated(note = "use `apply_fetch_response`")]
-    pub fn take_answer(
+    renamed!(fn take_answer(
         self: &Arc<Self>,
         state: &mut FollowerState,
         sent: &Position,
         response: &LeaderResponse,
         now: TimestampMs,
         backoff_ms: i64,
-    ) -> FollowerOutcome {
-        self.apply_fetch_response(state, sent, response, now, backoff_ms)
-    }
+    ) -> FollowerOutcome = Self::apply_fetch_response);
 
-    #[deprecated(note = "use `apply_offset_response`")]
-    pub fn take_location(
-        &self,
+    renamed!(fn take_location(
+        self: &Self,
         state: &mut FollowerState,
         request_epoch: LeaderEpoch,
         found: Result<Offset, ErrorCode>,
         now: TimestampMs,
         backoff_ms: i64,
-    ) -> FollowerOutcome {
-        self.apply_offset_response(state, request_epoch, found, now, backoff_ms)
-    }
+    ) -> FollowerOutcome = Self::apply_offset_response);
 
-    #[deprecated(note = "use `move_progress`")]
-    pub fn look(&self, copy: &Log) -> Result<MoveProgress, CopyError> {
-        self.move_progress(copy)
-    }
+    renamed!(fn look(self: &Self, copy: &Log) -> Result<MoveProgress, CopyError> = Self::move_progress);
 
-    #[deprecated(note = "use `start_txn_verification`")]
-    pub fn needs_word_for(
-        &self,
-        producer: ProducerId,
-        epoch: ProducerEpoch,
-    ) -> Result<Option<VerificationGuard>, ErrorCode> {
-        self.start_txn_verification(producer, epoch)
-    }
+    renamed!(
+        fn needs_word_for(self: &Self, producer: ProducerId, epoch: ProducerEpoch)
+            -> Result<Option<VerificationGuard>, ErrorCode> = Self::start_txn_verification
+    );
 
-    #[deprecated(note = "use `notify_appended`")]
-    pub fn tell_appended(&self, min_bytes: u64) -> Result<(), LogError> {
-        self.notify_appended(min_bytes)
-    }
-
-    #[deprecated(note = "use `on_storage_error`")]
-    pub fn fault(&self, error: &LogError) -> ErrorCode {
-        self.on_storage_error(error)
-    }
+    renamed!(fn tell_appended(self: &Self, min_bytes: u64) -> Result<(), LogError> = Self::notify_appended);
+    renamed!(fn fault(self: &Self, error: &LogError) -> ErrorCode = Self::on_storage_error);
 }
 
 impl Peers {
-    #[deprecated(note = "use `set_listener_tls`")]
-    pub fn show(&self, listeners: ListenersTls) {
-        self.set_listener_tls(listeners)
-    }
+    renamed!(fn show(self: &Self, listeners: ListenersTls) = Self::set_listener_tls);
 
     #[deprecated(note = "use `send`")]
     pub async fn ask<R: Request>(&self, id: BrokerId, request: &R) -> Result<R::Response, ClientError> {
@@ -729,39 +370,19 @@ impl ListenerRole {
 }
 
 impl Replicas {
-    #[deprecated(note = "use `maintenance`")]
-    pub const fn chores(&self) -> &Arc<PendingMaintenance> {
-        self.maintenance()
-    }
-
-    #[deprecated(note = "use `remove_deleted_dirs`")]
-    pub fn dig(&self, now: TimestampMs) {
-        self.remove_deleted_dirs(now)
-    }
-
-    #[deprecated(note = "use `handle_dir_error`")]
-    pub fn judge_fault(&self, dir: &LogDir, error: &LogError) {
-        self.handle_dir_error(dir, error)
-    }
+    renamed!(const fn chores(self: &Self) -> &Arc<PendingMaintenance> = Self::maintenance);
+    renamed!(fn dig(self: &Self, now: TimestampMs) = Self::remove_deleted_dirs);
+    renamed!(fn judge_fault(self: &Self, dir: &LogDir, error: &LogError) = Self::handle_dir_error);
 }
 
 impl Durable {
-    #[deprecated(note = "use `complete`")]
-    pub fn tell(self) {
-        self.complete()
-    }
+    renamed!(fn tell(self: Self) = Self::complete);
 }
 
 impl FetchWaiter {
-    #[deprecated(note = "use `notify_high_watermark`")]
-    pub fn tell(&self) {
-        self.notify_high_watermark()
-    }
+    renamed!(fn tell(self: &Self) = Self::notify_high_watermark);
 }
 
 impl Waiters {
-    #[deprecated(note = "use `notify_watchers`")]
-    pub fn tell_watchers(&self) {
-        self.notify_watchers()
-    }
+    renamed!(fn tell_watchers(self: &Self) = Self::notify_watchers);
 }

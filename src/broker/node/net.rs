@@ -24,5 +24,3 @@ pub use context::{ConnectionLimits, ListenerLimits, NetContext};
 pub use in_process::{ClientIdentity, connect as connect_in_process, connect_for, connect_remote_for};
 pub use listener::Listener;
 pub use tls::KernelTls;
-
-pub use crate::compat::net::*;

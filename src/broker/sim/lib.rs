@@ -20,7 +20,6 @@ mod broker;
 mod bug;
 pub mod check;
 mod client;
-mod compat;
 mod context;
 mod controller;
 pub mod history;
@@ -46,5 +45,3 @@ mod world;
 pub use invariants::Violation;
 pub use nemesis::Fault;
 pub use run::{Options, SeedReport, run_seed};
-
-pub use crate::compat::root::*;

@@ -11,8 +11,6 @@ pub use hosts::{Hosts, address_text, check_host};
 pub use policy::{AccessPolicy, OPEN_WITHOUT_ENTRIES, STANDARD_AUTHORIZER, SUPER_USERS};
 pub use rules::{AccessRules, ResolvedPrincipal, Verdict};
 
-pub use crate::compat::access::*;
-
 /// Name of the only cluster resource (`Resource.CLUSTER_NAME`).
 pub const CLUSTER: &str = "kafka-cluster";
 /// Literal resource name that matches every resource.

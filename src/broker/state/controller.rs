@@ -60,5 +60,3 @@ pub use unclean_recovery::{UncleanRecoveryManager, log_info, logs_to_supersede, 
 mod testing;
 #[cfg(test)]
 mod tests;
-
-pub use crate::compat::controller::*;

@@ -659,5 +659,3 @@ impl FetchSession {
 
 #[cfg(test)]
 mod tests;
-
-pub use crate::compat::fetch_session::*;

@@ -50,5 +50,3 @@ pub use modern::{GroupError, GroupType, JOIN_EPOCH, LEAVE_EPOCH, STATIC_LEAVE_EP
 pub use query::{GroupDescription, GroupListing, MemberDescription};
 pub use record::{CommittedOffset, GroupMetadata, MemberMetadata, Record, classic_group_record};
 pub use shard::Shard;
-
-pub use crate::compat::groups::*;

@@ -28,5 +28,3 @@ pub use loader::{LoadError, MetadataLoader, MetadataUpdate};
 pub use shards::Shards;
 pub use snapshot::image_records;
 pub use topics::{DirectoryId, ExtraReplicaLists, PartitionImage, RecoveryState, Replicas, TopicImage};
-
-pub use crate::compat::metadata::*;

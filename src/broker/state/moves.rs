@@ -20,8 +20,6 @@ pub use request::{Destination, Hosted, Verdict, validate_move};
 use crate::replication::ReplicaLog;
 use logbus_model::{LeaderEpoch, Offset, TimestampMs, Uuid};
 
-pub use crate::compat::moves::*;
-
 /// Delay before the directory assignment is sent to the controller again, in case it was lost or rejected.
 const ASSIGNMENT_RETRY_MS: i64 = 5_000;
 /// Poll interval while there is nothing to copy.

@@ -30,8 +30,6 @@ use self::leader::LeaderState;
 use crate::metadata::Replicas;
 use logbus_model::{BrokerId, ErrorCode, LeaderEpoch, Offset, TimestampMs};
 
-pub use crate::compat::partition::*;
-
 /// The `acks` setting of a produce request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Acks {

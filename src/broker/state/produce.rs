@@ -14,8 +14,6 @@ use logbus_wire::batch::{
 };
 use logbus_wire::compression::{self, Codec, Compression, CompressionError};
 
-pub use crate::compat::produce::*;
-
 /// Topic configs that apply to produced batches.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ProduceRules {

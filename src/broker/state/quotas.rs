@@ -12,8 +12,6 @@ pub use limits::{Limits, QuotaKey};
 pub use mutations::{MutationQuotas, QuotaClient};
 pub use window::{Span, Window};
 
-pub use crate::compat::quotas::*;
-
 /// The resource that a client quota limits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Resource {

@@ -27,7 +27,5 @@ pub use throttle::{Throttle, ThrottledReplicas};
 
 use logbus_model::{PartitionId, Uuid};
 
-pub use crate::compat::replication::*;
-
 /// A partition, identified by topic ID and index.
 pub type ReplicaKey = (Uuid, PartitionId);

@@ -23,5 +23,3 @@ pub use config::TransactionConfig;
 pub use durability::{SyncedProducers, SyncedTopics};
 pub use shard::{Record, Shard};
 pub use transaction::{Ending, Level, Partition, Status, Transaction};
-
-pub use crate::compat::transactions::*;

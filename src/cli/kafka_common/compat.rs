@@ -2,24 +2,19 @@
 
 #![allow(missing_docs, deprecated)]
 
+use logbus_model::renamed;
+
 impl crate::cluster::Failure {
-    #[deprecated(note = "use `new`")]
-    pub fn of(exception: &str, message: impl Into<String>) -> crate::cluster::Failure {
-        Self::new(exception, message)
-    }
+    renamed!(fn of(exception: &str, message: impl Into<String>) -> crate::cluster::Failure = Self::new);
 
-    #[deprecated(note = "use `from_code`")]
-    pub fn of_code(code: logbus_model::ErrorCode, message: Option<&str>) -> crate::cluster::Failure {
-        Self::from_code(code, message)
-    }
+    renamed!(
+        fn of_code(code: logbus_model::ErrorCode, message: Option<&str>) -> crate::cluster::Failure = Self::from_code
+    );
 
-    #[deprecated(note = "use `from_ops_error`")]
-    pub fn of_error(error: &logbus_ops::OpsError, call: &str) -> crate::cluster::Failure {
-        Self::from_ops_error(error, call)
-    }
+    renamed!(fn of_error(error: &logbus_ops::OpsError, call: &str) -> crate::cluster::Failure = Self::from_ops_error);
 
-    #[deprecated(note = "use `from_config_error`")]
-    pub fn of_settings(error: &logbus_client::ClientError, context: &str) -> crate::cluster::Failure {
-        Self::from_config_error(error, context)
-    }
+    renamed!(
+        fn of_settings(error: &logbus_client::ClientError, context: &str)
+            -> crate::cluster::Failure = Self::from_config_error
+    );
 }

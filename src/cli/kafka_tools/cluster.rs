@@ -12,5 +12,3 @@ pub use logbus_kafka_common::cluster::{
     Failure, STILL_UNRESOLVED, Settings, block_on, client_config, connect, is_coordinator_unavailable, load,
     properties_of, resolved, settings_of, subscribed, unreadable_file_message, warn_if_incomplete,
 };
-
-pub use crate::compat::cluster::*;

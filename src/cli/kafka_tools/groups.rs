@@ -13,5 +13,3 @@ pub(super) mod streams_actions;
 pub mod streams_reset;
 pub(super) mod streams_text;
 pub(super) mod streams_topology;
-
-pub use crate::compat::groups::*;

@@ -10,7 +10,6 @@ macro_rules! note {
 
 mod action_error;
 pub mod cluster;
-mod compat;
 pub mod console;
 pub mod groups;
 mod jvm_only;
@@ -18,7 +17,6 @@ pub mod node;
 mod old_flags;
 pub mod partitions;
 pub mod perf;
-mod released;
 mod run_class;
 pub mod settings;
 mod tool;
@@ -30,13 +28,10 @@ use std::process::ExitCode;
 
 use logbus_kafka_common::grammar::usage::{Stop, Streams};
 use partitions::preferred_election;
-pub use released::{grammar, java, report};
 pub use tool::{Grammar, Tool};
 
-use logbus_kafka_common::report as reporting;
+use logbus_kafka_common::report;
 use logbus_machine::profiles::{ProfileError, Profiles};
-
-pub use crate::compat::root::*;
 
 /// The registry of all tools.
 const TOOLS: &[&Tool] = &[
@@ -149,7 +144,7 @@ pub fn run(tool_name: &str, args: Vec<OsString>) -> ExitCode {
         note!("LOGBUS_PROFILE: {error}");
         return ExitCode::from(1);
     }
-    let mode = match reporting::Mode::from_env() {
+    let mode = match report::Mode::from_env() {
         Ok(mode) => mode,
         Err(message) => {
             note!("error: {message}\nhint: see docs/tools/kafka-tools.md for LOGBUS_OUTPUT and LOGBUS_STRICT");
@@ -158,7 +153,7 @@ pub fn run(tool_name: &str, args: Vec<OsString>) -> ExitCode {
     };
     let args: Vec<String> = args.into_iter().map(|arg| arg.to_string_lossy().into_owned()).collect();
     let args = old_flags::translate(tool, &args);
-    reporting::begin(tool.reporter(), mode);
+    report::begin(tool.reporter(), mode);
     ExitCode::from(if mode.json { run_with_json_output(tool, &args) } else { run_with_text_output(tool, &args) })
 }
 
@@ -169,26 +164,26 @@ fn run_with_text_output(tool: &Tool, args: &[String]) -> u8 {
     let mut streams = Streams { out: &mut out, err: &mut io::stderr() };
     let result = (tool.run)(args, &mut streams);
     let stop = match (result, streams.out.flush()) {
-        (Ok(()), Ok(())) => return reporting::exit_code(0, None),
+        (Ok(()), Ok(())) => return report::exit_code(0, None),
         (Err(stop), _) => stop,
         (Ok(()), Err(error)) => Stop::Io(error),
     };
     let stop = old_flags::with_hint(tool.name, args, stop);
-    reporting::exit_code(stop.finish(tool.options(), &mut streams), Some(&stop))
+    report::exit_code(stop.finish(tool.options(), &mut streams), Some(&stop))
 }
 
 /// Runs a tool with JSON output: one document on stdout, and one error object on stderr if it fails.
 fn run_with_json_output(tool: &Tool, args: &[String]) -> u8 {
     // For a streaming tool, the only text that is ever shown is the help, which comes first.
-    let mut out = CappedBuffer { kept: Vec::new(), limit: reporting::is_lines().then_some(HELP_BYTES) };
+    let mut out = CappedBuffer { kept: Vec::new(), limit: report::is_lines().then_some(HELP_BYTES) };
     let mut err = Vec::new();
     let stop = (tool.run)(args, &mut Streams { out: &mut out, err: &mut err }).err();
     let out = out.kept;
-    if reporting::is_help() {
+    if report::is_help() {
         let mut streams = Streams { out: &mut io::stdout(), err: &mut io::stderr() };
         let shown = streams.out.write_all(&out).and_then(|()| streams.out.flush());
         let code = stop.as_ref().map_or(0, |stop| stop.finish(tool.options(), &mut streams));
-        return if shown.is_ok() { reporting::exit_code(code, stop.as_ref()) } else { 1 };
+        return if shown.is_ok() { report::exit_code(code, stop.as_ref()) } else { 1 };
     }
     let code = match &stop {
         None => 0,
@@ -198,8 +193,8 @@ fn run_with_json_output(tool: &Tool, args: &[String]) -> u8 {
     };
     let out = String::from_utf8_lossy(&out);
     let err = String::from_utf8_lossy(&err);
-    let printed = reporting::json_output(code, stop.as_ref(), &out, &err);
-    reporting::flush();
+    let printed = report::json_output(code, stop.as_ref(), &out, &err);
+    report::flush();
     if let Some(document) = &printed.document
         && let Err(error) = print_document(document)
         && error.kind() != io::ErrorKind::BrokenPipe
@@ -211,7 +206,7 @@ fn run_with_json_output(tool: &Tool, args: &[String]) -> u8 {
         None if err.trim().is_empty() => {}
         None => note!("{}", err.trim()),
     }
-    reporting::exit_code(code, stop.as_ref())
+    report::exit_code(code, stop.as_ref())
 }
 
 /// Upper bound on the size of any tool's help.

@@ -2,6 +2,7 @@
 
 use std::future::Future;
 use std::path::PathBuf;
+use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -14,7 +15,6 @@ use super::{client_file, confirm, display, nearest, note, progress};
 use logbus_actions::journal::Journal;
 use logbus_actions::{Action, Context, Report};
 use logbus_cli_common::run_future::run_future;
-use logbus_client::LocalBoxFuture;
 use logbus_client::{ClientConfig, Cluster, Guard, Properties, is_same_address, parse_bootstrap};
 use logbus_client_files::Draft;
 use logbus_connect::ConnectClusters;
@@ -275,23 +275,28 @@ impl ConnectionArgs {
         CliError: From<E>,
     {
         let cluster = self.cluster()?;
-        let wants_evidence = matches!(*self.early_evidence.lock(), EarlyEvidence::Wanted);
+        let mut output = None;
+        self.run_beside_evidence(&cluster, pin!(async { output.insert(operation(cluster.clone()).await).is_ok() }))?;
 
-        let result = block_on(async {
-            let pending = wants_evidence.then(|| PendingEvidence::start(cluster.config().clone()));
-            let result = operation(cluster).await;
-            if let Some(pending) = pending.filter(|_| result.is_ok()) {
-                self.keep_evidence(pending).await;
-            }
-            result
-        });
-        Ok(result??)
+        let Some(output) = output else { unreachable!("the operation has run to completion") };
+        Ok(output?)
     }
 
-    fn keep_evidence(&self, pending: PendingEvidence) -> LocalBoxFuture<'_, ()> {
-        Box::pin(async move {
-            let evidence = pending.finish().await;
-            *self.early_evidence.lock() = EarlyEvidence::Gathered(evidence);
+    /// Runs an operation that returns whether it succeeded. This is not generic, so that it is compiled only once.
+    fn run_beside_evidence(
+        &self,
+        cluster: &Cluster,
+        operation: Pin<&mut dyn Future<Output = bool>>,
+    ) -> Result<(), CliError> {
+        let wants_evidence = matches!(*self.early_evidence.lock(), EarlyEvidence::Wanted);
+
+        block_on(async {
+            let pending = wants_evidence.then(|| PendingEvidence::start(cluster.config().clone()));
+            let has_succeeded = operation.await;
+            if has_succeeded && let Some(pending) = pending {
+                let evidence = pending.finish().await;
+                *self.early_evidence.lock() = EarlyEvidence::Gathered(evidence);
+            }
         })
     }
 }
@@ -317,7 +322,7 @@ impl ConnectionArgs {
     /// Returns the context of an action on a service. It sends nothing to brokers, so only the guards apply to it.
     pub fn service_context(&self, service: Service, settings: &Settings) -> Result<Context, CliError> {
         let mut config = ClientConfig::new(Vec::new());
-        config.guard = Guard::from_properties(&settings.properties.resolved()?)?;
+        config.set_guard(Guard::from_properties(&settings.properties.resolved()?)?);
         config.guard.set_notice(settings.service_notice(service));
         Ok(Context { command_options: self.typed_options(), ..Context::new(Cluster::new(config)) })
     }

@@ -2,6 +2,8 @@
 
 #![allow(missing_docs, deprecated)]
 
+use logbus_model::renamed;
+
 pub(crate) mod root {
     #[deprecated(note = "use `BrokerConnector`")]
     pub use crate::BrokerConnector as Reach;
@@ -31,40 +33,27 @@ pub(crate) mod security {
 }
 
 impl crate::Cluster {
-    #[deprecated(note = "use `describe_quorum`")]
-    pub async fn ask_who_leads(
-        &self,
-        target: crate::Target<'_>,
-    ) -> crate::Result<logbus_wire::messages::describe_quorum::DescribeQuorumResponse> {
-        self.describe_quorum(target).await
-    }
+    renamed!(
+        async fn ask_who_leads(self: &Self, target: crate::Target<'_>)
+            -> crate::Result<logbus_wire::messages::describe_quorum::DescribeQuorumResponse> = Self::describe_quorum
+    );
 
-    #[deprecated(note = "use `prepare_describe_quorum`")]
-    pub async fn prepare_to_ask(&self, target: crate::Target<'_>) -> crate::Result<()> {
-        self.prepare_describe_quorum(target).await
-    }
+    renamed!(
+        async fn prepare_to_ask(self: &Self, target: crate::Target<'_>)
+            -> crate::Result<()> = Self::prepare_describe_quorum
+    );
 
-    #[deprecated(note = "use `prefer_broker`")]
-    pub fn begin_with(&self, broker: &crate::Broker) {
-        self.prefer_broker(broker)
-    }
+    renamed!(fn begin_with(self: &Self, broker: &crate::Broker) = Self::prefer_broker);
 }
 
 impl crate::security::Tls {
-    #[deprecated(note = "use `inspect`")]
-    pub async fn look_at(
-        &self,
-        address: &str,
-        timeout: std::time::Duration,
-    ) -> Result<crate::security::PeerInfo, crate::security::TlsFailure> {
-        self.inspect(address, timeout).await
-    }
+    renamed!(
+        async fn look_at(self: &Self, address: &str, timeout: std::time::Duration)
+            -> Result<crate::security::PeerInfo, crate::security::TlsFailure> = Self::inspect
+    );
 
-    #[deprecated(note = "use `test_handshake`")]
-    pub fn rehearse(
-        &self,
-        server: &std::sync::Arc<rustls::ServerConfig>,
-    ) -> crate::Result<(), crate::security::TlsFailure> {
-        self.test_handshake(server)
-    }
+    renamed!(
+        fn rehearse(self: &Self, server: &std::sync::Arc<rustls::ServerConfig>)
+            -> crate::Result<(), crate::security::TlsFailure> = Self::test_handshake
+    );
 }

@@ -174,13 +174,20 @@ impl ClientConfig {
     /// Returns how the client reaches the cluster.
     ///
     /// Programs build a `ClientConfig` with a struct literal, so a new field would break them. The guard is the only
-    /// field with private contents, and so it carries this one. Replacing the guard therefore resets it.
+    /// field with private contents, and so it carries this one. Use [`ClientConfig::set_guard`] to replace a guard.
     pub(crate) const fn network(&self) -> &NetworkConfig {
         &self.guard.network
     }
 
     pub(crate) const fn network_mut(&mut self) -> &mut NetworkConfig {
         &mut self.guard.network
+    }
+
+    /// Replaces the restrictions, and keeps the way to the cluster.
+    #[doc(hidden)]
+    pub fn set_guard(&mut self, mut guard: Guard) {
+        guard.network = self.network().clone();
+        self.guard = guard;
     }
 
     /// Returns the way to the cluster's addresses.

@@ -56,5 +56,4 @@ pub use error::{Result, SqlError};
 pub use execution::{Control, Engine, Limits, Progress, Summary};
 pub use rows::{ResultColumn, RowSink, Value, WarningSink, write_json_object};
 pub use spill::can_limit_temporary_files;
-pub use statement::is_insert;
 pub use topic_schema::{Format, TopicSchema};

@@ -66,11 +66,6 @@ pub struct Query {
 /// The results of calls such as `ago('1h')`, by their text.
 pub type Times = BTreeMap<String, i64>;
 
-/// Returns whether a statement is an `INSERT`, which only [`crate::Engine::follow`] runs.
-pub fn is_insert(statement: &str) -> bool {
-    tokenize(statement).first().is_some_and(|first| first.is("INSERT"))
-}
-
 impl Statement {
     /// Parses one statement. `now_ms` is the time that `ago` refers to.
     pub fn parse(text: &str, now_ms: i64) -> Result<Statement> {

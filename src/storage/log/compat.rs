@@ -2,46 +2,7 @@
 
 #![allow(missing_docs, deprecated)]
 
-mod log_dir;
-
-pub(crate) mod root {
-    pub use super::log_dir::{Checkpoints, LogDir, LogDirError};
-
-    #[deprecated(note = "use `set_max_open_files`")]
-    pub fn keep_open_at_most(files: usize) {
-        crate::set_max_open_files(files)
-    }
-}
-
-pub(crate) mod files {
-    #[deprecated(note = "use `free_space_for_startup`")]
-    pub fn make_room_to_start(dir: &std::path::Path) -> bool {
-        crate::files::free_space_for_startup(dir)
-    }
-}
-
-pub(crate) mod producers {
-    #[deprecated(note = "use `AppendDecision`")]
-    pub use crate::producers::AppendDecision as Judgement;
-
-    #[deprecated(note = "as in Kafka 4.4, an empty log accepts any first sequence")]
-    pub use validate_first_sequence as judge_beginning;
-
-    #[deprecated(note = "as in Kafka 4.4, an empty log accepts any first sequence")]
-    pub fn validate_first_sequence(
-        batch: &logbus_wire::batch::BatchHeader,
-        end: logbus_model::Offset,
-        origin: crate::producers::AppendOrigin,
-    ) -> Result<(), crate::producers::ProducerRefusal> {
-        let is_late = end == logbus_model::Offset::ZERO && batch.has_producer_id() && batch.base_sequence.0 > 0;
-        if origin == crate::producers::AppendOrigin::Client && is_late {
-            let producer_id = batch.producer_id;
-            let got = batch.base_sequence;
-            return Err(crate::producers::ProducerRefusal::OutOfOrderSequence { producer_id, expected: None, got });
-        }
-        Ok(())
-    }
-}
+use logbus_model::renamed;
 
 impl crate::CachedRange {
     #[deprecated(note = "use `release`, which also starts writeback")]
@@ -51,64 +12,32 @@ impl crate::CachedRange {
 }
 
 impl crate::Compaction {
-    #[deprecated(note = "use `is_valid_for`")]
-    pub fn is_of(&self, log: &crate::Log) -> bool {
-        self.is_valid_for(log)
-    }
+    renamed!(fn is_of(self: &Self, log: &crate::Log) -> bool = Self::is_valid_for);
 }
 
 impl crate::Log {
-    #[deprecated(note = "use `take_truncation_offset`")]
-    pub fn take_cut(&mut self) -> Option<logbus_model::Offset> {
-        self.take_truncation_offset()
-    }
+    renamed!(fn take_cut(self: &mut Self) -> Option<logbus_model::Offset> = Self::take_truncation_offset);
+    renamed!(fn mark(self: &mut Self) -> Result<(), crate::LogError> = Self::checkpoint_unsynced);
+    renamed!(const fn unmarked_bytes(self: &Self) -> u64 = Self::uncheckpointed_bytes);
+    renamed!(const fn marked(self: &Self) -> logbus_model::Offset = Self::written_offset);
+    renamed!(fn keep_room(self: &mut Self, bytes: u64) -> Result<(), crate::LogError> = Self::preallocate);
 
-    #[deprecated(note = "use `checkpoint_unsynced`")]
-    pub fn mark(&mut self) -> Result<(), crate::LogError> {
-        self.checkpoint_unsynced()
-    }
-
-    #[deprecated(note = "use `uncheckpointed_bytes`")]
-    pub const fn unmarked_bytes(&self) -> u64 {
-        self.uncheckpointed_bytes()
-    }
-
-    #[deprecated(note = "use `written_offset`")]
-    pub const fn marked(&self) -> logbus_model::Offset {
-        self.written_offset()
-    }
-
-    #[deprecated(note = "use `preallocate`")]
-    pub fn keep_room(&mut self, bytes: u64) -> Result<(), crate::LogError> {
-        self.preallocate(bytes)
-    }
-
-    #[deprecated(note = "use `new_lazy`")]
-    pub fn unborn(
+    renamed!(fn unborn(
         dir: &std::path::Path,
         config: std::sync::Arc<crate::LogConfig>,
         start: logbus_model::Offset,
         now: logbus_model::TimestampMs,
-    ) -> crate::Log {
-        Self::new_lazy(dir, config, start, now)
-    }
+    ) -> crate::Log = Self::new_lazy);
 
-    #[deprecated(note = "use `truncation_count`")]
-    pub const fn cuts(&self) -> u64 {
-        self.truncation_count()
-    }
-
-    #[deprecated(note = "use `mark_verified`")]
-    pub fn checked(&mut self, slice: &crate::FileSlice) {
-        self.mark_verified(slice)
-    }
+    renamed!(const fn cuts(self: &Self) -> u64 = Self::truncation_count);
+    renamed!(fn checked(self: &mut Self, slice: &crate::FileSlice) = Self::mark_verified);
 }
 
 impl crate::files::TopicIds {
-    #[deprecated(note = "use `assign`")]
-    pub fn give(&self, dir: &std::path::Path, topic_id: logbus_model::Uuid) -> Result<(), crate::LogError> {
-        self.assign(dir, topic_id)
-    }
+    renamed!(
+        fn give(self: &Self, dir: &std::path::Path, topic_id: logbus_model::Uuid)
+            -> Result<(), crate::LogError> = Self::assign
+    );
 }
 
 impl crate::producers::ProducerStates {
@@ -117,22 +46,15 @@ impl crate::producers::ProducerStates {
         self.iter().any(|(_, producer)| producer.txn_first_offset.is_some())
     }
 
-    #[deprecated(note = "use `validate`")]
-    pub fn judge(
-        &self,
-        batch: &logbus_wire::batch::BatchHeader,
-        rules: crate::producers::ProducerRules,
-    ) -> Result<crate::producers::AppendDecision, crate::producers::ProducerRefusal> {
-        self.validate(batch, rules)
-    }
+    renamed!(
+        fn judge(self: &Self, batch: &logbus_wire::batch::BatchHeader, rules: crate::producers::ProducerRules)
+            -> Result<crate::producers::AppendDecision, crate::producers::ProducerRefusal> = Self::validate
+    );
 
-    #[deprecated(note = "use `validate_marker`")]
-    pub fn judge_marker(
-        &self,
+    renamed!(fn judge_marker(
+        self: &Self,
         batch: &logbus_wire::batch::BatchHeader,
         marker: logbus_wire::batch::EndTxnMarker,
         rules: crate::producers::ProducerRules,
-    ) -> Result<(), crate::producers::ProducerRefusal> {
-        self.validate_marker(batch, marker, rules)
-    }
+    ) -> Result<(), crate::producers::ProducerRefusal> = Self::validate_marker);
 }

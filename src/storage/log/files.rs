@@ -40,5 +40,3 @@ pub use {
     disk_failure::{discard_unsynced_after_failure, probe_disk, record_disk_failure},
     partition_metadata::{LogOwner, read_log_owner},
 };
-
-pub use crate::compat::files::*;

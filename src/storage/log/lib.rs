@@ -90,5 +90,3 @@ pub use {
     valid_prefix::ValidPrefix,
     verify_aborts::AbortVerification,
 };
-
-pub use crate::compat::root::*;

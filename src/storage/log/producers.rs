@@ -333,5 +333,3 @@ impl ProducerStates {
 
 #[cfg(test)]
 mod tests;
-
-pub use crate::compat::producers::*;

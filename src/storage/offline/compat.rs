@@ -2,26 +2,22 @@
 
 #![allow(missing_docs, deprecated)]
 
+use logbus_model::renamed;
+
 pub(crate) mod history {
     #[deprecated(note = "use `ChangeFilter`")]
     pub type Wanted = crate::history::ChangeFilter;
 }
 
 impl crate::dump::Filter {
-    #[deprecated(note = "use `filters_records`")]
-    pub const fn asks_records(&self) -> bool {
-        self.filters_records()
-    }
+    renamed!(const fn asks_records(self: &Self) -> bool = Self::filters_records);
 
-    #[deprecated(note = "use `matches`")]
-    pub fn takes(&self, batch: &crate::dump::Batch<'_>, record: &crate::dump::RecordView<'_>) -> bool {
-        self.matches(batch, record)
-    }
+    renamed!(
+        fn takes(self: &Self, batch: &crate::dump::Batch<'_>, record: &crate::dump::RecordView<'_>)
+            -> bool = Self::matches
+    );
 }
 
 impl crate::history::ChangeFilter {
-    #[deprecated(note = "use `matches`")]
-    pub fn takes(&self, change: &crate::history::Change) -> bool {
-        self.matches(change)
-    }
+    renamed!(fn takes(self: &Self, change: &crate::history::Change) -> bool = Self::matches);
 }

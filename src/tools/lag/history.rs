@@ -273,11 +273,6 @@ impl GroupHistory {
         self.covered_from_ms.max(last_commit_ms).max(self.membership_changed_ms)
     }
 
-    /// Returns the latest known subscription. A group does not report one while it is empty or rebalancing.
-    pub fn topics(&self) -> &[String] {
-        &self.topics
-    }
-
     /// Returns the rebalance loop that the group is in.
     pub fn rebalance_loop(&self, now_ms: i64) -> Option<RebalanceLoop> {
         let recent = &self.rejoins_ms[self.rejoins_ms.partition_point(|time| now_ms - time > LONG_LOOP_MS)..];

@@ -2,9 +2,8 @@
 
 #![allow(missing_docs, deprecated)]
 
+use logbus_model::renamed;
+
 impl crate::Growth {
-    #[deprecated(note = "use `bytes_per_item`")]
-    pub fn each(&self, count: u64) -> f64 {
-        self.bytes_per_item(count)
-    }
+    renamed!(fn each(self: &Self, count: u64) -> f64 = Self::bytes_per_item);
 }

@@ -1,7 +1,6 @@
 //! State and processes on the user's machine: local clusters, local brokers, links for the Kafka-named tools, and
 //! profiles.
 
-mod compat;
 pub mod links;
 pub mod local_brokers;
 pub mod local_cluster;

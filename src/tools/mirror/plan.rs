@@ -162,11 +162,7 @@ impl Plan {
     ///
     /// # Errors
     /// Fails if the copy is refused, and then has changed nothing, or if a topic cannot be created.
-    pub async fn preflight(&self) -> Result<Preflight> {
-        self.preflight_boxed().await
-    }
-
-    fn preflight_boxed(&self) -> LocalBoxFuture<'_, Result<Preflight>> {
+    pub fn preflight(&self) -> LocalBoxFuture<'_, Result<Preflight>> {
         Box::pin(async move {
             let (names, [source, destination]) = (self.topics().await?, self.cluster_ids().await?);
             let job = &self.template;

@@ -159,17 +159,7 @@ impl Standby {
 }
 
 /// Runs a plan until `stop` is set, or every topic has failed or reached its limit. It waits out outages.
-pub async fn follow(
-    plan: Plan,
-    preflight: &Preflight,
-    interval: Duration,
-    status: Arc<Mutex<Status>>,
-    stop: Arc<AtomicBool>,
-) -> Finished {
-    follow_boxed(plan, preflight, interval, status, stop).await
-}
-
-fn follow_boxed(
+pub fn follow(
     mut plan: Plan,
     preflight: &Preflight,
     interval: Duration,

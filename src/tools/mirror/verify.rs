@@ -73,11 +73,7 @@ struct Verifier<'a> {
 ///
 /// # Errors
 /// Fails if a cluster or a registry does not respond.
-pub async fn verify(plan: &Plan, on_topic: &mut dyn FnMut(&str)) -> Result<Verification> {
-    verify_boxed(plan, on_topic).await
-}
-
-fn verify_boxed<'f>(plan: &'f Plan, on_topic: &'f mut dyn FnMut(&str)) -> LocalBoxFuture<'f, Result<Verification>> {
+pub fn verify<'f>(plan: &'f Plan, on_topic: &'f mut dyn FnMut(&str)) -> LocalBoxFuture<'f, Result<Verification>> {
     Box::pin(async move {
         let job = &plan.template;
         let names = plan.topics().await?;

@@ -2,9 +2,8 @@
 
 #![allow(missing_docs, deprecated)]
 
+use logbus_model::renamed;
+
 impl crate::copy::Filter {
-    #[deprecated(note = "use `matches`")]
-    pub fn takes(&self, record: &logbus_wire::batch::Record<'_>) -> bool {
-        self.matches(record)
-    }
+    renamed!(fn takes(self: &Self, record: &logbus_wire::batch::Record<'_>) -> bool = Self::matches);
 }

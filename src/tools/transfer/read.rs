@@ -76,16 +76,7 @@ pub async fn read(cluster: &Cluster, at: &At, from: StartAt, bounds: Bounds) -> 
 ///
 /// # Errors
 /// As for [`read`], and if the first record is larger than that.
-pub async fn read_within(cluster: &Cluster, at: &At, from: StartAt, bounds: Bounds) -> Result<Read> {
-    read_within_boxed(cluster, at, from, bounds).await
-}
-
-fn read_within_boxed<'f>(
-    cluster: &'f Cluster,
-    at: &'f At,
-    from: StartAt,
-    bounds: Bounds,
-) -> BoxFuture<'f, Result<Read>> {
+pub fn read_within<'f>(cluster: &'f Cluster, at: &'f At, from: StartAt, bounds: Bounds) -> BoxFuture<'f, Result<Read>> {
     Box::pin(async move { read_records(cluster, at, from, bounds, true).await })
 }
 

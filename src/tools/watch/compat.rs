@@ -1,134 +1,81 @@
-//! Items of earlier releases. Nothing in logbus uses them.
+//! Items of earlier releases, and the conversions between their poll results and a [`Poll`].
+//!
+//! A `PollResult` cannot get another field, so it lists its caveats among the gaps of the groups.
 
 #![allow(missing_docs, deprecated)]
 
-pub(crate) mod root {
-    #[deprecated(note = "use `ClusterSnapshot`")]
-    pub type Picture = crate::ClusterSnapshot;
+use std::io;
 
-    #[deprecated(note = "use `poller`")]
-    pub mod looks {
-        pub use crate::poller::*;
+use crate::caveat::Caveat;
+use crate::parts::{Gap, PartData, Poll, PollResult};
+use logbus_model::renamed;
+
+fn gap_of(caveat: Caveat) -> Gap {
+    let text = match caveat {
+        Caveat::PartialView => "what this principal may not describe",
+        Caveat::UncappedMinIsr => "the cap of min.insync.replicas at the replica count",
+    };
+    Gap { broker: None, text: text.to_owned() }
+}
+
+/// Removes the caveats from the gaps of the data, and returns them.
+pub(crate) fn take_caveats(data: &mut PartData) -> Vec<Caveat> {
+    let PartData::Groups(groups) = data else { return Vec::new() };
+    let mut caveats = vec![Caveat::PartialView, Caveat::UncappedMinIsr];
+    caveats.retain(|caveat| groups.gaps.contains(&gap_of(*caveat)));
+    groups.gaps.retain(|gap| caveats.iter().all(|caveat| gap_of(*caveat) != *gap));
+    caveats
+}
+
+/// Adds the caveats to the gaps of the data.
+pub(crate) fn with_caveats(mut data: PartData, caveats: Vec<Caveat>) -> PartData {
+    if let PartData::Groups(groups) = &mut data {
+        groups.gaps.extend(caveats.into_iter().map(gap_of));
+    }
+    data
+}
+
+impl Poll {
+    pub fn from_released(mut result: PollResult) -> Poll {
+        let caveats = result.answer.as_mut().map(take_caveats).unwrap_or_default();
+        Poll { result, caveats }
     }
 
-    #[deprecated(note = "use `snapshot`")]
-    pub mod picture {
-        pub use crate::snapshot::*;
+    pub fn into_released(self) -> PollResult {
+        PollResult { answer: self.result.answer.map(|data| with_caveats(data, self.caveats)), ..self.result }
     }
 }
 
-pub(crate) mod details {
-    #[deprecated(note = "use `DetailsResponse`")]
-    pub use crate::details::DetailsResponse as Answer;
-
-    #[deprecated(note = "use `DetailsRequest`")]
-    pub use crate::details::DetailsRequest as Question;
-
-    #[deprecated(note = "use `DetailsResult`")]
-    pub use crate::details::DetailsResult as Told;
-}
-
-pub(crate) mod findings {
-    #[deprecated(note = "use `MissingData`")]
-    pub type Lack = crate::findings::MissingData;
-
-    #[deprecated(note = "use `poll_warnings`")]
-    pub fn lacking(snapshot: &crate::ClusterSnapshot) -> Vec<String> {
-        crate::findings::poll_warnings(snapshot)
+impl crate::recording::Recorder {
+    /// Records the result of a poll. Returns the bytes to append to the file.
+    pub fn take(&mut self, polled: PollResult) -> io::Result<Vec<u8>> {
+        self.record_poll(Poll::from_released(polled))
     }
-
-    #[deprecated(note = "use `part_warnings`")]
-    pub fn lacking_of(snapshot: &crate::ClusterSnapshot, part: crate::parts::Part) -> Vec<String> {
-        crate::findings::part_warnings(snapshot, part)
-    }
-
-    #[deprecated(note = "use `missing_data`")]
-    pub fn lacks(snapshot: &crate::ClusterSnapshot) -> Vec<crate::findings::MissingData> {
-        crate::findings::missing_data(snapshot)
-    }
-
-    #[deprecated(note = "use `unavailable_offsets_partitions`")]
-    pub fn out_of_sight(snapshot: &crate::ClusterSnapshot) -> usize {
-        crate::findings::unavailable_offsets_partitions(snapshot)
-    }
-}
-
-pub(crate) mod parts {
-    #[deprecated(note = "use `PartData`")]
-    pub use crate::parts::PartData as Look;
-
-    #[deprecated(note = "use `PollResult`")]
-    pub type Looked = crate::parts::PollResult;
-
-    #[deprecated(note = "use `PollStatus`")]
-    pub use crate::parts::PollStatus as Seen;
-}
-
-pub(crate) mod poller {
-    #[deprecated(note = "use `poll`")]
-    pub async fn look(source: &impl crate::poller::Source, part: crate::parts::Part) -> crate::parts::PollResult {
-        crate::poller::poll(source, part).await
-    }
-
-    #[deprecated(note = "use `poll_all`")]
-    pub async fn look_at(
-        source: &std::sync::Arc<impl crate::poller::Source>,
-        parts: Vec<crate::parts::Part>,
-    ) -> Vec<crate::parts::PollResult> {
-        crate::poller::poll_all(source, parts).await
-    }
-
-    #[deprecated(note = "use `poll_forever`")]
-    pub async fn look_forever(
-        source: std::sync::Arc<impl crate::poller::Source>,
-        part: crate::parts::Part,
-        pace: tokio::sync::watch::Receiver<std::time::Duration>,
-        on_result: impl FnMut(crate::parts::PollResult) -> bool,
-    ) {
-        crate::poller::poll_forever(source, part, pace, on_result).await
-    }
-
-    #[deprecated(note = "use `poll_while_wanted`")]
-    pub async fn look_while_wanted(
-        source: std::sync::Arc<impl crate::poller::Source>,
-        part: crate::parts::Part,
-        pace: tokio::sync::watch::Receiver<std::time::Duration>,
-        wanted: tokio::sync::watch::Receiver<Option<crate::parts::Part>>,
-        on_result: impl FnMut(crate::parts::PollResult) -> bool,
-    ) {
-        crate::poller::poll_while_wanted(source, part, pace, wanted, on_result).await
-    }
-}
-
-pub(crate) mod snapshot {
-    #[deprecated(note = "use `ClusterSnapshot`")]
-    pub type Picture = crate::ClusterSnapshot;
-}
-
-pub(crate) mod verdict {
-    #[deprecated(note = "use `GroupStatus`")]
-    pub use crate::verdict::GroupStatus as Doing;
 }
 
 impl crate::ClusterSnapshot {
+    /// Applies the result of a poll.
+    pub fn take(&mut self, polled: PollResult) {
+        self.apply(Poll::from_released(polled));
+    }
+
     /// Returns the health check for the connectors, as `logbus health` reports it.
     pub fn connectors_check(&self) -> Option<logbus_ops::health::Check> {
         crate::inventory::survey::connectors_check(self).map(logbus_findings::compat::released_check)
     }
 }
 
-impl crate::parts::PollResult {
-    #[deprecated(note = "use `reports_unreachable`")]
-    pub fn tells_of_silence(&self) -> bool {
-        self.reports_unreachable()
-    }
+impl PollResult {
+    renamed!(fn tells_of_silence(self: &Self) -> bool = Self::reports_unreachable);
 }
 
 impl crate::parts::PollStatus {
-    #[deprecated(note = "use `unreachable_since`")]
-    pub fn deaf(&self) -> Option<&crate::samples::Since> {
-        self.unreachable_since()
+    /// Records the result of a poll.
+    pub fn note(&mut self, polled: &PollResult) {
+        self.record(&Poll::from_released(polled.clone()));
     }
+
+    renamed!(fn deaf(self: &Self) -> Option<&crate::samples::Since> = Self::unreachable_since);
 }
 
 impl crate::samples::GroupOffset {
@@ -146,8 +93,30 @@ impl crate::samples::PartitionSample {
 }
 
 impl crate::verdict::Verdict {
-    #[deprecated(note = "use `is_problem`")]
-    pub fn is_fault(&self) -> bool {
-        self.is_problem()
+    renamed!(fn is_fault(self: &Self) -> bool = Self::is_problem);
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::ClusterSnapshot;
+    use crate::findings::poll_warnings;
+    use crate::parts::{Groups, Part};
+    use crate::samples::{PartitionSample, TopicSample};
+
+    #[test]
+    fn a_caveat_survives_the_released_type_and_is_no_warning() {
+        let partition = PartitionSample { replicas: vec![1], ..PartitionSample::default() };
+        let topic = TopicSample { min_isr: Some(2), ..TopicSample::default() };
+        let mut snapshot = ClusterSnapshot::default();
+        assert_eq!((snapshot.is_partial_view(), snapshot.needed_in_sync(&topic, &partition)), (false, Some(1)));
+
+        let result =
+            PollResult { part: Part::Groups, begun: 1, at: 1, answer: Ok(PartData::Groups(Groups::default())) };
+        let poll = Poll { result, caveats: vec![Caveat::PartialView, Caveat::UncappedMinIsr] };
+        snapshot.take(poll.into_released());
+
+        assert_eq!((snapshot.is_partial_view(), snapshot.needed_in_sync(&topic, &partition)), (true, Some(2)));
+        assert_eq!(poll_warnings(&snapshot), Vec::<String>::new());
     }
 }

@@ -12,8 +12,6 @@ use logbus_ops::configs::{self, Resource, Source as Place};
 use logbus_ops::log_dirs::{self, LogDirDescription};
 use logbus_records::{Decoder, Encoding, Part, Source, header_number};
 
-pub use crate::compat::details::*;
-
 /// Maximum number of records per read.
 const MAX_RECORDS: usize = 200;
 /// Maximum number of bytes kept of a value.

@@ -20,8 +20,6 @@ use logbus_ops::causes::{self, Cause, Placed};
 use logbus_ops::evidence::{Evidence, Missing};
 use logbus_ops::health::Limits;
 
-pub use crate::compat::findings::*;
-
 /// A problem: its cause and its effects.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Finding {

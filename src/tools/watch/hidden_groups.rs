@@ -3,8 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
-use super::caveat::Caveat;
-use super::parts::Gap;
+use super::parts::{Gap, Part};
 use super::snapshot::ClusterSnapshot;
 use logbus_client::{Cluster, ErrorKind};
 use logbus_lag::Policy;
@@ -32,9 +31,10 @@ impl HiddenGroups {
         let Some(visible) = visible else { return Ok(!self.hidden.is_empty()) };
         let is_gone = |id: &&String| visible.binary_search(&id.as_str()).is_err() && !policy.ignores(id);
         self.hidden.retain(|id| is_gone(&id));
+
         let is_due = self.checked_at.is_none_or(|at| at.elapsed() >= RECHECK_PAUSE);
         // One group that is still hidden is enough.
-        let again = self.hidden.first().filter(|_| is_due);
+        let again = if is_due { self.hidden.first() } else { None };
         let suspects: Vec<String> = self.visible.iter().filter(is_gone).chain(again).cloned().collect();
         if !suspects.is_empty() {
             let mut is_confirmed = false;
@@ -48,6 +48,7 @@ impl HiddenGroups {
             }
             self.checked_at = (is_confirmed || !is_settled).then(Instant::now);
         }
+
         if !self.visible.iter().map(String::as_str).eq(visible.iter().copied()) {
             self.visible = visible.iter().map(|id| (*id).to_owned()).collect();
         }
@@ -55,17 +56,15 @@ impl HiddenGroups {
     }
 }
 
-/// Returns what a poll of the groups reports while some have become hidden.
-pub fn gaps() -> [Gap; 2] {
-    [Caveat::PartialView.into_gap(), Gap { broker: None, text: GAP.to_owned() }]
+/// Returns what a poll of the groups lacks while some have become hidden. Recordings store it, so its text cannot change.
+pub fn gap() -> Gap {
+    Gap { broker: None, text: "groups that this principal may no longer describe".to_owned() }
 }
-
-const GAP: &str = "groups that this principal may no longer describe";
 
 impl ClusterSnapshot {
     /// Returns whether ACLs hide groups that earlier polls saw.
     #[doc(hidden)]
     pub fn has_lost_groups(&self) -> bool {
-        self.seen.gaps_of(super::parts::Part::Groups).iter().any(|gap| gap.text == GAP)
+        self.seen.gaps_of(Part::Groups).contains(&gap())
     }
 }

@@ -9,13 +9,10 @@ pub mod survey;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use std::time::Duration;
 
 pub(crate) use self::disks::DiskTrends;
 pub(crate) use self::poller::InventoryPoller;
 
-use crate::parts::Part;
-use crate::poller::{Source, now_ms};
 use logbus_connect::mask_inline;
 use logbus_findings::forecasts::FillingDisk;
 use logbus_findings::notices::Notices;
@@ -103,17 +100,5 @@ impl Inventory {
     pub(crate) fn retention(&self, topic: &str) -> Option<(Uuid, RetentionPolicy)> {
         let (id, configs) = self.topics.get(topic)?;
         Some((*id, RetentionPolicy::read(|key| configs.get(key)?.text.as_deref())?))
-    }
-}
-
-/// Polls the inventory repeatedly, and passes each result with its time to `on_result` until that returns false.
-pub async fn poll_forever(
-    source: Arc<impl Source>,
-    pace: tokio::sync::watch::Receiver<Duration>,
-    mut on_result: impl FnMut(Inventory, i64) -> bool,
-) {
-    while source.inventory().await.is_some_and(|inventory| on_result(inventory, now_ms())) {
-        let interval = Part::Settings.every(*pace.borrow());
-        tokio::time::sleep(interval).await;
     }
 }

@@ -1,7 +1,7 @@
 //! Live monitoring of any Kafka cluster through its client API.
 //!
 //! The state is split into parts that are polled concurrently, so that an unresponsive broker delays nothing else and
-//! the age of each part is known. [`poller`] sends the requests through `ops`. [`ClusterSnapshot`] merges the responses and is
+//! the age of each part is known. [`source`] sends the requests through `ops`. [`ClusterSnapshot`] merges the responses and is
 //! pure. `top` and the admin daemon's web UI show the same [`ClusterSnapshot`], so they describe an incident in the same words.
 
 mod activity;
@@ -31,6 +31,8 @@ mod open_transactions;
 pub mod partition;
 pub mod parts;
 pub mod poller;
+#[doc(hidden)]
+pub mod polling;
 pub mod recording;
 #[doc(hidden)]
 pub mod redaction;
@@ -48,5 +50,3 @@ mod waiting;
 pub use document::Document;
 pub use snapshot::ClusterSnapshot;
 pub use source::ClusterSource;
-
-pub use crate::compat::root::*;

@@ -14,8 +14,6 @@ use logbus_ops::quorum::Quorum;
 use logbus_ops::reassign::progress::Progress;
 use logbus_ops::transactions::Described;
 
-pub use crate::compat::parts::*;
-
 /// A part of the cluster state that is polled separately.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
@@ -117,6 +115,14 @@ impl PollResult {
             Err(_) => self.part == Part::Brokers,
         }
     }
+}
+
+/// The result of polling one part, and what limits the meaning of its data.
+#[doc(hidden)]
+#[derive(Clone, Debug)]
+pub struct Poll {
+    pub result: PollResult,
+    pub(crate) caveats: Vec<Caveat>,
 }
 
 /// The data of one part.
@@ -260,20 +266,18 @@ impl PollStatus {
         self.0.get(&Part::Groups).is_some_and(|known| known.caveats.contains(&caveat))
     }
 
-    /// Records the result of a poll.
-    pub fn note(&mut self, polled: &PollResult) {
+    pub(crate) fn record(&mut self, poll: &Poll) {
+        let polled = &poll.result;
         let known = self.0.entry(polled.part).or_default();
         match &polled.answer {
-            Ok(look) => {
-                let mut gaps = match look {
+            Ok(data) => {
+                let gaps = match data {
                     PartData::Groups(groups) => groups.gaps.clone(),
                     PartData::Sizes(sizes) => sizes.gaps.clone(),
                     PartData::Transactions(transactions) => transactions.gaps.clone(),
                     _ => Vec::new(),
                 };
-                let caveats = gaps.iter().filter_map(Caveat::from_gap).collect();
-                gaps.retain(|gap| Caveat::from_gap(gap).is_none());
-                *known = PartStatus { last: Some(polled.at), failing: None, gaps, caveats };
+                *known = PartStatus { last: Some(polled.at), failing: None, gaps, caveats: poll.caveats.clone() };
             }
             Err(why) => {
                 let or_before = known.last.is_none();

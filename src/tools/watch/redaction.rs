@@ -9,7 +9,7 @@ use std::sync::Arc;
 use super::caveat::Caveat;
 use super::connect::{ConnectState, ConnectorsResult};
 use super::inventory::Inventory;
-use super::parts::{Groups, Part, PartData, PollResult, Sizes};
+use super::parts::{Groups, Part, PartData, Poll, PollResult, Sizes};
 use super::samples::{GroupSample, Snapshot, TopicSample, Waiting};
 use super::snapshot::ClusterSnapshot;
 use logbus_grants::{Grants, Resource};
@@ -58,13 +58,19 @@ impl<T: Redact> Redact for Option<T> {
     }
 }
 
-impl Redact for PollResult {
-    fn visible_to(&self, grants: &Grants) -> PollResult {
-        let answer = match &self.answer {
+impl Redact for Poll {
+    fn visible_to(&self, grants: &Grants) -> Poll {
+        let all = &self.result;
+        let answer = match &all.answer {
             Ok(data) => part(data, grants),
-            Err(why) => Err(failure(self.part, why)),
+            Err(why) => Err(failure(all.part, why)),
         };
-        PollResult { part: self.part, begun: self.begun, at: self.at, answer }
+
+        let mut caveats = self.caveats.clone();
+        if all.part == Part::Groups {
+            caveats.push(Caveat::PartialView);
+        }
+        Poll { result: PollResult { part: all.part, begun: all.begun, at: all.at, answer }, caveats }
     }
 }
 
@@ -84,7 +90,7 @@ fn part(data: &PartData, grants: &Grants) -> Result<PartData, String> {
         PartData::Groups(all) => PartData::Groups(Groups {
             groups: groups(&all.groups, grants),
             told_by: all.told_by.clone(),
-            gaps: all.gaps.iter().cloned().chain([Caveat::PartialView.into_gap()]).collect(),
+            gaps: all.gaps.clone(),
         }),
         PartData::Waiting(all) => {
             let visible = all.iter().filter(|(id, _)| grants.show(Resource::Group(id)));

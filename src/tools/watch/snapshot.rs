@@ -4,13 +4,13 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
+use super::caveat::Caveat;
 use super::events::{self, Incident};
 use super::history::History;
 use super::inventory::Inventory;
-use super::parts::{Part, PollResult, PollStatus};
-use super::samples::Snapshot;
-
-pub use crate::compat::snapshot::*;
+use super::parts::{Part, Poll, PollResult, PollStatus};
+use super::samples::{PartitionSample, Snapshot, TopicSample};
+use logbus_ops::in_sync::MinIsrRule;
 
 /// The current state and recent history of a cluster.
 #[derive(Clone, Debug)]
@@ -43,15 +43,18 @@ impl Default for ClusterSnapshot {
 }
 
 impl ClusterSnapshot {
-    /// Applies the result of a poll.
-    pub fn take(&mut self, polled: PollResult) {
-        self.now = self.now.max(polled.at);
-        self.seen.note(&polled);
-        let PollResult { part, begun: started, at, answer: response } = polled;
+    /// Applies a poll.
+    #[doc(hidden)]
+    pub fn apply(&mut self, poll: Poll) {
+        self.now = self.now.max(poll.result.at);
+        self.seen.record(&poll);
+
+        let PollResult { part, begun: started, at, answer: response } = poll.result;
         let succeeded = response.is_ok();
         let evicted = if part == Part::Groups { self.evicted_groups() } else { Vec::new() };
         let old_topics = response.ok().and_then(|data| self.snapshot.merge(data, started));
         self.keep_groups(evicted);
+
         if succeeded {
             self.update_history(part, at)
         } else {
@@ -102,5 +105,18 @@ impl ClusterSnapshot {
     /// Returns whether a part's data is fresh.
     pub fn is_fresh(&self, part: Part) -> bool {
         self.seen.is_fresh(part, self.now, self.interval)
+    }
+
+    /// Returns whether ACLs hide a part of the cluster, so that the snapshot cannot show it to be healthy.
+    #[doc(hidden)]
+    pub fn is_partial_view(&self) -> bool {
+        self.seen.has(Caveat::PartialView) || self.has_lost_groups()
+    }
+
+    /// Returns the number of in-sync replicas that `acks=all` needs, if the topic's configs are known.
+    #[doc(hidden)]
+    pub fn needed_in_sync(&self, topic: &TopicSample, partition: &PartitionSample) -> Option<usize> {
+        let rule = if self.seen.has(Caveat::UncappedMinIsr) { MinIsrRule::Uncapped } else { MinIsrRule::Capped };
+        Some(rule.needed(topic.min_isr?, partition.replicas.len()))
     }
 }

@@ -9,6 +9,7 @@ use parking_lot::Mutex;
 use tokio::sync::watch;
 
 use super::caveat::Caveat;
+use super::compat::with_caveats;
 use super::details::{self, DetailsRequest, DetailsResponse};
 use super::group_listing::GroupListing;
 use super::hidden_groups::{self, HiddenGroups};
@@ -113,7 +114,7 @@ pub struct ClusterSource {
     /// delays an action nor measures one.
     survey_client: Cluster,
     metadata: Shared<Leaders>,
-    groups: Shared<(Vec<DescribedGroup>, Vec<Vec<PartitionLag>>)>,
+    groups: Shared<GroupPositions>,
     waiting: tokio::sync::Mutex<WaitingPoller>,
     unreachable_nodes: Mutex<UnreachableNodes>,
     adding_replicas: Mutex<AddingReplicas>,
@@ -129,9 +130,22 @@ pub struct ClusterSource {
     vanished_topics: Mutex<BTreeSet<String>>,
     disk_trends: Mutex<DiskTrends>,
     tiers: tokio::sync::Mutex<TierPoller>,
-    plans: Mutex<(PlanMeter, PlanStatus)>,
+    plans: Mutex<PlanProgress>,
     connect: Vec<ConnectClient>,
     decoder: Arc<Decoder>,
+}
+
+/// The groups of the last poll, and the offsets of each.
+#[derive(Default)]
+struct GroupPositions {
+    groups: Vec<DescribedGroup>,
+    offsets: Vec<Vec<PartitionLag>>,
+}
+
+#[derive(Default)]
+struct PlanProgress {
+    meter: PlanMeter,
+    status: PlanStatus,
 }
 
 /// The nodes that were unreachable at the last poll. Other parts skip them to avoid delays.
@@ -214,11 +228,18 @@ impl ClusterSource {
         ClusterSource { decoder: Arc::new(decoder), ..self }
     }
 
+    /// Returns the decoder of the records.
+    #[doc(hidden)]
+    pub fn decoder(&self) -> Arc<Decoder> {
+        Arc::clone(&self.decoder)
+    }
+
     async fn brokers(&self) -> Result<Brokers> {
         let (evidence, listed) =
             tokio::join!(Evidence::gather_with_responders(&self.cluster), cluster::listed_brokers(&self.cluster));
         let ((mut evidence, responders), listed) = (evidence?, listed?);
         evidence.check_zookeeper(&self.cluster).await;
+
         // The list may be older than the evidence, which leaves out a broker that was fenced meanwhile.
         let is_live = |id| responders.contains(&id) || evidence.silent().any(|silent| silent == id);
         let node = |n: cluster::Node| Node {
@@ -230,6 +251,7 @@ impl ClusterSource {
         };
         let nodes = listed.nodes.into_iter().map(node).collect();
         let mut response = Brokers { cluster_id: listed.cluster_id, nodes, ..Brokers::default() };
+
         response.controller = evidence.controller;
         for missing in evidence.missing {
             match missing {
@@ -237,12 +259,14 @@ impl ClusterSource {
                 Missing::Broker { id, why, .. } => {
                     let silent = response.nodes.iter_mut().find(|n| n.id == id && n.standing == BrokerStatus::Serves);
                     if let Some(node) = silent {
-                        (node.standing, node.why) = (BrokerStatus::Silent, why);
+                        node.standing = BrokerStatus::Silent;
+                        node.why = why;
                     }
                 }
             }
         }
         response.nodes.sort_rows_by_key(|n| n.id);
+
         let silent = response.nodes.iter().filter(|n| n.standing == BrokerStatus::Silent).map(|n| n.id).collect();
         *self.unreachable_nodes.lock() = UnreachableNodes { silent, controller: response.leaderless.is_some() };
         Ok(response)
@@ -252,7 +276,7 @@ impl ClusterSource {
         let plans = Plans::read(&self.cluster, Duration::ZERO).await?;
         plans.record_completion(&self.cluster).await;
         let moving = progress::poll(&self.cluster, None).await?;
-        let (meter, status) = &mut *self.plans.lock();
+        let PlanProgress { meter, status } = &mut *self.plans.lock();
         *status = meter.observe(&plans, &moving, std::time::Instant::now());
         Ok(moving)
     }
@@ -261,13 +285,18 @@ impl ClusterSource {
         let metadata = self.cluster.metadata(Topics::All).await?;
         let limit = self.cluster.extend_for_latency(REASSIGNMENTS_TIMEOUT);
         if !self.unreachable_nodes.lock().controller
-            && let Ok(made) = tokio::time::timeout(limit, in_sync::adding_replicas(&self.cluster, &metadata)).await
+            && let Ok(adding) = tokio::time::timeout(limit, in_sync::adding_replicas(&self.cluster, &metadata)).await
         {
-            *self.adding_replicas.lock() = made;
+            *self.adding_replicas.lock() = adding;
         }
-        let made = self.adding_replicas.lock().clone();
-        let made_of = |name: &str, index| {
-            if made.is_empty() { None } else { made.get(&(name.to_owned(), index)).cloned() }.unwrap_or_default()
+
+        let adding = self.adding_replicas.lock().clone();
+        let adding_to = |name: &str, index| {
+            // This avoids copying every name while nothing is reassigned.
+            if adding.is_empty() {
+                return Vec::new();
+            }
+            adding.get(&(name.to_owned(), index)).cloned().unwrap_or_default()
         };
         let partition = |name: &str, p: logbus_client::Partition| PartitionSample {
             index: p.index,
@@ -275,7 +304,7 @@ impl ClusterSource {
             leader_epoch: p.leader_epoch,
             replicas: p.replicas,
             isr: p.isr,
-            made: made_of(name, p.index),
+            made: adding_to(name, p.index),
             ..PartitionSample::default()
         };
         let topic = |t: logbus_client::Topic| TopicSample {
@@ -285,6 +314,7 @@ impl ClusterSource {
             partitions: t.partitions.into_iter().map(|p| partition(&t.name, p)).collect(),
             name: t.name,
         };
+
         let leaders = Leaders::of(&metadata);
         let before = self.metadata.last().unwrap_or_default();
         let names = before.topics.iter().map(|(name, _)| name);
@@ -298,11 +328,11 @@ impl ClusterSource {
     /// Fetches the offsets of all partitions with a reachable leader. The others would only delay the response.
     async fn offsets(&self, at: OffsetAt) -> Result<ByPartition<i64>> {
         let metadata = self.metadata.get().await.unwrap_or_default();
-        let away = self.unreachable_nodes.lock().clone();
+        let unreachable = self.unreachable_nodes.lock().clone();
         let mut by_topic = ByPartition::new();
         for batch in batches(&metadata.topics, metadata.topics.iter().map(|(_, partitions)| partitions.len()).sum()) {
             let all = batch.iter().flat_map(|(topic, partitions)| partitions.iter().map(move |p| (topic, p)));
-            let led = all.filter(|(_, (_, leader))| *leader >= 0 && !away.silent.contains(leader));
+            let led = all.filter(|(_, (_, leader))| *leader >= 0 && !unreachable.silent.contains(leader));
             let wanted: Vec<_> = led.map(|(topic, (index, _))| ((topic.clone(), *index), at)).collect();
             for ((topic, partition), found) in self.cluster.list_offsets(wanted, Isolation::ReadUncommitted).await? {
                 if let Some(found) = found.ok().filter(|found| found.offset >= 0) {
@@ -313,7 +343,7 @@ impl ClusterSource {
         Ok(by_topic)
     }
 
-    async fn groups(&self) -> Result<Groups> {
+    async fn groups(&self) -> Result<(Groups, Vec<Caveat>)> {
         let brokers = self.cluster.metadata(Topics::None).await?.brokers;
         let (listed, silent) = self.group_listing.list(&self.cluster).await?;
         let told_by = brokers.into_keys().filter(|id| silent.iter().all(|(silent, _)| silent != id)).collect();
@@ -321,6 +351,8 @@ impl ClusterSource {
             broker: Some(id),
             text: format!("groups of broker {id}: {}", why.text()),
         };
+        let mut gaps: Vec<Gap> = silent.into_iter().map(gap).collect();
+
         // Connect workers and schema registries also form groups, but consume nothing.
         let is_reader =
             |g: &groups::ListedGroup| matches!(g.protocol_type.as_str(), "consumer" | "share" | "streams" | "");
@@ -332,6 +364,7 @@ impl ClusterSource {
             untold: Some(Since { why, ..Since::default() }),
             ..GroupSample::default()
         };
+
         let mut described = Vec::new();
         let mut samples = Vec::new();
         let mut has_denied = false;
@@ -348,47 +381,55 @@ impl ClusterSource {
                 }
             }
         }
-        let mut positions = (Vec::new(), Vec::new());
+
         let mut results = Vec::with_capacity(described.len());
         for batch in batches(&described, described.len() * PARTITIONS_PER_GROUP) {
             results.extend(groups::offsets_of(&self.cluster, batch).await?);
         }
+
         let visited = self.visited_groups(&described);
+        let mut positions = GroupPositions::default();
         for (group, result) in described.into_iter().zip(results) {
-            match result {
-                Ok(mut rows) => {
-                    let former_topics = self.uncommitted_groups.lock().update(&group.group, &rows);
-                    if !former_topics.is_empty() && !group.is_share() {
-                        rows = group.uncommitted_offsets(&self.cluster, &former_topics).await?;
-                    }
-                    let members = group.members.len().max(visited.contains(&group.group).into());
-                    samples.push(GroupSample { members, ..sample(&group, &rows) });
-                    positions.0.push(group);
-                    positions.1.push(rows);
+            let mut rows = match result {
+                Ok(rows) => rows,
+                Err(why) => {
+                    samples.push(name_only(group.group, why.to_string()));
+                    continue;
                 }
-                Err(why) => samples.push(name_only(group.group, why.to_string())),
+            };
+            let former_topics = self.uncommitted_groups.lock().update(&group.group, &rows);
+            if !former_topics.is_empty() && !group.is_share() {
+                rows = group.uncommitted_offsets(&self.cluster, &former_topics).await?;
             }
+
+            let mut sample = sample(&group, &rows);
+            if visited.contains(&group.group) {
+                sample.members = 1;
+            }
+            samples.push(sample);
+            positions.groups.push(group);
+            positions.offsets.push(rows);
         }
         samples.sort_rows_by(|a, b| a.id.cmp(&b.id));
         self.groups.set(Arc::new(positions));
         self.uncommitted_groups.lock().retain(|id| samples.binary_search_by(|group| group.id.as_str().cmp(id)).is_ok());
-        let lacks_configs = self.min_isr.lock().known.values().any(|min_isr| *min_isr == 0);
-        let caveats =
-            Caveat::all_of(&self.cluster).await?.chain((lacks_configs || has_denied).then_some(Caveat::PartialView));
-        let ids: Vec<&str> = samples.iter().map(|group| group.id.as_str()).collect();
+
+        let mut caveats = Caveat::all_of(&self.cluster).await?;
+        if has_denied || self.min_isr.lock().known.values().any(|min_isr| *min_isr == 0) {
+            caveats.push(Caveat::PartialView);
+        }
+
         // While a broker does not respond, its groups are missing for that reason, and describing them would wait.
-        let has_lost = self
-            .hidden_groups
-            .lock()
-            .await
-            .update(&self.cluster, silent.is_empty().then_some(&ids), &self.lag_policy)
-            .await?;
-        let caveats = caveats.map(Caveat::into_gap).chain(has_lost.then(hidden_groups::gaps).into_iter().flatten());
-        Ok(Groups { groups: samples, told_by, gaps: silent.into_iter().map(gap).chain(caveats).collect() })
+        let ids: Vec<&str> = samples.iter().map(|group| group.id.as_str()).collect();
+        let visible = gaps.is_empty().then_some(ids.as_slice());
+        if self.hidden_groups.lock().await.update(&self.cluster, visible, &self.lag_policy).await? {
+            gaps.push(hidden_groups::gap());
+        }
+        Ok((Groups { groups: samples, told_by, gaps }, caveats))
     }
 
-    /// Returns the groups whose member joined and left between two polls. It counts at the second one, because a crash
-    /// loop in the consumer protocol is too quick for any poll to see.
+    /// Returns the groups whose member joined and left between two polls. That member counts at the second poll, because a
+    /// crash loop in the consumer protocol is too quick for any poll to see.
     fn visited_groups(&self, groups: &[DescribedGroup]) -> BTreeSet<String> {
         let empty = groups.iter().filter(|group| group.members.is_empty());
         let epochs = empty.filter_map(|group| Some((group.group.clone(), group.group_epoch?)));
@@ -399,22 +440,22 @@ impl ClusterSource {
 
     async fn waiting(&self) -> HashMap<String, ByPartition<Waiting>> {
         let known = self.groups.get().await.unwrap_or_default();
-        let (groups, rows) = &*known;
         let mut poller = self.waiting.lock().await;
-        let waiting = poller.poll(&self.cluster, groups, rows, &self.lag_policy).await;
+        let waiting = poller.poll(&self.cluster, &known.groups, &known.offsets, &self.lag_policy).await;
         self.uncommitted_groups.lock().extend(poller.take_found_topics());
         waiting
     }
 
     async fn sizes(&self) -> Result<Sizes> {
         let metadata = self.metadata.get().await.unwrap_or_default();
-        let away = self.unreachable_nodes.lock().clone();
+        let unreachable = self.unreachable_nodes.lock().clone();
         let mut tasks = JoinSet::new();
-        for id in metadata.brokers.iter().copied().filter(|id| !away.silent.contains(id)) {
+        for id in metadata.brokers.iter().copied().filter(|id| !unreachable.silent.contains(id)) {
             let cluster = self.cluster.clone();
             tasks.spawn(async move { log_dirs::describe(&cluster, &[id]).await });
         }
         let (starts, directories) = tokio::join!(self.offsets(OffsetAt::Earliest), tasks.join_all());
+
         let mut response = Sizes { starts: starts?, ..Sizes::default() };
         let mut gaps = BTreeMap::new();
         for (id, reply) in directories.into_iter().flatten() {
@@ -444,6 +485,7 @@ impl ClusterSource {
             let names = metadata.topics.iter().map(|(name, _)| name.as_str());
             names.filter(|name| !settings.known.contains_key(*name)).collect()
         };
+
         // Without permission to read configs, only this value is missing, so the poll does not fail.
         let found = in_sync::min_isrs(&self.cluster, &wanted).await.unwrap_or_default();
         self.min_isr.lock().known.extend(found.into_iter().map(|(topic, min_isr)| (topic, min_isr.unwrap_or(0))));
@@ -514,43 +556,16 @@ impl Source for ClusterSource {
         self.connect.clone()
     }
 
-    async fn inventory(&self) -> Option<Inventory> {
-        self.inventory_boxed().await
-    }
-
     fn survey_poller(&self) -> Option<SurveyPoller> {
         Some(SurveyPoller::new(self.survey_client.clone()))
     }
 
     fn plans(&self) -> PlanStatus {
-        self.plans.lock().1.clone()
+        self.plans.lock().status.clone()
     }
 
-    async fn notices(&self) -> Option<Arc<Notices>> {
-        self.notices_boxed().await
-    }
-
-    async fn look(&self, part: Part) -> Result<PartData, String> {
-        self.look_boxed(part).await
-    }
-
-    async fn inquire(&self, question: DetailsRequest) -> Result<DetailsResponse, String> {
-        self.inquire_boxed(question).await
-    }
-
-    async fn search(&self, request: SearchRequest, updates: tokio::sync::mpsc::Sender<Progress>) {
-        self.search_boxed(request, updates).await
-    }
-
-    async fn follow(&self, request: SearchRequest, updates: tokio::sync::mpsc::Sender<Progress>) {
-        self.follow_boxed(request, updates).await
-    }
-}
-
-/// The polls are boxed, so that they are compiled here and not in each frontend.
-impl ClusterSource {
-    fn inventory_boxed(&self) -> BoxFuture<'_, Option<Inventory>> {
-        Box::pin(async move {
+    fn inventory(&self) -> impl Future<Output = Option<Inventory>> + Send {
+        boxed(async move {
             let mut poller = self.inventory.lock().await;
             poller.vanished.append(&mut self.vanished_topics.lock());
             let poll = async {
@@ -561,6 +576,7 @@ impl ClusterSource {
                     metadata.topics.iter().zip(&metadata.ids).map(|((name, _), id)| (&**name, *id)).collect();
                 Box::pin(poller.poll(&self.cluster, &brokers, &topics)).await;
             };
+
             // The responses that arrived in time are kept.
             let _ = tokio::time::timeout(Part::Settings.limit(), poll).await;
             if let Some(metadata) = self.metadata.last() {
@@ -572,16 +588,21 @@ impl ClusterSource {
         })
     }
 
-    fn notices_boxed(&self) -> BoxFuture<'_, Option<Arc<Notices>>> {
-        Box::pin(async move {
+    fn notices(&self) -> impl Future<Output = Option<Arc<Notices>>> + Send {
+        boxed(async move {
             let metadata = self.metadata.last()?;
             let silent = self.unreachable_nodes.lock().silent.clone();
             Some(Arc::new(logbus_findings::fetch_notices(&self.cluster, &metadata.brokers, silent).await))
         })
     }
 
-    fn look_boxed(&self, part: Part) -> BoxFuture<'_, Result<PartData, String>> {
-        Box::pin(async move {
+    async fn look(&self, part: Part) -> Result<PartData, String> {
+        self.poll(part).await.map(|(data, caveats)| with_caveats(data, caveats))
+    }
+
+    fn poll(&self, part: Part) -> impl Future<Output = Result<(PartData, Vec<Caveat>), String>> + Send {
+        boxed(async move {
+            let mut caveats = Vec::new();
             let result = match part {
                 // These parts depend on another part's data.
                 Part::Ends | Part::Sizes | Part::Settings if self.metadata.get().await.is_none() => {
@@ -593,7 +614,10 @@ impl ClusterSource {
                 Part::Brokers => self.brokers().await.map(PartData::Brokers),
                 Part::Partitions => self.partitions().await.map(PartData::Partitions),
                 Part::Ends => self.offsets(OffsetAt::Latest).await.map(PartData::Ends),
-                Part::Groups => self.groups().await.map(PartData::Groups),
+                Part::Groups => self.groups().await.map(|(groups, found)| {
+                    caveats = found;
+                    PartData::Groups(groups)
+                }),
                 Part::Waiting => Ok(PartData::Waiting(self.waiting().await)),
                 Part::Sizes => self.sizes().await.map(PartData::Sizes),
                 Part::Settings => Ok(PartData::Settings(self.min_isr().await)),
@@ -601,40 +625,48 @@ impl ClusterSource {
                 Part::Quorum => quorum::describe_soon(&self.cluster, Side::Brokers).await.map(PartData::Quorum),
                 Part::Transactions => open_transactions::fetch(&self.cluster).await.map(PartData::Transactions),
             };
+
             match part {
                 Part::Partitions if result.is_err() => self.metadata.fail(),
                 Part::Groups if result.is_err() => self.groups.fail(),
                 _ => {}
             }
-            result.map_err(|e| e.to_string())
+            result.map(|data| (data, caveats)).map_err(|error| error.to_string())
         })
     }
 
-    fn inquire_boxed(&self, question: DetailsRequest) -> BoxFuture<'_, Result<DetailsResponse, String>> {
-        Box::pin(async move { details::fetch(&self.cluster, Arc::clone(&self.decoder), question).await })
+    fn inquire(&self, request: DetailsRequest) -> impl Future<Output = Result<DetailsResponse, String>> + Send {
+        boxed(async move { details::fetch(&self.cluster, Arc::clone(&self.decoder), request).await })
     }
 
-    fn search_boxed(&self, request: SearchRequest, updates: tokio::sync::mpsc::Sender<Progress>) -> BoxFuture<'_, ()> {
-        Box::pin(async move {
+    fn search(
+        &self,
+        request: SearchRequest,
+        updates: tokio::sync::mpsc::Sender<Progress>,
+    ) -> impl Future<Output = ()> + Send {
+        boxed(async move {
             if let Some(view) = search::view_of(Arc::clone(&self.decoder), &request.text, &updates).await {
                 search::run(&self.cluster, request.reading, &view, updates).await;
             }
         })
     }
 
-    fn follow_boxed(&self, request: SearchRequest, updates: tokio::sync::mpsc::Sender<Progress>) -> BoxFuture<'_, ()> {
-        Box::pin(async move {
+    fn follow(
+        &self,
+        request: SearchRequest,
+        updates: tokio::sync::mpsc::Sender<Progress>,
+    ) -> impl Future<Output = ()> + Send {
+        boxed(async move {
             if let Some(view) = search::view_of(Arc::clone(&self.decoder), &request.text, &updates).await {
                 crate::follow::run(&self.cluster, request.reading, &view, updates).await;
             }
         })
     }
+}
 
-    /// Returns the decoder of the records.
-    #[doc(hidden)]
-    pub fn decoder(&self) -> Arc<Decoder> {
-        Arc::clone(&self.decoder)
-    }
+/// Boxes a poll, so that it is compiled here and not in each frontend.
+fn boxed<'a, T>(poll: impl Future<Output = T> + Send + 'a) -> BoxFuture<'a, T> {
+    Box::pin(poll)
 }
 
 #[cfg(test)]

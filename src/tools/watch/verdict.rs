@@ -18,8 +18,6 @@ use logbus_ops::groups::Unavailable;
 use logbus_ops::health::Level;
 use logbus_ops::lag;
 
-pub use crate::compat::verdict::*;
-
 /// The time for which a group's offsets may be unavailable without a finding.
 const MAX_UNKNOWN_MS: i64 = 5 * 60_000;
 /// The time after which "nothing is left to read" no longer says anything about new offsets.

@@ -6,7 +6,7 @@ use std::path::Path;
 use logbus::credentials::oauth::base64_url;
 
 use super::secured_node::{ADMIN, SecuredNode};
-use crate::support::harness::{Broker, CommandResult, command_result, logbus};
+use crate::support::harness::{Broker, CommandResult, command_result, free_port, logbus};
 use crate::support::tls_proxy::fixture;
 
 /// Runs a command line in `home`, which also has the profiles.
@@ -213,4 +213,21 @@ fn a_copy_warns_once_about_the_ignored_settings_of_both_files() {
             assert_eq!(ran.err.matches(&warning).count(), 1, "{options}: {}", ran.err);
         }
     }
+}
+
+#[test]
+fn a_copy_keeps_the_route_of_a_file_when_the_guards_of_the_source_apply() {
+    let broker = Broker::start();
+    let home = tempfile::tempdir().unwrap();
+    let home = home.path();
+    fs::write(home.join("from"), format!("bootstrap.servers={}\nlogbus.protect=audit\n", broker.bootstrap())).unwrap();
+    // Nothing listens at this address, so only the map leads to the broker.
+    let unmapped = format!("127.0.0.1:{}", free_port());
+    let mapped = format!("bootstrap.servers={unmapped}\nlogbus.address.map={unmapped}={}\n", broker.bootstrap());
+    fs::write(home.join("to"), mapped).unwrap();
+    done(home, "topics create original --command-config from");
+
+    done(home, "copy original replica --create-topics --command-config from --to-command-config to --timeout 5s");
+
+    assert!(done(home, "topics list --command-config from").out.contains("replica"));
 }

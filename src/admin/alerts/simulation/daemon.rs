@@ -158,7 +158,7 @@ fn groups(world: &World) -> Groups {
         offsets: world.partitions.iter().filter(|_| has_rows).map(offset).collect(),
         untold: None,
     };
-    let gaps = if world.is_hidden { logbus_watch::hidden_groups::gaps().into() } else { Vec::new() };
+    let gaps = if world.is_hidden { vec![logbus_watch::hidden_groups::gap()] } else { Vec::new() };
     let is_listed = !world.is_hidden && !world.is_forgotten;
     Groups { groups: Vec::from_iter(is_listed.then_some(group)), told_by: vec![1], gaps }
 }

@@ -1,24 +1,21 @@
 //! A caller's access to a cluster. A caller with a Kafka principal of their own gets a client that acts as that
 //! principal, and caches filled through that client, so one caller never sees data that was fetched for another.
-//! Grants that name resources narrow both, in `scoped`.
+//! Grants that name resources narrow both, in `cached_data`.
 
-use std::collections::HashMap;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use axum::extract::FromRequestParts;
 use axum::http::request::Parts;
 use parking_lot::Mutex;
 
-use super::evidence::EvidenceCache;
-use super::monitor::Monitor;
-use super::scoped::Scopes;
+use super::cached_data::CachedData;
+use super::recently_used::RecentlyUsed;
 use super::{ClusterConfig, ManagedCluster, Selected};
 use crate::access::{Identity, KafkaUser, Permission};
 use crate::{ApiResult, Problem};
 use logbus_actions::{Context, authorized_operations};
 use logbus_client::{ClientError, Cluster};
-use logbus_connect::ConnectClusters;
 use logbus_grants::{Grants, Privilege, Resource};
 use logbus_model::ErrorCode;
 use logbus_model::acl::{Operation, ResourceType};
@@ -28,58 +25,34 @@ const IDLE_TIMEOUT: Duration = Duration::from_secs(600);
 /// Maximum number of cached callers.
 const MAX_CALLERS: usize = 1_000;
 
-/// A client, and the data that was fetched through it.
-pub(crate) struct CachedData {
-    pub(super) client: Cluster,
-    pub(crate) monitor: Arc<Monitor>,
-    pub(crate) evidence: EvidenceCache,
-    pub(super) scopes: Scopes,
-}
-
-impl CachedData {
-    pub(super) fn new(
-        client: Cluster,
-        connect: Option<Result<ConnectClusters, String>>,
-        policy: &logbus_lag::Policy,
-    ) -> CachedData {
-        let monitor = Monitor::new(&client, connect, policy);
-        CachedData::with_monitor(client, monitor)
-    }
-
-    pub(super) fn with_monitor(client: Cluster, monitor: Arc<Monitor>) -> CachedData {
-        CachedData { client, monitor, evidence: EvidenceCache::default(), scopes: Scopes::default() }
-    }
-}
-
-/// Recent callers, with the time of their last request.
+/// The data of recent callers, by their cache key.
 #[derive(Default)]
-pub(super) struct Callers(Mutex<HashMap<String, (Arc<CachedData>, Instant)>>);
+pub(super) struct Callers(Mutex<RecentlyUsed<String, Arc<CachedData>>>);
 
 impl Callers {
     fn get_or_connect(&self, config: &ClusterConfig, user: &dyn KafkaUser) -> ApiResult<Arc<CachedData>> {
-        let now = Instant::now();
         let key = user.cache_key();
         let mut all = self.0.lock();
-        if let Some((data, last_used)) = all.get_mut(&key) {
-            *last_used = now;
+        if let Some(data) = all.get(&key) {
             return Ok(Arc::clone(data));
         }
-        all.retain(|_, (_, last_used)| now - *last_used < IDLE_TIMEOUT);
-        if all.len() >= MAX_CALLERS {
-            let oldest = all.iter().min_by_key(|(_, (_, last_used))| *last_used).map(|(key, _)| key.clone());
-            oldest.and_then(|key| all.remove(&key)).iter().for_each(|(data, _)| data.monitor.stop());
+
+        all.remove_idle(IDLE_TIMEOUT);
+        if let Some(evicted) = all.evict_if_full(MAX_CALLERS) {
+            evicted.monitor.stop();
         }
+
         let data = Arc::new(CachedData::new(user.connect(config)?, None, &config.lag_policy));
-        all.insert(key, (Arc::clone(&data), now));
+        all.insert(key, Arc::clone(&data));
         Ok(data)
     }
 
     pub(super) fn cluster_id(&self) -> Option<String> {
-        self.0.lock().values().find_map(|(data, _)| data.monitor.cluster_id())
+        self.0.lock().values().find_map(|data| data.monitor.cluster_id())
     }
 
     pub(super) fn stop(&self) {
-        self.0.lock().values().for_each(|(data, _)| data.monitor.stop());
+        self.0.lock().values().for_each(|data| data.monitor.stop());
     }
 }
 
@@ -106,6 +79,7 @@ impl ClusterContext {
         if grants.is_empty() {
             return Err(Problem::forbidden("your grants do not cover this cluster"));
         }
+
         let (principal, unscoped) = match &identity.kafka_user {
             None => (Arc::clone(&managed.own), Arc::clone(&managed.own)),
             Some(user) => {
@@ -114,6 +88,7 @@ impl ClusterContext {
                 (Arc::clone(&data), if user.is_unrestricted() { Arc::clone(&managed.own) } else { data })
             }
         };
+
         let cluster =
             if grants.is_uniform() { principal.client.clone() } else { principal.scope(&grants).client.clone() };
         let data = unscoped.visible_to(&grants);

@@ -22,8 +22,9 @@ use logbus_connect::{ConnectClient, ConnectClusters};
 use logbus_lag::{Policy, SavedGroup};
 use logbus_tasks::JoinSet;
 use logbus_watch::on_demand::PlanStatus;
-use logbus_watch::parts::{Part, PollResult};
-use logbus_watch::poller::{Source as _, now_ms, poll};
+use logbus_watch::parts::{Part, Poll, PollResult};
+use logbus_watch::poller::{Source as _, now_ms};
+use logbus_watch::polling::poll;
 use logbus_watch::redaction::{Connect, Connectors, SavedGroups};
 use logbus_watch::samples::BrokerStatus;
 use logbus_watch::{ClusterSnapshot, ClusterSource, connect};
@@ -145,7 +146,9 @@ impl Monitor {
                 let monitor = Arc::downgrade(self);
                 self.state.lock().tasks.spawn(async move {
                     tokio::time::sleep(interval).await;
-                    monitor.upgrade().iter().for_each(|monitor| drop(monitor.source()));
+                    if let Some(monitor) = monitor.upgrade() {
+                        monitor.source();
+                    }
                 });
             }
             Polling::Continuous => {
@@ -279,29 +282,39 @@ impl Monitor {
     }
 
     /// Applies the result of a poll, if any, and the current time and interval.
-    fn update(&self, polled: Option<PollResult>) {
+    fn update(&self, polled: Option<Poll>) {
+        if let Some(polled) = &polled {
+            self.log_reachability(&polled.result);
+        }
+
         let interval = self.state.lock().interval();
-        polled.iter().for_each(|polled| self.log_reachability(polled));
         let had_lost_groups = self.snapshot.borrow().has_lost_groups();
         self.publish(polled, |cluster, polled| {
             cluster.now = cluster.now.max(now_ms());
             cluster.interval = interval.unwrap_or(cluster.interval);
-            polled.into_iter().for_each(|polled| cluster.take(polled));
+            if let Some(polled) = polled {
+                cluster.apply(polled);
+            }
         });
         self.log_lost_groups(had_lost_groups);
-        let summary = {
+
+        let (size, cluster_id) = {
             let cluster = self.snapshot.borrow();
             let partitions: usize = cluster.snapshot.topics.iter().map(|topic| topic.partitions.len()).sum();
             let offsets = cluster.snapshot.groups.iter().map(|group| group.offsets.len()).sum();
             (partitions.max(offsets), cluster.snapshot.cluster_id.clone())
         };
         let mut state = self.state.lock();
-        if let Some(old) = state.cluster_id.as_ref().filter(|old| **old != summary.1) {
+        if let Some(old) = &state.cluster_id
+            && *old != cluster_id
+        {
             let bootstrap = self.client.config().bootstrap.join(",");
-            let new = &summary.1;
-            tracing::warn!("{bootstrap} now leads to cluster {new} instead of {old}; the daemon uses the new cluster");
+            tracing::warn!(
+                "{bootstrap} now leads to cluster {cluster_id} instead of {old}; the daemon uses the new cluster"
+            );
         }
-        (state.size, state.cluster_id) = (summary.0, Some(summary.1).filter(|id| !id.is_empty()));
+        state.size = size;
+        state.cluster_id = (!cluster_id.is_empty()).then_some(cluster_id);
     }
 
     /// Logs when the daemon's own polls of the brokers start to fail and when they succeed again.
@@ -324,9 +337,10 @@ impl Monitor {
             return;
         }
         let bootstrap = self.client.config().bootstrap.join(",");
-        match before {
-            false => tracing::warn!("cannot see some groups at {bootstrap} any more: restore the Describe ACL on them"),
-            true => tracing::info!("the groups at {bootstrap} are visible again"),
+        if before {
+            tracing::info!("the groups at {bootstrap} are visible again");
+        } else {
+            tracing::warn!("cannot see some groups at {bootstrap} any more: restore the Describe ACL on them");
         }
     }
 
@@ -416,7 +430,9 @@ async fn poll_connect(mut schedule: Schedule, connect: Result<ConnectClient, Str
         let Some(monitor) = schedule.monitor.upgrade() else { return };
         let cluster = connect.as_ref().ok().and_then(ConnectClient::cluster);
         monitor.publish(Connectors(Some((cluster, result))), |snapshot, polled| {
-            polled.0.into_iter().for_each(|(cluster, result)| snapshot.take_connectors_of(cluster, result, now_ms()));
+            if let Connectors(Some((cluster, result))) = polled {
+                snapshot.take_connectors_of(cluster, result, now_ms());
+            }
         });
         drop(monitor);
         tokio::time::sleep(MIN_CONNECT_PAUSE).await;

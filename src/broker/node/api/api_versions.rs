@@ -13,8 +13,6 @@ use logbus_wire::codec::Reader;
 use logbus_wire::messages::api_versions::{ApiVersion, ApiVersionsRequest, ApiVersionsResponse};
 use logbus_wire::schema::Message as _;
 
-pub use crate::compat::api_api_versions::*;
-
 /// Produce versions 0 to 2 are rejected but still advertised: without them, librdkafka before 2.11 assumes that the
 /// broker does not support compression (KAFKA-18659).
 const ADVERTISED_PRODUCE_MIN: i16 = 0;

@@ -20,8 +20,6 @@ use logbus_wire::api::ApiKey;
 use logbus_wire::codec::{DecodeError, Reader};
 use logbus_wire::schema::{Message, Request};
 
-pub use crate::compat::api_call::*;
-
 /// The outcome of a request.
 #[derive(Debug)]
 pub enum Reply {

@@ -23,8 +23,6 @@ use logbus_wire::api::ApiKey;
 use logbus_wire::codec::Reader;
 use logbus_wire::messages::envelope::{EnvelopeRequest, EnvelopeResponse};
 
-pub use crate::compat::api_on_behalf::*;
-
 /// Handles Envelope from other brokers. For any other client it closes the connection, as Kafka does for this API key.
 pub(super) fn serve(service: &mut Service, call: Call, input: Reader, connection: ConnectionState<'_>) -> Dispatched {
     let broker = &service.broker;

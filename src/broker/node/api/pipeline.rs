@@ -31,8 +31,6 @@ use logbus_wire::api::ApiKey;
 use logbus_wire::codec::Reader;
 use logbus_wire::header::HeaderView;
 
-pub use crate::compat::api_pipeline::*;
-
 /// The protocol state of one connection.
 #[derive(Debug)]
 pub struct Session {

@@ -46,8 +46,6 @@ use logbus_wire::messages::sasl_authenticate::{SaslAuthenticateRequest, SaslAuth
 use logbus_wire::messages::sasl_handshake::{SaslHandshakeRequest, SaslHandshakeResponse};
 use logbus_wire::schema::Message;
 
-pub use crate::compat::api_sasl::*;
-
 /// Time allowed for authentication, measured from when the connection was accepted.
 const AUTHENTICATION_TIMEOUT: Duration = Duration::from_secs(10);
 /// Minimum time between re-authentications on a connection (`KafkaChannel.MIN_REAUTH_INTERVAL_ONE_SECOND_NANOS`).

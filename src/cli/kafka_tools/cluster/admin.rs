@@ -8,8 +8,6 @@ use logbus_kafka_common::grammar::usage::Stop;
 use logbus_ops::OpsError;
 use logbus_ops::cluster::Side;
 
-pub use crate::compat::cluster_admin::*;
-
 /// `--bootstrap-server`, mutually exclusive with [`CONTROLLER`].
 pub const SERVER: Argument = Argument::one(
     &["--bootstrap-server"],

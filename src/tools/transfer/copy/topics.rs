@@ -112,11 +112,7 @@ pub fn pairs_in(metadata: &Metadata, from: &str, to: &str, is_same_cluster: bool
 ///
 /// # Errors
 /// Fails if a cluster does not respond or hides a topic, or if a destination is `__remote_log_metadata`.
-pub async fn describe_pairs(job: &Job, pairs: &[(String, String)]) -> Result<Vec<TopicPair>> {
-    describe_pairs_boxed(job, pairs).await
-}
-
-fn describe_pairs_boxed<'f>(job: &'f Job, pairs: &'f [(String, String)]) -> BoxFuture<'f, Result<Vec<TopicPair>>> {
+pub fn describe_pairs<'f>(job: &'f Job, pairs: &'f [(String, String)]) -> BoxFuture<'f, Result<Vec<TopicPair>>> {
     Box::pin(async move {
         let (from, to): (Vec<String>, Vec<String>) = pairs.iter().cloned().unzip();
         to.iter().try_for_each(|name| protection::check_destination(name))?;
@@ -172,11 +168,7 @@ pub async fn prepare_destinations(job: &Job, pairs: &[(String, String)], create:
 ///
 /// # Errors
 /// As for [`prepare_destinations`].
-pub async fn create_destinations(job: &Job, pairs: &mut [TopicPair], create: bool) -> Result<Prepared> {
-    create_destinations_boxed(job, pairs, create).await
-}
-
-fn create_destinations_boxed<'f>(
+pub fn create_destinations<'f>(
     job: &'f Job,
     pairs: &'f mut [TopicPair],
     create: bool,

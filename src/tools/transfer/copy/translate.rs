@@ -204,11 +204,7 @@ pub async fn translate_offsets(copies: &[(Job, Report)], patterns: &[String]) ->
 ///
 /// # Errors
 /// As for [`translate_offsets`].
-pub async fn translate_copied(copies: &[Copied], patterns: &[String]) -> Result<Translation> {
-    translate_copied_boxed(copies, patterns).await
-}
-
-fn translate_copied_boxed<'f>(copies: &'f [Copied], patterns: &'f [String]) -> LocalBoxFuture<'f, Result<Translation>> {
+pub fn translate_copied<'f>(copies: &'f [Copied], patterns: &'f [String]) -> LocalBoxFuture<'f, Result<Translation>> {
     Box::pin(async move {
         let Some(first) = copies.first().map(|copied| &copied.job) else { return Ok(Translation::default()) };
         let mut source = SourceOffsets::read(&first.source, &|group| first.selects_group(patterns, group)).await?;

@@ -1,6 +1,5 @@
 //! Refreshes the costly facts, such as latency, open transactions and certificates. Every poller does it in this way.
 
-use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -8,7 +7,6 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use tokio::time::{sleep, timeout};
 
 use crate::poller::now_ms;
-use crate::recording::Recorder;
 use crate::snapshot::ClusterSnapshot;
 use logbus_client::Cluster;
 use logbus_findings::survey::Survey;
@@ -108,14 +106,6 @@ impl SurveyPoller {
 /// Applies a result. It is not redacted, so it must come from a client with the same grants as the snapshot's reader.
 pub fn apply(cluster: &mut ClusterSnapshot, result: SurveyResult) {
     cluster.history.survey = Some(result);
-}
-
-/// Records a result. Returns the bytes to append to the file.
-///
-/// # Errors
-/// Fails if the result cannot be encoded.
-pub fn record(recorder: &mut Recorder, result: SurveyResult) -> io::Result<Vec<u8>> {
-    recorder.take_survey(result)
 }
 
 /// Returns the latest survey, unless it has failed or is too old to be evidence.

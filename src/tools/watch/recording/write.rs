@@ -16,7 +16,7 @@ use crate::events::{Incident, append};
 use crate::forecasts::Forecasts;
 use crate::inventory::Inventory;
 use crate::inventory::survey::SurveyResult;
-use crate::parts::{Part, PollResult, PollStatus};
+use crate::parts::{Part, Poll, PollStatus};
 use crate::samples::Snapshot;
 use logbus_findings::notices::Notices;
 use logbus_lag::Policy;
@@ -121,14 +121,13 @@ impl Recorder {
         self
     }
 
-    /// Records the result of a poll. Returns the bytes to append to the file.
-    pub fn take(&mut self, polled: PollResult) -> io::Result<Vec<u8>> {
-        let part = polled.part;
-        let succeeded = polled.answer.is_ok();
+    pub(crate) fn record_poll(&mut self, poll: Poll) -> io::Result<Vec<u8>> {
+        let part = poll.result.part;
+        let succeeded = poll.result.answer.is_ok();
         if succeeded {
             self.updated_parts.insert(part);
         }
-        self.snapshot.take(polled);
+        self.snapshot.apply(poll);
         self.write_line((!succeeded).then_some(part))
     }
 
@@ -138,8 +137,7 @@ impl Recorder {
     }
 
     /// Like [`Recorder::take_connectors`], for one of several Connect clusters.
-    #[doc(hidden)]
-    pub fn take_connectors_of(
+    pub(crate) fn take_connectors_of(
         &mut self,
         cluster: Option<&str>,
         result: ConnectorsResult,
@@ -150,8 +148,7 @@ impl Recorder {
     }
 
     /// Records the events, forecasts, remote tiers and notices that follow from an inventory, but not the inventory.
-    #[doc(hidden)]
-    pub fn take_inventory(&mut self, inventory: Inventory, at: i64) -> io::Result<Vec<u8>> {
+    pub(crate) fn take_inventory(&mut self, inventory: Inventory, at: i64) -> io::Result<Vec<u8>> {
         self.snapshot.take_inventory(inventory, at);
         self.write_line(None)
     }

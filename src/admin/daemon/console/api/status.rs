@@ -26,6 +26,8 @@ use logbus_watch::rows::{self, Row as _};
 
 /// Maximum number of problems of groups that are listed one by one.
 const MAX_GROUP_PROBLEMS: usize = 20;
+/// The length of the history that the list of clusters shows.
+const SPARKLINE_MS: i64 = 3_600_000;
 
 /// A problem: its cause, its effects and the command that shows more.
 #[derive(Debug, Serialize)]
@@ -79,6 +81,7 @@ impl Status {
         let is_reachable = snapshot.seen.unreachable_since().is_none();
         let is_late = |part: &Part| is_reachable && !snapshot.is_fresh(*part) && snapshot.seen.failing(*part).is_none();
         missing.extend(ESSENTIAL_PARTS.into_iter().filter(is_late).map(|part| format!("waiting for {}", part.name())));
+
         let base = if missing.is_empty() && totals.groups_not_known == 0 { Level::Ok } else { Level::NotKnown };
         let levels = problems.iter().map(|problem| problem.level).chain(topics.iter().map(|t| t.health().into()));
         Status {
@@ -114,11 +117,13 @@ fn problems(mut found: Vec<Finding>) -> Vec<ClusterProblem> {
         _ => u64::MAX,
     };
     found.sort_rows_by_key(|finding| (finding.urgency(), Reverse(lag(finding))));
+
     let convert = |Finding { id, severity, cause, effects, next, .. }| {
         let group = if let logbus_findings::Subject::Group(group) = &id.subject { Some(group.clone()) } else { None };
         ClusterProblem { id: Some(id), level: health_of(severity).into(), cause, effects, next, group, count: 1 }
     };
     let mut problems: Vec<ClusterProblem> = found.into_iter().map(convert).collect();
+
     let mut of_groups = 0;
     let is_folded = |problem: &mut ClusterProblem| {
         of_groups += usize::from(problem.group.is_some());
@@ -158,6 +163,7 @@ pub(super) async fn list_clusters(
         let callers: Vec<ClusterContext> = callers.collect();
         futures_util::future::join_all(callers.iter().map(ClusterContext::share_connectors)).await;
     }
+
     let describe = |managed| {
         let state = match ClusterContext::new(managed, identity.clone()) {
             Ok(state) => state,
@@ -166,8 +172,9 @@ pub(super) async fn list_clusters(
         if managed.config.polling != Polling::Continuous || identity.kafka_user.is_some() && !state.sees_everything() {
             state.data.monitor.keep_watching();
         }
+
         let history = (state.sees_everything() && !is_brief)
-            .then(|| managed.recorder.history().points(&Subject::Cluster, 3_600_000, now_ms()));
+            .then(|| managed.recorder.history().points(&Subject::Cluster, SPARKLINE_MS, now_ms()));
         json!({
             "name": managed.config.name,
             "command_options": managed.config.command_options,

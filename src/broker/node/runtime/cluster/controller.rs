@@ -312,5 +312,3 @@ fn wrap_in_transaction(records: Vec<MetadataRecord>, padded: bool) -> impl Itera
 
 #[cfg(test)]
 mod tests;
-
-pub use crate::compat::runtime_controller::*;

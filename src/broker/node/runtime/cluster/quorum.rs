@@ -60,8 +60,6 @@ use logbus_log::LogError;
 use logbus_log::storage::{CheckpointName, VoterEndpoint};
 use logbus_model::{BrokerId, LeaderEpoch, Offset, TimestampMs, Uuid};
 
-pub use crate::compat::runtime_quorum::*;
-
 /// The topic of the metadata log.
 const METADATA_TOPIC: &str = "__cluster_metadata";
 

@@ -20,5 +20,3 @@ mod tests;
 
 pub(crate) use coordinator::MAX_STRING_BYTES;
 pub use coordinator::{CoordinatorSettings, FetchedOffset, GroupCoordinator};
-
-pub use crate::compat::runtime_groups::*;

@@ -7,8 +7,6 @@ use crate::runtime::cluster::metadata::MetadataCache;
 use logbus_model::{BrokerId, ErrorCode, ProducerId};
 use logbus_state::controller::{ProducerIdBlock, Refusal};
 
-pub use crate::compat::runtime_producer_ids::*;
-
 /// Hands out producer ids from blocks that the controller allocates.
 #[derive(Debug)]
 pub struct ProducerIdManager {

@@ -24,5 +24,3 @@ pub use coordinator::TransactionCoordinator;
 pub use markers::write_markers;
 pub(crate) use syncs::{request_transaction_sync, sync_for_peer, sync_if_ongoing, sync_replicas};
 pub use verification::{TransactionalProducer, verify_transaction};
-
-pub use crate::compat::runtime_transactions::*;

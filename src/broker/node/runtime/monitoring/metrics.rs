@@ -11,8 +11,6 @@ use super::request_times::{RequestTime, RequestTimes, RequestTimesSnapshot};
 use logbus_model::{ErrorCode, TopicName};
 use logbus_wire::api::ApiKey;
 
-pub use crate::compat::runtime_metrics::*;
-
 /// Size of the per-API tables. Requests with a larger API key are rejected before they are counted.
 const MAX_API_KEY: usize = 96;
 

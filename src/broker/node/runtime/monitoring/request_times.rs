@@ -5,8 +5,6 @@ use std::time::Duration;
 
 use super::durations::{Durations, DurationsSnapshot};
 
-pub use crate::compat::runtime_request_times::*;
-
 /// The phases of a request, from the arrival of its last byte until its response is sent.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct RequestTime {

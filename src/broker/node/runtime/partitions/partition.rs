@@ -64,8 +64,6 @@ mod transactional;
 #[cfg(test)]
 mod tests;
 
-pub use crate::compat::runtime_partition::*;
-
 /// The result of an accepted produce batch.
 #[derive(Debug)]
 pub enum Produced {

@@ -8,8 +8,6 @@ use tokio::sync::Notify;
 
 use super::fetch_sessions::OpenSession;
 
-pub use crate::compat::runtime_session_changes::*;
-
 /// A fetch session and its changed slots.
 #[derive(Debug, Default)]
 pub struct SessionChanges {

@@ -19,8 +19,6 @@ use logbus_state::metadata::MetadataImage;
 /// The authorization logic, re-exported for tools that explain its results.
 pub use logbus_state::access::{AccessPolicy, AccessRules, OPEN_WITHOUT_ENTRIES, SUPER_USERS, Verdict, address_text};
 
-pub use crate::compat::runtime_access::*;
-
 /// The authorizer of this node.
 #[derive(Debug)]
 pub struct Access {

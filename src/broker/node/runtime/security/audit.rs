@@ -25,8 +25,6 @@ use logbus_config::BrokerConfig;
 use logbus_model::TimestampMs;
 use logbus_wire::api::ApiKey;
 
-pub use crate::compat::runtime_audit::*;
-
 /// Maximum number of events queued for the writer.
 const QUEUE_CAPACITY: usize = 8192;
 const MINUTE: Duration = Duration::from_secs(60);

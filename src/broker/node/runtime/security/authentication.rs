@@ -28,8 +28,6 @@ use logbus_credentials::ScramCredential;
 use logbus_credentials::oauth::TokenChecker;
 use logbus_model::{CollectRows as _, ScramMechanism, Uuid};
 
-pub use crate::compat::runtime_authentication::*;
-
 /// Maximum number of cached delegation token credentials. Each takes a few milliseconds to derive.
 const MAX_CACHED_TOKENS: usize = 1024;
 

@@ -6,8 +6,6 @@ use std::sync::Arc;
 use logbus_model::Principal;
 use logbus_wire::api::ApiKey;
 
-pub use crate::compat::runtime_origin::*;
-
 /// The role that a listener serves.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ListenerRole {

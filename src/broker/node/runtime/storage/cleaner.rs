@@ -24,8 +24,6 @@ use crate::runtime::monitoring::durations::Durations;
 use crate::runtime::partitions::partition::Partition;
 use logbus_model::{TopicPartition, Uuid};
 
-pub use crate::compat::runtime_cleaner::*;
-
 /// State shared by the cleaner threads.
 #[derive(Debug, Default)]
 pub struct Cleaner {

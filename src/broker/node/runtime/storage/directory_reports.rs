@@ -17,8 +17,6 @@ use logbus_wire::messages::assign_replicas_to_dirs::{
     AssignReplicasToDirsRequestTopicData,
 };
 
-pub use crate::compat::runtime_directory_reports::*;
-
 /// Maximum number of replicas per request (`AssignmentsManager.MAX_ASSIGNMENTS_PER_REQUEST`).
 const MAX_ASSIGNMENTS_PER_REQUEST: usize = 2_250;
 /// Backoff after a failed request.

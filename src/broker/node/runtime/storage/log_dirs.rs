@@ -23,8 +23,6 @@ use logbus_log::files::{
 use logbus_log::{FoundLog, LogError, RecoverySpec, scan_log_dir};
 use logbus_model::{BrokerId, Offset, TopicPartition, Uuid};
 
-pub use crate::compat::runtime_log_dirs::*;
-
 /// An error that prevents the broker from using its log directories.
 #[derive(Debug, thiserror::Error)]
 pub enum LogDirError {

@@ -26,8 +26,6 @@ use logbus_model::{Offset, TopicPartition, Uuid};
 use logbus_state::moves::Move;
 use logbus_state::replication::{ReplicaKey, Throttle};
 
-pub use crate::compat::runtime_moves::*;
-
 /// A copy of a replica in another log directory that will replace it. Kafka calls this a future replica.
 #[derive(Debug)]
 pub struct FutureReplica {

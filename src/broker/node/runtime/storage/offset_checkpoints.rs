@@ -15,8 +15,6 @@ use logbus_log::files::{
 use logbus_log::{Log, LogError};
 use logbus_model::{Offset, TopicPartition};
 
-pub use crate::compat::runtime_offset_checkpoints::*;
-
 type Entries = BTreeMap<TopicPartition, Offset>;
 
 /// One of the checkpoint files of a log directory.

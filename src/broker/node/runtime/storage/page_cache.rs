@@ -12,8 +12,6 @@ use parking_lot::Mutex;
 use crate::runtime::support::workers::Workers;
 use logbus_log::CachedRange;
 
-pub use crate::compat::runtime_page_cache::*;
-
 /// Divisor of total memory that gives the default limit when the host reclaims free memory. Reusing a recently freed
 /// page costs the guest a fifth as much as getting one from the host. A smaller limit saves nothing more once the cache
 /// is full, and leaves less for consumers that lag slightly.

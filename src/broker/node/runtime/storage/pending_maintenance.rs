@@ -12,8 +12,6 @@ use logbus_log::{Log, LogError, RecoverySpec};
 use logbus_model::{Offset, PartitionId, TopicPartition, Uuid};
 use logbus_state::transactions::{SyncedProducers, SyncedTopics};
 
-pub use crate::compat::runtime_pending_maintenance::*;
-
 /// A partition's topic id and index.
 pub type PartitionKey = (Uuid, PartitionId);
 

@@ -15,8 +15,6 @@ use logbus_model::BrokerId;
 use logbus_state::metadata::LogPosition;
 use logbus_wire::api::ApiKey;
 
-pub use crate::compat::runtime_response_cache::*;
-
 /// Maximum total size of the cached responses and their keys, in bytes.
 const MAX_BYTES: usize = 16 << 20;
 

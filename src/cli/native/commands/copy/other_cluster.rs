@@ -5,7 +5,7 @@ use std::path::Path;
 use crate::connection::{self, ConnectionArgs, block_on};
 use crate::error::CliError;
 use crate::note;
-use logbus_client::{ClientConfig, ClientError, Cluster, Properties, Topics};
+use logbus_client::{ClientConfig, ClientError, Cluster, Guard, Properties, Topics};
 use logbus_settings::{Inputs, Source};
 
 /// The options that name it.
@@ -35,7 +35,7 @@ impl OtherCluster<'_> {
                 if self.profile.is_none() && is_guarded && may_be_same_cluster(source, &config)? {
                     let mut guards = own.clone();
                     logbus_settings::add_guards(&mut guards, properties);
-                    config.guard = logbus_client::Guard::from_properties(&guards.resolved()?)?;
+                    config.set_guard(Guard::from_properties(&guards.resolved()?)?);
                 }
                 (config, own)
             }

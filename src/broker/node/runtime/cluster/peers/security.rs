@@ -10,8 +10,6 @@ use logbus_client::{Properties, Security};
 use logbus_config::{BrokerConfig, Role};
 use logbus_credentials::ListenerTls;
 
-pub use crate::compat::runtime_peers_security::*;
-
 /// The kind of node that a connection goes to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PeerKind {

@@ -4,10 +4,8 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use logbus_log::{FoundLog, LogError, RecoverySpec, files, scan_log_dir};
 use logbus_model::{Offset, TopicPartition};
-
-use crate::error::IoContext;
-use crate::{FoundLog, LogError, RecoverySpec, files, scan_log_dir};
 
 type Offsets = BTreeMap<TopicPartition, Offset>;
 
@@ -51,7 +49,7 @@ impl Checkpoints {
 
 impl LogDir {
     pub fn open(path: &Path) -> Result<LogDir, LogDirError> {
-        fs::create_dir_all(path).at("create", path)?;
+        fs::create_dir_all(path).map_err(|source| LogError::Io { action: "create", path: path.to_owned(), source })?;
         let lock = files::DirLock::try_acquire(path)?.ok_or_else(|| LogDirError::Locked(path.to_owned()))?;
         Ok(LogDir { path: path.to_owned(), _lock: lock })
     }

@@ -1,17 +1,27 @@
-//! The clients and the snapshot of callers whose grants name resources. All callers with the same grants share them.
+//! The data that is fetched through one client, and the part of it that some grants show. All callers with the same
+//! grants share that part.
 
-use std::collections::HashMap;
 use std::sync::{Arc, OnceLock};
-use std::time::Instant;
 
 use parking_lot::Mutex;
 
-use super::caller::CachedData;
+use super::evidence::EvidenceCache;
+use super::monitor::Monitor;
+use super::recently_used::RecentlyUsed;
 use logbus_client::Cluster;
+use logbus_connect::ConnectClusters;
 use logbus_grants::Grants;
 
 /// Maximum number of different combinations of grants that are kept. Their events are lost with them.
 const MAX_SCOPES: usize = 256;
+
+/// A client, and the data that was fetched through it.
+pub(crate) struct CachedData {
+    pub(super) client: Cluster,
+    pub(crate) monitor: Arc<Monitor>,
+    pub(crate) evidence: EvidenceCache,
+    scopes: Mutex<RecentlyUsed<Grants, Arc<Scope>>>,
+}
 
 /// Access to a cluster within some grants.
 pub(super) struct Scope {
@@ -22,22 +32,31 @@ pub(super) struct Scope {
     data: OnceLock<Arc<CachedData>>,
 }
 
-/// The scopes that are derived from one client, with the time of their last use.
-#[derive(Default)]
-pub(super) struct Scopes(Mutex<HashMap<Grants, (Arc<Scope>, Instant)>>);
-
 impl CachedData {
+    pub(super) fn new(
+        client: Cluster,
+        connect: Option<Result<ConnectClusters, String>>,
+        policy: &logbus_lag::Policy,
+    ) -> CachedData {
+        let monitor = Monitor::new(&client, connect, policy);
+        CachedData::with_monitor(client, monitor)
+    }
+
+    fn with_monitor(client: Cluster, monitor: Arc<Monitor>) -> CachedData {
+        CachedData { client, monitor, evidence: EvidenceCache::default(), scopes: Mutex::default() }
+    }
+
     pub(super) fn scope(&self, grants: &Grants) -> Arc<Scope> {
-        let mut all = self.scopes.0.lock();
-        if let Some((scope, last_used)) = all.get_mut(grants) {
-            *last_used = Instant::now();
+        let mut all = self.scopes.lock();
+        if let Some(scope) = all.get(grants) {
             return Arc::clone(scope);
         }
-        if all.len() >= MAX_SCOPES {
-            let oldest = all.iter().min_by_key(|(_, (_, last_used))| *last_used).map(|(key, _)| key.clone());
-            let removed = oldest.and_then(|key| all.remove(&key));
-            removed.iter().filter_map(|(scope, _)| scope.data.get()).for_each(|data| data.monitor.stop());
+        if let Some(evicted) = all.evict_if_full(MAX_SCOPES)
+            && let Some(data) = evicted.data.get()
+        {
+            data.monitor.stop();
         }
+
         let restricted = |grants| {
             let mut config = self.client.config().clone();
             config.guard = config.guard.with_grants(grants);
@@ -46,7 +65,7 @@ impl CachedData {
         let client = restricted(grants.with_record_reads());
         let record_reader = restricted(grants.clone());
         let scope = Arc::new(Scope { client, record_reader, data: OnceLock::new() });
-        all.insert(grants.clone(), (Arc::clone(&scope), Instant::now()));
+        all.insert(grants.clone(), Arc::clone(&scope));
         scope
     }
 
@@ -55,6 +74,7 @@ impl CachedData {
         if !grants.is_partial() {
             return Arc::clone(self);
         }
+
         let scope = self.scope(grants);
         let create =
             || Arc::new(CachedData::with_monitor(scope.client.clone(), self.monitor.view(grants, &scope.client)));
