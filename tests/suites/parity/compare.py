@@ -137,6 +137,7 @@ SAME = [
     ),
     (r"^(\d+)\t\d+\.\d+$", r"\1\tMS", "rates that were measured"),
     (r"(?<=\"name\":\"offsets_acknowledged\").*\"offsets\":\[[\d,]*\]", in_order, "Java's immutable sets come in another order with every run"),
+    (r'("partition":\d+),("topic":"[^"]*")(?=}$)', r"\2,\1", "Jackson orders these getters as the JVM lists them, which varies"),
     (r"^(Avg latency|Percentiles): .*", shape, "rates that were measured"),
     (r"((?:TopicId: |directory\.id=))[A-Za-z0-9_-]{22}", r"\1ID", "random ids"),
     (r"^[A-Za-z0-9_-]{22}$", "ID", "random ids"),
