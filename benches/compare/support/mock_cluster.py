@@ -18,6 +18,7 @@ PARTITIONS_PER_TOPIC = 50
 END_OFFSET = 1_000
 HOST = "127.0.0.1"
 UNKNOWN_TOPIC_OR_PARTITION = 3
+NOT_COORDINATOR = 16
 UNSUPPORTED_VERSION = 35
 SECURITY_DISABLED = 54
 ALL_OPERATIONS = 0x1FF8
@@ -99,6 +100,7 @@ class MockCluster:
         self.apis = {
             2: (2, False, self.list_offsets),
             3: (4, False, self.metadata),
+            15: (0, False, self.describe_groups),
             16: (0, False, lambda *_: pack("h", 0) + array([])),
             18: (0, False, self.api_versions),
             29: (1, False, lambda *_: pack("ih", 0, SECURITY_DISABLED) + NULL + array([])),
@@ -129,6 +131,10 @@ class MockCluster:
         return pack("i", 0) + array(
             text(request.text()) + array(request.read(12)[:4] + found for _ in request.items()) for _ in request.items()
         )
+
+    def describe_groups(self, node: int, request: Request) -> bytes:
+        empty = text("") * 3 + array([])
+        return array(pack("h", NOT_COORDINATOR) + text(request.text()) + empty for _ in request.items())
 
     def describe_configs(self, node: int, request: Request) -> bytes:
         defaults = {"min.insync.replicas": "2", "cleanup.policy": "delete"}
