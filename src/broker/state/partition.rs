@@ -222,6 +222,12 @@ impl PartitionState {
         min_insync.min(self.assignment.replicas.len())
     }
 
+    /// Returns whether the ISR is too small for the high watermark to advance.
+    #[doc(hidden)]
+    pub fn is_under_min_isr(&self, min_insync: usize) -> bool {
+        self.assignment.isr.len() < self.effective_min_isr(min_insync)
+    }
+
     /// Returns whether the ISR would be below the minimum without its leader. The next leader could then not advance the
     /// high watermark, so the followers must learn it promptly, or committed records would stay hidden.
     #[doc(hidden)]
@@ -237,7 +243,7 @@ impl PartitionState {
         if !self.is_leader() || self.may_lack_remote_records {
             return Err(ErrorCode::NotLeaderOrFollower);
         }
-        if acks == Acks::All && self.assignment.isr.len() < self.effective_min_isr(min_insync) {
+        if acks == Acks::All && self.is_under_min_isr(min_insync) {
             return Err(ErrorCode::NotEnoughReplicas);
         }
         Ok(self.assignment.leader_epoch)

@@ -23,7 +23,7 @@ fn accepts_record(tiered: &Tiered) -> bool {
 }
 
 /// Fills the disks of a cluster while its bucket is down, calls `while_full`, and brings the bucket back.
-fn recovers_from_full_disks(nodes: usize, while_full: impl FnOnce(&mut Tiered)) {
+fn recovers_from_full_disks(nodes: usize, while_full: impl FnOnce(&mut Tiered, &[TinyDisk])) {
     let disks: Option<Vec<TinyDisk>> = (0..nodes).map(|_| TinyDisk::mount("uploads from a full disk", 16)).collect();
     let Some(disks) = disks else { return };
     let min_isr = nodes.min(2);
@@ -45,7 +45,7 @@ fn recovers_from_full_disks(nodes: usize, while_full: impl FnOnce(&mut Tiered)) 
         node.wait_for_log("the disk is full");
     }
     assert!(!accepts_record(&tiered));
-    while_full(&mut tiered);
+    while_full(&mut tiered, &disks);
 
     tiered.set_bucket_down(false);
     assert!(wait_until(|| accepts_record(&tiered)), "{}", tiered.cluster.nodes[0].log());
@@ -54,14 +54,18 @@ fn recovers_from_full_disks(nodes: usize, while_full: impl FnOnce(&mut Tiered)) 
 
 #[test]
 fn uploads_free_a_full_disk_when_the_bucket_returns() {
-    recovers_from_full_disks(1, |_| {});
+    recovers_from_full_disks(1, |_, _| {});
 }
 
 #[test]
 #[ignore = "slow: make test-full"]
 fn uploads_free_the_full_disks_of_all_replicas_after_a_restart() {
-    recovers_from_full_disks(3, |tiered| {
+    recovers_from_full_disks(3, |tiered, disks| {
         tiered.cluster.nodes.iter_mut().for_each(|node| node.kill());
+        // Without a checkpoint of the high watermark, nothing can be uploaded until a follower has joined the ISR.
+        for disk in disks {
+            let _ = fs::remove_file(disk.path().join("replication-offset-checkpoint"));
+        }
         tiered.cluster.nodes.iter_mut().for_each(|node| node.restart());
         tiered.cluster.nodes.iter().for_each(|node| node.wait_for_status("ready"));
     });

@@ -249,11 +249,12 @@ impl FollowerState {
     }
 
     /// Returns whether the next fetch tells the leader not to count on this replica. On a full disk, a replica stays in
-    /// the ISR for as long as it has every record, but does not join it.
+    /// the ISR for as long as it has every record. It joins only an ISR that is below the minimum, because no space can be
+    /// freed above the high watermark.
     #[doc(hidden)]
-    pub fn reports_full_disk(&mut self, is_disk_full: bool, is_in_isr: impl FnOnce() -> bool) -> bool {
+    pub fn reports_full_disk(&mut self, is_disk_full: bool, is_needed_in_isr: impl FnOnce() -> bool) -> bool {
         self.lacks_space &= is_disk_full;
-        is_disk_full && (self.lacks_space || !is_in_isr())
+        is_disk_full && (self.lacks_space || !is_needed_in_isr())
     }
 
     fn resume(&mut self, log: &impl ReplicaLog) {

@@ -91,6 +91,12 @@ impl Partition {
         self.inner.lock().state.is_in_sync()
     }
 
+    /// Returns whether this replica is in the ISR, or the ISR is below `min.insync.replicas`.
+    pub(crate) fn is_needed_in_isr(&self) -> bool {
+        let inner = self.inner.lock();
+        inner.state.is_in_sync() || inner.state.is_under_min_isr(inner.config.min_insync)
+    }
+
     pub(super) fn propose(&self, inner: &Inner, proposal: IsrProposal) {
         debug_assert!(inner.state.is_leader());
         self.background.proposals.submit(self.replica_key(), proposal);
