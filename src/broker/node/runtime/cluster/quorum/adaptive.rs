@@ -236,6 +236,7 @@ impl Supervisor {
     async fn follow_voter_set(&self, current: &dyn Quorum, role: &Role) -> Result<Role, String> {
         let votes = current.votes();
         let is_following_kafka = matches!(role, Role::FollowingKafka(_));
+        let was_requested = matches!(role, Role::ByVoterSet(StartMode::RequestedByLeader));
         let mut leadership = current.leadership();
         let mut voters = current.voters();
         let mut summoned = current.summoned();
@@ -255,10 +256,13 @@ impl Supervisor {
             }
             is_outdated &= is_listed != Some(false);
             was_listed |= is_listed == Some(true) && !is_outdated;
-            let must_switch = if votes {
-                is_listed == Some(false) && (was_listed || Instant::now() >= deadline)
-            } else {
-                was_listed && !is_following_kafka
+
+            let is_overdue = Instant::now() >= deadline;
+            let must_switch = match is_listed {
+                _ if !votes => was_listed && !is_following_kafka,
+                Some(is_listed) => !is_listed && (was_listed || is_overdue),
+                // The request may have been the last one that a leader sent before it removed this node.
+                None => was_requested && is_overdue && now.leader.is_none(),
             };
             if must_switch {
                 break StartMode::ListedInLog;
@@ -266,8 +270,9 @@ impl Supervisor {
             if *summoned.borrow_and_update() {
                 break StartMode::RequestedByLeader;
             }
+
             let changed = tokio::select! {
-                () = tokio::time::sleep_until(deadline), if votes && !was_listed && Instant::now() < deadline => Ok(()),
+                () = tokio::time::sleep_until(deadline), if votes && !was_listed && !is_overdue => Ok(()),
                 changed = summoned.changed(), if !votes => changed,
                 changed = leadership.changed() => changed,
                 changed = voters.changed() => changed,

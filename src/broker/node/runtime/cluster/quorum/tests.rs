@@ -291,29 +291,52 @@ async fn voter_rejects_a_leader_that_contradicts_its_committed_records() {
     node.quorum.shutdown().await;
 }
 
-#[tokio::test]
-async fn observer_becomes_a_voter_for_its_own_directory_id_and_watchers_stay_subscribed() {
-    let dir = tempfile::tempdir().unwrap();
-    let settings = QuorumSettings { metadata_dir: dir.path().join("joins"), ..formatted(dir.path()) };
-    let (quorum, _) =
-        start_controller(&settings, &Outbound::default(), vec!["127.0.0.1:1".to_owned()], |_| {}).await.unwrap();
-    let voters = quorum.voters();
-    let call = |directory_id: Uuid| {
-        let vote = Vote::new_committed(1, 2);
-        let entries = AppendEntriesRequest { vote, prev_log_id: None, entries: Vec::new(), leader_commit: None };
-        Bytes::from(PeerRequest::Append(entries).write("cluster", 1, directory_id).unwrap())
-    };
-    quorum.answer_peer(call(Uuid(0x5252))).await;
-    assert!(!*quorum.summoned().borrow(), "the request was for another directory id");
-    quorum.answer_peer(call(DIRECTORY)).await;
+/// Starts a controller that has an empty log, and reaches no leader.
+async fn empty_controller(dir: &std::path::Path) -> Arc<AdaptiveQuorum> {
+    let settings = QuorumSettings { metadata_dir: dir.join("joins"), ..formatted(dir) };
+    start_controller(&settings, &Outbound::default(), vec!["127.0.0.1:1".to_owned()], |_| {}).await.unwrap().0
+}
+
+fn empty_append(directory_id: Uuid) -> Bytes {
+    let vote = Vote::new_committed(1, 2);
+    let entries = AppendEntriesRequest { vote, prev_log_id: None, entries: Vec::new(), leader_commit: None };
+    Bytes::from(PeerRequest::Append(entries).write("cluster", 1, directory_id).unwrap())
+}
+
+async fn wait_until_votes(quorum: &AdaptiveQuorum, votes: bool) {
     for _ in 0..POLLS {
-        if quorum.votes() {
+        if quorum.votes() == votes {
             break;
         }
         tokio::time::sleep(std::time::Duration::from_millis(10)).await;
     }
-    assert!(quorum.votes());
+    assert_eq!(quorum.votes(), votes);
+}
+
+#[tokio::test]
+async fn observer_becomes_a_voter_for_its_own_directory_id_and_watchers_stay_subscribed() {
+    let dir = tempfile::tempdir().unwrap();
+    let quorum = empty_controller(dir.path()).await;
+    let voters = quorum.voters();
+
+    quorum.answer_peer(empty_append(Uuid(0x5252))).await;
+    assert!(!*quorum.summoned().borrow(), "the request was for another directory id");
+
+    quorum.answer_peer(empty_append(DIRECTORY)).await;
+    wait_until_votes(&quorum, true).await;
     assert!(voters.has_changed().is_ok(), "the subscription outlives the observer role");
+    quorum.shutdown().await;
+}
+
+#[tokio::test]
+async fn voter_without_a_voter_set_observes_again_if_the_leader_sends_nothing_more() {
+    let dir = tempfile::tempdir().unwrap();
+    let quorum = empty_controller(dir.path()).await;
+
+    quorum.answer_peer(empty_append(DIRECTORY)).await;
+    wait_until_votes(&quorum, true).await;
+
+    wait_until_votes(&quorum, false).await;
     quorum.shutdown().await;
 }
 

@@ -342,7 +342,8 @@ impl Fetcher {
         } else {
             self.out_of_range.remove(&key);
         }
-        let is_full = entry.state.reports_full_disk(entry.partition.is_disk_full(), || entry.partition.is_needed_in_isr());
+        let is_full =
+            entry.state.reports_full_disk(entry.partition.is_disk_full(), || entry.partition.is_needed_in_isr());
         // Producers may be waiting for the report of a full disk.
         let is_paused = || {
             is_throttled
