@@ -37,22 +37,26 @@ class Delivery:
     key: int
     count: int
     action: str
+    # The time in which the member waited for its previous commit, with the records that it had already fetched.
+    previous_commit: range
     confirmed_at: int | None = None
 
 
 def deliveries(member: Member) -> list[Delivery]:
     found: list[Delivery] = []
     poll_start = 0
+    previous_commit = range(0)
     for nanos, kind, fields in member.events():
         if kind == "delivered":
             partition, offset, key, count = map(int, fields[:4])
-            found.append(Delivery(member.name, nanos, partition, offset, key, count, fields[4]))
+            found.append(Delivery(member.name, nanos, partition, offset, key, count, fields[4], previous_commit))
         elif kind == "confirmed":
             for delivery in found[poll_start:]:
                 if delivery.partition == int(fields[0]):
                     delivery.confirmed_at = nanos
         elif kind == "polled":
             poll_start = len(found)
+            previous_commit = range(found[-1].nanos if found else nanos, nanos)
     return found
 
 
@@ -60,13 +64,16 @@ def redeliveries(history: list[Delivery]) -> Iterator[tuple[Delivery, Delivery]]
     """Finds the deliveries of one record that contradict a confirmed acknowledgement.
 
     A member may see a record late, after its lock has expired and another member has processed it. That delivery is
-    valid if its count is not higher and the broker refuses its acknowledgement.
+    valid if its count is not higher and the broker refuses its acknowledgement. Like Kafka, a broker confirms it if the
+    start offset has passed the record. That is accepted only for an earlier delivery, to a member that was blocked meanwhile.
     """
     for first in history:
         if first.confirmed_at is None or first.action == "renew":
             continue
         for second in history:
             if second.nanos <= first.nanos:
+                continue
+            if second.count < first.count and first.nanos in second.previous_commit:
                 continue
             if first.action == "release":
                 if second.confirmed_at and second.count == first.count:
