@@ -52,10 +52,12 @@ pub async fn run_view(
     let mut tasks = Tasks::new(operator);
     let result = EventLoop::new(&source, model, &mut tasks, recording.as_ref()).run(&mut terminal, &options).await;
 
+    // This comes first, because restoring a terminal that has hung up ends the process.
+    let summary = recording.map(RecordingWriter::finish);
     drop(terminal);
     tasks.finish().await;
-    if let Some(recording) = recording {
-        let _ = writeln!(io::stderr(), "{}", recording.finish()?);
+    if let Some(summary) = summary {
+        let _ = writeln!(io::stderr(), "{}", summary?);
     }
     result.map(|()| Vec::new())
 }
