@@ -292,7 +292,7 @@ async fn voter_rejects_a_leader_that_contradicts_its_committed_records() {
 }
 
 /// Starts a controller that has an empty log, and reaches no leader.
-async fn empty_controller(dir: &std::path::Path) -> Arc<AdaptiveQuorum> {
+async fn empty_controller(dir: &Path) -> Arc<AdaptiveQuorum> {
     let settings = QuorumSettings { metadata_dir: dir.join("joins"), ..formatted(dir) };
     start_controller(&settings, &Outbound::default(), vec!["127.0.0.1:1".to_owned()], |_| {}).await.unwrap().0
 }
