@@ -39,7 +39,11 @@ impl Reader {
     ///
     /// # Errors
     /// A retriable error comes only after all reachable partitions were read, and [`Reader::unread`] has the others.
-    pub fn next(&mut self) -> BoxFuture<'_, Result<Option<Vec<Chunk>>>> {
+    pub async fn next(&mut self) -> Result<Option<Vec<Chunk>>> {
+        self.next_boxed().await
+    }
+
+    fn next_boxed(&mut self) -> BoxFuture<'_, Result<Option<Vec<Chunk>>>> {
         Box::pin(async move {
             let chunks = self.fetcher.next().await?;
             for Chunk { at, offsets, .. } in chunks.iter().flatten() {
