@@ -67,7 +67,8 @@ fn uploads_free_the_full_disks_of_all_replicas_after_a_restart() {
             let _ = fs::remove_file(disk.path().join("replication-offset-checkpoint"));
         }
         tiered.cluster.nodes.iter_mut().for_each(|node| node.restart());
-        tiered.cluster.nodes.iter().for_each(|node| node.wait_for_status("ready"));
+        // The third replica may stay out of the ISR until it has space, and its node does not report "ready" until then.
+        tiered.cluster.nodes.iter().for_each(|node| drop(node.wait_for_ready_line()));
     });
 }
 
