@@ -7,7 +7,7 @@ pub use logbus_broker::{Broker, format, server};
 
 #[deprecated(note = "use `logbus::state`")]
 pub mod state {
-    pub use crate::state::*;
+    pub use crate::compat::state::*;
 }
 
 /// The listeners and their connections.

@@ -7,7 +7,8 @@ mod executor;
 
 pub use logbus_ops::*;
 
-use crate::{machine, offline};
+use super::machine;
+use logbus_offline as offline;
 
 /// Backs up topics, and restores them on any cluster.
 pub mod backup {
@@ -100,7 +101,7 @@ renamed!(mod history = offline::history);
 
 #[deprecated(note = "use `logbus::java_regex`")]
 pub mod java_regex {
-    pub use crate::java_regex::*;
+    pub use logbus_java_regex::*;
 }
 
 renamed!(mod metadata_tree = offline::metadata_tree);
