@@ -1,6 +1,6 @@
 //! The macro with which the `compat` modules keep the names of earlier releases.
 
-/// Declares a deprecated name for a type, a module or a function, which stands after the `=`.
+/// Declares a deprecated name for the type, module or function after the `=`.
 ///
 /// A module's path is relative to the caller. A method spells out the type of its receiver, as in `self: &Self`.
 #[doc(hidden)]
