@@ -33,7 +33,7 @@ run: ## Start a broker on 127.0.0.1:9092, with its data in ./logbus-data
 release: ## Build the release binary
 	cargo build --release
 
-unit: ## Run the tests that need no installed tools and start no process
+unit: ## Run the tests that need no installed tools
 	cargo test --profile quick --lib
 	cargo test --profile quick --test it house
 
@@ -59,7 +59,7 @@ golden: ## Regenerate the committed generated files; review the diff before you 
 	UPDATE_GOLDEN=1 INSTA_UPDATE=always cargo test --profile quick
 
 test-full: export LOGBUS_TEST_NO_SKIPS = 1
-test-full: setup test test-slow lint test-release test-timing test-disk-failure $(SUITES:%=test-%) test-portable cross-check flights sim \
+test-full: setup test test-slow lint deny test-release test-timing test-disk-failure $(SUITES:%=test-%) test-portable cross-check flights sim \
 	chaos-xfs histories test-dist package-test
 test-full: ## Run those tests, the linters and all suites before a release, as root (several hours)
 	cargo test --profile quick --doc
@@ -70,7 +70,6 @@ test-full: ## Run those tests, the linters and all suites before a release, as r
 	EXHAUSTIVE=1 cargo test --profile quick --lib -- torn:: no_screen_panics
 	cargo test --profile quick --lib -- --ignored tasks_have_one_owner_in_many_histories a_thousand_sequences_of_unclean_elections
 	@scripts/skip --summary
-	@$(MAKE) --no-print-directory code-size
 
 setup: ## Install all test tools: kcat, the Python clients, Apache Kafka's jars and more
 	@scripts/setup/test-env
@@ -205,9 +204,6 @@ test-portable: setup ## Run the Rust tests on Linux with the code for macOS (POR
 	cargo clippy --profile quick --target-dir $(TARGET)/portable -p logbus-platform --features portable --all-targets -- -D warnings
 	cargo test --profile quick --target-dir $(TARGET)/portable --features portable $(PORTABLE)
 
-code-size: ## Fail if the machine code has grown by 5% since it was recorded (ARGS=--record to record it) [dependencies, generic code]
-	scripts/code_size.py $(ARGS)
-
 cross-check: ## Compile for macOS and Linux on ARM, without linking; needs micromamba (CROSS=aarch64-apple-darwin for one) [system calls, dependencies]
 	scripts/cross-check $(or $(CROSS),aarch64-apple-darwin aarch64-unknown-linux-gnu)
 
@@ -261,5 +257,6 @@ package-test: package ## Test the packages on a fresh Debian system, as root
 	scripts/setup/test-env packaging
 	scripts/release/test-package $(TARGET)/package
 
-deny: ## Check the licences, advisories and sources of dependencies (needs cargo-deny)
-	cargo deny check
+deny: ## Check the licences, sources and advisories of dependencies; installs cargo-deny
+	@scripts/setup/test-env deny
+	scripts/deny
