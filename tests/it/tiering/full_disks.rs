@@ -67,8 +67,12 @@ fn uploads_free_the_full_disks_of_all_replicas_after_a_restart() {
             let _ = fs::remove_file(disk.path().join("replication-offset-checkpoint"));
         }
         tiered.cluster.nodes.iter_mut().for_each(|node| node.restart());
-        // The third replica may stay out of the ISR until it has space, and its node does not report "ready" until then.
         tiered.cluster.nodes.iter().for_each(|node| drop(node.wait_for_ready_line()));
+
+        // The third replica may stay out of the ISR until it has space, and its node does not report "ready" until then.
+        let statuses = || Vec::from_iter(tiered.cluster.nodes.iter().map(|node| node.status()));
+        let ready_nodes = || statuses().iter().filter(|status| *status == "ready").count();
+        assert!(wait_until(|| ready_nodes() >= 2), "{:?}", statuses());
     });
 }
 

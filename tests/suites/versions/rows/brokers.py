@@ -148,10 +148,14 @@ def describe_features(c: Check) -> None:
 def upgrade_features_to_own_release(c: Check) -> None:
     before, release = c.oracle.feature_levels(), c.cluster.release.version.rpartition(".")[0]
     upgrade = f"features upgrade --release {'3.9' if c.cluster.zookeeper else release}"
-    # The quorum is static, and its conversion cannot be undone.
-    output = c.run(upgrade, needs=KRAFT, cluster_acl=True, warns=True, exit=(0, 1))
-    # The controller refuses to raise kraft.version while a voter is down, or has not reported that it supports it.
+
+    # The controller refuses to raise kraft.version while a voter is down. Kafka 4.1 added that upgrade, and also
+    # refuses it while a voter has not reported that it supports it.
+    may_be_refused = c.down or c.cluster.release.at_least("4.1")
     refusal = r"kraft\.version" if c.down else r"kraft\.version.*not all of the voters support it"
+
+    # The quorum is static, and its conversion cannot be undone.
+    output = c.run(upgrade, needs=KRAFT, cluster_acl=True, warns=True, exit=(0, 1) if may_be_refused else 0)
     c.matches(output.text, refusal if output.code else r"metadata\.version")
     c.equal(c.oracle.feature_levels(), before)
 
