@@ -2,10 +2,12 @@
 
     benches/run pairs kafka target/release/logbus --rows secured-java
     benches/run pairs floor old/logbus new/logbus --rows produce-1k --pairs 12
+    benches/run pairs floor kafka target/release/logbus target/release/logbus --rows replicated-synced
 
 All contestants keep running, and are loaded in the order A B B A. The table compares the last one with each of the
 others: the median ratio of adjacent runs, and its 95% confidence interval. A difference is sure if the interval does
 not include 1. CPU time is that of the broker processes. A JVM first runs each row's load until it is warm (warm_up.py).
+In the synced rows of three nodes, only the last contestant gets `log.flush.interval.messages=1`.
 A row that fails does not stop the others, and makes the exit code 1.
 """
 
@@ -37,6 +39,7 @@ from tests.harness.paths import KAFKA_JARS
 
 ROWS = ONE_NODE_ROWS + COST_ROWS + STARTUP_ROWS + SERVICES_ROWS + REPLICATED_ROWS
 CLIENT_WARM_UP_SECONDS = 20
+SYNC_CONFIG = "log.flush.interval.messages"
 TOPIC_NUMBERS = itertools.count()
 
 
@@ -60,6 +63,13 @@ def created(row: Row, by: Clients, side: brokers.Broker, topic: str) -> Iterator
     if row.finish:
         row.finish(by, side, topic)
     remove(side, topic)
+
+
+@contextlib.contextmanager
+def syncing_every_record(side: brokers.Broker) -> Iterator[None]:
+    side.tool("configs", "set", "--all-brokers", f"{SYNC_CONFIG}=1")
+    yield
+    side.tool("configs", "unset", "--all-brokers", SYNC_CONFIG)
 
 
 def run(row: Row, measure: Measure, by: Clients, side: brokers.Broker) -> Readings:
@@ -100,14 +110,18 @@ def warmed_up(row: Row, measure: Measure, by: Clients, side: brokers.Broker) -> 
 def compare(row: Row, by: Clients, sides: list[brokers.Broker], pairs: int) -> list[Result]:
     """Returns the result of each side."""
     with contextlib.ExitStack() as stack:
+        if row.is_synced:
+            stack.enter_context(syncing_every_record(sides[-1]))
         for side in sides if row.prepare else []:
             stack.enter_context(created(row, by, side, row.name))
+
         measure = row.measure
         if row.calibrate:
             for side in sides:
                 warmed_up(row, measure, by, side)
             measure = row.calibrate(sides, lambda side, load: run(row, load, by, side))
         results = [Result(warmed_up(row, measure, by, side)) for side in sides]
+
         for turn in range(pairs):
             paired.take_turn(turn, sides, results, lambda side: run(row, measure, by, side))
         for side, result in zip(sides, results, strict=True):
@@ -141,7 +155,7 @@ def parse_options() -> tuple[argparse.Namespace, list[Row]]:
     parser.add_argument("--load", default=brokers.RELEASE_BINARY, help="the binary that loads both")
     parser.add_argument("--jars", default=KAFKA_JARS)
     parser.add_argument("--librdkafka", default=brokers.RDKAFKA_PERFORMANCE)
-    parser.add_argument("--group-commit", default="", help="the floor of synced rows (default: built when needed)")
+    parser.add_argument("--group-commit", default="", help="the floor of the rows synced-N (default: built when needed)")
     parser.add_argument("--output", help="keep the readings here, as JSON")
     given = parser.parse_args()
     if given.pairs < paired.MIN_PAIRS:
@@ -185,7 +199,7 @@ def measure_rows(
 
 def main() -> int:
     given, rows = parse_options()
-    if not given.group_commit and "floor" in given.contestants and any("synced" in row.name for row in rows):
+    if not given.group_commit and "floor" in given.contestants and any(row.name.startswith("synced") for row in rows):
         (given.group_commit,) = artifacts.built("--bench group_commit")
     tools = brokers.Tools(given.load, given.jars, given.librdkafka, given.group_commit)
     kept: dict[str, list[Result]] = {}

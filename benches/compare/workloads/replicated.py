@@ -6,8 +6,9 @@ import tempfile
 import time
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
+from dataclasses import replace
 
-from benches.compare.support import brokers, machine
+from benches.compare.support import brokers, machine, synced_floor
 from benches.compare.support.deployments import Deployment
 from benches.compare.support.paired import Readings
 from benches.compare.workloads.one_node import latency
@@ -18,6 +19,9 @@ REPLICAS = 3
 # One for each broker to lead.
 PARTITIONS = 3
 RECORDS = 400_000
+DEFAULTS_RECORDS = 200_000
+# A Java producer has this much in flight to each broker by default: five requests with one batch each.
+IN_FLIGHT_BYTES = 5 * 16 * SIZE
 # Enough for the disk to fall behind: the three replicas together are more than Linux lets become dirty on 24 GiB.
 SATURATING_RECORDS = 2_500_000
 LATENCY_SECONDS = 10
@@ -53,6 +57,18 @@ def with_defaults(size: int, count: int) -> Measure:
         }
 
     return measure
+
+
+def synced(by: Clients, cluster: brokers.Broker, topic: str) -> Readings:
+    """The Java producer's defaults. In the floor, each sync of each replica covers all requests in flight."""
+    if not isinstance(cluster, brokers.Floor):
+        return with_defaults(SIZE, DEFAULTS_RECORDS)(by, cluster, topic)
+
+    size = SIZE * by.scaled(DEFAULTS_RECORDS)
+    settle(REPLICAS * size)
+    replica = synced_floor.Writer(cluster.directory, IN_FLIGHT_BYTES, appends=size // PARTITIONS // IN_FLIGHT_BYTES)
+    cost = synced_floor.concurrently(replica, PARTITIONS * REPLICAS)
+    return {"MB/s": size / 1e6 / cost.seconds, "CPU s/GB": cost.cpu_seconds / (size / 1e9)}
 
 
 def floor(by: Clients, directory: str, size: int) -> Readings:
@@ -172,7 +188,16 @@ def row(name: str, title: str, measure: Measure, deployment: Deployment) -> Row:
 PLAINTEXT, SASL_SSL = Deployment.THREE_NODES, Deployment.THREE_NODES_SASL_SSL
 REPLICATED_ROWS = [
     row("replicated-java", "three nodes, Java client", java_produce, PLAINTEXT),
-    row("replicated-defaults", "three nodes, the Java producer's defaults", with_defaults(SIZE, 200_000), PLAINTEXT),
+    row("replicated-defaults", "three nodes, the Java producer's defaults", with_defaults(SIZE, DEFAULTS_RECORDS), PLAINTEXT),
+    replace(row("replicated-synced", "three nodes, those defaults, synced", synced, PLAINTEXT), is_synced=True),
+    Row(
+        "replicated-synced-30",
+        "three nodes, those defaults, synced, 30 partitions",
+        with_defaults(SIZE, DEFAULTS_RECORDS),
+        partitions=30,
+        deployment=PLAINTEXT,
+        is_synced=True,
+    ),
     row("replicated-100", "three nodes, those defaults and 100 B", with_defaults(100, 1_000_000), PLAINTEXT),
     row("replicated-light", "three nodes, `logbus bench`", light_produce(), PLAINTEXT),
     row("replicated-128k", "three nodes, batches of 128 KB", light_produce(128), PLAINTEXT),

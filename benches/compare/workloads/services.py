@@ -4,12 +4,14 @@ import math
 import time
 from dataclasses import replace
 
-from benches.compare.support import brokers, machine
+from benches.compare.support import brokers, machine, synced_floor
 from benches.compare.support.deployments import Deployment
 from benches.compare.support.paired import Readings
 from benches.compare.workloads.row import Clients, Row
 
 SERVICES = 20
+PARTITIONS = 600
+REPLICAS = 3
 SIZE = 500
 RATE = 600
 SECONDS = 5
@@ -26,6 +28,9 @@ def topics(first: str) -> list[str]:
 
 
 def stop(by: Clients, cluster: brokers.Broker, topic: str) -> None:
+    if isinstance(cluster, brokers.Floor):
+        return
+
     by.java.stop_services(cluster)
     for other in topics(topic)[1:]:
         cluster.delete(other)
@@ -41,6 +46,16 @@ def at_fixed_rate(by: Clients, cluster: brokers.Broker, topic: str) -> Readings:
         "machine idle %": busy.idle_percent(),
         "RSS MB": cluster.rss() / 1e6,
     }
+
+
+def synced(by: Clients, cluster: brokers.Broker, topic: str) -> Readings:
+    """The fixed rate. In the floor, each replica has a file for each partition, and syncs each record."""
+    if not isinstance(cluster, brokers.Floor):
+        return at_fixed_rate(by, cluster, topic)
+
+    records = RATE * SECONDS
+    replica = synced_floor.Writer(cluster.directory, SIZE, records, files=PARTITIONS, interval_seconds=1 / RATE)
+    return {"CPU µs/record": synced_floor.concurrently(replica, REPLICAS).cpu_seconds / records * 1e6}
 
 
 def highest_rate(by: Clients, cluster: brokers.Broker, topic: str) -> Readings:
@@ -100,6 +115,9 @@ def with_backlog(services: Row) -> Row:
 
 def row(name: str, title: str, partitions: int) -> Row:
     def start(by: Clients, cluster: brokers.Broker, topic: str) -> None:
+        if isinstance(cluster, brokers.Floor):
+            return
+
         for other in topics(topic)[1:]:
             cluster.create(other, partitions // SERVICES)
         by.java.start_services(cluster, topics(topic))
@@ -109,7 +127,8 @@ def row(name: str, title: str, partitions: int) -> Row:
 
 
 SERVICES_ROWS = [
-    replace(row("services", "20 services, 600 partitions", 600), long_run=highest_rate),
+    replace(row("services", "20 services, 600 partitions", PARTITIONS), long_run=highest_rate),
+    replace(row("services-synced", "20 services, synced", PARTITIONS), measure=synced, is_synced=True),
     row("services-6000", "20 services, 6,000 partitions", 6000),
-    with_backlog(row("services-catch-up", "20 services beside a cold read", 600)),
+    with_backlog(row("services-catch-up", "20 services beside a cold read", PARTITIONS)),
 ]
