@@ -5,11 +5,11 @@ mod catch_up;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use tokio::sync::oneshot;
 use tracing::{debug, info, warn};
 
 use super::lock::AppendGuard;
 use super::{Inner, Partition, run_blocking};
-use crate::runtime::storage::appender::DirectAppend;
 use crate::runtime::storage::page_cache::REPORT_BYTES;
 use crate::runtime::support::log_limit::limited;
 use logbus_log::files::{FileKind, segment_file_name};
@@ -97,57 +97,66 @@ impl Partition {
         now: TimestampMs,
         backoff_ms: i64,
     ) -> FollowerOutcome {
-        self.apply_fetch_response_with(None, state, sent, response, now, backoff_ms)
-    }
+        let (outcome, needs_sync) = self.apply_without_sync(state, sent, response, now, backoff_ms);
 
-    /// Like [`Partition::apply_fetch_response`]. A worker's permission to append ends before the sync, if one is due.
-    pub(crate) fn apply_fetch_response_with(
-        self: &Arc<Self>,
-        direct: Option<DirectAppend>,
-        state: &mut FollowerState,
-        sent: &Position,
-        response: &LeaderResponse,
-        now: TimestampMs,
-        backoff_ms: i64,
-    ) -> FollowerOutcome {
-        // A follower may become the leader, so it validates what it replicates. As for a producer's batch, this happens
-        // outside the lock.
-        let checked =
-            if response.outcome.error.is_ok() { validated_batches(&response.records) } else { Ok(Vec::new()) };
-
-        let (followed, flush_due) = {
-            let _direct = direct;
-            let mut inner = self.inner.lock_for_append();
-            if !inner.follows_in(sent.leader_epoch) || self.is_offline() {
-                return FollowerOutcome::Gone;
-            }
-
-            let cut = self.truncate_corruption(&mut inner, state, now);
-            inner.awaits_repair = cut.is_some() && inner.log.end_offset() < response.high_watermark;
-            if let Some(cut) = cut {
-                return cut;
-            }
-
-            let action = state.on_response(sent, &response.outcome, &inner.log, now, backoff_ms);
-            match action {
-                Action::Append => {
-                    let checked = checked.map(|batches| self.retain_current_epoch(state, batches, now, backoff_ms));
-                    self.append_fetched(&mut inner, state, response, checked, now, backoff_ms)
-                }
-                action => {
-                    let leader_end = response.outcome.diverging.map(|(_, end)| end);
-                    (self.truncate(&mut inner, state, action, leader_end, now, backoff_ms), false)
-                }
-            }
-        };
-
-        if flush_due && let Err(error) = run_blocking(|| self.sync(TimestampMs::now(), |_| Ok(()))) {
+        if needs_sync && let Err(error) = run_blocking(|| self.sync(TimestampMs::now(), |_| Ok(()))) {
             // The next fetch must not report these records to the leader as safely stored.
             self.on_storage_error(&error);
             state.append_failed(AppendFailure::Storage, now, backoff_ms);
             return FollowerOutcome::Failed;
         }
-        followed
+        outcome
+    }
+
+    /// Returns whether `flush.messages` requires a sync before a fetch acknowledges the records in the log.
+    pub(crate) fn is_sync_due(&self) -> bool {
+        self.inner.lock_for_read().is_sync_due()
+    }
+
+    /// Starts a sync on the threads of the log directory. The receiver gets an error if it fails.
+    pub(crate) fn begin_follower_sync(self: &Arc<Self>) -> oneshot::Receiver<()> {
+        self.home.load().flusher.submit_follower(Arc::clone(self))
+    }
+
+    /// Like [`Partition::apply_fetch_response`], but only returns whether the log needs a sync before the next fetch.
+    pub(crate) fn apply_without_sync(
+        &self,
+        state: &mut FollowerState,
+        sent: &Position,
+        response: &LeaderResponse,
+        now: TimestampMs,
+        backoff_ms: i64,
+    ) -> (FollowerOutcome, bool) {
+        // A follower may become the leader, so it validates what it replicates. As for a producer's batch, this happens
+        // outside the lock.
+        let checked =
+            if response.outcome.error.is_ok() { validated_batches(&response.records) } else { Ok(Vec::new()) };
+
+        let mut inner = self.inner.lock_for_append();
+        if !inner.follows_in(sent.leader_epoch) || self.is_offline() {
+            return (FollowerOutcome::Gone, false);
+        }
+
+        let cut = self.truncate_corruption(&mut inner, state, now);
+        inner.awaits_repair = cut.is_some() && inner.log.end_offset() < response.high_watermark;
+        if let Some(cut) = cut {
+            return (cut, false);
+        }
+
+        match state.on_response(sent, &response.outcome, &inner.log, now, backoff_ms) {
+            Action::Append => {
+                let checked = checked.map(|batches| self.retain_current_epoch(state, batches, now, backoff_ms));
+                let (outcome, has_synced_transaction) =
+                    self.append_fetched(&mut inner, state, response, checked, now, backoff_ms);
+
+                // Even an append that failed may have written some of its batches.
+                (outcome, has_synced_transaction || (inner.is_sync_due() && !self.is_offline()))
+            }
+            action => {
+                let leader_end = response.outcome.diverging.map(|(_, end)| end);
+                (self.truncate(&mut inner, state, action, leader_end, now, backoff_ms), false)
+            }
+        }
     }
 
     /// Applies the leader's response to a ListOffsets request for its log start or end offset.
@@ -185,6 +194,7 @@ impl Partition {
         batches
     }
 
+    /// Also returns whether the batches belong to a transaction that must survive a power cut.
     fn append_fetched(
         &self,
         inner: &mut AppendGuard<'_>,
@@ -219,10 +229,10 @@ impl Partition {
             Err(error) => Err(AppendError::Batch(error)),
         };
         match appended {
-            Ok((bytes, flush_due)) => {
+            Ok((bytes, has_synced_transaction)) => {
                 state.appended(&inner.log);
                 match self.update_watermarks(inner, response) {
-                    Ok(()) => (FollowerOutcome::Appended(bytes), flush_due),
+                    Ok(()) => (FollowerOutcome::Appended(bytes), has_synced_transaction),
                     Err(failure) => (self.handle_follower_error(inner, state, &failure, now), false),
                 }
             }
@@ -267,17 +277,16 @@ impl Partition {
             // The leader's log starts inside a batch (DeleteRecords). Start this log at the batch's base offset.
             inner.log.start_over(first.header.base_offset, now)?;
         }
+
         let segment_bytes = usize::try_from(inner.log.config().segment_bytes).unwrap_or(usize::MAX);
         let mut bytes = 0;
-        let mut flush_due = false;
         for part in write_groups(batches, segment_bytes.min(MAX_WRITE_BYTES)) {
-            let info = self.timed(|| Log::append_as_follower_shared(inner, part, now))?;
-            bytes += info.bytes;
-            flush_due = info.flush_due;
+            bytes += self.timed(|| Log::append_as_follower_shared(inner, part, now))?.bytes;
         }
+
         self.mark_active(inner);
         self.report_appended_locked(inner, REPORT_BYTES)?;
-        Ok((bytes, flush_due || self.has_synced_transaction(batches)))
+        Ok((bytes, self.has_synced_transaction(batches)))
     }
 
     fn update_watermarks(&self, inner: &mut Inner, response: &LeaderResponse) -> Result<(), LogError> {
@@ -428,6 +437,11 @@ impl Partition {
 }
 
 impl Inner {
+    fn is_sync_due(&self) -> bool {
+        let Some(messages) = self.config.log.flush_messages else { return false };
+        u64::try_from(self.log.end_offset() - self.log.recovery_point()).is_ok_and(|unsynced| unsynced >= messages)
+    }
+
     pub(super) fn follows_in(&self, epoch: LeaderEpoch) -> bool {
         !self.state.is_leader() && self.state.assignment().leader_epoch == epoch
     }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use tokio::sync::{mpsc, watch};
+use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::Instant;
 use tracing::{debug, info, warn};
 
@@ -107,6 +107,8 @@ pub(super) struct Fetcher {
     failures: u32,
     fetch_timeout: AdaptiveTimeout,
     appends: PendingAppends,
+    /// The syncs that must finish before the next fetch.
+    syncs: Vec<(ReplicaKey, oneshot::Receiver<()>)>,
     /// The last partition that returned records. If the leader keeps no session, the next request starts after it.
     last_served: Option<ReplicaKey>,
     checkpoints: PendingCheckpoints,
@@ -152,6 +154,7 @@ impl Fetcher {
             failures: 0,
             fetch_timeout: AdaptiveTimeout::new(max_wait + INITIAL_RESPONSE_TIMEOUT, settings.socket_timeout),
             appends: PendingAppends::new(Arc::clone(settings), own_sender),
+            syncs: Vec::new(),
             last_served: None,
             checkpoints: PendingCheckpoints::default(),
             dir_failures: manager.replicas.dir_failures(),
@@ -197,6 +200,7 @@ impl Fetcher {
                     continue;
                 }
             };
+            self.wait_for_syncs().await;
             let request = self.next_request(throttled_ms);
 
             let sent_at = Instant::now();
@@ -229,6 +233,16 @@ impl Fetcher {
             match outcome {
                 Ok(response) => self.handle_response(response),
                 Err(failure) => self.handle_failure(&failure),
+            }
+        }
+    }
+
+    /// Waits for the syncs, because a fetch acknowledges the records before its offset. They run concurrently, so that
+    /// a response with many partitions does not take many times as long.
+    async fn wait_for_syncs(&mut self) {
+        while let Some((key, synced)) = self.syncs.pop() {
+            if synced.await.is_err() {
+                self.handle_outcome(key, FollowerOutcome::Failed);
             }
         }
     }
@@ -299,6 +313,12 @@ impl Fetcher {
         };
 
         let outcome = partition.prepare_first_fetch(&mut state).unwrap_or(FollowerOutcome::Nothing);
+
+        // The process may have been killed between an append and its sync, or the leader may have changed then.
+        if partition.is_sync_due() {
+            self.syncs.push((key, partition.begin_follower_sync()));
+        }
+
         self.added.push(partition.name().clone());
         self.partitions.insert(key, FetchedPartition { partition, state, in_sync: false, lag: 0 });
         self.handle_outcome(key, outcome);
@@ -560,8 +580,13 @@ impl Fetcher {
         let position = request::position(&sent);
         let now = TimestampMs::steady();
         let backoff_ms = self.settings.backoff_ms;
-        let outcome =
-            entry.partition.apply_fetch_response_with(direct, &mut entry.state, &position, &response, now, backoff_ms);
+        let (outcome, needs_sync) =
+            entry.partition.apply_without_sync(&mut entry.state, &position, &response, now, backoff_ms);
+        drop(direct);
+
+        if needs_sync {
+            self.syncs.push((key, entry.partition.begin_follower_sync()));
+        }
         self.handle_applied(&Applied { key, sent, leader_high_watermark: response.high_watermark, outcome }, now);
     }
 
