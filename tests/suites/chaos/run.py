@@ -501,8 +501,13 @@ def main():
     if problem := missing_file_system(given.file_system):
         print(f"chaos: {problem}", file=sys.stderr)
         return CANNOT
+
+    # Download before the namespaces, which have no route to the package registries.
+    if "consumer" in given.groups:
+        from tests.suites.groups.programs import download_go_modules
+
+        download_go_modules()
     if given.tiered:
-        # Before the namespaces, which have no route to the package registry.
         from tests.harness import LaunchError, seaweedfs
 
         try:
@@ -510,6 +515,7 @@ def main():
         except LaunchError as why:
             print(f"chaos: {why}", file=sys.stderr)
             return CANNOT
+
     isolate()
     from tests.suites.chaos.canary import CANARY_FAULTS, SHARED_FAULTS
     from tests.suites.chaos.faults import KINDS, MORE_KINDS

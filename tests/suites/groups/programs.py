@@ -2,6 +2,7 @@
 
 from pathlib import Path
 
+from tests.harness import run
 from tests.harness.paths import PYTHON
 from tests.harness.programs import go_program, java_program
 
@@ -14,6 +15,11 @@ def java(name: str) -> list[str]:
 
 def franz(name: str) -> list[str]:
     return go_program(HERE / "franz" / name)
+
+
+def download_go_modules() -> None:
+    """Lets `franz` build its programs without a network."""
+    run("go", "mod", "download", "-C", HERE / "franz")
 
 
 def python(name: str) -> list[str]:
