@@ -4,6 +4,7 @@ use std::fs;
 use std::io::{Read as _, Write as _};
 use std::net::TcpStream;
 use std::path::PathBuf;
+use std::process::Command;
 use std::thread;
 use std::time::Duration;
 
@@ -33,6 +34,8 @@ const SHORT_HANG_TIMEOUT: &str = "logbus.log.dir.hang.timeout.ms=2000\nbroker.he
 const BLOCKED_TIME: Duration = Duration::from_millis(1100);
 /// The number of the system call that appends to a log.
 const PWRITEV: &str = if cfg!(target_arch = "aarch64") { "70" } else { "296" };
+/// The number of the system call that syncs a log.
+const FDATASYNC: &str = if cfg!(target_arch = "aarch64") { "83" } else { "75" };
 
 fn first_segment(node: &Node, topic: &str) -> PathBuf {
     node.data().join(format!("{topic}-0/00000000000000000000.log"))
@@ -40,12 +43,16 @@ fn first_segment(node: &Node, topic: &str) -> PathBuf {
 
 /// Waits until the tracer holds this many threads of a node in a write.
 fn wait_for_blocked_writes(node: &Node, count: usize) {
+    wait_for_blocked_calls(node, PWRITEV, count);
+}
+
+fn wait_for_blocked_calls(node: &Node, number: &str, count: usize) {
     let is_blocked = |task: &fs::DirEntry| {
         let call = fs::read_to_string(task.path().join("syscall")).unwrap_or_default();
-        call.split(' ').next() == Some(PWRITEV)
+        call.split(' ').next() == Some(number)
     };
     let blocked = || fs::read_dir(format!("/proc/{}/task", node.pid())).unwrap().flatten().filter(is_blocked).count();
-    assert!(wait_until(|| blocked() >= count), "{} of {count} writes have begun:\n{}", blocked(), node.log());
+    assert!(wait_until(|| blocked() >= count), "{} of {count} calls have begun:\n{}", blocked(), node.log());
 }
 
 /// Produces one record with `acks=all` on a new connection and in another thread.
@@ -76,6 +83,16 @@ fn reorder_replicas(cluster: &NodeCluster, topic: &str, replicas: &[i32]) {
     let topics = vec![ReassignableTopic { name: topic.to_owned(), partitions: vec![partition] }];
     let request = AlterPartitionReassignmentsRequest { timeout_ms: 30_000, topics, ..Default::default() };
     assert!(wait_until(|| cluster.client(1).send(&request).error_code == 0));
+}
+
+/// Elects broker 1 for a partition that has its replicas on the brokers 0 and 1.
+fn move_leader_to_broker_1(cluster: &NodeCluster, topic: &str) {
+    reorder_replicas(cluster, topic, &[1, 0]);
+    let elect = ElectLeadersRequest { timeout_ms: 10_000, topic_partitions: None, ..Default::default() };
+    assert!(wait_until(|| {
+        cluster.client(1).send(&elect);
+        leader_and_epoch(cluster, topic).0 == 1
+    }));
 }
 
 fn create_and_write(cluster: &NodeCluster, topic: &str) {
@@ -172,6 +189,84 @@ fn a_follower_with_a_slow_disk_replicates_its_other_partitions_meanwhile() {
     drop(fault);
     assert_eq!(producer.join().unwrap(), ErrorCode::None);
     assert_eq!(fs::read(first_segment(&cluster.nodes[0], "slow")).unwrap(), fs::read(&file).unwrap());
+}
+
+#[test]
+fn a_follower_syncs_the_partitions_of_a_response_at_once_and_before_it_acknowledges_them() {
+    let nodes = [NodeBuilder::combined(0), NodeBuilder::broker(1)];
+    let cluster = NodeCluster::of(nodes.map(|node| node.properties(NO_TIMEOUTS)));
+    let follower = &cluster.nodes[1];
+    let signal = |name: &str| {
+        assert!(Command::new("kill").args([name, &follower.pid().to_string()]).status().unwrap().success())
+    };
+    let synced = ["a", "b"];
+    create_and_write(&cluster, "plain");
+    for topic in synced {
+        cluster.tool(&format!("topics create {topic} --assignment 0:1 -c flush.messages=1"));
+        cluster.produce(0, topic, b"first");
+    }
+
+    // The first record ends the follower's waiting fetch, so the next response has both of the others.
+    signal("-STOP");
+    for topic in ["plain", "a", "b"] {
+        assert_eq!(produce_with_one_ack(cluster.address(0), topic), ErrorCode::None);
+    }
+    let files = synced.map(|topic| first_segment(follower, topic));
+    let Some(fault) = InjectedFault::hang_all("concurrent syncs", follower.pid(), "fdatasync", &files) else { return };
+    signal("-CONT");
+
+    wait_for_blocked_calls(follower, FDATASYNC, synced.len());
+    let client = cluster.client(0);
+    let high_watermarks = || synced.map(|topic| client.fetch(topic, 0, 0).high_watermark);
+    thread::sleep(BLOCKED_TIME);
+    assert_eq!(high_watermarks(), [1, 1]);
+
+    drop(fault);
+    assert!(wait_until(|| high_watermarks() == [2, 2]));
+}
+
+#[test]
+fn a_new_follower_syncs_its_records_before_it_acknowledges_them() {
+    let no_periodic_sync = "log.initial.task.delay.ms=600000\nlog.flush.offset.checkpoint.interval.ms=600000";
+    let cluster = NodeCluster::start(2, &format!("{NO_TIMEOUTS}\n{no_periodic_sync}"));
+    let former_leader = &cluster.nodes[0];
+
+    // This leaves a record that is not synced, as a leader change between an append and its sync does.
+    create_and_write(&cluster, "t");
+    cluster.tool("configs set --topic t flush.messages=1");
+    let file = first_segment(former_leader, "t");
+    let Some(_fault) = InjectedFault::hang("a new follower", former_leader.pid(), "fdatasync", &file) else { return };
+
+    move_leader_to_broker_1(&cluster, "t");
+
+    // The follower would get this record with its first fetch.
+    assert!(wait_until(|| produce_with_one_ack(cluster.address(1), "t") == ErrorCode::None));
+    wait_for_blocked_calls(former_leader, FDATASYNC, 1);
+    thread::sleep(BLOCKED_TIME);
+    let size = |node| fs::metadata(first_segment(node, "t")).unwrap().len();
+    assert!(size(former_leader) < size(&cluster.nodes[1]), "the follower fetched before its sync");
+}
+
+#[test]
+fn a_new_leader_commits_no_record_until_its_own_sync_has_ended() {
+    let cluster = NodeCluster::start(2, NO_TIMEOUTS);
+    let follower = &cluster.nodes[1];
+    cluster.tool("topics create t --assignment 0:1 -c flush.messages=1");
+    cluster.produce(0, "t", b"first");
+
+    let file = first_segment(follower, "t");
+    let Some(fault) = InjectedFault::hang("a new leader", follower.pid(), "fdatasync", &file) else { return };
+    assert_eq!(produce_with_one_ack(cluster.address(0), "t"), ErrorCode::None);
+    let size = |node| fs::metadata(first_segment(node, "t")).unwrap().len();
+    assert!(wait_until(|| size(follower) == size(&cluster.nodes[0])));
+    move_leader_to_broker_1(&cluster, "t");
+
+    let client = cluster.client(1);
+    thread::sleep(BLOCKED_TIME);
+    assert!(client.fetch("t", 0, 0).high_watermark < 2);
+
+    drop(fault);
+    assert!(wait_until(|| client.fetch("t", 0, 0).high_watermark == 2));
 }
 
 #[test]

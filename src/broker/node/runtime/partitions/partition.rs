@@ -451,6 +451,9 @@ impl Partition {
         let assigned = self.count_isr_change(&mut inner.state, |state| state.assign(assignment, end, now));
         if assigned == Assigned::Leads {
             inner.log.begin_epoch(epoch)?;
+            if !was_leader {
+                inner.register_unsynced_records();
+            }
         }
 
         if was_leader && !inner.state.is_leader() {

@@ -299,6 +299,9 @@ impl Replicas {
                 let joins_isr =
                     assignment.isr.contains(&self.broker_id) && !existing.is_in_isr() && self.dirs.allows_writes();
                 let result = existing.assign(assignment);
+                if becomes_leader {
+                    existing.sync_inherited_records();
+                }
                 let result = result.and_then(|()| if joins_isr { existing.settle_as_follower() } else { Ok(()) });
                 return result.unwrap_or_else(|error| self.handle_log_error(&existing, &error));
             }

@@ -214,6 +214,13 @@ impl Partition {
         }
     }
 
+    /// Submits a new leader to the flusher if it has not synced what it appended as a follower.
+    pub(crate) fn sync_inherited_records(self: &Arc<Self>) {
+        if self.inner.lock_for_read().commits.announce() == Announcement::Flusher {
+            self.home.load().flusher.submit(Arc::clone(self));
+        }
+    }
+
     /// Writes one validated batch to the log, and returns what its response must wait for.
     pub(super) fn append(
         &self,

@@ -437,11 +437,6 @@ impl Partition {
 }
 
 impl Inner {
-    fn is_sync_due(&self) -> bool {
-        let Some(messages) = self.config.log.flush_messages else { return false };
-        u64::try_from(self.log.end_offset() - self.log.recovery_point()).is_ok_and(|unsynced| unsynced >= messages)
-    }
-
     pub(super) fn follows_in(&self, epoch: LeaderEpoch) -> bool {
         !self.state.is_leader() && self.state.assignment().leader_epoch == epoch
     }

@@ -5,7 +5,7 @@ use std::time::Instant;
 use super::traffic::Traffic;
 use super::{Appended, Inner};
 use crate::runtime::partitions::waiters::Durable;
-use logbus_log::AppendInfo;
+use logbus_log::{AppendInfo, Log};
 use logbus_model::{Offset, TimestampMs};
 use logbus_state::group_commit;
 use logbus_state::partition::{Acks, Isolation};
@@ -62,6 +62,20 @@ impl Inner {
         self.commits.appended(append, self.log.recovery_point(), flush_messages)
     }
 
+    /// Returns whether `flush.messages` requires a sync of the records in the log.
+    pub(super) fn is_sync_due(&self) -> bool {
+        self.log.made().is_some_and(is_sync_due)
+    }
+
+    /// Treats the records that a new leader has not synced as an append that waits for its sync.
+    pub(super) fn register_unsynced_records(&mut self) {
+        if self.is_sync_due() {
+            let first = self.log.recovery_point();
+            let append = group_commit::Append { first, end: self.log.end_offset(), bytes: 0 };
+            self.commits.appended(append, first, Some(1));
+        }
+    }
+
     /// Builds the result of an append, with waiters for the sync and the commit if they are still pending.
     pub(super) fn appended(&mut self, info: &AppendInfo, records: i32, acks: Acks, must_wait: bool) -> Appended {
         let end = info.last_offset.next();
@@ -112,4 +126,10 @@ impl Inner {
         self.maybe_advance_high_watermark(covered.bytes, TimestampMs::steady());
         (self.waiters.durable(up_to), covered.again)
     }
+}
+
+/// Returns whether `flush.messages` requires a sync of the records in a log.
+pub(super) fn is_sync_due(log: &Log) -> bool {
+    let Some(messages) = log.config().flush_messages else { return false };
+    u64::try_from(log.end_offset() - log.recovery_point()).is_ok_and(|unsynced| unsynced >= messages)
 }

@@ -7,6 +7,7 @@ use std::sync::atomic::Ordering;
 use tracing::{error, warn};
 
 use super::condition::Event;
+use super::inner::is_sync_due;
 use super::{Inner, Partition, Unopened, set_replica_aside};
 use logbus_log::files::{LogOwner, PARTITION_METADATA_FILE, read_log_owner, write_partition_metadata};
 use logbus_log::tiered::RemotePart;
@@ -249,7 +250,7 @@ impl Partition {
             is_tiered,
             compacted_to: cleaned.filter(|_| self.config().compaction.is_none()),
         };
-        let (log, report) = Log::open_of_topic(path, config, unopened.spec, topic, now)?;
+        let (mut log, report) = Log::open_of_topic(path, config, unopened.spec, topic, now)?;
         if owner == LogOwner::Unused
             && log.has_dir()
             && (log.end_offset() > Offset::ZERO || log.committed_to().is_some())
@@ -260,6 +261,11 @@ impl Partition {
         self.note_set_aside(&log);
         for note in &report.notes {
             warn!(partition = %self.name, "recovery: {note}");
+        }
+
+        // The process may have been killed between an append and its sync.
+        if is_sync_due(&log) {
+            log.flush(log.end_offset(), now)?;
         }
         Ok(log)
     }

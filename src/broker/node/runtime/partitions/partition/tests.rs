@@ -277,6 +277,18 @@ fn with_flush_messages_of_three_the_third_message_waits() {
 }
 
 #[test]
+fn recovery_syncs_an_append_whose_sync_a_kill_has_prevented() {
+    let t = fixture(1, &[1]);
+    t.produce(Acks::Leader).unwrap();
+    assert_eq!(t.partition.lock().log.recovery_point(), Offset(0));
+
+    let killed = Unopened { spec: RecoverySpec::default(), high_watermark: Offset(0) };
+    let t = fixture_in(t._root, LogPresence::OnDisk(killed), 1, &[1]);
+    assert_eq!(t.visible(), 1);
+    assert_eq!(t.partition.lock().log.recovery_point(), Offset(1));
+}
+
+#[test]
 fn clean_close_completes_waiters() {
     let t = fixture(1, &[1]);
     let mut waiting = t.produce(Acks::Leader).unwrap();

@@ -314,7 +314,7 @@ impl Fetcher {
 
         let outcome = partition.prepare_first_fetch(&mut state).unwrap_or(FollowerOutcome::Nothing);
 
-        // The process may have been killed between an append and its sync, or the leader may have changed then.
+        // The leader may have changed between an append and its sync.
         if partition.is_sync_due() {
             self.syncs.push((key, partition.begin_follower_sync()));
         }
