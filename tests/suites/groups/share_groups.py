@@ -37,27 +37,36 @@ class Delivery:
     key: int
     count: int
     action: str
-    # The time in which the member waited for its previous commit, with the records that it had already fetched.
-    previous_commit: range
+    # The time in which the member could not see the records that it had already fetched: its previous commit, and the
+    # renewals that led to it.
+    blocked: range
     confirmed_at: int | None = None
 
 
 def deliveries(member: Member) -> list[Delivery]:
     found: list[Delivery] = []
     poll_start = 0
-    previous_commit = range(0)
+    blocked = range(0)
     for nanos, kind, fields in member.events():
         if kind == "delivered":
             partition, offset, key, count = map(int, fields[:4])
-            found.append(Delivery(member.name, nanos, partition, offset, key, count, fields[4], previous_commit))
+            found.append(Delivery(member.name, nanos, partition, offset, key, count, fields[4], blocked))
         elif kind == "confirmed":
             for delivery in found[poll_start:]:
                 if delivery.partition == int(fields[0]):
                     delivery.confirmed_at = nanos
         elif kind == "polled":
             poll_start = len(found)
-            previous_commit = range(found[-1].nanos if found else nanos, nanos)
+            blocked = range(blocked_since(found) if found else nanos, nanos)
     return found
+
+
+def blocked_since(found: list[Delivery]) -> int:
+    """Returns when the last record was first delivered. While the Java client renews a record, it returns no other."""
+    first = len(found) - 1
+    while first > 0 and found[first - 1].action == "renew" and found[first - 1].key == found[first].key:
+        first -= 1
+    return found[first].nanos
 
 
 def redeliveries(history: list[Delivery]) -> Iterator[tuple[Delivery, Delivery]]:
@@ -73,7 +82,7 @@ def redeliveries(history: list[Delivery]) -> Iterator[tuple[Delivery, Delivery]]
         for second in history:
             if second.nanos <= first.nanos:
                 continue
-            if second.count < first.count and first.nanos in second.previous_commit:
+            if second.count < first.count and first.nanos in second.blocked:
                 continue
             if first.action == "release":
                 if second.confirmed_at and second.count == first.count:
