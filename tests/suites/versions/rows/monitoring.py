@@ -163,8 +163,9 @@ def top_in_a_terminal(c: Check) -> None:
     tmux("new-session", "-d", "-x", "140", "-y", "40", top)
     c.cleanup.callback(tmux, "kill-server")
     lag = f"{sum(billing_lags(c)):,}"
-    # The columns of the groups differ once one of them has a problem.
-    press("", rf"app-billing +(\S+ +Empty +0 +)?{lag} ")
+    # The overview has no room for a healthy group once others have stalled.
+    press("", r"Groups \([1-9]\d*\)")
+    press("4", rf"app-billing +(\S+ +)?Empty +0 +{lag} ")
     press("2", rf"app-flights +3 +3 +{len(c.world.flights):,} .*{'3 under-replicated' if c.down else 'ok'}")
     press("5", *(node.address for node in c.cluster.running_nodes()))
     press("4 / billing Enter Enter", *(rf"app-flights +{n} .* {lag:,} " for n, lag in enumerate(billing_lags(c))))
