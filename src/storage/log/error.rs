@@ -57,9 +57,15 @@ impl LogError {
 
     /// Returns whether the disk is full or the user's quota is exceeded. Existing data is intact, and a retry may
     /// succeed.
+    ///
+    /// That is not so if the sync of a segment ran out of space, as it can on a thin volume. The kernel may have dropped
+    /// the records, and a retry would report success.
     pub fn is_full(&self) -> bool {
         use io::ErrorKind::{QuotaExceeded, StorageFull};
-        matches!(self, LogError::Io { source, .. } if matches!(source.kind(), StorageFull | QuotaExceeded))
+        let LogError::Io { action, path, source } = self else { return false };
+
+        let is_segment_sync = *action == "sync" && path.extension().is_some_and(|extension| extension == "log");
+        matches!(source.kind(), StorageFull | QuotaExceeded) && !is_segment_sync
     }
 
     /// Returns whether the process or the system has run out of file descriptors. That says nothing about the disk.

@@ -276,6 +276,17 @@ fn a_failed_sync_fences_the_log_and_is_not_tried_again() {
 }
 
 #[test]
+fn a_segment_whose_sync_runs_out_of_space_has_a_failed_disk_and_not_a_full_one() {
+    let is_full = |action, file: &str| {
+        LogError::Io { action, path: file.into(), source: std::io::ErrorKind::StorageFull.into() }.is_full()
+    };
+
+    assert!(!is_full("sync", "t-0/00000000000000000000.log"));
+    assert!(is_full("write to", "t-0/00000000000000000000.log"));
+    assert!(is_full("sync", "t-0/00000000000000000000.log.cleaned"), "the cleaner discards this file");
+}
+
+#[test]
 fn a_failed_sync_of_the_directory_fences_the_log_whatever_its_caller_does() {
     let dir = tempfile::tempdir().unwrap();
     let mut log = open(dir.path(), LogConfig::default());
