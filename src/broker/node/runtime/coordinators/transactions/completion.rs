@@ -8,7 +8,7 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep, sleep_until};
 
 use super::markers::{topics_of, write_markers};
-use super::syncs::sync_transaction;
+use super::syncs::{sync_state, sync_transaction};
 use crate::runtime::broker::Broker;
 use crate::runtime::coordinators::coordinator::LiveShard;
 use logbus_model::{BrokerId, CollectRows as _, ErrorCode, Uuid};
@@ -38,6 +38,9 @@ trait Leaders: Clone + Send + Sync + 'static {
 
     /// Makes one attempt to sync the markers that need it, and returns whether it succeeded.
     fn sync(&self, id: &str, transaction: &Transaction) -> impl Future<Output = bool> + Send;
+
+    /// Makes one attempt to sync the coordinator's own log, and returns whether it succeeded.
+    fn sync_state(&self, id: &str) -> impl Future<Output = bool> + Send;
 }
 
 impl Leaders for Weak<Broker> {
@@ -63,6 +66,11 @@ impl Leaders for Weak<Broker> {
         let Some(broker) = self.upgrade() else { return false };
         sync_transaction(&broker, id, transaction).await
     }
+
+    async fn sync_state(&self, id: &str) -> bool {
+        let Some(broker) = self.upgrade() else { return false };
+        sync_state(&broker, id).await
+    }
 }
 
 /// Writes the markers for every transaction that a coordinator shard commits or aborts, until it loses leadership.
@@ -76,6 +84,14 @@ async fn run(leaders: impl Leaders, shard: Arc<LiveShard<Shard>>) {
     let mut tasks: JoinSet<Option<(Arc<str>, Producer)>> = JoinSet::new();
     // A transaction that cannot be completed stays in this map, so that its markers are not written again.
     let mut started: HashMap<Arc<str>, Producer> = HashMap::new();
+
+    // A power cut must not keep a marker and lose the decision, which the previous coordinator may not have synced.
+    let Ok(inherited) = shard.read(|machine| machine.unmarked().next().map(|(id, _)| Arc::clone(id))) else { return };
+    if let Some(id) = inherited {
+        let is_deposed = || shard.read(|_| ()).is_err();
+        retry(|| async { is_deposed() || leaders.sync_state(&id).await }).await;
+    }
+
     loop {
         completed_writes.borrow_and_update();
         let is_new = |(id, ended): &(&Arc<str>, &Transaction)| started.get(*id) != Some(&ended.producer);
@@ -90,7 +106,8 @@ async fn run(leaders: impl Leaders, shard: Arc<LiveShard<Shard>>) {
             let shard = Arc::clone(&shard);
             tasks.spawn(async move {
                 send_markers(&leaders, &id, &transaction, shard.epoch().get()).await.ok()?;
-                sync_markers(&leaders, &id, &transaction).await;
+                // No coordinator writes the markers again after the completion, so they must be as durable as that.
+                retry(|| leaders.sync(&id, &transaction)).await;
                 complete(&shard, &id, &transaction).await;
                 Some((id, transaction.producer))
             });
@@ -165,10 +182,10 @@ async fn send_markers(
     }
 }
 
-/// Waits until the markers are as durable as the completion will be. No coordinator writes them again after that.
-async fn sync_markers(leaders: &impl Leaders, id: &str, transaction: &Transaction) {
+/// Repeats an attempt until it returns true.
+async fn retry<F: Future<Output = bool>>(attempt: impl Fn() -> F) {
     let mut backoff = INITIAL_BACKOFF;
-    while !leaders.sync(id, transaction).await {
+    while !attempt().await {
         sleep(backoff).await;
         backoff = (backoff * 2).min(MAX_BACKOFF);
     }

@@ -6,6 +6,8 @@
 //! - When the transaction commits offsets or adds a synced topic, because its producer may outlive a power cut and commit.
 //! - Before it decides to commit.
 //! - Before it completes the transaction, for the markers.
+//!
+//! A new coordinator also has its own log synced before it acts on a decision of the previous one.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -80,10 +82,21 @@ pub(super) async fn sync_transaction(broker: &Arc<Broker>, transactional_id: &st
 
     let producers = broker.replicas.synced_producers();
     let partitions = producers.lock().partitions_to_sync(transactional_id, &transaction.partitions, &topics);
-    if partitions.is_empty() {
+    partitions.is_empty() || sync_in_sync_replicas(broker, partitions).await
+}
+
+/// Makes one attempt to sync a transaction's partition of `__transaction_state`. Returns whether it succeeded or is not needed.
+pub(super) async fn sync_state(broker: &Arc<Broker>, transactional_id: &str) -> bool {
+    let flush_messages = broker.topic_config(&broker.metadata.image(), TRANSACTIONS_TOPIC).flush_messages;
+    if flush_messages != 1 && broker.replicas.synced_topics().is_empty() {
         return true;
     }
 
+    let index = broker.transactions.engine().partition_of(transactional_id);
+    sync_in_sync_replicas(broker, vec![(TRANSACTIONS_TOPIC.into(), index)]).await
+}
+
+async fn sync_in_sync_replicas(broker: &Arc<Broker>, partitions: Vec<Partition>) -> bool {
     let image = broker.metadata.image();
     let mut by_broker: BTreeMap<BrokerId, Vec<Partition>> = BTreeMap::new();
     for (topic, index) in partitions {

@@ -1,5 +1,7 @@
 //! Tests of marker writing against scripted partition leaders.
 
+use std::sync::atomic::{AtomicUsize, Ordering};
+
 use parking_lot::Mutex;
 
 use super::*;
@@ -17,6 +19,8 @@ const ID: &str = "payments";
 struct Scripted {
     script: fn(PartitionId, usize) -> Option<ErrorCode>,
     attempts: Arc<Mutex<[usize; 2]>>,
+    /// How many of the next syncs of the coordinator's log fail.
+    failing_syncs: Arc<AtomicUsize>,
 }
 
 impl Leaders for Scripted {
@@ -44,6 +48,10 @@ impl Leaders for Scripted {
 
     async fn sync(&self, _: &str, _: &Transaction) -> bool {
         true
+    }
+
+    async fn sync_state(&self, _: &str) -> bool {
+        self.failing_syncs.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |left| left.checked_sub(1)).is_err()
     }
 }
 
@@ -73,7 +81,7 @@ impl Committing {
         shard.submit(Command::AddPartitions(add)).await.unwrap();
         let end = End { id: ID.into(), producer, ending: Ending::Commit, level, unused: None };
         shard.submit(Command::End(end)).await.unwrap();
-        let leaders = Scripted { script, attempts: Arc::default() };
+        let leaders = Scripted { script, attempts: Arc::default(), failing_syncs: Arc::default() };
         // The runtime has one thread, so this starts when the test next waits.
         logbus_tasks::spawn(run(leaders.clone(), Arc::clone(&shard)));
         Committing { log, shard, leaders }
@@ -100,6 +108,20 @@ async fn until(holds: impl Fn() -> bool) {
 /// Partition 0 accepts its marker at the third attempt.
 fn third_attempt(attempt: usize) -> Option<ErrorCode> {
     Some(if attempt < 3 { ErrorCode::NotLeaderOrFollower } else { ErrorCode::None })
+}
+
+#[tokio::test]
+async fn a_new_coordinator_writes_no_marker_until_the_decision_is_synced() {
+    let t = Committing::new(|_, _| Some(ErrorCode::None)).await;
+    let failing_syncs = &t.leaders.failing_syncs;
+    failing_syncs.store(usize::MAX, Ordering::Relaxed);
+
+    until(|| failing_syncs.load(Ordering::Relaxed) <= usize::MAX - 3).await;
+    assert_eq!(t.attempts(), [0, 0]);
+
+    failing_syncs.store(0, Ordering::Relaxed);
+    until(|| t.status() == Status::CompleteCommit).await;
+    assert_eq!(t.attempts(), [1, 1]);
 }
 
 #[tokio::test]
