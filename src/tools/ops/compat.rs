@@ -4,6 +4,7 @@
 
 use logbus_model::renamed;
 
+pub(crate) mod held_back;
 pub(crate) mod lag_facts;
 pub(crate) mod stuck_partitions;
 

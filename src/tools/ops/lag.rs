@@ -18,13 +18,14 @@ mod waiting;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+pub use crate::compat::held_back::held_back;
 pub use crate::compat::lag_facts::*;
 pub use crate::groups::position::GroupPosition;
 pub use activity::Activity;
 pub use commit_log::timeline;
 pub use evidence::activities;
 pub(crate) use evidence::missing_coordinators;
-pub use held::held_back;
+pub(crate) use held::lagging_partitions;
 pub use logbus_lag::{Commits, RebalanceLoop};
 pub use rows::{Lags, PartitionVerdict, TopicLag};
 #[doc(hidden)]
@@ -35,6 +36,7 @@ pub use waiting::{Next, Unread, first_unread, since as waiting_since};
 #[doc(hidden)]
 pub use {
     evidence::{Scan, ScannedGroup, scan_activities},
+    held::{OpenTransaction, open_transactions},
     measure::{FEW_GROUPS, Measurement, Query, Sample, measure},
     rows::{AssessedLag, PAUSED, gap_hint},
 };

@@ -13,6 +13,7 @@ pub use hanging::{Hanging, Search, find_hanging, partitions_to_search};
 #[doc(hidden)]
 pub use held_back::held_back_by_anyone;
 pub use held_back::{HeldBack, HeldBackReport, held_back};
+pub(crate) use held_back::{identify_transactions, stable_offsets};
 pub use owners::{Owner, owner};
 pub use producers::{Producer, ProducersOf, describe_producers};
 

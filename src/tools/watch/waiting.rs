@@ -10,8 +10,7 @@ use logbus_lag::Policy;
 use logbus_model::TimestampMs;
 use logbus_ops::batching::batches;
 use logbus_ops::groups::{DescribedGroup, PartitionLag, ReportedDeliveries};
-use logbus_ops::lag::{self, Next, Unread};
-use logbus_ops::transactions::HeldBack;
+use logbus_ops::lag::{self, Next, OpenTransaction, Unread};
 
 /// A position that no transaction blocks stays that way, because the last stable offset only grows. It is still checked
 /// again after this many polls, because the first check may have failed.
@@ -46,7 +45,7 @@ impl WaitingPoller {
         let (deliveries, unread, held, ()) = tokio::join!(
             ReportedDeliveries::fetch(cluster, shared),
             records.first_unread(cluster, rows),
-            lag::held_back(cluster, may_be_held.into_iter()),
+            lag::open_transactions(cluster, may_be_held.into_iter()),
             self.activities.refresh(cluster, groups, rows, policy),
         );
         let is_settled = |(row, _): &(&PartitionLag, _)| transaction_in(&held, row).is_none();
@@ -72,7 +71,7 @@ impl WaitingPoller {
                         committed: row.committed.unwrap_or(-1),
                         written: next.and_then(Next::written),
                         looked: polled,
-                        held_by: transaction_in(&held, row).and_then(|held| held.keeps(resumes_at)),
+                        held_by: transaction_in(&held, row).and_then(|open| open.blocks(resumes_at)),
                         activity: Some(activity),
                     };
                     partitions.insert(row.partition, waiting);
@@ -92,7 +91,7 @@ impl WaitingPoller {
     }
 }
 
-fn transaction_in<'a>(held: &'a BTreeMap<At, HeldBack>, row: &PartitionLag) -> Option<&'a HeldBack> {
+fn transaction_in<'a>(held: &'a BTreeMap<At, OpenTransaction>, row: &PartitionLag) -> Option<&'a OpenTransaction> {
     if held.is_empty() { None } else { held.get(&(row.topic.clone(), row.partition)) }
 }
 

@@ -7,9 +7,10 @@ use std::time::{Duration, Instant};
 use super::commit_log::{self, Extent};
 use super::sample::SampledGroup;
 use super::waiting::find_unread;
-use super::{AssessedLag, Lags, TopicDeliveries, Unread, evidence, held_back, missing_coordinators};
+use super::{
+    AssessedLag, Lags, OpenTransaction, TopicDeliveries, Unread, evidence, missing_coordinators, open_transactions,
+};
 use crate::groups::{self, Deliveries, DescribedGroup, ListedGroup, PartitionLag, Partitions, ReportedDeliveries};
-use crate::transactions::HeldBack;
 use crate::{OpsError, Result};
 use logbus_client::{At, BoxFuture, ClientError, Cluster, Topics};
 use logbus_lag::{GroupHistory, Policy};
@@ -157,7 +158,7 @@ struct Run<'a> {
 /// The first unread record of each of a group's partitions, and the transactions that block them.
 struct RecordEvidence {
     unread: BTreeMap<At, Unread>,
-    held: Arc<BTreeMap<At, HeldBack>>,
+    held: Arc<BTreeMap<At, OpenTransaction>>,
 }
 
 /// The groups of a query, and the rows of each.
@@ -327,7 +328,7 @@ impl Run<'_> {
         let (activities, unread, held, rates) = tokio::join!(
             evidence::summarize(self.cluster, &self.histories, &with_history, self.query.policy),
             find_unread(self.cluster, &rows, &mut self.denied_topics),
-            held_back(self.cluster, rows.iter().flatten()),
+            open_transactions(self.cluster, rows.iter().flatten()),
             evidence::arrival_rates(self.cluster, &without_rate),
         );
 

@@ -3,9 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::rows::{AssessedLag, Measured};
-use super::{Activity, Next, Unread};
+use super::{Activity, Next, OpenTransaction, Unread};
 use crate::groups::{DescribedGroup, PartitionLag};
-use crate::transactions::HeldBack;
 use logbus_client::At;
 use logbus_lag::{
     ABANDONED_MS, Assessment, Condition, Expectation, Gap, GroupHistory, GroupPoll, GroupState, Jump, NextRecord,
@@ -92,7 +91,7 @@ impl SampledGroup {
         &mut self,
         activities: Option<&[Activity]>,
         unread: &BTreeMap<At, Unread>,
-        held: &BTreeMap<At, HeldBack>,
+        held: &BTreeMap<At, OpenTransaction>,
         now: i64,
     ) {
         let evidence = |(index, row): (usize, &PartitionLag)| {
@@ -101,7 +100,7 @@ impl SampledGroup {
             let activity = activities.map_or_else(|| self.activity(row, now), |all| all[index]);
             let resumes_at = row.committed.map(|committed| unread.get(&at).map_or(committed, |unread| unread.offset));
             let next = unread.get(&at).and_then(|u| u.next);
-            let held_by = held.get(&at).and_then(|h| h.keeps(resumes_at));
+            let held_by = held.get(&at).and_then(|open| open.blocks(resumes_at));
             (at, Evidence { offsets, at: now, activity, next, held_by })
         };
         self.evidence = self.rows.iter().enumerate().map(evidence).collect();

@@ -1,6 +1,7 @@
 //! Finds what blocks `read_committed` consumers: the oldest open transaction of each partition, and its producer.
 
 use std::collections::{BTreeMap, HashMap, HashSet};
+use std::ops::Range;
 
 use serde::Serialize;
 
@@ -74,8 +75,24 @@ pub async fn held_back(cluster: &Cluster, partitions: &[At]) -> Result<HeldBackR
 /// # Errors
 /// As for [`held_back`].
 pub async fn held_back_by_anyone(cluster: &Cluster, partitions: &[At]) -> Result<HeldBackReport> {
-    let mut report = HeldBackReport::default();
-    let mut held = BTreeMap::new();
+    let StableOffsets { unstable, mut unavailable } = stable_offsets(cluster, partitions).await?;
+    let mut report = identify_transactions(cluster, unstable).await?;
+
+    unavailable.append(&mut report.untold);
+    Ok(HeldBackReport { untold: unavailable, ..report })
+}
+
+/// What the partitions' leaders alone say about open transactions.
+#[derive(Default)]
+pub(crate) struct StableOffsets {
+    /// The offsets from the last stable offset to the high watermark, for each partition in which the two differ.
+    pub(crate) unstable: BTreeMap<At, Range<i64>>,
+    unavailable: Vec<(At, Refusal)>,
+}
+
+/// Compares the last stable offset of each partition with its high watermark.
+pub(crate) async fn stable_offsets(cluster: &Cluster, partitions: &[At]) -> Result<StableOffsets> {
+    let mut found = StableOffsets::default();
     for batch in batches(partitions, partitions.len()) {
         let latest = || batch.iter().map(|at| (at.clone(), OffsetAt::Latest)).collect::<Vec<_>>();
         let (ends, mut stable) = tokio::try_join!(
@@ -94,18 +111,28 @@ pub async fn held_back_by_anyone(cluster: &Cluster, partitions: &[At]) -> Result
         for (at, end) in ends {
             let stable = stable.remove(&at).unwrap_or(Err(ErrorCode::UnknownServerError));
             match end.and_then(|end| Ok((stable?.offset, end.offset))) {
-                Ok((stable, end)) if stable < end => drop(held.insert(at, (stable, end))),
+                Ok((stable, end)) if stable < end => drop(found.unstable.insert(at, stable..end)),
                 Ok(_) => {}
-                Err(code) => report.untold.push((at, Refusal { code, message: None })),
+                Err(code) => found.unavailable.push((at, Refusal { code, message: None })),
             }
         }
     }
-    if held.is_empty() {
+    Ok(found)
+}
+
+/// Looks up the producer and the coordinator of the oldest open transaction in each partition.
+pub(crate) async fn identify_transactions(
+    cluster: &Cluster,
+    mut unstable: BTreeMap<At, Range<i64>>,
+) -> Result<HeldBackReport> {
+    let mut report = HeldBackReport::default();
+    if unstable.is_empty() {
         return Ok(report);
     }
-    let blocked: Vec<At> = held.keys().cloned().collect();
+
+    let blocked: Vec<At> = unstable.keys().cloned().collect();
     for (at, producers) in describe_producers(cluster, &blocked, None).await? {
-        let Some((stable_offset, end_offset)) = held.remove(&at) else { continue };
+        let Some(Range { start: stable_offset, end: end_offset }) = unstable.remove(&at) else { continue };
         let producer = match producers {
             Ok(all) => all.into_iter().filter(|p| p.transaction_start.is_some()).min_by_key(|p| p.transaction_start),
             Err(refusal) => {
@@ -116,6 +143,7 @@ pub async fn held_back_by_anyone(cluster: &Cluster, partitions: &[At]) -> Result
         let (topic, partition) = at;
         report.held_back.push(HeldBack { topic, partition, stable_offset, end_offset, producer, transaction: None });
     }
+
     let open = |held: &HeldBack| Some(((held.topic.clone(), held.partition), held.producer.clone()?));
     let open: Vec<(At, Producer)> = report.held_back.iter().filter_map(open).collect();
     let owners = owners(cluster, &open, None, MAX_TIMEOUT_MS).await?;

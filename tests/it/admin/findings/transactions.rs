@@ -1,14 +1,16 @@
 //! Incidents of open transactions.
 
-use logbus::model::{ProducerEpoch, ProducerId, Sequence, TimestampMs};
+use logbus::model::{ErrorCode, ProducerEpoch, ProducerId, Sequence, TimestampMs};
 use logbus::wire::batch::BuilderOptions;
 use logbus::wire::messages::find_coordinator::FindCoordinatorRequest;
 use logbus::wire::messages::init_producer_id::InitProducerIdRequest;
+use logbus::wire::messages::list_transactions::ListTransactionsRequest;
 use logbus::wire::messages::produce::{PartitionProduceData, ProduceRequest, TopicProduceData};
 
-use super::frontends::{Frontends, Outcome};
+use super::frontends::{Frontend, Frontends, Outcome};
 use super::traffic::{STEADY, Script, Traffic, batch};
 use super::{HOUR_MS, start};
+use crate::support::faults::{proxied_broker, rewrite_responses};
 use crate::support::harness::wait_until;
 use crate::support::test_client::TestClient;
 use crate::support::tiered_broker::TieredBroker;
@@ -59,6 +61,32 @@ pub fn a_young_hanging_transaction_is_named_everywhere() -> Outcome {
     assert!(out.starts_with("No hanging transactions older than 15m") && out.contains("g-0: producer 7"), "{out}");
     assert_eq!(frontends.daemon.get("/api/clusters/c/transactions").json()["rows"][0]["state"], "Hanging");
     Some(compared)
+}
+
+#[test]
+#[ignore = "slow: make test-full"]
+fn a_group_is_held_back_and_told_to_skip_nothing_while_the_transaction_coordinator_is_unavailable() {
+    let is_unavailable = rewrite_responses::<ListTransactionsRequest>(|response| {
+        response.error_code = ErrorCode::CoordinatorNotAvailable.code();
+        response.transaction_states.clear();
+    });
+    let (_broker, bootstrap) =
+        proxied_broker(&["transaction.partition.verification.enable=false"], vec![is_unavailable]);
+    let _traffic = Traffic::start(&bootstrap, "g", Script { produced: |_| 0.0, ..STEADY });
+    write_in_transaction(&TestClient::connect(&bootstrap), "g", (7, 0), 120_000, 11);
+
+    let frontends = Frontends::start(&bootstrap);
+    for frontend in [Frontend::Lag, Frontend::Console] {
+        let mut found = None;
+        let is_held_back = wait_until(|| {
+            found = frontends.read(frontend);
+            found.as_ref().is_some_and(|found| found.contains("warn group-held-back:g"))
+        });
+        assert!(is_held_back, "{frontend:?}: {found:?}");
+    }
+
+    let out = frontends.run("lag g -o json").out;
+    assert!(out.contains("an open transaction in g-0") && out.contains("do not skip records"), "{out}");
 }
 
 pub fn an_abandoned_transaction_holds_back_uploads() -> Outcome {
