@@ -66,8 +66,7 @@ impl SingleBroker {
         if let Some(factor) = Conversion::of(properties, true).factor_above_one {
             return Err(broker.refusal_for_cluster(&format!("{} needs several brokers", syntax.name(factor))));
         }
-        if properties.get("zookeeper.ssl.client.enable").is_some_and(|value| value.trim().eq_ignore_ascii_case("true"))
-        {
+        if is_true(properties, "zookeeper.ssl.client.enable") {
             return Err(broker.refusal("logbus cannot connect to ZooKeeper with TLS"));
         }
         Ok(Some(broker))
@@ -75,7 +74,7 @@ impl SingleBroker {
 
     /// Fails unless the log directories are new or, as `is_single_node` says, those of a single node of logbus.
     pub(crate) fn check_data(&self, dirs: &[PathBuf], is_single_node: bool) -> Result<(), CliError> {
-        refuse_zookeeper_data(dirs)?;
+        refuse_zookeeper_data(&self.properties, dirs)?;
         match dirs.iter().find(|dir| has_metadata_log(dir)) {
             Some(dir) if !is_single_node => {
                 Err(self.refusal(&format!("{} has the data of another cluster", dir.display())))
@@ -128,7 +127,7 @@ pub(crate) fn refuse_for_new_node(properties: &Properties) -> Result<(), CliErro
         return Ok(());
     }
     if let Ok((config, _)) = BrokerConfig::from_properties(properties) {
-        refuse_zookeeper_data(&config.log_dirs())?;
+        refuse_zookeeper_data(properties, &config.log_dirs())?;
         if has_metadata_log(&config.metadata_log_dir()) {
             note!(
                 "warning: this node is a cluster of its own, and shares no topics with other brokers that have the same \
@@ -145,13 +144,22 @@ pub(crate) fn uses_zookeeper(properties: &Properties) -> bool {
     is_set("zookeeper.connect") && !is_set("process.roles")
 }
 
-fn refuse_zookeeper_data(dirs: &[PathBuf]) -> Result<(), CliError> {
+fn refuse_zookeeper_data(properties: &Properties, dirs: &[PathBuf]) -> Result<(), CliError> {
     let is_from_zookeeper_mode =
         |dir: &&PathBuf| matches!(MetaProperties::read(dir), Ok(Some(meta)) if meta.is_version_0());
     let Some(dir) = dirs.iter().find(is_from_zookeeper_mode) else { return Ok(()) };
 
     let problem = format!("{} belongs to a broker that uses ZooKeeper, but logbus supports only KRaft", dir.display());
-    Err(CliError::failed(problem).with_hint(ZOOKEEPER_ROUTES))
+    let hint = if is_true(properties, "zookeeper.metadata.migration.enable") {
+        "finish the migration to KRaft with Kafka 3.9 first; see docs/broker/migration.md"
+    } else {
+        ZOOKEEPER_ROUTES
+    };
+    Err(CliError::failed(problem).with_hint(hint))
+}
+
+fn is_true(properties: &Properties, name: &str) -> bool {
+    properties.get(name).is_some_and(|value| value.trim().eq_ignore_ascii_case("true"))
 }
 
 /// Returns whether a node has started on the directory. Formatting alone writes no segment.
@@ -234,6 +242,22 @@ mod tests {
         let properties = Properties::parse_str("zookeeper.connect=z:2181\nprocess.roles=broker");
         assert!(refuse_for_new_node(&properties).is_ok());
         assert!(SingleBroker::of(&properties, Syntax::File).unwrap().is_none());
+    }
+
+    #[test]
+    fn a_broker_in_the_middle_of_its_migration_is_told_to_finish_it() {
+        let dir = tempfile::tempdir().unwrap();
+        fs::write(dir.path().join("meta.properties"), "version=0\nbroker.id=1\ncluster.id=x\n").unwrap();
+        let message = |is_migrating: bool| {
+            let file = format!(
+                "zookeeper.connect=z:2181\nlog.dirs={}\nzookeeper.metadata.migration.enable={is_migrating}",
+                dir.path().display()
+            );
+            refuse_for_new_node(&Properties::parse_str(&file)).unwrap_err().lines().join("\n")
+        };
+
+        assert!(message(false).contains("logbus copy"), "{}", message(false));
+        assert!(message(true).contains("finish the migration"), "{}", message(true));
     }
 
     #[test]
