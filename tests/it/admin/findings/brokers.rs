@@ -6,7 +6,9 @@ use std::net::TcpStream;
 use std::process::Command;
 use std::time::Duration;
 
+use bytes::Bytes;
 use logbus::wire::api::ApiKey;
+use logbus::wire::header::RequestHeader;
 use logbus::wire::messages::api_versions::ApiVersionsRequest;
 use logbus::wire::messages::metadata::MetadataRequest;
 
@@ -117,19 +119,21 @@ pub fn an_old_broker_has_fewer_replicas_than_min_isr() -> Outcome {
     Some(Frontends::start(&proxy).agree_on(&["fail under-min-isr"]))
 }
 
-/// A constant delay would count as distance, so the proxy delays four responses of five.
+/// A constant delay would count as distance, so the proxy delays all responses of a probe except the first.
 pub fn some_responses_are_delayed() -> Outcome {
     thread_local! {
         /// Each connection has its own thread, so the other frontends do not change which responses a probe gets late.
-        static RESPONSES: Cell<usize> = const { Cell::new(0) };
+        static IS_PROBING: Cell<bool> = const { Cell::new(false) };
     }
-    let delay = rewrite_responses::<ApiVersionsRequest>(|_| {
-        let earlier = RESPONSES.replace(RESPONSES.get() + 1);
-        if !earlier.is_multiple_of(5) {
+    let delay = |header: &RequestHeader, _: &Bytes| {
+        let is_probe = header.api_key == ApiKey::ApiVersions.code();
+        if IS_PROBING.replace(is_probe) && is_probe {
             std::thread::sleep(Duration::from_millis(200));
         }
-    });
-    let (_broker, proxy) = proxied_broker(&[], vec![delay]);
+        None
+    };
+
+    let (_broker, proxy) = proxied_broker(&[], vec![Box::new(delay)]);
     Some(Frontends::start(&proxy).agree_on(&["warn slow-requests"]))
 }
 

@@ -10,7 +10,9 @@ pub fn a_broker_refuses_the_test_record() -> Outcome {
         Frontends::with_daemon_options(&broker.bootstrap(), "", &["--probe"]).with_health_options("--probe");
     frontends.tool("health --probe --disk 100");
     frontends.tool("configs set --topic logbus-probe max.message.bytes=10 --yes");
-    Some(frontends.agree_on(&["fail probe-failed"]))
+
+    // The daemon's probe is also a client that keeps being refused, and that finding has the fix.
+    Some(frontends.agree_on(&["fail probe-failed", "warn producer-refused:logbus"]))
 }
 
 #[test]
