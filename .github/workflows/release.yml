@@ -18,6 +18,10 @@ jobs:
       - uses: actions/checkout@v5
         with:
           persist-credentials: false
+      - run: rustup update stable
+      - uses: actions/setup-python@v6
+        with:
+          python-version-file: .python-version
       - run: make test-dist
       - uses: actions/upload-artifact@v4
         with:

@@ -27,7 +27,6 @@ from collections.abc import Callable, Iterator, Sequence
 from contextlib import ExitStack, closing
 from functools import partial
 from pathlib import Path
-from typing import TypeVar
 
 from benches.compare.support import brokers, callgrind, paired, wide_cluster
 from benches.compare.support.cost import cost_of
@@ -57,10 +56,8 @@ BROKER_CONFIGS = brokers.UNBOUNDED_CACHE | {
     "group.initial.rebalance.delay.ms": "0",
 }
 
-Side = TypeVar("Side")
 
-
-def alternate(sides: Sequence[Side], measure: Callable[[Side], Readings], seconds: float) -> list[Result]:
+def alternate[Side](sides: Sequence[Side], measure: Callable[[Side], Readings], seconds: float) -> list[Result]:
     """Runs pairs until the time is up, and at least as many as an interval needs."""
     results, turn, end = [Result() for _ in sides], 0, time.monotonic() + seconds
     while turn < paired.MIN_PAIRS or time.monotonic() < end:

@@ -6,7 +6,7 @@
 ARG BASE=docker.io/library/debian:trixie-slim
 ARG BINARY=compiled
 
-FROM docker.io/library/rust:1.95-slim-trixie AS compiled
+FROM docker.io/library/rust:1.100-slim-trixie AS compiled
 WORKDIR /source
 COPY . .
 RUN cargo build --release --locked --bin logbus && cp target/release/logbus /logbus

@@ -54,7 +54,7 @@ class Item:
     def is_non_exhaustive(self) -> bool:
         return "non_exhaustive" in self.data["attrs"]
 
-    def children(self, ids: list[int | None]) -> list["Item"]:
+    def children(self, ids: list[int | None]) -> list[Item]:
         """Returns the public ones of these members."""
         return [Item(self.crate, key) for key in ids if key is not None and key in self.crate.index]
 

@@ -40,7 +40,7 @@ class Workspace:
         self.calls = calls
 
     @staticmethod
-    def build(root: Path, profile: str) -> "Workspace":
+    def build(root: Path, profile: str) -> Workspace:
         with tempfile.TemporaryDirectory() as directory:
             environment = {**os.environ, "RUSTDOC": os.path.abspath(__file__), CALLS_DIRECTORY: directory}
             command = [os.environ.get("CARGO", "cargo"), "test", "--profile", profile, "--doc", "--quiet"]

@@ -27,7 +27,7 @@ class Printer:
     # The values of `Self`, and of the parameters of the type alias that is being expanded.
     bindings: dict[str, str] = field(default_factory=dict)
 
-    def with_self(self, text: str) -> "Printer":
+    def with_self(self, text: str) -> Printer:
         return replace(self, bindings={"Self": text})
 
     def bound_name(self, name: str) -> str:

@@ -21,7 +21,7 @@ TIERED_STORAGE_JARS = ("org.apache.kafka:kafka-storage:{}:test", "org.apache.kaf
 SERVER_JARS = ("org.apache.kafka:kafka_2.13:{}", "org.apache.kafka:kafka-tools:{}")
 # Kafka's POMs leave the logging backend to the distribution.
 LOG4J_1_JARS = ("org.slf4j:slf4j-api:1.7.36", "org.slf4j:slf4j-reload4j:1.7.36")
-LOG4J_2_JARS = tuple(f"org.apache.logging.log4j:log4j-{part}:2.25.4" for part in ("api", "core", "slf4j-impl"))
+LOG4J_2_JARS = tuple(f"org.apache.logging.log4j:log4j-{part}:2.26.1" for part in ("api", "core", "slf4j-impl"))
 # Other logging backends, and a 60 MB library that only Kafka Streams uses.
 EXCLUDED_ARTIFACTS = "slf4j-log4j12,logback-classic,logback-core,rocksdbjni"
 # Kafka's tools depend on Connect and its web server, but the harness runs none that needs them.

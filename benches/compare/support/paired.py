@@ -4,13 +4,11 @@ import math
 import statistics
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
-from typing import TypeVar
 
 # A 95% confidence interval of a median needs this many values.
 MIN_PAIRS = 6
 # The figures of one run, by name.
 Readings = dict[str, float]
-Side = TypeVar("Side")
 
 
 @dataclass
@@ -26,7 +24,7 @@ class Result:
             self.figures.setdefault(figure, []).append(value)
 
 
-def take_turn(turn: int, sides: Sequence[Side], results: list[Result], measure: Callable[[Side], Readings]) -> None:
+def take_turn[Side](turn: int, sides: Sequence[Side], results: list[Result], measure: Callable[[Side], Readings]) -> None:
     """Measures each side once. Consecutive turns have the order A B, B A."""
     for side, result in list(zip(sides, results, strict=True))[:: -1 if turn % 2 else 1]:
         result.add(measure(side))

@@ -129,7 +129,7 @@ fn short_name(name: &X509Name<'_>) -> String {
 
 fn text(value: &Any<'_>) -> String {
     if value.tag() == Tag::BmpString {
-        let units: Vec<u16> = value.data.chunks_exact(2).map(|two| u16::from_be_bytes([two[0], two[1]])).collect();
+        let units: Vec<u16> = value.data.as_chunks().0.iter().map(|&pair| u16::from_be_bytes(pair)).collect();
         return String::from_utf16_lossy(&units);
     }
     String::from_utf8_lossy(value.data).into_owned()

@@ -3,7 +3,7 @@
 use std::num::NonZeroU32;
 
 use cbc::cipher::block_padding::Pkcs7;
-use cbc::cipher::{BlockDecryptMut as _, InnerIvInit as _, KeyIvInit as _};
+use cbc::cipher::{BlockModeDecrypt as _, InnerIvInit as _, KeyIvInit as _};
 use ring::{digest, hmac, pbkdf2};
 use x509_parser::asn1_rs::oid;
 
@@ -103,7 +103,7 @@ fn pbes2(mut algorithm: Der<'_>, password: &str, data: &[u8]) -> Result<Vec<u8>,
         ($aes:ty, $len:literal) => {
             cbc::Decryptor::<$aes>::new_from_slices(&key($len), iv)
                 .map_err(|_| Damaged)?
-                .decrypt_padded_vec_mut::<Pkcs7>(data)
+                .decrypt_padded_vec::<Pkcs7>(data)
                 .map_err(|_| PbeError::Password)
         };
     }
@@ -119,14 +119,14 @@ fn pbes2(mut algorithm: Der<'_>, password: &str, data: &[u8]) -> Result<Vec<u8>,
 fn triple_des(key: &[u8], iv: &[u8], data: &[u8]) -> Result<Vec<u8>, PbeError> {
     cbc::Decryptor::<des::TdesEde3>::new_from_slices(key, iv)
         .map_err(|_| Damaged)?
-        .decrypt_padded_vec_mut::<Pkcs7>(data)
+        .decrypt_padded_vec::<Pkcs7>(data)
         .map_err(|_| PbeError::Password)
 }
 
 fn rc2_cbc(key: &[u8], iv: &[u8], data: &[u8]) -> Result<Vec<u8>, PbeError> {
     cbc::Decryptor::inner_iv_slice_init(rc2::Rc2::new_with_eff_key_len(key, key.len() * 8), iv)
         .map_err(|_| Damaged)?
-        .decrypt_padded_vec_mut::<Pkcs7>(data)
+        .decrypt_padded_vec::<Pkcs7>(data)
         .map_err(|_| PbeError::Password)
 }
 

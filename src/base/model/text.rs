@@ -63,8 +63,8 @@ fn unmarked_order(bytes: &[u8]) -> Option<ByteOrder> {
     let is_text = |order: ByteOrder| {
         let mut plain = 0;
         let mut ends = 0;
-        for pair in bytes.chunks_exact(2) {
-            match order.unit([pair[0], pair[1]]).to_be_bytes() {
+        for &pair in bytes.as_chunks().0 {
+            match order.unit(pair).to_be_bytes() {
                 [_, 0] => return false,
                 [0, letter] if !is_printable(letter) => return false,
                 [0, letter] => {
@@ -132,8 +132,8 @@ pub fn decode(bytes: &[u8]) -> Result<Cow<'_, str>, NotText> {
 }
 
 fn utf16(bytes: &[u8], order: ByteOrder) -> Result<String, NotText> {
-    let mut pairs = bytes.chunks_exact(2);
-    let units = pairs.by_ref().map(|pair| order.unit([pair[0], pair[1]]));
+    let (pairs, rest) = bytes.as_chunks();
+    let units = pairs.iter().map(|&pair| order.unit(pair));
     let mut text = String::with_capacity(bytes.len());
     let line_of = |text: &str| 1 + text.matches('\n').count();
     for letter in char::decode_utf16(units) {
@@ -143,7 +143,7 @@ fn utf16(bytes: &[u8], order: ByteOrder) -> Result<String, NotText> {
             Err(_) => return Err(NotText::Damaged(line_of(&text))),
         }
     }
-    if pairs.remainder().is_empty() { Ok(text) } else { Err(NotText::Damaged(line_of(&text))) }
+    if rest.is_empty() { Ok(text) } else { Err(NotText::Damaged(line_of(&text))) }
 }
 
 /// Splits text into lines at `\n`, `\r\n` and `\r`.

@@ -220,7 +220,7 @@ impl RowSink for Printer {
             }
             Format::Name => {
                 let first = self.columns.iter().zip(values).next().map(|(column, value)| exact(column.kind, value));
-                self.text.extend(terminal::cell(&first.unwrap_or_default()).bytes().chain([b'\n']));
+                self.text.extend(terminal::cell(&first.unwrap_or_default()).bytes().chain(*b"\n"));
             }
         }
         let is_full = self.rows.len() >= BLOCK_ROWS || self.text.len() + self.buffered_bytes >= BLOCK_BYTES;

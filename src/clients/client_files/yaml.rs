@@ -49,23 +49,26 @@ pub fn parse(text: &str) -> Result<Node, Problem> {
     for item in Parser::new_from_str(text) {
         let (event, span) = item.map_err(|error| invalid(error.marker().line(), &error.info()))?;
         let line = span.start.line();
-        let is_map = matches!(event, Event::MappingEnd);
+        let is_map = matches!(event, Event::MappingEnd { .. });
         let (node, anchor) = match event {
             // Go's parser drops an unknown tag, and with it the start of a password such as `!abc`.
-            Event::Scalar(_, _, _, Some(_)) => return Err(invalid(line, "a value starts with `!`")),
-            Event::Scalar(text, style, anchor, None) => {
-                let is_null = style == ScalarStyle::Plain && matches!(&*text, "" | "~" | "null" | "Null" | "NULL");
+            Event::Scalar { tag: Some(_), .. } => return Err(invalid(line, "a value starts with `!`")),
+            Event::Scalar { value: text, style, anchor_id: anchor, .. } => {
+                let is_null =
+                    matches!(style, ScalarStyle::Plain { .. }) && matches!(&*text, "" | "~" | "null" | "Null" | "NULL");
                 (
                     Node { line, depth: 0, value: if is_null { Value::Null } else { Value::Text(Rc::from(&*text)) } },
                     anchor,
                 )
             }
-            Event::Alias(anchor) => (anchors.get(&anchor).cloned().ok_or_else(|| invalid(line, "unknown alias"))?, 0),
-            Event::SequenceStart(_, anchor, _) | Event::MappingStart(_, anchor, _) => {
+            Event::Alias { anchor_id: anchor, .. } => {
+                (anchors.get(&anchor).cloned().ok_or_else(|| invalid(line, "unknown alias"))?, 0)
+            }
+            Event::SequenceStart { anchor_id: anchor, .. } | Event::MappingStart { anchor_id: anchor, .. } => {
                 open.push(Open { line, anchor, items: Vec::new() });
                 continue;
             }
-            Event::SequenceEnd | Event::MappingEnd => {
+            Event::SequenceEnd { .. } | Event::MappingEnd { .. } => {
                 let Some(Open { line, anchor, items }) = open.pop() else { continue };
                 let depth = 1 + items.iter().map(|item| item.depth).max().unwrap_or(0);
                 let value = if is_map { map(&items, &mut nodes)? } else { Value::List(items.into()) };
@@ -115,7 +118,7 @@ fn check_pasted(text: &str) -> Result<(), Problem> {
 fn map(items: &[Node], nodes: &mut usize) -> Result<Value, Problem> {
     let mut entries = BTreeMap::new();
     let mut merged = Vec::new();
-    for pair in items.chunks_exact(2) {
+    for pair in items.as_chunks::<2>().0 {
         let key = &pair[0];
         let value = &pair[1];
         let Value::Text(name) = &key.value else { return Err(invalid(key.line, "a key is not text")) };

@@ -116,6 +116,7 @@ fn classify(error: &reqwest::Error) -> ServerError {
 
 /// `reqwest` needs a TLS configuration even if it never uses it.
 fn trust_nothing() -> Result<rustls::ClientConfig, rustls::Error> {
+    #[expect(deprecated, reason = "this config never makes a handshake")]
     let builder = rustls::ClientConfig::builder_with_provider(rustls::crypto::ring::default_provider().into());
     let builder = builder.with_safe_default_protocol_versions()?;
     Ok(builder.with_root_certificates(rustls::RootCertStore::empty()).with_no_client_auth())

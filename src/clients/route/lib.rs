@@ -188,7 +188,8 @@ fn split_address(address: &str) -> Option<(&str, u16)> {
         None if host.contains(':') => return None,
         None => host,
     };
-    Some((host, port.parse().ok().filter(|port| *port > 0)?)).filter(|_| !host.is_empty())
+    let port = port.parse().ok().filter(|port| *port > 0)?;
+    (!host.is_empty()).then_some((host, port))
 }
 
 #[cfg(test)]

@@ -56,6 +56,7 @@ impl Transport {
     fn tls(&self, is_used: bool) -> Result<rustls::ClientConfig, String> {
         if !is_used {
             // `reqwest` needs a configuration anyway, and a plain endpoint must work on a system without CAs.
+            #[expect(deprecated, reason = "this config never makes a handshake")]
             let builder = rustls::ClientConfig::builder_with_provider(rustls::crypto::ring::default_provider().into());
             let builder = builder.with_safe_default_protocol_versions().map_err(|error| error.to_string())?;
             return Ok(builder.with_root_certificates(rustls::RootCertStore::empty()).with_no_client_auth());

@@ -71,7 +71,7 @@ pub fn read_txn_index(path: &Path) -> Result<Vec<AbortedTxn>, LogError> {
     }
     let decode =
         |entry| AbortedTxn::decode(entry).ok_or_else(|| LogError::corrupt(path, "an entry has an unsupported version"));
-    bytes.chunks_exact(ABORTED_TXN_LEN).map(decode).collect()
+    bytes.as_chunks::<ABORTED_TXN_LEN>().0.iter().map(|entry| decode(entry)).collect()
 }
 
 /// Appends to an index, creating it for its first entry.

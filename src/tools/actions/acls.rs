@@ -188,7 +188,7 @@ fn only_match(filter: &Filter) -> Option<Acl> {
         && operation != Operation::Any
         && permission != Permission::Any;
     let entry = acls::Entry { principal: principal?, host: host?, operation, permission };
-    Some(Acl { pattern: Pattern { kind, name: name?, pattern }, entry }).filter(|_| is_exact)
+    is_exact.then_some(Acl { pattern: Pattern { kind, name: name?, pattern }, entry })
 }
 
 fn meant_as_prefix(filter: &Filter, existing: &BTreeSet<&Acl>, matched: &BTreeSet<Acl>) -> Option<Pattern> {

@@ -261,7 +261,7 @@ impl Plan {
         {
             schemas.transfer_subjects(Some(&topics)).await?;
         }
-        self.sync_subjects(Some(&topics[..]).filter(|_| self.from != "*")).await
+        self.sync_subjects((self.from != "*").then_some(&topics[..])).await
     }
 
     /// Prepares the destinations of some topics. A running standby does without their subjects, so that no topic waits

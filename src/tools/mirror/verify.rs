@@ -95,7 +95,7 @@ pub fn verify<'f>(plan: &'f Plan, on_topic: &'f mut dyn FnMut(&str)) -> LocalBox
         }
         if let Some(schemas) = verifier.schemas {
             let topics: Vec<String> = names.iter().map(|(from, _)| from.clone()).collect();
-            let topics = Some(&topics[..]).filter(|_| plan.from != "*");
+            let topics = (plan.from != "*").then_some(&topics[..]);
             verifier.tolerate_conflict(schemas.transfer_subjects(topics).await)?;
             for (subject, version) in schemas.extra_latest_versions(topics).await? {
                 let difference = format!("the latest version of {subject} is {version} only in the destination");

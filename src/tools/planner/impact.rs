@@ -251,7 +251,7 @@ pub(crate) fn out_of_reach(draft: &Draft<'_>, goal: &Goal) -> Vec<String> {
 fn imbalance(draft: &Draft<'_>, balance: &Balance, measure: &Measure) -> Option<String> {
     let distance = |broker: &usize| measure.excess(*broker).abs();
     let broker = draft.targets.iter().copied().max_by(|a, b| distance(a).total_cmp(&distance(b)))?;
-    let gauge = Some(measure.gauges[broker]).filter(|_| distance(&broker) > 0.0)?;
+    let gauge = (distance(&broker) > 0.0).then_some(measure.gauges[broker])?;
     let id = draft.snapshot.brokers[broker].id;
     let what = match measure.quantity {
         Quantity::Overflow => {

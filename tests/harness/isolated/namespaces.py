@@ -7,16 +7,12 @@ import sys
 import tempfile
 from collections.abc import Callable
 from pathlib import Path
-from typing import ParamSpec, TypeVar
 
 from ..errors import LaunchError
 from ..paths import ROOT
 
 NAMESPACES = ["unshare", "--net", "--mount", "--pid", "--fork", "--kill-child", "--mount-proc"]
 DIE_WITH_PARENT = ["setpriv", "--pdeathsig", "KILL"]
-
-P = ParamSpec("P")
-T = TypeVar("T")
 
 
 class IsolatedError(Exception):
@@ -35,7 +31,7 @@ def require_isolation() -> None:
         raise LaunchError("this must run in namespaces of its own: use `call_isolated`")
 
 
-def call_isolated(function: Callable[P, T], *args: P.args, **kwargs: P.kwargs) -> T:
+def call_isolated[**P, T](function: Callable[P, T], *args: P.args, **kwargs: P.kwargs) -> T:
     """Calls a function in a new process. The call and its result are pickled, so it cannot be in `__main__`.
 
     The namespaces have no route to a package registry, so fetch any jars first.

@@ -53,7 +53,7 @@ class Setting:
         """Adds the time for a few connections to a timeout that a test has shortened, up to the config's default."""
         return max(loopback_ms, min(default_ms, loopback_ms + 6 * self.connect_ms))
 
-    def without_stresses(self) -> "Setting":
+    def without_stresses(self) -> Setting:
         return replace(self, stresses=())
 
     def parts(self) -> list[str]:

@@ -24,6 +24,7 @@ impl TlsProxy {
     pub fn start(port: u16, pem: &str, target: String) -> TlsProxy {
         let chain: Vec<_> = CertificateDer::pem_file_iter(fixture(pem)).unwrap().collect::<Result<_, _>>().unwrap();
         let key = PrivateKeyDer::from_pem_file(fixture(pem)).unwrap();
+        #[expect(deprecated, reason = "logbus has no other provider")]
         let provider = Arc::new(rustls::crypto::ring::default_provider());
         let config = rustls::ServerConfig::builder_with_provider(provider)
             .with_safe_default_protocol_versions()

@@ -25,7 +25,7 @@ class Score(enum.Enum):
     # The broker prevented the incident.
     IMMUNE = "immune"
 
-    def is_below(self, other: "Score") -> bool:
+    def is_below(self, other: Score) -> bool:
         order = list(Score)
         return order.index(self) < order.index(other)
 

@@ -61,7 +61,7 @@ class Replay:
         self._naming: list[Finding] = []
         self._misleading: dict[str, Finding] = {}
 
-    def attempt(self, step: Callable[["Replay"], None]) -> None:
+    def attempt(self, step: Callable[[Replay], None]) -> None:
         """Runs a step, and records an exception as a fault."""
         try:
             step(self)

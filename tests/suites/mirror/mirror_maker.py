@@ -87,7 +87,7 @@ class Broker(StandaloneBroker):
     def content(self, topic: str) -> list[dict[str, Any]]:
         return [record | {"topic": None, "offset": None} for record in self.records(topic)]
 
-    def consumer(self, group: str) -> "contextlib.closing[Consumer]":
+    def consumer(self, group: str) -> contextlib.closing[Consumer]:
         return contextlib.closing(Consumer({"bootstrap.servers": self.address, "group.id": group}))
 
     def commit(self, group: str, offset: int) -> None:

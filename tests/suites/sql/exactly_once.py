@@ -56,7 +56,7 @@ class Version(NamedTuple):
     added_fields: int
 
     @staticmethod
-    def register(registry: str, added_fields: int) -> "Version":
+    def register(registry: str, added_fields: int) -> Version:
         added = [{"name": f"added{number}", "type": "long", "default": 0} for number in range(added_fields)]
         types = {"id": "long", "customer": "string", "created": "long", "amount": "long" if added else "int"}
         fields = [*added, *({"name": name, "type": kind} for name, kind in types.items())]

@@ -10,7 +10,7 @@ UNAVAILABLE = 503, b'{"error_code":503,"message":"the proxy is failing"}'
 
 
 class Handler(BaseHTTPRequestHandler):
-    server: "Server"
+    server: Server
 
     def do_GET(self) -> None:
         status, body = UNAVAILABLE if self.server.is_failing else self.forward()

@@ -7,7 +7,7 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from concurrent.futures import Future
 from contextlib import contextmanager
 from functools import partial
-from typing import Any, NamedTuple, TypeVar
+from typing import Any, NamedTuple
 
 import confluent_kafka as ck
 import kafka
@@ -22,8 +22,6 @@ ATTEMPT_S = 3
 SILENT = logging.getLogger("kafka")
 SILENT.disabled, SILENT.propagate = True, False
 SILENT.addHandler(logging.NullHandler())
-
-T = TypeVar("T")
 
 
 class Record(NamedTuple):
@@ -43,11 +41,11 @@ class Partition(NamedTuple):
 wait_until = partial(waits.wait_until, seconds=TIMEOUT_S, pause=0.1)
 
 
-def results(futures: Mapping[Any, Future[T]]) -> list[T]:
+def results[T](futures: Mapping[Any, Future[T]]) -> list[T]:
     return [future.result(TIMEOUT_S) for future in futures.values()]
 
 
-def retried(call: Callable[[], T]) -> T:
+def retried[T](call: Callable[[], T]) -> T:
     """Repeats `call` while Kafka refuses it, as it does while a coordinator loads or a new topic propagates."""
     deadline = time.monotonic() + TIMEOUT_S
     while True:

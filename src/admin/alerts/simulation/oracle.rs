@@ -81,7 +81,7 @@ impl Oracle {
             daemon_started: 0,
             last_outage: 0,
             // The first commits of a group that commits rarely look like a stall.
-            disturbances: vec![0..=4 * setup.commit_seconds() + 3 * setup.period],
+            disturbances: vec![RangeInclusive::new(0, 4 * setup.commit_seconds() + 3 * setup.period)],
         }
     }
 

@@ -334,6 +334,7 @@ mod tests {
         struct NoCertificate;
         impl TlsProvider for NoCertificate {
             fn config(&self) -> Option<Arc<ServerConfig>> {
+                #[expect(deprecated, reason = "logbus has no other provider")]
                 let builder = ServerConfig::builder_with_provider(Arc::new(ring::default_provider()));
                 let builder = builder.with_safe_default_protocol_versions().unwrap().with_no_client_auth();
                 Some(Arc::new(builder.with_cert_resolver(Arc::new(ResolvesServerCertUsingSni::new()))))

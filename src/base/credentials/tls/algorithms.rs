@@ -73,10 +73,15 @@ impl SignatureVerificationAlgorithm for Ecdsa {
     }
 }
 
+#[expect(deprecated, reason = "it lacks post-quantum key exchange, but the alternative needs a large C library")]
+fn ring_provider() -> CryptoProvider {
+    rustls::crypto::ring::default_provider()
+}
+
 /// Returns the algorithms that certificates and handshakes may be signed with.
 pub(super) fn supported() -> &'static WebPkiSupportedAlgorithms {
     static SUPPORTED: LazyLock<WebPkiSupportedAlgorithms> = LazyLock::new(|| {
-        let base = rustls::crypto::ring::default_provider().signature_verification_algorithms;
+        let base = ring_provider().signature_verification_algorithms;
         // TLS 1.3 uses only the first algorithm of a scheme. In TLS 1.2 a scheme does not fix the curve.
         let sha512: [Algorithm; 3] = [&P521_SHA512, &P384_SHA512, &P256_SHA512];
         let mut mapping: Vec<(SignatureScheme, &'static [Algorithm])> = Vec::new();
@@ -100,7 +105,7 @@ pub(super) fn supported() -> &'static WebPkiSupportedAlgorithms {
 
 /// Returns the `ring` provider with the additional algorithms.
 pub(crate) fn provider() -> CryptoProvider {
-    let mut provider = rustls::crypto::ring::default_provider();
+    let mut provider = ring_provider();
     provider.signature_verification_algorithms = *supported();
     provider.kx_groups.push(&secp521r1::KeyExchange);
     provider

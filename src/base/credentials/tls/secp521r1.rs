@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use p521::ecdh::EphemeralSecret;
 use p521::ecdsa::signature::Signer as _;
-use p521::elliptic_curve::rand_core::OsRng;
-use p521::elliptic_curve::sec1::ToEncodedPoint as _;
+use p521::elliptic_curve::Generate as _;
+use p521::elliptic_curve::sec1::ToSec1Point as _;
 use rustls::crypto::{ActiveKeyExchange, SharedSecret, SupportedKxGroup};
 use rustls::pki_types::{PrivateKeyDer, SubjectPublicKeyInfoDer, alg_id};
 use rustls::sign::{Signer, SigningKey, public_key_to_spki};
@@ -58,7 +58,7 @@ impl SigningKey for Key {
     }
 
     fn public_key(&self) -> Option<SubjectPublicKeyInfoDer<'_>> {
-        let point = p521::ecdsa::VerifyingKey::from(&*self.0).to_encoded_point(false);
+        let point = p521::ecdsa::VerifyingKey::from(&*self.0).to_sec1_point(false);
         Some(public_key_to_spki(&alg_id::ECDSA_P521, point.as_bytes()))
     }
 
@@ -85,8 +85,8 @@ pub(super) struct KeyExchange;
 
 impl SupportedKxGroup for KeyExchange {
     fn start(&self) -> Result<Box<dyn ActiveKeyExchange>, rustls::Error> {
-        let secret = EphemeralSecret::random(&mut OsRng);
-        let public = secret.public_key().to_encoded_point(false);
+        let secret = EphemeralSecret::try_generate().map_err(|_| rustls::Error::FailedToGetRandomBytes)?;
+        let public = secret.public_key().to_sec1_point(false);
         Ok(Box::new(Exchange { secret, public }))
     }
 
@@ -97,7 +97,7 @@ impl SupportedKxGroup for KeyExchange {
 
 struct Exchange {
     secret: EphemeralSecret,
-    public: p521::EncodedPoint,
+    public: p521::Sec1Point,
 }
 
 impl ActiveKeyExchange for Exchange {

@@ -38,12 +38,12 @@ fn xxh32_short(input: &[u8]) -> u32 {
     const P: [u32; 5] = [2_654_435_761, 2_246_822_519, 3_266_489_917, 668_265_263, 374_761_393];
     debug_assert!(input.len() < 16);
     let mut h = P[4].wrapping_add(input.len() as u32);
-    let mut words = input.chunks_exact(4);
-    for w in &mut words {
-        let k = u32::from_le_bytes([w[0], w[1], w[2], w[3]]);
+    let (words, rest) = input.as_chunks();
+    for &word in words {
+        let k = u32::from_le_bytes(word);
         h = h.wrapping_add(k.wrapping_mul(P[2])).rotate_left(17).wrapping_mul(P[3]);
     }
-    for &b in words.remainder() {
+    for &b in rest {
         h = h.wrapping_add(u32::from(b).wrapping_mul(P[4])).rotate_left(11).wrapping_mul(P[0]);
     }
     h = (h ^ (h >> 15)).wrapping_mul(P[1]);

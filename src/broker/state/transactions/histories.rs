@@ -299,7 +299,7 @@ impl Cluster {
             Command::End(end) => self.coordinator.end(end.producer, end.ending, end.level),
             other => panic!("{other:?}"),
         };
-        Some(response).filter(|_| delivery == Delivery::Delivered)
+        (delivery == Delivery::Delivered).then_some(response)
     }
 
     fn send(&mut self, delivery: Delivery, write: Write) -> Option<Result<(), ErrorCode>> {
@@ -313,7 +313,7 @@ impl Cluster {
             return None;
         }
         let response = self.verify(&write).and_then(|guard| self.append(&write, guard));
-        Some(response).filter(|_| delivery == Delivery::Delivered)
+        (delivery == Delivery::Delivered).then_some(response)
     }
 
     /// Verifies a transaction's first batch and returns its guard.

@@ -20,7 +20,10 @@ type Needs<'a> = Vec<(Privilege, Resource<'a>)>;
 /// Selects the first arm whose type the message has.
 macro_rules! by_type {
     ($message:ident.$cast:ident { $($r:ident: $type:ty => $value:expr,)* _ => $otherwise:expr, }) => {
-        $(if let Some($r) = $message.$cast::<$type>() { $value } else)* { $otherwise }
+        match $message {
+            $(_ if let Some($r) = $message.$cast::<$type>() => $value,)*
+            _ => $otherwise,
+        }
     };
 }
 pub(super) use by_type;

@@ -105,8 +105,8 @@ fn append_value(value: ValueRef<'_>, key: &mut Vec<u8>) {
     let start = key.len() as u64;
     match value {
         ValueRef::Null => {}
-        ValueRef::Integer(integer) => key.extend(integer.to_be_bytes().into_iter().chain([b'i'])),
-        ValueRef::Real(real) => key.extend(real.to_be_bytes().into_iter().chain([b'r'])),
+        ValueRef::Integer(integer) => key.extend(integer.to_be_bytes().into_iter().chain(*b"i")),
+        ValueRef::Real(real) => key.extend(real.to_be_bytes().into_iter().chain(*b"r")),
         ValueRef::Text(bytes) => key.extend(bytes.iter().chain(b"t")),
         ValueRef::Blob(bytes) => key.extend(bytes.iter().chain(b"b")),
     }

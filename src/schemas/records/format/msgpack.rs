@@ -105,7 +105,7 @@ impl<'a> Reader<'a> {
         };
         self.json.extend(quote);
         self.value(depth)?;
-        self.json.extend(quote.into_iter().chain([b':']));
+        self.json.extend(quote.into_iter().chain(*b":"));
         Ok(())
     }
 

@@ -125,7 +125,9 @@ pub fn parse_snapshot(bytes: &[u8]) -> Result<Vec<SnapshotEntry>, SnapshotError>
     let i32_at = |e: &[u8], at: usize| i32::from_be_bytes([e[at], e[at + 1], e[at + 2], e[at + 3]]);
     let i64_at = |e: &[u8], at: usize| (i64::from(i32_at(e, at)) << 32) | i64::from(i32_at(e, at + 4) as u32);
     Ok(body
-        .chunks_exact(ENTRY_LEN)
+        .as_chunks::<ENTRY_LEN>()
+        .0
+        .iter()
         .map(|e| SnapshotEntry {
             producer_id: ProducerId(i64_at(e, 0)),
             producer_epoch: ProducerEpoch(i16::from_be_bytes([e[8], e[9]])),

@@ -325,7 +325,7 @@ fn a_corrupt_index_is_detected_on_use() {
     let path = dir.path().join("00000000000000000000.index");
     let whole = fs::read(&path).unwrap();
     let mut shifted = whole.clone();
-    shifted.chunks_exact_mut(8).for_each(|entry| entry[7] ^= 4);
+    shifted.as_chunks_mut::<8>().0.iter_mut().for_each(|entry| entry[7] ^= 4);
     for corrupt in [vec![0; whole.len()], vec![0xff; 64], shifted] {
         fs::write(&path, &corrupt).unwrap();
         let (log, _) = reopen(dir.path(), LogConfig::default(), CLEAN);

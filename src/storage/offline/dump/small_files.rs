@@ -171,7 +171,7 @@ pub fn read_transaction_index(path: &Path) -> Result<Vec<AbortedTxn>, DumpError>
             ))
         })
     };
-    bytes.chunks_exact(ABORTED_TXN_LEN).map(decode).collect()
+    bytes.as_chunks::<ABORTED_TXN_LEN>().0.iter().map(|entry| decode(entry)).collect()
 }
 
 /// Reads a `.snapshot` file (`ProducerStateManager.readSnapshot`).

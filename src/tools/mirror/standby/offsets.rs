@@ -82,7 +82,7 @@ struct Syncer<'a> {
 
 pub(super) async fn run(standby: &Rc<Standby>) -> Infallible {
     let Some(patterns) = standby.plan.groups.as_ref().filter(|_| !standby.plan.template.dry_run) else {
-        return std::future::pending().await;
+        match std::future::pending::<Infallible>().await {}
     };
     let (gone, searched_at, mut synced) = Default::default();
     let mut syncer = Syncer { standby, patterns, gone, search: None, searched_at };

@@ -10,7 +10,7 @@ use logbus_model::CollectRows;
 
 pub(super) async fn run(standby: &Standby) -> Infallible {
     if standby.plan.options.schemas.is_none() {
-        return std::future::pending().await;
+        match std::future::pending::<Infallible>().await {}
     }
     let mut took = Duration::ZERO;
     loop {
@@ -38,5 +38,5 @@ async fn sync(standby: &Standby) -> Result<BTreeMap<String, String>> {
         return std::future::pending().await;
     }
     let topics = Vec::from_iter(standby.topics.borrow().keys().cloned());
-    standby.plan.sync_subjects(Some(&topics[..]).filter(|_| standby.plan.from != "*")).await
+    standby.plan.sync_subjects((standby.plan.from != "*").then_some(&topics[..])).await
 }

@@ -67,13 +67,13 @@ fn expands_beyond(text: &str, max_nodes: usize) -> bool {
     // Syntax errors are left to the real parse.
     for (event, _) in Parser::new_from_str(text).map_while(Result::ok) {
         match event {
-            Event::Scalar(..) => nodes += 1,
-            Event::Alias(anchor) => nodes += anchor_sizes.get(&anchor).copied().unwrap_or(1),
-            Event::SequenceStart(_, anchor, _) | Event::MappingStart(_, anchor, _) => {
+            Event::Scalar { .. } => nodes += 1,
+            Event::Alias { anchor_id: anchor, .. } => nodes += anchor_sizes.get(&anchor).copied().unwrap_or(1),
+            Event::SequenceStart { anchor_id: anchor, .. } | Event::MappingStart { anchor_id: anchor, .. } => {
                 open.push((anchor, nodes));
                 nodes += 1;
             }
-            Event::SequenceEnd | Event::MappingEnd => {
+            Event::SequenceEnd { .. } | Event::MappingEnd { .. } => {
                 anchor_sizes.extend(open.pop().map(|(anchor, before)| (anchor, nodes - before)));
             }
             _ => {}

@@ -47,12 +47,12 @@ impl CompletedOffsets {
     /// Decodes the output of [`CompletedOffsets::run_lengths`].
     pub(super) fn from_run_lengths(next: i64, lengths: &[i64]) -> CompletedOffsets {
         let mut at = next;
-        let range = |pair: &[i64]| {
+        let range = |pair: &[i64; 2]| {
             let from = at.saturating_add(pair[0]);
             at = from.saturating_add(pair[1]);
             (from, at)
         };
-        CompletedOffsets { next, ranges: lengths.chunks_exact(2).map(range).collect() }
+        CompletedOffsets { next, ranges: lengths.as_chunks::<2>().0.iter().map(range).collect() }
     }
 }
 

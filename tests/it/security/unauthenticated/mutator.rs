@@ -19,6 +19,7 @@ use crate::support::tls_proxy::fixture;
 /// Creates a client that trusts the fixtures' CA. With a client certificate it uses TLS 1.2, which sends the
 /// certificate unencrypted.
 pub fn tls_client(has_certificate: bool) -> ClientConnection {
+    #[expect(deprecated, reason = "logbus has no other provider")]
     let provider = Arc::new(rustls::crypto::ring::default_provider());
     let versions: &[_] = if has_certificate { &[&rustls::version::TLS12] } else { rustls::DEFAULT_VERSIONS };
     let mut roots = RootCertStore::empty();

@@ -48,7 +48,7 @@ impl DirectAppend {
     #[inline]
     fn try_begin(max: usize) -> Option<DirectAppend> {
         let add_one = |appends| if appends < max { Some(appends + 1) } else { None };
-        DIRECT_APPENDS.fetch_update(Ordering::Relaxed, Ordering::Relaxed, add_one).ok()?;
+        DIRECT_APPENDS.try_update(Ordering::Relaxed, Ordering::Relaxed, add_one).ok()?;
 
         if ARE_BLOCKED.load(Ordering::Relaxed) {
             ARE_BLOCKED.store(false, Ordering::Relaxed);

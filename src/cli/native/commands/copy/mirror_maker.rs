@@ -101,10 +101,8 @@ pub(super) fn run(args: &CopyArgs, selection: Selection) -> Result<Exit, CliErro
     };
     let Connectors { source, checkpoint } = mirror.connectors()?;
     note::warn(&block_on(mirror.check(&plan))??);
-    let selected = [
-        Some(source).filter(|_| selection != Selection::Checkpoint),
-        checkpoint.filter(|_| selection != Selection::Source),
-    ];
+    let selected =
+        [(selection != Selection::Checkpoint).then_some(source), checkpoint.filter(|_| selection != Selection::Source)];
     let connectors: Vec<Connector> = selected.into_iter().flatten().map(Connector::new).collect();
     let Some(client) = client else { return print(&connectors, &args.common.output) };
     let unused = plan.groups.is_none().then(|| mirror.connector_name("checkpoint"));

@@ -24,7 +24,7 @@ const MAX_DECOMPRESSED: usize = 64 << 20;
 
 /// Encodes `membership` as a voters record.
 pub(super) fn voters_record(membership: &Membership) -> io::Result<Bytes> {
-    if membership.get_joint_config().len() > 1 || membership.learner_ids().next().is_some() {
+    if membership.get_joint_config().len() > 1 || membership.non_write_voter_ids().next().is_some() {
         // Kafka's record holds a single voter set, so voters must change one at a time, without a joint configuration.
         return Err(io::Error::other("a voters record cannot hold a joint configuration or learners"));
     }
@@ -211,7 +211,7 @@ mod tests {
         Voter { id: BrokerId(id), directory_id: Uuid(1000 + id as u128), endpoints: vec![endpoint] }
     }
 
-    fn entry(epoch: i32, offset: i64, payload: EntryPayload<Value, i32, super::super::types::Member>) -> Entry {
+    fn entry(epoch: i32, offset: i64, payload: EntryPayload<Value, Membership>) -> Entry {
         Entry { log_id: log_id(LeaderEpoch(epoch), Offset(offset)), payload }
     }
 

@@ -11,7 +11,7 @@ use futures_util::future::Either;
 use openraft::errors::{NetworkError, RPCError, ReplicationClosed, StreamingError, Unreachable};
 use openraft::network::{Backoff, RPCOption, RaftNetworkFactory, RaftNetworkV2};
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, TransferLeaderRequest, TransferLeaderResponse,
+    AppendEntriesRequest, AppendError, AppendResult, SnapshotResponse, TransferLeaderRequest, TransferLeaderResponse,
     VoteRequest, VoteResponse,
 };
 use tokio::time::Instant;
@@ -19,7 +19,7 @@ use tokio::time::Instant;
 use super::kafka_voters::is_apache_kafka;
 use super::machine::CheckpointFile;
 use super::pre_votes::PreVotes;
-use super::rpc::{PEER_API_KEY, PEER_API_VERSION, PeerRequest, PeerResponse, SnapshotChunk};
+use super::rpc::{AppendResponse, PEER_API_KEY, PEER_API_VERSION, PeerRequest, PeerResponse, SnapshotChunk};
 use super::stats::QuorumStats;
 use super::types::{LogId, Member, Types, Vote};
 use super::voter_channels::QuorumChannels;
@@ -58,7 +58,6 @@ impl RaftNetworkFactory<Types> for Peers {
             peers: self.clone(),
             target,
             is_for_heartbeats: false,
-            heartbeat: None,
             append_timeout: AdaptiveTimeout::new(request_timeout, MAX_APPEND_TIMEOUT.max(request_timeout)),
         }
     }
@@ -73,14 +72,7 @@ pub(super) struct Peer {
     peers: Peers,
     target: i32,
     is_for_heartbeats: bool,
-    heartbeat: Option<HeartbeatInFlight>,
     append_timeout: AdaptiveTimeout,
-}
-
-struct HeartbeatInFlight {
-    sent_at: Instant,
-    prev_log_id: Option<LogId>,
-    response: JoinHandle<Result<PeerResponse, SendFailure>>,
 }
 
 /// An encoded request, and the open connection for it.
@@ -138,7 +130,7 @@ impl Exchange {
         }
     }
 
-    /// Runs a vote or a heartbeat in a task. The Raft engine stops waiting for those before the request timeout, which
+    /// Runs a vote or a heartbeat in a task. Their sender stops waiting before the request timeout, which
     /// must still close a dead connection.
     fn spawn(self, peers: &Peers) -> JoinHandle<Result<PeerResponse, SendFailure>> {
         let target = self.target;
@@ -195,39 +187,18 @@ impl Peer {
         Ok(Exchange { target, connection, body, stats: Arc::clone(self.peers.channels.stats()) })
     }
 
-    /// Sends a vote, a pre-vote or a transfer of leadership.
-    async fn send_election_request(&self, request: PeerRequest) -> Result<PeerResponse, SendFailure> {
+    /// Sends a heartbeat, a vote, a pre-vote or a transfer of leadership. The Raft engine has no timeout for these, and
+    /// sends no further heartbeat while it waits for one.
+    async fn send_urgent_request(&self, request: PeerRequest) -> Result<PeerResponse, SendFailure> {
         let exchange = self.prepare(&request).await?;
         let _in_flight = match &request {
             PeerRequest::PreVote(pre_vote) => Some(self.peers.pre_votes.track(self.target, pre_vote)),
             _ => None,
         };
-        exchange.spawn(&self.peers).await.map_err(|error| network_failure(self.target, error))?
-    }
 
-    /// Sends a heartbeat, or continues to wait for the last one. The Raft engine cancels each call after one heartbeat
-    /// interval, and a round trip can take longer.
-    async fn send_heartbeat(&mut self, request: AppendEntriesRequest<Types>) -> Result<PeerResponse, SendFailure> {
-        let prev_log_id = request.prev_log_id;
-        // The engine takes the response for that to the current heartbeat, so it must be recent.
-        self.heartbeat.take_if(|heartbeat| heartbeat.sent_at.elapsed() > self.peers.election_timeout);
-        let heartbeat = match &mut self.heartbeat {
-            Some(heartbeat) => heartbeat,
-            None => {
-                let response = self.prepare(&PeerRequest::Heartbeat(request)).await?.spawn(&self.peers);
-                self.heartbeat.insert(HeartbeatInFlight { sent_at: Instant::now(), prev_log_id, response })
-            }
-        };
-
-        let response = (&mut heartbeat.response).await;
-        let has_moved_on = heartbeat.prev_log_id != prev_log_id;
-        self.heartbeat = None;
-        match response.map_err(|error| network_failure(self.target, error))?? {
-            PeerResponse::Append(AppendEntriesResponse::Conflict) if has_moved_on => {
-                Err(network_failure(self.target, "it reported a conflict at an earlier position"))
-            }
-            response => Ok(response),
-        }
+        let response = tokio::time::timeout(self.peers.election_timeout, exchange.spawn(&self.peers)).await;
+        let response = response.map_err(|_| network_failure(self.target, "no response within the election timeout"))?;
+        response.map_err(|error| network_failure(self.target, error))?
     }
 
     /// Sends an append. If it is repeated after a timeout, it is acknowledged as soon as the first one would have been.
@@ -283,14 +254,21 @@ impl RaftNetworkV2<Types> for Peer {
         &mut self,
         request: AppendEntriesRequest<Types>,
         _: RPCOption,
-    ) -> Result<AppendEntriesResponse<Types>, RPCError<Types>> {
+    ) -> Result<AppendResult<Types>, RPCError<Types>> {
+        let previous = request.prev_log_id;
+        let last = request.entries.last().map(|entry| entry.log_id).or(previous);
+
         let reply = if self.is_for_heartbeats {
-            self.send_heartbeat(request).await?
+            self.send_urgent_request(PeerRequest::Heartbeat(request)).await?
         } else {
             self.send_append(request).await?
         };
         match reply {
-            PeerResponse::Append(response) => Ok(response),
+            PeerResponse::Append(AppendResponse::Success) => Ok(Ok(last)),
+            PeerResponse::Append(AppendResponse::Conflict) if let Some(log_id) = previous => {
+                Ok(Err(AppendError::Conflict { log_id, hint: None }))
+            }
+            PeerResponse::Append(AppendResponse::HigherVote(vote)) => Ok(Err(AppendError::HigherVote(vote))),
             other => Err(self.unexpected_response(&other).into()),
         }
     }
@@ -301,7 +279,7 @@ impl RaftNetworkV2<Types> for Peer {
         _: RPCOption,
     ) -> Result<VoteResponse<Types>, RPCError<Types>> {
         self.peers.channels.stats().record_vote(request.vote);
-        match self.send_election_request(PeerRequest::Vote(request)).await? {
+        match self.send_urgent_request(PeerRequest::Vote(request)).await? {
             PeerResponse::Vote(response) => Ok(response),
             other => Err(self.unexpected_response(&other).into()),
         }
@@ -312,7 +290,7 @@ impl RaftNetworkV2<Types> for Peer {
         request: VoteRequest<Types>,
         _: RPCOption,
     ) -> Result<VoteResponse<Types>, RPCError<Types>> {
-        match self.send_election_request(PeerRequest::PreVote(request)).await? {
+        match self.send_urgent_request(PeerRequest::PreVote(request)).await? {
             PeerResponse::Vote(response) => Ok(response),
             other => Err(self.unexpected_response(&other).into()),
         }
@@ -341,7 +319,7 @@ impl RaftNetworkV2<Types> for Peer {
         request: TransferLeaderRequest<Types>,
         _: RPCOption,
     ) -> Result<TransferLeaderResponse<Types>, RPCError<Types>> {
-        match self.send_election_request(PeerRequest::TransferLeader(request)).await? {
+        match self.send_urgent_request(PeerRequest::TransferLeader(request)).await? {
             PeerResponse::TransferLeader(true) => Ok(Ok(())),
             PeerResponse::TransferLeader(false) => {
                 Err(SendFailure::Network(format!("voter {} is not ready to become leader", self.target)).into())

@@ -10,7 +10,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use openraft::Raft;
 use openraft::async_runtime::watch::WatchReceiver as _;
-use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, VoteResponse};
+use openraft::raft::{AppendEntriesRequest, VoteRequest, VoteResponse};
 use openraft::storage::Snapshot;
 use tokio::sync::{Mutex, watch};
 
@@ -18,7 +18,7 @@ use super::identity::{Identity, PROBE_EPOCH};
 use super::leadership::LeaderContact;
 use super::machine::{CheckpointFile, StateMachine, read_checkpoint_voters};
 use super::network::Peers;
-use super::rpc::{PeerRequest, PeerResponse, SnapshotChunk};
+use super::rpc::{AppendResponse, PeerRequest, PeerResponse, SnapshotChunk};
 use super::types::{
     LogId, Membership, SnapshotMeta, StoredMembership, Types, Vote, Voter, effective_voters, epoch_of, offset_of,
 };
@@ -101,14 +101,7 @@ impl PeerHandler {
         match request {
             PeerRequest::Append(request) => self.append(request).await,
             PeerRequest::Heartbeat(request) => self.heartbeat(request).await,
-            PeerRequest::Vote(request) => {
-                let vote = request.vote;
-                let response = self.raft.vote(request).await;
-                if response.as_ref().is_ok_and(|response| response.vote_granted) {
-                    self.peers.channels.stats().record_vote(vote);
-                }
-                response.map_or_else(|e| refused(&e), PeerResponse::Vote)
-            }
+            PeerRequest::Vote(request) => self.vote(request).await,
             // The Raft engine may be waiting for the disk, which must not delay a connection for heartbeats.
             PeerRequest::PreVote(probe) if probe.vote.leader_id.term == PROBE_EPOCH => {
                 // A voter that has just started should hear from the leader before its election timer expires.
@@ -133,15 +126,29 @@ impl PeerHandler {
         }
     }
 
+    async fn vote(&self, mut request: VoteRequest<Types>) -> PeerResponse {
+        // Only a transfer by this node's own leader may end that leader's lease. An epoch has one leader.
+        let own = self.raft.metrics().borrow_watched().vote;
+        let is_own_leader = |former: &Vote| former.leader_id.term == own.leader_id.term;
+        request.leadership_transfer_from = request.leadership_transfer_from.filter(is_own_leader).and(Some(own));
+
+        let vote = request.vote;
+        let response = self.raft.vote(request).await;
+        if response.as_ref().is_ok_and(|response| response.vote_granted) {
+            self.peers.channels.stats().record_vote(vote);
+        }
+        response.map_or_else(|error| PeerResponse::Rejected(error.to_string()), PeerResponse::Vote)
+    }
+
     async fn append(&self, request: AppendEntriesRequest<Types>) -> PeerResponse {
         let records = request.entries.len() as u64;
-        match self.raft.append_entries(request).await {
+        match self.raft.append_entries(request).await.map(AppendResponse::from) {
             Ok(response) => {
-                if matches!(response, AppendEntriesResponse::Success) {
+                if matches!(response, AppendResponse::Success) {
                     self.peers.channels.stats().count_replicated(records);
                 }
                 // A former leader gets the higher vote in the response, and does not count as contact.
-                if !matches!(response, AppendEntriesResponse::HigherVote(_)) {
+                if !matches!(response, AppendResponse::HigherVote(_)) {
                     self.leader_contact.record();
                 }
                 PeerResponse::Append(response)
@@ -168,7 +175,7 @@ impl PeerHandler {
             return response.await;
         }
         self.leader_contact.record();
-        PeerResponse::Append(AppendEntriesResponse::Success)
+        PeerResponse::Append(AppendResponse::Success)
     }
 
     /// Runs disk I/O on a blocking thread. The leader would send its snapshot to a broken disk for ever, so that fails

@@ -11,6 +11,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::StreamExt as _;
 use openraft::async_runtime::watch::WatchReceiver as _;
+use openraft::raft::WriteOption;
 use openraft::{Config, Raft, SnapshotPolicy};
 use parking_lot::Mutex;
 use tokio::sync::watch;
@@ -306,8 +307,8 @@ impl Quorum for RaftQuorum {
             let count = values.len();
             let values =
                 values.into_iter().map(move |bytes| Value { timestamp, bytes: bytes.into(), is_kraft_version: false });
-            let mut results =
-                self.raft.client_write_many(values).await.map_err(|error| ProposeError::Stopped(error.to_string()))?;
+            let results = self.raft.client_write_many(values, WriteOption::default()).await;
+            let mut results = results.map_err(|error| ProposeError::Stopped(error.to_string()))?;
             self.channels.stats().count_appended(count as u64);
 
             // The records have their place in the log. Each is reported separately when it is committed.

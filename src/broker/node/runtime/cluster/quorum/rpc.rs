@@ -6,7 +6,9 @@
 //! response has a message type and its fields.
 
 use bytes::Bytes;
-use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, TransferLeaderRequest, VoteRequest, VoteResponse};
+use openraft::raft::{
+    AppendEntriesRequest, AppendError, AppendResult, TransferLeaderRequest, VoteRequest, VoteResponse,
+};
 
 use super::entries::{from_batch, to_batches};
 use super::types::{Entry, LogId, Membership, Types, Vote, log_id};
@@ -48,7 +50,7 @@ pub(super) struct SnapshotChunk {
 /// One response between voters.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) enum PeerResponse {
-    Append(AppendEntriesResponse<Types>),
+    Append(AppendResponse),
     Vote(VoteResponse<Types>),
     /// The receiver's vote, after it stored the chunk or rejected it because of a newer term.
     Snapshot(Vote),
@@ -56,6 +58,25 @@ pub(super) enum PeerResponse {
     TransferLeader(bool),
     /// The request was rejected, for this reason, before it reached the Raft engine.
     Rejected(String),
+}
+
+/// The response to an append or a heartbeat. It leaves out the log ids that the leader knows from its request.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub(super) enum AppendResponse {
+    Success,
+    /// The follower lacks the entry before the request's first one.
+    Conflict,
+    HigherVote(Vote),
+}
+
+impl From<AppendResult<Types>> for AppendResponse {
+    fn from(result: AppendResult<Types>) -> AppendResponse {
+        match result {
+            Ok(_) => AppendResponse::Success,
+            Err(AppendError::Conflict { .. }) => AppendResponse::Conflict,
+            Err(AppendError::HigherVote(vote)) => AppendResponse::HigherVote(vote),
+        }
+    }
 }
 
 /// The reason that a message could not be decoded.
@@ -70,6 +91,8 @@ pub(super) enum PeerError {
 fn invalid_message(reason: impl std::fmt::Display) -> PeerError {
     PeerError::Invalid(reason.to_string())
 }
+
+const UNKNOWN_LEADER: i32 = -1;
 
 const APPEND: i8 = 1;
 const VOTE: i8 = 2;
@@ -110,7 +133,7 @@ fn put_log_id(out: &mut Writer, id: Option<&LogId>) {
 fn put_vote_request(out: &mut Writer, request: &VoteRequest<Types>) {
     put_vote(out, &request.vote);
     put_log_id(out, request.last_log_id.as_ref());
-    put_i8(out, i8::from(request.leadership_transfer));
+    put_i8(out, i8::from(request.leadership_transfer_from.is_some()));
 }
 
 fn read_u64(input: &mut Reader) -> Result<u64, DecodeError> {
@@ -142,8 +165,11 @@ fn read_log_id(input: &mut Reader) -> Result<Option<LogId>, PeerError> {
 }
 
 fn read_vote_request(input: &mut Reader) -> Result<VoteRequest<Types>, PeerError> {
-    let mut request = VoteRequest::new(read_vote(input)?, read_log_id(input)?);
-    request.leadership_transfer = input.i8()? == 1;
+    let mut request = VoteRequest::<Types>::new(read_vote(input)?, read_log_id(input)?);
+
+    // The message does not name the leader that gave up its leadership. It led the epoch before the candidate's.
+    let former_leader = Vote::new_committed(request.vote.leader_id.term.saturating_sub(1), UNKNOWN_LEADER);
+    request.leadership_transfer_from = (input.i8()? == 1).then_some(former_leader);
     Ok(request)
 }
 
@@ -271,13 +297,9 @@ impl PeerResponse {
             PeerResponse::Append(response) => {
                 put_i8(&mut out, APPEND);
                 match response {
-                    AppendEntriesResponse::Success => put_i8(&mut out, 0),
-                    AppendEntriesResponse::PartialSuccess(id) => {
-                        put_i8(&mut out, 1);
-                        put_log_id(&mut out, id.as_ref());
-                    }
-                    AppendEntriesResponse::Conflict => put_i8(&mut out, 2),
-                    AppendEntriesResponse::HigherVote(vote) => {
+                    AppendResponse::Success => put_i8(&mut out, 0),
+                    AppendResponse::Conflict => put_i8(&mut out, 2),
+                    AppendResponse::HigherVote(vote) => {
                         put_i8(&mut out, 3);
                         put_vote(&mut out, vote);
                     }
@@ -310,10 +332,9 @@ impl PeerResponse {
         let mut input = Reader::new(raw);
         Ok(match input.i8()? {
             APPEND => PeerResponse::Append(match input.i8()? {
-                0 => AppendEntriesResponse::Success,
-                1 => AppendEntriesResponse::PartialSuccess(read_log_id(&mut input)?),
-                2 => AppendEntriesResponse::Conflict,
-                3 => AppendEntriesResponse::HigherVote(read_vote(&mut input)?),
+                0 => AppendResponse::Success,
+                2 => AppendResponse::Conflict,
+                3 => AppendResponse::HigherVote(read_vote(&mut input)?),
                 kind => return Err(invalid_message(format!("unknown append result {kind}"))),
             }),
             VOTE => {
@@ -363,7 +384,7 @@ mod tests {
     #[test]
     fn vote_requests_and_snapshot_chunks_round_trip() {
         let mut vote = VoteRequest::new(Vote::new(9, 2), Some(log_id(LeaderEpoch(8), Offset(100))));
-        vote.leadership_transfer = true;
+        vote.leadership_transfer_from = Some(Vote::new_committed(8, UNKNOWN_LEADER));
         let PeerRequest::Vote(got) = round_trip(&PeerRequest::Vote(vote.clone())) else { panic!("wrong request type") };
         assert_eq!(got, vote);
         let chunk = SnapshotChunk {
@@ -383,10 +404,9 @@ mod tests {
     fn responses_round_trip() {
         let id = Some(log_id(LeaderEpoch(2), Offset(5)));
         for response in [
-            PeerResponse::Append(AppendEntriesResponse::Success),
-            PeerResponse::Append(AppendEntriesResponse::PartialSuccess(id)),
-            PeerResponse::Append(AppendEntriesResponse::Conflict),
-            PeerResponse::Append(AppendEntriesResponse::HigherVote(Vote::new(3, 1))),
+            PeerResponse::Append(AppendResponse::Success),
+            PeerResponse::Append(AppendResponse::Conflict),
+            PeerResponse::Append(AppendResponse::HigherVote(Vote::new(3, 1))),
             PeerResponse::Vote(VoteResponse::new(Vote::new(3, 1), id, true)),
             PeerResponse::Snapshot(Vote::new_committed(3, 1)),
             PeerResponse::TransferLeader(true),

@@ -71,7 +71,7 @@ impl AtomicCondition {
     /// Applies an event and returns the previous condition.
     pub(super) fn apply(&self, event: Event) -> Condition {
         let after = |now: u8| Some(Condition::ALL[usize::from(now)].after(event) as u8);
-        let before = self.0.fetch_update(Ordering::AcqRel, Ordering::Acquire, after);
+        let before = self.0.try_update(Ordering::AcqRel, Ordering::Acquire, after);
         Condition::ALL[usize::from(before.unwrap_or_else(|now| now))]
     }
 }

@@ -31,7 +31,11 @@ pub fn run(broker: &Broker) {
                 scope.spawn(|| {
                     // Request handling takes priority.
                     logbus_platform::process::lower_thread_priority();
-                    while running.load(Ordering::Relaxed) <= wanted() && clean_next(broker) {}
+                    while running.load(Ordering::Relaxed) <= wanted() {
+                        if !clean_next(broker) {
+                            break;
+                        }
+                    }
                     running.fetch_sub(1, Ordering::Relaxed);
                 });
             }

@@ -50,7 +50,7 @@ impl Call {
 
 fn unescape(hex: &str) -> Vec<u8> {
     let digit = |byte: u8| if byte.is_ascii_digit() { byte - b'0' } else { byte - b'a' + 10 };
-    hex.as_bytes().chunks_exact(4).map(|byte| digit(byte[2]) << 4 | digit(byte[3])).collect()
+    hex.as_bytes().as_chunks::<4>().0.iter().map(|byte| digit(byte[2]) << 4 | digit(byte[3])).collect()
 }
 
 /// Marks the end of a step in the trace.

@@ -51,7 +51,7 @@ impl Leaders for Scripted {
     }
 
     async fn sync_state(&self, _: &str) -> bool {
-        self.failing_syncs.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |left| left.checked_sub(1)).is_err()
+        self.failing_syncs.try_update(Ordering::Relaxed, Ordering::Relaxed, |left| left.checked_sub(1)).is_err()
     }
 }
 

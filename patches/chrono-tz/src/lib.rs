@@ -1,1 +1,0 @@
-//! Deliberately empty. The real crate generates and compiles the time zone database, which nothing here reads.
