@@ -57,6 +57,17 @@ def tool_class(release: Release, tool: str) -> str:
     raise LaunchError(f"the harness knows no class for {tool} in Kafka {release.version}: pass the class name instead")
 
 
+def java_executable(release: Release) -> str:
+    """Returns a JVM on which a release runs. Before 3.9.1, SASL calls a method that fails from Java 24 on."""
+    if release.at_least("3.9.1"):
+        return "java"
+
+    installed = sorted(Path("/usr/lib/jvm").glob("*-17-*/bin/java"))
+    if not installed:
+        raise LaunchError(f"Kafka {release.version} needs Java 17 in /usr/lib/jvm: install openjdk-17-jre-headless")
+    return str(installed[0])
+
+
 def java(release: Release, class_path: str, directory: Path, log_level: str, heap: str) -> list[str]:
     """Returns a command line up to the main class. It logs to stderr, with a config file in `directory`."""
     if release.at_least("4.0"):
@@ -66,4 +77,4 @@ def java(release: Release, class_path: str, directory: Path, log_level: str, hea
     config = directory / f"{name}-{log_level.lower()}.properties"
     if not config.exists():
         config.write_text(template.format(level=log_level))
-    return ["java", f"-Xmx{heap}", *CHEAP_JVM, f"{option}{config}", "-cp", class_path]
+    return [java_executable(release), f"-Xmx{heap}", *CHEAP_JVM, f"{option}{config}", "-cp", class_path]

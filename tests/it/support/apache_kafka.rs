@@ -93,18 +93,27 @@ fn java_with(option: &str, class_path: &str) -> Command {
     command
 }
 
-/// Runs Kafka briefly and writes the class data sharing archive when it exits.
+/// Runs Kafka briefly to list its classes, and writes a class data sharing archive of them.
+///
+/// A second JVM writes the archive. With `-XX:ArchiveClassesAtExit`, the first can crash while Kafka's threads still run.
 fn archive_classes(class_path: &str, archive: &Path) {
+    let run = |command: &mut Command| {
+        let result = command_result(command.output().expect("java runs"));
+        assert_eq!(result.code, 0, "{}{}", result.out, result.err);
+    };
+
     let directory = tempfile::tempdir().expect("a temporary directory");
     let (port, properties) = write_properties(directory.path(), &[]);
-    let temporary = archive.with_extension(std::process::id().to_string());
-    let mut command = java_with(&format!("-XX:ArchiveClassesAtExit={}", temporary.display()), class_path);
+    let classes = directory.path().join("classes");
+    let mut command = java_with(&format!("-XX:DumpLoadedClassList={}", classes.display()), class_path);
     // Run from source, because the JVM writes no archive if the class path contains a directory of classes.
     command.arg(repository().join("tests/harness/clients/java/ShortLife.java")).arg(format!("127.0.0.1:{port}"));
-    let result = command_result(command.arg(&properties).args(FORMAT).arg(&properties).output().expect("java runs"));
-    assert_eq!(result.code, 0, "{}{}", result.out, result.err);
-    // If the JVM could not write an archive, programs start without one.
-    let _ = std::fs::rename(temporary, archive);
+    run(command.arg(&properties).args(FORMAT).arg(&properties));
+
+    let temporary = archive.with_extension(std::process::id().to_string());
+    let mut command = java_with(&format!("-XX:SharedArchiveFile={}", temporary.display()), class_path);
+    run(command.arg("-Xshare:dump").arg(format!("-XX:SharedClassListFile={}", classes.display())));
+    std::fs::rename(temporary, archive).expect("the directory of the jars is writable");
 }
 
 /// Writes the config of a single node on free ports. Returns the broker port and the path of the file.

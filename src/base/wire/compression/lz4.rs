@@ -13,8 +13,9 @@ pub(super) fn compress(input: &[u8], out: &mut Vec<u8>) -> Result<(), Compressio
     let info = FrameInfo::new().block_size(BlockSize::Max64KB).block_mode(BlockMode::Independent);
     let mut encoder = FrameEncoder::with_frame_info(info, out);
     encoder.write_all(input).map_err(failed)?;
-    // An empty write still starts the frame, so that empty input produces a valid frame.
-    encoder.write(&[]).map_err(failed)?;
+
+    // Without this flush, the header of a frame with one block would have a content size, which Java's has not.
+    encoder.flush().map_err(failed)?;
     encoder.finish().map_err(|e| CompressionError::corrupt(Codec::Lz4, e))?;
     Ok(())
 }
@@ -57,11 +58,14 @@ mod tests {
 
     #[test]
     fn frame_header_matches_java() {
-        let mut out = Vec::new();
-        compress(b"abc", &mut out).unwrap();
-        // FLG: version 1, independent blocks; BD: 64 KiB; HC: 0x82.
-        assert_eq!(out[..7], [0x04, 0x22, 0x4d, 0x18, 0x60, 0x40, 0x82]);
-        assert!(out.ends_with(&[0, 0, 0, 0]));
+        for size in [0, 3, 100_000] {
+            let mut out = Vec::new();
+            compress(&vec![b'a'; size], &mut out).unwrap();
+
+            // FLG: version 1, independent blocks; BD: 64 KiB; HC: 0x82.
+            assert_eq!(out[..7], [0x04, 0x22, 0x4d, 0x18, 0x60, 0x40, 0x82], "{size} bytes");
+            assert!(out.ends_with(&[0, 0, 0, 0]));
+        }
     }
 
     #[test]
