@@ -38,6 +38,9 @@ class Printer:
         match kind:
             case "resolved_path":
                 return self.path(inner)
+            # `Infallible` is an alias of the never type, and the stored listing has that name.
+            case "primitive" if inner == "never":
+                return "convert::Infallible"
             case "generic" | "primitive":
                 return self.bound_name(inner)
             case "tuple":
