@@ -60,6 +60,7 @@ pub(super) async fn watch_leadership(
 ) {
     let mut metrics = raft.metrics();
     let mut tracker = LeadershipTracker::default();
+    let mut is_ticking = true;
     loop {
         let (now, is_sole_voter) = {
             let m = metrics.borrow_and_update();
@@ -71,9 +72,15 @@ pub(super) async fn watch_leadership(
             }
             (now, is_sole_voter)
         };
+
         // A sole voter that leads has no followers to send heartbeats to, and no voter that could take over. Ten ticks
         // a second would only keep an idle machine awake.
-        raft.runtime_config().tick(!(now.active && is_sole_voter));
+        let needs_ticks = !(now.active && is_sole_voter);
+        // Setting it wakes the Raft engine, whose new metrics would wake this loop.
+        if std::mem::replace(&mut is_ticking, needs_ticks) != needs_ticks {
+            raft.runtime_config().tick(needs_ticks);
+        }
+
         let is_leader = now.active || tracker.is_suspended();
         leadership_tx.send_if_modified(|before| std::mem::replace(before, now) != now);
         // Loss of contact does not change any metric, so it needs a timer.

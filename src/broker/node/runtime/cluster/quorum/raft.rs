@@ -228,6 +228,7 @@ async fn watch_voters(
 ) {
     let mut metrics = raft.metrics();
     let mut learned = None;
+    let mut may_elect = false;
     loop {
         let (effective, committed) = {
             let metrics = metrics.borrow_and_update();
@@ -237,7 +238,10 @@ async fn watch_voters(
         // Elections stay off without a voter set, because the first one that arrives may be outdated.
         let members = effective.membership();
         let is_known = members.voter_ids().next().is_some() && !is_outdated_sole_voter(members, node, &log);
-        raft.runtime_config().elect(is_known);
+        // Setting it wakes the Raft engine, whose new metrics would wake this loop.
+        if std::mem::replace(&mut may_elect, is_known) != is_known {
+            raft.runtime_config().elect(is_known);
+        }
 
         // A voter's endpoints take effect as soon as they are written, like its membership.
         if learned.as_ref() != Some(&effective) {

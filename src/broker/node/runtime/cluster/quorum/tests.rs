@@ -99,6 +99,22 @@ fn remove(n: u128) -> MetadataRecord {
 }
 
 #[tokio::test]
+async fn an_idle_voter_lets_its_runtime_sleep() {
+    let dir = tempfile::tempdir().unwrap();
+    let node = Node::start(&formatted(dir.path())).await;
+    node.write(&[topic(1)]).await;
+
+    // Tasks that keep waking each other never let the runtime park, however long it runs.
+    let metrics = tokio::runtime::Handle::current().metrics();
+    let before = metrics.worker_park_unpark_count(0);
+    for _ in 0..50 {
+        tokio::time::sleep(std::time::Duration::from_millis(10)).await;
+    }
+
+    assert!(metrics.worker_park_unpark_count(0) > before);
+}
+
+#[tokio::test]
 async fn sole_voter_elects_itself_and_keeps_committed_records_across_a_restart() {
     let dir = tempfile::tempdir().unwrap();
     let settings = formatted(dir.path());
