@@ -36,7 +36,7 @@ pub use waiting::{Next, Unread, first_unread, since as waiting_since};
 #[doc(hidden)]
 pub use {
     evidence::{Scan, ScannedGroup, scan_activities},
-    held::{OpenTransaction, open_transactions},
+    held::OpenTransactions,
     measure::{FEW_GROUPS, Measurement, Query, Sample, measure},
     rows::{AssessedLag, PAUSED, gap_hint},
 };

@@ -1,19 +1,19 @@
 //! Polls [`crate::parts::Part::Waiting`]: the age of each group's next record, and the reasons why it may be unread.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::HashMap;
 
 use super::activity::ActivityCache;
 use super::parts::ByPartition;
 use super::samples::Waiting;
-use logbus_client::{At, Cluster};
+use logbus_client::Cluster;
 use logbus_lag::Policy;
 use logbus_model::TimestampMs;
 use logbus_ops::batching::batches;
 use logbus_ops::groups::{DescribedGroup, PartitionLag, ReportedDeliveries};
-use logbus_ops::lag::{self, Next, OpenTransaction, Unread};
+use logbus_ops::lag::{self, Next, OpenTransactions, Unread};
 
 /// A position that no transaction blocks stays that way, because the last stable offset only grows. It is still checked
-/// again after this many polls, because the first check may have failed.
+/// again after this many polls, because a group may have made its first commit there, and only commits are checked.
 const POLLS_PER_FULL_CHECK: u32 = 6;
 
 /// The data that one poll keeps for the next.
@@ -38,18 +38,27 @@ impl WaitingPoller {
         let is_full_check = self.polls == 0;
         let may_be_held: Vec<_> =
             rows.iter().flatten().filter(|row| is_full_check || records.get(row).is_none()).collect();
+
         let mut shared = Vec::new();
         for (group, rows) in groups.iter().zip(rows).filter(|(group, _)| group.is_share()) {
             shared.extend(rows.iter().map(|row| (&*group.group, &*row.topic, row.partition)));
         }
-        let (deliveries, unread, held, ()) = tokio::join!(
+
+        let (deliveries, mut unread, held, ()) = tokio::join!(
             ReportedDeliveries::fetch(cluster, shared),
             records.first_unread(cluster, rows),
-            lag::open_transactions(cluster, may_be_held.into_iter()),
+            OpenTransactions::fetch(cluster, may_be_held.into_iter()),
             self.activities.refresh(cluster, groups, rows, policy),
         );
-        let is_settled = |(row, _): &(&PartitionLag, _)| transaction_in(&held, row).is_none();
+
+        for (row, unread) in rows.iter().flatten().zip(&mut unread) {
+            if let Some(unread) = unread {
+                held.verify(&row.at(), unread);
+            }
+        }
+        let is_settled = |(row, _): &(&PartitionLag, _)| !held.is_open_in(row);
         self.records = RecordCache::of(rows.iter().flatten().zip(&unread).filter(is_settled));
+
         let mut unread = unread.into_iter();
         let mut by_group = HashMap::with_capacity(groups.len());
         for (group, rows) in groups.iter().zip(rows) {
@@ -62,6 +71,7 @@ impl WaitingPoller {
                     if next.is_none() && row.lag != Some(0) {
                         continue;
                     }
+
                     let resumes_at = row.committed.map(|committed| unread.map_or(committed, |unread| unread.offset));
                     let mut activity = self.activities.get(group, row);
                     if group.is_share() {
@@ -71,7 +81,7 @@ impl WaitingPoller {
                         committed: row.committed.unwrap_or(-1),
                         written: next.and_then(Next::written),
                         looked: polled,
-                        held_by: transaction_in(&held, row).and_then(|open| open.blocks(resumes_at)),
+                        held_by: held.blocking(row, resumes_at),
                         activity: Some(activity),
                     };
                     partitions.insert(row.partition, waiting);
@@ -89,10 +99,6 @@ impl WaitingPoller {
     pub(super) fn take_found_topics(&mut self) -> Vec<(String, Vec<String>)> {
         std::mem::take(&mut self.activities.found_topics)
     }
-}
-
-fn transaction_in<'a>(held: &'a BTreeMap<At, OpenTransaction>, row: &PartitionLag) -> Option<&'a OpenTransaction> {
-    if held.is_empty() { None } else { held.get(&(row.topic.clone(), row.partition)) }
 }
 
 /// The timestamp of the record at each position where a group resumes, by topic, partition and offset. It does not

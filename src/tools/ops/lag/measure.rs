@@ -7,9 +7,7 @@ use std::time::{Duration, Instant};
 use super::commit_log::{self, Extent};
 use super::sample::SampledGroup;
 use super::waiting::find_unread;
-use super::{
-    AssessedLag, Lags, OpenTransaction, TopicDeliveries, Unread, evidence, missing_coordinators, open_transactions,
-};
+use super::{AssessedLag, Lags, OpenTransactions, TopicDeliveries, Unread, evidence, missing_coordinators};
 use crate::groups::{self, Deliveries, DescribedGroup, ListedGroup, PartitionLag, Partitions, ReportedDeliveries};
 use crate::{OpsError, Result};
 use logbus_client::{At, BoxFuture, ClientError, Cluster, Topics};
@@ -158,7 +156,7 @@ struct Run<'a> {
 /// The first unread record of each of a group's partitions, and the transactions that block them.
 struct RecordEvidence {
     unread: BTreeMap<At, Unread>,
-    held: Arc<BTreeMap<At, OpenTransaction>>,
+    held: Arc<OpenTransactions>,
 }
 
 /// The groups of a query, and the rows of each.
@@ -328,13 +326,16 @@ impl Run<'_> {
         let (activities, unread, held, rates) = tokio::join!(
             evidence::summarize(self.cluster, &self.histories, &with_history, self.query.policy),
             find_unread(self.cluster, &rows, &mut self.denied_topics),
-            open_transactions(self.cluster, rows.iter().flatten()),
+            OpenTransactions::fetch(self.cluster, rows.iter().flatten()),
             evidence::arrival_rates(self.cluster, &without_rate),
         );
 
         self.arrival.extend(rates);
         let held = Arc::new(held);
-        for (slot, unread) in unknown.into_iter().zip(unread) {
+        for (slot, mut unread) in unknown.into_iter().zip(unread) {
+            for (at, unread) in &mut unread {
+                held.verify(at, unread);
+            }
             self.records.insert(slot, RecordEvidence { unread, held: Arc::clone(&held) });
         }
 

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::rows::{AssessedLag, Measured};
-use super::{Activity, Next, OpenTransaction, Unread};
+use super::{Activity, Next, OpenTransactions, Unread};
 use crate::groups::{DescribedGroup, PartitionLag};
 use logbus_client::At;
 use logbus_lag::{
@@ -91,7 +91,7 @@ impl SampledGroup {
         &mut self,
         activities: Option<&[Activity]>,
         unread: &BTreeMap<At, Unread>,
-        held: &BTreeMap<At, OpenTransaction>,
+        held: &OpenTransactions,
         now: i64,
     ) {
         let evidence = |(index, row): (usize, &PartitionLag)| {
@@ -100,7 +100,7 @@ impl SampledGroup {
             let activity = activities.map_or_else(|| self.activity(row, now), |all| all[index]);
             let resumes_at = row.committed.map(|committed| unread.get(&at).map_or(committed, |unread| unread.offset));
             let next = unread.get(&at).and_then(|u| u.next);
-            let held_by = held.get(&at).and_then(|open| open.blocks(resumes_at));
+            let held_by = held.blocking(row, resumes_at);
             (at, Evidence { offsets, at: now, activity, next, held_by })
         };
         self.evidence = self.rows.iter().enumerate().map(evidence).collect();

@@ -87,7 +87,8 @@ pub async fn held_back_by_anyone(cluster: &Cluster, partitions: &[At]) -> Result
 pub(crate) struct StableOffsets {
     /// The offsets from the last stable offset to the high watermark, for each partition in which the two differ.
     pub(crate) unstable: BTreeMap<At, Range<i64>>,
-    unavailable: Vec<(At, Refusal)>,
+    /// The partitions whose leader did not return both offsets.
+    pub(crate) unavailable: Vec<(At, Refusal)>,
 }
 
 /// Compares the last stable offset of each partition with its high watermark.

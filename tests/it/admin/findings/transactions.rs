@@ -1,16 +1,20 @@
 //! Incidents of open transactions.
 
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
 use logbus::model::{ErrorCode, ProducerEpoch, ProducerId, Sequence, TimestampMs};
 use logbus::wire::batch::BuilderOptions;
 use logbus::wire::messages::find_coordinator::FindCoordinatorRequest;
 use logbus::wire::messages::init_producer_id::InitProducerIdRequest;
+use logbus::wire::messages::list_offsets::ListOffsetsRequest;
 use logbus::wire::messages::list_transactions::ListTransactionsRequest;
 use logbus::wire::messages::produce::{PartitionProduceData, ProduceRequest, TopicProduceData};
 
 use super::frontends::{Frontend, Frontends, Outcome};
-use super::traffic::{STEADY, Script, Traffic, batch};
+use super::traffic::{Member, STEADY, Script, Traffic, batch};
 use super::{HOUR_MS, start};
-use crate::support::faults::{proxied_broker, rewrite_responses};
+use crate::support::faults::{proxied_broker, rewrite_responses, when_enabled};
 use crate::support::harness::wait_until;
 use crate::support::test_client::TestClient;
 use crate::support::tiered_broker::TieredBroker;
@@ -87,6 +91,44 @@ fn a_group_is_held_back_and_told_to_skip_nothing_while_the_transaction_coordinat
 
     let out = frontends.run("lag g -o json").out;
     assert!(out.contains("an open transaction in g-0") && out.contains("do not skip records"), "{out}");
+}
+
+#[test]
+#[ignore = "slow: make test-full"]
+fn a_group_is_told_to_skip_nothing_while_the_last_stable_offset_is_unavailable() {
+    const STABLE_OFFSET: i64 = 2;
+    let is_unavailable = rewrite_responses::<ListOffsetsRequest>(|response| {
+        let partitions = response.topics.iter_mut().filter(|topic| topic.name == "g").flat_map(|t| &mut t.partitions);
+        for partition in partitions.filter(|partition| partition.offset == STABLE_OFFSET) {
+            partition.error_code = ErrorCode::KafkaStorageError.code();
+        }
+    });
+    let fails = Arc::new(AtomicBool::new(false));
+    let rules = vec![when_enabled(&fails, is_unavailable)];
+    let (_broker, bootstrap) = proxied_broker(&["transaction.partition.verification.enable=false"], rules);
+
+    let client = TestClient::connect(&bootstrap);
+    client.create("g", 1, &[]);
+    assert_eq!(client.produce("g", 0, batch(BuilderOptions::default(), STABLE_OFFSET, 120_000)).error_code, 0);
+    write_in_transaction(&client, "g", (7, 0), 120_000, 11);
+    let mut member = Member::join(&bootstrap, "g", "g");
+    let _traffic = Traffic::repeat(move || {
+        member.commit("g", STABLE_OFFSET);
+        member.poll();
+    });
+
+    let frontends = Frontends::start(&bootstrap);
+    let status = || frontends.daemon.get("/api/clusters/c/status").body;
+    assert!(wait_until(|| status().contains("group-held-back:g")), "{}", status());
+    fails.store(true, Ordering::Relaxed);
+
+    // A single run has no earlier evidence.
+    let out = frontends.run("lag g").out;
+    assert!(out.contains("its next record could not be read") && !out.contains("reset-offsets"), "{out}");
+
+    assert!(wait_until(|| status().contains("status unknown for 1 partition")), "{}", status());
+    let status = status();
+    assert!(status.contains("group-held-back:g") && !status.contains("reset-offsets"), "{status}");
 }
 
 pub fn an_abandoned_transaction_holds_back_uploads() -> Outcome {
