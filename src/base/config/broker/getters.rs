@@ -257,9 +257,9 @@ getters! {
     controller_quorum_bootstrap_servers: &[String] = list("controller.quorum.bootstrap.servers");
     /// Whether a controller that is not a voter adds itself to the quorum.
     controller_quorum_auto_join_enable: bool = boolean("controller.quorum.auto.join.enable");
-    /// Time without contact with the leader before an election starts, in milliseconds.
+    /// Timeout of an election, from which the other timeouts of the voters are derived.
     controller_quorum_election_timeout_ms: i32 = int("controller.quorum.election.timeout.ms");
-    /// Time without fetches from a majority before the leader resigns, in milliseconds.
+    /// Timeout of an observer's fetch of the metadata log.
     controller_quorum_fetch_timeout_ms: i32 = int("controller.quorum.fetch.timeout.ms");
     /// Timeout for requests between voters, in milliseconds.
     #[doc(hidden)]
