@@ -39,7 +39,15 @@ impl Action for AddVoter {
     }
 
     async fn run(&self, context: &Context, (): &()) -> Result<(Report, ())> {
-        quorum::add_voter(&context.cluster, self.1, &self.0).await.map_err(with_unknown_outcome)?;
+        let was_absent = self.is_voter(context).await == Some(false);
+
+        if let Err(error) = quorum::add_voter(&context.cluster, self.1, &self.0).await {
+            // The request is sent again if the leader pauses, and then finds the result of its own first attempt.
+            let may_be_repeated = was_absent && has_code(&error, ErrorCode::DuplicateVoter);
+            if !may_be_repeated || self.is_voter(context).await != Some(true) {
+                return Err(with_unknown_outcome(error));
+            }
+        }
         Ok((self.report("added"), ()))
     }
 
@@ -49,6 +57,13 @@ impl Action for AddVoter {
 }
 
 impl AddVoter {
+    /// Returns whether the controller is a voter with this directory ID, or `None` if the quorum does not say.
+    async fn is_voter(&self, context: &Context) -> Option<bool> {
+        let AddVoter(new, side) = self;
+        let quorum = quorum::describe_soon(&context.cluster, *side).await.ok()?;
+        Some(quorum.voters.iter().any(|voter| voter.id == new.id && voter.directory_id == new.directory_id))
+    }
+
     fn report(&self, verb: &str) -> Report {
         let (NewVoter { id, directory_id, .. }, mut report) = (&self.0, Report::default());
         let addresses = self.0.addresses().join(", ");
@@ -126,7 +141,13 @@ impl Action for RemoveVoter {
     }
 
     async fn run(&self, Context { cluster, .. }: &Context, plan: &Removal) -> Result<(Report, ())> {
-        quorum::remove_voter(cluster, self.side, self.id, plan.directory_id).await.map_err(with_unknown_outcome)?;
+        // The plan found this voter, so only a repeated request misses it.
+        if let Err(error) = quorum::remove_voter(cluster, self.side, self.id, plan.directory_id).await
+            && !has_code(&error, ErrorCode::VoterNotFound)
+        {
+            return Err(with_unknown_outcome(error));
+        }
+
         let mut report = self.report("removed", plan);
         if self.unregisters {
             let unregistered = unregister(cluster, self.side, Side::Controllers, self.id).await;
@@ -155,13 +176,19 @@ impl RemoveVoter {
     }
 }
 
+fn has_code(error: &OpsError, code: ErrorCode) -> bool {
+    matches!(error, OpsError::Client(error) if error.code() == Some(code))
+}
+
 /// Converts the error of a change. A leader that timed out or lost its role may already have appended it.
 fn with_unknown_outcome(error: OpsError) -> ActionError {
-    let is_interrupted = |code| matches!(code, ErrorCode::RequestTimedOut | ErrorCode::NotLeaderOrFollower);
-    let is_unknown = matches!(&error, OpsError::Client(e) if e.is_transport() || e.code().is_some_and(is_interrupted));
+    let interruptions = [ErrorCode::RequestTimedOut, ErrorCode::NotLeaderOrFollower, ErrorCode::NotController];
+    let is_interrupted = interruptions.into_iter().any(|code| has_code(&error, code));
+    let is_unanswered = matches!(&error, OpsError::Client(error) if error.is_transport());
+
     let mut error = ActionError::from(error);
-    error
-        .details
-        .extend(is_unknown.then(|| "check with `logbus quorum describe` whether the change took effect".into()));
+    if is_interrupted || is_unanswered {
+        error.details.push("check with `logbus quorum describe` whether the change took effect".into());
+    }
     error
 }
