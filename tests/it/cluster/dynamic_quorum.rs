@@ -3,7 +3,10 @@
 //! log start offset.
 
 use std::fs;
+use std::net::{Shutdown, TcpListener, TcpStream};
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use logbus::model::{ErrorCode, Uuid};
 use logbus::wire::messages::add_raft_voter::{AddRaftVoterRequest, Listener};
@@ -190,6 +193,98 @@ fn a_voter_with_a_wrong_directory_id_or_endpoint_is_refused_and_the_quorum_keeps
     assert!(wait_until(|| add(directory_id, second).0 == ErrorCode::None));
     done(broker, "topics create with-two-voters");
     assert!(wait_until(|| snapshot(&two).is_some()), "Apache Kafka finds a new voter's kraft.version only there");
+}
+
+/// Relays the first connection to a port. It refuses the others until `is_open` is set. Returns its own port.
+fn relay_only_once_until(is_open: &Arc<AtomicBool>, target: u16) -> u16 {
+    let port = free_port();
+    let listener = TcpListener::bind(("127.0.0.1", port)).unwrap();
+    let is_open = Arc::clone(is_open);
+
+    let copy = |from: &TcpStream, to: &TcpStream| {
+        let (mut from, mut to) = (from.try_clone().unwrap(), to.try_clone().unwrap());
+        std::thread::spawn(move || {
+            let _ = std::io::copy(&mut from, &mut to);
+            let _ = to.shutdown(Shutdown::Both);
+        });
+    };
+    std::thread::spawn(move || {
+        for (index, client) in listener.incoming().flatten().enumerate() {
+            if (index == 0 || is_open.load(Ordering::Relaxed))
+                && let Ok(server) = TcpStream::connect(("127.0.0.1", target))
+            {
+                copy(&client, &server);
+                copy(&server, &client);
+            }
+        }
+    });
+    port
+}
+
+#[test]
+fn a_new_voter_votes_if_the_leader_that_added_it_restarts_before_telling_it() {
+    let (broker, first, second) = (free_port(), free_port(), free_port());
+    let mut one = node(1, Roles::Both { broker, controller: first }, first).start();
+    let two = node(2, Roles::Controller { port: second, joins: false }, first).start();
+    assert!(wait_until(|| tool(broker, "topics create before").code == 0));
+    assert!(wait_until(|| tool(broker, &format!("quorum add --config {}", two.config().display())).code == 0));
+
+    // The leader can verify the new voter's endpoint, but cannot send it the new voter set.
+    let is_open = Arc::new(AtomicBool::new(false));
+    let port = relay_only_once_until(&is_open, second);
+    let directory_id = logbus::log::files::MetaProperties::read(&two.data()).unwrap().unwrap().directory_id.unwrap();
+    let request = AddRaftVoterRequest {
+        cluster_id: None,
+        voter_id: 2,
+        voter_directory_id: directory_id,
+        listeners: vec![Listener { name: "CONTROLLER".into(), host: "127.0.0.1".into(), port }],
+        ..AddRaftVoterRequest::default()
+    };
+    let client = TestClient::connect(&format!("127.0.0.1:{broker}"));
+    std::thread::scope(|scope| {
+        scope.spawn(|| client.try_send(&request));
+
+        let segment = one.path("data/__cluster_metadata-0/00000000000000000000.log");
+        let has_voter = || fs::read(&segment).unwrap().windows(16).any(|bytes| bytes == directory_id.0.to_be_bytes());
+        assert!(wait_until(has_voter), "{}", one.log());
+        one.kill();
+        one.wait_for_exit();
+    });
+
+    is_open.store(true, Ordering::Relaxed);
+    one.restart();
+    assert!(wait_until(|| tool(broker, "topics create after").code == 0), "{}", two.log());
+    assert_eq!(voters(broker).matches("CONTROLLER://").count(), 2);
+}
+
+#[test]
+#[ignore = "slow: make test-full"]
+fn quorum_add_succeeds_if_its_request_is_repeated_while_the_leader_waits_for_the_new_voter() {
+    let (broker, first, second) = (free_port(), free_port(), free_port());
+    let controller = |id, port| node(id, Roles::Controller { port, joins: false }, first);
+    let _one = controller(1, first).format_args(&["--standalone"]).start();
+    let two = controller(2, second).start();
+    let three = node(3, Roles::Broker(broker), first).start();
+
+    let is_open = Arc::new(AtomicBool::new(false));
+    let relay = relay_only_once_until(&is_open, second);
+    let file = two.path("behind-relay.properties");
+    let properties = fs::read_to_string(two.config()).unwrap();
+    fs::write(&file, format!("{properties}\nadvertised.listeners=CONTROLLER://127.0.0.1:{relay}\n")).unwrap();
+    let add = format!("quorum add --config {}", file.display());
+    assert!(wait_until(|| tool(broker, &add).code == 0));
+
+    std::thread::scope(|scope| {
+        let adding = scope.spawn(|| done(broker, &format!("{add} --execute --timeout 2m")));
+
+        // By the time of this warning, the broker has given up the first request.
+        three.wait_for_log("no active controller since");
+        is_open.store(true, Ordering::Relaxed);
+        assert!(adding.join().unwrap().starts_with("added controller 2"));
+    });
+
+    let again = tool(broker, &format!("{add} --execute"));
+    assert_eq!(again.code, 1, "{again:?}");
 }
 
 #[test]

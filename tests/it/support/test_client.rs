@@ -46,7 +46,12 @@ impl TestClient {
 
     /// Sends a request and returns the response.
     pub fn send<R: Request>(&self, request: &R) -> R::Response {
-        self.runtime.block_on(self.connection.send(request)).unwrap()
+        self.try_send(request).unwrap()
+    }
+
+    /// Sends a request that may get no response.
+    pub fn try_send<R: Request>(&self, request: &R) -> Result<R::Response, ClientError> {
+        self.runtime.block_on(self.connection.send(request))
     }
 
     /// Sends a request in the given version.

@@ -228,8 +228,8 @@ pub trait Quorum: Send + Sync + 'static {
     /// Returns whether this node is running as a voter.
     fn votes(&self) -> bool;
 
-    /// For an observer, returns a receiver that becomes true when a leader treats this node as a voter. Its own log
-    /// shows that only after the voter change commits, and the leader may need this node to commit it.
+    /// For an observer, returns a receiver that becomes true when a leader or a candidate treats this node as a voter.
+    /// Its own log shows that only after the voter change commits, and that may need this node.
     fn summoned(&self) -> watch::Receiver<bool>;
 
     /// Changes the voter set, and resolves once the change is committed.

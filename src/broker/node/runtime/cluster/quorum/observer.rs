@@ -21,6 +21,7 @@ use self::local_log::LocalLog;
 use super::identity::Identity;
 use super::machine::Publish;
 use super::rpc::{NOT_A_VOTER, PeerRequest, PeerResponse};
+use super::types::{LogId, log_id};
 use super::{
     Committed, FollowerFetch, Leadership, MetadataDisk, MetadataFetchResult, ProposeError, Quorum, QuorumError,
     QuorumSettings, QuorumStatus, Voter, VoterChange, VoterRefusal,
@@ -35,6 +36,7 @@ use logbus_tasks::JoinHandle;
 /// A quorum that this node follows as an observer.
 #[derive(Debug)]
 pub struct ObserverQuorum {
+    kind: ObserverKind,
     controllers: watch::Receiver<KnownControllers>,
     leadership: watch::Receiver<Leadership>,
     disk: MetadataDisk,
@@ -98,6 +100,7 @@ pub(super) fn start_observer_as(
     let (follower, channels) = Follower::new(kind, settings, disk, connector, bootstrap, Arc::clone(&local_log))?;
     let task = logbus_tasks::spawn(follower.run());
     let quorum = ObserverQuorum {
+        kind,
         controllers: channels.controllers,
         leadership: channels.leadership,
         disk: disk.clone(),
@@ -109,6 +112,31 @@ pub(super) fn start_observer_as(
         task: Mutex::new(Some(task)),
     };
     Ok((Arc::new(quorum), image))
+}
+
+impl ObserverQuorum {
+    /// Returns whether a request shows that this node is a voter, although its own log does not say so yet.
+    async fn is_summoned_by(&self, request: PeerRequest) -> bool {
+        match request {
+            PeerRequest::Append(_) | PeerRequest::Heartbeat(_) => true,
+            // The leader that added this node may have lost its role before it could say so. The new voter set applies
+            // even if it is not committed, so the election may need this node's vote (KIP-853).
+            PeerRequest::PreVote(request) | PeerRequest::Vote(request) if self.kind == ObserverKind::Controller => {
+                let Some(last) = request.last_log_id else { return false };
+                self.may_have_missed_its_addition(last).await
+            }
+            _ => false,
+        }
+    }
+
+    /// Returns whether a candidate whose log ends at `candidate_last` can have a later voter set than this node.
+    async fn may_have_missed_its_addition(&self, candidate_last: LogId) -> bool {
+        let local_log = Arc::clone(&self.local_log);
+        let Ok((end, epoch)) = logbus_tasks::spawn_blocking(move || local_log.lock().end()).await else { return false };
+
+        // A leader adds only a node that has caught up. One without a log has lost it, and would vote for any candidate.
+        end > Offset::ZERO && candidate_last > log_id(epoch, end + -1)
+    }
 }
 
 impl Quorum for ObserverQuorum {
@@ -155,17 +183,18 @@ impl Quorum for ObserverQuorum {
 
     fn answer_peer(&self, request: Bytes) -> Pin<Box<dyn Future<Output = Bytes> + Send + '_>> {
         let admitted = self.identity.admit(request, self.voters.borrow().as_deref().unwrap_or_default());
-        let reason = match admitted {
-            Ok(request) => {
-                if matches!(request, PeerRequest::Append(_) | PeerRequest::Heartbeat(_)) {
-                    self.summoned.send_replace(true);
-                }
-                NOT_A_VOTER.to_owned()
+
+        Box::pin(async move {
+            let request = match admitted {
+                Ok(request) => request,
+                Err(reason) => return PeerResponse::Rejected(reason).write().into(),
+            };
+
+            if self.is_summoned_by(request).await {
+                self.summoned.send_replace(true);
             }
-            Err(reason) => reason,
-        };
-        let response = PeerResponse::Rejected(reason);
-        Box::pin(std::future::ready(response.write().into()))
+            PeerResponse::Rejected(NOT_A_VOTER.to_owned()).write().into()
+        })
     }
 
     fn read_committed(&self, _: &FollowerFetch) -> Result<MetadataFetchResult, LogError> {

@@ -88,7 +88,7 @@ pub async fn start_voter(
 pub(super) enum StartMode {
     /// Its own log lists it in the voter set.
     ListedInLog,
-    /// A leader sends it entries, which it does only for voters. The entry that adds this node is still to come.
+    /// A leader sends it entries, or a candidate requests its vote. The entry that adds this node is still to come.
     RequestedByLeader,
 }
 

@@ -8,6 +8,7 @@ use tokio::net::{TcpListener, TcpStream};
 
 use super::super::machine::write;
 use super::super::network::Peers;
+use super::super::observer::{ObserverKind, start_observer_as};
 use super::super::rpc::NOT_A_VOTER;
 use super::super::types::{Member, membership_of};
 use super::super::vote_file::VoteFile;
@@ -99,6 +100,40 @@ async fn the_voter_that_a_leader_leaves_alone_elects_itself() {
 
     assert_eq!(node.epoch, LeaderEpoch(2));
     node.quorum.shutdown().await;
+}
+
+/// Returns whether an observer becomes a voter for a candidate whose log ends at this epoch and offset.
+async fn is_summoned(kind: ObserverKind, settings: &QuorumSettings, epoch: i32, last_offset: Offset) -> bool {
+    let silent_controller = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let bootstrap = vec![silent_controller.local_addr().unwrap().to_string()];
+    let connector = Connector::with_default_timeouts(&Outbound::default());
+    let disk = MetadataDisk::default();
+    let (observer, _) = start_observer_as(kind, settings, &disk, &connector, bootstrap, Box::new(|_| {})).unwrap();
+
+    let candidate = VoteRequest::new(Vote::new(9, 2), Some(log_id(LeaderEpoch(epoch), last_offset)));
+    observer.answer_peer(PeerRequest::PreVote(candidate).write("cluster", 1, DIRECTORY).unwrap().into()).await;
+
+    observer.shutdown().await;
+    *observer.summoned().borrow()
+}
+
+#[tokio::test]
+async fn an_observer_votes_only_for_a_candidate_that_has_records_which_it_lacks() {
+    let dir = tempfile::tempdir().unwrap();
+    let settings = after_following(dir.path(), 1);
+
+    assert!(is_summoned(ObserverKind::Controller, &settings, 1, LAST_OFFSET.next()).await);
+    assert!(!is_summoned(ObserverKind::Controller, &settings, 1, LAST_OFFSET).await);
+    assert!(!is_summoned(ObserverKind::Controller, &settings, 0, LAST_OFFSET + 100).await);
+    assert!(!is_summoned(ObserverKind::WaitingVoter, &settings, 1, LAST_OFFSET.next()).await);
+}
+
+#[tokio::test]
+async fn an_observer_that_has_lost_its_log_does_not_vote() {
+    let dir = tempfile::tempdir().unwrap();
+    let settings = QuorumSettings { metadata_dir: dir.path().join("joins"), ..formatted(dir.path()) };
+
+    assert!(!is_summoned(ObserverKind::Controller, &settings, 1, LAST_OFFSET).await);
 }
 
 /// Serves a connection as an observer does.
