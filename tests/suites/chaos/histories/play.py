@@ -101,6 +101,7 @@ EFFECTS = (
     "wipe a metadata log",
     "wipe a broker",
     "wipe a voter",
+    "kill the only voter while it adds another",
     "format a voter with --standalone",
     "a node never returns",
     "replace a dead broker",
@@ -135,8 +136,14 @@ def start_cluster(world: World) -> None:
         is_first_voter = world.has_dynamic_quorum and node.id == world.voters[0]
         world.format(node, "--standalone" if is_first_voter else "--no-initial-controllers")
     world.start(*world.nodes)
-    for number in world.voters[1:] if world.has_dynamic_quorum else []:
-        world.change_voter(world.node(number), is_voter=True)
+    if not world.has_dynamic_quorum:
+        return
+
+    first, *others = (world.node(number) for number in world.voters)
+    if others:
+        world.interrupt_addition(first, others[0])
+    for node in others:
+        world.change_voter(node, is_voter=True)
 
 
 def follow_internal_topic(world: World, name: str) -> None:

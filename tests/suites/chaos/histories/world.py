@@ -10,6 +10,7 @@ import subprocess
 import time
 from collections import Counter
 from collections.abc import Callable, Collection, Iterator, Mapping
+from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from pathlib import Path
 from typing import TypeVar
@@ -478,6 +479,20 @@ class World:
 
         self.retry("DescribeQuorum", attempt)
         self.say(f"{words[0]} voter {node.id}")
+
+    def interrupt_addition(self, only_voter: Server, new_voter: Server) -> None:
+        """Kills the only voter as soon as it has appended a second one, and starts it again."""
+        end = _end_on_disk(metadata_log(only_voter))
+        with ThreadPoolExecutor(1) as pool:
+            adding = pool.submit(self.tool, "quorum", "add", "--config", new_voter.config, "--execute")
+            while _end_on_disk(metadata_log(only_voter)) <= end:
+                if adding.done():
+                    return
+                time.sleep(0.002)
+
+            only_voter.kill()
+            self.did("kill the only voter while it adds another", f"node {only_voter.id}")
+            self.start(only_voter)
 
     def close(self, keep_disks: bool) -> None:
         for node in self._servers.values():
