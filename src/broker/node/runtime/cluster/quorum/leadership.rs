@@ -120,29 +120,19 @@ impl LeadershipTracker {
         if is_leader && applied_current_term && lost_majority {
             self.suspended = Some(m.vote);
         }
-
         // After regaining contact in the same term, wait until earlier proposals are applied, so that the image
         // contains them.
         let all_applied = m.last_applied.as_ref().map(|id| id.index) == m.last_log_index;
         if !lost_majority && all_applied {
             self.suspended = None;
         }
-
-        let has_resigned = self.is_suspended() || is_removed_leader(m);
+        let suspended = self.is_suspended();
         Leadership {
-            leader: if has_resigned { None } else { m.current_leader.map(BrokerId) },
+            leader: m.current_leader.map(BrokerId).filter(|_| !suspended),
             epoch: LeaderEpoch(m.current_term),
-            active: is_leader && applied_current_term && !has_resigned,
+            active: is_leader && applied_current_term && !suspended,
         }
     }
-}
-
-/// Returns whether this node has committed its own removal. The Raft engine still reports it as the leader while it
-/// hands over, but rejects its proposals.
-fn is_removed_leader(m: &RaftMetrics<Types>) -> bool {
-    let is_voter = m.membership_config.membership().voter_ids().any(|id| id == m.id);
-    let is_committed = m.membership_config.log_id() == m.committed_membership_config.log_id();
-    m.current_leader == Some(m.id) && !is_voter && is_committed
 }
 
 /// If this node is the leader, transfers leadership to the most up-to-date voter and waits for the transfer to
@@ -183,36 +173,5 @@ pub(super) async fn transfer_leadership(raft: &Raft<Types, StateMachine>) {
                 return;
             }
         }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::super::types::{StoredMembership, Vote, Voter, log_id, membership_of};
-    use super::*;
-    use logbus_model::{Offset, Uuid};
-
-    fn voters_at(offset: i64, ids: &[i32]) -> Arc<StoredMembership> {
-        let voter = |id: &i32| Voter { id: BrokerId(*id), directory_id: Uuid(7), endpoints: Vec::new() };
-        let membership = membership_of(&Vec::from_iter(ids.iter().map(voter)));
-        Arc::new(StoredMembership::new(Some(log_id(LeaderEpoch(1), Offset(offset))), membership))
-    }
-
-    #[test]
-    fn a_leader_resigns_when_its_own_removal_is_committed() {
-        let mut metrics = RaftMetrics::<Types>::new_initial(1);
-        metrics.state = ServerState::Leader;
-        metrics.current_term = 1;
-        metrics.vote = Vote::new_committed(1, 1);
-        metrics.current_leader = Some(1);
-        metrics.last_applied = Some(log_id(LeaderEpoch(1), Offset(4)));
-        metrics.committed_membership_config = voters_at(0, &[1, 2, 3]);
-        metrics.membership_config = voters_at(5, &[2, 3]);
-        let mut tracker = LeadershipTracker::default();
-
-        assert!(tracker.update(&metrics, false).active);
-
-        metrics.committed_membership_config = voters_at(5, &[2, 3]);
-        assert_eq!(tracker.update(&metrics, false), Leadership { leader: None, epoch: LeaderEpoch(1), active: false });
     }
 }
