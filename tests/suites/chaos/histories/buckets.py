@@ -138,12 +138,14 @@ def lose_bucket(world: World) -> None:
     _recover(world, partition, uploaded)
 
 
-def _follow_new_start(world: World, partition: Expected, min_start: int, max_start: int) -> None:
-    """Waits until the log starts on disk. It must keep the records from `max_start` on."""
+def _follow_new_start(world: World, partition: Expected, max_start: int) -> None:
+    """Waits until the log starts on its leader's disk. It must keep the records from `max_start` on."""
 
     def new_start() -> int:
-        if (start := wire.log_start(world.leader(partition.key), partition.key)) < min_start:
-            raise Violation("stuck", f"{partition} starts at {start}, but no replica has a record below {min_start}")
+        leader = world.node(world.leader(partition.key))
+        local_start = survivors.local_start(leader, partition)
+        if (start := wire.log_start(leader.id, partition.key)) < local_start:
+            raise Violation("stuck", f"{partition} starts at {start}, but its leader's segments at {local_start}")
         return start
 
     partition.trim(min(world.retry("ListOffsets", new_start), max_start))
@@ -167,8 +169,13 @@ def disable_tiering(world: World) -> None:
     _keep_segments_on_disk(world, chosen)
     topic = world.topics[chosen.topic]
     leaders = {partition: world.node(world.leader(partition.key)) for partition in topic.partitions}
-    starts = {p: (_first_local_offset(world, p), survivors.local_start(leader, p)) for p, leader in leaders.items()}
+    starts = {p: survivors.local_start(leader, p) for p, leader in leaders.items()}
     latest_starts = {p: max(survivors.local_start(node, p) for node in _replicas(world, p)) for p in leaders}
+    # As the manual says, a follower cannot leave the ISR to copy the log again before metadata.version 3.7-IV2.
+    if latest_starts != starts and not world.options.levels.tracks_log_dirs:
+        _set_local_retention(world, 1)
+        return
+
     followers = [n for n in _replicas(world, chosen) if n not in leaders.values() and world.has_quorum_without(n)]
     absent = world.dice.choice(followers) if followers and world.dice.random() < 0.3 else None
     if absent:
@@ -176,17 +183,17 @@ def disable_tiering(world: World) -> None:
     online.set_configs(world, topic.name, {"remote.storage.enable": "false", "remote.log.delete.on.disable": "true"})
     topic.kind = "plain"
     world.did("disable tiering", topic.name)
-    for partition, (min_start, max_start) in starts.items():
-        _follow_new_start(world, partition, min_start, max_start)
+    for partition, start in starts.items():
+        _follow_new_start(world, partition, start)
     if absent:
         bring_up(world, absent)
     elif world.dice.random() < 0.3:
         outages.restart(world, leaders[chosen], is_idle=True)
         # As the manual says, a follower that is elected this early starts the log at its own first segment.
-        for partition, (min_start, _) in starts.items():
+        for partition in topic.partitions:
             if leaders[partition] is leaders[chosen]:
                 partition.forget_trims()
-                _follow_new_start(world, partition, min_start, latest_starts[partition])
+                _follow_new_start(world, partition, latest_starts[partition])
     for partition in topic.partitions:
         _wait_until_complete(world, partition)
     if world.dice.random() < 0.5:
