@@ -175,6 +175,9 @@ impl Supervisor {
                 next = self.follow_removal(&*current, &role) => next,
             };
             self.on_kafka_voters = OnKafkaVoters::HandOver;
+
+            // Nothing forwards the leadership of the old role any more, so a removed leader would seem to stay active.
+            self.leadership_tx.send_modify(|now| (now.leader, now.active) = (None, false));
             if let Role::ByVoterSet(_) = role {
                 if current.votes() {
                     // The remaining voters must receive the change from this node before it stops.
@@ -182,8 +185,8 @@ impl Supervisor {
                 }
                 current.hand_over().await;
             }
-            self.leadership_tx.send_modify(|now| (now.leader, now.active) = (None, false));
             current.shutdown().await;
+
             let started = self.factory.start(&role).await;
             let (next, _) =
                 started.map_err(|e| format!("cannot switch between voter and observer in the metadata quorum: {e}"))?;
