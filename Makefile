@@ -170,7 +170,7 @@ test-release: setup release ## Run all integration tests, the slow ones included
 
 test-timing: release ## Assert failover times and throttle rates on the release binary; needs an idle machine [replication]
 	LOGBUS_BIN=$(RELEASE) LOGBUS_TEST_TIMING=1 cargo test --profile quick --test it -- \
-		--include-ignored --test-threads=1 cluster::failover:: cluster::full_disks:: cluster::throttle::
+		--include-ignored --test-threads=1 cluster::failover:: cluster::full_disks:: cluster::throttle:: a_sole_voter_adds_another
 
 test-disk-failure: setup release ## Fail disks under leaders and followers, as root; needs an idle machine (DISKS="--role leader" for less) [log directories]
 	scripts/python tests/suites/chaos/disk_failure.py --logbus $(RELEASE) $(DISKS)

@@ -7,6 +7,7 @@ use std::net::{Shutdown, TcpListener, TcpStream};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::{Duration, Instant};
 
 use logbus::model::{ErrorCode, Uuid};
 use logbus::wire::messages::add_raft_voter::{AddRaftVoterRequest, Listener};
@@ -15,6 +16,7 @@ use logbus::wire::messages::remove_raft_voter::RemoveRaftVoterRequest;
 use crate::support::apache_kafka::{class_path, java};
 use crate::support::harness::{CommandResult, command_result, free_port, logbus, wait_until};
 use crate::support::node::{CLUSTER, Node, NodeBuilder};
+use crate::support::skips::asserts_timing;
 use crate::support::test_client::TestClient;
 
 /// A node's process roles and listener ports.
@@ -285,6 +287,34 @@ fn quorum_add_succeeds_if_its_request_is_repeated_while_the_leader_waits_for_the
 
     let again = tool(broker, &format!("{add} --execute"));
     assert_eq!(again.code, 1, "{again:?}");
+}
+
+#[test]
+#[ignore = "slow: make test-full"]
+fn a_sole_voter_adds_another_without_delay_and_resigns_once_when_it_is_removed() {
+    let (broker, first, second) = (free_port(), free_port(), free_port());
+    let controller = |id, port| node(id, Roles::Controller { port, joins: false }, first);
+    let one = controller(1, first).format_args(&["--standalone"]).start();
+    let two = controller(2, second).start();
+    let bootstrap = format!("controller.quorum.bootstrap.servers=127.0.0.1:{first},127.0.0.1:{second}");
+    let _three = node(3, Roles::Broker(broker), first).properties(&bootstrap).start();
+    let add = format!("quorum add --config {}", two.config().display());
+    assert!(wait_until(|| tool(broker, &add).code == 0));
+
+    // The lease from its election has just expired, after which a leader without a majority is silent for three seconds.
+    std::thread::sleep(Duration::from_secs(1));
+    let started = Instant::now();
+    done(broker, &format!("{add} --execute --timeout 2m"));
+    assert!(!asserts_timing() || started.elapsed() < Duration::from_secs(1), "{:?}", started.elapsed());
+
+    assert!(wait_until(|| tool(broker, "quorum remove 1").code == 0));
+    done(broker, "quorum remove 1 --execute --timeout 2m");
+    for index in 0..20 {
+        done(broker, &format!("topics create t{index} --timeout 2m"));
+    }
+    let log = one.wait_for_log("following the metadata log as an observer");
+    let (_, since_removal) = log.split_once("votes=false").unwrap();
+    assert!(!since_removal.contains("became the active controller"), "{log}");
 }
 
 #[test]

@@ -4,11 +4,12 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use openraft::async_runtime::watch::WatchReceiver as _;
+use openraft::raft::VoteRequest;
 use openraft::{ChangeMembers, EntryPayload, Instant as _, Precondition, Raft};
 
 use super::machine::StateMachine;
-use super::types::{StoredMembership, Types, Value, Voter, kraft_version_of, membership_of, voters_of};
-use logbus_model::{BrokerId, CollectRows as _, ErrorCode, TimestampMs, Uuid};
+use super::types::{StoredMembership, Types, Value, Voter, kraft_version_of, log_id, membership_of, voters_of};
+use logbus_model::{BrokerId, CollectRows as _, ErrorCode, LeaderEpoch, Offset, TimestampMs, Uuid};
 use logbus_state::voters::{QuorumView, ReplicaKey, VoterSetChange, validate_voter_change};
 use logbus_wire::records::control::KRaftVersionRecord;
 use logbus_wire::schema::Message as _;
@@ -169,6 +170,10 @@ pub(super) async fn append(
     let last_membership_log_id = *stored.log_id();
     let unchanged = Precondition::LastMembershipLogId { last_membership_log_id };
     let next = membership_of(voters);
+    if stored.membership().voter_ids().count() == 1 {
+        renew_own_lease(raft).await;
+    }
+
     // Both calls write one entry. The Raft engine has one call to change endpoints and another to change the voter set.
     let appended = if next.voter_ids().eq(stored.membership().voter_ids()) {
         let nodes = next.nodes().map(|(id, member)| (*id, member.clone())).to_map();
@@ -176,10 +181,25 @@ pub(super) async fn append(
     } else {
         raft.append_membership(next, EntryPayload::Blank, [unchanged]).await
     };
+
     appended.map(drop).map_err(|e| {
         let text = format!("The new voter set was not committed, but the next leader may still commit it: {e}");
         VoterRefusal::new(ErrorCode::NotLeaderOrFollower, text)
     })
+}
+
+/// Renews the lease of a sole voter, which no follower has done since its election.
+///
+/// With a second voter, the Raft engine would take the old lease for a lost majority, and send nothing for up to
+/// `quorum_loss_probe_interval`. It has no call for this, but renews the lease whenever it grants its current vote again.
+async fn renew_own_lease(raft: &Raft<Types, StateMachine>) {
+    let vote = raft.metrics().borrow_watched().vote;
+    let end_of_epoch = log_id(LeaderEpoch(vote.leader_id.term), Offset(i64::MAX));
+    let mut request = VoteRequest::new(vote, Some(end_of_epoch));
+    request.leadership_transfer_from = Some(vote);
+
+    // An engine that has stopped fails the change that follows.
+    let _ = raft.vote(request).await;
 }
 
 #[cfg(test)]
