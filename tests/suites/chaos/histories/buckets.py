@@ -172,7 +172,8 @@ def disable_tiering(world: World) -> None:
     starts = {p: survivors.local_start(leader, p) for p, leader in leaders.items()}
     latest_starts = {p: max(survivors.local_start(node, p) for node in _replicas(world, p)) for p in leaders}
     # As the manual says, a follower cannot leave the ISR to copy the log again before metadata.version 3.7-IV2.
-    if latest_starts != starts and not world.options.levels.tracks_log_dirs:
+    starts_differ = any(_first_local_offset(world, p) != latest for p, latest in latest_starts.items())
+    if starts_differ and not world.options.levels.tracks_log_dirs:
         _set_local_retention(world, 1)
         return
 
