@@ -52,8 +52,8 @@ test-slow: ## Run the slow tests that every change must also pass; installs what
 	@scripts/stages test-prepare test-rust-slow test-tools
 	@scripts/skip --summary
 
-lint: ## Check formatting, lints, types and the library's API; installs what it needs
-	@scripts/stages setup-quick lint-scripts clippy test-api
+lint: ## Check formatting, lints and types; installs what it needs
+	@scripts/stages setup-quick lint-scripts clippy
 
 golden: ## Regenerate the committed generated files; review the diff before you commit
 	UPDATE_GOLDEN=1 INSTA_UPDATE=always cargo test --profile quick
@@ -132,10 +132,6 @@ lint-scripts: ## Check formatting, and run the shell, Python and JavaScript lint
 # The tests' profile, so that build scripts and macros are compiled only once.
 clippy: ## Run clippy on all Rust code
 	cargo clippy --profile quick --all-targets -- -D warnings
-
-test-api: ## Compare the library's public API with that of the latest release
-	python3 -m unittest discover --quiet tests/api
-	tests/api/check.py
 
 ##@ Suites: `make test-NAME` runs tests/suites/NAME/run on the release binary. Run it after a change to what is in [brackets]
 

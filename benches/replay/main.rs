@@ -17,21 +17,21 @@ use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 
 use bytes::Bytes;
-use logbus::broker::api::call::{Dispatched, Reply};
-use logbus::broker::api::pipeline::Session;
-use logbus::broker::api::response::{Chunk, Response};
-use logbus::broker::format::format_if_new;
-use logbus::broker::server::Server;
-use logbus::config::BrokerConfig;
-use logbus::model::{Principal, Properties, TimestampMs, Uuid};
-use logbus::wire::batch::{BatchBuilder, BuilderOptions, RecordToWrite};
-use logbus::wire::codec::Reader;
-use logbus::wire::header::{RequestHeader, read_response_header};
-use logbus::wire::messages::create_topics::{CreatableTopic, CreateTopicsRequest};
-use logbus::wire::messages::fetch::{FetchPartition, FetchRequest, FetchTopic};
-use logbus::wire::messages::metadata::{MetadataRequest, MetadataRequestTopic};
-use logbus::wire::messages::produce::{PartitionProduceData, ProduceRequest, TopicProduceData};
-use logbus::wire::schema::{Message as _, Request};
+use logbus_broker::api::call::{Dispatched, Reply};
+use logbus_broker::api::pipeline::Session;
+use logbus_broker::api::response::{Chunk, Response};
+use logbus_broker::format::format_if_new;
+use logbus_broker::server::Server;
+use logbus_config::BrokerConfig;
+use logbus_model::{Principal, Properties, TimestampMs, Uuid};
+use logbus_wire::batch::{BatchBuilder, BuilderOptions, RecordToWrite};
+use logbus_wire::codec::Reader;
+use logbus_wire::header::{RequestHeader, read_response_header};
+use logbus_wire::messages::create_topics::{CreatableTopic, CreateTopicsRequest};
+use logbus_wire::messages::fetch::{FetchPartition, FetchRequest, FetchTopic};
+use logbus_wire::messages::metadata::{MetadataRequest, MetadataRequestTopic};
+use logbus_wire::messages::produce::{PartitionProduceData, ProduceRequest, TopicProduceData};
+use logbus_wire::schema::{Message as _, Request};
 
 use self::replicated::{Replicated, Requests};
 

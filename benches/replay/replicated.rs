@@ -5,17 +5,17 @@
 use std::task::{Context, Poll, Waker};
 
 use bytes::Bytes;
-use logbus::broker::api::call::Dispatched;
-use logbus::broker::api::pipeline::Session;
-use logbus::broker::api::response::Response;
-use logbus::broker::server::Server;
-use logbus::model::Uuid;
-use logbus::state::metadata::SUPPORTED_FEATURES;
-use logbus::wire::messages::broker_heartbeat::BrokerHeartbeatRequest;
-use logbus::wire::messages::broker_registration::{BrokerRegistrationRequest, Feature, Listener};
-use logbus::wire::messages::create_topics::{CreatableReplicaAssignment, CreatableTopic};
-use logbus::wire::messages::fetch::{FetchPartition, FetchRequest, FetchTopic, ReplicaState};
-use logbus::wire::messages::metadata::MetadataRequest;
+use logbus_broker::api::call::Dispatched;
+use logbus_broker::api::pipeline::Session;
+use logbus_broker::api::response::Response;
+use logbus_broker::server::Server;
+use logbus_model::Uuid;
+use logbus_state::metadata::SUPPORTED_FEATURES;
+use logbus_wire::messages::broker_heartbeat::BrokerHeartbeatRequest;
+use logbus_wire::messages::broker_registration::{BrokerRegistrationRequest, Feature, Listener};
+use logbus_wire::messages::create_topics::{CreatableReplicaAssignment, CreatableTopic};
+use logbus_wire::messages::fetch::{FetchPartition, FetchRequest, FetchTopic, ReplicaState};
+use logbus_wire::messages::metadata::MetadataRequest;
 
 use super::{PARTITIONS, batch_of, connect, create_topic, encode_request, produce, ready_response, send};
 

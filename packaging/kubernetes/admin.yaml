@@ -29,7 +29,7 @@ spec:
         seccompProfile: {type: RuntimeDefault}
       containers:
         - name: admin
-          image: logbus:0.8.0
+          image: logbus:0.9.0
           command: [logbus, admin]
           args:
             - --bootstrap-server=logbus:9092

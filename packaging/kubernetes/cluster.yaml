@@ -65,7 +65,7 @@ spec:
             matchLabels: {app.kubernetes.io/name: logbus}
       containers:
         - name: logbus
-          image: logbus:0.8.0
+          image: logbus:0.9.0
           ports:
             - {name: kafka, containerPort: 9092}
             - {name: controller, containerPort: 9093}

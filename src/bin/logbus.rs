@@ -5,13 +5,13 @@ fn main() -> std::process::ExitCode {
         use_one_arena_for_admin();
     }
     use_javas_krb5_conf();
-    logbus::cli::main(std::env::args_os())
+    logbus_cli::main(std::env::args_os())
 }
 
 /// Applies `-Djava.security.krb5.conf` in `KAFKA_OPTS`. The Kerberos library takes that path only from the environment.
 #[allow(unsafe_code)]
 fn use_javas_krb5_conf() {
-    if let Some(path) = logbus::config::system_property("java.security.krb5.conf") {
+    if let Some(path) = logbus_config::system_property("java.security.krb5.conf") {
         // SAFETY: The process has no other thread yet.
         unsafe { std::env::set_var("KRB5_CONFIG", path) };
     }

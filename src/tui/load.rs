@@ -5,7 +5,7 @@ use std::time::Duration;
 use tokio::sync::mpsc;
 
 use super::model::{Model, Open, Screen};
-use logbus_load::{Client, LoadSource};
+use logbus_ops::load::{Client, LoadSource};
 use logbus_tasks::JoinSet;
 use logbus_watch::load::{self, LoadPart, LoadResult};
 use logbus_watch::rows::{Health, Row};

@@ -4,7 +4,7 @@ use std::cmp::Ordering;
 
 use super::load::ClientRow;
 use super::model::{Model, Open, Screen, Sort};
-use logbus_load::Traffic;
+use logbus_ops::load::Traffic;
 use logbus_watch::details::{ReadRecord, Setting};
 use logbus_watch::on_demand::{IncidentRow, MoveRow, QuorumRow, TransactionRow};
 use logbus_watch::rows::{BrokerRow, GroupRow, OffsetRow, PartitionRow, Row as _, TopicRow};

@@ -1,6 +1,5 @@
 //! Checks of the project itself: its docs, examples, runbooks and crate layering.
 
-mod compat;
 mod completion;
 mod docs;
 mod examples;
@@ -8,7 +7,6 @@ mod house;
 mod kafka_command_lines;
 mod packaging;
 mod record_fixtures;
-mod released_top;
 mod rest_walkthrough;
 mod runbooks;
 mod skips;

@@ -18,10 +18,10 @@ use std::path::{Path, PathBuf};
 use crate::support::harness::{CommandResult, command_result, logbus, wait_until};
 use crate::support::node_cluster::NodeCluster;
 use crate::support::test_client::{TestClient, batch_of, code};
-use logbus::model::{ErrorCode, TimestampMs};
-use logbus::wire::batch::batches;
-use logbus::wire::messages::fetch::{FetchPartition, FetchRequest, FetchTopic, PartitionData};
-use logbus::wire::messages::list_offsets::{ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic};
+use logbus_model::{ErrorCode, TimestampMs};
+use logbus_wire::batch::batches;
+use logbus_wire::messages::fetch::{FetchPartition, FetchRequest, FetchTopic, PartitionData};
+use logbus_wire::messages::list_offsets::{ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic};
 
 const LATEST: i64 = -1;
 const EARLIEST: i64 = -2;

@@ -5,7 +5,6 @@ mod fields;
 pub(crate) mod input;
 pub(crate) mod limits;
 mod lockout;
-pub(crate) mod released;
 pub(crate) mod render;
 pub(crate) mod request;
 pub(crate) mod runner;
@@ -14,5 +13,4 @@ mod undo;
 mod users;
 
 pub use fields::{AclBinding, ConfigResource, ConnectorOperation, Header, NewRecord, ResetTarget, Scalar};
-pub use released::Action;
-pub use runner::{ActionContext, ActionRunner, Column, Outcome, Plan, Preview, Table};
+pub use runner::{ActionContext, Column, Preview, Table};

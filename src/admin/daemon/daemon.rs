@@ -12,7 +12,6 @@ use tokio::sync::oneshot;
 
 use crate::access::audit::{DenialLimiter, RecentReads};
 use crate::access::{AuditSink, Authenticator, Identity, Sessions};
-use crate::actions::ActionRunner;
 use crate::clusters::ManagedCluster;
 use crate::http::server::{self, Limits};
 use crate::metrics::MetricsSource;
@@ -41,10 +40,6 @@ pub struct DaemonConfig {
     pub node_metrics: Option<Arc<dyn MetricsSource>>,
     /// The exporters whose metric names `/metrics` also serves for whole clusters.
     pub exporters: Vec<String>,
-    /// Whether the console offers actions.
-    pub offers_actions: bool,
-    /// Replaces the console's built-in actions.
-    pub actions: Option<Arc<dyn ActionRunner>>,
     /// The limits of SQL queries.
     pub queries: QueryLimits,
     /// The tools that `/mcp` offers. Without any, it is turned off.

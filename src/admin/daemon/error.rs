@@ -156,7 +156,6 @@ impl From<OpsError> for Problem {
     }
 }
 
-#[doc(hidden)]
 impl From<ActionError> for Problem {
     fn from(error: ActionError) -> Problem {
         let problem = match (&error.cause, error.code, error.failure) {

@@ -32,6 +32,5 @@ pub use http::metrics_server::spawn_metrics_server;
 pub use http::public_url::PublicUrl;
 pub use http::tls_files::{KeySource, TlsFiles};
 pub use mcp::{McpTools, serve_mcp_on_stdio};
-#[doc(hidden)]
 pub use queries::QueryLimits;
 pub use rest::openapi::document;

@@ -29,7 +29,6 @@ const MAX_STATEMENT_BYTES: usize = 32 << 10;
 const STACK_BYTES: usize = 16 << 20;
 
 /// The limits of a daemon's SQL queries.
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug)]
 pub struct QueryLimits {
     /// Whether the daemon runs queries at all.

@@ -18,7 +18,6 @@ pub async fn check_openness(config: &BrokerConfig) -> Result<(), (String, String
 ///
 /// # Errors
 /// See [`check_openness`].
-#[doc(hidden)]
 pub async fn openness_warnings(config: &BrokerConfig) -> Result<Vec<String>, (String, String)> {
     let mut warnings = Vec::new();
     if let Some(address) = config.schema_registry_listener() {

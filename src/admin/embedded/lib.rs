@@ -7,7 +7,6 @@ mod auth;
 mod broker_metrics;
 mod callers;
 mod cluster_metrics;
-mod compat;
 mod coordinators;
 mod election_counts;
 mod exporters;
@@ -27,14 +26,12 @@ use tokio::net::TcpListener;
 
 pub use broker_metrics::BrokerMetrics;
 pub use exposure::check_openness;
-#[doc(hidden)]
 pub use exposure::openness_warnings;
 pub use logbus_admin::metrics::MetricsSource;
 pub use logbus_admin::{AllowedHosts, Problem, document};
 
 use audit::BrokerAudit;
 use auth::{ListenerAuthenticator, ListenerTls};
-use logbus_admin::actions::ActionRunner;
 use logbus_admin::{ClusterConfig, Daemon, DaemonConfig, Polling, QueryLimits};
 use logbus_broker::Broker;
 use logbus_client::Cluster;
@@ -93,24 +90,10 @@ impl AdminState {
     }
 
     /// Sets the URL of the daemon's listener, which suggested commands use for the built-in registry.
-    #[doc(hidden)]
     #[must_use]
     pub fn with_url(mut self, url: &str) -> AdminState {
         self.0.set_listener_url(url);
         self
-    }
-
-    /// Enables the console's actions, with another runner than the built-in one.
-    #[must_use]
-    pub fn with_actions(self, actions: Arc<dyn ActionRunner>) -> AdminState {
-        AdminState(DaemonConfig { actions: Some(actions), ..self.0 }).offering_actions()
-    }
-
-    /// Enables the console's actions.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn offering_actions(self) -> AdminState {
-        AdminState(DaemonConfig { offers_actions: true, ..self.0 })
     }
 
     /// Returns whether the daemon serves HTTPS.

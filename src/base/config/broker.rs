@@ -200,7 +200,6 @@ impl BrokerConfig {
     }
 
     /// Returns every setting of the dynamic configs and of the file, even if it is overridden. Values may be secrets.
-    #[doc(hidden)]
     pub fn raw_values(&self) -> impl Iterator<Item = (&str, &str)> {
         let layers = [&self.inner.dynamic_broker, &self.inner.dynamic_cluster, &self.inner.file];
         layers.into_iter().flat_map(|layer| &layer.values).map(|(name, value)| (name.as_str(), value.as_str()))
@@ -208,7 +207,6 @@ impl BrokerConfig {
 
     /// Returns the settings of the config file that start with `prefix`, without it. Dynamic configs are left out,
     /// because any name can be stored as one. Values may be secrets.
-    #[doc(hidden)]
     pub fn static_with_prefix<'a>(&'a self, prefix: &str) -> BTreeMap<&'a str, &'a str> {
         let settings = self.inner.file.values.iter();
         settings.filter_map(|(name, value)| Some((name.strip_prefix(prefix)?, value.as_str()))).collect()

@@ -81,13 +81,11 @@ pub fn names_plug_in(name: &str, value: &str) -> bool {
 
 impl Warning {
     /// Returns whether the setting names a Java class without which clients may do more than the operator intends.
-    #[doc(hidden)]
     pub fn weakens_security(&self) -> bool {
         matches!(self, Warning::Ignored { doc, .. } if java_classes::is_for_safeguard(doc))
     }
 
     /// Returns whether nothing stops working without the setting, as with a thread count. Check [`names_plug_in`] first.
-    #[doc(hidden)]
     pub fn is_trivial(&self) -> bool {
         match self {
             Warning::Unknown { .. } | Warning::Awaits { .. } => false,

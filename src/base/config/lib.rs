@@ -8,14 +8,11 @@
 //! refer to.
 
 mod broker;
-mod compat;
 mod constraints;
 pub mod describe;
 mod docs;
-#[doc(hidden)]
 pub mod effect;
 mod group;
-#[doc(hidden)]
 pub mod java_classes;
 mod listener;
 mod providers;
@@ -33,7 +30,6 @@ pub use listener::{Listener, ListenerError, SecurityProtocol};
 pub use providers::{Providers, UnresolvedPlaceholder, has_placeholder, is_provider_setting};
 pub use setting::{Importance, Scope, Setting, Type, Update, Valid};
 pub use system_properties::system_property;
-#[doc(hidden)]
 pub use topic::effective_topic_value;
 pub use topic::{CleanupPolicy, TimestampType, TopicCompression, TopicConfig};
 pub use validate::{
@@ -42,9 +38,7 @@ pub use validate::{
 };
 pub use value::{Value, ValueError};
 
-pub use crate::compat::root::*;
 
 /// The advice for a cluster that still uses ZooKeeper.
-#[doc(hidden)]
 pub const ZOOKEEPER_ROUTES: &str = "migrate the cluster to KRaft with Kafka 3.9 first, or start a new cluster and move the \
                                     records with `logbus copy`; see docs/broker/migration.md";

@@ -136,7 +136,6 @@ impl TopicConfig {
 
 /// Returns a topic's effective value of one setting as text, resolved as by [`TopicConfig::new`]. Returns `None` if the
 /// setting is unknown or null.
-#[doc(hidden)]
 pub fn effective_topic_value(broker: &BrokerConfig, overrides: &[(&str, &str)], name: &str) -> Option<String> {
     let own = overrides.iter().filter(|(known, _)| *known == name).find_map(|(_, text)| parse_override(name, text));
     own.map(|(_, value)| value).or_else(|| inherited(broker, name)).map(|value| value.to_java())

@@ -9,7 +9,6 @@ mod profiles;
 mod signing;
 mod sources;
 
-#[doc(hidden)]
 pub use chain::{Identity, Role};
 pub use msk::{bearer_token, is_acknowledged, payload, region_of};
 pub use profiles::{Profile, Profiles};

@@ -8,7 +8,6 @@
 pub mod aws;
 mod ber;
 mod certificate;
-mod compat;
 mod der;
 pub mod distinguished_name;
 mod identity;
@@ -31,7 +30,6 @@ pub use certificate::{Certificate, format_time};
 pub use der::Damaged;
 pub use listener_tls::{LISTENER_SETTINGS, ListenerTls};
 pub use plain::{PlainRefusal, PlainUsers};
-#[doc(hidden)]
 pub use principal_mapping::KerberosMapping;
 pub use principal_mapping::PrincipalMapping;
 pub use scram::Scram;

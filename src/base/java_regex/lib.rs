@@ -58,7 +58,6 @@ impl JavaRegex {
     }
 
     /// Returns a pattern that matches exactly these bytes, which need not be UTF-8.
-    #[doc(hidden)]
     pub fn of_bytes(bytes: &[u8]) -> Result<JavaRegex, SyntaxError> {
         let escaped: String =
             bytes.iter().flat_map(|byte| format!(r"\x{byte:02x}").into_bytes()).map(char::from).collect();

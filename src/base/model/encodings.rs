@@ -3,7 +3,6 @@
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 
 /// Formats a number like Java's `Double.toString`: `0.5`, `1024.0`, `2.0E7`, `Infinity`.
-#[doc(hidden)]
 pub fn java_double(number: f64) -> String {
     if number == 0.0 || (1e-3..1e7).contains(&number.abs()) || !number.is_finite() {
         return format!("{number:?}").replace("inf", "Infinity");
@@ -16,7 +15,6 @@ pub fn java_double(number: f64) -> String {
 }
 
 /// Percent-encodes everything except letters, digits and `-._~` (RFC 3986).
-#[doc(hidden)]
 pub fn percent_encoded(text: &str) -> String {
     const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
     utf8_percent_encode(text, ESCAPED).collect()

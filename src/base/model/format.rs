@@ -22,7 +22,6 @@ pub fn abbreviated(n: f64) -> String {
 }
 
 /// Formats a rate per second: `0`, `0.4`, `18`, `2.1 k`.
-#[doc(hidden)]
 pub fn rate(per_second: f64) -> String {
     if per_second < 0.05 {
         "0".to_owned()

@@ -4,7 +4,6 @@
 pub mod acl;
 mod address;
 mod base64;
-mod compat;
 pub mod durations;
 mod encodings;
 mod error_code;
@@ -15,7 +14,6 @@ mod offset;
 mod plural;
 mod principal;
 mod properties;
-mod renamed;
 mod rows;
 mod scram;
 mod suggested_command;

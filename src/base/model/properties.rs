@@ -103,7 +103,6 @@ impl Properties {
     }
 
     /// Like [`Properties::to_text`], without the escapes that a value does not need. A script can then search for it.
-    #[doc(hidden)]
     pub fn to_editable_text(&self) -> String {
         self.render(Field::EditableValue)
     }

@@ -32,7 +32,6 @@ impl<T> SortRows<T> for [T] {
 
 /// Builds B-trees by insertion, because each `collect` into one compiles a sort of its own. For a large input that is
 /// already sorted, `collect` is faster.
-#[doc(hidden)]
 pub trait CollectRows: Iterator + Sized {
     /// Collects pairs into a map. The last value of a key is kept.
     fn to_map<K: Ord, V>(self) -> BTreeMap<K, V>

@@ -3,7 +3,6 @@
 
 use std::borrow::Cow;
 
-pub use crate::compat::text::*;
 
 /// The UTF-8 byte order mark.
 pub const UTF8_MARK: &[u8] = b"\xef\xbb\xbf";

@@ -35,7 +35,6 @@ impl Style {
     }
 
     /// Formats a size that may be unknown or an estimate. For a person, `~` marks an estimate.
-    #[doc(hidden)]
     pub fn estimated_size(self, bytes: Option<i64>, is_estimate: bool) -> String {
         let mark = if is_estimate && !self.is_exact() { "~" } else { "" };
         display::or_empty(bytes, |bytes| format!("{mark}{}", self.size(bytes)))

@@ -72,7 +72,6 @@ pub fn parse_time(text: &str, now_ms: i64) -> Result<i64, String> {
 /// # Errors
 /// Also refuses a time in the future whose zone or unit was guessed. That guess is probably wrong, and would select
 /// every record.
-#[doc(hidden)]
 pub fn parse_cutoff_time(text: &str, now_ms: i64) -> Result<i64, String> {
     let ms = parse_time(text, now_ms)?;
     let text = text.trim();

@@ -7,9 +7,7 @@
 mod header;
 mod upconvert;
 
-#[doc(hidden)]
 pub use self::header::{equivalent_header, is_legacy};
-#[doc(hidden)]
 pub use self::upconvert::{Upconverted, upconvert};
 use crate::batch::{BatchError, LOG_OVERHEAD, MAGIC_OFFSET, TimestampType};
 use crate::compression::{self, Codec};

@@ -8,7 +8,6 @@
 pub mod api;
 pub mod batch;
 pub mod codec;
-mod compat;
 pub mod compression;
 pub mod header;
 pub mod legacy;

@@ -35,14 +35,11 @@ pub mod describe_cluster;
 pub mod describe_configs;
 pub mod describe_delegation_token;
 pub mod describe_groups;
-#[doc(hidden)]
 pub mod describe_load;
 pub mod describe_log_dirs;
 pub mod describe_producers;
 pub mod describe_quorum;
-#[doc(hidden)]
 pub mod describe_recoveries;
-#[doc(hidden)]
 pub mod describe_share_deliveries;
 pub mod describe_share_group_offsets;
 pub mod describe_topic_partitions;
@@ -77,7 +74,6 @@ pub mod read_share_group_state;
 pub mod read_share_group_state_summary;
 pub mod remove_raft_voter;
 pub mod renew_delegation_token;
-#[doc(hidden)]
 pub mod replica_log_info;
 pub mod sasl_authenticate;
 pub mod sasl_handshake;
@@ -89,7 +85,6 @@ pub mod streams_group_describe;
 pub mod streams_group_heartbeat;
 pub mod streams_group_topology_description_update;
 pub mod sync_group;
-#[doc(hidden)]
 pub mod sync_partitions;
 pub mod txn_offset_commit;
 pub mod unregister_broker;

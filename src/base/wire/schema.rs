@@ -95,11 +95,9 @@ pub trait Wire: Sized {
     #[allow(unused_variables)]
     fn error_codes(&self, is_code: bool, visit: &mut dyn FnMut(i16)) {}
     /// Calls the callback with the name and first version of every field that is set, but is too new for `version`.
-    #[doc(hidden)]
     #[allow(unused_variables)]
     fn newer_fields(&self, version: i16, visit: &mut dyn FnMut(&'static str, i16)) {}
     /// Returns whether the value is null.
-    #[doc(hidden)]
     fn is_null(&self) -> bool {
         false
     }
@@ -381,7 +379,6 @@ pub trait Message: Wire + Default {
         version >= Self::FLEXIBLE_FROM
     }
 
-    #[doc(hidden)]
     fn ctx(version: i16) -> Ctx {
         Ctx { version, flexible: Self::is_flexible(version), nullable: false, tagged: false }
     }

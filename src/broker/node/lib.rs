@@ -2,7 +2,6 @@
 //! one file per API family (`api`), and sockets (`net`). Each layer imports only the layers before it.
 
 pub mod api;
-mod compat;
 pub mod format;
 pub mod net;
 pub mod runtime;

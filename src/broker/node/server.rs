@@ -35,9 +35,7 @@ use self::assignors::validate_assignors;
 use self::authorizer::validate_authorizer;
 use self::certificates::Certificates;
 use self::control_plane::ControlPlane;
-#[doc(hidden)]
 pub use self::health::NodeHealth;
-#[doc(hidden)]
 pub use self::host_name::canonical_host_name;
 pub use self::host_name::host_name;
 use self::listeners::Listeners;
@@ -58,7 +56,6 @@ use crate::runtime::storage::log_dirs::LogDirError;
 use crate::runtime::storage::{directory_reports, housekeeping};
 use logbus_config::{BrokerConfig, Role};
 use logbus_model::{Uuid, address};
-#[doc(hidden)]
 pub use logbus_state::node_health::NodeStatus;
 
 /// How long controlled shutdown may take before the broker stops without having moved its leaderships.
@@ -230,7 +227,6 @@ impl Server {
     }
 
     /// Returns the node's health, which stays available during the shutdown.
-    #[doc(hidden)]
     pub fn health(&self) -> Arc<NodeHealth> {
         Arc::clone(&self.health)
     }

@@ -29,7 +29,6 @@ const NOW: TimestampMs = TimestampMs(0);
 
 /// An event that involves much of the cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Phase {
     /// The brokers register, and the topics are created with three replicas.
     Create,

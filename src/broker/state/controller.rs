@@ -41,7 +41,6 @@ pub use configs::{AlterConfigs, ConfigEdit, ConfigOp, alter_configs};
 pub use decision::{ConfigRules, Context, Decision, Defaults, Refusal, offsets_taken};
 pub use directories::assign_replicas_to_dirs;
 pub use elections::{Acceptable, Election, PartitionEdit, Target};
-#[doc(hidden)]
 pub use features::changes_metadata_format;
 pub use features::{QuorumFacts, update_features};
 pub use leaders::{ElectionScan, balance_leaders, elect_leaders, elect_unclean_leaders, no_elections};
@@ -53,7 +52,6 @@ pub use scram::alter_scram_credentials;
 pub use sessions::BrokerSessions;
 pub use tokens::{create_token, expire_token, remove_expired_tokens, renew_token};
 pub use topics::{create_topics, delete_topics};
-#[doc(hidden)]
 pub use unclean_recovery::{UncleanRecoveryManager, log_info, logs_to_supersede, needs_log_info};
 
 #[cfg(test)]

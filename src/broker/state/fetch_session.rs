@@ -37,7 +37,6 @@ const QUIET_AFTER_MS: i64 = 10_000;
 
 /// Like [`full_scan_interval_ms`], for a cluster whose metadata is unchanged. A follower loses at most a sixth of
 /// `lag_max_ms` when an idle partition receives records.
-#[doc(hidden)]
 pub fn quiet_scan_interval_ms(lag_max_ms: i64, fetch_wait_ms: i64) -> i64 {
     let longest = ((lag_max_ms - fetch_wait_ms) / 6).min(MAX_QUIET_SCAN_INTERVAL_MS);
     longest.max(full_scan_interval_ms(lag_max_ms, fetch_wait_ms))
@@ -113,7 +112,6 @@ struct CachedPartition {
 }
 
 /// One fetch session. The key index is used only for partitions that a request lists.
-#[doc(hidden)]
 #[derive(Clone, Debug)]
 pub struct FetchSession {
     epoch: i32,
@@ -132,7 +130,6 @@ pub struct FetchSession {
 }
 
 /// Determines how often the watched sessions are scanned in full.
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug)]
 pub struct ScanSchedule {
     full_scan_ms: i64,
@@ -191,7 +188,6 @@ pub struct SessionRequest<'a> {
     pub changed: &'a [usize],
 }
 
-#[doc(hidden)]
 impl SessionRequest<'_> {
     /// Returns whether the request asks for a new session.
     pub const fn opens_session(&self) -> bool {
@@ -242,7 +238,6 @@ pub enum PartitionReadOutcome {
 pub type Plan = (FetchMode, Vec<Planned>);
 
 /// Whether the cache has a slot for a new session.
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Admission {
     /// A slot is free.
@@ -400,7 +395,6 @@ impl<A: Default> FetchSessions<A> {
 }
 
 /// The cache of a caller that keeps each session in its attached state.
-#[doc(hidden)]
 impl<A: Default> FetchSessions<A> {
     /// Sets the interval from [`quiet_scan_interval_ms`]. The caller must then report each metadata change.
     #[must_use]

@@ -223,14 +223,12 @@ impl PartitionState {
     }
 
     /// Returns whether the ISR is too small for the high watermark to advance.
-    #[doc(hidden)]
     pub fn is_under_min_isr(&self, min_insync: usize) -> bool {
         self.assignment.isr.len() < self.effective_min_isr(min_insync)
     }
 
     /// Returns whether the ISR would be below the minimum without its leader. The next leader could then not advance the
     /// high watermark, so the followers must learn it promptly, or committed records would stay hidden.
-    #[doc(hidden)]
     pub fn needs_every_isr_member(&self, min_insync: usize) -> bool {
         self.assignment.isr.len() <= self.effective_min_isr(min_insync)
     }
@@ -328,7 +326,6 @@ impl PartitionState {
     }
 
     /// Returns whether this leader has proposed an ISR, and does not know the outcome yet.
-    #[doc(hidden)]
     pub fn has_isr_proposal(&self) -> bool {
         self.leader_state.as_ref().is_some_and(|leader_state| leader_state.has_proposal())
     }
@@ -363,7 +360,6 @@ impl PartitionState {
 
     /// Returns whether a follower keeps fetching `offset`, although the leader has records there. It probably rejects them
     /// as corrupt.
-    #[doc(hidden)]
     pub fn has_follower_stalled_at(&self, offset: Offset) -> bool {
         self.followers().iter().any(|follower| follower.is_stalled_at(offset))
     }
@@ -402,7 +398,6 @@ impl PartitionState {
 }
 
 /// The state of a tiered partition whose log may end below the records in tiered storage.
-#[doc(hidden)]
 impl PartitionState {
     /// Returns whether tiered storage may have records beyond the end of this replica's log.
     pub const fn may_lack_remote_records(&self) -> bool {

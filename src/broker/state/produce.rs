@@ -105,7 +105,6 @@ pub fn validate_record_set(
 ///
 /// # Errors
 /// Returns the same error codes as Kafka.
-#[doc(hidden)]
 pub fn validate_with_record_limit(
     records: Bytes,
     rules: &ProduceRules,

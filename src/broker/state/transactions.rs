@@ -19,7 +19,6 @@ mod specs;
 
 pub use command::{AddPartitions, Command, End, Init, Producer, TxnResponse, Verify};
 pub use config::TransactionConfig;
-#[doc(hidden)]
 pub use durability::{SyncedProducers, SyncedTopics};
 pub use shard::{Record, Shard};
 pub use transaction::{Ending, Level, Partition, Status, Transaction};

@@ -88,7 +88,6 @@ impl Failure {
     }
 
     /// Creates the failure of a call whose broker has not responded within the API timeout.
-    #[doc(hidden)]
     pub fn unreachable(call: &str) -> Failure {
         report::unreachable();
         Failure::new(TIMEOUT, format!("Timed out waiting for a node assignment. Call: {call}"))
@@ -260,7 +259,6 @@ pub async fn warn_if_incomplete(cluster: &Cluster, streams: &mut Streams<'_>) ->
 }
 
 /// Starts the check of [`warn_if_incomplete`], so that it runs while the tool queries the cluster.
-#[doc(hidden)]
 pub fn start_evidence(cluster: &Cluster) -> PendingEvidence {
     // The tool's own client would wait for each missing node.
     PendingEvidence::start(cluster.config().clone().impatient())
@@ -270,7 +268,6 @@ pub fn start_evidence(cluster: &Cluster) -> PendingEvidence {
 ///
 /// # Errors
 /// Fails if the output cannot be written.
-#[doc(hidden)]
 pub async fn warn_of_missing_nodes(evidence: PendingEvidence, streams: &mut Streams<'_>) -> Result<(), Stop> {
     streams.out.flush()?;
 

@@ -3,7 +3,6 @@
 
 pub mod captured;
 pub mod cluster;
-mod compat;
 pub mod grammar;
 pub mod java;
 pub mod profile;

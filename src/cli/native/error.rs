@@ -10,7 +10,7 @@ use logbus_client::ClientError;
 use logbus_model::ErrorCode;
 use logbus_ops::OpsError;
 use logbus_ops::workflows::offset_reset::OffsetsError;
-use logbus_shortfall::{Part, Shortfall};
+use logbus_client::shortfall::{Part, Shortfall};
 
 pub use logbus_cli_common::Exit;
 
@@ -135,7 +135,6 @@ impl std::fmt::Display for CliError {
     }
 }
 
-#[doc(hidden)]
 impl From<ActionError> for CliError {
     fn from(ActionError { failure, message, details, hint, .. }: ActionError) -> CliError {
         let exit = match failure {

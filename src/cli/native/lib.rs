@@ -12,7 +12,6 @@ mod app;
 mod change;
 mod client_file;
 mod commands;
-mod compat;
 mod confirm;
 mod connection;
 #[cfg(test)]
@@ -41,8 +40,6 @@ use logbus_text::{display, style};
 
 pub use app::{Cli, command, main};
 pub use commands::{docs, dump_log};
-#[allow(deprecated)]
-pub use compat::human;
 pub use error::{CliError, Exit};
 pub use logbus_kafka_tools as kafka;
 pub use logbus_text::table;

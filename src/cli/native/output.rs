@@ -19,7 +19,7 @@ use super::{change, display, watch, yaml};
 use logbus_cli_common::terminal;
 use logbus_model::SortRows as _;
 pub use logbus_record_io::format::{Format, escape_controls};
-use logbus_shortfall::Shortfall;
+use logbus_client::shortfall::Shortfall;
 
 /// The output options.
 #[derive(Clone, Debug, Default, Args)]

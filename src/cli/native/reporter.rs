@@ -13,7 +13,7 @@ use super::table::Table;
 use logbus_cli_common::terminal::line_for_err;
 use logbus_client::Visibility;
 use logbus_ops::evidence::Evidence;
-use logbus_shortfall::{Part, Partial, Shortfall, facts};
+use logbus_client::shortfall::{Part, Partial, Shortfall, facts};
 
 /// Maximum number of hints under one headline.
 const MAX_HINTS: usize = 5;

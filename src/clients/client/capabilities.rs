@@ -15,7 +15,6 @@ use logbus_wire::schema::Request;
 
 /// Something that not every supported Kafka release offers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Capability {
     /// A metadata quorum instead of ZooKeeper. Every broker forwards requests to the controller.
     KRaft,
@@ -73,7 +72,6 @@ impl Capability {
 
 impl BrokerVersions {
     /// Returns whether the broker has the capability.
-    #[doc(hidden)]
     pub fn supports(&self, capability: Capability) -> bool {
         let (api, version, _) = capability.marker();
         self.latest(api).is_some_and(|latest| latest >= version)
@@ -89,7 +87,6 @@ impl Cluster {
     ///
     /// # Errors
     /// [`ClientError`] if no broker is reachable.
-    #[doc(hidden)]
     pub async fn supports(&self, capability: Capability) -> Result<bool> {
         Ok(self.connection(Target::Any).await?.versions().supports(capability))
     }
@@ -98,7 +95,6 @@ impl Cluster {
     ///
     /// # Errors
     /// [`ClientError::Unsupported`], which names the Kafka release that it needs.
-    #[doc(hidden)]
     pub async fn require(&self, capability: Capability) -> Result<()> {
         let connection = self.connection(Target::Any).await?;
         if connection.versions().supports(capability) {
@@ -111,7 +107,6 @@ impl Cluster {
 
 impl Connection {
     /// Fails if the broker is too old for a field of the request, which the encoder would leave out.
-    #[doc(hidden)]
     pub fn check_fields<R: Request>(&self, request: &R) -> Result<()> {
         self.check_fields_of(request)
     }

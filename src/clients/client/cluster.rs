@@ -111,7 +111,6 @@ impl Cluster {
 
     /// Creates a handle that starts from one node, at an address that a cluster reported. `config` comes from the handle
     /// of that cluster, to which the node must belong.
-    #[doc(hidden)]
     pub fn of_node(config: ClientConfig, address: String) -> Cluster {
         Cluster::with_config(ClientConfig { bootstrap: vec![address], ..config })
     }
@@ -137,7 +136,6 @@ impl Cluster {
 
     /// Returns a handle for background polls, which shares this one's connections. It does not repeat a denied request
     /// for some minutes, but fails it at once. From now on, both accept a new cluster at the bootstrap server.
-    #[doc(hidden)]
     #[must_use]
     pub fn for_polling(&self) -> Cluster {
         self.inner.config.network().origin.iter().for_each(|origin| origin.follow_new_cluster());
@@ -463,13 +461,11 @@ impl Cluster {
     }
 
     /// Waits until another request through this handle has listed all topics. It sends nothing itself.
-    #[doc(hidden)]
     pub fn next_topic_listing(&self) -> BoxFuture<'_, ()> {
         Box::pin(self.inner.listed.notified())
     }
 
     /// Returns whether the cached metadata has a topic, with or without leaders.
-    #[doc(hidden)]
     pub fn has_cached_topic(&self, name: &str) -> bool {
         let is_missing =
             |code| matches!(code, ErrorCode::UnknownTopicOrPartition | ErrorCode::TopicAuthorizationFailed);

@@ -184,14 +184,12 @@ impl ClientConfig {
     }
 
     /// Replaces the restrictions, and keeps the way to the cluster.
-    #[doc(hidden)]
     pub fn set_guard(&mut self, mut guard: Guard) {
         guard.network = self.network().clone();
         self.guard = guard;
     }
 
     /// Returns the way to the cluster's addresses.
-    #[doc(hidden)]
     pub const fn route(&self) -> &Route {
         &self.network().route
     }
@@ -235,7 +233,6 @@ impl ClientConfig {
     /// request does not time out while a response is arriving.
     ///
     /// This does not suit a producer, because a broker stops reading from one that exceeds its quota.
-    #[doc(hidden)]
     #[must_use]
     pub fn watching_progress(mut self) -> ClientConfig {
         self.network_mut().watches_progress = true;

@@ -208,13 +208,11 @@ impl Connection {
     }
 
     /// Closes the connection for all of its handles, and fails the requests in flight.
-    #[doc(hidden)]
     pub fn close(&self, reason: &str) {
         self.shared.close(reason);
     }
 
     /// Waits until the connection is closed, and returns the reason.
-    #[doc(hidden)]
     pub async fn closed(&self) -> String {
         loop {
             let notified = self.shared.on_close.notified();
@@ -226,25 +224,21 @@ impl Connection {
     }
 
     /// Returns how long it took to open the connection.
-    #[doc(hidden)]
     pub const fn setup_time(&self) -> Duration {
         self.setup_time
     }
 
     /// Returns when the connection was established. The broker has responded since then.
-    #[doc(hidden)]
     pub const fn opened_at(&self) -> Instant {
         self.opened_at
     }
 
     /// Returns the correlation ID of the next request, which changes whenever the connection is used.
-    #[doc(hidden)]
     pub fn next_correlation_id(&self) -> i32 {
         self.shared.correlation.load(Ordering::Relaxed)
     }
 
     /// Returns whether a caller is waiting for a response.
-    #[doc(hidden)]
     pub fn has_awaited_request(&self) -> bool {
         let queue = self.shared.queue.lock();
         let has_held_request = queue.held.as_ref().is_some_and(|held| !held.is_empty());
@@ -252,7 +246,6 @@ impl Connection {
     }
 
     /// Returns whether an abandoned request is still in flight. New requests would queue behind it.
-    #[doc(hidden)]
     pub fn has_abandoned_request(&self) -> bool {
         self.shared.queue.lock().pending.iter().any(|pending| pending.reply.is_closed())
     }

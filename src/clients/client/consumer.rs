@@ -158,7 +158,6 @@ impl Consumer {
 
     /// Fetches only during a poll. This suits a short read on shared connections, because a fetch that is abandoned at
     /// its end makes the next request reconnect.
-    #[doc(hidden)]
     #[must_use]
     pub const fn without_prefetch(mut self) -> Consumer {
         self.prefetches = false;
@@ -227,7 +226,6 @@ impl Consumer {
     }
 
     /// Takes the warnings since the last call. They precede the records of the poll that raised them.
-    #[doc(hidden)]
     pub fn take_warnings(&mut self) -> Vec<ReadWarning> {
         std::mem::take(&mut self.warnings)
     }
@@ -239,7 +237,6 @@ impl Consumer {
     }
 
     /// Returns the longest stall of any partition. `poll` retries these errors without limit, and does not return them.
-    #[doc(hidden)]
     pub fn stall(&self) -> Option<&Stall> {
         self.positions.values().filter_map(|position| position.stall.as_deref()).min_by_key(|stall| stall.since)
     }
@@ -253,7 +250,6 @@ impl Consumer {
 
     /// Seeks back to the first unused record of each partition, before the consumer closes. As after a seek of the Java
     /// consumer, the commit of such a position has no leader epoch.
-    #[doc(hidden)]
     pub fn seek_to_unused(&mut self) {
         for position in self.positions.values_mut() {
             if position.consumed < position.fetch.offset {

@@ -15,7 +15,6 @@ const RECHECK_INTERVAL: Duration = Duration::from_secs(300);
 
 /// An operation on a resource.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-#[non_exhaustive]
 pub enum Permission {
     /// Describe on the cluster.
     DescribeCluster,
@@ -53,13 +52,11 @@ const fn describes_cluster(api: ApiKey) -> bool {
 
 impl Cluster {
     /// Returns whether this handle is [for polling](Cluster::for_polling), and was recently denied the permission.
-    #[doc(hidden)]
     pub fn was_denied(&self, permission: &Permission) -> bool {
         self.denials().is_some_and(|denials| denials.denied_at.lock().get(permission).copied().is_some_and(is_recent))
     }
 
     /// Records that the cluster has denied the permission.
-    #[doc(hidden)]
     pub fn record_denial(&self, permission: Permission) {
         let Some(denials) = self.denials() else { return };
         let mut denied_at = denials.denied_at.lock();
@@ -74,7 +71,6 @@ impl Cluster {
     }
 
     /// Makes the next polls try everything again, because the ACLs have changed.
-    #[doc(hidden)]
     pub fn forget_denials(&self) {
         let Some(denials) = self.denials() else { return };
         denials.denied_at.lock().clear();

@@ -177,14 +177,12 @@ impl ClientError {
     }
 
     /// Returns whether the cluster is up, but an advertised address does not lead to it from this machine.
-    #[doc(hidden)]
     pub fn is_unreachable_from_here(&self) -> bool {
         matches!(self, ClientError::Unreachable { tried }
             if !tried.is_empty() && tried.iter().all(|(_, why)| Liveness::of(why) == Some(Liveness::Running)))
     }
 
     /// Returns whether a node is down or does not respond, so that waiting can help.
-    #[doc(hidden)]
     pub fn is_outage(&self) -> bool {
         self.is_unreachable() && !self.is_unreachable_from_here()
     }

@@ -5,7 +5,6 @@ use logbus_model::ErrorCode;
 
 /// The reason why a request has no result.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum ErrorKind {
     /// The cluster is too old for the request, or has the feature disabled. A retry does not help.
     Unsupported,
@@ -44,7 +43,6 @@ impl ErrorKind {
 
 impl ClientError {
     /// Classifies the error.
-    #[doc(hidden)]
     pub fn kind(&self) -> ErrorKind {
         match self {
             ClientError::Unsupported { .. } => ErrorKind::Unsupported,

@@ -132,7 +132,6 @@ impl Cluster {
     ///
     /// # Errors
     /// [`ClientError`] if a request fails as a whole. Nothing is retried.
-    #[doc(hidden)]
     pub fn fetch(
         &self,
         leader: i32,
@@ -185,7 +184,6 @@ impl Cluster {
     ///
     /// # Errors
     /// [`ClientError`] if the request fails as a whole. Nothing is retried.
-    #[doc(hidden)]
     pub fn fetch_once<'a>(
         &'a self,
         broker: i32,
@@ -201,7 +199,6 @@ impl Cluster {
     }
 
     /// Fetches one partition from its cached leader. Returns `None` if it has none, or the request fails.
-    #[doc(hidden)]
     pub fn sample(&self, wanted: PartitionFetch, options: FetchOptions) -> BoxFuture<'_, Option<PartitionData>> {
         Box::pin(async move {
             let leader = self.leader(&wanted.at.0, wanted.at.1)?;

@@ -73,7 +73,6 @@ impl Guard {
     /// The config with the glob patterns of protected names.
     pub const PROTECT: &'static str = "logbus.protect";
     /// The config with a reason to refuse all changes. It is set while the settings are resolved.
-    #[doc(hidden)]
     pub const REFUSAL: &'static str = "logbus.refusal";
 
     /// Reads the restrictions from a profile's properties.
@@ -93,14 +92,12 @@ impl Guard {
     }
 
     /// Adds a caller's grants. The client then denies and hides what they do not allow, as a broker does for ACLs.
-    #[doc(hidden)]
     #[must_use]
     pub fn with_grants(self, grants: Grants) -> Guard {
         Guard { grants: Some(Arc::new(grants)), ..self }
     }
 
     /// Refuses every change, for the given reason.
-    #[doc(hidden)]
     pub fn refuse_changes(&mut self, reason: &str) {
         // No other profile would help.
         self.profile.clear();
@@ -109,7 +106,6 @@ impl Guard {
     }
 
     /// Sets the text that names the cluster to the user before the first change.
-    #[doc(hidden)]
     pub fn set_notice(&mut self, notice: Option<String>) {
         self.notice = notice;
     }
@@ -121,20 +117,17 @@ impl Guard {
     }
 
     /// Returns whether every change is refused.
-    #[doc(hidden)]
     pub const fn is_read_only(&self) -> bool {
         self.read_only
     }
 
     /// Returns the guard without the profile's restrictions, for a client of another cluster.
-    #[doc(hidden)]
     #[must_use]
     pub fn without_profile(&self) -> Guard {
         Guard { profile: String::new(), read_only: false, refusal: None, protected: Vec::new(), ..self.clone() }
     }
 
     /// Returns the guard for a topic that logbus keeps for itself. Only a read-only profile restricts that.
-    #[doc(hidden)]
     #[must_use]
     pub fn for_own_topic(&self) -> Guard {
         Guard { grants: None, protected: Vec::new(), ..self.clone() }
@@ -145,7 +138,6 @@ impl Guard {
     }
 
     /// Returns the caller's grants, if they restrict this client.
-    #[doc(hidden)]
     pub fn grants(&self) -> Option<&Grants> {
         self.grants.as_deref()
     }

@@ -14,7 +14,6 @@ mod backoff;
 mod capabilities;
 mod cluster;
 mod committed;
-mod compat;
 mod config;
 mod connection;
 mod consumer;
@@ -27,6 +26,7 @@ mod guard;
 mod known_configs;
 mod liveness;
 mod metadata;
+pub mod node;
 mod offsets;
 mod old_formats;
 mod origin;
@@ -41,13 +41,13 @@ pub mod scripted;
 mod secret;
 pub mod security;
 mod share;
+pub mod shortfall;
 mod side_by_side;
 pub mod text_file;
 mod unresponsive;
 mod visibility;
 mod warning;
 
-#[doc(hidden)]
 pub use address::{is_loopback, is_same_address};
 pub use backoff::Backoff;
 pub use cluster::{Cluster, Target};
@@ -61,10 +61,8 @@ pub use error::{ClientError, Result};
 pub use guard::Guard;
 pub use logbus_grants::glob_matches;
 pub use metadata::{Broker, Metadata, Partition, Topic, Topics};
-#[doc(hidden)]
 pub use metadata::{DECLARATIONS_TOPIC, PLAN_TOPIC, is_internal_topic};
 pub use offsets::{At, FoundOffset, Isolation, OffsetAt};
-#[doc(hidden)]
 pub use origin::DEFAULT_CLUSTER_ID;
 pub use peek::Peeked;
 pub use producer::{Delivery, Producer, ProducerConfig, ProducerRecord};
@@ -77,7 +75,6 @@ pub use text_file::read_text;
 pub use unresponsive::describe_quorum_request;
 
 // For the other crates of logbus. These are not part of the library's API.
-#[doc(hidden)]
 pub use {
     capabilities::Capability,
     config::route,
@@ -99,13 +96,10 @@ pub use {
     warning::set_warning_handler,
 };
 
-pub use crate::compat::root::*;
 
 /// A boxed future. Its code is compiled once, whereas an `async fn` is compiled again wherever it is awaited.
 pub type BoxFuture<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
 
 /// A [`BoxFuture`] that stays on its thread.
-#[doc(hidden)]
 pub type LocalBoxFuture<'a, T> = Pin<Box<dyn Future<Output = T> + 'a>>;
-#[doc(hidden)]
 pub use warning::{set_notice_handler, warn_once};

@@ -20,7 +20,6 @@ use logbus_wire::messages::metadata::{MetadataRequest, MetadataResponse};
 /// `DescribeClusterRequest.EndpointType` of a controller listener.
 const CONTROLLERS: i8 = 2;
 /// The ID of every cluster that runs from the image of Apache Kafka or logbus without `CLUSTER_ID`.
-#[doc(hidden)]
 pub const DEFAULT_CLUSTER_ID: &str = "5L6g3nShT-eMCtK--X86sw";
 
 /// What the clients of one bootstrap list know about their cluster.

@@ -43,7 +43,6 @@ impl Cluster {
     ///
     /// A broker returns only whole batches, and exceeds the fetch size only for the first one of a response (KIP-74).
     /// Each offset therefore has a request of its own. They are pipelined, so that all take one round trip.
-    #[doc(hidden)]
     pub fn peek_batches<'f>(&'f self, wanted: &'f [(At, i64)]) -> BoxFuture<'f, BTreeMap<(At, i64), Bytes>> {
         Box::pin(async move {
             let deadline = Instant::now() + self.extend_for_latency(TIMEOUT);

@@ -23,7 +23,6 @@ use logbus_wire::messages::metadata::{
 };
 use logbus_wire::schema::{Message, Request};
 
-pub use crate::compat::scripted::*;
 
 /// The mock broker's node id.
 pub const NODE: i32 = 1;
@@ -72,7 +71,6 @@ impl MockRequest {
     }
 
     /// Responds to ApiVersions as Kafka 2.8 with ZooKeeper does, as far as the client cares. Leaves other requests alone.
-    #[doc(hidden)]
     pub fn versions_of_kafka_2_8(&self) -> Option<Bytes> {
         let version = |key: &ApiKey| {
             let max_version = match key {

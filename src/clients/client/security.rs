@@ -3,6 +3,7 @@
 //! [`Security`] holds the configured protocol. `tls` performs the handshake. `sasl` authenticates with the credentials
 //! that `jaas` reads, using SCRAM or `oauth`.
 
+mod aws;
 mod cache;
 mod jaas;
 mod oauth;
@@ -17,20 +18,17 @@ use std::sync::Arc;
 pub use jaas::JaasFile;
 pub use logbus_credentials::{Certificate, format_time};
 // For the admin daemon. Not part of the library's stable API.
-#[doc(hidden)]
 pub use oauth::{Http as ProviderEndpoint, TokenProvider};
 pub use peer::PeerInfo;
 pub(crate) use probe::speaks_plain_over;
 pub use probe::{is_tls_record, speaks_plain};
 pub use sasl::{Carrier, Sasl, SaslFailure};
 // For buckets. Not part of the library's stable API.
-#[doc(hidden)]
 pub use sasl::{aws_default_key, aws_service_defaults};
 pub use tls::{CertificateProblem, ProblemKind, Tls, TlsFailure, host_of};
 
 use super::{ClientError, Properties, Result};
 
-pub use crate::compat::security::*;
 
 /// The security protocol of connections. The default is PLAINTEXT.
 #[derive(Clone, Debug, Default)]

@@ -8,7 +8,6 @@ use crate::BoxFuture;
 const MAX_AT_ONCE: usize = 32;
 
 /// Runs the futures concurrently on this task, and returns their results in order.
-#[doc(hidden)]
 pub async fn side_by_side<T>(mut requests: Vec<BoxFuture<'_, T>>) -> Vec<T> {
     let mut results = Vec::with_capacity(requests.len());
     while !requests.is_empty() {

@@ -21,7 +21,6 @@ const PROBE_NAME: &str = "-logbus-access-probe";
 
 /// What the principal may describe.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Visibility {
     /// The cluster itself: its quorum, log directories and reassignments.
     pub cluster: bool,
@@ -71,7 +70,6 @@ impl Cluster {
     ///
     /// # Errors
     /// [`ClientError`] if the cluster is unreachable.
-    #[doc(hidden)]
     pub fn visibility(&self) -> BoxFuture<'_, Result<Visibility>> {
         Box::pin(async move {
             if self.config().guard.grants().is_some_and(Grants::is_partial) {
@@ -90,7 +88,6 @@ impl Cluster {
     ///
     /// # Errors
     /// [`ClientError::Refused`] with TOPIC_AUTHORIZATION_FAILED.
-    #[doc(hidden)]
     pub async fn check_not_hidden(&self, topics: &[String]) -> Result<()> {
         match self.first_hidden_topic(topics).await? {
             Some(name) => Err(ClientError::refused(format!("topic {name}"), ErrorCode::TopicAuthorizationFailed, None)),
@@ -102,7 +99,6 @@ impl Cluster {
     ///
     /// # Errors
     /// [`ClientError::Refused`] with GROUP_AUTHORIZATION_FAILED.
-    #[doc(hidden)]
     pub async fn check_group_not_hidden(&self, group: &str) -> Result<()> {
         let permission = Permission::DescribeGroup(group.to_owned());
         if !self.was_denied(&permission) && !self.hides_a_group(&[group.to_owned()]).await? {
@@ -116,7 +112,6 @@ impl Cluster {
     ///
     /// # Errors
     /// [`ClientError`] if the offsets cannot be fetched.
-    #[doc(hidden)]
     pub async fn has_hidden_offsets(&self, group: &str) -> Result<Option<bool>> {
         let Some(grants) = self.config().guard.grants().filter(|grants| grants.is_partial()) else { return Ok(None) };
         let mut config = self.config().clone();
@@ -159,7 +154,6 @@ impl Cluster {
     ///
     /// # Errors
     /// [`ClientError`] if the cluster is unreachable.
-    #[doc(hidden)]
     pub async fn may_describe_cluster(&self) -> Result<bool> {
         let request = DescribeClusterRequest { include_cluster_authorized_operations: true, ..Default::default() };
         let operations = match self.request(Target::Any, &request).await {
@@ -205,7 +199,6 @@ impl Cluster {
     ///
     /// # Errors
     /// [`ClientError`] if the cluster is unreachable.
-    #[doc(hidden)]
     pub async fn hides_a_group(&self, names: &[String]) -> Result<bool> {
         if names.is_empty() {
             return Ok(false);

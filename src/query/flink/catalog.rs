@@ -21,7 +21,6 @@ pub struct Catalog<'a> {
 
 /// The table definitions for a script.
 #[derive(Debug, Default)]
-#[non_exhaustive]
 pub struct Definitions {
     /// The `CREATE TEMPORARY TABLE` statements.
     pub statements: Vec<String>,

@@ -13,7 +13,6 @@ pub type Result<T, E = FlinkError> = std::result::Result<T, E>;
 
 /// The reason why a statement failed.
 #[derive(Debug, thiserror::Error)]
-#[non_exhaustive]
 pub enum FlinkError {
     /// The statement cannot run on Flink, or the gateway's response is unusable.
     #[error("{message}")]

@@ -26,7 +26,6 @@ const UPDATES_REJECTED: &str = "doesn't support consuming";
 
 /// The effect of a statement.
 #[derive(Debug, Default)]
-#[non_exhaustive]
 pub struct Outcome {
     /// The job that keeps running after the session.
     pub job: Option<JobId>,

@@ -9,7 +9,6 @@ pub type Result<T, E = SqlError> = std::result::Result<T, E>;
 
 /// The reason why a statement failed.
 #[derive(Clone, Debug, thiserror::Error)]
-#[non_exhaustive]
 pub enum SqlError {
     /// The statement is invalid or unsupported.
     #[error("{message}")]

@@ -19,7 +19,7 @@ use logbus_client::{At, Cluster};
 use logbus_model::{format, plural};
 use logbus_records::Decoder;
 use logbus_registry::RegistryClient;
-use logbus_shortfall::{Part, Shortfall};
+use logbus_client::shortfall::{Part, Shortfall};
 use logbus_transfer::bounded::{Omission, TRANSACTION_WAIT};
 
 /// Interval at which a wait for the cluster checks for cancellation.
@@ -103,7 +103,6 @@ impl Control {
 
 /// The figures of a finished statement.
 #[derive(Clone, Debug, Default, Serialize)]
-#[non_exhaustive]
 pub struct Summary {
     /// Number of rows in the result.
     pub rows: u64,

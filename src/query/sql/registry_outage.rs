@@ -6,7 +6,7 @@ use std::time::Duration;
 use crate::execution::Execution;
 use crate::{Result, SqlError};
 use logbus_registry::RegistryError;
-use logbus_shortfall::Part;
+use logbus_client::shortfall::Part;
 
 /// Time between attempts.
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);

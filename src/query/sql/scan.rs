@@ -11,7 +11,7 @@ use crate::snapshot::Snapshot;
 use crate::{Result, SqlError};
 use logbus_client::At;
 use logbus_model::format;
-use logbus_shortfall::Part;
+use logbus_client::shortfall::Part;
 use logbus_transfer::bounded::{Reader, hides_committed_records};
 use logbus_transfer::fetch::{Batch, Chunk, batch_error};
 use logbus_wire::batch::{BatchError, BatchHeader, HEADER_LEN, RecordsIter, decompressed};

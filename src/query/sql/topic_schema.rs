@@ -56,7 +56,6 @@ impl Format {
 
 /// The formats and fields of a topic.
 #[derive(Clone, Debug)]
-#[non_exhaustive]
 pub struct TopicSchema {
     /// The format of the keys.
     pub key: Format,

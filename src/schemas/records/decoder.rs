@@ -119,40 +119,34 @@ impl Decoder {
     }
 
     /// Sets the formats of keys and of values.
-    #[doc(hidden)]
     #[must_use]
     pub fn with_formats(self, formats: [FormatRules; 2]) -> Decoder {
         Decoder { formats, topics: Cache::default(), ..self }
     }
 
     /// Sets the formats that a viewer chose for keys and for values. They cannot reveal what a mask hides.
-    #[doc(hidden)]
     #[must_use]
     pub fn with_chosen_formats(self, chosen: [Option<Format>; 2]) -> Decoder {
         Decoder { chosen, ..self }
     }
 
     /// Sets the maximum size of the JSON that one key or value is decoded to.
-    #[doc(hidden)]
     #[must_use]
     pub fn with_max_decoded_bytes(self, max_bytes: usize) -> Decoder {
         Decoder { output: Output { max_bytes, ..self.output }, ..self }
     }
 
     /// Returns whether a format is configured for any topic.
-    #[doc(hidden)]
     pub fn has_formats(&self) -> bool {
         self.formats.iter().any(|rules| !rules.is_empty())
     }
 
     /// Returns the format that was chosen or configured for a topic, which is `auto` if there is none.
-    #[doc(hidden)]
     pub fn format(&self, topic: &str, part: Part) -> Format {
         self.chosen[part as usize].unwrap_or_else(|| self.formats[part as usize].of(topic))
     }
 
     /// Returns an encoder for the schema from a file, if there is one.
-    #[doc(hidden)]
     pub fn file_encoder(&self, part: Part) -> Option<Encoder> {
         self.files[part as usize].clone().map(Encoder::bare)
     }
@@ -191,13 +185,11 @@ impl Decoder {
     }
 
     /// Returns the error with which schema lookups fail or are skipped. While there is one, undecodable data may be valid.
-    #[doc(hidden)]
     pub fn registry_error(&self) -> Option<RegistryError> {
         self.schemas.as_ref()?.error()
     }
 
     /// Forgets that error and its warning, so that the next lookup goes to the registry.
-    #[doc(hidden)]
     pub fn retry_registry(&self) {
         if let Some(error) = self.schemas.as_ref().and_then(Schemas::take_error) {
             self.warnings.lock().forget(&error.to_string());
@@ -215,13 +207,11 @@ impl Decoder {
     }
 
     /// Withdraws the warnings about keys or values that have not been taken.
-    #[doc(hidden)]
     pub fn withdraw_warnings(&self, part: Part) {
         self.warnings.lock().withdraw(part);
     }
 
     /// Returns whether a topic's keys or values stay as they are, unless [`Decoder::may_be_framed`].
-    #[doc(hidden)]
     pub fn decodes_only_frames(&self, topic: &str, part: Part) -> bool {
         self.is_unconfigured(part, self.topic(topic).formats[part as usize])
     }
@@ -233,7 +223,6 @@ impl Decoder {
     }
 
     /// Returns whether data may name a schema, judging only by its first byte.
-    #[doc(hidden)]
     #[inline]
     pub const fn may_be_framed(data: &[u8], headers: &Headers<'_>) -> bool {
         guess::starts_like_frame(data) || !headers.is_empty()
@@ -252,7 +241,6 @@ impl Decoder {
     }
 
     /// Like [`Decoder::decode`], and replaces `tags` with those of the result, for a [`crate::TypedValue`].
-    #[doc(hidden)]
     pub fn decode_tagged<'a>(
         &self,
         topic: &str,
@@ -281,7 +269,6 @@ impl Decoder {
 
     /// Like [`Decoder::decode_tagged`], with the record's key, which the values of internal topics need. Also returns
     /// whether the result has all the information of the data.
-    #[doc(hidden)]
     pub fn decode_source<'a>(
         &self,
         source: &Source<'a>,
@@ -292,7 +279,6 @@ impl Decoder {
     }
 
     /// Like [`Decoder::decode_source`], for callers that only show the result.
-    #[doc(hidden)]
     pub fn show<'a>(&self, source: &Source<'a>, buffer: &'a mut Vec<u8>) -> Content<'a> {
         self.decode_data(source, source.data, buffer, &mut Tags::default()).0
     }
@@ -324,7 +310,6 @@ impl Decoder {
     }
 
     /// Returns whether the mask hides any part of a key or value.
-    #[doc(hidden)]
     pub fn hides(&self, source: &Source<'_>) -> bool {
         if self.mask.is_empty() {
             return false;

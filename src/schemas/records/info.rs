@@ -21,7 +21,6 @@ pub struct SchemaInfo {
 
 impl SchemaInfo {
     /// Returns the language of the schema that describes the decoded JSON, if one does.
-    #[doc(hidden)]
     pub fn schema_type(&self) -> Option<SchemaType> {
         self.kind.filter(|_| self.format.is_none_or(Format::has_type_of_schema))
     }

@@ -35,7 +35,6 @@ pub use mask::{MASK_CONFIG, Mask};
 pub use path::FieldPath;
 pub use query::{FieldCondition, Query, Search};
 pub use replay::{Original, checksum};
-#[doc(hidden)]
 pub use schemas::Ownership;
 pub use source::{ORIGIN_HEADERS, Source};
 pub use value::TypedValue;

@@ -35,13 +35,11 @@ impl Mask {
     }
 
     /// Reads [`MASK_CONFIG`], and fails if it cannot be parsed.
-    #[doc(hidden)]
     pub fn try_from_properties(properties: &Properties) -> Result<Mask, String> {
         Mask::parse(MASK_CONFIG, properties.get(MASK_CONFIG).unwrap_or_default())
     }
 
     /// Parses patterns that are separated by commas. The error names `config`.
-    #[doc(hidden)]
     pub fn parse(config: &str, list: &str) -> Result<Mask, String> {
         Patterns::parse(list).map(|patterns| Mask { patterns }).map_err(|cause| format!("invalid {config}: {cause}"))
     }
@@ -60,7 +58,6 @@ impl Mask {
     }
 
     /// Returns the masked value of a header. Its name is the start of the path of any field in it.
-    #[doc(hidden)]
     pub fn apply_to_header<'a>(&self, name: &[u8], value: &'a [u8]) -> Cow<'a, [u8]> {
         if self.is_empty() {
             return value.into();

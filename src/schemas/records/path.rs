@@ -102,7 +102,7 @@ fn select(
     let is_wrapper = value.tag() == Some(Tag::Wrapper);
     if !is_wrapper && matches!(value.json().as_bytes(), [b'{', ..]) {
         // Nothing is visited until the whole object has proved to be valid.
-        let mut found = SmallVec::<[_; 2]>::new();
+        let mut found = SmallVec::<_, 2>::new();
         find_members(value.json(), |name| after_name(steps, name), |rest, member| found.push((rest, member)))?;
         return found
             .iter()

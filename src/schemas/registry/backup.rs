@@ -51,14 +51,12 @@ pub struct Version {
     definition: Definition,
 }
 
-#[doc(hidden)]
 impl Subject {
     pub fn compatibility(&self) -> Option<&str> {
         self.compatibility.as_deref()
     }
 }
 
-#[doc(hidden)]
 impl Version {
     pub const fn number(&self) -> i32 {
         self.version
@@ -79,7 +77,6 @@ impl Version {
 
 impl Backup {
     /// Returns all versions with their subjects, each after those that it needs.
-    #[doc(hidden)]
     pub fn in_dependency_order(&self) -> Result<Vec<(&str, &Version)>> {
         let versions = self.subjects.iter().flat_map(|(name, each)| each.versions.iter().map(|v| (name.as_str(), v)));
         in_dependency_order(versions.collect())
@@ -93,7 +90,6 @@ impl Backup {
     }
 
     /// Describes each version that logbus cannot parse, and therefore cannot decode with or compare.
-    #[doc(hidden)]
     pub fn unparsable(&self) -> Vec<String> {
         let mut found = Vec::new();
         for (name, subject) in &self.subjects {
@@ -180,7 +176,6 @@ pub struct Import<'a> {
     /// The IDs and versions that the target uses for other schemas. Any of them prevents the import.
     pub conflicts: Vec<String>,
     /// The subjects of the target that have those IDs and versions.
-    #[doc(hidden)]
     pub conflicting_subjects: BTreeSet<String>,
 }
 
@@ -198,7 +193,6 @@ impl<'a> Import<'a> {
 
     /// Like [`Import::plan`] for the selected subjects, but it only adds versions. A subject that the target has keeps
     /// its settings and its versions, and a target that has any subject keeps its global level.
-    #[doc(hidden)]
     pub async fn plan_additions(
         registry: &RegistryClient,
         backup: &'a Backup,
@@ -281,7 +275,6 @@ impl<'a> Import<'a> {
     }
 
     /// Returns the subject and the number of each version to import.
-    #[doc(hidden)]
     pub fn missing_versions(&self) -> impl Iterator<Item = (&'a str, i32)> {
         self.missing.iter().map(|(name, each)| (*name, each.version))
     }
@@ -340,20 +333,17 @@ impl<'a> Import<'a> {
 }
 
 /// Returns the full name of a referenced subject. Without a context, it is in that of the referring subject.
-#[doc(hidden)]
 pub fn referenced_subject(referrer: &str, subject: &str) -> String {
     let context = context_prefix(referrer).filter(|_| context_prefix(subject).is_none());
     format!("{}{subject}", context.unwrap_or_default()).trim_start_matches(":.:").to_owned()
 }
 
 /// Returns `:.NAME:` for a subject in a named context.
-#[doc(hidden)]
 pub fn context_prefix(subject: &str) -> Option<&str> {
     Some(&subject[..subject.strip_prefix(":.")?.find(':')? + 3])
 }
 
 /// Returns whether two schemas are the same, although two registries may have printed them differently.
-#[doc(hidden)]
 pub async fn is_same(registry: &RegistryClient, existing: &Definition, wanted: &Definition) -> Result<bool> {
     if (existing.schema_type, &existing.references) != (wanted.schema_type, &wanted.references) {
         return Ok(false);

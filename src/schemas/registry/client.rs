@@ -8,7 +8,7 @@ use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use logbus_client::{BoxFuture, ClientError, Guard, Properties};
 use logbus_http_client::{Failure, Method, Request, Response, Servers, path_segment, percent_encoded};
 use logbus_schema::{Dependency, Schema};
-use logbus_shortfall::{Part, Partial, Shortfall};
+use logbus_client::shortfall::{Part, Partial, Shortfall};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
@@ -114,7 +114,6 @@ impl RegistryClient {
     }
 
     /// Wraps the way in which requests reach the registry.
-    #[doc(hidden)]
     #[must_use]
     pub fn map_exchange(self, wrap: impl FnOnce(Arc<dyn Exchange>) -> Arc<dyn Exchange>) -> RegistryClient {
         RegistryClient { exchange: wrap(self.exchange), ..self }
@@ -135,7 +134,6 @@ impl RegistryClient {
     }
 
     /// Like [`RegistryClient::subjects`], but leaves it to the caller to report what the list may lack.
-    #[doc(hidden)]
     pub async fn list_subjects(&self, with_deleted: bool) -> Result<Partial<Vec<String>>> {
         let mut shortfalls = Vec::new();
         let path = format!("/subjects?deleted={with_deleted}");
@@ -247,7 +245,6 @@ impl RegistryClient {
     }
 
     /// Returns the subjects that have the schema with an ID, in the context that `subject` selects.
-    #[doc(hidden)]
     pub async fn subjects_of(&self, id: i32, subject: &str) -> Result<Vec<String>> {
         let path = format!("/schemas/ids/{id}/subjects?deleted=true");
         match optional(self.get(format!("{path}&subject={}", percent_encoded(subject))).await)? {
@@ -257,7 +254,6 @@ impl RegistryClient {
     }
 
     /// Returns the ID of a schema in the default context, or else in another one.
-    #[doc(hidden)]
     pub async fn id_of(&self, guid: Guid) -> Result<Option<i32>> {
         #[derive(Deserialize)]
         struct InContext {
@@ -283,7 +279,6 @@ impl RegistryClient {
     }
 
     /// Returns an error if the registry would refuse a schema as the first version of a subject.
-    #[doc(hidden)]
     pub async fn check_first_version(&self, subject: &str, definition: &Definition) -> Result<()> {
         let schema = self.parse(definition).await?;
         let Some(error) = schema.violation().cloned().or_else(|| schema.validate_defaults().err()) else {
@@ -325,7 +320,6 @@ impl RegistryClient {
     }
 
     /// Returns an error if the settings forbid every change.
-    #[doc(hidden)]
     pub fn check_may_change(&self) -> Result<()> {
         Ok(self.guard.check_change("changing a subject")?)
     }

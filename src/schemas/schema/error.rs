@@ -28,7 +28,6 @@ impl DataError {
     }
 
     /// Returns whether decoding stopped at the maximum size, so the payload may well be valid.
-    #[doc(hidden)]
     pub fn is_too_large(&self) -> bool {
         self.reason.contains(LARGER_THAN)
     }

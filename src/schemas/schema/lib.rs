@@ -17,7 +17,6 @@ use serde_json::Value;
 pub use data_type::{DataType, Fallback, Field};
 pub use error::{DataError, InvalidSchema};
 use literals::Literals;
-#[doc(hidden)]
 pub use tags::{Tag, Tags};
 
 /// Maximum size of a schema's text, without its references.
@@ -83,7 +82,6 @@ pub enum JsonStyle {
 }
 
 /// The style and the maximum size of the JSON that a payload is decoded to.
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug)]
 pub struct Output {
     pub style: JsonStyle,
@@ -97,7 +95,6 @@ impl Default for Output {
 }
 
 /// Whether decoded JSON has all the information of its payload.
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Fidelity {
     Complete,
@@ -143,7 +140,6 @@ impl Schema {
 
     /// Parses a schema that a registry has already accepted. Unlike [`Schema::parse`], it tolerates errors that do not
     /// affect the encoding of records, because other registries do not check for them.
-    #[doc(hidden)]
     pub fn parse_stored(kind: SchemaType, text: &str, dependencies: &[Dependency]) -> Result<Schema, InvalidSchema> {
         Schema::parse(kind, text, dependencies).or_else(|violation| {
             let parsed = match kind {
@@ -159,7 +155,6 @@ impl Schema {
     }
 
     /// Returns the error that [`Schema::parse_stored`] tolerated, which a new schema must not have.
-    #[doc(hidden)]
     pub const fn violation(&self) -> Option<&InvalidSchema> {
         self.1.as_ref()
     }
@@ -213,7 +208,6 @@ impl Schema {
     }
 
     /// Returns the canonical or normalized text of an Avro schema, with the types of its references defined in place.
-    #[doc(hidden)]
     pub fn inlined(&self, normalize: bool) -> Option<String> {
         let Parsed::Avro(schema) = &self.0 else { return None };
         Some(if normalize { schema.resolved_normalized() } else { schema.resolved() })
@@ -257,20 +251,17 @@ impl Schema {
     }
 
     /// Like [`Schema::data_type`], with the branches of Avro's unions.
-    #[doc(hidden)]
     pub fn data_type_with_unions(&self, message: &[u32]) -> DataType {
         if let Parsed::Avro(schema) = &self.0 { schema.data_type(true) } else { self.data_type(message) }
     }
 
     /// Returns the aliases and defaults of the top-level fields. Only Avro has them.
-    #[doc(hidden)]
     pub fn fallbacks(&self) -> Vec<Fallback> {
         if let Parsed::Avro(schema) = &self.0 { schema.fallbacks() } else { Vec::new() }
     }
 
     /// Returns a value in the readable style that [`Schema::encode`] accepts. Its size is bounded, so a recursive schema
     /// gets only a few levels.
-    #[doc(hidden)]
     pub fn example(&self, message: &[u32]) -> Result<Value, DataError> {
         let example = match &self.0 {
             Parsed::Avro(schema) => schema.example(),
@@ -294,7 +285,6 @@ impl Schema {
     }
 
     /// Like [`Schema::decode`], and adds the types that JSON cannot express to `tags`.
-    #[doc(hidden)]
     pub fn decode_tagged(
         &self,
         payload: &[u8],
@@ -307,7 +297,6 @@ impl Schema {
     }
 
     /// Like [`Schema::decode_tagged`], with a limit of its own.
-    #[doc(hidden)]
     pub fn decode_to(
         &self,
         payload: &[u8],
@@ -341,7 +330,6 @@ impl Schema {
 
     /// Like [`Schema::encode`], for a value that was parsed from `json`. Decimals get the digits of that text, which
     /// the value may have rounded to a double.
-    #[doc(hidden)]
     pub fn encode_parsed(
         &self,
         json: &[u8],

@@ -88,7 +88,6 @@ struct PreparedWrite {
 }
 
 /// A log that its owner may let others read while an append waits for the disk.
-#[doc(hidden)]
 pub trait SharedLog {
     /// Returns the log, which is the same one in every call.
     fn log(&mut self) -> &mut Log;
@@ -130,7 +129,6 @@ impl Log {
     }
 
     /// Like [`Log::append`], for a log that is read during the write.
-    #[doc(hidden)]
     pub fn append_shared(
         shared: &mut dyn SharedLog,
         batches: &[BatchToAppend<'_>],
@@ -148,7 +146,7 @@ impl Log {
             return Err(AppendError::Invalid("batches of an idempotent producer must be appended one at a time"));
         }
 
-        let mut markers = SmallVec::<[Option<EndTxnMarker>; 4]>::new();
+        let mut markers = SmallVec::<Option<EndTxnMarker>, 4>::new();
         for batch in batches {
             match log.validate_batch(batch, options.producers)? {
                 BatchValidation::Append(marker) => markers.push(marker),
@@ -156,7 +154,7 @@ impl Log {
             }
         }
 
-        let mut headers = SmallVec::<[BatchHeader; 4]>::with_capacity(batches.len());
+        let mut headers = SmallVec::<BatchHeader, 4>::with_capacity(batches.len());
         let mut next = log.end;
         for batch in batches {
             let header = stamp_header(batch, next, leader_epoch, options.log_append_time)?;
@@ -197,7 +195,6 @@ impl Log {
     }
 
     /// Like [`Log::append_each`], for a log that is read during the write.
-    #[doc(hidden)]
     pub fn append_each_shared(
         shared: &mut dyn SharedLog,
         batches: &[(BatchToAppend<'_>, AppendOptions)],
@@ -303,7 +300,6 @@ impl Log {
     }
 
     /// Like [`Log::append_as_follower`], for a log that is read during the write.
-    #[doc(hidden)]
     pub fn append_as_follower_shared(
         shared: &mut dyn SharedLog,
         batches: &[BatchToAppend<'_>],
@@ -316,8 +312,8 @@ impl Log {
         }
 
         let mut expected = log.end;
-        let mut headers = SmallVec::<[BatchHeader; 4]>::with_capacity(batches.len());
-        let mut markers = SmallVec::<[Option<EndTxnMarker>; 4]>::new();
+        let mut headers = SmallVec::<BatchHeader, 4>::with_capacity(batches.len());
+        let mut markers = SmallVec::<Option<EndTxnMarker>, 4>::new();
         for batch in batches {
             let header = batch.header;
             if header.base_offset < expected || header.last_offset_delta < 0 {
@@ -500,9 +496,9 @@ fn write_batches(
     batches: &[BatchToAppend<'_>],
     headers: &[BatchHeader],
 ) -> Result<u64, Errno> {
-    let stamped: SmallVec<[StampedHeader; 4]> = headers.iter().map(BatchHeader::encode).collect();
+    let stamped: SmallVec<StampedHeader, 4> = headers.iter().map(BatchHeader::encode).collect();
 
-    let mut slices = SmallVec::<[IoSlice<'_>; 8]>::with_capacity(batches.len() * 2);
+    let mut slices = SmallVec::<IoSlice<'_>, 8>::with_capacity(batches.len() * 2);
     for (batch, stamped) in batches.iter().zip(&stamped) {
         let (head, body) =
             if is_legacy(batch.bytes) { (&[][..], batch.bytes) } else { (&stamped[..], &batch.bytes[HEADER_LEN..]) };

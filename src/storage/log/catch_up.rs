@@ -48,7 +48,6 @@ impl CatchUp {
 
     /// Returns the state of a log that the other replicas have not waited for. They keep its tombstones only for
     /// `delete_retention_ms`.
-    #[doc(hidden)]
     #[must_use]
     pub fn without_waiting(self, delete_retention_ms: i64) -> CatchUp {
         match self {

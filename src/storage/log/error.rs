@@ -69,13 +69,11 @@ impl LogError {
     }
 
     /// Returns whether the process or the system has run out of file descriptors. That says nothing about the disk.
-    #[doc(hidden)]
     pub fn is_out_of_files(&self) -> bool {
         matches!(self, LogError::Io { source, .. } if is_out_of_files(source))
     }
 
     /// Returns the operating system's error, for a caller that names the file itself.
-    #[doc(hidden)]
     pub fn into_io(self) -> io::Error {
         match self {
             LogError::Io { source, .. } => source,
@@ -89,7 +87,6 @@ impl LogError {
     }
 }
 
-#[doc(hidden)]
 impl From<logbus_removal::FileError> for LogError {
     fn from(logbus_removal::FileError { action, path, source }: logbus_removal::FileError) -> LogError {
         LogError::Io { action, path, source }

@@ -31,7 +31,6 @@ pub use reserve::{RESERVE_FILE, Space, free_space_for_startup, keep_reserve, spe
 pub use written::{WRITTEN_CHECKPOINT, read_written, write_written};
 
 // These are public only for the other crates of logbus.
-#[doc(hidden)]
 pub use {
     crate::markers::distrust_checkpoints,
     atomic::{FileClass, replace_file},

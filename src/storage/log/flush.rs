@@ -90,7 +90,6 @@ impl Log {
     }
 
     /// Like [`Log::flush_ticket`], without the active segment.
-    #[doc(hidden)]
     pub fn closed_segments_ticket(&self) -> Result<Option<FlushTicket>, LogError> {
         self.ticket_up_to(self.active().base.min(self.end))
     }
@@ -278,7 +277,6 @@ impl Log {
     ///
     /// # Errors
     /// [`LogError`] if any write fails.
-    #[doc(hidden)]
     pub fn prepare_close(&mut self) -> Result<Option<UnsyncedChanges>, LogError> {
         self.write_for_close()?;
         let ticket = self.unsynced_changes(self.end);
@@ -292,7 +290,6 @@ impl Log {
     ///
     /// # Errors
     /// [`LogError::Fenced`] if the log was fenced in the meantime.
-    #[doc(hidden)]
     pub fn file_system_synced(
         &mut self,
         changes: &UnsyncedChanges,
@@ -359,7 +356,6 @@ impl Log {
 }
 
 /// Syncs of the log's directory, for a caller that runs them without the log's lock.
-#[doc(hidden)]
 impl Log {
     /// Returns whether a power cut could bring back a deleted segment, or lose a new one.
     pub fn has_unsynced_entries(&self) -> bool {

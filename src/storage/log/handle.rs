@@ -105,7 +105,6 @@ impl Log {
 
     /// Returns the entry for `log-start-offset-checkpoint`, or zero if the first segment implies it. The entry deletes
     /// what is below it, also from a directory that is put back, so a restart of the log at an offset does not raise it.
-    #[doc(hidden)]
     pub fn start_offset_checkpoint(&self) -> Offset {
         if self.is_tiered || self.start > self.segments[0].base {
             self.start
@@ -155,7 +154,6 @@ impl Log {
     }
 
     /// Sets whether the topic is compacted.
-    #[doc(hidden)]
     pub const fn set_compacted(&mut self, is_compacted: bool) {
         self.is_compacted = is_compacted;
     }

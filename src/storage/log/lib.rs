@@ -11,10 +11,8 @@
 mod abort_check;
 mod append;
 mod catch_up;
-#[doc(hidden)]
 pub mod check;
 mod compaction;
-mod compat;
 mod config;
 mod corruption;
 mod dir;
@@ -43,7 +41,6 @@ mod slice_io;
 mod source;
 pub mod storage;
 mod tail;
-#[doc(hidden)]
 pub mod tiered;
 mod time;
 mod truncate;
@@ -58,7 +55,6 @@ mod writeback;
 #[cfg(test)]
 mod tests;
 
-#[doc(hidden)]
 pub use append::SharedLog;
 pub use append::{AppendInfo, AppendOptions, BatchToAppend};
 pub use catch_up::{CatchUp, MAX_REPLICA_WAIT_MS};
@@ -83,7 +79,6 @@ pub use verify::Unchecked;
 pub use writeback::DirtyRange;
 
 // These are public only for the other crates of logbus.
-#[doc(hidden)]
 pub use {
     append::crc_with,
     flush::{DirectorySync, UnsyncedChanges},

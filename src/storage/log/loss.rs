@@ -7,7 +7,6 @@ use logbus_model::{Offset, TimestampMs};
 use logbus_removal::SetAsideCause;
 use logbus_removal::set_aside::{Manifest, Offsets, Tail, tails};
 
-#[doc(hidden)]
 impl Log {
     /// Returns the offset up to which records were committed, if the log has ended below it.
     #[inline]

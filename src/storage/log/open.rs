@@ -111,7 +111,6 @@ impl Log {
     ///
     /// # Errors
     /// As for [`Log::open`].
-    #[doc(hidden)]
     pub fn open_of_topic(
         dir: &Path,
         config: Arc<LogConfig>,

@@ -63,7 +63,6 @@ impl IndexReport {
     }
 
     /// Returns the reason why the index can be neither verified nor rebuilt, if there is one.
-    #[doc(hidden)]
     pub fn obstacle(&self) -> Option<&str> {
         self.content.as_ref().err().map(String::as_str)
     }

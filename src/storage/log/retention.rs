@@ -73,13 +73,11 @@ impl RetiredFiles {
     }
 
     /// Returns whether there are no files.
-    #[doc(hidden)]
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
 
     /// Returns the size of the files.
-    #[doc(hidden)]
     pub fn bytes(&self) -> u64 {
         self.0.iter().filter_map(|path| path.metadata().ok()).map(|file| file.len()).sum()
     }
@@ -106,7 +104,6 @@ impl Log {
     ///
     /// # Errors
     /// [`LogError`]. The log is then fenced.
-    #[doc(hidden)]
     pub fn delete_some_old_segments(
         &mut self,
         high_watermark: Offset,
@@ -123,7 +120,6 @@ impl Log {
     ///
     /// # Errors
     /// [`LogError`] if the age of a segment cannot be read.
-    #[doc(hidden)]
     pub fn old_segments(
         &self,
         high_watermark: Offset,
@@ -217,7 +213,6 @@ impl Log {
     ///
     /// # Errors
     /// [`LogError`]. The log is then fenced, unless the disk is full.
-    #[doc(hidden)]
     pub fn roll_active(&mut self, now: TimestampMs) -> Result<(), LogError> {
         self.check_fence()?;
         let result = self.roll(self.end, now);
@@ -251,7 +246,6 @@ impl Log {
     ///
     /// # Errors
     /// [`LogError`]. The log is then fenced.
-    #[doc(hidden)]
     pub fn delete_first_segment(
         &mut self,
         high_watermark: Offset,

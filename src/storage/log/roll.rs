@@ -52,7 +52,6 @@ impl Log {
     }
 
     /// Returns whether a segment was closed since the last call. See [`Log::closed_segments_ticket`].
-    #[doc(hidden)]
     pub fn take_has_rolled(&mut self) -> bool {
         std::mem::take(&mut self.has_rolled)
     }

@@ -47,7 +47,6 @@ impl LogEntry {
     ///
     /// # Errors
     /// The reason why no entry starts there.
-    #[doc(hidden)]
     #[inline]
     pub fn parse(head: &[u8], position: u64, remaining: u64) -> Result<LogEntry, String> {
         if remaining < LegacyMessage::MIN_SIZE as u64 {

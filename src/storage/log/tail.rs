@@ -47,7 +47,6 @@ impl Log {
     }
 
     /// Returns the bytes of a slice of this log, if they are in memory.
-    #[doc(hidden)]
     pub fn bytes_in_memory(&self, slice: &FileSlice) -> Option<&[u8]> {
         let tail = self.active().tail()?;
         let is_same_range = tail.position == slice.position && tail.bytes.len() == slice.len;

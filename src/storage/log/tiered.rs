@@ -36,7 +36,6 @@ impl RemotePart {
     }
 }
 
-#[doc(hidden)]
 impl Log {
     /// Returns whether the log may start below its first segment.
     pub const fn is_tiered(&self) -> bool {

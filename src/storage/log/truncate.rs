@@ -28,7 +28,6 @@ impl Log {
     ///
     /// # Errors
     /// [`LogError`]. The log is then fenced.
-    #[doc(hidden)]
     pub fn delete_from(&mut self, offset: Offset, cause: DeleteCause, now: TimestampMs) -> Result<bool, LogError> {
         self.remove_from(offset, &Disposal::Delete(cause), now)
     }
@@ -37,7 +36,6 @@ impl Log {
     ///
     /// # Errors
     /// [`LogError`]. The log is then fenced.
-    #[doc(hidden)]
     pub fn set_aside_from(&mut self, offset: Offset, manifest: Manifest, now: TimestampMs) -> Result<bool, LogError> {
         self.check_fence()?;
         let manifest = Manifest { truncated_to: Some(offset.max(self.segments[0].base).0), ..manifest };
@@ -51,7 +49,6 @@ impl Log {
     ///
     /// # Errors
     /// [`LogError`]. The log is then fenced.
-    #[doc(hidden)]
     pub fn truncate_to_last_batch(&mut self, now: TimestampMs) -> Result<(), LogError> {
         let last = self.segments.iter().rfind(|segment| segment.size > 0);
         let end = last.map(Segment::next_offset).transpose()?.unwrap_or_default().max(self.local_start_offset());
@@ -166,7 +163,6 @@ impl Log {
     ///
     /// # Errors
     /// [`LogError`]. The log is then fenced, unless the disk is full before anything has changed.
-    #[doc(hidden)]
     pub fn start_over(&mut self, offset: Offset, cause: DeleteCause, now: TimestampMs) -> Result<(), LogError> {
         self.prepare_restart()?;
         let result = self.restart_at(offset, &Disposal::Delete(cause), now);
@@ -265,7 +261,6 @@ impl Log {
     ///
     /// # Errors
     /// [`LogError`] if that fails too.
-    #[doc(hidden)]
     pub fn store_start_offset(&mut self) -> Result<(), LogError> {
         self.check_fence()?;
         let is_stored = !self.has_dir || self.markers.get(Marker::StartsAt).unwrap_or_default() >= self.start;

@@ -76,7 +76,6 @@ impl FileSlice {
     ///
     /// # Errors
     /// As for [`FileSlice::check`].
-    #[doc(hidden)]
     pub fn check_all(&self, dir: &Path) -> Result<usize, LogError> {
         let segment_end = self.position + self.len as u64;
         let whole_slice = Unchecked { requested: self.segment_base, upper_bound: self.upper_bound, segment_end };
@@ -145,7 +144,6 @@ impl Log {
     }
 
     /// Makes the next read of a range verify it, although this process has written or verified it.
-    #[doc(hidden)]
     pub fn mark_unverified(&mut self, slice: &FileSlice) {
         let from = slice.position;
         let to = slice.position + slice.len as u64;
@@ -171,7 +169,6 @@ impl Log {
 
     /// Returns the base offset of the segment that an error shows to be damaged. `None` if the error is about something
     /// that another replica cannot repair, such as records that a producer encoded wrongly.
-    #[doc(hidden)]
     pub fn segment_damaged_by(error: &LogError) -> Option<Offset> {
         let LogError::Corrupt { path, .. } = error else { return None };
         let (base, _, suffix) = parse_file_name(path.file_name()?.to_str()?)?;
@@ -184,7 +181,6 @@ impl Log {
     }
 
     /// Returns whether segments are missing from the log.
-    #[doc(hidden)]
     pub fn has_holes(&self) -> bool {
         self.corruption.as_ref().is_some_and(|corruption| !corruption.holes.is_empty())
     }

@@ -59,7 +59,6 @@ impl AbortVerification {
     }
 }
 
-#[doc(hidden)]
 impl Log {
     /// Starts the verification of a range that was read from offset `from`, unless it needs none.
     #[inline]

@@ -21,7 +21,6 @@ pub use decode::{Control, Decoded, Decoder, Plain, control_record, jackson};
 pub use entries::Entries;
 pub use filter::{Filter, KeyMatch};
 pub use parallel::{Put, cores, in_order};
-#[doc(hidden)]
 pub use paths::segment_of;
 pub use paths::{expand, partitions, segments};
 pub use small_files::{

@@ -7,7 +7,6 @@ mod state;
 
 use serde::Serialize;
 
-#[doc(hidden)]
 pub use files::read_tree;
 pub use files::{HistoryError, read};
 pub use state::{Broker, History, Partition};
@@ -92,4 +91,3 @@ impl ChangeFilter {
 #[cfg(test)]
 mod tests;
 
-pub use crate::compat::history::*;

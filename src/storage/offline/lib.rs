@@ -1,7 +1,7 @@
 //! Offline tools for the files of a stopped broker: segments, indexes and the metadata log. They need no cluster, and
 //! only `reindex` writes anything.
 
-mod compat;
+pub mod comparison;
 pub mod dump;
 pub mod history;
 pub mod metadata_tree;

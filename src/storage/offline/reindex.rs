@@ -85,7 +85,6 @@ pub fn reindex(
 }
 
 /// The result of [`repair`].
-#[doc(hidden)]
 #[derive(Debug)]
 pub struct Repair {
     /// Every index that exists or should.
@@ -97,7 +96,6 @@ pub struct Repair {
 }
 
 /// Like [`reindex`], for a range of the segments. Damage in the log is no error: the indexes that it affects are left unchanged.
-#[doc(hidden)]
 pub fn repair(
     replica: &Replica,
     range: Range<usize>,

@@ -134,7 +134,6 @@ impl std::ops::Deref for ConnectorRef<'_> {
 
 impl Connector {
     /// Pairs the connector with its Connect cluster.
-    #[doc(hidden)]
     pub const fn in_cluster<'a>(&'a self, connect_cluster: Option<&'a str>) -> ConnectorRef<'a> {
         ConnectorRef { connect_cluster, connector: self }
     }

@@ -6,7 +6,6 @@
 
 mod client;
 mod clusters;
-mod compat;
 mod config;
 mod connector;
 mod error;

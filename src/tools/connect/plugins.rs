@@ -126,7 +126,6 @@ impl InvalidKey {
     }
 
     /// Returns whether logbus refused a mask in the value, and so did not send the config to the plugin.
-    #[doc(hidden)]
     pub fn needs_secret(&self) -> bool {
         self.errors == [MASKED] || self.errors == [REVEALED]
     }

@@ -17,7 +17,7 @@ use crate::reading::Reading;
 use crate::survey::expiring_certificates;
 use crate::{Finding, Options, probe};
 use logbus_client::Cluster;
-use logbus_load::LoadSource;
+use logbus_ops::load::LoadSource;
 use logbus_ops::health::Inspection;
 
 /// The sample that a diagnosis starts from.

@@ -27,7 +27,6 @@
 mod check;
 pub mod checks;
 pub mod cluster;
-pub mod compat;
 pub mod connectors;
 pub mod corrupt_segments;
 mod coverage;

@@ -47,7 +47,6 @@ pub struct LastRun {
 /// Members that keep leaving a group and joining it again.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
-#[non_exhaustive]
 pub struct RebalanceLoop {
     /// How often a member joined after one had left.
     pub rejoins: usize,
@@ -60,7 +59,6 @@ pub struct RebalanceLoop {
 /// A summary of the recent commits for one partition.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
-#[non_exhaustive]
 pub struct Commits {
     /// The committed offset has been the same for at least this time.
     pub unchanged_ms: i64,
@@ -73,13 +71,11 @@ pub struct Commits {
     /// How many records the latest commits advanced by, and in how many milliseconds.
     pub progress: Option<(i64, i64)>,
     /// Whether the commit that led to this offset was read, so that `unchanged_ms` is exact.
-    #[doc(hidden)]
     pub has_advanced: bool,
 }
 
 impl Commits {
     /// Returns the records consumed per second, unless the offset has stopped advancing on schedule.
-    #[doc(hidden)]
     pub fn rate(&self) -> Option<f64> {
         let (records, ms) = self.progress?;
         (self.unchanged_ms <= schedule_ms(self.usual_interval_ms?)).then(|| records as f64 * 1000.0 / ms as f64)

@@ -6,7 +6,6 @@
 //! Two baselines are included: a broker that responds immediately and stores nothing ([`null_broker`]), and the cost of
 //! moving a gigabyte in and out with the kernel alone ([`floor`]).
 
-mod compat;
 mod connections;
 mod consume;
 mod floor;

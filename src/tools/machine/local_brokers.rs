@@ -50,7 +50,6 @@ pub fn find(proc: &Path) -> io::Result<Vec<LocalBroker>> {
 }
 
 /// Like [`find`], on any operating system.
-#[doc(hidden)]
 pub fn find_running() -> io::Result<Vec<LocalBroker>> {
     process::programs(PROGRAM).map(brokers)
 }
@@ -137,7 +136,6 @@ pub fn send(proc: &Path, broker: &LocalBroker, signal: Signal) -> io::Result<()>
 }
 
 /// Like [`send`], on any operating system.
-#[doc(hidden)]
 pub fn send_to_running(broker: &LocalBroker, signal: Signal) -> io::Result<()> {
     send_if_broker(process::program(PROGRAM, broker.pid), signal)
 }

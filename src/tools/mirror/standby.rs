@@ -33,7 +33,7 @@ use crate::{Finished, Plan, Preflight, Result, failover, fence};
 use logbus_client::LocalBoxFuture;
 use logbus_model::SortRows;
 use logbus_ops::OpsError;
-use logbus_shortfall::facts;
+use logbus_client::shortfall::facts;
 use logbus_tasks::JoinSet;
 use logbus_transfer::copy::{Copied, Outcome, TopicPair};
 use logbus_transfer::transfer::TransferError;

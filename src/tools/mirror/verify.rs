@@ -15,7 +15,7 @@ use logbus_client::{At, Cluster, Isolation, LocalBoxFuture};
 use logbus_model::{CollectRows as _, format, plural};
 use logbus_ops::OpsError;
 use logbus_ops::groups::translated::SourceOffsets;
-use logbus_shortfall::{Part, Shortfall, facts};
+use logbus_client::shortfall::{Part, Shortfall, facts};
 use logbus_transfer::bounded::{Extent, Extents, Leaders, Omission, TRANSACTION_WAIT};
 use logbus_transfer::copy::{self, Filter, Partitioning, TopicPair};
 use logbus_transfer::transfer::preflight::{self, SourceConfigs};

@@ -13,7 +13,6 @@ use logbus_client::{BrokerVersions, ClientError, Cluster, Target, Topics};
 use logbus_model::SortRows as _;
 use logbus_wire::api::ApiKey;
 
-#[doc(hidden)]
 pub use self::release::releases;
 
 /// A cluster and its brokers.

@@ -41,13 +41,11 @@ pub struct Placed<'a> {
 
 impl Cause {
     /// Returns a phrase with the start of the outage, if that is known.
-    #[doc(hidden)]
     pub fn since(&self) -> Option<String> {
         self.since_ms.map(|ms| format!("since {}", format_time(ms)))
     }
 
     /// Returns the evidence that the broker is only unreachable, so that it has no effect on the cluster.
-    #[doc(hidden)]
     pub fn liveness(&self) -> Option<Liveness> {
         Liveness::of(&self.what)
     }

@@ -80,7 +80,6 @@ pub async fn nodes(cluster: &Cluster, side: Side, include_fenced: bool) -> Resul
 ///
 /// # Errors
 /// [`crate::OpsError`] if the request fails.
-#[doc(hidden)]
 pub async fn listed_brokers(cluster: &Cluster) -> Result<Nodes> {
     match describe(cluster, Side::Brokers, cluster.supports(Capability::FencedBrokers).await?).await {
         // Some Kafka-compatible services have no DescribeCluster.
@@ -107,7 +106,6 @@ pub(crate) async fn all_brokers(cluster: &Cluster, metadata: &Metadata) -> Resul
 }
 
 /// Returns the brokers that hold replicas but are not listed, which means that they are down.
-#[doc(hidden)]
 pub fn unlisted_brokers(listed: impl Iterator<Item = i32>, replicas: impl Iterator<Item = i32>) -> BTreeSet<i32> {
     let listed: BTreeSet<i32> = listed.to_set();
     replicas.filter(|id| !listed.contains(id)).to_set()

@@ -2,9 +2,7 @@
 
 pub mod impact;
 mod layers;
-#[doc(hidden)]
 pub mod no_effect;
-#[doc(hidden)]
 pub mod redundancy;
 mod retention;
 pub(crate) mod software;
@@ -15,7 +13,6 @@ use std::collections::HashMap;
 
 use serde::Serialize;
 
-#[doc(hidden)]
 pub use self::topic_values::{Values, selected_of_broker, selected_of_topics, topic_values};
 use crate::cluster::{Side, administrator, nodes};
 use crate::evidence::NO_ZOOKEEPER;

@@ -89,7 +89,6 @@ pub async fn elect(
 }
 
 /// An election, and the leader that a preview expects.
-#[doc(hidden)]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct ElectionRow {
     #[serde(flatten)]
@@ -102,7 +101,6 @@ pub struct ElectionRow {
 }
 
 /// What the controller knows about a replica of a partition without a leader.
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 pub struct ReplicaLog {
     pub broker: i32,
@@ -124,7 +122,6 @@ impl From<&ReplicaRecovery> for ReplicaLog {
 }
 
 /// The replica that would become the leader.
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 pub struct Candidate {
     #[serde(rename = "new_leader")]
@@ -143,7 +140,6 @@ pub async fn preview(
 }
 
 /// Like [`preview`], with the replicas that would become leaders.
-#[doc(hidden)]
 pub async fn preview_with_candidates(
     cluster: &Cluster,
     kind: ElectionType,
@@ -251,7 +247,6 @@ impl EmptyLeaders {
 ///
 /// # Errors
 /// Returns [`crate::OpsError`] if the cluster is unreachable.
-#[doc(hidden)]
 pub async fn blocking_brokers(cluster: &Cluster, rows: &[ElectionRow]) -> Result<BTreeMap<(String, i32), Vec<i32>>> {
     let lacks_leader = |election: &&Election| match &election.outcome {
         ElectionOutcome::Refused(refusal) => refusal.code == ErrorCode::EligibleLeadersNotAvailable,

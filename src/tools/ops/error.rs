@@ -4,7 +4,7 @@ use serde::Serialize;
 
 use logbus_client::{ClientError, ErrorKind, error_text};
 use logbus_model::ErrorCode;
-use logbus_shortfall::RequestError;
+use logbus_client::shortfall::RequestError;
 
 /// The result of an operation.
 pub type Result<T, E = OpsError> = std::result::Result<T, E>;
@@ -38,19 +38,16 @@ pub enum OpsError {
 
 impl OpsError {
     /// Creates an [`OpsError::Blocked`] without details.
-    #[doc(hidden)]
     pub fn blocked(message: impl Into<String>, hint: impl Into<String>) -> OpsError {
         OpsError::Blocked { message: message.into(), details: Vec::new(), hint: hint.into() }
     }
 
     /// Creates the error for a task that panicked.
-    #[doc(hidden)]
     pub fn task_failed(error: &tokio::task::JoinError) -> OpsError {
         OpsError::blocked(format!("internal error: {error}"), "this is a bug in logbus; please report it")
     }
 
     /// Classifies the error.
-    #[doc(hidden)]
     pub fn kind(&self) -> ErrorKind {
         match self {
             OpsError::Client(e) => e.kind(),
@@ -84,7 +81,6 @@ impl OpsError {
     }
 }
 
-#[doc(hidden)]
 impl RequestError for OpsError {
     fn kind(&self) -> ErrorKind {
         OpsError::kind(self)
@@ -122,7 +118,6 @@ impl Refusal {
     }
 
     /// Classifies the error.
-    #[doc(hidden)]
     pub const fn kind(&self) -> ErrorKind {
         ErrorKind::of(self.code)
     }

@@ -16,12 +16,11 @@ use std::time::Duration;
 use serde::Serialize;
 use tokio::time::{Instant, sleep, timeout_at};
 
-#[doc(hidden)]
 pub use self::pending::PendingEvidence;
 use crate::Result;
 use logbus_client::{Broker, ClientError, Cluster, ErrorKind, Liveness, Metadata, Target, Topics};
 use logbus_model::{ErrorCode, SortRows as _};
-use logbus_shortfall::{Part, Shortfall};
+use logbus_client::shortfall::{Part, Shortfall};
 use logbus_tasks::JoinSet;
 use logbus_wire::messages::describe_quorum::DescribeQuorumResponse;
 use logbus_wire::messages::metadata::MetadataRequest;
@@ -44,7 +43,6 @@ const MAX_CONTROLLER_LOOKUPS: usize = 32;
 const RETRY_DELAY: Duration = Duration::from_millis(200);
 
 /// The likely reasons why a broker that is not down is unreachable, until `health` has tried its address.
-#[doc(hidden)]
 pub const UNREACHABLE_CAUSES: &str = "it accepts no new connections (max.connections, max.connections.per.ip, \
                                       max.connection.creation.rate), or its advertised address is wrong, or needs a \
                                       firewall rule, --ssh, --proxy or --map-address";
@@ -98,7 +96,6 @@ impl Missing {
     }
 
     /// Returns whether it is ZooKeeper that the controller is missing.
-    #[doc(hidden)]
     pub fn is_zookeeper(&self) -> bool {
         matches!(self, Missing::Controller { why } if why == NO_ZOOKEEPER)
     }
@@ -113,7 +110,6 @@ impl Missing {
     }
 
     /// Returns the evidence that it is a broker which is not down.
-    #[doc(hidden)]
     pub fn liveness(&self) -> Option<Liveness> {
         match self {
             Missing::Broker { why, .. } => Liveness::of(why),
@@ -131,7 +127,6 @@ impl Evidence {
 
     /// Like [`Evidence::gather`], and also returns the brokers that responded. A broker that is not missing may still be
     /// down, because the cluster has fenced it.
-    #[doc(hidden)]
     pub async fn gather_with_responders(cluster: &Cluster) -> Result<(Evidence, Vec<i32>)> {
         let started = Instant::now();
         let brokers = async {
@@ -162,7 +157,6 @@ impl Evidence {
 
     /// Adds the evidence that ZooKeeper is available, if the cluster uses it. This can occupy a broker's request handler,
     /// so it is only for verdicts that read topic configs anyway. Fetch the topics' metadata first.
-    #[doc(hidden)]
     pub async fn check_zookeeper(&mut self, cluster: &Cluster) {
         if !self.has_controller() {
             return;
@@ -196,7 +190,6 @@ impl Evidence {
     }
 
     /// Returns what a result may lack, because these nodes did not respond.
-    #[doc(hidden)]
     pub fn shortfalls(&self) -> Vec<Shortfall> {
         let hint = |node: &Missing| match node.liveness() {
             _ if node.is_displaced() => "set its advertised.listeners to its own address".to_owned(),
@@ -222,13 +215,11 @@ impl Evidence {
     }
 
     /// Returns the brokers that did not respond, and count as down although the metadata lists them.
-    #[doc(hidden)]
     pub fn down(&self) -> impl Iterator<Item = i32> {
         self.missing.iter().filter(|missing| missing.liveness().is_none()).filter_map(Missing::broker)
     }
 
     /// Returns the brokers that did not respond, but are known to be running.
-    #[doc(hidden)]
     pub fn unreachable_from_here(&self) -> impl Iterator<Item = i32> {
         self.missing.iter().filter(|missing| missing.liveness() == Some(Liveness::Running)).filter_map(Missing::broker)
     }

@@ -61,7 +61,6 @@ pub async fn describe(cluster: &Cluster, side: Side) -> Result<Features> {
 ///
 /// # Errors
 /// [`crate::OpsError`] if the cluster is unreachable.
-#[doc(hidden)]
 pub async fn levels_of_release(cluster: &Cluster, side: Side, metadata_version: i16) -> Result<BTreeMap<String, i16>> {
     let known = describe(cluster, side).await?.features;
     let levels =
@@ -70,7 +69,6 @@ pub async fn levels_of_release(cluster: &Cluster, side: Side, metadata_version: 
 }
 
 /// The upgrade to the newest release that a cluster supports.
-#[doc(hidden)]
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct LatestRelease {
     /// The highest `metadata.version`, and the features that are below their known level in that release.
@@ -81,7 +79,6 @@ pub struct LatestRelease {
 
 impl Features {
     /// Returns the upgrade to the newest release, which may be one that logbus does not know.
-    #[doc(hidden)]
     pub fn latest_release(&self) -> Option<LatestRelease> {
         let metadata_version = self.features.iter().find(|feature| feature.name == METADATA_VERSION)?.max;
         let defaults = levels_of(metadata_version).chain([(METADATA_VERSION, metadata_version)]).to_map();

@@ -24,13 +24,10 @@ pub use change::{delete, delete_offsets, may_delete, may_delete_offsets};
 pub use deliveries::{Deliveries, ReportedDeliveries};
 pub use describe::{DescribedGroup, Member, describe, describe_any, describe_any_type, describe_listed, describe_one};
 pub use evict::{evict, execute_evicting};
-#[doc(hidden)]
 pub use list::list_consuming;
 pub use list::{ListedGroup, list, list_unsorted};
 pub use offset_rows::OffsetRows;
-#[doc(hidden)]
 pub use offsets::listed_offsets_of;
 pub use offsets::{PartitionLag, all_partition_offsets, offsets, offsets_of};
 pub(crate) use offsets::{Partitions, committed_by_listed, rows_of};
-#[doc(hidden)]
 pub use unavailable::Unavailable;

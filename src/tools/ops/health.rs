@@ -4,7 +4,6 @@
 //! `logbus-findings` has the rules. `certificates` decides when a certificate expires too soon.
 
 mod absences;
-#[doc(hidden)]
 pub mod addresses;
 pub mod certificates;
 mod consumers;
@@ -13,7 +12,6 @@ mod inspection;
 mod lags;
 mod offsets_topic;
 mod power_cuts;
-#[doc(hidden)]
 pub mod replication;
 
 use std::time::Duration;
@@ -23,7 +21,6 @@ use serde::Serialize;
 use logbus_client::{Metadata, Partition};
 
 pub use facts::{Facts, GroupLag, gather};
-#[doc(hidden)]
 pub use {
     absences::{Absence, Absences, Fact},
     consumers::LagCoverage,
@@ -139,7 +136,6 @@ pub struct Check {
 }
 
 /// Looks a partition up in the metadata.
-#[doc(hidden)]
 pub fn partition<'a>(metadata: &'a Metadata, topic: &str, index: i32) -> Option<&'a Partition> {
     let partitions = &metadata.topics.get(topic)?.partitions;
     let position = partitions.binary_search_by_key(&index, |partition| partition.index).ok()?;

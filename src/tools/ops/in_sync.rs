@@ -30,7 +30,6 @@ pub fn needed(min_isr: usize, replicas: usize) -> usize {
 }
 
 /// How leaders treat a `min.insync.replicas` that exceeds the replica count.
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum MinIsrRule {
     /// All replicas are enough.
@@ -63,7 +62,6 @@ impl MinIsrRule {
 ///
 /// # Errors
 /// [`ClientError`] if a request fails as a whole.
-#[doc(hidden)]
 pub async fn min_isrs(cluster: &Cluster, topics: &[&str]) -> Result<BTreeMap<String, Option<usize>>, ClientError> {
     let values = configs::topic_values(cluster, topics, "min.insync.replicas").await?;
     // A service that does not report the config does not enforce it.

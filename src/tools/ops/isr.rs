@@ -18,7 +18,7 @@ use super::topics::{self, DescribedPartition, DescribedTopic};
 use crate::Result;
 use logbus_client::{Cluster, OffsetAt, Topics};
 use logbus_model::CollectRows as _;
-use logbus_shortfall::{NOT_OFFERED, OptionalRead as _, Part, Partial, Shortfall};
+use logbus_client::shortfall::{NOT_OFFERED, OptionalRead as _, Part, Partial, Shortfall};
 
 /// Maximum number of partitions per request.
 const PARTITIONS_PER_REQUEST: i32 = 2_000;
@@ -88,7 +88,6 @@ pub async fn out_of_sync(cluster: &Cluster, names: Option<&[String]>) -> Result<
 }
 
 /// Like [`out_of_sync`], with the failures that may make a row wrong.
-#[doc(hidden)]
 pub async fn find_out_of_sync(cluster: &Cluster, names: Option<&[String]>) -> Result<Partial<Vec<OutOfSync>>> {
     let mut shortfalls = Vec::new();
     let topics = describe_topics(cluster, names).await?;

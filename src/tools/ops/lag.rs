@@ -18,22 +18,17 @@ mod waiting;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-pub use crate::compat::held_back::held_back;
-pub use crate::compat::lag_facts::*;
 pub use crate::groups::position::GroupPosition;
 pub use activity::Activity;
 pub use commit_log::timeline;
 pub use evidence::activities;
 pub(crate) use evidence::missing_coordinators;
-pub(crate) use held::lagging_partitions;
 pub use logbus_lag::{Commits, RebalanceLoop};
 pub use rows::{Lags, PartitionVerdict, TopicLag};
-#[doc(hidden)]
 pub use unread::discount_markers;
 pub(crate) use unread::transactional_partitions;
 pub use verdict::Verdict;
 pub use waiting::{Next, Unread, first_unread, since as waiting_since};
-#[doc(hidden)]
 pub use {
     evidence::{Scan, ScannedGroup, scan_activities},
     held::OpenTransactions,

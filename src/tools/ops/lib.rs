@@ -9,9 +9,7 @@ pub mod batching;
 pub mod brokers;
 pub mod causes;
 pub mod cluster;
-#[doc(hidden)]
 pub mod cluster_identity;
-mod compat;
 pub mod configs;
 mod coordinators;
 pub mod csv;
@@ -25,6 +23,7 @@ pub mod health;
 pub mod in_sync;
 pub mod isr;
 pub mod lag;
+pub mod load;
 mod log_comparison;
 pub mod log_dirs;
 mod log_size;
@@ -38,14 +37,12 @@ pub mod reassign;
 pub mod records;
 mod recoveries;
 mod remote_metadata;
-#[doc(hidden)]
 pub mod replica_offsets;
 pub mod replica_verification;
 pub mod report;
 pub mod restart;
 pub mod scram;
 pub mod throttle;
-#[doc(hidden)]
 pub mod tiering;
 pub mod times;
 pub mod tokens;
@@ -53,7 +50,6 @@ pub mod topic_patterns;
 pub mod topics;
 pub mod transactions;
 pub mod undo;
-#[doc(hidden)]
 pub mod usage;
 pub mod workflows;
 

@@ -77,7 +77,6 @@ pub async fn describe(cluster: &Cluster, brokers: &[i32]) -> BTreeMap<i32, Direc
 }
 
 /// Like [`describe`], but lists only the replicas of one topic.
-#[doc(hidden)]
 pub async fn describe_topic(cluster: &Cluster, brokers: &[i32], topic: &Topic) -> BTreeMap<i32, Directories> {
     let partitions = topic.partitions.iter().map(|partition| partition.index).collect();
     let topics = Some(vec![DescribableLogDirTopic { topic: topic.name.clone(), partitions }]);
@@ -99,7 +98,6 @@ async fn describe_with(
 }
 
 /// The log directories of a broker that accept no new replicas (KIP-1066).
-#[doc(hidden)]
 #[derive(Clone, Debug, Default)]
 pub struct Cordon {
     pub dirs: BTreeSet<String>,
@@ -108,7 +106,6 @@ pub struct Cordon {
 }
 
 /// Returns the cordon of each broker that supports cordons and responds.
-#[doc(hidden)]
 pub async fn cordons(cluster: &Cluster, brokers: &[i32]) -> BTreeMap<i32, Cordon> {
     let mut requests = JoinSet::new();
     for &id in brokers {
@@ -119,7 +116,6 @@ pub async fn cordons(cluster: &Cluster, brokers: &[i32]) -> BTreeMap<i32, Cordon
 }
 
 /// Returns the cordon of a broker, or `None` if its version has no cordons.
-#[doc(hidden)]
 pub async fn cordon(cluster: &Cluster, id: i32) -> Result<Option<Cordon>, ClientError> {
     let version = cluster.connection(Target::Broker(id)).await?.version_of::<DescribeLogDirsRequest>();
     if !version.is_ok_and(|version| version >= 5) {

@@ -27,7 +27,6 @@ const MAX_CONCURRENT_SAMPLES: usize = 8;
 
 /// The records that are only in remote storage. A figure is `None` if it is unknown.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
-#[non_exhaustive]
 pub struct RemoteTier {
     /// Their number, counted by offsets.
     pub records: Option<i64>,
@@ -47,7 +46,6 @@ pub(crate) struct RemoteCache {
 
 /// The size of a partition's log, or of several.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct LogSize {
     /// Bytes on the leader's disk, or `None` if the leader does not report them.
     pub local_bytes: Option<i64>,
@@ -85,7 +83,6 @@ impl LogSize {
 
 /// The offsets and size of a partition. An offset is `None` if the leader does not return it.
 #[derive(Clone, Copy, Debug, Default)]
-#[non_exhaustive]
 pub struct PartitionLog {
     /// The log start offset, which may be in remote storage.
     pub start: Option<i64>,
@@ -112,7 +109,6 @@ impl PartitionLog {
 
 /// The logs of some partitions.
 #[derive(Debug)]
-#[non_exhaustive]
 pub struct Logs {
     /// The log of each requested partition.
     pub partitions: BTreeMap<At, PartitionLog>,

@@ -12,16 +12,11 @@ mod topic_configs;
 mod versions;
 
 pub use crate::configs::software::Software;
-#[doc(hidden)]
 pub use check::check_with_storage;
 pub use check::{Finding, NodeFile, check};
-#[doc(hidden)]
 pub use clients::CLIENTS_CHECK;
-#[doc(hidden)]
 pub use leaderless::leaderless_status;
 pub use plan::{Plan, QuorumEffect, Step, plan};
-#[doc(hidden)]
 pub use power_cuts::{POWER_CUT_CHECK, power_cut_warning};
 pub use status::{Node, Status, status};
-#[doc(hidden)]
 pub use tiered::NodeStorage;

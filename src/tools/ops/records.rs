@@ -189,7 +189,6 @@ fn is_catching_up(found: &offsets::LookedUp) -> bool {
 }
 
 /// Returns the partitions of a plan whose leader's high watermark is still catching up. A trim leaves the records above it.
-#[doc(hidden)]
 pub async fn catching_up(cluster: &Cluster, plan: &[Trim]) -> Result<Vec<At>> {
     let to_end = plan.iter().filter(|trim| trim.to == trim.end);
     let partitions = Vec::from_iter(to_end.map(|trim| (trim.topic.clone(), trim.partition)));

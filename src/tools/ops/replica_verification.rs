@@ -190,7 +190,6 @@ impl Verification {
     }
 
     /// Returns the error for a batch that cannot be parsed, if a round has found one. Its partition cannot advance.
-    #[doc(hidden)]
     pub const fn unreadable(&self) -> Option<&ClientError> {
         self.unreadable.as_ref()
     }

@@ -18,16 +18,14 @@ use crate::Result;
 use logbus_client::{ClientError, Cluster, ErrorKind, Liveness, Target, Topics};
 use logbus_model::ErrorCode;
 use logbus_model::plural;
-use logbus_shortfall::OptionalRead as _;
+use logbus_client::shortfall::OptionalRead as _;
 
-#[doc(hidden)]
 pub use blockers::Blocker;
 
 /// Maximum number of partitions per request.
 const PARTITIONS_PER_REQUEST: i32 = 2_000;
 /// A voter counts as alive if it fetched within this many milliseconds of the leader's latest timestamp. The default
 /// `controller.quorum.fetch.timeout.ms` is 2 s, after which a voter starts an election.
-#[doc(hidden)]
 pub const MAX_VOTER_FETCH_AGE_MS: i64 = 5_000;
 /// An idle voter fetches twice a second.
 const NEXT_FETCH_TIMEOUT: Duration = Duration::from_secs(2);
@@ -115,7 +113,6 @@ pub async fn can_restart(cluster: &Cluster, id: i32) -> Result<Verdict> {
 }
 
 /// Returns what blocks a restart of broker `id`. Fails if ACLs hide the result, because waiting does not change them.
-#[doc(hidden)]
 pub async fn blockers(cluster: &Cluster, id: i32) -> Result<Vec<Blocker>> {
     let Assessment { verdict, mut blockers, failover } = assess(cluster, id).await?;
     if let Some(hidden) = verdict.untold.into_iter().next().filter(|_| !verdict.can_restart) {
@@ -129,13 +126,11 @@ pub async fn blockers(cluster: &Cluster, id: i32) -> Result<Vec<Blocker>> {
 }
 
 /// Returns the blocker if the quorum would lose its majority without node `id`.
-#[doc(hidden)]
 pub fn quorum_blocker(quorum: &Quorum, id: i32) -> Option<Blocker> {
     blockers::group(&[check_majority(quorum, id)?], &[], quorum.voters.len()).pop()
 }
 
 /// Like [`can_restart`], and also returns the reasons grouped by cause.
-#[doc(hidden)]
 pub async fn check(cluster: &Cluster, id: i32) -> Result<(Verdict, Vec<Blocker>)> {
     let Assessment { mut verdict, blockers, failover } = assess(cluster, id).await?;
     if verdict.can_restart {
@@ -221,14 +216,12 @@ async fn assess(cluster: &Cluster, id: i32) -> Result<Assessment> {
 }
 
 /// Describes the metadata quorum, or returns `None` for a cluster with ZooKeeper.
-#[doc(hidden)]
 pub async fn quorum_if_any(cluster: &Cluster) -> Result<Option<Quorum>> {
     quorum::describe(cluster, Side::Brokers).await.ignoring(&[ErrorKind::Unsupported])
 }
 
 /// Like [`quorum_if_any`], but a voter that is not a live broker counts as following only once it has fetched again. Its
 /// last fetch stays recent for a few seconds after it has stopped.
-#[doc(hidden)]
 pub async fn confirmed_quorum(cluster: &Cluster) -> Result<Option<Quorum>> {
     let Some(mut quorum) = quorum_if_any(cluster).await? else { return Ok(None) };
     let live = cluster.metadata(Topics::None).await?.brokers;
@@ -319,7 +312,6 @@ fn at_risk(topic: &DescribedTopic, id: i32, live: &[i32]) -> impl Iterator<Item 
 }
 
 /// Returns the number of voters that follow the leader, without these nodes.
-#[doc(hidden)]
 pub fn live_voters_without(quorum: &Quorum, nodes: &[i32]) -> usize {
     let others = quorum.voters.iter().filter(|voter| !nodes.contains(&voter.id));
     others.filter(|voter| quorum.is_current(voter, MAX_VOTER_FETCH_AGE_MS)).count()

@@ -16,7 +16,6 @@ use logbus_wire::messages::produce::{PartitionProduceData, ProduceRequest, Topic
 pub const ANONYMOUS_USER: &str = "ANONYMOUS";
 
 /// The topic of the empty produce requests that measure a throttle time. It does not exist.
-#[doc(hidden)]
 pub const PROBE_TOPIC: &str = "logbus.explain.throttle";
 
 /// A quota type that applies by user and client ID.
@@ -121,7 +120,6 @@ pub fn limits(all: &[Quotas], kind: Kind, user: &str, client_id: &str) -> Vec<Li
 
 /// Returns the quotas of one type that can be in effect for a client whose user is unknown: first those for named users,
 /// then the one for all other users.
-#[doc(hidden)]
 pub fn possible_limits(all: &[Quotas], kind: Kind, client_id: &str) -> Vec<Limit> {
     let mut by_user: BTreeMap<Option<&str>, Vec<Quotas>> = BTreeMap::new();
     for quotas in all {
@@ -139,25 +137,21 @@ fn name_of(entity: &[Part], kind: EntityType) -> Option<&str> {
 
 impl Limit {
     /// Returns the user that the quota names. A default names none.
-    #[doc(hidden)]
     pub fn user(&self) -> Option<&str> {
         name_of(&self.entity, EntityType::User)
     }
 
     /// Returns the client ID that the quota names. A default names none.
-    #[doc(hidden)]
     pub fn client_id(&self) -> Option<&str> {
         name_of(&self.entity, EntityType::ClientId)
     }
 
     /// Describes the quota, as in `producer_byte_rate=1024 for user alice, client (default)`.
-    #[doc(hidden)]
     pub fn describe(&self, kind: Kind) -> String {
         format!("{}={} for {}", kind.name(), self.value, self.entity_text())
     }
 
     /// Formats the entity as `user alice, client (default)`.
-    #[doc(hidden)]
     pub fn entity_text(&self) -> String {
         let part = |part: &Part| {
             let kind = match part.kind {
@@ -173,7 +167,6 @@ impl Limit {
     /// Returns the preview that frees one client from this quota, and changes nothing for other client IDs.
     ///
     /// A quota that names the client is removed. One that others share is overridden with a higher one.
-    #[doc(hidden)]
     pub fn relief_command(&self, kind: Kind, client_id: &str) -> SuggestedCommand {
         /// Ten times a tiny byte rate would still be tiny.
         const MIN_BYTE_RATE: f64 = 1_048_576.0;
@@ -193,7 +186,6 @@ impl Limit {
 }
 
 /// Starts a command such as `quotas set` with the options that select an entity.
-#[doc(hidden)]
 pub fn quota_command(subcommand: &'static str, entity: &[Part]) -> SuggestedCommand {
     let with_part = |command: SuggestedCommand, part: &Part| match (part.kind, &part.name) {
         (EntityType::User, Some(name)) => command.option("--user", name),
@@ -221,7 +213,6 @@ pub async fn explain(cluster: &Cluster, user: &str, client_id: &str) -> Result<V
 ///
 /// # Errors
 /// [`crate::OpsError`] if the cluster is unreachable or does not list its quotas.
-#[doc(hidden)]
 pub async fn explain_for_any_user(cluster: &Cluster, client_id: &str) -> Result<Vec<Decided>> {
     let all = quotas::describe(cluster, &[], false).await?;
     let mut found = decide(cluster, &all, ANONYMOUS_USER, client_id).await?;

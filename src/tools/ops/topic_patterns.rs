@@ -8,13 +8,10 @@ use logbus_client::{Cluster, DECLARATIONS_TOPIC, Metadata, Topic, glob_matches};
 use logbus_model::TopicName;
 
 /// The topic in which a Schema Registry stores its schemas.
-#[doc(hidden)]
 pub const SCHEMAS_TOPIC: &str = "_schemas";
 /// The topic in which a cluster records its remote segments.
-#[doc(hidden)]
 pub const REMOTE_LOG_METADATA_TOPIC: &str = "__remote_log_metadata";
 /// The topic in which `logbus failover` keeps its fences.
-#[doc(hidden)]
 pub const FENCE_TOPIC: &str = "__logbus_failover";
 /// Topics that hold the state of one cluster, and that clients can write to.
 const SERVICE_TOPICS: [&str; 4] = [SCHEMAS_TOPIC, REMOTE_LOG_METADATA_TOPIC, FENCE_TOPIC, DECLARATIONS_TOPIC];
@@ -54,7 +51,6 @@ impl TopicSelection {
     }
 
     /// Fails if the selection names a topic that ACLs hide, which would otherwise look as if it did not exist.
-    #[doc(hidden)]
     pub async fn check_not_hidden(&self, cluster: &Cluster, metadata: &Metadata) -> Result<()> {
         let unlisted = self.include.iter().filter(|name| !is_pattern(name) && !metadata.topics.contains_key(*name));
         Ok(cluster.check_not_hidden(&unlisted.cloned().collect::<Vec<_>>()).await?)

@@ -11,12 +11,10 @@ pub mod skew;
 pub use change::{CreatedTopic, NewPartitions, NewTopic, create, create_checking_min_isr, create_partitions, delete};
 pub use describe::{DescribedPartition, DescribedTopic, PartitionProblem, Problem, describe, problems};
 pub use list::{ListedTopic, TopicDetail, list, sizes};
-#[doc(hidden)]
 pub use list::{SizedTopic, list_with_tiers};
 pub use rate::{Written, rates};
 
 /// The sizes of logs, including their remote tier.
-#[doc(hidden)]
 pub mod log_size {
     pub use crate::log_size::*;
 }

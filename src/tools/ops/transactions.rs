@@ -6,11 +6,9 @@ mod held_back;
 mod owners;
 mod producers;
 
-#[doc(hidden)]
 pub use self::owners::hides_transactional_ids;
 pub use abort::{AbortSpec, abort, terminate};
 pub use hanging::{Hanging, Search, find_hanging, partitions_to_search};
-#[doc(hidden)]
 pub use held_back::held_back_by_anyone;
 pub use held_back::{HeldBack, HeldBackReport, held_back};
 pub(crate) use held_back::{identify_transactions, stable_offsets};

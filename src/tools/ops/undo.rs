@@ -11,21 +11,18 @@ use logbus_model::{SortRows, TimestampMs};
 const DIR_ENV: &str = "LOGBUS_UNDO_DIR";
 
 /// Returns the undo directory. Without a home directory, it is the working directory.
-#[doc(hidden)]
 pub fn dir() -> PathBuf {
     let in_state = || state_dir().map(|state| state.join("undo"));
     path_in(DIR_ENV).or_else(in_state).or_else(|| path_in("HOME")).unwrap_or_default()
 }
 
 /// Returns the directory for the state of this user's commands.
-#[doc(hidden)]
 pub fn state_dir() -> Option<PathBuf> {
     path_in("XDG_STATE_HOME").map(|state| state.join("logbus")).or_else(|| state_in_home(&path_in("HOME")?))
 }
 
 /// Returns the directory for the journal of changes, and for the files of running reassignments. Scripts list
 /// `LOGBUS_UNDO_DIR`, so that is used only without a state directory. Without either, there is none.
-#[doc(hidden)]
 pub fn changes_dir() -> Option<PathBuf> {
     let is_writable =
         |dir: &PathBuf| dir.ancestors().find_map(|dir| fs::metadata(dir).ok()).is_some_and(|m| m.is_dir());

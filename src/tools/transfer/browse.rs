@@ -32,7 +32,6 @@ use logbus_tasks::JoinSet;
 use logbus_wire::messages::fetch::FetchResponse;
 
 /// The beginning of the warning for a start time that no record has reached.
-#[doc(hidden)]
 pub const START_AFTER_END: &str = "the start time is after the last record of";
 /// Maximum number of partitions that are merged. It keeps the longest possible cursor below 64 KiB, the limit of a URL.
 pub const MAX_PARTITIONS: usize = 4_000;

@@ -32,7 +32,6 @@ const TRUNCATION_HINT: &str = "check for an unclean leader election, then run th
 
 /// The committed batches in a range of offsets.
 #[derive(Clone, Debug)]
-#[non_exhaustive]
 pub struct Chunk {
     /// The partition.
     pub at: At,
@@ -43,7 +42,6 @@ pub struct Chunk {
     /// Whether the range was deleted before it could be fetched.
     pub was_deleted: bool,
     /// The end of the last batch, even if that is a marker or was aborted.
-    #[doc(hidden)]
     pub end: Option<Position>,
 }
 

@@ -12,7 +12,6 @@
 pub mod backup;
 pub mod bounded;
 pub mod browse;
-mod compat;
 pub mod copy;
 pub mod fetch;
 pub mod read;

@@ -84,7 +84,6 @@ pub fn read_within<'f>(cluster: &'f Cluster, at: &'f At, from: StartAt, bounds: 
 ///
 /// # Errors
 /// Fails if the partition cannot be read, or no longer has that record.
-#[doc(hidden)]
 pub async fn one<T>(
     cluster: &Cluster,
     at: &At,

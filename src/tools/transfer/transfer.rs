@@ -55,7 +55,6 @@ impl From<ClientError> for TransferError {
 
 impl TransferError {
     /// Returns whether the error is an outage, which waiting may end.
-    #[doc(hidden)]
     pub fn is_retriable(&self) -> bool {
         match self {
             TransferError::Ops(error) => error.is_retriable(),

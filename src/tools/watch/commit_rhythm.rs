@@ -66,14 +66,12 @@ impl CommitRhythms {
     }
 
     /// Returns what is worth keeping across a restart.
-    #[doc(hidden)]
     pub fn saved(&self) -> BTreeMap<String, SavedGroup> {
         let all = self.0.iter().map(|(id, group)| (id, group.state.saved()));
         all.filter(|(_, saved)| *saved != SavedGroup::default()).map(|(id, saved)| (id.clone(), saved)).to_map()
     }
 
     /// Restores the result of [`CommitRhythms::saved`] at time `now`.
-    #[doc(hidden)]
     pub fn restore(&mut self, saved: BTreeMap<String, SavedGroup>, now: i64) {
         for (id, saved) in saved {
             let group = self.0.entry(id).or_default();

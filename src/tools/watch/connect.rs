@@ -26,7 +26,6 @@ pub type ConnectorsResult = Result<Vec<Connector>, String>;
 /// The last known state of a Connect cluster.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
-#[non_exhaustive]
 pub struct ConnectState {
     /// The connectors in the last response, sorted by name.
     pub connectors: Vec<Connector>,
@@ -69,7 +68,6 @@ impl ClusterSnapshot {
     }
 
     /// Like [`ClusterSnapshot::expect_connectors`], for the Connect cluster that a client names.
-    #[doc(hidden)]
     pub fn expect_connect_cluster(&mut self, cluster: Option<&str>) {
         self.connect_state_mut(cluster);
     }
@@ -88,7 +86,6 @@ impl ClusterSnapshot {
     }
 
     /// Like [`ClusterSnapshot::take_connectors`], for the Connect cluster that a client names.
-    #[doc(hidden)]
     pub fn take_connectors_of(&mut self, cluster: Option<&str>, result: ConnectorsResult, at: i64) {
         self.now = self.now.max(at);
         let changes = self.connect_state_mut(cluster).take(cluster, result, at);
@@ -103,7 +100,6 @@ impl ClusterSnapshot {
     }
 
     /// Replaces the state of Connect with one that was polled for another snapshot.
-    #[doc(hidden)]
     pub fn set_connectors(&mut self, state: Option<ConnectState>) {
         self.history.connect = state;
         self.note_paused_connectors();
@@ -121,7 +117,6 @@ impl ClusterSnapshot {
     }
 
     /// Returns the Connect clusters whose connectors are not current.
-    #[doc(hidden)]
     pub fn connect_outages(&self) -> Vec<Outage> {
         let max_age = (self.interval.max(MIN_INTERVAL) + TIMEOUT) * 3;
         let outage = |(cluster, state): (Option<&str>, &ConnectState)| {
@@ -139,20 +134,17 @@ impl ClusterSnapshot {
     }
 
     /// Returns whether Connect workers may keep their state in a topic. They require compacted ones.
-    #[doc(hidden)]
     pub fn may_be_connect_topic(&self, topic: &str) -> bool {
         self.history.inventory.as_ref().and_then(|inventory| inventory.is_compacted(topic)).unwrap_or(true)
     }
 
     /// Returns the last known connectors of all Connect clusters.
-    #[doc(hidden)]
     pub fn all_connectors(&self) -> impl Iterator<Item = ConnectorRef<'_>> {
         let clusters = self.connectors().into_iter().flat_map(ConnectState::by_cluster);
         clusters.flat_map(|(cluster, state)| state.connectors.iter().map(move |each| each.in_cluster(cluster)))
     }
 
     /// Returns the connectors of the Connect clusters that have responded recently.
-    #[doc(hidden)]
     pub fn current_connectors(&self) -> impl Iterator<Item = ConnectorRef<'_>> {
         let outages = self.connect_outages();
         self.all_connectors().filter(move |connector| is_current(connector, &outages))
@@ -161,7 +153,6 @@ impl ClusterSnapshot {
 
 impl ConnectState {
     /// Returns the state of each Connect cluster, with its name if there are several.
-    #[doc(hidden)]
     pub fn by_cluster(&self) -> impl Iterator<Item = (Option<&str>, &ConnectState)> {
         let named = self.clusters.iter().map(|(name, state)| (Some(name.as_str()), state));
         named.chain(self.clusters.is_empty().then_some((None, self)))

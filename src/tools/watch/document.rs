@@ -36,7 +36,6 @@ pub enum Level {
 
 impl Level {
     /// Converts the overall level of a cluster.
-    #[doc(hidden)]
     pub const fn of(overall: &Overall) -> Level {
         match overall.level {
             health::Level::Ok => Level::Ok,
@@ -105,7 +104,6 @@ pub struct Finding {
 
 impl Finding {
     /// Converts a finding to its JSON form.
-    #[doc(hidden)]
     pub fn of(found: logbus_findings::Finding) -> Finding {
         let logbus_findings::Finding { id, severity, cause, effects, next, evidence } = found;
         Finding {

@@ -153,7 +153,6 @@ impl ClusterSnapshot {
     }
 
     /// Like [`ClusterSnapshot::note`], but never dates the event before an earlier one.
-    #[doc(hidden)]
     pub fn report_note(&mut self, text: String, at: i64) {
         self.report(at, |_, _, batch| batch.push(false, text));
     }

@@ -114,7 +114,6 @@ pub fn findings(cluster: &ClusterSnapshot) -> Vec<Finding> {
 }
 
 /// Converts the severity of a finding to that of a row.
-#[doc(hidden)]
 pub const fn health_of(severity: Severity) -> Health {
     match severity {
         Severity::Fail => Health::Broken,
@@ -123,7 +122,6 @@ pub const fn health_of(severity: Severity) -> Health {
 }
 
 /// Returns all findings, the most severe first. With the rows, only the groups that have a problem are evaluated again.
-#[doc(hidden)]
 pub fn all(cluster: &ClusterSnapshot, groups: &[GroupRow]) -> Vec<rules::Finding> {
     let trust = Trust::of(cluster);
     let problems = groups.iter().filter(|row| row.verdict.is_problem());
@@ -132,7 +130,6 @@ pub fn all(cluster: &ClusterSnapshot, groups: &[GroupRow]) -> Vec<rules::Finding
 }
 
 /// Returns the findings other than the verdicts on groups, the most severe first.
-#[doc(hidden)]
 pub fn of_cluster(cluster: &ClusterSnapshot) -> Vec<rules::Finding> {
     snapshot(cluster, Vec::new()).findings()
 }

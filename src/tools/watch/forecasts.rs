@@ -55,7 +55,6 @@ impl ClusterSnapshot {
     }
 
     /// Returns the forecasts whose evidence is still fresh.
-    #[doc(hidden)]
     pub fn forecasts(&self) -> impl Iterator<Item = Finding> {
         let Forecasts { disks, backlogs } = &self.history.forecasts;
         let is_up = |id| self.snapshot.brokers.iter().any(|b| b.id == id && b.standing == BrokerStatus::Serves);

@@ -23,7 +23,6 @@ const REFRESH: Duration = Duration::from_secs(30);
 const IDLE_FACTOR: u32 = 20;
 
 /// The details of all groups, by ID. Recordings store them. Cheap to clone.
-#[doc(hidden)]
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct GroupDetails {

@@ -63,7 +63,6 @@ pub fn gap() -> Gap {
 
 impl ClusterSnapshot {
     /// Returns whether ACLs hide groups that earlier polls saw.
-    #[doc(hidden)]
     pub fn has_lost_groups(&self) -> bool {
         self.seen.gaps_of(Part::Groups).contains(&gap())
     }

@@ -7,7 +7,6 @@
 mod activity;
 mod caveat;
 pub mod commit_rhythm;
-mod compat;
 pub mod connect;
 pub mod details;
 pub mod document;
@@ -18,12 +17,9 @@ mod forecasts;
 pub mod format;
 mod group_details;
 mod group_listing;
-#[doc(hidden)]
 pub mod hidden_groups;
 pub mod history;
-#[doc(hidden)]
 pub mod inventory;
-#[doc(hidden)]
 pub mod load;
 mod merge;
 mod notices;
@@ -32,11 +28,9 @@ mod open_transactions;
 pub mod partition;
 pub mod parts;
 pub mod poller;
-#[doc(hidden)]
 pub mod polling;
 mod polling_client;
 pub mod recording;
-#[doc(hidden)]
 pub mod redaction;
 mod rewinds;
 pub mod rows;
@@ -44,7 +38,6 @@ pub mod samples;
 pub mod search;
 pub mod snapshot;
 pub mod source;
-#[doc(hidden)]
 pub mod status;
 mod tiers;
 mod uncommitted;

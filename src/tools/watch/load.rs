@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use super::poller::now_ms;
 use super::snapshot::ClusterSnapshot;
-use logbus_load::{BrokerLoads, Clients, Filter, LoadSource};
+use logbus_ops::load::{BrokerLoads, Clients, Filter, LoadSource};
 
 /// Minimum time between polls. Brokers update their figures once per second.
 const MIN_INTERVAL: Duration = Duration::from_secs(1);
@@ -72,7 +72,6 @@ pub async fn poll_forever(
 
 impl ClusterSnapshot {
     /// Applies the result of a poll that ended at `at`.
-    #[doc(hidden)]
     pub fn take_load(&mut self, result: LoadResult, at: i64) {
         match result {
             LoadResult::Brokers(loads) => self.history.load.brokers = Some((at, loads)),
@@ -81,13 +80,11 @@ impl ClusterSnapshot {
     }
 
     /// Returns the load of the brokers, unless it has not been polled recently.
-    #[doc(hidden)]
     pub fn broker_loads(&self) -> Option<&Result<BrokerLoads, String>> {
         self.if_recent(self.history.load.brokers.as_ref())
     }
 
     /// Returns the clients, unless they have not been polled recently.
-    #[doc(hidden)]
     pub fn clients(&self) -> Option<&Result<Clients, String>> {
         self.if_recent(self.history.load.clients.as_ref())
     }

@@ -9,19 +9,16 @@ use logbus_findings::notices::Notices;
 
 impl ClusterSnapshot {
     /// Applies the result of a poll of the notices.
-    #[doc(hidden)]
     pub fn take_notices(&mut self, notices: Option<Arc<Notices>>) {
         self.history.notices = notices;
     }
 
     /// Returns whether the notices have been polled, and polls still succeed.
-    #[doc(hidden)]
     pub fn has_current_notices(&self) -> bool {
         self.history.notices.is_some() && self.is_fresh(Part::Brokers) && self.seen.unreachable_since().is_none()
     }
 
     /// Returns whether the lack of a finding from the notices is evidence.
-    #[doc(hidden)]
     pub fn are_notices_known(&self) -> bool {
         let has_replicas =
             |id| self.snapshot.topics.iter().flat_map(|t| &t.partitions).any(|p| p.replicas.contains(id));

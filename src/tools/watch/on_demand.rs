@@ -9,7 +9,6 @@ use logbus_model::SortRows as _;
 use logbus_ops::quorum::Replica;
 use logbus_ops::reassign::progress::PartitionProgress;
 use logbus_ops::transactions::Described;
-#[doc(hidden)]
 pub use logbus_reassignment::{PlanProgress, PlanStatus};
 
 /// A replica of the metadata log that has not fetched for this long is not following the leader.
@@ -106,13 +105,11 @@ impl Row for IncidentRow {
 
 impl ClusterSnapshot {
     /// Applies what a source knows of the reassignment plans.
-    #[doc(hidden)]
     pub fn take_plans(&mut self, plans: PlanStatus) {
         self.history.plans = plans;
     }
 
     /// Returns the progress of the reassignment plans.
-    #[doc(hidden)]
     pub const fn plans(&self) -> &PlanStatus {
         &self.history.plans
     }

@@ -88,7 +88,6 @@ impl Trust {
     }
 
     /// Like [`Trust::state`], with the number of in-sync replicas that this cluster needs for `acks=all`.
-    #[doc(hidden)]
     pub fn state_needing(&self, p: &PartitionSample, needed: Option<usize>) -> State {
         let Some(leader) = p.leader else { return State::Offline };
         if self.away.contains(&leader) {

@@ -119,7 +119,6 @@ impl PollResult {
 }
 
 /// The result of polling one part, and what limits the meaning of its data.
-#[doc(hidden)]
 #[derive(Clone, Debug)]
 pub struct Poll {
     pub result: PollResult,

@@ -14,7 +14,7 @@ use super::parts::{Part, PartData};
 use super::search::{Progress, SearchRequest};
 use logbus_connect::ConnectClient;
 use logbus_findings::notices::Notices;
-use logbus_load::LoadSource;
+use logbus_ops::load::LoadSource;
 use logbus_reassignment::PlanStatus;
 
 /// A source of cluster state.
@@ -23,7 +23,6 @@ pub trait Source: Send + Sync + 'static {
     fn look(&self, part: Part) -> impl Future<Output = Result<PartData, String>> + Send;
 
     /// Fetches one part, with the caveats of its data.
-    #[doc(hidden)]
     fn poll(&self, part: Part) -> impl Future<Output = Result<(PartData, Vec<Caveat>), String>> + Send {
         async move {
             let mut data = self.look(part).await?;
@@ -47,7 +46,6 @@ pub trait Source: Send + Sync + 'static {
     }
 
     /// Sends the latest of the new records that match a search, until the receiver is dropped.
-    #[doc(hidden)]
     fn follow(
         &self,
         _request: SearchRequest,
@@ -57,43 +55,36 @@ pub trait Source: Send + Sync + 'static {
     }
 
     /// Returns the roles and limits of the groups, as of the last poll of [`Part::Groups`].
-    #[doc(hidden)]
     fn lag_policy(&self) -> logbus_lag::Policy {
         logbus_lag::Policy::default()
     }
 
     /// Returns what explains the lag of the groups, as of the last polls of [`Part::Groups`] and [`Part::Waiting`].
-    #[doc(hidden)]
     fn group_details(&self) -> GroupDetails {
         GroupDetails::default()
     }
 
     /// Polls configs and ACLs. Returns `None` if the source never has them.
-    #[doc(hidden)]
     fn inventory(&self) -> impl Future<Output = Option<Inventory>> + Send {
         async { None }
     }
 
     /// Polls only the storage notices, which an inventory includes. Returns `None` if the brokers are unknown.
-    #[doc(hidden)]
     fn notices(&self) -> impl Future<Output = Option<Arc<Notices>>> + Send {
         async { None }
     }
 
     /// Returns a poller of the costly facts, if the source has them.
-    #[doc(hidden)]
     fn survey_poller(&self) -> Option<SurveyPoller> {
         None
     }
 
     /// Returns the reassignment plans as of the last poll of [`Part::Moves`].
-    #[doc(hidden)]
     fn plans(&self) -> PlanStatus {
         PlanStatus::default()
     }
 
     /// Returns the source of the clients and of the brokers' load, if there is one.
-    #[doc(hidden)]
     fn load_source(&self) -> Option<LoadSource> {
         None
     }
@@ -104,7 +95,6 @@ pub trait Source: Send + Sync + 'static {
     }
 
     /// Returns a client for each of the cluster's Connect clusters.
-    #[doc(hidden)]
     fn connect_clients(&self) -> Vec<ConnectClient> {
         Vec::from_iter(self.connect_client())
     }

@@ -58,7 +58,6 @@ impl Progress {
     }
 
     /// Returns whether the search has ended without a problem.
-    #[doc(hidden)]
     pub const fn is_complete(&self) -> bool {
         matches!(self.stage, Stage::Over) && self.problem.is_none()
     }

@@ -44,7 +44,6 @@ impl Default for ClusterSnapshot {
 
 impl ClusterSnapshot {
     /// Applies a poll.
-    #[doc(hidden)]
     pub fn apply(&mut self, poll: Poll) {
         self.now = self.now.max(poll.result.at);
         self.seen.record(&poll);
@@ -70,7 +69,6 @@ impl ClusterSnapshot {
     }
 
     /// Applies an inventory that was polled at `at`, and updates the forecasts.
-    #[doc(hidden)]
     pub fn take_inventory(&mut self, inventory: Inventory, at: i64) {
         self.now = self.now.max(at);
         self.history.tiers.clone_from(&inventory.tiers);
@@ -114,14 +112,12 @@ impl ClusterSnapshot {
     }
 
     /// Returns whether ACLs hide a part of the cluster, so that the snapshot cannot show it to be healthy.
-    #[doc(hidden)]
     pub fn is_partial_view(&self) -> bool {
         self.seen.has(Caveat::PartialView) || self.has_lost_groups()
     }
 
     /// Returns the number of in-sync replicas that `acks=all` needs, if the topic's configs are known and the partition
     /// lists its replicas.
-    #[doc(hidden)]
     pub fn needed_in_sync(&self, topic: &TopicSample, partition: &PartitionSample) -> Option<usize> {
         if partition.replicas.is_empty() {
             return None;

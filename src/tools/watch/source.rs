@@ -30,7 +30,7 @@ use logbus_connect::ConnectClient;
 use logbus_findings::declarations::{Listing, PolicyConfig, PolicyPoller};
 use logbus_findings::notices::Notices;
 use logbus_lag::Policy;
-use logbus_load::LoadSource;
+use logbus_ops::load::LoadSource;
 use logbus_model::{SortRows as _, Uuid};
 use logbus_ops::batching::{PARTITIONS_PER_GROUP, batches};
 use logbus_ops::cluster::{self, Side};
@@ -173,7 +173,6 @@ impl ClusterSource {
 
     /// Creates a source that waits for a slow broker as long as other commands do, because no later frame corrects a
     /// false alarm.
-    #[doc(hidden)]
     pub fn for_one_frame(cluster: &Cluster) -> ClusterSource {
         ClusterSource::with_client(cluster, PollingClient::fixed)
     }
@@ -214,21 +213,18 @@ impl ClusterSource {
     }
 
     /// Sets a client for each of the cluster's Connect clusters.
-    #[doc(hidden)]
     #[must_use]
     pub fn with_connect_clients(self, connect: Vec<ConnectClient>) -> ClusterSource {
         ClusterSource { connect, ..self }
     }
 
     /// Sets what the profile or the daemon's file says about groups.
-    #[doc(hidden)]
     #[must_use]
     pub fn with_lag_policy(self, config: PolicyConfig) -> ClusterSource {
         ClusterSource { policy_poller: PolicyPoller::new(config).into(), ..self }
     }
 
     /// Reads the groups' declarations now, even if their topic is newer than the last poll of the partitions.
-    #[doc(hidden)]
     pub async fn reload_lag_policy(&self) {
         self.poll_lag_policy(Listing::Unknown).await;
     }
@@ -246,7 +242,6 @@ impl ClusterSource {
     }
 
     /// Returns the decoder of the records.
-    #[doc(hidden)]
     pub fn decoder(&self) -> Arc<Decoder> {
         Arc::clone(&self.decoder)
     }

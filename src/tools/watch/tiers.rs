@@ -72,38 +72,32 @@ impl TierPoller {
 
 impl ClusterSnapshot {
     /// Returns the last known state of the tiered topics, once they have been polled.
-    #[doc(hidden)]
     pub fn tiers(&self) -> Option<&Tiers> {
         self.history.tiers.as_deref()
     }
 
     /// Like [`ClusterSnapshot::tiers`], unless polls fail, so that the state may be out of date.
-    #[doc(hidden)]
     pub fn current_tiers(&self) -> Option<&Tiers> {
         self.tiers().filter(|_| self.is_fresh(Part::Sizes) && self.seen.unreachable_since().is_none())
     }
 
     /// Returns the size of a topic in each tier, if it is tiered.
-    #[doc(hidden)]
     pub fn topic_tiers(&self, topic: &str) -> Option<TierSize> {
         self.tiers()?.topic_size(topic)
     }
 
     /// Returns the size of a partition in each tier, if its topic is tiered.
-    #[doc(hidden)]
     pub fn partition_tiers(&self, topic: &str, index: i32) -> Option<TierSize> {
         Some(self.tiers()?.topics.get(topic)?.get(&index).map(|partition| partition.size).unwrap_or_default())
     }
 
     /// Returns whether a topic is tiered, or the cluster is set up for tiered storage.
-    #[doc(hidden)]
     pub fn uses_tiered_storage(&self) -> bool {
         self.tiers().is_some_and(|tiers| !tiers.topics.is_empty())
             || find_topic(&self.snapshot.topics, METADATA_TOPIC).is_some()
     }
 
     /// Returns whether the lack of a finding about uploads is evidence.
-    #[doc(hidden)]
     pub fn are_uploads_known(&self) -> bool {
         // One topic with hidden configs must not keep an alert about the others open.
         let has_topics = |tiers: &Tiers| !tiers.is_incomplete || !tiers.topics.is_empty();

@@ -76,13 +76,11 @@ impl Verdict {
 
 impl ClusterSnapshot {
     /// Evaluates a group of this snapshot.
-    #[doc(hidden)]
     pub fn group_verdict(&self, group: &GroupSample) -> GroupVerdict {
         self.verdict_with(group, &Trust::of(self))
     }
 
     /// Evaluates all groups, sorted by ID.
-    #[doc(hidden)]
     pub fn group_verdicts(&self) -> impl Iterator<Item = GroupVerdict> {
         let trust = Trust::of(self);
         self.snapshot.groups.iter().map(move |group| self.verdict_with(group, &trust))
@@ -102,38 +100,32 @@ impl ClusterSnapshot {
     }
 
     /// Sets the groups to ignore, and the limits of the others.
-    #[doc(hidden)]
     pub fn set_lag_policy(&mut self, policy: Policy) {
         self.history.lag_policy = policy;
         self.note_paused_connectors();
     }
 
     /// Sets the name of the cluster's profile.
-    #[doc(hidden)]
     pub fn set_profile(&mut self, profile: Option<String>) {
         self.history.profile = profile;
     }
 
     /// Returns the name of the cluster's profile.
-    #[doc(hidden)]
     pub fn profile(&self) -> Option<&str> {
         self.history.profile.as_deref()
     }
 
     /// Returns whether the operator ignores a group.
-    #[doc(hidden)]
     pub fn ignores_group(&self, id: &str) -> bool {
         self.history.lag_policy.ignores(id)
     }
 
     /// Returns the number of groups that the operator ignores.
-    #[doc(hidden)]
     pub fn ignored_groups(&self) -> usize {
         self.snapshot.groups.iter().filter(|group| self.history.lag_policy.ignores(&group.id)).count()
     }
 
     /// Returns the IDs of the groups that have a lag and no consumer, and need none.
-    #[doc(hidden)]
     pub fn inactive_groups(&self) -> BTreeSet<&str> {
         let candidates = self.snapshot.groups.iter().filter(|group| group.members == 0);
         let inactive = candidates.filter(|group| evaluate(group, &self.history, self.now, true).is_inactive());
@@ -141,13 +133,11 @@ impl ClusterSnapshot {
     }
 
     /// Returns the verdict on each of a group's partitions, in the order of its offsets.
-    #[doc(hidden)]
     pub fn assessments(&self, group: &GroupSample) -> Vec<Assessment> {
         assessments(group, &self.history, self.now)
     }
 
     /// Returns the limits, and the groups that the operator has named.
-    #[doc(hidden)]
     pub const fn lag_policy(&self) -> &Policy {
         &self.history.lag_policy
     }
@@ -155,7 +145,6 @@ impl ClusterSnapshot {
     /// Returns whether a problem that was last seen in `partition` is over, in a group that has no finding about it.
     ///
     /// Other partitions matter only while their verdict is still to come. One that is idle or unavailable does not.
-    #[doc(hidden)]
     pub fn has_recovered(&self, group: &GroupSample, partition: Option<(&str, i32)>) -> bool {
         let states = partition_states(group, &self.history, self.now);
         let is_open = |verdict: &Assessment| !verdict.is_recovered && verdict.condition == Condition::Pending;

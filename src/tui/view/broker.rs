@@ -13,7 +13,7 @@ use super::subject;
 use super::table::{Cell, Column, Table};
 use super::theme::Theme;
 use logbus_findings::Subject;
-use logbus_load::BrokerLoad;
+use logbus_ops::load::BrokerLoad;
 use logbus_ops::log_dirs::LogDirDescription;
 use logbus_watch::details::{DetailsResponse, Setting};
 use logbus_watch::format;

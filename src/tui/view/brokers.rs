@@ -10,7 +10,7 @@ use super::header::{controls, section};
 use super::remarks;
 use super::table::{Cell, Column, Table};
 use super::theme::Theme;
-use logbus_load::BrokerLoad;
+use logbus_ops::load::BrokerLoad;
 use logbus_watch::format;
 use logbus_watch::rows::{BrokerRow, Row};
 use logbus_watch::samples::BrokerStatus;

@@ -11,7 +11,7 @@ use super::header::{controls, section};
 use super::remarks;
 use super::table::{Cell, Column, Table};
 use super::theme::Theme;
-use logbus_load::Traffic;
+use logbus_ops::load::Traffic;
 use logbus_watch::format;
 use logbus_watch::rows::Row as _;
 
@@ -110,7 +110,7 @@ mod tests {
     use super::*;
     use crate::load::apply;
     use crate::{Event, Key, update};
-    use logbus_load::{BrokerLoad, BrokerLoads, Client, Clients, Missing};
+    use logbus_ops::load::{BrokerLoad, BrokerLoads, Client, Clients, Missing};
     use logbus_watch::load::LoadResult;
 
     fn with(result: LoadResult, keys: &str) -> Model {

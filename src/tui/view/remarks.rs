@@ -5,7 +5,7 @@ use ratatui::layout::Rect;
 
 use super::super::text::wrap;
 use super::theme::Theme;
-use logbus_load::Missing;
+use logbus_ops::load::Missing;
 use logbus_model::visible_line;
 use logbus_watch::rows::Health;
 

@@ -25,7 +25,7 @@ use serde_json::{Value, json};
 use crate::support::admin_daemon::AdminDaemon;
 use crate::support::harness::wait_until;
 use crate::support::http::{HttpResponse, exchange};
-use logbus::model::base64_encode;
+use logbus_model::base64_encode;
 
 const CONSOLE: &str = "X-Requested-With: logbus\r\n";
 /// The users in the password file. Each has the password `NAME-secret`.

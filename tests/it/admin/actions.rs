@@ -51,7 +51,7 @@ impl Console {
         assert_eq!(response.status, 200, "{action}\n{}", response.body);
         let preview = response.json();
         for words in split_commands(preview["command"].as_str().unwrap()) {
-            let parsed = logbus::cli::command().try_get_matches_from(&words);
+            let parsed = logbus_cli::command().try_get_matches_from(&words);
             assert!(parsed.is_ok(), "{words:?}: {}", parsed.unwrap_err());
         }
         preview

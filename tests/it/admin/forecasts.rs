@@ -8,7 +8,7 @@ use serde_json::Value;
 use crate::support::admin_daemon::AdminDaemon;
 use crate::support::harness::{Broker, TinyDisk, logbus, run_with_stdin, signal_term, wait_for_exit, wait_until};
 use crate::support::test_client::{TestClient, batch_of};
-use logbus::model::TimestampMs;
+use logbus_model::TimestampMs;
 
 /// Returns all output of a command.
 fn run(connection: &[&str], line: &str) -> String {

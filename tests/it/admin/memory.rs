@@ -1,8 +1,8 @@
 //! No single request adds more than 128 MB to the daemon. With `--nocapture`, the tests print each figure.
 
-use logbus::model::TimestampMs;
-use logbus::wire::batch::{BatchBuilder, BuilderOptions, RecordToWrite};
-use logbus::wire::compression::{Codec, Compression};
+use logbus_model::TimestampMs;
+use logbus_wire::batch::{BatchBuilder, BuilderOptions, RecordToWrite};
+use logbus_wire::compression::{Codec, Compression};
 use serde_json::json;
 
 use crate::support::admin_daemon::AdminDaemon;

@@ -6,7 +6,7 @@ use std::net::TcpStream;
 use std::process::Command;
 use std::time::Duration;
 
-use logbus::client::{ClientConfig, Cluster};
+use logbus_client::{ClientConfig, Cluster};
 use logbus_admin::metrics::ProbeConfig;
 use logbus_admin::{ClusterConfig, Daemon, DaemonConfig, Polling};
 use tokio::runtime::Runtime;

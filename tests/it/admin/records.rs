@@ -1,7 +1,7 @@
 //! The console's record API.
 
-use logbus::client::{ClientConfig, Cluster, Producer, ProducerConfig, ProducerRecord};
-use logbus::model::TimestampMs;
+use logbus_client::{ClientConfig, Cluster, Producer, ProducerConfig, ProducerRecord};
+use logbus_model::TimestampMs;
 use serde_json::{Value, json};
 
 use crate::support::admin_daemon::AdminDaemon;
@@ -106,7 +106,7 @@ fn check_merged_pages(bootstrap: &str) {
     let (forward, end) = read_all(&daemon, "t", "from=earliest", 170);
     assert_eq!(forward, numbers(0..600));
     assert_eq!(read_all(&daemon, "t", &format!("from=@{}", time(0) / 1000 - 1), 1000).0, numbers(0..600));
-    let from_time = format!("from={}", logbus::ops::times::rfc3339(time(590)));
+    let from_time = format!("from={}", logbus_ops::times::rfc3339(time(590)));
     assert_eq!(read_all(&daemon, "t", &from_time, 4).0, numbers(590..600));
     assert_eq!(read_all(&daemon, "t", "partition=0&from=299", 2).0, ["594", "596", "598"]);
 

@@ -7,13 +7,13 @@ use std::sync::{Barrier, mpsc};
 use std::time::Duration;
 
 use bytes::Bytes;
-use logbus::wire::api::ApiKey;
-use logbus::wire::batch::{BatchBuilder, BuilderOptions, RecordToWrite};
-use logbus::wire::codec::Reader;
-use logbus::wire::header::RequestHeader;
-use logbus::wire::messages::api_versions::ApiVersionsRequest;
-use logbus::wire::messages::produce::{PartitionProduceData, ProduceRequest, ProduceResponse, TopicProduceData};
-use logbus::wire::schema::Message as _;
+use logbus_wire::api::ApiKey;
+use logbus_wire::batch::{BatchBuilder, BuilderOptions, RecordToWrite};
+use logbus_wire::codec::Reader;
+use logbus_wire::header::RequestHeader;
+use logbus_wire::messages::api_versions::ApiVersionsRequest;
+use logbus_wire::messages::produce::{PartitionProduceData, ProduceRequest, ProduceResponse, TopicProduceData};
+use logbus_wire::schema::Message as _;
 
 use crate::support::harness::{Broker, logbus, test_timeout, wait_until};
 use crate::support::http::metric_value;
@@ -40,7 +40,7 @@ fn produce(correlation_id: i32, topic: &str, records: Bytes) -> Vec<u8> {
 
 fn batch() -> Bytes {
     let mut builder = BatchBuilder::new(BuilderOptions::default());
-    let timestamp = logbus::model::TimestampMs::now();
+    let timestamp = logbus_model::TimestampMs::now();
     builder.append(&RecordToWrite { timestamp, value: Some(b"value"), ..RecordToWrite::default() });
     builder.build().unwrap().into()
 }

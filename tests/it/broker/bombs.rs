@@ -3,9 +3,9 @@
 
 use std::io::Write as _;
 
-use logbus::model::{ErrorCode, LeaderEpoch, Offset, ProducerEpoch, ProducerId, Sequence, TimestampMs};
-use logbus::wire::batch::{Attributes, BatchHeader, HEADER_LEN, LOG_OVERHEAD, TimestampType, compute_crc};
-use logbus::wire::compression::Codec;
+use logbus_model::{ErrorCode, LeaderEpoch, Offset, ProducerEpoch, ProducerId, Sequence, TimestampMs};
+use logbus_wire::batch::{Attributes, BatchHeader, HEADER_LEN, LOG_OVERHEAD, TimestampType, compute_crc};
+use logbus_wire::compression::Codec;
 
 use crate::support::harness::Broker;
 use crate::support::memory::MemoryGrowth;

@@ -10,7 +10,7 @@ use std::io::{BufRead, BufReader, Write};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
-use logbus::model::partition_for_key;
+use logbus_model::partition_for_key;
 
 use crate::support::apache_kafka::{ApacheKafka, class_path, java, program};
 use crate::support::harness::{Broker, logbus, repository, skip};

@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 use std::process::Stdio;
 
-use logbus::config::describe::{ConfigEntry, Source, describe_broker, describe_group, describe_topic};
-use logbus::config::{BrokerConfig, validate_broker_config, validate_group_config, validate_topic_config};
-use logbus::model::Properties;
+use logbus_config::describe::{ConfigEntry, Source, describe_broker, describe_group, describe_topic};
+use logbus_config::{BrokerConfig, validate_broker_config, validate_group_config, validate_topic_config};
+use logbus_model::Properties;
 
 use crate::support::apache_kafka::{ApacheKafka, program};
 

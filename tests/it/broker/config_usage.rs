@@ -5,14 +5,15 @@
 use std::fs;
 use std::path::Path;
 
-use logbus::config::{Scope, Setting, effect, table};
+use logbus_config::{Scope, Setting, effect, table};
 
 /// The code of a node.
-const NODE: [&str; 8] = [
+const NODE: [&str; 9] = [
     "broker/node",
     "broker/state",
     "admin/embedded",
-    "clients/node_client",
+    "clients/client/node",
+    "clients/client/node.rs",
     "cli/native/commands/broker.rs",
     "storage/tiering/rules.rs",
     "storage/segment_objects/config.rs",
@@ -21,12 +22,10 @@ const NODE: [&str; 8] = [
 /// The code to which a node passes its `ssl.*` and `sasl.*` settings. Other client configs only share a name.
 const SECURITY: [&str; 2] = ["clients/client/security", "base/credentials"];
 /// Files and directories that name configs without applying them.
-const EXCLUDED: [&str; 9] = [
+const EXCLUDED: [&str; 7] = [
     "tests",
     "tests.rs",
     "testing.rs",
-    "compat",
-    "compat.rs",
     "runtime/cluster/config_rules.rs",
     "config_rules/tiered.rs",
     "log_dirs/tiered.rs",

@@ -1,17 +1,17 @@
 //! Requests whose records a coordinator must not store.
 
-use logbus::model::ErrorCode;
-use logbus::wire::messages::find_coordinator::FindCoordinatorRequest;
-use logbus::wire::messages::init_producer_id::{InitProducerIdRequest, InitProducerIdResponse};
-use logbus::wire::messages::join_group::{JoinGroupRequest, JoinGroupRequestProtocol};
-use logbus::wire::messages::offset_commit::{
+use logbus_model::ErrorCode;
+use logbus_wire::messages::find_coordinator::FindCoordinatorRequest;
+use logbus_wire::messages::init_producer_id::{InitProducerIdRequest, InitProducerIdResponse};
+use logbus_wire::messages::join_group::{JoinGroupRequest, JoinGroupRequestProtocol};
+use logbus_wire::messages::offset_commit::{
     OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic,
 };
-use logbus::wire::messages::share_group_heartbeat::ShareGroupHeartbeatRequest;
-use logbus::wire::messages::streams_group_heartbeat::{StreamsGroupHeartbeatRequest, Subtopology, Topology};
-use logbus::wire::messages::sync_group::SyncGroupRequest;
-use logbus::wire::records::consumer_protocol::ConsumerProtocolSubscription;
-use logbus::wire::schema::Message;
+use logbus_wire::messages::share_group_heartbeat::ShareGroupHeartbeatRequest;
+use logbus_wire::messages::streams_group_heartbeat::{StreamsGroupHeartbeatRequest, Subtopology, Topology};
+use logbus_wire::messages::sync_group::SyncGroupRequest;
+use logbus_wire::records::consumer_protocol::ConsumerProtocolSubscription;
+use logbus_wire::schema::Message;
 
 use super::group_types::{consumer_join, tool};
 use crate::support::harness::{Broker, wait_until};

@@ -1,6 +1,6 @@
 //! Dynamic broker configs: the precedence of topic defaults, and the changes that Kafka rejects.
 
-use logbus::model::{ErrorCode, TimestampMs};
+use logbus_model::{ErrorCode, TimestampMs};
 
 use crate::support::harness::{Broker, CommandResult, command_result, logbus, wait_until};
 use crate::support::test_client::{TestClient, batch_of, code};

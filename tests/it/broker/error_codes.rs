@@ -3,19 +3,19 @@
 
 use std::time::Duration;
 
-use logbus::model::{ErrorCode, ProducerEpoch, ProducerId, Sequence, TimestampMs, Uuid};
-use logbus::wire::batch::{BatchBuilder, BuilderOptions, RecordToWrite};
-use logbus::wire::messages::alter_partition_reassignments::{
+use logbus_model::{ErrorCode, ProducerEpoch, ProducerId, Sequence, TimestampMs, Uuid};
+use logbus_wire::batch::{BatchBuilder, BuilderOptions, RecordToWrite};
+use logbus_wire::messages::alter_partition_reassignments::{
     AlterPartitionReassignmentsRequest, ReassignablePartition, ReassignableTopic,
 };
-use logbus::wire::messages::delete_topics::{DeleteTopicState, DeleteTopicsRequest};
-use logbus::wire::messages::fetch::{FetchPartition, FetchRequest, FetchTopic};
-use logbus::wire::messages::find_coordinator::FindCoordinatorRequest;
-use logbus::wire::messages::metadata::{MetadataRequest, MetadataRequestTopic};
-use logbus::wire::messages::offset_commit::{
+use logbus_wire::messages::delete_topics::{DeleteTopicState, DeleteTopicsRequest};
+use logbus_wire::messages::fetch::{FetchPartition, FetchRequest, FetchTopic};
+use logbus_wire::messages::find_coordinator::FindCoordinatorRequest;
+use logbus_wire::messages::metadata::{MetadataRequest, MetadataRequestTopic};
+use logbus_wire::messages::offset_commit::{
     OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic,
 };
-use logbus::wire::messages::offset_fetch::{OffsetFetchRequest, OffsetFetchRequestGroup, OffsetFetchRequestTopics};
+use logbus_wire::messages::offset_fetch::{OffsetFetchRequest, OffsetFetchRequestGroup, OffsetFetchRequestTopics};
 
 use crate::support::harness::{Broker, wait_until};
 use crate::support::local_cluster::LocalCluster;

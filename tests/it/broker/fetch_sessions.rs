@@ -2,9 +2,9 @@
 
 use std::thread;
 
-use logbus::model::TimestampMs;
-use logbus::wire::batch::batches;
-use logbus::wire::messages::fetch::{FetchPartition, FetchRequest, FetchTopic, ForgottenTopic};
+use logbus_model::TimestampMs;
+use logbus_wire::batch::batches;
+use logbus_wire::messages::fetch::{FetchPartition, FetchRequest, FetchTopic, ForgottenTopic};
 
 use crate::support::harness::Broker;
 use crate::support::test_client::{TestClient, batch_of};

@@ -2,12 +2,12 @@
 
 use std::ops::RangeInclusive;
 
-use logbus::model::{ErrorCode, TimestampMs, Uuid};
-use logbus::wire::messages::consumer_group_heartbeat::ConsumerGroupHeartbeatRequest;
-use logbus::wire::messages::find_coordinator::FindCoordinatorRequest;
-use logbus::wire::messages::share_fetch::{AcknowledgementBatch, FetchPartition, FetchTopic, ShareFetchRequest};
-use logbus::wire::messages::share_group_heartbeat::ShareGroupHeartbeatRequest;
-use logbus::wire::messages::streams_group_heartbeat::{StreamsGroupHeartbeatRequest, Subtopology, TopicInfo, Topology};
+use logbus_model::{ErrorCode, TimestampMs, Uuid};
+use logbus_wire::messages::consumer_group_heartbeat::ConsumerGroupHeartbeatRequest;
+use logbus_wire::messages::find_coordinator::FindCoordinatorRequest;
+use logbus_wire::messages::share_fetch::{AcknowledgementBatch, FetchPartition, FetchTopic, ShareFetchRequest};
+use logbus_wire::messages::share_group_heartbeat::ShareGroupHeartbeatRequest;
+use logbus_wire::messages::streams_group_heartbeat::{StreamsGroupHeartbeatRequest, Subtopology, TopicInfo, Topology};
 
 use crate::support::harness::{Broker, command_result, logbus, wait_until};
 use crate::support::http::get;

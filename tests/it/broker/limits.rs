@@ -4,10 +4,10 @@ use std::io::{Read as _, Write as _};
 use std::net::{Shutdown, TcpStream};
 use std::time::Duration;
 
-use logbus::model::{ErrorCode, TimestampMs};
-use logbus::wire::batch::{BatchBuilder, BuilderOptions, RecordToWrite};
-use logbus::wire::compression::{Codec, Compression};
-use logbus::wire::messages::fetch::{FetchPartition, FetchRequest, FetchTopic};
+use logbus_model::{ErrorCode, TimestampMs};
+use logbus_wire::batch::{BatchBuilder, BuilderOptions, RecordToWrite};
+use logbus_wire::compression::{Codec, Compression};
+use logbus_wire::messages::fetch::{FetchPartition, FetchRequest, FetchTopic};
 
 use crate::support::harness::{Broker, command_result, logbus, test_timeout, wait_until};
 use crate::support::node::NodeBuilder;

@@ -1,7 +1,7 @@
 //! The log levels of running nodes, and the configs that a controller describes.
 
-use logbus::model::ErrorCode;
-use logbus::wire::messages::incremental_alter_configs::{
+use logbus_model::ErrorCode;
+use logbus_wire::messages::incremental_alter_configs::{
     AlterConfigsResource, AlterableConfig, IncrementalAlterConfigsRequest,
 };
 

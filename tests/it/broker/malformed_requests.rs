@@ -8,11 +8,11 @@ use std::io::{Read as _, Write as _};
 use std::net::{Shutdown, TcpStream};
 
 use bytes::Bytes;
-use logbus::wire::api::ApiKey;
-use logbus::wire::batch::{BatchBuilder, BuilderOptions, RecordToWrite, RecordsIter, batches};
-use logbus::wire::codec::{DecodeError, Reader};
-use logbus::wire::header::RequestHeader;
-use logbus::wire::schema::{Message, Request};
+use logbus_wire::api::ApiKey;
+use logbus_wire::batch::{BatchBuilder, BuilderOptions, RecordToWrite, RecordsIter, batches};
+use logbus_wire::codec::{DecodeError, Reader};
+use logbus_wire::header::RequestHeader;
+use logbus_wire::schema::{Message, Request};
 
 use crate::support::harness::{Broker, has_live_broker, test_timeout};
 use crate::support::mutation::{EXTREME_LENGTHS, SeededRng, fuzz_rounds, mutate};
@@ -34,7 +34,7 @@ fn decode<R: Request>(bytes: Bytes, version: i16) -> Result<(), DecodeError> {
 
 macro_rules! apis {
     ($($module:ident::$request:ident),* $(,)?) => {{
-        use logbus::wire::messages::*;
+        use logbus_wire::messages::*;
         vec![$(Api {
             key: <$module::$request as Request>::KEY,
             encode: encode::<$module::$request>,

@@ -3,16 +3,16 @@
 
 use std::collections::BTreeMap;
 
-use logbus::model::ErrorCode;
-use logbus::wire::messages::alter_configs::{AlterConfigsRequest, AlterConfigsResource, AlterableConfig};
-use logbus::wire::messages::describe_configs::{DescribeConfigsRequest, DescribeConfigsResource};
-use logbus::wire::messages::describe_topic_partitions::{
+use logbus_model::ErrorCode;
+use logbus_wire::messages::alter_configs::{AlterConfigsRequest, AlterConfigsResource, AlterableConfig};
+use logbus_wire::messages::describe_configs::{DescribeConfigsRequest, DescribeConfigsResource};
+use logbus_wire::messages::describe_topic_partitions::{
     DescribeTopicPartitionsRequest, DescribeTopicPartitionsRequestCursor, TopicRequest,
 };
-use logbus::wire::messages::find_coordinator::FindCoordinatorRequest;
-use logbus::wire::messages::init_producer_id::InitProducerIdRequest;
-use logbus::wire::messages::list_transactions::ListTransactionsRequest;
-use logbus::wire::messages::metadata::{MetadataRequest, MetadataRequestTopic};
+use logbus_wire::messages::find_coordinator::FindCoordinatorRequest;
+use logbus_wire::messages::init_producer_id::InitProducerIdRequest;
+use logbus_wire::messages::list_transactions::ListTransactionsRequest;
+use logbus_wire::messages::metadata::{MetadataRequest, MetadataRequestTopic};
 
 use crate::support::harness::{Broker, wait_until};
 use crate::support::test_client::TestClient;

@@ -1,8 +1,8 @@
 //! Partition offsets after retention, record deletion and restarts.
 
-use logbus::model::{ErrorCode, TimestampMs};
-use logbus::wire::messages::fetch::{FetchPartition, FetchRequest, FetchTopic};
-use logbus::wire::messages::list_offsets::{ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic};
+use logbus_model::{ErrorCode, TimestampMs};
+use logbus_wire::messages::fetch::{FetchPartition, FetchRequest, FetchTopic};
+use logbus_wire::messages::list_offsets::{ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic};
 
 use crate::support::harness::{Broker, command_result, logbus, wait_until};
 use crate::support::test_client::{TestClient, batch_of, code};

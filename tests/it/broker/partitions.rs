@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use logbus::client::{
+use logbus_client::{
     ClientConfig, Cluster, Consumer, ConsumerConfig, Producer, ProducerConfig, ProducerRecord, StartAt, Topics,
 };
 

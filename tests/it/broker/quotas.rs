@@ -5,16 +5,16 @@ use std::io::{Read as _, Write as _};
 use std::net::TcpStream;
 use std::time::{Duration, Instant};
 
-use logbus::model::{ErrorCode, TimestampMs};
-use logbus::wire::messages::alter_client_quotas::{
+use logbus_model::{ErrorCode, TimestampMs};
+use logbus_wire::messages::alter_client_quotas::{
     AlterClientQuotasRequest, AlterClientQuotasRequestEntityData, AlterClientQuotasRequestEntryData, OpData,
 };
-use logbus::wire::messages::create_partitions::{CreatePartitionsRequest, CreatePartitionsTopic};
-use logbus::wire::messages::create_topics::{CreatableTopic, CreateTopicsRequest, CreateTopicsResponse};
-use logbus::wire::messages::delete_topics::DeleteTopicsRequest;
-use logbus::wire::messages::fetch::{FetchPartition, FetchRequest, FetchResponse, FetchTopic};
-use logbus::wire::messages::metadata::MetadataRequest;
-use logbus::wire::messages::produce::{PartitionProduceData, ProduceRequest, ProduceResponse, TopicProduceData};
+use logbus_wire::messages::create_partitions::{CreatePartitionsRequest, CreatePartitionsTopic};
+use logbus_wire::messages::create_topics::{CreatableTopic, CreateTopicsRequest, CreateTopicsResponse};
+use logbus_wire::messages::delete_topics::DeleteTopicsRequest;
+use logbus_wire::messages::fetch::{FetchPartition, FetchRequest, FetchResponse, FetchTopic};
+use logbus_wire::messages::metadata::MetadataRequest;
+use logbus_wire::messages::produce::{PartitionProduceData, ProduceRequest, ProduceResponse, TopicProduceData};
 
 use crate::support::harness::{Broker, test_timeout, wait_until};
 use crate::support::http::get;
@@ -133,7 +133,7 @@ const API_VERSIONS_REQUEST: [u8; 14] = [0, 0, 0, 10, 0, 18, 0, 0, 0, 0, 0, 1, 0x
 
 /// Encodes a Produce request with acks=0, including the length prefix.
 fn produce_with_acks_0(bytes: usize) -> Vec<u8> {
-    use logbus::wire::schema::Message as _;
+    use logbus_wire::schema::Message as _;
     let records = Some(batch_of(&vec![b'x'; bytes], TimestampMs::now()).into());
     let partition_data = vec![PartitionProduceData { index: 0, records }];
     let topic_data = vec![TopicProduceData { name: "t".into(), partition_data, ..TopicProduceData::default() }];

@@ -1,9 +1,9 @@
 //! The group coordinator logs and counts rebalances.
 
-use logbus::wire::messages::delete_groups::DeleteGroupsRequest;
-use logbus::wire::messages::find_coordinator::FindCoordinatorRequest;
-use logbus::wire::messages::join_group::{JoinGroupRequest, JoinGroupRequestProtocol};
-use logbus::wire::messages::leave_group::{LeaveGroupRequest, MemberIdentity};
+use logbus_wire::messages::delete_groups::DeleteGroupsRequest;
+use logbus_wire::messages::find_coordinator::FindCoordinatorRequest;
+use logbus_wire::messages::join_group::{JoinGroupRequest, JoinGroupRequestProtocol};
+use logbus_wire::messages::leave_group::{LeaveGroupRequest, MemberIdentity};
 
 use crate::support::harness::{Broker, wait_until};
 use crate::support::http::get;

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use logbus::model::{ErrorCode, TimestampMs};
-use logbus::wire::batch::{BatchBuilder, BatchHeader, BuilderOptions, RecordToWrite};
+use logbus_model::{ErrorCode, TimestampMs};
+use logbus_wire::batch::{BatchBuilder, BatchHeader, BuilderOptions, RecordToWrite};
 
 use super::group_types::tool;
 use crate::support::harness::{Broker, wait_until};

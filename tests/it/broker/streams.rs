@@ -76,7 +76,7 @@ fn streams_application_counts_and_joins_exactly_once_when_it_and_a_broker_are_ki
         cluster.tool(&format!("topics create {topic} -p 3 --rf 3"));
     }
     let directory = tempfile::tempdir().unwrap();
-    let base_time = logbus::model::TimestampMs::now().0 - 3_600_000;
+    let base_time = logbus_model::TimestampMs::now().0 - 3_600_000;
 
     // Use a short timeout, because the test has to wait until this instance's session and transactions expire.
     let first = start_application(&libs, &cluster, directory.path(), "first", Duration::from_secs(20));

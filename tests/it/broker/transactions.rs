@@ -1,15 +1,15 @@
 //! Transactions: their records are visible exactly once and atomically, or not at all.
 
-use logbus::model::{ErrorCode, ProducerEpoch, ProducerId, Sequence, TimestampMs};
-use logbus::wire::batch::{BatchBuilder, BuilderOptions, RecordToWrite};
-use logbus::wire::messages::add_offsets_to_txn::AddOffsetsToTxnRequest;
-use logbus::wire::messages::add_partitions_to_txn::{AddPartitionsToTxnRequest, AddPartitionsToTxnTopic};
-use logbus::wire::messages::describe_transactions::DescribeTransactionsRequest;
-use logbus::wire::messages::end_txn::EndTxnRequest;
-use logbus::wire::messages::find_coordinator::FindCoordinatorRequest;
-use logbus::wire::messages::init_producer_id::{InitProducerIdRequest, InitProducerIdResponse};
-use logbus::wire::messages::produce::{PartitionProduceData, ProduceRequest, ProduceResponse, TopicProduceData};
-use logbus::wire::messages::txn_offset_commit::{
+use logbus_model::{ErrorCode, ProducerEpoch, ProducerId, Sequence, TimestampMs};
+use logbus_wire::batch::{BatchBuilder, BuilderOptions, RecordToWrite};
+use logbus_wire::messages::add_offsets_to_txn::AddOffsetsToTxnRequest;
+use logbus_wire::messages::add_partitions_to_txn::{AddPartitionsToTxnRequest, AddPartitionsToTxnTopic};
+use logbus_wire::messages::describe_transactions::DescribeTransactionsRequest;
+use logbus_wire::messages::end_txn::EndTxnRequest;
+use logbus_wire::messages::find_coordinator::FindCoordinatorRequest;
+use logbus_wire::messages::init_producer_id::{InitProducerIdRequest, InitProducerIdResponse};
+use logbus_wire::messages::produce::{PartitionProduceData, ProduceRequest, ProduceResponse, TopicProduceData};
+use logbus_wire::messages::txn_offset_commit::{
     TxnOffsetCommitRequest, TxnOffsetCommitRequestPartition, TxnOffsetCommitRequestTopic,
 };
 use serde_json::Value;

@@ -3,8 +3,8 @@
 
 use bytes::BytesMut;
 use kafka_protocol::protocol::{Decodable, Encodable, Message as Oracle};
-use logbus::wire::codec::Reader;
-use logbus::wire::schema::Message;
+use logbus_wire::codec::Reader;
+use logbus_wire::schema::Message;
 
 /// Compares one message and returns the number of versions compared.
 fn compare_message<M, O>() -> usize
@@ -38,8 +38,8 @@ where
 macro_rules! pairs {
     ($($module:ident::$request:ident, $module2:ident::$response:ident;)*) => {
         [$(
-            (stringify!($request), compare_message::<logbus::wire::messages::$module::$request, kafka_protocol::messages::$request>()),
-            (stringify!($response), compare_message::<logbus::wire::messages::$module2::$response, kafka_protocol::messages::$response>()),
+            (stringify!($request), compare_message::<logbus_wire::messages::$module::$request, kafka_protocol::messages::$request>()),
+            (stringify!($response), compare_message::<logbus_wire::messages::$module2::$response, kafka_protocol::messages::$response>()),
         )*]
     };
 }
@@ -151,8 +151,8 @@ fn check_kafka_message<M: Message>(version: i16, bytes: &[u8], json: &str) {
 /// implementation does not support yet. Its columns are message, version, bytes and JSON.
 #[test]
 fn messages_new_in_kafka_4_4_are_read_and_written_as_kafka_does() {
-    use logbus::wire::messages as m;
-    use logbus::wire::records as r;
+    use logbus_wire::messages as m;
+    use logbus_wire::records as r;
     for line in include_str!("../../data/golden/kafka-messages.tsv").lines() {
         let [name, version, hex, json] = line.split('\t').collect::<Vec<_>>()[..] else { panic!("{line}") };
         let bytes: Vec<u8> =

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::fs;
 
-use logbus::log::files::MetaProperties;
+use logbus_log::files::MetaProperties;
 use serde_json::Value;
 
 use crate::support::harness::wait_until;

@@ -4,7 +4,7 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 
-use logbus::log::files::{FENCED_BROKERS_CHECKPOINT, RECOVERY_POINT_CHECKPOINT, WRITTEN_CHECKPOINT};
+use logbus_log::files::{FENCED_BROKERS_CHECKPOINT, RECOVERY_POINT_CHECKPOINT, WRITTEN_CHECKPOINT};
 
 use crate::support::harness::{command_result, logbus, wait_until};
 use crate::support::node::Node;

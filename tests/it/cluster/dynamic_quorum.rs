@@ -9,9 +9,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
-use logbus::model::{ErrorCode, Uuid};
-use logbus::wire::messages::add_raft_voter::{AddRaftVoterRequest, Listener};
-use logbus::wire::messages::remove_raft_voter::RemoveRaftVoterRequest;
+use logbus_model::{ErrorCode, Uuid};
+use logbus_wire::messages::add_raft_voter::{AddRaftVoterRequest, Listener};
+use logbus_wire::messages::remove_raft_voter::RemoveRaftVoterRequest;
 
 use crate::support::apache_kafka::{class_path, java};
 use crate::support::harness::{CommandResult, command_result, free_port, logbus, wait_until};
@@ -168,7 +168,7 @@ fn a_voter_with_a_wrong_directory_id_or_endpoint_is_refused_and_the_quorum_keeps
     let _one = node(1, Roles::Both { broker, controller: first }, first).start();
     let two = node(2, Roles::Controller { port: second, joins: false }, first).start();
     assert!(wait_until(|| tool(broker, "topics create before").code == 0));
-    let directory_id = logbus::log::files::MetaProperties::read(&two.data()).unwrap().unwrap().directory_id.unwrap();
+    let directory_id = logbus_log::files::MetaProperties::read(&two.data()).unwrap().unwrap().directory_id.unwrap();
     let talk = TestClient::connect(&format!("127.0.0.1:{broker}"));
     let add = |voter_directory_id: Uuid, port: u16| {
         let response = talk.send(&AddRaftVoterRequest {
@@ -234,7 +234,7 @@ fn a_new_voter_votes_if_the_leader_that_added_it_restarts_before_telling_it() {
     // The leader can verify the new voter's endpoint, but cannot send it the new voter set.
     let is_open = Arc::new(AtomicBool::new(false));
     let port = relay_only_once_until(&is_open, second);
-    let directory_id = logbus::log::files::MetaProperties::read(&two.data()).unwrap().unwrap().directory_id.unwrap();
+    let directory_id = logbus_log::files::MetaProperties::read(&two.data()).unwrap().unwrap().directory_id.unwrap();
     let request = AddRaftVoterRequest {
         cluster_id: None,
         voter_id: 2,
@@ -348,7 +348,7 @@ fn a_leader_that_returns_at_once_with_an_empty_disk_becomes_a_listed_observer() 
     drop(one);
     empty.restart();
     assert!(wait_until(|| tool(broker, "topics list").out.contains("before")));
-    let directory_id = logbus::log::files::MetaProperties::read(&empty.data()).unwrap().unwrap().directory_id.unwrap();
+    let directory_id = logbus_log::files::MetaProperties::read(&empty.data()).unwrap().unwrap().directory_id.unwrap();
     let quorum: serde_json::Value = serde_json::from_str(&done(broker, "quorum describe -o json")).unwrap();
     assert_eq!(quorum["data"]["observers"][0]["directory_id"], directory_id.to_string(), "{quorum}");
 }
@@ -364,7 +364,7 @@ fn a_voter_that_was_killed_a_moment_ago_does_not_count_towards_the_remaining_maj
     let again = tool(broker, &format!("quorum add --config {}", two.config().display()));
     assert!(again.code == 1 && again.err.contains("controller 2 is already a voter"), "{again:?}");
 
-    let directory_id = logbus::log::files::MetaProperties::read(&two.data()).unwrap().unwrap().directory_id.unwrap();
+    let directory_id = logbus_log::files::MetaProperties::read(&two.data()).unwrap().unwrap().directory_id.unwrap();
     let request = RemoveRaftVoterRequest { cluster_id: None, voter_id: 2, voter_directory_id: directory_id };
     let client = TestClient::connect(&format!("127.0.0.1:{broker}"));
     drop(three);

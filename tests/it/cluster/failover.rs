@@ -5,12 +5,12 @@
 use std::fs;
 use std::time::{Duration, Instant};
 
-use logbus::log::files::MetaProperties;
-use logbus::model::{ErrorCode, TimestampMs};
-use logbus::wire::messages::alter_partition_reassignments::{
+use logbus_log::files::MetaProperties;
+use logbus_model::{ErrorCode, TimestampMs};
+use logbus_wire::messages::alter_partition_reassignments::{
     AlterPartitionReassignmentsRequest, ReassignablePartition, ReassignableTopic,
 };
-use logbus::wire::messages::elect_leaders::{ElectLeadersRequest, TopicPartitions};
+use logbus_wire::messages::elect_leaders::{ElectLeadersRequest, TopicPartitions};
 use serde_json::Value;
 
 use crate::support::harness::{asserts_timing, command_result, logbus, wait_until};

@@ -3,8 +3,8 @@
 use std::fs;
 use std::time::{Duration, Instant};
 
-use logbus::log::files::RESERVE_FILE;
-use logbus::model::{ErrorCode, TimestampMs};
+use logbus_log::files::RESERVE_FILE;
+use logbus_model::{ErrorCode, TimestampMs};
 
 use crate::support::harness::{Broker, TinyDisk, asserts_timing, wait_until};
 use crate::support::local_cluster::LocalCluster;

@@ -8,17 +8,17 @@ use std::process::Command;
 use std::thread;
 use std::time::Duration;
 
-use logbus::model::{ErrorCode, TimestampMs};
-use logbus::wire::messages::alter_partition_reassignments::{
+use logbus_model::{ErrorCode, TimestampMs};
+use logbus_wire::messages::alter_partition_reassignments::{
     AlterPartitionReassignmentsRequest, ReassignablePartition, ReassignableTopic,
 };
-use logbus::wire::messages::describe_log_dirs::DescribeLogDirsRequest;
-use logbus::wire::messages::describe_quorum::{
+use logbus_wire::messages::describe_log_dirs::DescribeLogDirsRequest;
+use logbus_wire::messages::describe_quorum::{
     DescribeQuorumRequest, DescribeQuorumRequestPartitionData, DescribeQuorumRequestTopicData,
 };
-use logbus::wire::messages::elect_leaders::ElectLeadersRequest;
-use logbus::wire::messages::metadata::MetadataRequest;
-use logbus::wire::messages::produce::{PartitionProduceData, ProduceRequest, TopicProduceData};
+use logbus_wire::messages::elect_leaders::ElectLeadersRequest;
+use logbus_wire::messages::metadata::MetadataRequest;
+use logbus_wire::messages::produce::{PartitionProduceData, ProduceRequest, TopicProduceData};
 
 use crate::support::harness::{Broker, test_timeout, wait_until};
 use crate::support::http::metric_value;

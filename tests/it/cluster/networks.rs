@@ -22,7 +22,7 @@ fn cluster_with_round_trip(round_trip: Duration) -> (NodeCluster, Vec<SlowLink>)
 
 /// Returns the quorum's leader, as one broker reports it.
 fn leader(cluster: &NodeCluster, broker: usize) -> Option<usize> {
-    let response = cluster.client(broker).send(&logbus::client::describe_quorum_request());
+    let response = cluster.client(broker).send(&logbus_client::describe_quorum_request());
     let quorum = response.topics.first()?.partitions.first().filter(|quorum| quorum.error_code == 0)?;
     usize::try_from(quorum.leader_id).ok()
 }

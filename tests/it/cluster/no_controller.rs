@@ -2,13 +2,13 @@
 
 use std::time::{Duration, Instant};
 
-use logbus::client::{ClientConfig, Connection};
-use logbus::model::ErrorCode;
-use logbus::wire::messages::create_topics::{CreatableTopic, CreateTopicsRequest};
-use logbus::wire::messages::describe_quorum::{
+use logbus_client::{ClientConfig, Connection};
+use logbus_model::ErrorCode;
+use logbus_wire::messages::create_topics::{CreatableTopic, CreateTopicsRequest};
+use logbus_wire::messages::describe_quorum::{
     DescribeQuorumRequest, DescribeQuorumRequestPartitionData, DescribeQuorumRequestTopicData,
 };
-use logbus::wire::messages::fetch::{FetchPartition, FetchRequest, FetchTopic};
+use logbus_wire::messages::fetch::{FetchPartition, FetchRequest, FetchTopic};
 
 use crate::support::harness::wait_until;
 use crate::support::local_cluster::LocalCluster;

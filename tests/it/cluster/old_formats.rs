@@ -3,7 +3,7 @@
 use std::fs;
 use std::path::PathBuf;
 
-use logbus::wire::messages::offset_fetch::OffsetFetchRequest;
+use logbus_wire::messages::offset_fetch::OffsetFetchRequest;
 
 use crate::support::harness::{repository, wait_until};
 use crate::support::node::Node;
@@ -74,7 +74,7 @@ fn old_messages_are_replicated_and_moved_byte_for_byte() {
 
 /// Encodes the commit of offset 42 for `t-0` by group `g`, as a message of magic 1 with a value of version 1.
 fn old_offset_commit() -> Vec<u8> {
-    let now = logbus::model::TimestampMs::now().get();
+    let now = logbus_model::TimestampMs::now().get();
     let key = [0, 1, 0, 1, b'g', 0, 1, b't', 0, 0, 0, 0];
     let value = [&[0, 1][..], &42i64.to_be_bytes(), &[0, 0], &now.to_be_bytes(), &i64::MAX.to_be_bytes()].concat();
     let sized = |bytes: &[u8]| [&(bytes.len() as u32).to_be_bytes(), bytes].concat();

@@ -1,7 +1,7 @@
 //! What the tools do and report while followers cannot fetch, or a partition has no leader.
 
-use logbus::model::TimestampMs;
-use logbus::wire::messages::produce::{PartitionProduceData, ProduceRequest, TopicProduceData};
+use logbus_model::TimestampMs;
+use logbus_wire::messages::produce::{PartitionProduceData, ProduceRequest, TopicProduceData};
 
 use crate::support::harness::{CommandResult, command_result, logbus, wait_until};
 use crate::support::node_cluster::NodeCluster;

@@ -3,10 +3,10 @@
 use std::fs;
 use std::process::Command;
 
-use logbus::model::{ErrorCode, Uuid};
-use logbus::wire::messages::fetch::{FetchPartition, FetchRequest, FetchTopic, ReplicaState};
-use logbus::wire::messages::metadata::MetadataRequest;
-use logbus::wire::messages::vote::{VoteRequest, VoteRequestPartitionData, VoteRequestTopicData};
+use logbus_model::{ErrorCode, Uuid};
+use logbus_wire::messages::fetch::{FetchPartition, FetchRequest, FetchTopic, ReplicaState};
+use logbus_wire::messages::metadata::MetadataRequest;
+use logbus_wire::messages::vote::{VoteRequest, VoteRequestPartitionData, VoteRequestTopicData};
 
 use crate::support::harness::{
     CommandResult, command_result, free_address, logbus, logbus_bin, repository, run_with_stdin, wait_until,

@@ -4,7 +4,7 @@ use std::fs;
 use std::process::Command;
 use std::thread;
 
-use logbus::model::{ErrorCode, TimestampMs};
+use logbus_model::{ErrorCode, TimestampMs};
 
 use crate::support::harness::wait_until;
 use crate::support::node::Node;

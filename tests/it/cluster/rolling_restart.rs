@@ -74,7 +74,7 @@ fn every_broker_is_restarted_through_one_bootstrap_server() {
     assert_eq!(column(&done, "proof"), ["new-process"; 3]);
     assert_eq!(column(&done, "active_controller")[..2], [false; 2]);
     assert!(pids(&cluster).iter().all(|pid| !before.contains(pid)));
-    let is_preferred = |p: &logbus::client::Partition| p.leader == p.replicas[0];
+    let is_preferred = |p: &logbus_client::Partition| p.leader == p.replicas[0];
     assert!(wait_until(|| cluster.metadata().is_some_and(|m| m.topics["orders"].partitions.iter().all(is_preferred))));
     let records = load.stop().records;
     assert_eq!(cluster.read("orders", 0), (0..records).collect::<Vec<_>>());

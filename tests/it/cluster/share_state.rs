@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use logbus::model::{TimestampMs, partition_for_coordinator};
+use logbus_model::{TimestampMs, partition_for_coordinator};
 
 use crate::support::harness::wait_until;
 use crate::support::local_cluster::LocalCluster;

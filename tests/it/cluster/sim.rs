@@ -2,7 +2,7 @@
 
 use std::process::Stdio;
 
-use logbus::sim::{Fault, Options, run_seed};
+use logbus_sim::{Fault, Options, run_seed};
 
 use crate::support::harness::{CommandResult, command_result, logbus, run_with_stdin};
 

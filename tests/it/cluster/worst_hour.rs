@@ -279,7 +279,7 @@ fn commands(command: &clap::Command, path: &str, found: &mut Vec<(String, bool)>
 #[test]
 fn every_command_that_inspects_a_cluster_has_a_row() {
     let mut all = Vec::new();
-    commands(&logbus::cli::command(), "", &mut all);
+    commands(&logbus_cli::command(), "", &mut all);
     let inspecting: BTreeSet<&str> =
         all.iter().filter(|(_, inspecting)| *inspecting).map(|(path, _)| path.as_str()).collect();
     let rows: BTreeSet<&str> = INSPECTING.iter().map(|(path, _)| *path).collect();

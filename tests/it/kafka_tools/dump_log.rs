@@ -7,8 +7,8 @@
 use std::fs;
 use std::path::Path;
 
-use logbus::cli::kafka::grammar::usage::Streams;
-use logbus::cli::kafka::node::dump_log;
+use logbus_kafka_tools::grammar::usage::Streams;
+use logbus_kafka_tools::node::dump_log;
 
 const FOLDER: &str = "tests/data/golden/dump-log/";
 

@@ -7,7 +7,7 @@ use std::io::{BufRead, BufReader};
 use std::path::Path;
 use std::process::Stdio;
 
-use logbus::cli::kafka;
+use logbus_kafka_tools as kafka;
 use serde_json::{Value, json};
 
 use crate::support::apache_kafka::ApacheKafka;

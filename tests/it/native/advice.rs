@@ -3,8 +3,8 @@
 use std::process::Stdio;
 use std::time::Duration;
 
-use logbus::client::{ClientConfig, Cluster, Consumer, ConsumerConfig};
-use logbus::model::TimestampMs;
+use logbus_client::{ClientConfig, Cluster, Consumer, ConsumerConfig};
+use logbus_model::TimestampMs;
 use serde_json::Value;
 
 use crate::support::harness::{Broker, CommandResult, command_result, logbus, wait_until};

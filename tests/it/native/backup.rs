@@ -8,7 +8,7 @@ use std::fs::{self, File};
 use std::path::Path;
 use std::process::{Command, Stdio};
 
-use logbus::client::{ClientConfig, Cluster, Producer, ProducerConfig, ProducerRecord};
+use logbus_client::{ClientConfig, Cluster, Producer, ProducerConfig, ProducerRecord};
 use serde_json::Value;
 
 use crate::support::apache_kafka::ApacheKafka;

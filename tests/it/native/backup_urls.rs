@@ -31,7 +31,7 @@ fn done(broker: &Broker, words: &str) -> CommandResult {
 
 /// Produces one batch, whose value is its age in days.
 fn produce(broker: &Broker, topic: &str, age_days: i64) {
-    let timestamp = logbus::model::TimestampMs::now().0 - age_days * DAY_MS;
+    let timestamp = logbus_model::TimestampMs::now().0 - age_days * DAY_MS;
     let line = json!({"key": age_days.to_string(), "value": format!("d{age_days}"), "timestamp": timestamp});
     let ran =
         run_with_stdin(&mut command(broker, &format!("produce {topic} --input-format json")), &format!("{line}\n"));

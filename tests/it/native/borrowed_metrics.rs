@@ -1,10 +1,10 @@
 //! Metrics that have the name of one in Apache Kafka or in an exporter also have its meaning.
 
-use logbus::model::TimestampMs;
-use logbus::wire::messages::alter_partition_reassignments::{
+use logbus_model::TimestampMs;
+use logbus_wire::messages::alter_partition_reassignments::{
     AlterPartitionReassignmentsRequest, ReassignablePartition, ReassignableTopic,
 };
-use logbus::wire::messages::fetch::{FetchPartition, FetchRequest, FetchTopic};
+use logbus_wire::messages::fetch::{FetchPartition, FetchRequest, FetchTopic};
 
 use crate::support::admin_daemon::AdminDaemon;
 use crate::support::harness::{Broker, command_result, logbus, wait_until};

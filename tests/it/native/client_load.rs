@@ -5,9 +5,9 @@ use std::net::{TcpStream, ToSocketAddrs as _};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use logbus::model::TimestampMs;
-use logbus::wire::compression::Codec;
-use logbus::wire::header::RequestHeader;
+use logbus_model::TimestampMs;
+use logbus_wire::compression::Codec;
+use logbus_wire::header::RequestHeader;
 use serde_json::Value;
 
 use crate::security::secured_node::{ADMIN, ALICE, SecuredNode};

@@ -113,7 +113,7 @@ fn records_round_trip_through_produce_and_consume() {
     assert_eq!(sorted(&read), sorted(&lines));
     for line in done(&broker, "consume clicks --from-beginning --until end -f json").lines() {
         let record: Value = serde_json::from_str(line).unwrap();
-        let expected = logbus::model::partition_for_key(record["key"].as_str().unwrap().as_bytes(), 6);
+        let expected = logbus_model::partition_for_key(record["key"].as_str().unwrap().as_bytes(), 6);
         assert_eq!(record["partition"], expected);
     }
     let last = done(&broker, "consume clicks -p 0 --from -1 --until end");

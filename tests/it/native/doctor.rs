@@ -184,7 +184,7 @@ fn an_unreachable_advertised_listener() {
 #[test]
 fn a_healthy_controller_listener_passes_unless_a_topic_is_checked() {
     let cluster = LocalCluster::start(1, &[]);
-    let address = logbus::machine::local_cluster::Node::read(&cluster.node(1)).unwrap().controller.unwrap();
+    let address = logbus_machine::local_cluster::Node::read(&cluster.node(1)).unwrap().controller.unwrap();
     let ran = doctor(&address, "", &[]);
     assert!(ran.code == 0 && ran.out.contains("controller listener") && ran.out.contains("1 is active"), "{ran:?}");
     assert_diagnosis(&doctor(&address, "", &["--topic", "orders"]), 5, "listener", &["address of a broker"]);

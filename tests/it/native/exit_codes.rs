@@ -103,7 +103,7 @@ fn leaves(command: &clap::Command, path: &str, found: &mut BTreeSet<String>) {
 #[test]
 fn every_command_has_a_row() {
     let mut commands = BTreeSet::new();
-    leaves(&logbus::cli::command(), "", &mut commands);
+    leaves(&logbus_cli::command(), "", &mut commands);
     let rows: BTreeSet<String> = TABLE.iter().map(|row| row.command.to_owned()).collect();
     assert_eq!(rows, commands);
 }
@@ -148,7 +148,7 @@ fn every_command_that_changes_a_cluster_has_dry_run() {
         command.get_subcommands().for_each(|sub| look(sub, format!("{path} {}", sub.get_name()).trim(), without));
     }
     let mut without = Vec::new();
-    look(&logbus::cli::command(), "", &mut without);
+    look(&logbus_cli::command(), "", &mut without);
     assert!(without.is_empty(), "there is no --dry-run: {}", without.join(", "));
 }
 
@@ -162,7 +162,7 @@ fn every_command_that_needs_confirmation_has_dry_run() {
         command.get_subcommands().for_each(|sub| look(sub, &format!("{path} {}", sub.get_name()), without));
     }
     let mut without = Vec::new();
-    look(&logbus::cli::command(), "logbus", &mut without);
+    look(&logbus_cli::command(), "logbus", &mut without);
     assert!(without.is_empty(), "there is no --dry-run beside --yes or --execute: {}", without.join(", "));
 }
 

@@ -4,8 +4,8 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::Relaxed;
 
-use logbus::model::ErrorCode;
-use logbus::wire::messages::offset_fetch::OffsetFetchRequest;
+use logbus_model::ErrorCode;
+use logbus_wire::messages::offset_fetch::OffsetFetchRequest;
 use serde_json::Value;
 
 use crate::support::faults::{proxied_broker, rewrite_responses, when_enabled};

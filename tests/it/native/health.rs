@@ -3,10 +3,10 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use logbus::wire::messages::api_versions::ApiVersionsRequest;
-use logbus::wire::messages::list_groups::ListGroupsRequest;
-use logbus::wire::messages::list_partition_reassignments::ListPartitionReassignmentsRequest;
-use logbus::wire::messages::offset_fetch::OffsetFetchRequest;
+use logbus_wire::messages::api_versions::ApiVersionsRequest;
+use logbus_wire::messages::list_groups::ListGroupsRequest;
+use logbus_wire::messages::list_partition_reassignments::ListPartitionReassignmentsRequest;
+use logbus_wire::messages::offset_fetch::OffsetFetchRequest;
 use serde_json::Value;
 
 use crate::support::faults::{proxied_broker, rewrite_responses};

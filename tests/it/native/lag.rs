@@ -1,8 +1,8 @@
 //! Consumer lag in every interface that reports it, with deleted records, missing commits, and offsets past the log
 //! end.
 
-use logbus::client::{ClientConfig, Cluster};
-use logbus::model::TimestampMs;
+use logbus_client::{ClientConfig, Cluster};
+use logbus_model::TimestampMs;
 use serde_json::Value;
 
 use crate::support::harness::{Broker, CommandResult, command_result, logbus, run_with_stdin, wait_until};

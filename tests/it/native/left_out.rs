@@ -3,8 +3,8 @@
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use logbus::client::{ClientConfig, Cluster, Producer, ProducerConfig, ProducerRecord};
-use logbus::wire::compression::Codec;
+use logbus_client::{ClientConfig, Cluster, Producer, ProducerConfig, ProducerRecord};
+use logbus_wire::compression::Codec;
 use serde_json::{Value, json};
 
 use crate::support::apache_kafka::ApacheKafka;

@@ -1,10 +1,10 @@
 //! The tools on a cluster that is newer than they are: higher feature levels, an unknown feature, unknown APIs and an
 //! unknown metadata record.
 
-use logbus::wire::api::ApiKey;
-use logbus::wire::batch::{BatchBuilder, BuilderOptions, RecordToWrite};
-use logbus::wire::messages::api_versions::{ApiVersion, ApiVersionsRequest, FinalizedFeatureKey, SupportedFeatureKey};
-use logbus::wire::messages::update_features::{UpdateFeaturesRequest, UpdateFeaturesResponse};
+use logbus_wire::api::ApiKey;
+use logbus_wire::batch::{BatchBuilder, BuilderOptions, RecordToWrite};
+use logbus_wire::messages::api_versions::{ApiVersion, ApiVersionsRequest, FinalizedFeatureKey, SupportedFeatureKey};
+use logbus_wire::messages::update_features::{UpdateFeaturesRequest, UpdateFeaturesResponse};
 
 use crate::support::faults::{proxied_broker, rewrite_responses};
 use crate::support::harness::{Broker, CommandResult, command_result, logbus, run_with_stdin};
@@ -88,10 +88,10 @@ fn latest_reaches_a_release_that_logbus_does_not_know() {
 
 #[test]
 fn offline_tools_read_on_after_an_unknown_metadata_record() {
-    use logbus::model::TimestampMs;
-    use logbus::wire::records::metadata::{MetadataRecord, TopicRecord};
+    use logbus_model::TimestampMs;
+    use logbus_wire::records::metadata::{MetadataRecord, TopicRecord};
 
-    let topic = TopicRecord { name: "after-the-unknown".into(), topic_id: logbus::model::Uuid::random() };
+    let topic = TopicRecord { name: "after-the-unknown".into(), topic_id: logbus_model::Uuid::random() };
     let topic = MetadataRecord::from(topic).to_value(0);
     let mut batch = BatchBuilder::new(BuilderOptions::default());
     // The frame version, the type 99, its version, and a body.

@@ -131,7 +131,7 @@ fn leaves(command: &clap::Command, path: &str, visit: &mut impl FnMut(&str, &cla
 #[test]
 fn every_command_that_lists_or_describes_supports_every_format() {
     let mut read_only = Vec::new();
-    leaves(&logbus::cli::command(), "", &mut |path, command| {
+    leaves(&logbus_cli::command(), "", &mut |path, command| {
         let has = |id: &str| command.get_arguments().any(|arg| arg.get_id() == id);
         let forms = command.get_arguments().find(|arg| arg.get_id() == "format" && arg.get_short() == Some('o'));
         if let Some(forms) = forms {

@@ -1,6 +1,6 @@
 //! Side effects of `consume` and `produce` that the user may not expect.
 
-use logbus::model::{TimestampMs, partition_for_key};
+use logbus_model::{TimestampMs, partition_for_key};
 use serde_json::json;
 
 use crate::support::harness::{Broker, CommandResult, logbus, run_with_stdin};

@@ -2,7 +2,7 @@
 
 use std::process::Stdio;
 
-use logbus::client::{ClientConfig, Cluster, Producer, ProducerConfig, ProducerRecord};
+use logbus_client::{ClientConfig, Cluster, Producer, ProducerConfig, ProducerRecord};
 use serde_json::{Value, json};
 
 use crate::support::harness::{Broker, KillOnDrop, logbus, run_with_stdin, wait_until};

@@ -6,15 +6,15 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::process::Stdio;
 use std::sync::{Arc, Mutex};
 
-use logbus::client::scripted::{self, MockRequest};
-use logbus::model::ErrorCode;
-use logbus::wire::api::ApiKey;
-use logbus::wire::messages::describe_cluster::DescribeClusterResponse;
-use logbus::wire::messages::describe_configs::{
+use logbus_client::scripted::{self, MockRequest};
+use logbus_model::ErrorCode;
+use logbus_wire::api::ApiKey;
+use logbus_wire::messages::describe_cluster::DescribeClusterResponse;
+use logbus_wire::messages::describe_configs::{
     DescribeConfigsRequest, DescribeConfigsResource, DescribeConfigsResourceResult, DescribeConfigsResponse,
     DescribeConfigsResult,
 };
-use logbus::wire::messages::metadata::{MetadataResponse, MetadataResponseBroker};
+use logbus_wire::messages::metadata::{MetadataResponse, MetadataResponseBroker};
 use serde_json::Value;
 
 use crate::support::admin_daemon::AdminDaemon;

@@ -118,7 +118,7 @@ fn every_change_passes_the_runner() {
     let (config, id) = (home.join("controller.properties"), done(home, "cluster id -C open"));
     done(home, &format!("storage format --config {} --cluster-id {id} --no-initial-controllers", config.display()));
 
-    let root = logbus::cli::command();
+    let root = logbus_cli::command();
     let line = |row: &Row| {
         let (command, args) = (find(&root, row.command), args(row, home));
         let execute = if has(command, "execute") && !args.contains("--yes") { "--execute" } else { "" };

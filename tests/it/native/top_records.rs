@@ -71,7 +71,7 @@ fn follows_a_topic_with_a_pause_and_a_filter_and_reports_what_it_skips() {
 fn jumps_to_a_time_and_copies_and_saves_a_whole_record_with_its_mask() {
     let (broker, home) = (Broker::start(), tempfile::tempdir().unwrap());
     let Some(top) = top_on_orders(&broker, home.path(), &[]) else { return };
-    let now = logbus::model::TimestampMs::now().0;
+    let now = logbus_model::TimestampMs::now().0;
     let record = |hours_ago: i64, text: String| {
         let value = serde_json::json!({"text": text, "pin": "secret"}).to_string();
         let headers = [serde_json::json!({"name": "pin", "value": "secret"})];

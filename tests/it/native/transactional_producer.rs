@@ -4,11 +4,11 @@
 
 use std::process::Stdio;
 
-use logbus::client::{ClientConfig, Cluster, Target};
-use logbus::model::{ProducerEpoch, ProducerId, Sequence, TimestampMs};
-use logbus::wire::batch::{BatchBuilder, BuilderOptions, RecordToWrite};
-use logbus::wire::messages::init_producer_id::InitProducerIdRequest;
-use logbus::wire::messages::produce::{PartitionProduceData, ProduceRequest, TopicProduceData};
+use logbus_client::{ClientConfig, Cluster, Target};
+use logbus_model::{ProducerEpoch, ProducerId, Sequence, TimestampMs};
+use logbus_wire::batch::{BatchBuilder, BuilderOptions, RecordToWrite};
+use logbus_wire::messages::init_producer_id::InitProducerIdRequest;
+use logbus_wire::messages::produce::{PartitionProduceData, ProduceRequest, TopicProduceData};
 use serde_json::Value;
 
 use crate::support::apache_kafka::ApacheKafka;

@@ -20,8 +20,8 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::sync::{Arc, Mutex};
 
-use logbus::client::{ClientConfig, Cluster, Producer, ProducerConfig, ProducerRecord};
-use logbus::wire::compression::Codec;
+use logbus_client::{ClientConfig, Cluster, Producer, ProducerConfig, ProducerRecord};
+use logbus_wire::compression::Codec;
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 use tempfile::TempDir;

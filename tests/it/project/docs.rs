@@ -11,7 +11,7 @@ use crate::support::harness::{logbus_bin, repository, skip_privileged};
 fn completions_and_man_pages_are_up_to_date() {
     let update = std::env::var_os("UPDATE_GOLDEN").is_some();
     let mut expected = BTreeSet::new();
-    for (path, text) in logbus::cli::docs::generated().unwrap() {
+    for (path, text) in logbus_cli::docs::generated().unwrap() {
         let file = repository().join(&path);
         if update {
             fs::create_dir_all(file.parent().unwrap()).unwrap();

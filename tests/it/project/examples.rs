@@ -105,7 +105,7 @@ fn commands(command: &clap::Command, path: &str, found: &mut Vec<(String, Vec<St
 
 fn all() -> Vec<(String, Vec<String>)> {
     let mut found = Vec::new();
-    commands(&logbus::cli::command(), "", &mut found);
+    commands(&logbus_cli::command(), "", &mut found);
     found
 }
 

@@ -58,7 +58,7 @@ fn write_events(tools: &Tools) -> usize {
 fn check_partitions(tools: &Tools) {
     let records = tools.records("clicks");
     for record in records.iter().filter(|record| record["key"].is_string()) {
-        let expected = logbus::model::partition_for_key(record["key"].as_str().unwrap().as_bytes(), 6);
+        let expected = logbus_model::partition_for_key(record["key"].as_str().unwrap().as_bytes(), 6);
         assert_eq!(record["partition"], expected, "{record}");
     }
     let used: std::collections::BTreeSet<i64> = records.iter().filter_map(|r| r["partition"].as_i64()).collect();

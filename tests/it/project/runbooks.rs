@@ -12,12 +12,12 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::process::{Command, Stdio};
 
-use logbus::model::{ErrorCode, ProducerEpoch, ProducerId, Sequence, TimestampMs};
-use logbus::wire::batch::{BatchBuilder, BuilderOptions, RecordToWrite};
-use logbus::wire::messages::add_partitions_to_txn::{AddPartitionsToTxnRequest, AddPartitionsToTxnTopic};
-use logbus::wire::messages::find_coordinator::FindCoordinatorRequest;
-use logbus::wire::messages::init_producer_id::InitProducerIdRequest;
-use logbus::wire::messages::produce::{PartitionProduceData, ProduceRequest, TopicProduceData};
+use logbus_model::{ErrorCode, ProducerEpoch, ProducerId, Sequence, TimestampMs};
+use logbus_wire::batch::{BatchBuilder, BuilderOptions, RecordToWrite};
+use logbus_wire::messages::add_partitions_to_txn::{AddPartitionsToTxnRequest, AddPartitionsToTxnTopic};
+use logbus_wire::messages::find_coordinator::FindCoordinatorRequest;
+use logbus_wire::messages::init_producer_id::InitProducerIdRequest;
+use logbus_wire::messages::produce::{PartitionProduceData, ProduceRequest, TopicProduceData};
 use serde_json::Value;
 
 use crate::support::apache_kafka::ApacheKafka;

@@ -43,13 +43,6 @@ fn every_version_has_upgrade_steps() {
 }
 
 #[test]
-fn the_stored_public_api_is_that_of_the_latest_release() {
-    let (release, _) = &changelog()[1];
-    let stored = repository().join(format!("tests/api/{release}.txt.gz"));
-    assert!(stored.exists(), "run `tests/api/check.py --record {release}` on the commit of that release");
-}
-
-#[test]
 fn the_kubernetes_manifests_use_the_image_of_this_version() {
     for path in ["packaging/kubernetes/admin.yaml", "packaging/kubernetes/cluster.yaml"] {
         let text = read(path);

@@ -6,10 +6,10 @@ use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use logbus::broker::runtime::controller_link::enclose;
-use logbus::client::{ClientConfig, ClientError, Connection};
-use logbus::model::Principal;
-use logbus::wire::messages::envelope::EnvelopeRequest;
+use logbus_broker::runtime::cluster::controller_link::enclose;
+use logbus_client::{ClientConfig, ClientError, Connection};
+use logbus_model::Principal;
+use logbus_wire::messages::envelope::EnvelopeRequest;
 use serde_json::{Value, json};
 
 use crate::support::browser::Tab;
@@ -32,7 +32,7 @@ struct User<'a> {
 
 impl<'a> User<'a> {
     fn new(admin: &'a str, name: &str) -> User<'a> {
-        let credentials = logbus::model::base64_encode(format!("{name}:{name}-secret").as_bytes());
+        let credentials = logbus_model::base64_encode(format!("{name}:{name}-secret").as_bytes());
         User { admin, authorization: format!("Authorization: Basic {credentials}\r\n") }
     }
 
@@ -175,7 +175,7 @@ fn unauthenticated_clients_get_a_challenge_and_only_public_routes() {
     let (head, _) = exchange(&admin, "GET", "/v3/clusters", "", &format!("{host}X-Requested-With: page\r\n")).unwrap();
     assert!(head.contains("www-authenticate: Form") && !head.contains("Basic"), "{head}");
     let wrong = |name: &str, password: &str| {
-        let credentials = logbus::model::base64_encode(format!("{name}:{password}").as_bytes());
+        let credentials = logbus_model::base64_encode(format!("{name}:{password}").as_bytes());
         let authorization = format!("Authorization: Basic {credentials}\r\n");
         User { admin: &admin, authorization }.get("/v3/clusters").status
     };
@@ -299,7 +299,7 @@ fn client_certificates_authenticate_and_the_server_certificate_is_reloaded() {
 
 #[test]
 fn tokens_are_validated_as_on_the_listener_and_prometheus_can_scrape_with_one() {
-    let part = |text: &str| logbus::model::base64_encode(text.as_bytes()).trim_end_matches('=').replace('+', "-");
+    let part = |text: &str| logbus_model::base64_encode(text.as_bytes()).trim_end_matches('=').replace('+', "-");
     let token = format!("{}.{}.", part(r#"{"alg":"none"}"#), part(r#"{"sub":"root","exp":99999999999}"#));
     let old = format!("{}.{}.", part(r#"{"alg":"none"}"#), part(r#"{"sub":"root","exp":9}"#));
     let jaas = "listener.name.sasl_plaintext.oauthbearer.sasl.jaas.config=\

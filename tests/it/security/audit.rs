@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use logbus::wire::messages::delete_groups::DeleteGroupsRequest;
+use logbus_wire::messages::delete_groups::DeleteGroupsRequest;
 use serde_json::{Value, json};
 
 use super::logins::raw_connection::RawConnection;

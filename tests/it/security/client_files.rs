@@ -3,7 +3,7 @@
 use std::fs;
 use std::path::Path;
 
-use logbus::credentials::oauth::base64_url;
+use logbus_credentials::oauth::base64_url;
 
 use super::secured_node::{ADMIN, SecuredNode};
 use crate::support::harness::{Broker, CommandResult, command_result, free_port, logbus};

@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use logbus::credentials::oauth::base64_url;
-use logbus::model::TimestampMs;
+use logbus_credentials::oauth::base64_url;
+use logbus_model::TimestampMs;
 use serde_json::json;
 
 use crate::support::harness::{command_result, free_port, logbus, repository, run_with_stdin, skip, wait_until};

@@ -7,15 +7,15 @@ mod server;
 
 use std::process::Command;
 
-use logbus::credentials::Scram;
-use logbus::model::{ErrorCode, ScramMechanism, base64_encode};
-use logbus::wire::api::ApiKey;
-use logbus::wire::messages::create_delegation_token::CreateDelegationTokenRequest;
-use logbus::wire::messages::describe_delegation_token::DescribeDelegationTokenRequest;
-use logbus::wire::messages::incremental_alter_configs::{
+use logbus_credentials::Scram;
+use logbus_model::{ErrorCode, ScramMechanism, base64_encode};
+use logbus_wire::api::ApiKey;
+use logbus_wire::messages::create_delegation_token::CreateDelegationTokenRequest;
+use logbus_wire::messages::describe_delegation_token::DescribeDelegationTokenRequest;
+use logbus_wire::messages::incremental_alter_configs::{
     AlterConfigsResource, AlterableConfig, IncrementalAlterConfigsRequest,
 };
-use logbus::wire::messages::list_groups::ListGroupsRequest;
+use logbus_wire::messages::list_groups::ListGroupsRequest;
 
 use self::exchanges::run_exchanges;
 use self::raw_connection::RawConnection;

@@ -3,7 +3,7 @@
 use std::fs;
 use std::path::Path;
 
-use logbus::wire::messages::incremental_alter_configs::{
+use logbus_wire::messages::incremental_alter_configs::{
     AlterConfigsResource, AlterableConfig, IncrementalAlterConfigsRequest,
 };
 

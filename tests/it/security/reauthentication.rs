@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use logbus::wire::messages::metadata::MetadataRequest;
+use logbus_wire::messages::metadata::MetadataRequest;
 
 use crate::support::harness::free_port;
 use crate::support::node::NodeBuilder;

@@ -2,11 +2,11 @@
 
 use std::path::Path;
 
-use logbus::wire::messages::allocate_producer_ids::AllocateProducerIdsRequest;
-use logbus::wire::messages::alter_partition::{AlterPartitionRequest, AlterPartitionRequestTopicData};
-use logbus::wire::messages::assign_replicas_to_dirs::AssignReplicasToDirsRequest;
-use logbus::wire::messages::broker_heartbeat::BrokerHeartbeatRequest;
-use logbus::wire::messages::incremental_alter_configs::{
+use logbus_wire::messages::allocate_producer_ids::AllocateProducerIdsRequest;
+use logbus_wire::messages::alter_partition::{AlterPartitionRequest, AlterPartitionRequestTopicData};
+use logbus_wire::messages::assign_replicas_to_dirs::AssignReplicasToDirsRequest;
+use logbus_wire::messages::broker_heartbeat::BrokerHeartbeatRequest;
+use logbus_wire::messages::incremental_alter_configs::{
     AlterConfigsResource, AlterableConfig, IncrementalAlterConfigsRequest,
 };
 

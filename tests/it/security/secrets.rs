@@ -3,10 +3,10 @@
 
 use std::fs;
 
-use logbus::model::{ScramMechanism, base64_encode};
-use logbus::wire::messages::create_delegation_token::CreateDelegationTokenRequest;
-use logbus::wire::messages::describe_configs::{DescribeConfigsRequest, DescribeConfigsResource};
-use logbus::wire::messages::incremental_alter_configs::{
+use logbus_model::{ScramMechanism, base64_encode};
+use logbus_wire::messages::create_delegation_token::CreateDelegationTokenRequest;
+use logbus_wire::messages::describe_configs::{DescribeConfigsRequest, DescribeConfigsResource};
+use logbus_wire::messages::incremental_alter_configs::{
     AlterConfigsResource, AlterableConfig, IncrementalAlterConfigsRequest,
 };
 

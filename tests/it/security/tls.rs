@@ -11,8 +11,8 @@ use std::path::Path;
 use std::process::Command;
 
 use self::rotation::Authority;
-use logbus::client::{ClientConfig, Connection, Properties};
-use logbus::wire::messages::metadata::MetadataRequest;
+use logbus_client::{ClientConfig, Connection, Properties};
+use logbus_wire::messages::metadata::MetadataRequest;
 
 use crate::support::apache_kafka::{class_path, java};
 use crate::support::harness::{

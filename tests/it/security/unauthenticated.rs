@@ -7,9 +7,9 @@ use std::io::{Read as _, Write as _};
 use std::net::TcpStream;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
-use logbus::model::base64_encode;
-use logbus::wire::api::ApiKey;
-use logbus::wire::messages::list_groups::ListGroupsRequest;
+use logbus_model::base64_encode;
+use logbus_wire::api::ApiKey;
+use logbus_wire::messages::list_groups::ListGroupsRequest;
 
 use self::mutator::{Mutator, tls_client};
 use super::logins::raw_connection::RawConnection;

@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use logbus::model::base64_encode;
+use logbus_model::base64_encode;
 
 use super::logins::raw_connection::RawConnection;
 use super::oauth::provider;

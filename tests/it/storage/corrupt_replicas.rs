@@ -6,12 +6,12 @@ use std::fs;
 use std::os::unix::fs::FileExt as _;
 use std::path::{Path, PathBuf};
 
-use logbus::model::{ErrorCode, TimestampMs};
-use logbus::wire::batch::BatchHeader;
-use logbus::wire::messages::alter_replica_log_dirs::{
+use logbus_model::{ErrorCode, TimestampMs};
+use logbus_wire::batch::BatchHeader;
+use logbus_wire::messages::alter_replica_log_dirs::{
     AlterReplicaLogDir, AlterReplicaLogDirTopic, AlterReplicaLogDirsRequest,
 };
-use logbus::wire::messages::find_coordinator::FindCoordinatorRequest;
+use logbus_wire::messages::find_coordinator::FindCoordinatorRequest;
 
 use crate::support::harness::{Broker, logbus, wait_until};
 use crate::support::local_cluster::LocalCluster;

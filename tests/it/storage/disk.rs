@@ -3,11 +3,11 @@
 use std::collections::BTreeSet;
 use std::process::Command;
 
-use logbus::log::files::RESERVE_FILE;
-use logbus::log::{BatchToAppend, Log, RecoverySpec};
-use logbus::model::{ErrorCode, LeaderEpoch, Offset, ProducerEpoch, ProducerId, Sequence, TimestampMs};
-use logbus::wire::batch::{BatchBuilder, BatchHeader, BuilderOptions, EndTxnMarker, RecordToWrite, end_txn_batch};
-use logbus::wire::messages::produce::PartitionProduceResponse;
+use logbus_log::files::RESERVE_FILE;
+use logbus_log::{BatchToAppend, Log, RecoverySpec};
+use logbus_model::{ErrorCode, LeaderEpoch, Offset, ProducerEpoch, ProducerId, Sequence, TimestampMs};
+use logbus_wire::batch::{BatchBuilder, BatchHeader, BuilderOptions, EndTxnMarker, RecordToWrite, end_txn_batch};
+use logbus_wire::messages::produce::PartitionProduceResponse;
 
 use crate::support::harness::{Broker, TinyDisk, command_result, logbus, wait_for_exit, wait_until};
 use crate::support::http::log_syncs;

@@ -3,11 +3,11 @@
 use std::fs;
 use std::process::Command;
 
-use logbus::model::{ErrorCode, TimestampMs};
-use logbus::wire::messages::alter_partition_reassignments::{
+use logbus_model::{ErrorCode, TimestampMs};
+use logbus_wire::messages::alter_partition_reassignments::{
     AlterPartitionReassignmentsRequest, ReassignablePartition, ReassignableTopic,
 };
-use logbus::wire::messages::produce::{PartitionProduceData, ProduceRequest, TopicProduceData};
+use logbus_wire::messages::produce::{PartitionProduceData, ProduceRequest, TopicProduceData};
 
 use crate::support::harness::{command_result, logbus, run_with_stdin, wait_until};
 use crate::support::node_cluster::NodeCluster;

@@ -1,7 +1,7 @@
 //! Transient I/O errors: a failed operation is never treated as successful, even if the disk works again afterwards.
 
-use logbus::model::{ErrorCode, TimestampMs};
-use logbus::wire::messages::list_offsets::{ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic};
+use logbus_model::{ErrorCode, TimestampMs};
+use logbus_wire::messages::list_offsets::{ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic};
 
 use crate::support::harness::{Broker, wait_until};
 use crate::support::syscall_fault::InjectedFault;

@@ -8,9 +8,9 @@ use std::fs;
 use std::path::Path;
 use std::sync::Arc;
 
-use logbus::log::{AppendOptions, BatchToAppend, Log, LogConfig, LogError, ReadError, RecoverySpec};
-use logbus::model::{LeaderEpoch, Offset, ProducerEpoch, ProducerId, Sequence, TimestampMs};
-use logbus::wire::batch::{BatchBuilder, BatchHeader, BuilderOptions, RecordToWrite, batches};
+use logbus_log::{AppendOptions, BatchToAppend, Log, LogConfig, LogError, ReadError, RecoverySpec};
+use logbus_model::{LeaderEpoch, Offset, ProducerEpoch, ProducerId, Sequence, TimestampMs};
+use logbus_wire::batch::{BatchBuilder, BatchHeader, BuilderOptions, RecordToWrite, batches};
 
 use crate::support::mutation::SeededRng;
 

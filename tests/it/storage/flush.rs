@@ -1,6 +1,6 @@
 //! `flush.messages` and `flush.ms`: records are flushed as the topic config requires, which the recovery point shows.
 
-use logbus::model::{ErrorCode, TimestampMs};
+use logbus_model::{ErrorCode, TimestampMs};
 
 use crate::support::harness::{Broker, wait_until};
 use crate::support::http::get;

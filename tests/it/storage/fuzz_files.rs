@@ -10,15 +10,15 @@ use std::os::unix::fs::FileExt as _;
 use std::path::Path;
 use std::sync::Arc;
 
-use logbus::log::files::{parse_leader_epochs, parse_offsets};
-use logbus::log::inspect::{SegmentReader, SegmentStep};
-use logbus::log::producers::{AppendOrigin, ProducerRules, ProducerStates};
-use logbus::log::{AppendOptions, BatchToAppend, Log, LogConfig, LogError, RecoverySpec};
-use logbus::model::{LeaderEpoch, Offset, ProducerEpoch, ProducerId, Sequence, TimestampMs};
-use logbus::wire::batch::{
+use logbus_log::files::{parse_leader_epochs, parse_offsets};
+use logbus_log::inspect::{SegmentReader, SegmentStep};
+use logbus_log::producers::{AppendOrigin, ProducerRules, ProducerStates};
+use logbus_log::{AppendOptions, BatchToAppend, Log, LogConfig, LogError, RecoverySpec};
+use logbus_model::{LeaderEpoch, Offset, ProducerEpoch, ProducerId, Sequence, TimestampMs};
+use logbus_wire::batch::{
     BatchBuilder, BatchHeader, BuilderOptions, EndTxnMarker, RecordToWrite, batches, compute_crc, end_txn_batch,
 };
-use logbus::wire::compression::{Codec, Compression};
+use logbus_wire::compression::{Codec, Compression};
 
 use crate::support::mutation::{SeededRng, fuzz_rounds, mutate};
 

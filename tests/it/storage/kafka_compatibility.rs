@@ -3,9 +3,9 @@
 
 use std::fs;
 
-use logbus::log::files::PARTITION_METADATA_FILE;
-use logbus::model::{ErrorCode, TimestampMs};
-use logbus::wire::compression::Codec;
+use logbus_log::files::PARTITION_METADATA_FILE;
+use logbus_model::{ErrorCode, TimestampMs};
+use logbus_wire::compression::Codec;
 
 use crate::support::apache_kafka::{ApacheKafka, class_path};
 use crate::support::harness::{Broker, command_result, logbus, wait_until};

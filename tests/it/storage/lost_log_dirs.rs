@@ -4,8 +4,8 @@
 
 use std::fs;
 
-use logbus::model::{ErrorCode, TimestampMs};
-use logbus::wire::messages::describe_log_dirs::DescribeLogDirsRequest;
+use logbus_model::{ErrorCode, TimestampMs};
+use logbus_wire::messages::describe_log_dirs::DescribeLogDirsRequest;
 
 use crate::support::harness::{Broker, CommandResult, command_result, logbus, wait_until};
 use crate::support::node_cluster::NodeCluster;

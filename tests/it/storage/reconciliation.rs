@@ -3,8 +3,8 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use logbus::log::files::stray_dir_name;
-use logbus::model::{ErrorCode, Offset, TimestampMs, TopicName, TopicPartition};
+use logbus_log::files::stray_dir_name;
+use logbus_model::{ErrorCode, Offset, TimestampMs, TopicName, TopicPartition};
 use logbus_removal::SetAsideCause;
 use logbus_removal::set_aside::{self, Manifest};
 

@@ -4,9 +4,9 @@ use std::fs::{self, OpenOptions};
 use std::io::Write as _;
 use std::path::{Path, PathBuf};
 
-use logbus::log::files::{RECOVERY_POINT_CHECKPOINT, write_offsets};
-use logbus::model::{Offset, TopicName, TopicPartition};
-use logbus::wire::compression::Codec;
+use logbus_log::files::{RECOVERY_POINT_CHECKPOINT, write_offsets};
+use logbus_model::{Offset, TopicName, TopicPartition};
+use logbus_wire::compression::Codec;
 
 use crate::support::harness::Broker;
 use crate::support::test_client::{TestClient, batch_of};
@@ -41,7 +41,7 @@ fn every_kind_of_damage_is_repaired_and_logged_without_losing_records() {
     let logs = files(&partition, ".log");
     assert!(logs.len() >= 4, "{logs:?}");
     let torn_tail = logs.last().unwrap();
-    let half = batch_of(b"never acknowledged", logbus::model::TimestampMs(0));
+    let half = batch_of(b"never acknowledged", logbus_model::TimestampMs(0));
     OpenOptions::new().append(true).open(torn_tail).unwrap().write_all(&half[..half.len() / 2]).unwrap();
     let missing_index = logs[1].with_extension("index");
     fs::remove_file(&missing_index).unwrap();

@@ -4,8 +4,8 @@ use std::fs;
 use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _};
 use std::path::{Path, PathBuf};
 
-use logbus::log::files::{REPLICATION_OFFSET_CHECKPOINT, stray_dir_name};
-use logbus::model::{Offset, TimestampMs, TopicName, TopicPartition};
+use logbus_log::files::{REPLICATION_OFFSET_CHECKPOINT, stray_dir_name};
+use logbus_model::{Offset, TimestampMs, TopicName, TopicPartition};
 use logbus_removal::set_aside::{self, Manifest, Offsets, Tail};
 use logbus_removal::{DeleteCause, SetAsideCause};
 use logbus_set_aside::{Entry, follow_log_start};

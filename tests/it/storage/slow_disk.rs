@@ -4,8 +4,8 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 
-use logbus::model::{ErrorCode, TimestampMs};
-use logbus::wire::messages::alter_replica_log_dirs::{
+use logbus_model::{ErrorCode, TimestampMs};
+use logbus_wire::messages::alter_replica_log_dirs::{
     AlterReplicaLogDir, AlterReplicaLogDirTopic, AlterReplicaLogDirsRequest,
 };
 

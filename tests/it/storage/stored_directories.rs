@@ -44,7 +44,7 @@
 use std::fs;
 use std::process::Command;
 
-use logbus::log::files::{FENCED_BROKERS_CHECKPOINT, read_fenced_brokers};
+use logbus_log::files::{FENCED_BROKERS_CHECKPOINT, read_fenced_brokers};
 
 use crate::support::apache_kafka::ApacheKafka;
 use crate::support::harness::{Broker, CommandResult, command_result, logbus, repository, run_with_stdin, wait_until};

@@ -5,11 +5,11 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use logbus::log::{AppendOptions, BatchToAppend, Log, RecoverySpec};
-use logbus::model::TimestampMs;
-use logbus::state::metadata::ConfigKind;
-use logbus::wire::batch::BatchHeader;
-use logbus::wire::records::metadata::{ConfigRecord, MetadataRecord};
+use logbus_log::{AppendOptions, BatchToAppend, Log, RecoverySpec};
+use logbus_model::TimestampMs;
+use logbus_state::metadata::ConfigKind;
+use logbus_wire::batch::BatchHeader;
+use logbus_wire::records::metadata::{ConfigRecord, MetadataRecord};
 
 use crate::support::harness::{Broker, CommandResult, command_result, free_port, logbus};
 use crate::support::node::Node;

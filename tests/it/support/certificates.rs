@@ -4,8 +4,8 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use logbus::credentials::format_time;
-use logbus::model::TimestampMs;
+use logbus_credentials::format_time;
+use logbus_model::TimestampMs;
 
 /// The config file for `openssl ca`.
 const CA_CONFIG: &str = "[ca]\ndefault_ca=own\n[own]\ndatabase=index.txt\nserial=serial\nnew_certs_dir=.\ndefault_md=sha256\n\

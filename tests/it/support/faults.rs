@@ -8,9 +8,9 @@ use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::Relaxed;
 
 use bytes::Bytes;
-use logbus::wire::codec::{Reader, Writer};
-use logbus::wire::header::{RequestHeader, read_response_header, write_response_header};
-use logbus::wire::schema::{Message as _, Request};
+use logbus_wire::codec::{Reader, Writer};
+use logbus_wire::header::{RequestHeader, read_response_header, write_response_header};
+use logbus_wire::schema::{Message as _, Request};
 
 use crate::support::harness::{Broker, free_port};
 

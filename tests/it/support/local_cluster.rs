@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
-use logbus::client::{
+use logbus_client::{
     ClientConfig, Cluster, Consumer, ConsumerConfig, Metadata, Producer, ProducerConfig, ProducerRecord, StartAt,
     Topics,
 };

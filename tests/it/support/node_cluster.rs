@@ -1,7 +1,7 @@
 //! A cluster of [`Node`]s with a static quorum.
 
-use logbus::model::{ErrorCode, TimestampMs};
-use logbus::wire::messages::metadata::MetadataRequest;
+use logbus_model::{ErrorCode, TimestampMs};
+use logbus_wire::messages::metadata::MetadataRequest;
 
 use crate::support::harness::{command_result, logbus, wait_until};
 use crate::support::node::{Node, NodeBuilder};

@@ -1,12 +1,12 @@
 //! A member of share group `g` that reads topic `t`, one request at a time.
 
-use logbus::model::{ErrorCode, Uuid};
-use logbus::wire::messages::find_coordinator::FindCoordinatorRequest;
-use logbus::wire::messages::share_acknowledge::{
+use logbus_model::{ErrorCode, Uuid};
+use logbus_wire::messages::find_coordinator::FindCoordinatorRequest;
+use logbus_wire::messages::share_acknowledge::{
     AcknowledgePartition, AcknowledgeTopic, AcknowledgementBatch, ShareAcknowledgeRequest,
 };
-use logbus::wire::messages::share_fetch::{FetchPartition, FetchTopic, ShareFetchRequest};
-use logbus::wire::messages::share_group_heartbeat::{ShareGroupHeartbeatRequest, ShareGroupHeartbeatResponse};
+use logbus_wire::messages::share_fetch::{FetchPartition, FetchTopic, ShareFetchRequest};
+use logbus_wire::messages::share_group_heartbeat::{ShareGroupHeartbeatRequest, ShareGroupHeartbeatResponse};
 
 use crate::support::harness::wait_until;
 use crate::support::test_client::TestClient;

@@ -4,19 +4,19 @@ use std::time::Duration;
 
 use crate::support::harness::test_timeout;
 use bytes::Bytes;
-use logbus::client::{
+use logbus_client::{
     ClientConfig, ClientError, Cluster, Connection, Consumer, ConsumerConfig, Producer, ProducerConfig, ProducerRecord,
     StartAt, Target,
 };
-use logbus::model::{ErrorCode, TimestampMs};
-use logbus::wire::batch::{BatchBuilder, BuilderOptions, RecordToWrite};
-use logbus::wire::compression::{Codec, Compression};
-use logbus::wire::messages::create_topics::{CreatableTopic, CreatableTopicConfig, CreateTopicsRequest};
-use logbus::wire::messages::fetch::{FetchPartition, FetchRequest, FetchTopic, PartitionData};
-use logbus::wire::messages::produce::{
+use logbus_model::{ErrorCode, TimestampMs};
+use logbus_wire::batch::{BatchBuilder, BuilderOptions, RecordToWrite};
+use logbus_wire::compression::{Codec, Compression};
+use logbus_wire::messages::create_topics::{CreatableTopic, CreatableTopicConfig, CreateTopicsRequest};
+use logbus_wire::messages::fetch::{FetchPartition, FetchRequest, FetchTopic, PartitionData};
+use logbus_wire::messages::produce::{
     PartitionProduceData, PartitionProduceResponse, ProduceRequest, TopicProduceData,
 };
-use logbus::wire::schema::Request;
+use logbus_wire::schema::Request;
 
 /// A blocking client of one cluster.
 pub struct TestClient {

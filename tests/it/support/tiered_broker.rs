@@ -6,7 +6,7 @@ use serde_json::Value;
 
 use super::harness::{Broker, CommandResult, logbus, run_with_stdin, wait_until};
 use super::test_client::{TestClient, batch_of};
-use logbus::model::TimestampMs;
+use logbus_model::TimestampMs;
 
 /// Size of a record's value. Ten records fill a segment.
 const VALUE_BYTES: usize = 100_000;

@@ -3,7 +3,7 @@
 use std::net::TcpListener;
 
 use super::*;
-use logbus::wire::messages::delete_topics::{DeleteTopicState, DeleteTopicsRequest};
+use logbus_wire::messages::delete_topics::{DeleteTopicState, DeleteTopicsRequest};
 
 /// Returns a server that accepts connections and never responds, and the configs that make it the bucket.
 fn hanging_store(timeout_ms: u32) -> (TcpListener, String) {

@@ -8,7 +8,7 @@ fn move_to_disk(tiered: &mut Tiered, node: usize, disk: &TinyDisk) {
     let metadata = tiered.cluster.nodes[node].path("data");
     let identity = fs::read_to_string(metadata.join("meta.properties")).unwrap();
     let shared: Vec<&str> = identity.lines().filter(|line| !line.starts_with("directory.id")).collect();
-    let identity = format!("{}\ndirectory.id={}\n", shared.join("\n"), logbus::model::Uuid::random());
+    let identity = format!("{}\ndirectory.id={}\n", shared.join("\n"), logbus_model::Uuid::random());
     fs::write(disk.path().join("meta.properties"), identity).unwrap();
 
     let dirs = format!("log.dirs={}\nmetadata.log.dir={}\n", disk.path().display(), metadata.display());
@@ -40,7 +40,7 @@ fn recovers_from_full_disks(nodes: usize, while_full: impl FnOnce(&mut Tiered, &
         assert!(wait_until(|| accepts_record(&tiered)));
     }
     for (node, disk) in tiered.cluster.nodes.iter().zip(&disks) {
-        assert!(wait_until(|| disk.path().join(logbus::log::files::RESERVE_FILE).exists()));
+        assert!(wait_until(|| disk.path().join(logbus_log::files::RESERVE_FILE).exists()));
         assert!(fs::write(disk.path().join("filler"), vec![0; 16 << 20]).is_err());
         node.wait_for_log("the disk is full");
     }

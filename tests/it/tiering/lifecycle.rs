@@ -1,8 +1,8 @@
 //! Retention, deletion and switching off.
 
 use super::*;
-use logbus::wire::messages::delete_records::{DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsTopic};
-use logbus::wire::messages::delete_topics::{DeleteTopicState, DeleteTopicsRequest};
+use logbus_wire::messages::delete_records::{DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsTopic};
+use logbus_wire::messages::delete_topics::{DeleteTopicState, DeleteTopicsRequest};
 
 #[test]
 fn retention_by_size_and_by_time_covers_both_tiers() {

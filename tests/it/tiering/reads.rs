@@ -2,10 +2,10 @@
 
 use super::*;
 use crate::support::share_member::ShareMember;
-use logbus::model::{ProducerEpoch, ProducerId, Sequence};
-use logbus::wire::batch::{BatchBuilder, BuilderOptions, RecordToWrite};
-use logbus::wire::messages::produce::{PartitionProduceData, ProduceRequest, TopicProduceData};
-use logbus::wire::messages::write_txn_markers::{WritableTxnMarker, WritableTxnMarkerTopic, WriteTxnMarkersRequest};
+use logbus_model::{ProducerEpoch, ProducerId, Sequence};
+use logbus_wire::batch::{BatchBuilder, BuilderOptions, RecordToWrite};
+use logbus_wire::messages::produce::{PartitionProduceData, ProduceRequest, TopicProduceData};
+use logbus_wire::messages::write_txn_markers::{WritableTxnMarker, WritableTxnMarkerTopic, WriteTxnMarkersRequest};
 
 #[test]
 fn records_and_offsets_come_from_both_tiers_also_after_a_kill() {

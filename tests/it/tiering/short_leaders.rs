@@ -1,8 +1,8 @@
 //! A new leader has fewer records than the bucket.
 
 use super::*;
-use logbus::model::{ProducerEpoch, ProducerId, Sequence};
-use logbus::wire::batch::{BatchBuilder, BuilderOptions, RecordToWrite};
+use logbus_model::{ProducerEpoch, ProducerId, Sequence};
+use logbus_wire::batch::{BatchBuilder, BuilderOptions, RecordToWrite};
 
 #[test]
 fn the_only_replica_continues_after_the_bucket_when_its_disk_is_restored_from_an_older_copy() {

@@ -7,7 +7,6 @@ use super::fields::{AclBinding, ConfigResource, ConnectorOperation, NewRecord, R
 use super::request::Request;
 use super::sentences::capitalize;
 use super::users;
-use crate::access::Role;
 use crate::clusters::CONNECT_TIMEOUT;
 use crate::clusters::undo_files::Subject;
 use logbus_actions::acls::{AclChange, ChangeAcls, parse_principal};
@@ -45,20 +44,17 @@ use logbus_text::units::without_unit;
 const DEFAULT_THROTTLE: &str = "50MB";
 
 /// Returns a short imperative description, which holds no secret and no record content, and the role that is required.
-pub(crate) fn title_and_role(request: &Request) -> (String, Role) {
-    // Neither depends on the content of an undo file.
-    let (title, role) = match parse(request.clone(), &|_, _| Ok(PathBuf::new())) {
-        Ok(action) => action.title_and_role(),
-        Err(_) => ("invalid action".to_owned(), Role::Admin),
-    };
-
-    let title = match request {
+pub(crate) fn title(request: &Request) -> String {
+    match request {
         Request::RestoreOffsets { group, .. } => format!("Restore the offsets of group {group}"),
         Request::RestoreReplicas { broker, .. } => format!("Move the replicas back to broker {broker}"),
         Request::RestoreAssignment { topic, .. } => format!("Restore the replicas of topic {topic}"),
-        _ => capitalize(&title),
-    };
-    (title, role)
+        // No other title depends on the content of an undo file.
+        _ => match parse(request.clone(), &|_, _| Ok(PathBuf::new())) {
+            Ok(action) => capitalize(&action.title()),
+            Err(_) => "Invalid action".to_owned(),
+        },
+    }
 }
 
 /// Returns the action for a request. `undo_file` resolves the ID of an undo file.

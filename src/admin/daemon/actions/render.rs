@@ -62,8 +62,6 @@ pub(crate) async fn preview(
             .confirm_with
             .map(|name| if name.is_empty() { caller.managed.config.name.clone() } else { name }),
         is_destructive: report.risk != Risk::None,
-        deletes_records: report.risk == Risk::DeletesRecords,
-        plan: None,
     };
     Ok((preview, dialog.confirm.map(|confirm| plan(caller, context, request.clone(), confirm)), report.brokers))
 }

@@ -1,18 +1,11 @@
-//! The library's interface for replacing the built-in actions, and the types of a preview and a run.
+//! The types of a preview and a run.
 
 use serde::Serialize;
 
-use super::released::{Action, request_of};
 use super::request::Request;
 use crate::ApiResult;
 use crate::access::Role;
 use logbus_client::{BoxFuture, Cluster, Properties};
-
-/// Previews and runs actions in place of the built-in ones.
-pub trait ActionRunner: Send + Sync {
-    /// Previews an action without changing anything. The preview's [`Plan`] runs it.
-    fn preview<'a>(&'a self, context: &'a ActionContext, action: &'a Action) -> BoxFuture<'a, ApiResult<Preview>>;
-}
 
 /// A caller's access to the cluster that an action changes.
 #[derive(Clone)]
@@ -31,9 +24,6 @@ pub struct ActionContext {
     pub registry: crate::ApiResult<Option<logbus_registry::RegistryClient>>,
 }
 
-/// Makes exactly the change that was previewed. It fails if the previewed state has changed in a way that matters.
-pub type Plan = Box<dyn FnOnce(ActionContext) -> BoxFuture<'static, ApiResult<Outcome>> + Send>;
-
 /// The effect that an action would have.
 #[derive(Default)]
 pub struct Preview {
@@ -51,10 +41,6 @@ pub struct Preview {
     pub confirm_with: Option<String>,
     /// Whether the action deletes, skips or denies something.
     pub is_destructive: bool,
-    /// Whether the action deletes records. That requires the admin role, whatever the action.
-    pub deletes_records: bool,
-    /// The change, or `None` if there is nothing to do or the action is blocked.
-    pub plan: Option<Plan>,
 }
 
 /// Rows of text under a header.
@@ -75,19 +61,10 @@ pub struct Column {
     pub is_numeric: bool,
 }
 
-/// The result of an action that ran.
-#[derive(Default, Serialize)]
-pub struct Outcome {
-    /// Sentences about the result, the summary first.
-    pub lines: Vec<String>,
-    /// The action that reverts this one.
-    pub undo: Option<Action>,
-}
-
-/// Like [`Plan`], for any request.
+/// Makes exactly the change that was previewed. It fails if the previewed state has changed in a way that matters.
 pub(crate) type Run = Box<dyn FnOnce(ActionContext) -> BoxFuture<'static, ApiResult<RunResponse>> + Send>;
 
-/// Like [`Outcome`], for any request.
+/// The result of an action that ran.
 #[derive(Default, Serialize)]
 pub(crate) struct RunResponse {
     pub(super) lines: Vec<String>,
@@ -97,12 +74,3 @@ pub(crate) struct RunResponse {
     pub(super) undo: Option<Request>,
 }
 
-/// Adapts the plan of an [`ActionRunner`].
-pub(crate) fn run_of(plan: Plan) -> Run {
-    Box::new(|context| {
-        Box::pin(async {
-            let Outcome { lines, undo } = plan(context).await?;
-            Ok(RunResponse { lines, has_errors: false, undo: undo.map(request_of) })
-        })
-    })
-}

@@ -6,7 +6,7 @@ use tokio::sync::Mutex;
 
 use logbus_client::Cluster;
 use logbus_ops::evidence::Evidence;
-use logbus_shortfall::{Part, Shortfall};
+use logbus_client::shortfall::{Part, Shortfall};
 
 /// How long a result is cached for repeated requests.
 const CACHE_TTL: Duration = Duration::from_secs(1);

@@ -43,7 +43,6 @@ metrics! {
     REQUESTS Counter "kafka_network_requestmetrics_requests_total" "Requests, by API. FetchConsumer and FetchFollower are parts of Fetch.";
     ERRORS Counter "kafka_network_requestmetrics_errors_total" "Errors in responses, by API and error.";
     TOTAL_TIME Summary "kafka_network_requestmetrics_totaltimems" "Total time from receiving a request to sending its response, by API, in milliseconds.";
-    #[doc(hidden)]
     TOTAL_TIME_MEAN Gauge "kafka_network_requestmetrics_totaltimems_mean" "Mean total time of the requests since the node started, by API, in milliseconds.";
     QUEUE_TIME Summary "kafka_network_requestmetrics_requestqueuetimems" "Time that a request waited in the queue, by API, in milliseconds.";
     LOCAL_TIME Summary "kafka_network_requestmetrics_localtimems" "Time that this broker spent processing a request, by API, in milliseconds.";
@@ -70,9 +69,7 @@ metrics! {
     SYNC_DURATION Histogram "logbus_log_dir_sync_duration_seconds" "Time to sync a log to disk, by log directory.";
     DIR_SIZE Gauge "logbus_log_dir_size_bytes" "Size of a log directory's file system.";
     DIR_FREE Gauge "logbus_log_dir_free_bytes" "Free space in a log directory's file system.";
-    #[doc(hidden)]
     LOST_RECORDS Gauge "logbus_log_lost_records" "Committed offsets that this broker's replicas have lost, until the loss expires or is discarded.";
-    #[doc(hidden)]
     SET_ASIDE_BYTES Gauge "logbus_log_dir_set_aside_bytes" "Size of the records that are set aside in a log directory.";
     GROUPS Gauge "kafka_coordinator_group_groupmetadatamanager_numgroups" "Groups coordinated by this broker.";
     GROUPS_BY_STATE Untyped "kafka_server_group_coordinator_metrics_group_count" "Groups coordinated by this broker, by protocol and state.";

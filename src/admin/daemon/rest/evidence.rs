@@ -8,7 +8,7 @@ use axum::response::Response;
 
 use crate::ApiResult;
 use crate::clusters::Caller;
-use logbus_shortfall::{Part, Shortfall, facts};
+use logbus_client::shortfall::{Part, Shortfall, facts};
 
 /// Adds the `Warning` headers to responses to GET requests.
 pub(crate) async fn add_warnings(caller: ApiResult<Caller>, request: Request, next: Next) -> Response {

@@ -108,7 +108,7 @@ impl From<Summary> for QuerySummary {
     fn from(summary: Summary) -> QuerySummary {
         let Summary { scanned_records, scanned_bytes, undecodable_records, shortfalls, warnings, took_ms, .. } =
             summary;
-        let missing = logbus_shortfall::facts(&shortfalls);
+        let missing = logbus_client::shortfall::facts(&shortfalls);
         QuerySummary { scanned_records, scanned_bytes, undecodable_records, missing, warnings, took_ms }
     }
 }

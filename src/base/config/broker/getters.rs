@@ -116,10 +116,8 @@ getters! {
     /// Milliseconds after which an idle connection is closed.
     connections_max_idle_ms: i64 = long("connections.max.idle.ms");
     /// Timeout for connecting to another node, in milliseconds.
-    #[doc(hidden)]
     connection_setup_timeout_ms: i64 = long("socket.connection.setup.timeout.ms");
     /// The limit to which that timeout grows, in milliseconds.
-    #[doc(hidden)]
     connection_setup_timeout_max_ms: i64 = long("socket.connection.setup.timeout.max.ms");
     /// Memory limit for in-flight requests, in bytes; -1 if not set.
     queued_max_request_bytes: i64 = long("queued.max.request.bytes");
@@ -136,18 +134,14 @@ getters! {
     /// `log.cache.bytes`; 0 means no limit, and -1 sets a limit only on machines that need one.
     log_cache_bytes: i64 = long("log.cache.bytes");
     /// Whether appended records are written to disk steadily.
-    #[doc(hidden)]
     log_writeback_enable: bool = boolean("logbus.log.writeback.enable");
     /// How long records that were set aside are kept, in milliseconds.
-    #[doc(hidden)]
     log_set_aside_retention_ms: i64 = long("logbus.log.set.aside.retention.ms");
     /// Disk usage in percent above which the oldest segments are deleted; 100 disables this.
     log_retention_disk_usage_percent: i32 = int("log.retention.disk.usage.percent");
     /// Time in which a failed log directory must be reported to the controller, in milliseconds.
-    #[doc(hidden)]
     log_dir_failure_timeout_ms: i64 = long("log.dir.failure.timeout.ms");
     /// Time after which a disk that does not respond counts as hung, in milliseconds.
-    #[doc(hidden)]
     log_dir_hang_timeout_ms: i64 = long("logbus.log.dir.hang.timeout.ms");
     /// Delay before the log's background tasks first run, in milliseconds.
     log_initial_task_delay_ms: i64 = long("log.initial.task.delay.ms");
@@ -262,7 +256,6 @@ getters! {
     /// Timeout of an observer's fetch of the metadata log.
     controller_quorum_fetch_timeout_ms: i32 = int("controller.quorum.fetch.timeout.ms");
     /// Timeout for requests between voters, in milliseconds.
-    #[doc(hidden)]
     controller_quorum_request_timeout_ms: i32 = int("controller.quorum.request.timeout.ms");
     /// Listener names of the controllers.
     controller_listener_names: &[String] = list("controller.listener.names");
@@ -277,12 +270,10 @@ getters! {
     /// Retention size of the metadata log and its snapshots.
     metadata_max_retention_bytes: i64 = long("metadata.max.retention.bytes");
     /// Retention time of the metadata log and its snapshots, in milliseconds.
-    #[doc(hidden)]
     metadata_max_retention_ms: i64 = long("metadata.max.retention.ms");
     /// Interval between broker heartbeats, in milliseconds.
     broker_heartbeat_interval_ms: i32 = int("broker.heartbeat.interval.ms");
     /// Time in which a starting broker must register, in milliseconds.
-    #[doc(hidden)]
     initial_broker_registration_timeout_ms: i32 = int("initial.broker.registration.timeout.ms");
     /// Time without a heartbeat after which a broker is fenced, in milliseconds.
     broker_session_timeout_ms: i32 = int("broker.session.timeout.ms");
@@ -369,43 +360,36 @@ impl BrokerConfig {
     }
 
     /// Returns the formats of keys and of values in the admin daemon, each as `PATTERN=FORMAT,…`.
-    #[doc(hidden)]
     pub fn admin_formats(&self) -> [String; 2] {
         [self.list("logbus.admin.key.formats").join(","), self.list("logbus.admin.value.formats").join(",")]
     }
 
     /// Whether the admin daemon runs SQL queries.
-    #[doc(hidden)]
     pub fn admin_query_enable(&self) -> bool {
         self.boolean("logbus.admin.query.enable")
     }
 
     /// Maximum running time of such a query, in milliseconds.
-    #[doc(hidden)]
     pub fn admin_query_timeout_ms(&self) -> i32 {
         self.int("logbus.admin.query.timeout.ms")
     }
 
     /// Maximum size of the batches that it scans.
-    #[doc(hidden)]
     pub fn admin_query_max_scan_bytes(&self) -> i64 {
         self.long("logbus.admin.query.max.scan.bytes")
     }
 
     /// Memory that all such queries share.
-    #[doc(hidden)]
     pub fn admin_query_max_memory_bytes(&self) -> i64 {
         self.long("logbus.admin.query.max.memory.bytes")
     }
 
     /// Space that they share for temporary files.
-    #[doc(hidden)]
     pub fn admin_query_max_disk_bytes(&self) -> i64 {
         self.long("logbus.admin.query.max.disk.bytes")
     }
 
     /// Maximum number of them that run at a time.
-    #[doc(hidden)]
     pub fn admin_query_max_running(&self) -> i32 {
         self.int("logbus.admin.query.max.running")
     }
@@ -436,14 +420,12 @@ impl BrokerConfig {
     }
 
     /// Addresses and host names with a connection limit of their own.
-    #[doc(hidden)]
     pub fn max_connections_per_ip_overrides(&self) -> Vec<(String, usize)> {
         let pairs = self.text("max.connections.per.ip.overrides").unwrap_or_default().split(',');
         pairs.filter_map(crate::constraints::connection_override).collect()
     }
 
     /// Maximum decompressed size of a record in a topic with these overrides, or `None` if there is no limit.
-    #[doc(hidden)]
     pub fn max_decompressed_message_bytes(&self, topic: Option<&BTreeMap<String, String>>) -> Option<usize> {
         const NAME: &str = "max.decompressed.message.bytes";
         /// The default, which is the size of Java's largest array.

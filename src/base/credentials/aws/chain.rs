@@ -64,7 +64,6 @@ impl Sources<'_> {
     ///
     /// # Errors
     /// A message if no source is configured, or if the first one is incomplete.
-    #[doc(hidden)]
     pub fn identity(&self, option: &dyn Fn(&str) -> Option<String>) -> Result<Identity, String> {
         if let Some(name) = option("awsProfileName") {
             return self.named_profile(&name, &[]).map_err(|why| format!("cannot use awsProfileName={name}: {why}"));
@@ -89,7 +88,6 @@ impl Sources<'_> {
     ///
     /// # Errors
     /// As for [`Sources::identity`].
-    #[doc(hidden)]
     pub fn describe(&self, option: &dyn Fn(&str) -> Option<String>) -> Result<String, String> {
         let profile = option("awsProfileName").unwrap_or_else(|| self.default_profile());
         Ok(self.describe_identity(&self.identity(option)?, &format!("AWS profile {profile}")))

@@ -41,7 +41,6 @@ impl Sources<'_> {
     }
 
     /// Returns the name of the profile that applies unless the login module names one.
-    #[doc(hidden)]
     pub fn default_profile(&self) -> String {
         self.selected_profile().unwrap_or_else(|| "default".into())
     }
@@ -51,7 +50,6 @@ impl Sources<'_> {
     }
 
     /// Returns the configured endpoint of a service, which is named as in `AWS_ENDPOINT_URL_SSO_OIDC`.
-    #[doc(hidden)]
     pub fn endpoint(&self, service: &str, profile: &str) -> Option<String> {
         let in_profile = |name: &str| self.profiles.get(profile)?.get(name).map(str::to_owned);
         let ignore = self.env("AWS_IGNORE_CONFIGURED_ENDPOINT_URLS");

@@ -30,7 +30,6 @@ impl Renewal {
     }
 
     /// Like [`Renewal::at`], for any credentials.
-    #[doc(hidden)]
     pub fn between(
         &self,
         issued: Option<TimestampMs>,

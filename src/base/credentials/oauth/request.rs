@@ -47,7 +47,6 @@ pub fn by_assertion(assertion: &str, scope: Option<&str>) -> Form {
 }
 
 /// Encodes the fields that have a value as a form.
-#[doc(hidden)]
 pub fn form(pairs: &[(&str, Option<&str>)]) -> String {
     let given = pairs.iter().filter_map(|(name, value)| Some(format!("{name}={}", encoded((*value)?))));
     given.collect::<Vec<_>>().join("&")

@@ -314,7 +314,6 @@ pub fn compute_crc(batch: &[u8]) -> u32 {
 }
 
 /// Computes a CRC-32C. Each call of `crc_fast` compiles its own copy of the SIMD code, so other crates call this.
-#[doc(hidden)]
 #[inline(never)]
 pub fn crc32c(bytes: &[u8]) -> u32 {
     crc_fast::checksum(crc_fast::CrcAlgorithm::Crc32Iscsi, bytes) as u32

@@ -12,7 +12,6 @@ use logbus_model::{Offset, TimestampMs};
 
 /// Fetched data in which every batch has magic 2.
 #[derive(Debug)]
-#[non_exhaustive]
 pub struct Upconverted {
     /// The batches before the first invalid message. The last one may be truncated.
     pub bytes: Vec<u8>,

@@ -37,7 +37,6 @@ api! { ElectLeaders; ElectLeadersRequest -> ElectLeadersResponse }
 
 /// Returns the error message of an unclean election that is refused because these brokers may return with the records.
 /// The controller and the preview of an election both use it.
-#[doc(hidden)]
 pub fn brokers_down_message(down: &[i32]) -> String {
     let ids = Vec::from_iter(down.iter().map(i32::to_string)).join(", ");
     if down.len() == 1 {

@@ -98,7 +98,6 @@ macro_rules! metadata_records {
             }
 
             /// Returns whether a value of the metadata log has a type that a later release of Kafka has added.
-            #[doc(hidden)]
             pub fn has_unknown_type(value: Bytes) -> bool {
                 let mut input = Reader::new(value);
                 let is_record = input.uvarint().is_ok_and(|frame| frame == FRAME_VERSION);

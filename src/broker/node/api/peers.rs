@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use smallvec::smallvec;
+use smallvec::SmallVec;
 
 use super::call::{Dispatched, Reply};
 use super::response::{Chunk, Response};
@@ -17,7 +17,7 @@ pub fn handle(broker: &Arc<Broker>, correlation_id: i32, body: Bytes) -> Dispatc
         // The cast is safe: voter responses are only a few bytes long.
         let len = (response.len() + 4) as u32;
         let head = [len.to_be_bytes(), correlation_id.to_be_bytes()].concat();
-        let chunks = smallvec![Chunk::Bytes(head.into()), Chunk::Bytes(response)];
+        let chunks = SmallVec::from([Chunk::Bytes(head.into()), Chunk::Bytes(response)]);
         Reply::Send(Response { chunks, errors: None })
     }))
 }

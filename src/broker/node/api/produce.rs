@@ -25,7 +25,6 @@ use logbus_wire::messages::produce::{
     BatchIndexAndErrorMessage, LeaderIdAndEpoch, NodeEndpoint, PartitionProduceResponse,
 };
 
-pub use crate::compat::api_produce::*;
 
 /// The client id that is required to write to internal topics (`Topic.isInternal`).
 const ADMIN_CLIENT_ID: &str = "__admin_client";
@@ -72,8 +71,8 @@ const PENDING: PartitionResult =
 /// The results collected so far.
 #[derive(Default)]
 struct Results {
-    topics: SmallVec<[TopicView; 2]>,
-    partitions: SmallVec<[PartitionResult; 4]>,
+    topics: SmallVec<TopicView, 2>,
+    partitions: SmallVec<PartitionResult, 4>,
     nodes: Vec<NodeEndpoint>,
     /// The request size, which counts against the produce quota.
     size: usize,
@@ -167,7 +166,7 @@ fn append_all(
 
     let ProduceView { topics, partitions, timeout_ms, size, .. } = request;
     let mut results = Results { topics, size, ..Default::default() };
-    let mut waiting: SmallVec<[PendingBatch; 4]> = SmallVec::new();
+    let mut waiting: SmallVec<PendingBatch, 4> = SmallVec::new();
     // The request lists the batches of all topics in one sequence.
     let mut batches = partitions.into_iter();
     for topic_index in 0..results.topics.len() {
@@ -220,7 +219,7 @@ fn append_all(
     let timeout = Duration::from_millis(u64::try_from(timeout_ms).unwrap_or(0));
     Dispatched::Later(Box::pin(async move {
         // Wait for the local append and sync without a timeout. The client's timeout applies only to replication.
-        let mut uncommitted: SmallVec<[(BatchPosition, Settled); 4]> = SmallVec::new();
+        let mut uncommitted: SmallVec<(BatchPosition, Settled), 4> = SmallVec::new();
         for PendingBatch { position, partition, wait } in waiting {
             let pending_acks = match wait {
                 Wait::Acks(pending_acks) => Some(pending_acks),

@@ -21,9 +21,9 @@ pub struct ProduceView {
     /// How long the client waits for replication, in milliseconds.
     pub timeout_ms: i32,
     /// The topics, in order.
-    pub topics: SmallVec<[TopicView; 2]>,
+    pub topics: SmallVec<TopicView, 2>,
     /// The partitions of all topics, in order.
-    pub partitions: SmallVec<[PartitionView; 4]>,
+    pub partitions: SmallVec<PartitionView, 4>,
     /// The size of the whole request in bytes.
     pub size: usize,
 }

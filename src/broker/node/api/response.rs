@@ -1,7 +1,7 @@
 //! An encoded response, as a sequence of in-memory bytes and segment file ranges.
 
 use bytes::Bytes;
-use smallvec::{SmallVec, smallvec};
+use smallvec::SmallVec;
 
 use logbus_log::FileSlice;
 use logbus_model::ErrorCode;
@@ -40,7 +40,7 @@ impl Chunk {
 #[derive(Clone, Debug)]
 pub struct Response {
     /// The chunks, in order.
-    pub chunks: SmallVec<[Chunk; 1]>,
+    pub chunks: SmallVec<Chunk, 1>,
     /// The error codes that are still to be counted in the metrics. `None` if the response reports no error.
     pub errors: Option<Box<[ErrorCode]>>,
 }
@@ -78,7 +78,7 @@ impl Response {
     #[inline]
     pub fn finish(mut head: Writer, tail: impl Iterator<Item = Chunk>) -> Response {
         // A placeholder for the head, which is complete only once the total length is known.
-        let mut chunks: SmallVec<[Chunk; 1]> = smallvec![Chunk::Bytes(Bytes::new())];
+        let mut chunks: SmallVec<Chunk, 1> = SmallVec::from([Chunk::Bytes(Bytes::new())]);
         chunks.extend(tail);
         let len = head.len() - 4 + chunks.iter().map(Chunk::len).sum::<usize>();
         // A frame cannot exceed 2 GiB, because `fetch.max.bytes` caps Fetch responses far below that.
@@ -124,7 +124,7 @@ impl<M: Message> Body for M {
 
 /// Returns the distinct error codes in a message. Unlike `AbstractResponse.errorCounts`, it does not count them.
 fn distinct_errors(message: &dyn Body) -> Option<Box<[ErrorCode]>> {
-    let mut found: SmallVec<[ErrorCode; 4]> = SmallVec::new();
+    let mut found: SmallVec<ErrorCode, 4> = SmallVec::new();
     message.visit_errors(&mut |code| {
         let code = ErrorCode::from_code(code);
         if !found.contains(&code) {

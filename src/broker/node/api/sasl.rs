@@ -26,7 +26,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use smallvec::smallvec;
+use smallvec::SmallVec;
 use tokio::time::Instant;
 
 use self::exchange::{AuthFailure, Exchange, Identity, Step};
@@ -475,7 +475,7 @@ fn encode<M: Message>(call: &Call, message: &M) -> Response {
 fn raw_frame(message: Vec<u8>) -> Response {
     // The cast is safe: a server message has at most a few kilobytes more than the frame that it responds to.
     let len = (message.len() as u32).to_be_bytes();
-    Response { chunks: smallvec![Chunk::Bytes([&len[..], &message].concat().into())], errors: None }
+    Response { chunks: SmallVec::from([Chunk::Bytes([&len[..], &message].concat().into())]), errors: None }
 }
 
 /// Handles SaslHandshake on a connection that does not use SASL or is not due to re-authenticate.

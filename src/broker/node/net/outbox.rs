@@ -172,7 +172,7 @@ impl Outbox {
                 stream.try_io(Interest::WRITABLE, || socket::send_more(stream.as_fd(), bytes))
             }
             _ => {
-                let mut slices = SmallVec::<[IoSlice<'_>; MAX_IO_SLICES]>::new();
+                let mut slices = SmallVec::<IoSlice<'_>, MAX_IO_SLICES>::new();
                 for chunk in self.chunks.iter().take(MAX_IO_SLICES) {
                     let Chunk::Bytes(bytes) = chunk else { break };
                     slices.push(IoSlice::new(bytes));

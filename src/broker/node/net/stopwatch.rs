@@ -51,7 +51,7 @@ pub(super) struct Stopwatch {
     last_reading: Instant,
     /// Time up to which [`Stopwatch::processing_time`] has already counted.
     counted_until: Instant,
-    completed: SmallVec<[RequestTiming; 1]>,
+    completed: SmallVec<RequestTiming, 1>,
 }
 
 impl Stopwatch {

@@ -13,7 +13,6 @@ use logbus_state::metadata::supported_feature;
 
 /// The results of the checks. An error is the message with which the node would refuse to start.
 #[derive(Debug)]
-#[non_exhaustive]
 pub struct Preflight {
     /// The authorizer and the assignors.
     pub plug_ins: Result<(), String>,
@@ -22,15 +21,12 @@ pub struct Preflight {
     /// Each TLS listener, and when its certificate expires, in seconds since the Unix epoch.
     pub certificates: Result<Vec<(String, i64)>, String>,
     /// Each listener that enables GSSAPI, if `authentication` succeeded.
-    #[doc(hidden)]
     pub kerberos: Vec<KerberosListener>,
     /// The settings of tiered storage.
-    #[doc(hidden)]
     pub tiered_storage: Result<StorageSetup, String>,
 }
 
 /// A listener that enables GSSAPI.
-#[doc(hidden)]
 #[derive(Debug)]
 pub struct KerberosListener {
     /// The listener's name.
@@ -62,7 +58,6 @@ pub async fn check(config: &BrokerConfig) -> Preflight {
 }
 
 /// Returns the warnings about security settings that a node logs at startup.
-#[doc(hidden)]
 pub fn security_warnings(config: &BrokerConfig) -> Vec<String> {
     let mut warnings = config.security_warnings();
     warnings.extend(unsigned_tokens::warnings(config));

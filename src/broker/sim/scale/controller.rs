@@ -23,7 +23,6 @@ type Decide<'a, A> = &'a mut dyn FnMut(&Context<'_>, &mut BrokerSessions, Offset
 
 /// The work of the controller.
 #[derive(Clone, Copy, Debug, Default, Serialize)]
-#[non_exhaustive]
 pub struct Cost {
     /// Number of requests, including heartbeats.
     pub requests: u64,

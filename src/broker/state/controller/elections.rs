@@ -35,7 +35,7 @@ pub struct Target {
     /// Leader recovery state.
     pub recovery: RecoveryState,
     /// Log directories of new or moved replicas.
-    pub directories: SmallVec<[(BrokerId, Uuid); 1]>,
+    pub directories: SmallVec<(BrokerId, Uuid), 1>,
 }
 
 impl Target {
@@ -244,7 +244,7 @@ impl PartitionEdit<'_> {
             let given = target.directories.iter().find(|(broker, _)| *broker == id).map(|(_, directory)| *directory);
             given.or_else(|| before.directory_of(id)).unwrap_or(DirectoryId::UNASSIGNED)
         };
-        let directories: SmallVec<[Uuid; 4]> = target.replicas.iter().map(|id| directory(*id)).collect();
+        let directories: SmallVec<Uuid, 4> = target.replicas.iter().map(|id| directory(*id)).collect();
         if *directories != *before.directories {
             record.directories = Some(directories.to_vec());
         }

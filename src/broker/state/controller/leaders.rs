@@ -1,6 +1,6 @@
 //! ElectLeaders, and the controller's periodic preferred elections.
 
-use smallvec::smallvec;
+use smallvec::SmallVec;
 
 use super::decision::{Context, Decision, MAX_RECORDS, Refusal};
 use super::edits::{TopicEdits, is_acceptable_leader};
@@ -176,7 +176,7 @@ fn elect_empty_replica(
     let acceptable = |_: &PartitionImage, id: BrokerId| id == leader;
     let target = Target {
         isr: Replicas::new(),
-        directories: smallvec![(leader, default_directory(image, leader))],
+        directories: SmallVec::from([(leader, default_directory(image, leader))]),
         ..Target::of(partition)
     };
     let edit = edits.edit(index, partition, &acceptable);

@@ -61,7 +61,6 @@ pub type Job<M> = Box<dyn FnOnce() -> JobResult<M> + Send>;
 pub type JobResult<M> = Box<dyn FnOnce(&mut M, Now) + Send>;
 
 /// The effects of one call into state machine `M`, apart from its [`Outcome`](super::Outcome).
-#[non_exhaustive]
 pub struct Journal<M: Machine> {
     /// Records that are already applied. They are appended as one batch if they fit, before those of the outcome.
     pub records: Vec<EncodedRecord>,

@@ -18,7 +18,7 @@ pub struct Reply<A> {
 }
 
 /// A list of replies, nearly always with one element.
-pub type Replies<A> = SmallVec<[Reply<A>; 1]>;
+pub type Replies<A> = SmallVec<Reply<A>, 1>;
 
 /// Records to append, and replies to send once they are committed, or immediately if there are no records.
 #[derive(Debug)]

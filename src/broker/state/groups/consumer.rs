@@ -30,7 +30,6 @@ pub use regex::TopicFilter;
 
 /// Configs of a consumer group, with Kafka's defaults.
 #[derive(Clone, Debug)]
-#[non_exhaustive]
 pub struct ConsumerGroupConfig {
     /// `consumer.session.timeout.ms`.
     pub session_timeout_ms: i32,

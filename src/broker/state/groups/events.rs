@@ -13,7 +13,6 @@ const MAX_PENDING_EVENTS: usize = 10_000;
 
 /// A step of a rebalance, or a change of membership.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct GroupEvent {
     /// The group id.
     pub group: Arc<str>,

@@ -74,7 +74,6 @@ impl Default for StreamsGroupConfig {
 
 /// A condition that a successful heartbeat reports to the member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum StatusCode {
     /// The member's topology epoch is lower than the group's.
     StaleTopology = 0,

@@ -153,7 +153,6 @@ impl MetadataImage {
     ///
     /// # Errors
     /// [`ApplyError::ZkMigration`] unless the state is NONE or POST_MIGRATION.
-    #[doc(hidden)]
     pub fn check_zk_migration_finished(&self) -> Result<(), ApplyError> {
         match self.zk_migration_state {
             0 | 3 => Ok(()),

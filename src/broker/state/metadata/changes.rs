@@ -93,7 +93,6 @@ impl MetadataChanges {
     }
 
     /// Returns the leader epoch of a partition's latest election that may have been unclean.
-    #[doc(hidden)]
     pub fn unclean_election(&self, id: Uuid, partition: PartitionId) -> Option<LeaderEpoch> {
         self.unclean_elections.get(&(id, partition)).copied()
     }
@@ -158,7 +157,6 @@ impl MetadataChanges {
 
     /// Computes the changes for a node that skips the records between two images, because it has fetched a snapshot.
     /// A snapshot does not show how a leader was elected, so any of those elections may have been unclean.
-    #[doc(hidden)]
     pub fn skipped(old: &MetadataImage, new: &MetadataImage) -> MetadataChanges {
         let mut changes = MetadataChanges::between(old, new);
         for (id, (_, partitions)) in &changes.topics {
@@ -214,13 +212,11 @@ impl MetadataChanges {
 
     /// Returns the epoch and the log directories that a broker had before its latest registration, if these changes include
     /// that record.
-    #[doc(hidden)]
     pub fn replaced_registration(&self, broker: BrokerId) -> Option<(i64, &[Uuid])> {
         self.replaced.get(&broker).map(|(epoch, dirs)| (*epoch, &dirs[..]))
     }
 
     /// Returns the names of all topics that these changes delete, by ID, including those that they also create.
-    #[doc(hidden)]
     pub fn removed_topics(&self, new: &MetadataImage) -> HashMap<Uuid, TopicName> {
         let removed = self.topics.iter().filter(|(id, _)| new.topic_by_id(**id).is_none());
         removed.filter_map(|(id, (name, _))| Some((*id, name.clone()?))).collect()

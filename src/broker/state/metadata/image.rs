@@ -112,19 +112,16 @@ impl Features {
     }
 
     /// Returns whether `metadata.version` has records for controller registrations (KIP-919, 3.7-IV0).
-    #[doc(hidden)]
     pub fn registers_controllers(&self) -> bool {
         self.metadata_version() >= 15
     }
 
     /// Returns whether `metadata.version` stores the log directories of brokers and replicas (KIP-858, 3.7-IV2).
-    #[doc(hidden)]
     pub fn assigns_directories(&self) -> bool {
         self.metadata_version() >= 17
     }
 
     /// Returns whether `metadata.version` stores cordoned log directories (KIP-1066, 4.3-IV0).
-    #[doc(hidden)]
     pub fn cordons_directories(&self) -> bool {
         self.metadata_version() >= 30
     }
@@ -219,7 +216,6 @@ impl MetadataImage {
     }
 
     /// Returns whether a broker has a replica of the partition in an online log directory.
-    #[doc(hidden)]
     pub fn is_replica_online(&self, partition: &PartitionImage, id: BrokerId) -> bool {
         self.broker(id).zip(partition.directory_of(id)).is_some_and(|(broker, dir)| broker.has_online_dir(dir))
     }

@@ -9,7 +9,7 @@ use logbus_model::{BrokerId, LeaderEpoch, PartitionId, TopicName, Uuid};
 use logbus_wire::records::metadata::{PartitionChangeRecord, PartitionRecord};
 
 /// A replica list. Up to four entries are stored inline, so a typical partition needs no heap allocation.
-pub type Replicas = SmallVec<[BrokerId; 4]>;
+pub type Replicas = SmallVec<BrokerId, 4>;
 
 /// The reserved directory ids of KIP-858.
 #[derive(Debug)]
@@ -83,7 +83,7 @@ pub struct PartitionImage {
     /// Assigned replicas; the first is the preferred leader.
     pub replicas: Replicas,
     /// The log directory of each replica, in the order of `replicas`.
-    pub directories: SmallVec<[Uuid; 1]>,
+    pub directories: SmallVec<Uuid, 1>,
     /// In-sync replicas.
     pub isr: Replicas,
     /// Replica lists that are usually empty. `None` if all of them are.
@@ -218,7 +218,7 @@ impl PartitionImage {
     }
 
     pub(super) fn from_record(record: &PartitionRecord) -> Result<PartitionImage, ApplyError> {
-        let directories: SmallVec<[Uuid; 1]> = if record.directories.is_empty() {
+        let directories: SmallVec<Uuid, 1> = if record.directories.is_empty() {
             record.replicas.iter().map(|_| DirectoryId::MIGRATING).collect()
         } else {
             record.directories.iter().copied().collect()

@@ -14,7 +14,7 @@ pub struct IsrProposal {
     pub partition_epoch: i32,
     /// ISR members with the broker epochs from their fetches. The epoch is -1 if unknown, and for the leader, whose
     /// epoch the sender fills in.
-    pub isr: SmallVec<[(BrokerId, i64); 4]>,
+    pub isr: SmallVec<(BrokerId, i64), 4>,
 }
 
 /// The controller's response for one partition.

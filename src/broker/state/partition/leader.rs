@@ -28,7 +28,6 @@ pub struct ReplicaEligibility {
     pub active: bool,
 }
 
-#[doc(hidden)]
 impl ReplicaEligibility {
     /// Returns the eligibility of a broker, whatever the state of its log directories.
     pub fn of_broker(image: &MetadataImage, id: BrokerId) -> ReplicaEligibility {
@@ -66,7 +65,6 @@ pub struct FollowerFetch {
 impl FollowerFetch {
     /// The log start offset that a follower reports while it has no disk space for records. It keeps fetching, because
     /// the leader's log start offset may free space. Kafka has no such state, because a full disk stops its broker.
-    #[doc(hidden)]
     pub const OUT_OF_SPACE: Offset = Offset(-2);
 }
 

@@ -241,7 +241,6 @@ impl FollowerState {
 
     /// Handles a write that failed because the disk is full. The first failure is not followed by a backoff, because
     /// producers wait until the next fetch has reported it to the leader.
-    #[doc(hidden)]
     pub fn disk_full(&mut self, now: TimestampMs, backoff_ms: i64) {
         if std::mem::replace(&mut self.lacks_space, true) {
             self.delay(now, backoff_ms);
@@ -251,7 +250,6 @@ impl FollowerState {
     /// Returns whether the next fetch tells the leader not to count on this replica. On a full disk, a replica stays in
     /// the ISR for as long as it has every record. It joins only an ISR that is below the minimum, because no space can be
     /// freed above the high watermark.
-    #[doc(hidden)]
     pub fn reports_full_disk(&mut self, is_disk_full: bool, is_needed_in_isr: impl FnOnce() -> bool) -> bool {
         self.lacks_space &= is_disk_full;
         is_disk_full && (self.lacks_space || !is_needed_in_isr())

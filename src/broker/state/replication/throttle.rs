@@ -65,7 +65,6 @@ impl Throttle {
 
     /// Records bytes of an in-sync replica. They leave less for the other replicas, but nothing limits them, so their
     /// debt is bounded by Kafka's quota window.
-    #[doc(hidden)]
     pub fn record_in_sync(&mut self, bytes: u64, now: TimestampMs) {
         if self.rate != UNBOUNDED {
             self.refill(now);

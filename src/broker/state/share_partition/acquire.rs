@@ -46,7 +46,6 @@ impl DeliveryRules {
     }
 
     /// Returns whether these records have failed so often that their fetch must not acquire any others.
-    #[doc(hidden)]
     pub fn ends_fetch(&self, acquired: &[AcquiredRecords]) -> bool {
         acquired.iter().any(|records| records.delivery_count > self.throttled_from())
     }
@@ -160,7 +159,6 @@ impl SharePartition {
 
     /// Like [`SharePartition::acquire`], for a fetch that already has records of another partition. Records that have
     /// failed often are left for a fetch of their own.
-    #[doc(hidden)]
     pub fn acquire_more(
         &mut self,
         request: &AcquireRequest,

@@ -33,7 +33,6 @@ impl LeaderLease {
     }
 
     /// Renews the lease when the share coordinator's acceptance of a request arrives.
-    #[doc(hidden)]
     pub fn renew(&mut self, request_sent_at: TimestampMs, now: TimestampMs) {
         let round_trip_ms = (now - request_sent_at).clamp(0, MAX_ROUND_TRIP_MS);
         let starts_at = request_sent_at + round_trip_ms.min(self.last_round_trip_ms);
@@ -47,13 +46,11 @@ impl LeaderLease {
     }
 
     /// Returns whether a fetch should have the lease renewed even if there is nothing to deliver.
-    #[doc(hidden)]
     pub fn is_stale(&self, now: TimestampMs) -> bool {
         self.expires_at.is_none_or(|expires_at| now >= expires_at + MAX_EXPIRED_MS)
     }
 
     /// Ends the lease, and any renewal that a delivery has requested.
-    #[doc(hidden)]
     pub const fn revoke(&mut self) {
         (self.expires_at, self.needs_renewal) = (None, false);
     }

@@ -72,7 +72,6 @@ impl SharePartition {
     }
 
     /// Returns whether the group was reset or deleted since this state was loaded. No write may be in flight.
-    #[doc(hidden)]
     pub fn is_superseded_by(&self, stored: &PartitionResult) -> bool {
         // Kafka's group coordinator can repeat a state epoch. A write that failed may have advanced the start offset.
         stored.state_epoch != self.state_epoch

@@ -125,7 +125,6 @@ impl<C: PartialEq> ShareSessions<C> {
 
     /// Moves the first partition that a fetch took records from to the end of the session. The later ones keep their
     /// places, because they got only what it left of the fetch's limits.
-    #[doc(hidden)]
     pub fn end_turn(&mut self, group: &str, member: &str, key: SharePartitionKey) {
         if let Some(session) = self.groups.get_mut(group).and_then(|members| members.get_mut(member)) {
             session.turns += 1;

@@ -29,12 +29,10 @@ const SNAPSHOT_OVERHEAD_BYTES: usize = 192;
 
 /// Config of the share coordinator.
 #[derive(Clone, Debug)]
-#[non_exhaustive]
 pub struct ShareStateConfig {
     /// `share.coordinator.snapshot.update.records.per.snapshot`.
     pub updates_per_snapshot: u32,
     /// The topic's `max.message.bytes`.
-    #[doc(hidden)]
     pub max_batch_bytes: usize,
 }
 

@@ -45,7 +45,6 @@ pub struct Shard {
 
 impl Shard {
     /// Returns the config that the shard runs with.
-    #[doc(hidden)]
     pub fn config(&self) -> &TransactionConfig {
         &self.config
     }

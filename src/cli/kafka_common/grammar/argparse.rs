@@ -280,7 +280,6 @@ impl Parser {
 
     /// Parses options to the end, or to the first positional argument if `stop_at_positional` is set. Also returns
     /// whether an option of the exclusive group was given, and the number of arguments consumed.
-    #[doc(hidden)]
     pub fn scan(&self, args: &[String], stop_at_positional: bool) -> Result<(Namespace, bool, usize), ParseError> {
         let parse_error = |message: String| Err(ParseError::Error(message, None));
         let mut namespace = Namespace { arguments: self.arguments, found: Vec::new() };

@@ -82,7 +82,7 @@ pub(crate) fn run(config: &BrokerConfig, options: &Namespace, out: &mut dyn Writ
         now: TimestampMs::now(),
     };
     if standalone && !metadata_dir.join(META_PROPERTIES_FILE).exists() {
-        run_future(logbus_node_client::refuse_second_quorum(config, request.cluster_id))?.map_err(Stop::Failure)?;
+        run_future(logbus_client::node::refuse_second_quorum(config, request.cluster_id))?.map_err(Stop::Failure)?;
     }
     let mut report =
         format_with_voters(&request, &voters, &mut Uuid::random).map_err(|error| format_failure(&error, &request))?;

@@ -157,8 +157,6 @@ impl Args {
             allowed_hosts: AllowedHosts::standalone(&listen.host, &public_url, allowed_hosts),
             public_url,
             exporters,
-            offers_actions: true,
-            actions: None,
             node_metrics: None,
             queries,
             mcp,

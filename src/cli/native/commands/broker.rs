@@ -303,7 +303,6 @@ async fn start_admin(server: &Server, address: &str, names: AllowedHosts) -> Res
         None => None,
     };
     let state = AdminState::for_broker(Arc::clone(server.broker())).with_allowed_hosts(names);
-    let state = state.offering_actions();
     let url = admin_url(bound, state.is_secured());
     let state = state.with_url(&url);
     let (stop, stopped) = oneshot::channel::<()>();

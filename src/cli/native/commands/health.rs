@@ -21,7 +21,7 @@ use logbus_findings::{
     Check, CheckId, Evidence, Finding, Groups, Options, Report, Severity, Unknown, UnknownKind, is_command,
 };
 use logbus_ops::health::{Level, Limits, Sampling, Unit};
-use logbus_shortfall::{Part, Shortfall};
+use logbus_client::shortfall::{Part, Shortfall};
 
 /// Check cluster health; exit code 5 if a check fails
 #[derive(Debug, clap::Args)]

@@ -19,7 +19,7 @@ use logbus_ops::OpsError;
 use logbus_ops::health::replication::{LaggingReplica, inspect as inspect_replication};
 use logbus_ops::isr::{self, OutOfSync, OutOfSyncReason};
 use logbus_ops::reassign::requests::moving;
-use logbus_shortfall::Shortfall;
+use logbus_client::shortfall::Shortfall;
 
 /// Timeout for the requests behind a note. The replicas matter more, so a broker that hangs must not delay them.
 const NOTE_TIMEOUT: Duration = Duration::from_secs(2);

@@ -25,7 +25,7 @@ use logbus_ops::OpsError;
 use logbus_ops::groups::Deliveries;
 use logbus_ops::lag::{self, AssessedLag, Measurement, PartitionVerdict, Query, Sample, TopicDeliveries, TopicLag};
 use logbus_ops::topic_patterns::is_pattern;
-use logbus_shortfall::Part;
+use logbus_client::shortfall::Part;
 
 /// Show consumer lag and the estimated time to catch up
 #[derive(Debug, clap::Args)]

@@ -32,7 +32,7 @@ impl Args {
             .map_err(|e| CliError::failed(format!("cannot start the runtime: {e}")))?;
 
         let cluster = self.cluster.resolve("logbus mcp changes nothing, so a person must run the command")?;
-        let config = DaemonConfig { clusters: vec![cluster], offers_actions: true, ..DaemonConfig::default() };
+        let config = DaemonConfig { clusters: vec![cluster], ..DaemonConfig::default() };
         let tools = if self.records { McpTools::WithRecords } else { McpTools::Diagnosis };
 
         let served = runtime.block_on(async { serve_mcp_on_stdio(Daemon::new(config), tools).await });

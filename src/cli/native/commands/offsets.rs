@@ -11,7 +11,7 @@ use crate::table::Table;
 use logbus_client::{Isolation, OffsetAt, is_leader_missing, lookup_error};
 use logbus_model::{ErrorCode, TimestampMs};
 use logbus_ops::offsets;
-use logbus_shortfall::Part;
+use logbus_client::shortfall::Part;
 
 /// The `offsets` subcommands.
 #[derive(Debug, Subcommand)]

@@ -12,7 +12,7 @@ use crate::table::Table;
 use logbus_client::At;
 use logbus_ops::topic_patterns::is_pattern;
 use logbus_ops::transactions::{self, Producer};
-use logbus_shortfall::Part;
+use logbus_client::shortfall::Part;
 
 /// Subcommands of `logbus producers`.
 #[derive(Debug, Subcommand)]

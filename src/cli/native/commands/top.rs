@@ -31,7 +31,7 @@ use logbus_actions::{Context, with_connection_options};
 use logbus_cli_common::terminal;
 use logbus_client::{ClientError, Cluster};
 use logbus_connect::ConnectorRef;
-use logbus_load::{BrokerLoads, Clients};
+use logbus_ops::load::{BrokerLoads, Clients};
 use logbus_model::SuggestedCommand;
 use logbus_ops::quorum::Quorum;
 use logbus_ops::reassign::progress::PartitionProgress;

@@ -16,7 +16,6 @@ impl Cluster {
     ///
     /// # Errors
     /// [`crate::ClientError`] if no broker responds.
-    #[doc(hidden)]
     pub fn coordinators<'a>(&'a self, groups: &'a [String]) -> BoxFuture<'a, Result<Option<BTreeMap<String, i32>>>> {
         Box::pin(async move {
             let connection = &self.any().await?;

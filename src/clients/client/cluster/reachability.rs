@@ -27,7 +27,6 @@ pub(super) enum Advertised {
 impl Cluster {
     /// Fails if the leader of one of these partitions is unreachable only from this machine. This finds the cause after
     /// a lookup has reported the partitions as unavailable.
-    #[doc(hidden)]
     pub async fn check_way_to_leaders(&self, partitions: &[At]) -> Result<()> {
         for leader in self.by_leader(partitions, |(topic, index)| (topic, *index)).0.into_keys() {
             match self.connection(Target::Broker(leader)).await {

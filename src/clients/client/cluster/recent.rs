@@ -65,7 +65,6 @@ impl MetadataCache {
 impl Cluster {
     /// Returns the brokers and the named topics. It sends no request if this handle has received them within the last
     /// few round trips, and has changed no metadata since.
-    #[doc(hidden)]
     pub fn recent_metadata<'a>(&'a self, topics: &'a [String]) -> BoxFuture<'a, Result<Metadata>> {
         Box::pin(async move {
             let max_age = self.extend_for_latency(Duration::ZERO).min(MAX_AGE);

@@ -12,7 +12,6 @@ const MAX_EXTENSION: Duration = Duration::from_secs(4);
 impl Cluster {
     /// Extends a timeout that suits a nearby cluster by the time that the network needs for a new connection and a few
     /// requests. It adds nothing until this handle has received a Metadata or DescribeCluster response.
-    #[doc(hidden)]
     pub fn extend_for_latency(&self, timeout: Duration) -> Duration {
         let round_trip = self.inner.cache.lock().min_round_trip.unwrap_or_default();
         timeout + (round_trip * ROUND_TRIPS).min(MAX_EXTENSION)

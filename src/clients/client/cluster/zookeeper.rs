@@ -42,7 +42,6 @@ impl Cluster {
     ///
     /// # Errors
     /// [`ClientError`] if no broker responds.
-    #[doc(hidden)]
     pub async fn has_lost_zookeeper(&self, topics: &[&str]) -> Result<bool> {
         match self.await_probe(topics).await {
             // The broker may have closed the probe's connection as idle, or the probe may have taken its last free

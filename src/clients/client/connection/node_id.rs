@@ -14,7 +14,6 @@ const BROKER: i8 = 4;
 
 impl Connection {
     /// Returns whether the peer reports that it is not broker `id`. Returns false if it gives no indication.
-    #[doc(hidden)]
     pub async fn is_other_node(&self, id: i32, cluster_id: Option<String>) -> bool {
         self.is_node(id, cluster_id).await.is_ok_and(|is_node| !is_node)
     }

@@ -24,7 +24,6 @@ const SASL_CORRELATION_ID: i32 = i32::MAX;
 impl Connection {
     /// Re-authenticates whenever the SASL session is about to expire. Like [`Connection::closed`], it returns the reason
     /// once the connection is closed. Only one task may call it.
-    #[doc(hidden)]
     pub fn keep_authenticated<'a>(&'a self, config: &'a ClientConfig) -> BoxFuture<'a, String> {
         Box::pin(async move {
             if let Some(sasl) = &config.security.sasl {

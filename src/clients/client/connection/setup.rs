@@ -42,7 +42,6 @@ impl Connection {
     }
 
     /// Like [`Connection::open`], and records each step in `steps`.
-    #[doc(hidden)]
     pub fn open_in_steps<'a>(
         address: &'a str,
         config: &'a ClientConfig,

@@ -47,7 +47,6 @@ impl NewPartitions {
 
 impl Consumer {
     /// Also reads the partitions that are added to the topics of `existing`, from their start.
-    #[doc(hidden)]
     pub fn follow_new_partitions(&mut self, existing: &[At]) {
         let mut topics: BTreeMap<String, PartitionCount> = BTreeMap::new();
         for (topic, partition) in existing {

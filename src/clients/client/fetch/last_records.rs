@@ -152,7 +152,6 @@ impl Count {
 impl Cluster {
     /// Returns the offset at which the last records of each partition start. The count ends after `timeout`, and in a
     /// partition that cannot be read. It reports no error, because the read that follows meets the same one.
-    #[doc(hidden)]
     pub fn find_last_records(
         &self,
         wanted: Vec<LastRecords>,

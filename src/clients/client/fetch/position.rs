@@ -100,7 +100,6 @@ impl Cluster {
     ///
     /// # Errors
     /// [`crate::ClientError`] if the request fails as a whole. It is not retried.
-    #[doc(hidden)]
     pub fn validate_positions<'a>(
         &'a self,
         leader: i32,

@@ -47,7 +47,6 @@ impl Tls {
     }
 
     /// Like [`Tls::inspect`], over a route.
-    #[doc(hidden)]
     pub async fn inspect_over(&self, route: &Route, address: &str, timeout: Duration) -> Result<PeerInfo, TlsFailure> {
         let handshake = async {
             let socket =

@@ -225,7 +225,6 @@ impl Sasl {
     }
 
     /// Describes the mechanism and the identity, without secrets.
-    #[doc(hidden)]
     pub fn describe(&self) -> String {
         let who = match &self.credentials {
             Credentials::Plain { user, .. } | Credentials::Scram { user, by_token: false, .. } => {

@@ -104,7 +104,6 @@ impl Tls {
     }
 
     /// Replaces the configuration with one that is already loaded. The change applies to new connections.
-    #[doc(hidden)]
     pub fn replace(&self, new: Tls) {
         *self.config.lock() = new.config.into_inner();
     }
@@ -115,7 +114,6 @@ impl Tls {
     }
 
     /// Returns the subject of the client's certificate, which is its principal unless the broker maps it.
-    #[doc(hidden)]
     pub fn own_subject(&self) -> Option<String> {
         let config = Arc::clone(&self.config.lock());
         let schemes = config.crypto_provider().signature_verification_algorithms.supported_schemes();
@@ -149,7 +147,6 @@ impl Tls {
     }
 
     /// Like [`Tls::connect`], over any stream.
-    #[doc(hidden)]
     pub async fn connect_over<S>(&self, address: &str, socket: S) -> Result<TlsStream<S>, TlsFailure>
     where
         S: AsyncRead + AsyncWrite + Unpin,

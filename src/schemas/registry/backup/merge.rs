@@ -24,7 +24,6 @@ impl Backup {
     ///
     /// # Errors
     /// Returns an ID that now belongs to another schema.
-    #[doc(hidden)]
     pub fn keep_earlier(&mut self, earlier: &Backup) -> Result<(), i32> {
         let mut current: BTreeMap<(&str, i32), &Definition> = BTreeMap::new();
         for (name, subject) in &self.subjects {

@@ -48,7 +48,6 @@ impl DirLock {
     ///
     /// # Errors
     /// [`LogError::Io`] if any write to it has failed since the lock was taken, or if the system cannot show that.
-    #[doc(hidden)]
     pub fn sync_file_system(&self) -> Result<u64, LogError> {
         logbus_platform::file::sync_file_system(&self.file).at("sync the file system of", &self.path)?;
         Ok(std::os::unix::fs::MetadataExt::dev(&self.file.metadata().at("stat", &self.path)?))

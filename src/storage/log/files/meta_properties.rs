@@ -50,7 +50,6 @@ impl MetaProperties {
     }
 
     /// Returns whether a broker in ZooKeeper mode created the directory.
-    #[doc(hidden)]
     pub fn is_version_0(&self) -> bool {
         self.other.iter().any(|(key, value)| key == "version" && value == "0")
     }

@@ -106,7 +106,6 @@ fn valid_snapshot(dir: &Path, offset: Offset) -> Result<Option<Vec<u8>>, LogErro
     }
 }
 
-#[doc(hidden)]
 impl Log {
     /// Returns whether the log in `dir` has a valid producer snapshot at `offset`, and syncs it.
     ///

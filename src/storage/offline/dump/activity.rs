@@ -116,7 +116,6 @@ impl Activity {
     }
 
     /// Processes the next part of a segment.
-    #[doc(hidden)]
     pub fn on_item(&mut self, item: Item<'_>, filter: &Filter) -> Result<(), Halt> {
         let (header, bytes) = match item {
             Item::Batch(batch, bytes) if batch.is_placed => (batch.entry.header, bytes),
@@ -152,21 +151,18 @@ impl Activity {
     }
 
     /// Records that records are lost here. The outcome of the open transactions is then unknown.
-    #[doc(hidden)]
     pub fn interrupt(&mut self) {
         self.producers.values_mut().for_each(|producer| producer.open_since = None);
         self.interrupted.extend(self.open.drain().map(|(_, transaction)| transaction));
     }
 
     /// Removes and returns the transactions whose outcome is unknown.
-    #[doc(hidden)]
     pub fn take_interrupted(&mut self) -> Vec<TransactionActivity> {
         self.interrupted.sort_rows_by_key(|transaction| transaction.first_offset);
         std::mem::take(&mut self.interrupted)
     }
 
     /// Returns the first offset of the oldest open transaction.
-    #[doc(hidden)]
     pub fn open_since(&self) -> Option<i64> {
         self.open.values().filter_map(|transaction| transaction.first_offset).min()
     }

@@ -69,7 +69,6 @@ impl CoordinatorRecord {
     }
 
     /// Decodes the value of a record type. Returns its version, its fields, and the number of bytes after them.
-    #[doc(hidden)]
     pub fn read_value(
         topic: CoordinatorTopic,
         ty: i16,

@@ -81,7 +81,6 @@ impl SegmentSummary {
     }
 
     /// Summarizes a segment that has been read.
-    #[doc(hidden)]
     pub fn of(base: Offset, check: &SegmentCheck) -> SegmentSummary {
         SegmentSummary {
             base_offset: base.0,

@@ -103,7 +103,6 @@ impl Shell {
     }
 
     /// Returns the reason why [`Shell::run`] cannot do all of a command, if there is one.
-    #[doc(hidden)]
     pub fn failure_of(&self, words: &[String]) -> Option<String> {
         let (name, args) = words.split_first()?;
         if !COMMANDS.iter().any(|command| command.name == name && (self.interactive || !command.interactive)) {

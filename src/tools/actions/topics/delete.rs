@@ -18,7 +18,7 @@ use logbus_ops::topics::busy::{BusyTopic, NO_RESPONSE, RecreatedTopic, find_busy
 use logbus_ops::topics::log_size::{self, Logs};
 use logbus_ops::workflows::topic_deletion::TopicDeletion;
 use logbus_ops::{Outcome, topics};
-use logbus_shortfall::{Part, Shortfall, facts};
+use logbus_client::shortfall::{Part, Shortfall, facts};
 use logbus_text::display;
 
 /// Time to look for a topic's producers. A slow broker must not prevent the deletion.

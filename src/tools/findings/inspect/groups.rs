@@ -12,7 +12,7 @@ use logbus_client::{Cluster, ErrorKind};
 use logbus_lag::{Assessment, Policy, Status};
 use logbus_model::SortRows as _;
 use logbus_ops::lag::{AssessedLag, Measurement};
-use logbus_shortfall::Shortfall;
+use logbus_client::shortfall::Shortfall;
 
 /// What explains the lags of a [`Measurement`].
 #[derive(Debug, Default)]

@@ -14,7 +14,7 @@ use logbus_ops::Result;
 use logbus_ops::configs::{self, Resource, ResourceConfigs};
 use logbus_ops::lag::{AssessedLag, PartitionVerdict};
 use logbus_ops::topics::log_size;
-use logbus_shortfall::{NOT_OFFERED, OptionalRead as _, Part, Partial};
+use logbus_client::shortfall::{NOT_OFFERED, OptionalRead as _, Part, Partial};
 
 /// The consequence of a failed request.
 const NO_FORECAST: &str = "it is unknown whether retention will delete unread records";

@@ -6,7 +6,7 @@
 use crate::reading::{Outcome, Reading, abbreviated_list};
 use crate::{CheckId, Kind, Severity};
 use logbus_client::security::{Certificate, ProblemKind};
-use logbus_load::Measurements;
+use logbus_ops::load::Measurements;
 use logbus_model::SortRows as _;
 use logbus_ops::health::certificates::{self, Seen};
 use logbus_ops::health::{Facts, Limits, Unit};

@@ -67,7 +67,6 @@ impl Node {
     }
 
     /// Returns the URL of its built-in Schema Registry, if it serves one.
-    #[doc(hidden)]
     pub fn schema_registry_url(&self) -> Option<String> {
         if !self.is_broker || !self.config.schema_registry_enable() {
             return None;

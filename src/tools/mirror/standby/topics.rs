@@ -13,7 +13,7 @@ use crate::plan::Stage;
 use crate::{Preflight, Result, with_hint};
 use logbus_client::{Metadata, Topics};
 use logbus_model::{CollectRows as _, Uuid, format, plural};
-use logbus_shortfall::facts;
+use logbus_client::shortfall::facts;
 use logbus_transfer::copy::{self, TopicPair};
 use logbus_transfer::transfer::TransferError;
 

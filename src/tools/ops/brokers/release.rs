@@ -28,7 +28,6 @@ const MILESTONES: [Milestone; 7] = [
 ];
 
 /// Returns the release of each of these brokers that reveals it, such as `Kafka 4.1`, `Kafka 3.5+` or `logbus`.
-#[doc(hidden)]
 pub async fn releases(cluster: &Cluster, ids: &[i32]) -> BTreeMap<i32, String> {
     let mut requests = JoinSet::new();
     for &id in ids {

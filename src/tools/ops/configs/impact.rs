@@ -28,7 +28,6 @@ pub type Proposal = (Resource, Vec<(String, Change)>);
 
 /// A config's value in effect.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-#[non_exhaustive]
 pub struct Effective {
     /// The value.
     pub value: String,
@@ -38,7 +37,6 @@ pub struct Effective {
 
 /// A config before and after a change. A value is `None` if it is unset, secret or unknown.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-#[non_exhaustive]
 pub struct ValueChange {
     /// The resource that is changed.
     #[serde(skip)]
@@ -55,7 +53,6 @@ pub struct ValueChange {
 
 /// Records of one topic that a change exposes to removal.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-#[non_exhaustive]
 pub struct RecordsAtRisk {
     /// The topic.
     pub topic: String,
@@ -75,7 +72,6 @@ pub struct RecordsAtRisk {
 
 /// A topic whose `min.insync.replicas` exceeds its replication factor.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-#[non_exhaustive]
 pub struct MinIsrExcess {
     /// The topic.
     pub topic: String,
@@ -95,7 +91,6 @@ impl MinIsrExcess {
 
 /// The effects of some config changes.
 #[derive(Clone, Debug, Default)]
-#[non_exhaustive]
 pub struct Impact {
     /// Old and new values, in the order of the changes.
     pub values: Vec<ValueChange>,
@@ -108,7 +103,6 @@ pub struct Impact {
     /// Explanations of changes that remove no records, although their names suggest it.
     pub notes: Vec<String>,
     /// Warnings about configs that logbus would store but not apply.
-    #[doc(hidden)]
     pub no_effect: BTreeSet<String>,
 }
 
@@ -154,7 +148,6 @@ pub async fn preview(cluster: &Cluster, proposed: &[Proposal]) -> Result<Impact>
 ///
 /// # Errors
 /// Fails if the controller cannot be reached.
-#[doc(hidden)]
 pub async fn preview_controller_loggers(cluster: &Cluster, (resource, changes): &Proposal) -> Result<Impact> {
     let mut configs = Configs::default();
     configs.insert(describe_at(cluster, Side::Controllers, std::slice::from_ref(resource), true).await?);

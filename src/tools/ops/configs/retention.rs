@@ -18,7 +18,6 @@ pub(super) struct Retention {
 /// Why a config change removes records.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "snake_case", tag = "cause", content = "limit")]
-#[non_exhaustive]
 pub enum Cause {
     /// Records older than this many milliseconds are deleted.
     RetentionMs(i64),
@@ -31,7 +30,6 @@ pub enum Cause {
     /// Compaction removes tombstones sooner: after this many milliseconds.
     DeleteRetentionMs(i64),
     /// Tiered storage is switched off, which deletes the records that are not on the leader's disk.
-    #[doc(hidden)]
     RemoteStorageDisabled,
 }
 

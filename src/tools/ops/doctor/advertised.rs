@@ -10,7 +10,6 @@ const REACHABLE: &str = "reachable";
 
 impl Step {
     /// Returns whether this step found the right broker at an advertised address, with or without another problem.
-    #[doc(hidden)]
     pub fn is_reachable(&self) -> bool {
         self.step == STEP && self.detail.starts_with(REACHABLE)
     }

@@ -64,7 +64,6 @@ pub(crate) fn missing(id: i32, address: String, other: OtherBroker) -> Missing {
 
 impl Missing {
     /// Returns whether it is a broker in whose place another one responds.
-    #[doc(hidden)]
     pub fn is_displaced(&self) -> bool {
         matches!(self, Missing::Broker { why, .. } if why.starts_with(DISPLACED))
     }

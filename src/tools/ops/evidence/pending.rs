@@ -16,7 +16,6 @@ const MAX_AGE: Duration = Duration::from_secs(1);
 ///
 /// It has connections of its own. On the command's, it could wait behind a request that a broker without a controller
 /// delays.
-#[doc(hidden)]
 pub struct PendingEvidence {
     cluster: Cluster,
     started: Instant,

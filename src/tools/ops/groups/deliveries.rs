@@ -19,7 +19,6 @@ const TIMEOUT: Duration = Duration::from_secs(1);
 /// The deliveries from one share partition, or their sum.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
-#[non_exhaustive]
 pub struct Deliveries {
     /// Offsets from the start offset up to the last one that was delivered.
     pub in_flight: u32,

@@ -30,7 +30,6 @@ pub struct ListedGroup {
 
 impl ListedGroup {
     /// Returns whether logbus keeps its own state in the group, as a standby does. Such a group consumes nothing.
-    #[doc(hidden)]
     pub fn is_internal(&self) -> bool {
         self.group == super::translated::STANDBY_GROUP
     }
@@ -53,7 +52,6 @@ pub async fn list(
 ///
 /// # Errors
 /// See [`list`].
-#[doc(hidden)]
 pub async fn list_consuming(cluster: &Cluster) -> Result<(Vec<ListedGroup>, Vec<(i32, Refusal)>)> {
     let (mut groups, failed_brokers) = list(cluster, &[], &[]).await?;
     groups.retain(|listed| !listed.is_internal());

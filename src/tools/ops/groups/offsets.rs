@@ -46,7 +46,6 @@ impl PartitionLag {
         Some(GroupPosition { committed: self.committed, start: self.start?, end: self.end? })
     }
 
-    #[doc(hidden)]
     pub fn at(&self) -> At {
         (self.topic.clone(), self.partition)
     }
@@ -118,7 +117,6 @@ pub async fn offsets_of(cluster: &Cluster, groups: &[DescribedGroup]) -> Result<
 ///
 /// # Errors
 /// As for [`offsets_of`].
-#[doc(hidden)]
 pub async fn listed_offsets_of(cluster: &Cluster, groups: &[DescribedGroup]) -> Result<Vec<Result<Vec<PartitionLag>>>> {
     let committed = committed_by(cluster, coordinators_of(groups)).await;
     rows_of(cluster, groups, &committed, Partitions::CommittedOrAssigned).await
@@ -203,7 +201,6 @@ pub(crate) async fn rows_of(
 
 impl DescribedGroup {
     /// Returns the positions in all partitions of `topics`, for a group that has not committed any offset.
-    #[doc(hidden)]
     pub async fn uncommitted_offsets(&self, cluster: &Cluster, topics: &[String]) -> Result<Vec<PartitionLag>> {
         if topics.is_empty() {
             return Ok(Vec::new());

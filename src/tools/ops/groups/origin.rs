@@ -57,7 +57,6 @@ impl Origin {
     }
 
     /// Reads the IDs from a file's extended attribute. There are none if the file has no such attribute.
-    #[doc(hidden)]
     pub fn from_attribute(file: &Path) -> Origin {
         let mut attribute = vec![0; MAX_ATTRIBUTE_BYTES];
         let len = getxattr(file, ORIGIN_ATTRIBUTE, &mut attribute[..]).unwrap_or(0);
@@ -65,13 +64,11 @@ impl Origin {
     }
 
     /// Stores the IDs in a file's extended attribute, and returns whether the file system supports that.
-    #[doc(hidden)]
     pub fn set_attribute(&self, file: impl AsFd) -> bool {
         fsetxattr(file, ORIGIN_ATTRIBUTE, self.to_lines().as_bytes(), XattrFlags::empty()).is_ok()
     }
 
     /// Returns the names of the topics.
-    #[doc(hidden)]
     pub fn topics(&self) -> Vec<String> {
         self.topic_ids.keys().cloned().collect()
     }

@@ -177,7 +177,6 @@ pub async fn plan(cluster: &Cluster, group: &str, scope: &Scope, to: &ResetTo) -
 }
 
 /// A plan, and the logs that it is based on.
-#[doc(hidden)]
 #[derive(Debug)]
 pub struct PlanWithLogs {
     pub plan: ResetPlan,
@@ -410,7 +409,6 @@ async fn partitions(
 }
 
 /// The start of Kafka's message for partitions that do not exist. The released error has only a string.
-#[doc(hidden)]
 pub const UNKNOWN_PARTITIONS: &str = "The partitions ";
 
 fn unknown_partitions(names: &[String]) -> OpsError {

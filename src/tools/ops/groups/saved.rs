@@ -126,7 +126,6 @@ pub async fn save(cluster: &Cluster, group: &str, only: Option<&[At]>) -> Result
 ///
 /// # Errors
 /// As for [`save`], if any group fails.
-#[doc(hidden)]
 pub async fn offsets_of_listed(
     cluster: &Cluster,
     listed: &[ListedGroup],

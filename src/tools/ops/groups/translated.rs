@@ -17,11 +17,9 @@ use logbus_model::{CollectRows, ErrorCode, plural};
 const MAX_GROUPS_PER_REQUEST: usize = 500;
 
 /// The group in which a standby notes where its topics come from. Its offsets mean nothing in another cluster.
-#[doc(hidden)]
 pub const STANDBY_GROUP: &str = "logbus-standby";
 
 /// The way in which a group stores its positions.
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PositionKind {
     /// The committed offsets of a classic, consumer or streams group.
@@ -31,9 +29,7 @@ pub enum PositionKind {
 }
 
 /// The positions of a cluster's groups.
-#[doc(hidden)]
 #[derive(Debug, Default)]
-#[non_exhaustive]
 pub struct SourceOffsets {
     /// The offsets of each group.
     pub groups: BTreeMap<String, BTreeMap<At, CommittedOffset>>,
@@ -139,7 +135,6 @@ async fn start_offsets(cluster: &Cluster, group: &str) -> Result<Committed> {
 
 /// A group's offset in one destination partition.
 #[derive(Clone, Debug, Serialize)]
-#[non_exhaustive]
 pub struct TranslatedOffset {
     /// Destination topic.
     pub topic: String,
@@ -159,21 +154,18 @@ pub struct TranslatedOffset {
 }
 
 impl TranslatedOffset {
-    #[doc(hidden)]
     pub fn new((topic, partition): At, source_offset: i64, offset: i64, metadata: &str) -> TranslatedOffset {
         let metadata = metadata.to_owned();
         TranslatedOffset { topic, partition, source_offset, offset, previous: None, metadata, replaces: None }
     }
 
     /// Lets the group move backward from an offset that the caller has set itself.
-    #[doc(hidden)]
     #[must_use]
     pub fn replacing(self, previous: Option<i64>) -> TranslatedOffset {
         TranslatedOffset { replaces: previous, ..self }
     }
 
     /// Returns whether it replaces an offset that is not an earlier one.
-    #[doc(hidden)]
     pub const fn is_replacing(&self) -> bool {
         self.replaces.is_some()
     }
@@ -199,7 +191,6 @@ pub enum TranslationState {
 
 /// The translated offsets of one group.
 #[derive(Clone, Debug, Serialize)]
-#[non_exhaustive]
 pub struct GroupTranslation {
     /// Group ID.
     pub group: String,
@@ -217,7 +208,6 @@ pub struct GroupTranslation {
 
 impl GroupTranslation {
     /// Compares translated offsets with the group's state in the destination cluster.
-    #[doc(hidden)]
     pub async fn plan(
         cluster: &Cluster,
         group: String,
@@ -274,7 +264,6 @@ impl GroupTranslation {
     }
 
     /// Commits the offsets. The group is inspected again first, because a long time may have passed since the plan.
-    #[doc(hidden)]
     pub async fn commit(&mut self, cluster: &Cluster) {
         match self.inspect(cluster).await {
             Ok(()) => self.apply(cluster, true).await,
@@ -283,7 +272,6 @@ impl GroupTranslation {
     }
 
     /// Commits a plan that was just made. With `saves_undo`, the offsets that it replaces go to an undo file.
-    #[doc(hidden)]
     pub async fn apply(&mut self, cluster: &Cluster, saves_undo: bool) {
         if self.state != TranslationState::Planned {
             return;

@@ -5,7 +5,6 @@ use logbus_model::ErrorCode;
 
 /// A reason that verdicts depend on. JSON output and recordings store it as [`Unavailable::name`], so the names are a
 /// data format and never change.
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Unavailable {
     Deleted,

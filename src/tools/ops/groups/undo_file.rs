@@ -14,13 +14,11 @@ fn file_label(group: &str) -> String {
 }
 
 /// Returns an unused path for the undo file of an undo. [`last`] skips it, or a second undo would repeat the reset.
-#[doc(hidden)]
 pub fn for_undo(group: &str) -> PathBuf {
     undo::file(&format!("undone-{group}"))
 }
 
 /// Returns whether an undo has changed the group's offsets since these were saved. `origin` is that of their file.
-#[doc(hidden)]
 pub fn was_undone_since(reset: &SavedOffsets, origin: &Origin) -> bool {
     // Two clusters may have the same ID, but their topics do not.
     let files = undo::files(&format!("undone-{}", reset.group)).into_iter();
@@ -41,7 +39,6 @@ pub async fn last(cluster: &Cluster, group: &str) -> Result<Option<SavedOffsets>
 }
 
 /// Like [`last`], and also returns the file.
-#[doc(hidden)]
 pub async fn last_file(cluster: &Cluster, group: &str) -> Result<Option<(PathBuf, SavedOffsets)>> {
     let cluster_id = cluster.recent_metadata(&[]).await?.cluster_id;
     for file in undo::files(&file_label(group)) {
@@ -115,7 +112,6 @@ async fn save_existing(cluster: &Cluster, group: &str, partitions: &[At]) -> Res
 
 /// Removes the undo file of a change that was not made, because it would hide the file of the last real change.
 /// Returns the file if it cannot be removed.
-#[doc(hidden)]
 pub fn discard(file: PathBuf) -> Option<PathBuf> {
     if std::fs::remove_file(&file).is_ok() { None } else { Some(file) }
 }

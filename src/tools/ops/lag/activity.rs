@@ -8,7 +8,6 @@ use logbus_lag::{Commits, LastRun, Logged, RebalanceLoop, Subscription, is_rebal
 /// Evidence about a group on one partition that its offsets do not give. The default is no evidence.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
-#[non_exhaustive]
 pub struct Activity {
     /// Whether the group has no protocol type. Its consumers use `assign()`, so they never appear as members.
     pub is_standalone: bool,
@@ -24,25 +23,18 @@ pub struct Activity {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub deliveries: Option<Deliveries>,
     /// This and the following are the fields of [`Logged`] with the same names.
-    #[doc(hidden)]
     pub subscription: Subscription,
-    #[doc(hidden)]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub covered_ms: Option<i64>,
-    #[doc(hidden)]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub last_run: Option<LastRun>,
-    #[doc(hidden)]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub resumed_ms: Option<i64>,
-    #[doc(hidden)]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub new_record_ms: Option<i64>,
-    #[doc(hidden)]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub job_period_ms: Option<i64>,
     /// Only older recordings have this.
-    #[doc(hidden)]
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub was_active: bool,
 }
@@ -59,7 +51,6 @@ impl Activity {
     }
 
     /// Like [`Activity::in_state_of`], and also with the subscription of `topic`.
-    #[doc(hidden)]
     #[must_use]
     pub fn on_topic_of(self, group: &DescribedGroup, topic: &str) -> Activity {
         let subscription = match Subscription::of(topic, group.members.iter().map(|member| &*member.subscribed)) {
@@ -80,7 +71,6 @@ impl Activity {
     }
 
     /// Returns the evidence after `ms` more without a new offset.
-    #[doc(hidden)]
     #[must_use]
     pub fn aged(mut self, ms: i64) -> Activity {
         let unchanged_ms = self.commits.as_mut().map(|commits| &mut commits.unchanged_ms);
@@ -94,7 +84,6 @@ impl Activity {
     }
 }
 
-#[doc(hidden)]
 impl From<Logged> for Activity {
     fn from(logged: Logged) -> Activity {
         Activity {
@@ -113,7 +102,6 @@ impl From<Logged> for Activity {
     }
 }
 
-#[doc(hidden)]
 impl From<Activity> for Logged {
     fn from(activity: Activity) -> Logged {
         Logged {

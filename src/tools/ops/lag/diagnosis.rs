@@ -12,14 +12,12 @@ use logbus_model::SortRows;
 use logbus_model::format::millis;
 use logbus_model::plural;
 
-pub use crate::compat::stuck_partitions::stuck_partitions;
 
 /// Maximum number of members that a sentence names.
 const MAX_NAMED: usize = 3;
 
 /// One observation about a group.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-#[non_exhaustive]
 pub struct Finding {
     /// The subject, such as `state`, `waiting`, `rebalances`, `members-leave`, `lag`, `deliveries` or `cause`.
     pub kind: &'static str,
@@ -29,7 +27,6 @@ pub struct Finding {
 
 impl Finding {
     /// Creates an observation.
-    #[doc(hidden)]
     pub const fn new(kind: &'static str, text: String) -> Finding {
         Finding { kind, text }
     }
@@ -73,7 +70,6 @@ pub fn findings(group: &DescribedGroup, timeline: Option<&Timeline>, lags: &[Top
 }
 
 /// Returns the finding about a topic, unless the group simply keeps up with it.
-#[doc(hidden)]
 pub fn remark(row: &super::AssessedLag) -> Option<Finding> {
     let is_plain =
         matches!(row.verdict, Verdict::Ok | Verdict::NotKnownYet) && row.condition != Condition::Unsubscribed;

@@ -38,7 +38,6 @@ const MAX_DELAY_MS: i64 = 10_000;
 
 /// A member, as the coordinator stored it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
-#[non_exhaustive]
 pub struct StoredMember {
     /// The member ID.
     pub id: String,
@@ -59,7 +58,6 @@ pub struct StoredMember {
 /// The likely reason why a member left.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "kebab-case")]
-#[non_exhaustive]
 pub enum LeaveReason {
     /// It was inactive for its `max.poll.interval.ms`.
     PollTimeout,
@@ -75,7 +73,6 @@ pub enum LeaveReason {
 
 /// A member that left.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-#[non_exhaustive]
 pub struct Departure {
     /// The member.
     #[serde(flatten)]
@@ -108,7 +105,6 @@ impl Departure {
 
 /// A new generation or group epoch.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-#[non_exhaustive]
 pub struct Rebalance {
     /// The time of its record, in milliseconds since the epoch.
     pub time_ms: i64,
@@ -124,7 +120,6 @@ pub struct Rebalance {
 
 /// The rebalances of a group, oldest first, and its members after the last one.
 #[derive(Clone, Debug, Default)]
-#[non_exhaustive]
 pub struct Timeline {
     /// The rebalances.
     pub rebalances: Vec<Rebalance>,

@@ -116,7 +116,6 @@ pub struct PartitionVerdict {
 
 impl PartitionVerdict {
     /// Returns the lag, or 0 if it is unknown or only transaction markers and aborted records are left.
-    #[doc(hidden)]
     pub fn min_unread(&self) -> i64 {
         self.lag.filter(|_| self.lag_ms != Some(0) || self.waiting_since_ms.is_some()).unwrap_or(0)
     }

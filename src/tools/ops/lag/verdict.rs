@@ -71,7 +71,6 @@ pub enum Verdict {
 
 impl Verdict {
     /// Converts an assessment. `untold` is the reason for missing offsets, and `held_by` describes an open transaction.
-    #[doc(hidden)]
     pub fn of(
         verdict: &Assessment,
         offsets: Option<Offsets>,

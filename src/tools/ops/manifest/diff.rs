@@ -64,7 +64,6 @@ pub struct Change {
 
 /// The request that applies a change.
 #[derive(Clone, Debug, PartialEq)]
-#[doc(hidden)]
 pub enum Step {
     CreateTopic { partitions: Option<i32>, replication_factor: Option<i16>, configs: Vec<(String, String)> },
     AddPartitions(i32),
@@ -79,7 +78,6 @@ pub enum Step {
 
 impl Change {
     /// Returns the request that applies the change.
-    #[doc(hidden)]
     pub const fn step(&self) -> &Step {
         &self.step
     }
@@ -107,7 +105,6 @@ impl Change {
 
 /// The result of [`compare`].
 #[derive(Debug)]
-#[doc(hidden)]
 pub struct Comparison {
     /// The changes to make.
     pub changes: Vec<Change>,
@@ -122,7 +119,6 @@ pub fn diff(wanted: &Declared, read: &Read, prune: bool) -> Vec<Change> {
 }
 
 /// Like [`diff`], and also returns what `owns` keeps from being pruned.
-#[doc(hidden)]
 pub fn compare(wanted: &Declared, read: &Read, prune: bool) -> Comparison {
     let mut changes = Vec::new();
     let now = &read.now;
@@ -175,7 +171,6 @@ pub fn compare(wanted: &Declared, read: &Read, prune: bool) -> Comparison {
 
 impl Declared {
     /// Removes the throttles of reassignments, which are no part of a desired state. Returns their number.
-    #[doc(hidden)]
     pub fn remove_throttles(&mut self) -> usize {
         let topics = self.topics.iter_mut().flatten().map(|(name, topic)| (Resource::topic(name), &mut topic.configs));
         let brokers = self.configs.iter_mut().flat_map(|configs| &mut configs.brokers);

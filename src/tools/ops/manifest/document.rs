@@ -13,21 +13,18 @@ use logbus_registry::Reference;
 
 /// A manifest.
 #[derive(Clone, Debug, Default)]
-#[non_exhaustive]
 pub struct Manifest {
     /// The sections that describe the cluster.
     pub cluster: Declared,
     /// Subjects by name.
     pub schemas: Option<BTreeMap<String, DeclaredSubject>>,
     /// Whether it has `owns`, but no prefix in it. [`Declared`] cannot tell that from a manifest without `owns`.
-    #[doc(hidden)]
     pub owns_nothing: bool,
 }
 
 /// A subject.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default, deny_unknown_fields)]
-#[non_exhaustive]
 pub struct DeclaredSubject {
     /// The file with the schema, relative to the manifest.
     pub file: Option<PathBuf>,

@@ -26,7 +26,6 @@ impl Declared {
     }
 
     /// Returns what the manifest declares, but could not prune once that is removed from it.
-    #[doc(hidden)]
     pub fn unprunable(&self) -> Vec<Change> {
         let now = Declared {
             topics: Some(BTreeMap::new()),
@@ -58,7 +57,6 @@ impl Declared {
 
 impl Change {
     /// Returns the principal whose credential, ACL or quota this changes.
-    #[doc(hidden)]
     pub fn principal(&self) -> Option<String> {
         match &self.step {
             Step::AddAcl(acl) | Step::RemoveAcl(acl) => Some(acl.entry.principal.to_string()),

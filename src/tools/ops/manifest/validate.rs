@@ -17,7 +17,6 @@ use logbus_wire::messages::delete_topics::DeleteTopicsRequest;
 
 /// A change that would fail.
 #[derive(Clone, Debug)]
-#[non_exhaustive]
 pub struct Rejection<'a> {
     /// The change.
     pub change: &'a Change,
@@ -29,7 +28,6 @@ pub struct Rejection<'a> {
 
 /// The result of [`validate`].
 #[derive(Clone, Debug, Default)]
-#[non_exhaustive]
 pub struct Validation<'a> {
     /// The changes that would fail, without those that are marked as impossible.
     pub rejected: Vec<Rejection<'a>>,

@@ -118,7 +118,6 @@ fn describe(error: &Error, max_nodes: usize) -> String {
 }
 
 /// Formats an error in a YAML file that is not a manifest as one line.
-#[doc(hidden)]
 pub fn describe_yaml_error(text: &str, error: &Error) -> String {
     pasted_text(text, error).unwrap_or_else(|| describe_content(error))
 }

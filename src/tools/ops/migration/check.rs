@@ -19,7 +19,6 @@ const MAX_NAMES: usize = 5;
 
 /// The result of one check. One that has failed blocks the migration.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-#[non_exhaustive]
 pub struct Finding {
     /// The name of the check.
     pub check: &'static str,
@@ -78,7 +77,6 @@ pub async fn check(
 ///
 /// # Errors
 /// [`crate::OpsError`] if the cluster does not respond.
-#[doc(hidden)]
 pub async fn check_with_storage(
     cluster: &Cluster,
     status: &Status,

@@ -6,7 +6,6 @@ use super::versions::{KAFKA_4_0, KAFKA_4_1};
 use crate::doctor::Health;
 
 /// The name of the check.
-#[doc(hidden)]
 pub const CLIENTS_CHECK: &str = "clients";
 
 /// `release` is the newest `metadata.version` that the oldest Kafka broker supports.

@@ -22,7 +22,6 @@ const NODE_TIMEOUT: Duration = Duration::from_secs(3);
 ///
 /// # Errors
 /// [`crate::OpsError`] if no node responds.
-#[doc(hidden)]
 pub async fn leaderless_status(
     cluster: &Cluster,
     side: Side,
@@ -71,7 +70,6 @@ pub async fn leaderless_status(
 
 impl Status {
     /// Explains what a quorum without a leader needs, with the software of each voter. `None` if no voter is known.
-    #[doc(hidden)]
     pub fn election_hint(&self) -> Option<String> {
         let describe = |node: &Node| match node.software {
             Some(software) => format!("node {} runs {software}", node.id),

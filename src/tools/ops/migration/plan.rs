@@ -7,7 +7,6 @@ use super::{Node, Software, Status};
 
 /// The remaining steps of a migration.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-#[non_exhaustive]
 pub struct Plan {
     /// The software that all nodes run at the end.
     pub to: Software,
@@ -17,7 +16,6 @@ pub struct Plan {
 
 /// Stopping one node, and starting the other software on its directories.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-#[non_exhaustive]
 pub struct Step {
     /// `node.id`.
     pub node: i32,

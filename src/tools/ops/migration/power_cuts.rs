@@ -5,14 +5,12 @@ use crate::doctor::Health;
 use crate::log_comparison::{Obstacle, RISK};
 use crate::recoveries;
 use logbus_client::Cluster;
-use logbus_shortfall::{NOT_OFFERED, OptionalRead as _};
+use logbus_client::shortfall::{NOT_OFFERED, OptionalRead as _};
 
 /// The name of the check.
-#[doc(hidden)]
 pub const POWER_CUT_CHECK: &str = "power cuts";
 
 /// Returns a warning if a node runs logbus, and the protection is off now.
-#[doc(hidden)]
 pub async fn power_cut_warning(cluster: &Cluster, status: &Status) -> Option<String> {
     let has_logbus = status.nodes.iter().any(|node| node.software == Some(Software::Logbus));
     if !has_logbus || !has_several_brokers(status) {

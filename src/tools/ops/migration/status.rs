@@ -20,7 +20,6 @@ const MAX_VOTER_FETCH_AGE_MS: i64 = 5_000;
 
 /// The nodes of a cluster, by node id.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-#[non_exhaustive]
 pub struct Status {
     /// Whether every node is running and in sync, so that the next one can be stopped.
     pub stable: bool,
@@ -32,7 +31,6 @@ pub struct Status {
 
 /// A broker, a voter, or both.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
-#[non_exhaustive]
 pub struct Node {
     /// `node.id`.
     pub id: i32,

@@ -26,7 +26,6 @@ const VISIBLE: [&str; 3] =
 const HIDDEN: [&str; 4] = ["storage.backend.class", "key.prefix", "encryption.enabled", "segment.format"];
 
 /// What a node's `server.properties` means for tiered storage.
-#[doc(hidden)]
 #[derive(Clone, Debug)]
 pub struct NodeStorage {
     /// The parsed file.

@@ -26,7 +26,6 @@ pub async fn nothing_moves(cluster: &Cluster) -> Result<()> {
 }
 
 /// Returns the ID of each of the topics that has one.
-#[doc(hidden)]
 pub async fn topic_ids<'a>(
     cluster: &Cluster,
     names: impl Iterator<Item = &'a String>,
@@ -40,7 +39,6 @@ pub async fn topic_ids<'a>(
 }
 
 /// Returns the partitions outside the reassignment that have out-of-sync replicas on live brokers.
-#[doc(hidden)]
 pub async fn out_of_sync(cluster: &Cluster, moving: &BTreeSet<At>) -> Result<BTreeSet<At>> {
     let metadata = cluster.metadata(Topics::All).await?;
     let others = metadata.topics.values().flat_map(|t| t.partitions.iter().map(|p| ((t.name.clone(), p.index), p)));
@@ -63,7 +61,6 @@ pub async fn cancel(
 }
 
 /// Like [`cancel`], but leaves the throttles alone.
-#[doc(hidden)]
 pub async fn cancel_moves(cluster: &Cluster, only: Option<&BTreeSet<At>>) -> Result<Vec<At>> {
     let mut moving = requests::moving(cluster, None).await?;
     moving.retain(|at, _| only.is_none_or(|only| only.contains(at)));

@@ -120,7 +120,6 @@ pub fn prior_throttles(text: &str) -> Option<PriorThrottles> {
 }
 
 /// Returns the IDs that the topics had when an undo file was written. Other plans have none.
-#[doc(hidden)]
 pub fn topic_ids(text: &str) -> BTreeMap<String, String> {
     serde_json::from_str(text).map(|extras: UndoExtras| extras.topic_ids).unwrap_or_default()
 }
@@ -203,7 +202,6 @@ pub fn save(path: &Path, replicas: &BTreeMap<At, Vec<i32>>, prior: Option<&Prior
     save_with_ids(path, replicas, prior, &BTreeMap::new())
 }
 
-#[doc(hidden)]
 pub fn save_with_ids(
     path: &Path,
     replicas: &BTreeMap<At, Vec<i32>>,

@@ -69,7 +69,6 @@ impl PriorThrottles {
     }
 
     /// Like [`PriorThrottles::restore`], for a caller who knows that the throttles have not been restored yet.
-    #[doc(hidden)]
     pub async fn write(&self, cluster: &Cluster) -> Result<Limits> {
         let restoring_changes = |names: &[&str], settings: &Settings| -> Vec<(String, Change)> {
             let change = |name: &&str| settings.get(*name).map_or(Change::Unset, |value| Change::Set(value.clone()));

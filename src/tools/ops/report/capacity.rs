@@ -85,9 +85,7 @@ impl Load {
 }
 
 /// The local retention of a tiered topic, which decides how much of it is on the brokers' disks.
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
-#[non_exhaustive]
 pub struct Tiering {
     /// `local.retention.ms`, or `None` if unlimited.
     pub local_retention_ms: Option<i64>,
@@ -110,9 +108,7 @@ impl Tiering {
 }
 
 /// The facts about a topic's storage that [`Load`] lacks.
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug, Default, Serialize)]
-#[non_exhaustive]
 pub struct Storage {
     /// Whether the record size comes from a sample of records, because the brokers report no size for them.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
@@ -141,7 +137,6 @@ pub async fn measure(cluster: &Cluster, names: Option<&[String]>, window: Durati
 }
 
 /// Like [`measure`], and also returns the storage facts by topic.
-#[doc(hidden)]
 pub async fn measure_with_storage(
     cluster: &Cluster,
     names: Option<&[String]>,
@@ -276,7 +271,6 @@ fn disk_space(disks: &BTreeMap<i32, Directories>) -> (Option<i64>, Option<i64>) 
 
 /// Counts the groups that consume each topic. Adds a message to `omitted` for each failure.
 /// Returns the number of groups with members that read each topic.
-#[doc(hidden)]
 pub async fn count_readers(cluster: &Cluster, omitted: &mut Vec<String>) -> Result<BTreeMap<String, usize>> {
     let (listed, failed) = groups::list_consuming(cluster).await?;
     omitted.extend(failed.iter().map(|(id, why)| format!("groups of broker {id}: {}", why.text())));

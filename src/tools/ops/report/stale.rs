@@ -13,7 +13,7 @@ use crate::usage;
 use crate::{OpsError, Result};
 use logbus_client::{At, Capability, ClientError, Cluster, ErrorKind, Isolation, OffsetAt, Topics};
 use logbus_model::{CollectRows as _, ErrorCode, TimestampMs, plural};
-use logbus_shortfall::{OptionalRead as _, Part, Partial, Shortfall};
+use logbus_client::shortfall::{OptionalRead as _, Part, Partial, Shortfall};
 
 /// The kind of resource.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
@@ -126,18 +126,15 @@ pub async fn stale(cluster: &Cluster, older_than_ms: i64, now_ms: i64) -> Result
 }
 
 /// The reasons why resources that appear unused may be in use.
-#[doc(hidden)]
 pub type Doubts = BTreeMap<(Kind, String), &'static str>;
 
 /// A report, with what it cannot be sure of.
-#[doc(hidden)]
 pub struct QualifiedReport {
     pub report: Report,
     pub doubts: Doubts,
 }
 
 /// Like [`stale`], with the doubts.
-#[doc(hidden)]
 pub async fn stale_with_doubts(cluster: &Cluster, older_than_ms: i64, now_ms: i64) -> Result<Partial<QualifiedReport>> {
     let mut topics = topics::list(cluster, false, true).await?;
     let (mut readers, mut failures) = describe_readers(cluster).await?;

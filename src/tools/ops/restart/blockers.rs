@@ -10,7 +10,6 @@ use logbus_model::{SortRows as _, plural};
 const MAX_NAMED: usize = 3;
 
 /// One cause that blocks a restart.
-#[doc(hidden)]
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Blocker {
     /// One line for people.

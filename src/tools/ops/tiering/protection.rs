@@ -71,7 +71,6 @@ pub async fn check_configs(cluster: &Cluster, proposed: &[Proposal]) -> Result<(
 ///
 /// # Errors
 /// [`OpsError::Blocked`] for the metadata topic, even if its cluster has no tiered topic yet.
-#[doc(hidden)]
 pub fn check_destination(topic: &str) -> Result<()> {
     if topic != METADATA_TOPIC {
         return Ok(());

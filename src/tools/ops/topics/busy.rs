@@ -8,7 +8,7 @@ use crate::configs::{self, Resource};
 use crate::transactions::describe_producers;
 use logbus_client::{At, Cluster, FoundOffset, Isolation, Metadata, OffsetAt, Topics};
 use logbus_model::{CollectRows as _, ErrorCode, TimestampMs, Uuid};
-use logbus_shortfall::{NOT_OFFERED, OptionalRead as _, Part, Partial, Shortfall};
+use logbus_client::shortfall::{NOT_OFFERED, OptionalRead as _, Part, Partial, Shortfall};
 
 /// A producer that wrote within this time counts as active.
 const RECENT_MS: i64 = 10_000;
@@ -19,7 +19,6 @@ const RECREATE_TIMEOUT: Duration = Duration::from_millis(1_500);
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The warning for a search in which a leader did not respond.
-#[doc(hidden)]
 pub const NO_RESPONSE: &str = "the producers are unknown, because a leader did not respond";
 
 /// A topic that clients write to.
@@ -57,7 +56,6 @@ pub async fn busy(cluster: &Cluster, names: &[String]) -> Result<Vec<BusyTopic>>
 }
 
 /// Like [`busy`], with a shortfall if a failure may hide a producer.
-#[doc(hidden)]
 pub async fn find_busy(cluster: &Cluster, names: &[String]) -> Result<Partial<Vec<BusyTopic>>> {
     let metadata = cluster.metadata(Topics::Named(names)).await?;
     let led =

@@ -118,14 +118,12 @@ impl DescribedTopic {
 
     /// Returns the overrides that also make sense for a copy of the topic. Replication throttles name this cluster's
     /// brokers.
-    #[doc(hidden)]
     pub fn portable_overrides(&self) -> BTreeMap<String, String> {
         let portable = self.overrides().filter(|c| !c.name.ends_with(".replication.throttled.replicas"));
         portable.filter_map(|c| Some((c.name.clone(), c.value.clone()?))).to_map()
     }
 
     /// Returns the effective value of a config.
-    #[doc(hidden)]
     pub fn config(&self, name: &str) -> Option<&str> {
         self.configs.iter().find(|c| c.name == name)?.value.as_deref()
     }

@@ -44,7 +44,6 @@ pub struct TopicDetail {
 
 /// A topic in a list, with its remote tier.
 #[derive(Clone, Debug, Serialize)]
-#[non_exhaustive]
 pub struct SizedTopic {
     /// The topic.
     #[serde(flatten)]
@@ -56,7 +55,6 @@ pub struct SizedTopic {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub replica_counts: Option<(usize, usize)>,
     /// Whether the topic is known to be compacted or transactional, so that some offsets may have no record.
-    #[doc(hidden)]
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub is_records_upper_bound: bool,
 }

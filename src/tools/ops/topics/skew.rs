@@ -78,7 +78,6 @@ pub async fn skew(cluster: &Cluster, topic: &str, window: Duration, sample: u64,
 ///
 /// # Errors
 /// As [`skew`].
-#[doc(hidden)]
 pub async fn skew_with_errors(
     cluster: &Cluster,
     topic: &str,

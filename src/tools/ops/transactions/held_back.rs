@@ -31,7 +31,6 @@ pub struct HeldBack {
 
 impl HeldBack {
     /// Returns whether the transaction is still open, and no coordinator tracks it.
-    #[doc(hidden)]
     pub const fn is_hanging(&self) -> bool {
         self.producer.is_some() && self.transaction.is_none()
     }

@@ -152,7 +152,6 @@ async fn listing(cluster: &Cluster) -> Result<Listing> {
 ///
 /// # Errors
 /// [`crate::OpsError`] if the cluster is unreachable.
-#[doc(hidden)]
 pub async fn hides_transactional_ids(cluster: &Cluster) -> Result<bool> {
     // Brokers authorize the id before they check that they coordinate it.
     let probe = DescribeTransactionsRequest { transactional_ids: vec![PROBE_ID.to_owned()] };

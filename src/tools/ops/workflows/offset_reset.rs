@@ -33,7 +33,6 @@ pub async fn plan(cluster: &Cluster, group: &str, scope: &Scope, to: &ResetTo) -
 ///
 /// # Errors
 /// As for [`plan`].
-#[doc(hidden)]
 pub async fn plan_with_logs(
     cluster: &Cluster,
     group: &str,

@@ -25,7 +25,7 @@ use logbus_model::TimestampMs;
 use logbus_ops::topic_patterns::TopicSelection;
 use logbus_ops::{OpsError, Result};
 use logbus_registry::RegistryClient;
-use logbus_shortfall::{Shortfall, facts};
+use logbus_client::shortfall::{Shortfall, facts};
 
 /// The place to write a backup to.
 #[derive(Debug)]
@@ -55,7 +55,6 @@ pub struct CreateOptions {
 
 /// The result of a run.
 #[derive(Clone, Debug, Default, Serialize)]
-#[non_exhaustive]
 pub struct CreateReport {
     /// Whether the run reached the end of every partition that it selected.
     pub complete: bool,
@@ -72,7 +71,6 @@ pub struct CreateReport {
     /// Things that should be in the backup, but are not.
     pub omissions: Vec<String>,
     /// The same, with the part that each affects and its remedy.
-    #[doc(hidden)]
     #[serde(skip)]
     pub shortfalls: Vec<Shortfall>,
     /// Elapsed time, in milliseconds.
@@ -81,7 +79,6 @@ pub struct CreateReport {
 
 /// The result of a run for one topic.
 #[derive(Clone, Debug, Default, Serialize)]
-#[non_exhaustive]
 pub struct TopicReport {
     /// The name.
     pub topic: String,

@@ -16,7 +16,7 @@ use logbus_model::{format, plural};
 use logbus_ops::acls::{Acl, Entry, Operation, Pattern, PatternType, Permission, ResourceType};
 use logbus_ops::groups::translated::PositionKind;
 use logbus_ops::{OpsError, Result};
-use logbus_shortfall::{Part, Shortfall};
+use logbus_client::shortfall::{Part, Shortfall};
 
 /// The format of data files, and of a manifest whose data files are numbered.
 pub(super) const FORMAT: u16 = 1;
@@ -41,7 +41,6 @@ pub struct Manifest {
     pub schemas: Option<logbus_registry::backup::Backup>,
     pub(super) files: Vec<FileEntry>,
     /// What the last run that selected each topic could not save.
-    #[doc(hidden)]
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub shortfalls: Vec<Shortfall>,
     /// The session that saved the manifest. It makes the text differ from that of every other writer.
@@ -51,7 +50,6 @@ pub struct Manifest {
 
 /// One run of `backup create`.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Run {
     /// Start time, in milliseconds since the Unix epoch.
     pub started_ms: i64,
@@ -94,7 +92,6 @@ pub struct Topic {
 
 /// The part of a partition that is in the backup.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Partition {
     /// The offset at which the next run continues.
     pub next_offset: i64,
@@ -110,7 +107,6 @@ pub struct Partition {
     pub missed: Vec<(i64, i64)>,
     /// Number of records that `backup prune` has removed from the start.
     #[serde(default)]
-    #[doc(hidden)]
     pub pruned_records: i64,
     /// The end of the last batch that was read.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -201,7 +197,6 @@ impl Manifest {
     }
 
     /// Returns what the last runs could not save, and the holes that any run has left.
-    #[doc(hidden)]
     pub fn lacking(&self) -> Vec<Shortfall> {
         let hole = |(name, topic): (&String, &Topic)| {
             let offsets = plural(format::grouped(topic.missed_offsets()), "offset");
@@ -214,7 +209,6 @@ impl Manifest {
     }
 
     /// Returns whether the last run has reached the end of every partition that it selected.
-    #[doc(hidden)]
     pub fn has_last_run_finished(&self) -> bool {
         self.runs.last().is_some_and(|run| run.finished_ms.is_some())
     }
@@ -319,7 +313,6 @@ impl Topic {
     }
 
     /// Returns the number of records that `backup prune` has removed.
-    #[doc(hidden)]
     pub fn pruned_records(&self) -> i64 {
         self.partitions.iter().map(|partition| partition.pruned_records).sum()
     }

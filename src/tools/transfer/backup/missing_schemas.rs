@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use crate::fetch::Chunk;
 use crate::transfer::FramingSample;
-use logbus_shortfall::{Part, Shortfall};
+use logbus_client::shortfall::{Part, Shortfall};
 
 /// The topics in which no schema ID has been found.
 #[derive(Debug, Default)]

@@ -69,9 +69,7 @@ impl Progress {
 }
 
 /// The verdict on one topic of a backup.
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug, Serialize)]
-#[non_exhaustive]
 pub struct TopicStatus {
     /// Whether the last run that selected the topic is known to have reached its end.
     pub complete: bool,
@@ -119,7 +117,6 @@ impl Manifest {
     }
 
     /// Returns the verdict on one of [`Manifest::topics`].
-    #[doc(hidden)]
     pub fn status(&self, name: &str, topic: &Topic) -> TopicStatus {
         let progress = self.progress(name, topic);
         let complete = progress.state == State::Finished;
@@ -140,7 +137,6 @@ impl Manifest {
     }
 
     /// Describes the selected topics that are not known to be complete.
-    #[doc(hidden)]
     pub fn unfinished(&self, is_selected: &dyn Fn(&str) -> bool) -> Vec<String> {
         let with_state = |state: State| {
             let topics =
@@ -159,7 +155,6 @@ impl Manifest {
     }
 
     /// Describes the selected topics that are stale, that may lack tombstones, or that have replaced another.
-    #[doc(hidden)]
     pub fn warnings(&self, is_selected: &dyn Fn(&str) -> bool) -> Vec<String> {
         let (mut stale, mut compacted) = (BTreeMap::<(i64, bool), Vec<&str>>::new(), Vec::new());
         for (name, topic) in self.topics.iter().filter(|(name, _)| is_selected(name)) {

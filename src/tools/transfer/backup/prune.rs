@@ -37,7 +37,6 @@ pub struct PruneOptions {
 
 /// The plan or the result of [`prune`].
 #[derive(Clone, Debug, Default, Serialize)]
-#[non_exhaustive]
 pub struct PruneReport {
     /// Whether the plan was carried out.
     pub executed: bool,
@@ -48,13 +47,11 @@ pub struct PruneReport {
     /// Number of data files that also have other records.
     pub rewritten_files: usize,
     /// Things that the operator should know.
-    #[doc(hidden)]
     pub warnings: Vec<String>,
 }
 
 /// The plan or the result of [`prune`] for one topic.
 #[derive(Clone, Debug, Serialize)]
-#[non_exhaustive]
 pub struct PrunedTopic {
     /// The name.
     pub topic: String,

@@ -48,7 +48,6 @@ impl Backup {
     ///
     /// # Errors
     /// See [`Backup::open`].
-    #[doc(hidden)]
     pub fn open_at(location: &Location) -> Result<Backup> {
         Backup::of(location, place::inspect(&*location.0)?)
     }
@@ -58,7 +57,6 @@ impl Backup {
     ///
     /// # Errors
     /// Fails if the place has no intact manifest.
-    #[doc(hidden)]
     pub fn open_unchecked(location: &Location) -> Result<Backup> {
         Backup::of(location, place::read(&*location.0)?)
     }
@@ -120,7 +118,6 @@ impl Backup {
     }
 
     /// Returns whether a data file has been pruned since the backup was opened.
-    #[doc(hidden)]
     pub fn was_pruned(&self) -> bool {
         let Storage::Place(location, _) = &self.storage else { return false };
         let current = place::current_files(&*location.0);

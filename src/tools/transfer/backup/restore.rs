@@ -38,7 +38,7 @@ use logbus_ops::topic_patterns::{REMOTE_LOG_METADATA_TOPIC, Rename, TopicSelecti
 use logbus_ops::{OpsError, Result};
 use logbus_registry::RegistryClient;
 use logbus_registry::backup::Import;
-use logbus_shortfall::{Part, Shortfall, facts};
+use logbus_client::shortfall::{Part, Shortfall, facts};
 
 const UNLIMITED_RETENTION: &str = "retention.ms=-1";
 
@@ -71,21 +71,18 @@ pub struct RestoreOptions {
 
 /// The plan or the result of a restore.
 #[derive(Clone, Debug, Default, Serialize)]
-#[non_exhaustive]
 pub struct RestoreReport {
     /// Whether the plan was carried out.
     pub executed: bool,
     /// Whether the restore was stopped before all records were written.
     pub interrupted: bool,
     /// The time up to which the backup of every selected topic is complete, if each has one.
-    #[doc(hidden)]
     pub complete_as_of_ms: Option<i64>,
     /// The topics.
     pub topics: Vec<RestoredTopic>,
     /// The groups and their translated offsets.
     pub groups: Vec<GroupTranslation>,
     /// The groups that get no offsets in a topic, because it is restored beside the one that they read.
-    #[doc(hidden)]
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub groups_left_alone: BTreeSet<String>,
     /// The ACLs that the cluster lacks.
@@ -95,21 +92,17 @@ pub struct RestoreReport {
     /// Things that the operator should know.
     pub warnings: Vec<String>,
     /// The named queries and redrives whose offsets are restored without all that they had written.
-    #[doc(hidden)]
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub missing_results: Vec<String>,
     /// Each change to the Schema Registry.
-    #[doc(hidden)]
     pub registry_changes: Vec<String>,
     /// What the restored topics lack.
-    #[doc(hidden)]
     #[serde(skip)]
     pub shortfalls: Vec<Shortfall>,
 }
 
 /// The plan or the result of a restore for one topic.
 #[derive(Clone, Debug, Serialize)]
-#[non_exhaustive]
 pub struct RestoredTopic {
     /// The name in the backup.
     pub from: String,
@@ -126,10 +119,8 @@ pub struct RestoredTopic {
     /// Number of records after the point in time.
     pub left_out: i64,
     /// Number of restored records that the topic's retention may delete at once.
-    #[doc(hidden)]
     pub expired: i64,
     /// The time up to which the topic's backup is complete, if a run has reached its end.
-    #[doc(hidden)]
     pub complete_as_of_ms: Option<i64>,
 }
 
@@ -243,7 +234,6 @@ impl<'a> Restore<'a> {
     ///
     /// # Errors
     /// Fails if there are records to write, and all have expired. If some remain, a recovery must not be blocked.
-    #[doc(hidden)]
     pub fn check_retention(&self, mut command: SuggestedCommand) -> Result<()> {
         let has_work = self.report.topics.iter().any(|topic| topic.records > 0);
         let mut surveys = self.topics.values().flat_map(|topic| &topic.partitions).map(|partition| &partition.survey);

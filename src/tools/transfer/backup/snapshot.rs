@@ -26,7 +26,7 @@ use logbus_ops::topic_patterns::SCHEMAS_TOPIC;
 use logbus_ops::topics::{self, DescribedTopic};
 use logbus_ops::{OpsError, Result};
 use logbus_registry::RegistryClient;
-use logbus_shortfall::{Part, Partial, Shortfall};
+use logbus_client::shortfall::{Part, Partial, Shortfall};
 
 const PARTITIONS_PER_REQUEST: i32 = 2_000;
 

@@ -7,7 +7,7 @@ use std::ops::Range;
 use logbus_client::{At, READ_HINT, is_unreadable_log};
 use logbus_model::format::grouped;
 use logbus_model::{ErrorCode, SuggestedCommand, plural};
-use logbus_shortfall::{Part, Shortfall};
+use logbus_client::shortfall::{Part, Shortfall};
 
 /// Maximum number of partitions that a message lists.
 const MAX_LISTED: usize = 10;

@@ -161,7 +161,6 @@ impl Cursor {
     }
 
     /// Moves a forward read on, until about `left` offsets remain before `end`. Returns the number that it has skipped.
-    #[doc(hidden)]
     pub fn skip_towards(&mut self, end: &Cursor, left: usize) -> u64 {
         let lag = |slot: usize| Some((*end.positions.get(slot)?)? - self.positions[slot]?).filter(|lag| *lag > 0);
         let behind = Vec::from_iter((0..self.positions.len()).filter_map(|slot| Some((slot, lag(slot)?))));

@@ -55,7 +55,6 @@ pub enum Flow {
 
 /// What a copy has to say besides its counts.
 #[derive(Clone, Debug, Default)]
-#[non_exhaustive]
 pub struct Remarks {
     /// Things that the operator should know.
     pub warnings: Vec<String>,
@@ -64,14 +63,11 @@ pub struct Remarks {
     /// Offsets that retention deleted, and whose loss is expected.
     pub deleted: Vec<Omission>,
     /// The topics that dead letters name, but that they cannot be sent to.
-    #[doc(hidden)]
     pub bad_origins: BTreeMap<String, BadOrigin>,
 }
 
 /// A topic that a redrive cannot send to. Its dead letters count as unrouted, and remain for a later run.
-#[doc(hidden)]
 #[derive(Clone, Debug)]
-#[non_exhaustive]
 pub struct BadOrigin {
     /// The error.
     pub cause: String,

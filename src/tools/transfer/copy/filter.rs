@@ -20,7 +20,6 @@ pub struct Filter {
 
 impl Filter {
     /// Returns whether every record matches.
-    #[doc(hidden)]
     pub fn is_empty(&self) -> bool {
         let Filter { key, key_regex, headers, since_ms, before_ms } = self;
         key.is_none() && key_regex.is_none() && headers.is_empty() && since_ms.or(*before_ms).is_none()

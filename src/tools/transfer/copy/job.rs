@@ -67,7 +67,6 @@ impl Job {
 
 /// Further options for a copy.
 #[derive(Clone)]
-#[non_exhaustive]
 pub struct Options {
     /// The text that the filter's start time was parsed from. A run that resumes with the same text keeps the first
     /// run's time, even if the text is relative.
@@ -85,7 +84,6 @@ pub struct Options {
     /// Whether to warn about records that have schema IDs.
     pub warns_about_schemas: bool,
     /// Whether such records are an error instead.
-    #[doc(hidden)]
     pub requires_schemas: bool,
     /// Receives each warning and gap as it arises, which a kill or an error cannot then hide. Without it, warnings are
     /// collected.

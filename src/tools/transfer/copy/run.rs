@@ -13,7 +13,7 @@ use crate::transfer::{Expiry, TransferError};
 use logbus_client::{At, Isolation, LocalBoxFuture};
 use logbus_model::CollectRows as _;
 use logbus_ops::{OpsError, Result};
-use logbus_shortfall::{Part, Shortfall};
+use logbus_client::shortfall::{Part, Shortfall};
 use logbus_wire::compression::Codec;
 
 /// Time between two looks at the end offsets of a source that has no new records.
@@ -23,7 +23,6 @@ const LAST_CHECKPOINT_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The result of a copy, with the records that it could not read.
 #[derive(Clone, Debug)]
-#[non_exhaustive]
 pub struct Outcome {
     /// The counts and positions.
     pub report: Report,
@@ -36,7 +35,6 @@ pub struct Outcome {
     /// The number of records that a redrive has sent to each topic.
     pub redriven: BTreeMap<String, u64>,
     /// The copied records that each destination topic may delete at once.
-    #[doc(hidden)]
     pub expiries: BTreeMap<String, Expiry>,
 }
 
@@ -135,13 +133,11 @@ impl Outcome {
     }
 
     /// Returns the number of copied records that are older than the retention of their destination.
-    #[doc(hidden)]
     pub fn expired(&self) -> u64 {
         self.expiries.values().map(Expiry::records).sum()
     }
 
     /// Returns what the copy lacks.
-    #[doc(hidden)]
     pub fn shortfalls(&self) -> Vec<Shortfall> {
         let hint = match self.copied.job.keeps_rest {
             true => "later runs continue from here; with a new --group, a redrive starts at the first record",

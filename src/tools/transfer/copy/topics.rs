@@ -23,7 +23,6 @@ const HINTS: Hints<'_> = Hints {
 
 /// A source topic and its destination.
 #[derive(Clone, Debug)]
-#[non_exhaustive]
 pub struct TopicPair {
     /// The name in the source.
     pub from: String,
@@ -43,7 +42,6 @@ pub struct TopicPair {
 
 /// The result of [`create_destinations`].
 #[derive(Debug, Default)]
-#[non_exhaustive]
 pub struct Prepared {
     /// The topics that were created.
     pub created: Vec<String>,

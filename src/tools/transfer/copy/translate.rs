@@ -31,7 +31,6 @@ const MAX_CANDIDATES: i64 = 1_000;
 
 /// The result of translating group offsets.
 #[derive(Clone, Debug, Default, Serialize)]
-#[non_exhaustive]
 pub struct Translation {
     /// The groups and their translated offsets.
     pub groups: Vec<GroupTranslation>,
@@ -43,7 +42,6 @@ pub struct Translation {
 
 /// What a copy knows about the new offsets of its records.
 #[derive(Clone, Debug)]
-#[non_exhaustive]
 pub struct Copied {
     /// The job.
     pub job: Arc<Job>,
@@ -175,7 +173,6 @@ impl Copied {
 
 impl Job {
     /// Returns whether a group matches one of `patterns`, and does not hold the progress of this copy.
-    #[doc(hidden)]
     pub fn selects_group(&self, patterns: &[String], group: &str) -> bool {
         !matches!(&self.resume, Resume::Group(own) if own == group)
             && patterns.iter().any(|glob| glob_matches(glob, group))

@@ -36,7 +36,6 @@ impl Batch {
     }
 
     /// Decodes the records.
-    #[doc(hidden)]
     pub fn records<'a>(&'a self, scratch: &'a mut Vec<u8>) -> Result<RecordsIter<'a>, BatchError> {
         RecordsIter::of(&self.header, &self.bytes, scratch, MAX_DECOMPRESSED_BYTES)
     }

@@ -10,7 +10,7 @@ use logbus_ops::acls::{self, Filter, Pattern};
 use logbus_ops::cluster::Side;
 use logbus_ops::topic_patterns::is_pattern;
 use logbus_ops::{OpsError, Result};
-use logbus_shortfall::{Part, Shortfall};
+use logbus_client::shortfall::{Part, Shortfall};
 
 /// The end of a name that has no ACL of its own.
 const PROBE_SUFFIX: &str = "-logbus-access-probe";

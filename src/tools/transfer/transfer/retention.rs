@@ -16,7 +16,6 @@ const MAX_SPANS: i64 = 1_000;
 const MARGIN_MS: i64 = 3_600_000;
 
 /// Counts the records that are older than the `retention.ms` of their destination.
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Expiry {
     /// `None` if the topic deletes no record for the timestamp that it arrives with.

@@ -117,7 +117,6 @@ impl Recorder {
     }
 
     /// Records the limits of groups too, so that a replay gives the verdicts of the live session.
-    #[doc(hidden)]
     #[must_use]
     pub fn with_lag_policy(mut self, policy: Policy) -> Recorder {
         self.snapshot.set_lag_policy(policy);

@@ -11,8 +11,8 @@ use serde_json::{Value, json};
 use super::{CONSOLE, HungBroker, Reply, Setup};
 use crate::security::oauth::provider::{keys, private_key};
 use crate::support::harness::wait_until;
-use logbus::credentials::oauth::{Assertion, Signing, base64_url};
-use logbus::model::{TimestampMs, base64_encode};
+use logbus_credentials::oauth::{Assertion, Signing, base64_url};
+use logbus_model::{TimestampMs, base64_encode};
 
 #[derive(Default)]
 struct State {

@@ -6,7 +6,7 @@ use super::{Client, ROLES, Setup, basic};
 use crate::support::admin_daemon::AdminDaemon;
 use crate::support::harness::Broker;
 use crate::support::test_client::{TestClient, batch_of};
-use logbus::model::TimestampMs;
+use logbus_model::TimestampMs;
 
 /// Returns the method and the path of every documented operation and of the console's actions, in every spelling.
 fn operations(client: &Client) -> Vec<(String, String)> {

@@ -11,7 +11,7 @@ use crate::support::admin_daemon::AdminDaemon;
 use crate::support::harness::{Broker, command_result, logbus, wait_until};
 use crate::support::http::{HttpResponse, send_to};
 use crate::support::mock_connect::{MockConnect, SINK_CLASS};
-use logbus::model::base64_encode;
+use logbus_model::base64_encode;
 
 /// A daemon whose cluster `prod` has the Connect clusters `cdc` and `etl`. `masked` has only `etl`, and a mask.
 struct Fixture {

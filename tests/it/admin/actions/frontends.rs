@@ -12,7 +12,7 @@ use super::{Console, Setup, assert_says};
 use crate::support::harness::wait_until;
 use crate::support::http::send_to;
 use crate::support::terminal::Terminal;
-use logbus::model::base64_encode;
+use logbus_model::base64_encode;
 
 const ACL: &str = r#""resource_type": "TOPIC", "resource_name": "t", "pattern_type": "LITERAL", "principal": "User:x",
     "host": "*", "operation": "READ", "permission": "ALLOW""#;

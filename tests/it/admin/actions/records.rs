@@ -1,6 +1,6 @@
 //! Deleting records, and sending them again.
 
-use logbus::model::base64_encode;
+use logbus_model::base64_encode;
 use serde_json::{Value, json};
 
 use super::roles::HASH;
@@ -119,7 +119,7 @@ fn a_record_is_sent_again_only_by_a_reader_and_only_unchanged_if_it_has_masked_f
 #[test]
 fn a_record_with_a_new_key_is_sent_to_the_partition_of_that_key() {
     let setup = Setup::start(&[]);
-    let [old, new] = [b"cust-42", b"cust-43"].map(|key| logbus::model::partition_for_key(key, 3));
+    let [old, new] = [b"cust-42", b"cust-43"].map(|key| logbus_model::partition_for_key(key, 3));
     assert_ne!(old, new);
     setup.tool("topics create customers -p 3 -c cleanup.policy=compact");
     setup.tool_with_input("produce customers -k :", "cust-42:gold\n");

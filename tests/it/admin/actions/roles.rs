@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use super::{Console, Setup, assert_says};
 use crate::support::admin_daemon::AdminDaemon;
 use crate::support::harness::wait_until;
-use logbus::model::base64_encode;
+use logbus_model::base64_encode;
 
 /// The bcrypt hash of `secret`.
 pub(super) const HASH: &str = "$2b$04$abcdefghijklmnopqrstuu2r9OfJnfCsdneAXAGHnS4UpFFP8WIrW";

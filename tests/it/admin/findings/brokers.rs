@@ -7,10 +7,10 @@ use std::process::Command;
 use std::time::Duration;
 
 use bytes::Bytes;
-use logbus::wire::api::ApiKey;
-use logbus::wire::header::RequestHeader;
-use logbus::wire::messages::api_versions::ApiVersionsRequest;
-use logbus::wire::messages::metadata::MetadataRequest;
+use logbus_wire::api::ApiKey;
+use logbus_wire::header::RequestHeader;
+use logbus_wire::messages::api_versions::ApiVersionsRequest;
+use logbus_wire::messages::metadata::MetadataRequest;
 
 use super::frontends::{Frontends, Outcome};
 use super::start;

@@ -4,10 +4,10 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use logbus::client::{ClientConfig, Cluster};
-use logbus::model::{ErrorCode, TimestampMs};
-use logbus::wire::batch::BuilderOptions;
-use logbus::wire::messages::offset_fetch::OffsetFetchRequest;
+use logbus_client::{ClientConfig, Cluster};
+use logbus_model::{ErrorCode, TimestampMs};
+use logbus_wire::batch::BuilderOptions;
+use logbus_wire::messages::offset_fetch::OffsetFetchRequest;
 
 use super::frontends::{Frontend, Frontends, Outcome};
 use super::traffic::{Member, STEADY, Script, Traffic, batch};

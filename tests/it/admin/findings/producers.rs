@@ -3,7 +3,7 @@
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use logbus::model::TimestampMs;
+use logbus_model::TimestampMs;
 use serde_json::Value;
 
 use super::frontends::{Frontends, Outcome};

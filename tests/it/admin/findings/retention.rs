@@ -2,8 +2,8 @@
 
 use std::fs;
 
-use logbus::model::{ProducerEpoch, ProducerId, Sequence, TimestampMs};
-use logbus::wire::batch::{BatchBuilder, BuilderOptions, RecordToWrite};
+use logbus_model::{ProducerEpoch, ProducerId, Sequence, TimestampMs};
+use logbus_wire::batch::{BatchBuilder, BuilderOptions, RecordToWrite};
 
 use super::HOUR_MS;
 use super::frontends::{Frontends, Outcome};

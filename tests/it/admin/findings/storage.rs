@@ -5,7 +5,7 @@ use std::path::Path;
 use std::process::Command;
 use std::time::Instant;
 
-use logbus::model::{ErrorCode, TimestampMs};
+use logbus_model::{ErrorCode, TimestampMs};
 
 use super::frontends::{Frontends, Outcome};
 use super::traffic::Traffic;

@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use logbus::model::TimestampMs;
+use logbus_model::TimestampMs;
 
 use super::HOUR_MS;
 use super::frontends::{Compared, Frontends, Outcome};

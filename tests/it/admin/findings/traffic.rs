@@ -5,9 +5,9 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
-use logbus::client::{ClientConfig, Cluster, Consumer, ConsumerConfig};
-use logbus::model::TimestampMs;
-use logbus::wire::batch::{BatchBuilder, BuilderOptions, RecordToWrite};
+use logbus_client::{ClientConfig, Cluster, Consumer, ConsumerConfig};
+use logbus_model::TimestampMs;
+use logbus_wire::batch::{BatchBuilder, BuilderOptions, RecordToWrite};
 use tokio::runtime::Runtime;
 
 use crate::support::test_client::TestClient;

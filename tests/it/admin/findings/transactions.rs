@@ -3,13 +3,13 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use logbus::model::{ErrorCode, ProducerEpoch, ProducerId, Sequence, TimestampMs};
-use logbus::wire::batch::BuilderOptions;
-use logbus::wire::messages::find_coordinator::FindCoordinatorRequest;
-use logbus::wire::messages::init_producer_id::InitProducerIdRequest;
-use logbus::wire::messages::list_offsets::ListOffsetsRequest;
-use logbus::wire::messages::list_transactions::ListTransactionsRequest;
-use logbus::wire::messages::produce::{PartitionProduceData, ProduceRequest, TopicProduceData};
+use logbus_model::{ErrorCode, ProducerEpoch, ProducerId, Sequence, TimestampMs};
+use logbus_wire::batch::BuilderOptions;
+use logbus_wire::messages::find_coordinator::FindCoordinatorRequest;
+use logbus_wire::messages::init_producer_id::InitProducerIdRequest;
+use logbus_wire::messages::list_offsets::ListOffsetsRequest;
+use logbus_wire::messages::list_transactions::ListTransactionsRequest;
+use logbus_wire::messages::produce::{PartitionProduceData, ProduceRequest, TopicProduceData};
 
 use super::frontends::{Frontend, Frontends, Outcome};
 use super::traffic::{Member, STEADY, Script, Traffic, batch};

@@ -1,6 +1,6 @@
 //! The last N records, positions beyond the end, and partitions that are added during a read.
 
-use logbus::client::{ClientConfig, Cluster, Producer, ProducerConfig, ProducerRecord};
+use logbus_client::{ClientConfig, Cluster, Producer, ProducerConfig, ProducerRecord};
 use rustix::process::Signal;
 use serde_json::{Value, json};
 

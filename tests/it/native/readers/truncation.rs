@@ -6,9 +6,9 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 
-use logbus::client::{ClientConfig, Cluster, Consumer, ConsumerConfig, StartAt};
-use logbus::model::ErrorCode;
-use logbus::ops::fetch::Fetcher;
+use logbus_client::{ClientConfig, Cluster, Consumer, ConsumerConfig, StartAt};
+use logbus_model::ErrorCode;
+use logbus_transfer::fetch::Fetcher;
 use rustix::process::Signal;
 use serde_json::json;
 use tempfile::TempDir;

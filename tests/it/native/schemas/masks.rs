@@ -2,7 +2,7 @@
 
 mod generate;
 
-use logbus::model::base64_encode;
+use logbus_model::base64_encode;
 use serde_json::{Value, json};
 
 use self::generate::SLOT;

@@ -6,7 +6,7 @@ use super::{ORDER_V1, Sandbox};
 use crate::support::admin_daemon::AdminDaemon;
 use crate::support::harness::free_port;
 use crate::support::http::{get, request, send_to};
-use logbus::model::base64_encode;
+use logbus_model::base64_encode;
 
 #[test]
 fn a_subject_evolves_only_in_compatible_ways() {

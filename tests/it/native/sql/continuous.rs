@@ -3,9 +3,9 @@
 use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::Relaxed;
 
-use logbus::client::{ClientConfig, Cluster, CommittedOffset, Topics};
-use logbus::model::ErrorCode;
-use logbus::wire::messages::end_txn::EndTxnRequest;
+use logbus_client::{ClientConfig, Cluster, CommittedOffset, Topics};
+use logbus_model::ErrorCode;
+use logbus_wire::messages::end_txn::EndTxnRequest;
 use serde_json::json;
 
 use super::{Cli, shop};

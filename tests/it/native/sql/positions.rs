@@ -3,7 +3,7 @@
 use std::ops::Range;
 use std::path::Path;
 
-use logbus::client::{ClientConfig, Cluster, CommittedOffset, Topics};
+use logbus_client::{ClientConfig, Cluster, CommittedOffset, Topics};
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
 use tempfile::TempDir;

@@ -9,8 +9,8 @@ use std::fs;
 use std::ops::Range;
 use std::path::PathBuf;
 
-use logbus::model::TimestampMs;
-use logbus::wire::batch::{BatchBuilder, BuilderOptions, RecordToWrite};
+use logbus_model::TimestampMs;
+use logbus_wire::batch::{BatchBuilder, BuilderOptions, RecordToWrite};
 use proptest::prelude::Rng as _;
 use proptest::test_runner::{RngAlgorithm, TestRng};
 use rustix::process::Signal;

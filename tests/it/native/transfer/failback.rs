@@ -1,6 +1,6 @@
 //! What `failback` checks in the active cluster, and what it leaves in the old one.
 
-use logbus::model::TimestampMs;
+use logbus_model::TimestampMs;
 
 use super::failover::{STANDBY, register, with_stopped_standby};
 use super::{Side, Transaction, sides, values};

@@ -7,8 +7,8 @@ mod retention;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use logbus::client::{ClientConfig, Cluster, Isolation, OffsetAt};
-use logbus::ops::fetch::Fetcher;
+use logbus_client::{ClientConfig, Cluster, Isolation, OffsetAt};
+use logbus_transfer::fetch::Fetcher;
 use proptest::prelude::Rng as _;
 use proptest::test_runner::{RngAlgorithm, TestRng};
 use rustix::process::Signal;

@@ -1,6 +1,6 @@
 //! A restore that lacks records exits with 4, and one bad topic or dead letter does not stop the others.
 
-use logbus::model::TimestampMs;
+use logbus_model::TimestampMs;
 
 use super::{Side, Transaction, sides, values};
 use crate::support::test_client::batch_of;

@@ -1,7 +1,7 @@
 //! A destination keeps what its source keeps, or the command says why not.
 
-use logbus::model::TimestampMs;
-use logbus::wire::batch::batches;
+use logbus_model::TimestampMs;
+use logbus_wire::batch::batches;
 
 use super::{Codec, sides, values};
 use crate::support::local_cluster::LocalCluster;

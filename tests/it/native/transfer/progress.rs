@@ -1,6 +1,6 @@
 //! Saved progress counts only for the topics and logs that it was made with.
 
-use logbus::model::TimestampMs;
+use logbus_model::TimestampMs;
 use rustix::process::Signal;
 
 use super::{sides, values};

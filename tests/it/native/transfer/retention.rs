@@ -1,6 +1,6 @@
 //! Commands that write old records count those that the destination's retention deletes.
 
-use logbus::model::TimestampMs;
+use logbus_model::TimestampMs;
 
 use super::{Side, sides};
 use crate::support::harness::CommandResult;

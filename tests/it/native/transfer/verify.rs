@@ -1,6 +1,6 @@
 //! `copy --verify`.
 
-use logbus::model::TimestampMs;
+use logbus_model::TimestampMs;
 
 use super::{Transaction, sides, values};
 use crate::support::test_client::batch_of;

@@ -75,11 +75,11 @@ fn every_layer_exists() {
     }
 }
 
-/// Names that the crate's root re-exports, such as the daemon's shared state, do not count. Neither does `compat`.
+/// Names that the crate's root re-exports, such as the daemon's shared state, do not count.
 #[test]
 fn top_level_modules_do_not_import_each_other_in_a_cycle() {
     let sources = sources();
-    let is_exempt = |file: &Source| file.module.iter().any(|module| module == "tests" || module == "compat");
+    let is_exempt = |file: &Source| file.module.iter().any(|module| module == "tests");
     for crate_dir in ACYCLIC {
         let mut graph = Graph::new();
         for file in sources.iter().filter(|file| file.crate_dir == crate_dir && !is_exempt(file)) {

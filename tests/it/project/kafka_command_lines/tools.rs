@@ -15,7 +15,7 @@ impl Tools {
         let links = directory.path().join("bin");
         fs::create_dir(&links).unwrap();
         std::os::unix::fs::symlink(logbus_bin(), links.join("logbus")).unwrap();
-        for tool in logbus::cli::kafka::names() {
+        for tool in logbus_kafka_tools::names() {
             for name in [tool.to_owned(), format!("{tool}.sh")] {
                 std::os::unix::fs::symlink(logbus_bin(), links.join(name)).unwrap();
             }

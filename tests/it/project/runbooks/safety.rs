@@ -3,9 +3,9 @@
 use std::sync::mpsc::{self, Sender, TryRecvError};
 use std::time::Duration;
 
-use logbus::client::{ClientConfig, Cluster, Consumer, ConsumerConfig};
-use logbus::model::{ErrorCode, TimestampMs};
-use logbus::wire::messages::list_partition_reassignments::ListPartitionReassignmentsRequest;
+use logbus_client::{ClientConfig, Cluster, Consumer, ConsumerConfig};
+use logbus_model::{ErrorCode, TimestampMs};
+use logbus_wire::messages::list_partition_reassignments::ListPartitionReassignmentsRequest;
 
 use super::command::{committed, lagging_group};
 use super::{Operator, begin_and_abandon, lines, write_in_transaction};

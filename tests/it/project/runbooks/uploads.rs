@@ -3,7 +3,7 @@
 use super::{Operator, begin_and_abandon};
 use crate::support::harness::wait_until;
 use crate::support::tiered_broker::TieredBroker;
-use logbus::model::TimestampMs;
+use logbus_model::TimestampMs;
 
 fn an_hour_ago() -> TimestampMs {
     TimestampMs::now() + -3_600_000

@@ -2,11 +2,11 @@
 
 use std::process::{Command, Stdio};
 
-use logbus::ops::acls::{Acl, Operation, Pattern, PatternType, Permission, ResourceType, consumer, producer};
-use logbus::wire::messages::create_acls::{AclCreation, CreateAclsRequest};
-use logbus::wire::messages::create_topics::{CreatableTopic, CreateTopicsRequest};
-use logbus::wire::messages::delete_acls::{DeleteAclsFilter, DeleteAclsRequest};
-use logbus::wire::messages::metadata::MetadataRequest;
+use logbus_ops::acls::{Acl, Operation, Pattern, PatternType, Permission, ResourceType, consumer, producer};
+use logbus_wire::messages::create_acls::{AclCreation, CreateAclsRequest};
+use logbus_wire::messages::create_topics::{CreatableTopic, CreateTopicsRequest};
+use logbus_wire::messages::delete_acls::{DeleteAclsFilter, DeleteAclsRequest};
+use logbus_wire::messages::metadata::MetadataRequest;
 use serde_json::Value;
 
 use super::AUTHORIZER;

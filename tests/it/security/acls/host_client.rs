@@ -4,9 +4,9 @@ use std::io::{Read as _, Write as _};
 use std::net::{Ipv4Addr, SocketAddr, TcpStream};
 
 use crate::support::harness::test_timeout;
-use logbus::wire::codec::{Reader, Writer};
-use logbus::wire::header::{RequestHeader, read_response_header};
-use logbus::wire::schema::{Message as _, Request};
+use logbus_wire::codec::{Reader, Writer};
+use logbus_wire::header::{RequestHeader, read_response_header};
+use logbus_wire::schema::{Message as _, Request};
 
 /// A connection that reconnects after the server closes it.
 pub struct HostClient {

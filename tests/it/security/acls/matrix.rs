@@ -7,15 +7,15 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
-use logbus::broker::api::table::TABLE;
-use logbus::broker::runtime::origin::ListenerRole;
-use logbus::model::Uuid;
-use logbus::wire::api::ApiKey;
-use logbus::wire::messages::create_topics::{CreatableTopic, CreateTopicsRequest};
-use logbus::wire::messages::delete_topics::DeleteTopicsRequest;
-use logbus::wire::messages::list_groups::ListGroupsRequest;
-use logbus::wire::messages::list_transactions::ListTransactionsRequest;
-use logbus::wire::messages::metadata::{MetadataRequest, MetadataRequestTopic};
+use logbus_broker::api::table::TABLE;
+use logbus_broker::runtime::security::origin::ListenerRole;
+use logbus_model::Uuid;
+use logbus_wire::api::ApiKey;
+use logbus_wire::messages::create_topics::{CreatableTopic, CreateTopicsRequest};
+use logbus_wire::messages::delete_topics::DeleteTopicsRequest;
+use logbus_wire::messages::list_groups::ListGroupsRequest;
+use logbus_wire::messages::list_transactions::ListTransactionsRequest;
+use logbus_wire::messages::metadata::{MetadataRequest, MetadataRequestTopic};
 
 use super::AUTHORIZER;
 use super::host_client::HostClient;

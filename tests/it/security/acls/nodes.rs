@@ -1,7 +1,7 @@
 //! What a controller logs about other nodes that are not authorized.
 
-use logbus::broker::runtime::quorum::PEER_API_KEY;
-use logbus::wire::messages::broker_heartbeat::BrokerHeartbeatRequest;
+use logbus_broker::runtime::cluster::quorum::PEER_API_KEY;
+use logbus_wire::messages::broker_heartbeat::BrokerHeartbeatRequest;
 
 use super::AUTHORIZER;
 use super::matrix::start_logbus;

@@ -7,13 +7,13 @@ mod modern_groups;
 mod topics;
 mod transactions;
 
-use logbus::broker::runtime::origin::ListenerRole;
-use logbus::model::Uuid;
-use logbus::wire::api::ApiKey;
-use logbus::wire::messages::find_coordinator::FindCoordinatorRequest;
-use logbus::wire::messages::init_producer_id::InitProducerIdRequest;
-use logbus::wire::messages::offset_commit::OffsetCommitRequest;
-use logbus::wire::schema::{Request, Wire};
+use logbus_broker::runtime::security::origin::ListenerRole;
+use logbus_model::Uuid;
+use logbus_wire::api::ApiKey;
+use logbus_wire::messages::find_coordinator::FindCoordinatorRequest;
+use logbus_wire::messages::init_producer_id::InitProducerIdRequest;
+use logbus_wire::messages::offset_commit::OffsetCommitRequest;
+use logbus_wire::schema::{Request, Wire};
 
 use super::host_client::HostClient;
 

@@ -1,9 +1,9 @@
 //! Named sets of ACLs for the client whose requests the matrix compares.
 
-use logbus::model::acl::{Operation, PatternType, Permission, ResourceType};
-use logbus::wire::messages::create_acls::{AclCreation, CreateAclsRequest};
-use logbus::wire::messages::delete_acls::{DeleteAclsFilter, DeleteAclsRequest};
-use logbus::wire::messages::describe_acls::DescribeAclsRequest;
+use logbus_model::acl::{Operation, PatternType, Permission, ResourceType};
+use logbus_wire::messages::create_acls::{AclCreation, CreateAclsRequest};
+use logbus_wire::messages::delete_acls::{DeleteAclsFilter, DeleteAclsRequest};
+use logbus_wire::messages::describe_acls::DescribeAclsRequest;
 
 use super::host_client::HostClient;
 use crate::support::harness::wait_until;

@@ -3,19 +3,19 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use logbus::credentials::Scram;
-use logbus::model::{ScramMechanism, base64_encode};
-use logbus::wire::messages::alter_user_scram_credentials::{
+use logbus_credentials::Scram;
+use logbus_model::{ScramMechanism, base64_encode};
+use logbus_wire::messages::alter_user_scram_credentials::{
     AlterUserScramCredentialsRequest, ScramCredentialDeletion, ScramCredentialUpsertion,
 };
-use logbus::wire::messages::api_versions::ApiVersionsRequest;
-use logbus::wire::messages::create_delegation_token::{CreatableRenewers, CreateDelegationTokenRequest};
-use logbus::wire::messages::describe_delegation_token::{DescribeDelegationTokenOwner, DescribeDelegationTokenRequest};
-use logbus::wire::messages::describe_user_scram_credentials::{DescribeUserScramCredentialsRequest, UserName};
-use logbus::wire::messages::expire_delegation_token::ExpireDelegationTokenRequest;
-use logbus::wire::messages::list_groups::ListGroupsRequest;
-use logbus::wire::messages::renew_delegation_token::RenewDelegationTokenRequest;
-use logbus::wire::messages::sasl_authenticate::{SaslAuthenticateRequest, SaslAuthenticateResponse};
+use logbus_wire::messages::api_versions::ApiVersionsRequest;
+use logbus_wire::messages::create_delegation_token::{CreatableRenewers, CreateDelegationTokenRequest};
+use logbus_wire::messages::describe_delegation_token::{DescribeDelegationTokenOwner, DescribeDelegationTokenRequest};
+use logbus_wire::messages::describe_user_scram_credentials::{DescribeUserScramCredentialsRequest, UserName};
+use logbus_wire::messages::expire_delegation_token::ExpireDelegationTokenRequest;
+use logbus_wire::messages::list_groups::ListGroupsRequest;
+use logbus_wire::messages::renew_delegation_token::RenewDelegationTokenRequest;
+use logbus_wire::messages::sasl_authenticate::{SaslAuthenticateRequest, SaslAuthenticateResponse};
 
 use super::raw_connection::RawConnection;
 use super::server::Server;

@@ -4,13 +4,13 @@ use std::io::{Read as _, Write as _};
 use std::net::{Shutdown, TcpStream};
 
 use bytes::Bytes;
-use logbus::credentials::Scram;
-use logbus::model::ScramMechanism;
-use logbus::wire::codec::{Reader, Writer};
-use logbus::wire::header::{RequestHeader, read_response_header};
-use logbus::wire::messages::sasl_authenticate::{SaslAuthenticateRequest, SaslAuthenticateResponse};
-use logbus::wire::messages::sasl_handshake::SaslHandshakeRequest;
-use logbus::wire::schema::{Message as _, Request};
+use logbus_credentials::Scram;
+use logbus_model::ScramMechanism;
+use logbus_wire::codec::{Reader, Writer};
+use logbus_wire::header::{RequestHeader, read_response_header};
+use logbus_wire::messages::sasl_authenticate::{SaslAuthenticateRequest, SaslAuthenticateResponse};
+use logbus_wire::messages::sasl_handshake::SaslHandshakeRequest;
+use logbus_wire::schema::{Message as _, Request};
 
 use crate::support::harness::test_timeout;
 

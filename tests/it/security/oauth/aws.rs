@@ -4,12 +4,12 @@ use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
 
-use logbus::client::scripted::{self, MockRequest};
-use logbus::credentials::aws::{AwsKey, bearer_token, payload};
-use logbus::model::TimestampMs;
-use logbus::wire::api::ApiKey;
-use logbus::wire::messages::sasl_authenticate::{SaslAuthenticateRequest, SaslAuthenticateResponse};
-use logbus::wire::messages::sasl_handshake::{SaslHandshakeRequest, SaslHandshakeResponse};
+use logbus_client::scripted::{self, MockRequest};
+use logbus_credentials::aws::{AwsKey, bearer_token, payload};
+use logbus_model::TimestampMs;
+use logbus_wire::api::ApiKey;
+use logbus_wire::messages::sasl_authenticate::{SaslAuthenticateRequest, SaslAuthenticateResponse};
+use logbus_wire::messages::sasl_handshake::{SaslHandshakeRequest, SaslHandshakeResponse};
 
 use crate::support::harness::{CommandResult, command_result, logbus};
 

@@ -7,7 +7,7 @@ use std::process::Command;
 use ring::digest::{SHA1_FOR_LEGACY_USE_ONLY, digest};
 use serde_json::json;
 
-use logbus::model::TimestampMs;
+use logbus_model::TimestampMs;
 
 use super::aws::iam;
 use super::mock_aws::{MockAws, REGION, hex};

@@ -5,9 +5,9 @@ use std::sync::{Arc, Mutex};
 use ring::{digest, hmac};
 use serde_json::json;
 
-use logbus::credentials::aws::AwsKey;
-use logbus::credentials::format_time;
-use logbus::model::TimestampMs;
+use logbus_credentials::aws::AwsKey;
+use logbus_credentials::format_time;
+use logbus_model::TimestampMs;
 
 use super::mock_http::{MockHttp, Request};
 

@@ -7,14 +7,14 @@ use std::sync::{Arc, Mutex};
 use bytes::Bytes;
 use serde_json::Value;
 
-use logbus::credentials::aws::payload;
-use logbus::model::{ErrorCode, TimestampMs};
-use logbus::wire::api::ApiKey;
-use logbus::wire::codec::Reader;
-use logbus::wire::header::{RequestHeader, write_response_header};
-use logbus::wire::messages::sasl_authenticate::{SaslAuthenticateRequest, SaslAuthenticateResponse};
-use logbus::wire::messages::sasl_handshake::SaslHandshakeResponse;
-use logbus::wire::schema::Message as _;
+use logbus_credentials::aws::payload;
+use logbus_model::{ErrorCode, TimestampMs};
+use logbus_wire::api::ApiKey;
+use logbus_wire::codec::Reader;
+use logbus_wire::header::{RequestHeader, write_response_header};
+use logbus_wire::messages::sasl_authenticate::{SaslAuthenticateRequest, SaslAuthenticateResponse};
+use logbus_wire::messages::sasl_handshake::SaslHandshakeResponse;
+use logbus_wire::schema::Message as _;
 
 use super::aws::{ACKNOWLEDGED, AGENT};
 use super::mock_aws::{Issued, Keys, REGION};

@@ -7,9 +7,9 @@ use std::sync::{Arc, Mutex};
 use ring::signature::{RsaKeyPair, RsaPublicKeyComponents};
 use serde_json::json;
 
-use logbus::credentials::oauth::{Assertion, KeySet, Object, Signing, TokenRules, base64_url};
-use logbus::credentials::pem;
-use logbus::model::{TimestampMs, base64_encode};
+use logbus_credentials::oauth::{Assertion, KeySet, Object, Signing, TokenRules, base64_url};
+use logbus_credentials::pem;
+use logbus_model::{TimestampMs, base64_encode};
 
 use crate::support::tls_proxy::fixture;
 

@@ -4,8 +4,8 @@ use std::io::Read as _;
 use std::net::{TcpListener, TcpStream};
 use std::sync::{Arc, Mutex};
 
-use logbus::client::Properties;
-use logbus::client::security::Tls;
+use logbus_client::Properties;
+use logbus_client::security::Tls;
 
 use crate::support::harness::{command_result, logbus};
 use crate::support::tls_proxy::fixture;

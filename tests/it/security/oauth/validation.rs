@@ -7,10 +7,10 @@ use ring::rand::SystemRandom;
 use ring::signature::{self, EcdsaKeyPair, KeyPair as _, RsaKeyPair};
 use serde_json::{Value, json};
 
-use logbus::client::security::Sasl;
-use logbus::credentials::oauth::{TokenChecker, base64_url};
-use logbus::credentials::pem;
-use logbus::model::TimestampMs;
+use logbus_client::security::Sasl;
+use logbus_credentials::oauth::{TokenChecker, base64_url};
+use logbus_credentials::pem;
+use logbus_model::TimestampMs;
 
 use crate::support::apache_kafka::{class_path, java, with_classes_of};
 

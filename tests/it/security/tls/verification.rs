@@ -2,8 +2,8 @@
 
 use std::cell::Cell;
 
-use logbus::credentials::format_time;
-use logbus::model::TimestampMs;
+use logbus_credentials::format_time;
+use logbus_model::TimestampMs;
 
 use super::rotation::presents;
 use super::*;

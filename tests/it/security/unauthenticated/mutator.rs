@@ -4,9 +4,9 @@ use std::io::{Read as _, Write as _};
 use std::net::{Shutdown, TcpStream};
 use std::sync::Arc;
 
-use logbus::credentials::Scram;
-use logbus::model::{ScramMechanism, base64_encode};
-use logbus::wire::api::ApiKey;
+use logbus_credentials::Scram;
+use logbus_model::{ScramMechanism, base64_encode};
+use logbus_wire::api::ApiKey;
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::{ClientConfig, ClientConnection, RootCertStore};

@@ -5,8 +5,8 @@ use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _, chown};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
-use logbus::model::{LeaderEpoch, Offset, TimestampMs};
-use logbus::wire::batch::{BatchBuilder, BuilderOptions, RecordToWrite};
+use logbus_model::{LeaderEpoch, Offset, TimestampMs};
+use logbus_wire::batch::{BatchBuilder, BuilderOptions, RecordToWrite};
 use serde_json::Value;
 
 use super::sources::copy_tree;
@@ -193,7 +193,7 @@ fn a_start_repairs_corrupt_leader_epochs_as_the_hint_says() {
     let mut broker = Broker::start();
     let client = TestClient::connect(&broker.bootstrap());
     client.create("t", 1, &[]);
-    client.produce_all("t", 0, logbus::wire::compression::Codec::None, [b"a".to_vec(), b"b".to_vec()]);
+    client.produce_all("t", 0, logbus_wire::compression::Codec::None, [b"a".to_vec(), b"b".to_vec()]);
     broker.terminate();
     let replica = broker.data().join("t-0");
     for contents in ["\0\0\0\0\0\0\0\0", "0\n2\n1 1\n0 0\n"] {
@@ -274,7 +274,7 @@ fn the_files_of_a_running_and_of_a_stopped_broker_get_no_complaint() {
     let mut broker = Broker::start();
     let client = TestClient::connect(&broker.bootstrap());
     client.create("orders", 2, &["segment.bytes=1048576"]);
-    client.produce_all("orders", 0, logbus::wire::compression::Codec::None, (0..30).map(|_| vec![7; 100_000]));
+    client.produce_all("orders", 0, logbus_wire::compression::Codec::None, (0..30).map(|_| vec![7; 100_000]));
     assert_eq!(dump_log(&broker.data(), "").code, 0);
     broker.terminate();
     assert_eq!(dump_log(&broker.data(), "").code, 0);

@@ -4,9 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::os::unix::fs::FileExt as _;
 use std::path::Path;
 
-use logbus::log::Log;
-use logbus::model::{Offset, TimestampMs};
-use logbus::offline::dump::Batch;
+use logbus_log::Log;
+use logbus_model::{Offset, TimestampMs};
+use logbus_offline::dump::Batch;
 
 use super::sources::{NOW, Source, config, copy_tree, scratch};
 use super::truth::{Content, Truth, decode, frames};

@@ -4,10 +4,10 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use logbus::model::{ErrorCode, ProducerEpoch, ProducerId, Sequence, TimestampMs};
-use logbus::wire::batch::{BatchBuilder, BuilderOptions, RecordToWrite};
-use logbus::wire::messages::produce::{PartitionProduceData, ProduceRequest, TopicProduceData};
-use logbus::wire::messages::write_txn_markers::{WritableTxnMarker, WritableTxnMarkerTopic, WriteTxnMarkersRequest};
+use logbus_model::{ErrorCode, ProducerEpoch, ProducerId, Sequence, TimestampMs};
+use logbus_wire::batch::{BatchBuilder, BuilderOptions, RecordToWrite};
+use logbus_wire::messages::produce::{PartitionProduceData, ProduceRequest, TopicProduceData};
+use logbus_wire::messages::write_txn_markers::{WritableTxnMarker, WritableTxnMarkerTopic, WriteTxnMarkersRequest};
 
 use super::cases::flip;
 use super::truth::Truth;

@@ -6,11 +6,11 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::Arc;
 
-use logbus::log::files::{parse_dir_name, read_leader_epochs, read_offsets, write_offsets, write_partition_metadata};
-use logbus::log::{BatchToAppend, CompactionRules, KeyOffsets, Log, LogConfig, RecoverySpec, Rewritten};
-use logbus::model::{LeaderEpoch, Offset, ProducerEpoch, ProducerId, Sequence, TimestampMs};
-use logbus::wire::batch::{BatchBuilder, BatchHeader, BuilderOptions, EndTxnMarker, RecordToWrite, end_txn_batch};
-use logbus::wire::compression::{Codec, Compression};
+use logbus_log::files::{parse_dir_name, read_leader_epochs, read_offsets, write_offsets, write_partition_metadata};
+use logbus_log::{BatchToAppend, CompactionRules, KeyOffsets, Log, LogConfig, RecoverySpec, Rewritten};
+use logbus_model::{LeaderEpoch, Offset, ProducerEpoch, ProducerId, Sequence, TimestampMs};
+use logbus_wire::batch::{BatchBuilder, BatchHeader, BuilderOptions, EndTxnMarker, RecordToWrite, end_txn_batch};
+use logbus_wire::compression::{Codec, Compression};
 
 use super::Verdict;
 use super::truth::StoredBatch;

@@ -4,7 +4,7 @@ use std::collections::HashMap;
 use std::ops::Range;
 use std::path::Path;
 
-use logbus::offline::dump::{Batch, Control, control_record};
+use logbus_offline::dump::{Batch, Control, control_record};
 
 /// The key, value and headers of a record.
 pub type Content = (Option<Vec<u8>>, Option<Vec<u8>>, Vec<(Vec<u8>, Option<Vec<u8>>)>);

@@ -5,7 +5,6 @@ mod tokens;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use axum::extract::State;
 use axum::extract::rejection::JsonRejection;
 use axum::http::StatusCode;
 use axum::response::{IntoResponse as _, Response};
@@ -14,16 +13,13 @@ use serde::{Deserialize, Serialize};
 
 use self::tokens::{Owner, Pending, Tokens};
 use crate::access::audit::AuditNote;
-use crate::access::{ClientChange, Role};
-use crate::actions::released::action_of;
+use crate::access::ClientChange;
 use crate::actions::request::Request;
-use crate::actions::runner::{RunResponse, run_of};
-use crate::actions::sentences::capitalize;
+use crate::actions::runner::RunResponse;
 use crate::actions::{ActionContext, Column, Table, input, limits, render};
 use crate::clusters::{Caller, ClusterContext};
 use crate::http::routing::post;
 use crate::{ApiResult, Daemon, Problem};
-use logbus_grants::{Privilege, Resource};
 use logbus_model::acl::Operation;
 
 /// Maximum number of table rows in a response.
@@ -78,49 +74,28 @@ struct RunRequest {
 }
 
 async fn serve_preview(
-    State(daemon): State<Daemon>,
     Extension(tokens): Extension<Arc<Tokens>>,
     caller: ApiResult<Caller>,
     body: Result<Json<Request>, JsonRejection>,
 ) -> Response {
-    let previewed = async { preview(&daemon, &tokens, &caller?.0, &body?.0).await };
+    let previewed = async { preview(&tokens, &caller?.0, &body?.0).await };
     (Extension(AuditNote::Preview), previewed.await.map(Json)).into_response()
 }
 
 async fn preview(
-    daemon: &Daemon,
     tokens: &Tokens,
     caller: &ClusterContext,
     request: &Request,
 ) -> ApiResult<PreviewResponse> {
-    if !daemon.config().offers_actions {
-        return Err(Problem::not_found("this admin daemon offers no actions"));
-    }
     limits::check(request).map_err(Problem::bad_request)?;
     let client_change = request.client_change();
     authorize_service(caller, client_change.as_ref()).await?;
 
-    let (mut preview, run, brokers) = match (&daemon.config().actions, action_of(request.clone())) {
-        (Some(runner), Some(action)) => {
-            let mut preview = runner.preview(&context(caller), &action).await?;
-            let run = preview.plan.take().map(run_of);
-            (preview, run, Vec::new())
-        }
-        // The built-in action would bypass the rules of the runner that replaces it.
-        (Some(_), None) => return Err(Problem::not_found("this admin daemon does not offer this action")),
-        (None, _) => render::preview(caller, request).await?,
-    };
+    let (preview, run, brokers) = render::preview(caller, request).await?;
+    let title = input::title(request);
 
-    let (title, role) = input::title_and_role(request);
-    // The built-in runner has checked the grants, and checks them again when it runs.
-    let role = match daemon.config().actions {
-        None => Role::Viewer,
-        Some(_) if preview.deletes_records => Role::Admin,
-        Some(_) => role,
-    };
-
-    let token = match (check_role(caller, role), run) {
-        (Ok(()), Some(plan)) => {
+    let token = match run {
+        Some(plan) => {
             let description = format!("{title}: {}", preview.audit_command.as_ref().unwrap_or(&preview.command));
             let title = match changed_values(request, preview.table.as_ref()) {
                 Some(values) => format!("{title} ({values})"),
@@ -129,7 +104,6 @@ async fn preview(
             let pending = Pending {
                 title,
                 plan,
-                role,
                 confirm_with: preview.confirm_with.clone(),
                 client_change,
                 // The audit log must name every deleted topic or group. Their number and lengths are limited.
@@ -138,11 +112,7 @@ async fn preview(
             };
             Some(tokens.issue(owner(caller), pending, Instant::now())?)
         }
-        (_, None) => None,
-        (Err(denial), _) => {
-            preview.warnings.push(capitalize(&denial.into_message()) + ".");
-            None
-        }
+        None => None,
     };
 
     Ok(PreviewResponse {
@@ -180,7 +150,6 @@ async fn run(
     let pending = tokens.redeem(&request.token, &owner(&caller), Instant::now(), |pending| {
         description.clone_from(&pending.description);
         change.clone_from(&pending.client_change);
-        check_role(&caller, pending.role)?;
         match &pending.confirm_with {
             Some(name) if request.confirmation.as_ref() != Some(name) => {
                 Err(Problem::bad_request(format!("this action cannot be undone: type {name} to confirm it")))
@@ -227,13 +196,6 @@ fn changed_values(request: &Request, table: Option<&Table>) -> Option<String> {
     let values =
         rows.iter().filter_map(|row| row.first_chunk()).map(|[name, old, new]| format!("{name}: {old} -> {new}"));
     Some(shortened(logbus_actions::list(values)))
-}
-
-/// Checks the role for an action of another runner, whose targets are unknown.
-fn check_role(caller: &ClusterContext, role: Role) -> ApiResult<()> {
-    let checked =
-        if role == Role::Viewer { Ok(()) } else { caller.grants.check(Privilege::Change(role), Resource::Cluster) };
-    checked.map_err(|reason| Problem::forbidden(format!("you cannot run this action: {reason}")))
 }
 
 /// Applies ACLs to the services that see only the daemon's credentials. A change to a connector requires Alter on the

@@ -10,7 +10,7 @@ use serde::Deserialize;
 use super::view;
 use crate::ApiResult;
 use crate::clusters::Caller;
-use logbus_load::{BrokerLoads, Clients, Filter, LoadSource, Missing};
+use logbus_ops::load::{BrokerLoads, Clients, Filter, LoadSource, Missing};
 
 #[derive(Deserialize)]
 pub(super) struct ClientsQuery {

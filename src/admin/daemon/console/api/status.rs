@@ -225,7 +225,7 @@ pub(super) async fn list_clusters(
             "name": managed.config.name,
             "command_options": managed.config.command_options,
             "registry_options": managed.config.registry_options,
-            "is_read_only": !daemon.config().offers_actions || managed.config.is_read_only(),
+            "is_read_only": managed.config.is_read_only(),
             "color": Color::from_properties(&managed.config.properties).ok().flatten().map(Color::name),
             "has_mask": !Mask::from_properties(&managed.config.properties).is_empty(),
             "has_read_only_profile": managed.config.is_read_only(),

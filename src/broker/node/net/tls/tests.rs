@@ -3,7 +3,7 @@
 use std::fs::File;
 
 use bytes::Bytes;
-use smallvec::smallvec;
+use smallvec::SmallVec;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpListener;
 
@@ -140,7 +140,7 @@ async fn check_new_keys<T: TestTransport>() {
         client.write_all(&sent).await.unwrap();
         client.flush().await.unwrap();
         let got = receive(&mut server, sent.len(), 16_000).await;
-        send(&mut server, Response { chunks: smallvec![Chunk::Bytes(got.into())], errors: None }).await;
+        send(&mut server, Response { chunks: SmallVec::from([Chunk::Bytes(got.into())]), errors: None }).await;
         let mut back = vec![0; sent.len()];
         client.read_exact(&mut back).await.unwrap();
         assert!(back == sent, "round {round}");
@@ -158,7 +158,7 @@ async fn check_ranges<T: TestTransport>() {
     let content = pattern(9 << 20);
     let range = file_ranges(&content);
     let bytes = |text: &'static [u8]| Chunk::Bytes(Bytes::from_static(text));
-    let chunks = smallvec![bytes(b"head"), range(5, 8 << 20), bytes(b"between"), range(0, 30_000), bytes(b"end")];
+    let chunks = SmallVec::from([bytes(b"head"), range(5, 8 << 20), bytes(b"between"), range(0, 30_000), bytes(b"end")]);
     let expected = [b"head", &content[5..5 + (8 << 20)], b"between", &content[..30_000], b"end"].concat();
     let reader = logbus_tasks::spawn(async move {
         let mut got = vec![0; expected.len()];

@@ -42,8 +42,6 @@ use std::pin::Pin;
 use bytes::Bytes;
 use tokio::sync::watch;
 
-#[allow(deprecated)]
-pub use crate::compat::outbound::{observe, start, take_part};
 pub(crate) use adaptive::start_controller_with;
 pub use adaptive::{AdaptiveQuorum, start_controller};
 pub(crate) use disk::MetadataDisk;

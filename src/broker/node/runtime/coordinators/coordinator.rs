@@ -57,7 +57,6 @@ pub trait Persisted: Machine {
     fn encode(record: &Self::Record) -> (Bytes, Option<Bytes>);
 
     /// Returns the encoder for the record versions that the cluster's feature levels allow now.
-    #[doc(hidden)]
     fn encoder(&self) -> Encoder<Self> {
         Self::encode
     }

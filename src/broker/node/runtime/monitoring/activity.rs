@@ -14,7 +14,6 @@ use logbus_model::BrokerId;
 
 /// The state and the counters of a node. Counters start at zero with the process.
 #[derive(Clone, Debug)]
-#[non_exhaustive]
 pub struct NodeActivity {
     /// The code of Kafka's `BrokerState`, such as 3 for a running broker.
     pub broker_state: u8,
@@ -31,15 +30,12 @@ pub struct NodeActivity {
     /// The node's part in the metadata quorum.
     pub quorum: QuorumActivity,
     /// The pools of request memory.
-    #[doc(hidden)]
     pub request_memory: Vec<PoolActivity>,
     /// The slow writes of each log directory.
-    #[doc(hidden)]
     pub slow_writes: Vec<DirectoryActivity>,
 }
 
 /// The use of one pool of request memory.
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug)]
 pub struct PoolActivity {
     /// The traffic that the pool is for.
@@ -53,7 +49,6 @@ pub struct PoolActivity {
 }
 
 /// The slow writes to one log directory.
-#[doc(hidden)]
 #[derive(Clone, Debug)]
 pub struct DirectoryActivity {
     /// The directory.
@@ -66,7 +61,6 @@ pub struct DirectoryActivity {
 
 /// The vote and the traffic of a node in the metadata quorum.
 #[derive(Clone, Copy, Debug, Default)]
-#[non_exhaustive]
 pub struct QuorumActivity {
     /// The candidate that the node voted for in the current epoch.
     pub vote: Option<BrokerId>,

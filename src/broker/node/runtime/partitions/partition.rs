@@ -315,7 +315,6 @@ impl Partition {
     }
 
     /// Like [`Partition::lock`], for a caller that changes nothing. It does not wait for an append that is writing.
-    #[doc(hidden)]
     pub fn inspect(&self) -> impl Deref<Target = Inner> + '_ {
         self.lock_for_read()
     }

@@ -24,7 +24,6 @@ const MAX_PER_KIND: usize = 500;
 
 impl Broker {
     /// Returns all notices, newest first.
-    #[doc(hidden)]
     pub fn storage_notices(&self) -> Vec<StorageNotice> {
         let retention_ms = self.in_force.load().log_set_aside_retention_ms();
         let entries = self.replicas.set_aside_entries();

@@ -17,7 +17,6 @@ use logbus_model::{SortRows as _, Uuid};
 
 /// A server-side assignor.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-#[non_exhaustive]
 pub enum Assignor {
     /// Gives each member a range of each topic, so that co-partitioned topics stay together.
     Range,

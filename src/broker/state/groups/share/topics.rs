@@ -42,7 +42,6 @@ pub enum StateAction {
 
 /// The partitions of one topic in a [`StateChange`].
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct TopicChange {
     /// The topic ID.
     pub topic_id: Uuid,

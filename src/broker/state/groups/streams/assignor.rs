@@ -33,9 +33,9 @@ struct Task {
     id: TaskId,
     is_stateful: bool,
     active: Option<usize>,
-    standbys: SmallVec<[usize; 2]>,
+    standbys: SmallVec<usize, 2>,
     /// The members that have state of this task, with the most recent state first.
-    warm: SmallVec<[usize; 4]>,
+    warm: SmallVec<usize, 4>,
 }
 
 struct Assignor {

@@ -22,7 +22,6 @@ use logbus_wire::records::streams_group::KeyValue;
 
 /// The result of a successful heartbeat.
 #[derive(Clone, Debug)]
-#[non_exhaustive]
 pub struct HeartbeatResult {
     /// The response.
     pub response: StreamsGroupHeartbeatResponse,

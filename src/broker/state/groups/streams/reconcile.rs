@@ -18,7 +18,7 @@ use crate::coordinator::Lease;
 
 /// The members that may be running each task.
 #[derive(Debug, Default)]
-pub(super) struct Holders(HashMap<TaskId, SmallVec<[(Arc<str>, Role); 2]>>);
+pub(super) struct Holders(HashMap<TaskId, SmallVec<(Arc<str>, Role), 2>>);
 
 impl Holders {
     pub(super) fn add(&mut self, member_id: &Arc<str>, current: &CurrentAssignment) {

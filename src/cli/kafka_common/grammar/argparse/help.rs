@@ -91,7 +91,6 @@ impl Parser {
     }
 
     /// Returns the full help text, with `commands` between the description and the options.
-    #[doc(hidden)]
     pub fn help_with(&self, commands: &str) -> String {
         report::help_shown();
         let mut out = self.usage();

@@ -9,7 +9,7 @@ use crate::style::Style;
 use crate::table::Table;
 use crate::{display, note};
 use logbus_model::plural;
-use logbus_shortfall::{Shortfall, facts};
+use logbus_client::shortfall::{Shortfall, facts};
 use logbus_transfer::backup::{Backup, Manifest, Run, TopicStatus};
 
 /// Show the contents of a backup

@@ -12,7 +12,7 @@ use crate::reporter::Reporter;
 use crate::style::Style;
 use crate::table::Table;
 use logbus_client::{Cluster, ErrorKind};
-use logbus_load::BrokerLoad;
+use logbus_ops::load::BrokerLoad;
 use logbus_ops::brokers::{self, BrokerSummary};
 use logbus_ops::evidence::Evidence;
 use logbus_ops::isr::{self, OutOfSync};

@@ -12,7 +12,7 @@ use crate::reporter::Reporter;
 use crate::style::Style;
 use crate::table::Table;
 use logbus_client::Cluster;
-use logbus_load::BrokerLoads;
+use logbus_ops::load::BrokerLoads;
 use logbus_model::plural;
 use logbus_ops::brokers::{self, BrokerSummary, ClusterSummary};
 use logbus_ops::evidence::{Evidence, Missing};

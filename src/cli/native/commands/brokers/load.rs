@@ -10,9 +10,9 @@ use crate::reporter::Reporter;
 use crate::style::Style;
 use crate::table::Table;
 use logbus_client::{Cluster, ErrorKind};
-use logbus_load::{BrokerLoad, BrokerLoads, LoadSource, Missing};
+use logbus_ops::load::{BrokerLoad, BrokerLoads, LoadSource, Missing};
 use logbus_ops::evidence::Evidence;
-use logbus_shortfall::{Part, Shortfall};
+use logbus_client::shortfall::{Part, Shortfall};
 
 /// Time between the two samples of an estimate, for a command without `--sample`.
 const SHORT_SAMPLE: Duration = Duration::from_secs(1);

@@ -14,7 +14,7 @@ use crate::table::Table;
 use logbus_client::Topics;
 use logbus_model::ErrorCode;
 use logbus_ops::log_dirs::{self, LogDirDescription};
-use logbus_shortfall::{Part, Shortfall};
+use logbus_client::shortfall::{Part, Shortfall};
 
 /// Show log directories with their disk usage and state
 #[derive(Debug, clap::Args)]

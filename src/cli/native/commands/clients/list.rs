@@ -9,7 +9,7 @@ use crate::error::{CliError, Exit};
 use crate::output::Listing;
 use crate::patterns;
 use crate::reporter::Reporter;
-use logbus_load::{Client, Filter};
+use logbus_ops::load::{Client, Filter};
 use logbus_model::format::byte_rate;
 use logbus_ops::topic_patterns::is_pattern;
 

@@ -3,7 +3,7 @@
 use crate::display;
 use crate::style::Style;
 use crate::table::Table;
-use logbus_load::{Client, Clients, Traffic};
+use logbus_ops::load::{Client, Clients, Traffic};
 use logbus_model::{TimestampMs, format, visible_line};
 
 const MAX_WIDTH: usize = 80;
@@ -149,7 +149,7 @@ fn shorten(text: &str, max_width: usize, tail: usize) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use logbus_load::TopicTraffic;
+    use logbus_ops::load::TopicTraffic;
 
     fn client(client_id: &str, user: &str, traffic: Traffic) -> Client {
         Client {

@@ -15,7 +15,7 @@ use logbus_model::{ErrorCode, SortRows as _};
 use logbus_ops::OpsError;
 use logbus_ops::cluster::Side;
 use logbus_ops::configs::{self, ConfigEntry, Resource, Source};
-use logbus_shortfall::Part;
+use logbus_client::shortfall::Part;
 use logbus_text::units;
 
 /// Show configs and the source of each value

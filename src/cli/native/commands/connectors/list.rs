@@ -10,7 +10,7 @@ use logbus_actions::connectors::overall_state;
 use logbus_cli_common::terminal::cell;
 use logbus_connect::{ConnectorRef, State};
 use logbus_findings::connectors::health;
-use logbus_shortfall::Part;
+use logbus_client::shortfall::Part;
 
 /// List connectors with their state, and the cause of each failure
 #[derive(Debug, clap::Args)]

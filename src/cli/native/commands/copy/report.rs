@@ -15,7 +15,7 @@ use crate::style::Style;
 use crate::table::Table;
 use logbus_mirror::{Finished, Plan, Preflight};
 use logbus_model::{format, plural};
-use logbus_shortfall::facts;
+use logbus_client::shortfall::facts;
 use logbus_transfer::bounded::Omission;
 use logbus_transfer::copy::{Job, Outcome, Report, Resume, Translation, Until};
 

@@ -12,7 +12,7 @@ use crate::table::Table;
 use logbus_client::At;
 use logbus_model::{SuggestedCommand, TimestampMs};
 use logbus_ops::transactions::{self, Described, HeldBack, HeldBackReport};
-use logbus_shortfall::Part;
+use logbus_client::shortfall::Part;
 
 /// Show the open transactions that block read_committed consumers
 ///

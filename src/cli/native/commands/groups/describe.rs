@@ -16,7 +16,7 @@ use logbus_model::plural;
 use logbus_ops::OpsError;
 use logbus_ops::groups::{self, DescribedGroup, PartitionLag};
 use logbus_ops::lag::Verdict;
-use logbus_shortfall::Part;
+use logbus_client::shortfall::Part;
 
 /// Show a group's offsets, lag and members
 #[derive(Debug, clap::Args)]

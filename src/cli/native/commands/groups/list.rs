@@ -15,7 +15,7 @@ use crate::style::Style;
 use crate::table::Table;
 use logbus_client::Cluster;
 use logbus_ops::groups::{self, ListedGroup, PartitionLag};
-use logbus_shortfall::Part;
+use logbus_client::shortfall::Part;
 
 #[rustfmt::skip]
 const STATES: [&str; 9] = [

@@ -7,7 +7,7 @@ use logbus_findings::declarations::LoadedPolicy;
 use logbus_lag::Policy;
 use logbus_ops::OpsError;
 use logbus_ops::groups::PartitionLag;
-use logbus_shortfall::Part;
+use logbus_client::shortfall::Part;
 
 /// Maximum number of partitions to name in one error. The rest are counted.
 const MAX_NAMED_PARTITIONS: usize = 3;

@@ -12,7 +12,7 @@ use crate::yaml;
 use logbus_model::SuggestedCommand;
 use logbus_ops::configs::Resource;
 use logbus_ops::manifest::{self, Kinds};
-use logbus_shortfall::{Part, Shortfall};
+use logbus_client::shortfall::{Part, Shortfall};
 
 /// Export the cluster's state as a manifest for `plan` and `apply`
 #[derive(Debug, clap::Args)]

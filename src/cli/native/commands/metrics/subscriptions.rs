@@ -8,7 +8,7 @@ use crate::output::Listing;
 use crate::reporter::Reporter;
 use crate::table::Table;
 use logbus_ops::configs::{self, Resource, ResourceType};
-use logbus_shortfall::Part;
+use logbus_client::shortfall::Part;
 
 /// List client metrics subscriptions
 #[derive(Debug, clap::Args)]

@@ -13,7 +13,7 @@ use crate::reporter::Reporter;
 use crate::style::Style;
 use crate::table::Table;
 use logbus_ops::report::capacity::{self, Load, Measured, Needs, Storage};
-use logbus_shortfall::{Part, Shortfall};
+use logbus_client::shortfall::{Part, Shortfall};
 
 /// Estimate the disk space and network bandwidth that topics need
 #[derive(Debug, clap::Args)]

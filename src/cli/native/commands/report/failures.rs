@@ -18,7 +18,7 @@ use logbus_ops::{OpsError, restart};
 use logbus_planner::failures::{self, BrokersNeeded, Domain, Loss};
 use logbus_planner::{Limits, Load, PlanError, Snapshot, Status};
 use logbus_reassignment::Survey;
-use logbus_shortfall::{OptionalRead as _, Part, Shortfall, facts};
+use logbus_client::shortfall::{OptionalRead as _, Part, Shortfall, facts};
 
 /// Show what the loss of each broker or rack would do (exit code 5 if it causes an outage)
 #[derive(Debug, clap::Args)]

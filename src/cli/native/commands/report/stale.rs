@@ -13,7 +13,7 @@ use crate::style::Style;
 use crate::table::Table;
 use logbus_model::{TimestampMs, plural, shell_quoted};
 use logbus_ops::report::stale::{self, Kind, QualifiedReport, Report, Stale, StaleReason};
-use logbus_shortfall::Part;
+use logbus_client::shortfall::Part;
 
 const CAVEAT_PREFIX: &str = "; but ";
 

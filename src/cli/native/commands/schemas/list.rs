@@ -10,7 +10,7 @@ use crate::table::Table;
 use logbus_model::SortRows as _;
 use logbus_registry::{Reference, Registered, RegistryClient};
 use logbus_schema::SchemaType;
-use logbus_shortfall::Shortfall;
+use logbus_client::shortfall::Shortfall;
 
 /// List subjects, or the versions of one
 #[derive(Debug, clap::Args)]

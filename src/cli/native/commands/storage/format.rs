@@ -15,7 +15,7 @@ use logbus_log::LogError;
 use logbus_log::files::MetaProperties;
 use logbus_log::storage::{FormatError, FormatRequest, VoterEndpoint, format_storage};
 use logbus_model::{Properties, TimestampMs, Uuid};
-use logbus_node_client::{other_controllers, refuse_second_quorum, running_controllers};
+use logbus_client::node::{other_controllers, refuse_second_quorum, running_controllers};
 use logbus_wire::records::metadata::MetadataRecord;
 
 /// Format a node's log directories

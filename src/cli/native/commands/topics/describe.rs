@@ -24,7 +24,7 @@ use logbus_ops::tiering::{PartitionTiers, Poller, TierSize, TieredTopic, Tiers, 
 use logbus_ops::topics::log_size::{LogSize, RemoteTier};
 use logbus_ops::topics::{self, DescribedTopic, PartitionProblem, Problem};
 use logbus_ops::{OpsError, Refusal};
-use logbus_shortfall::{Part, Shortfall};
+use logbus_client::shortfall::{Part, Shortfall};
 
 /// The groups and the findings are extras, which must not keep the description waiting.
 const EXTRAS_TIMEOUT: Duration = Duration::from_secs(1);

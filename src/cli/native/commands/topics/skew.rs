@@ -14,7 +14,7 @@ use crate::table::Table;
 use logbus_client::{is_leader_missing, lookup_error};
 use logbus_model::{ErrorCode, plural};
 use logbus_ops::topics::skew::{Skew, skew_with_errors};
-use logbus_shortfall::{Part, Shortfall};
+use logbus_client::shortfall::{Part, Shortfall};
 
 /// Show hot partitions and hot keys
 #[derive(Debug, clap::Args)]

@@ -11,7 +11,7 @@ use crate::style::Style;
 use crate::table::Table;
 use logbus_model::{SuggestedCommand, TimestampMs, plural};
 use logbus_ops::transactions::{self, Hanging, HeldBack, HeldBackReport, Search};
-use logbus_shortfall::Part;
+use logbus_client::shortfall::Part;
 
 /// Find hanging transactions, which no coordinator will complete
 #[derive(Debug, clap::Args)]

@@ -11,7 +11,7 @@ use crate::reporter::Reporter;
 use crate::table::Table;
 use logbus_model::SortRows as _;
 use logbus_ops::transactions::{self, ListFilter, TransactionList};
-use logbus_shortfall::{Part, Shortfall};
+use logbus_client::shortfall::{Part, Shortfall};
 
 #[rustfmt::skip]
 const STATES: [&str; 8] = [

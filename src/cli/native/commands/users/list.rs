@@ -7,7 +7,7 @@ use crate::reporter::Reporter;
 use crate::table::Table;
 use logbus_model::SortRows as _;
 use logbus_ops::scram;
-use logbus_shortfall::Part;
+use logbus_client::shortfall::Part;
 
 /// List users and their SCRAM credentials
 #[derive(Debug, clap::Args)]

@@ -10,7 +10,7 @@ use crate::security::jaas::LoginModule;
 use crate::security::oauth::Http;
 use crate::security::shell;
 use crate::{BoxFuture, Properties, read_text};
-use logbus_aws::{Config, Host, Location, Pending, Provider, Request};
+use crate::security::aws::{Config, Host, Location, Pending, Provider, Request};
 use logbus_config::system_property;
 use logbus_credentials::aws::{AwsKey, CredentialSource, Identity, Profiles, Sources, bearer_token, payload};
 use logbus_credentials::oauth::Renewal;

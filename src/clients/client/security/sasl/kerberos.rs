@@ -126,14 +126,12 @@ fn renewal_policy(properties: &Properties) -> Result<RenewalPolicy> {
 
 impl Sasl {
     /// Returns the principals with which the client authenticates to `address`, or `None` without Kerberos.
-    #[doc(hidden)]
     pub async fn kerberos_tickets(&self, address: &str, timeout: Duration) -> Option<Result<Tickets, Error>> {
         let Credentials::Kerberos(kerberos) = &self.credentials else { return None };
         Some(kerberos.start(address, timeout).await.map(|(_, _, tickets)| tickets))
     }
 
     /// Returns whether the credentials need a Kerberos key that is not on this machine.
-    #[doc(hidden)]
     pub async fn lacks_keytab(&self) -> bool {
         let Credentials::Kerberos(kerberos) = &self.credentials else { return false };
         let checked = kerberos.with_initiator(|initiator| initiator.check_keytab()).await;

@@ -56,7 +56,6 @@ impl Renewal {
 
 impl Sasl {
     /// Returns the same credentials in a form that [`Sasl::renew`] can replace for all clones.
-    #[doc(hidden)]
     #[must_use]
     pub fn renewable(&self) -> Sasl {
         let state = Renewal::state(Sasl::new(self.credentials.clone()));
@@ -67,7 +66,6 @@ impl Sasl {
     ///
     /// # Errors
     /// See [`Sasl::from_properties`]. After an error, the previous credentials stay in use.
-    #[doc(hidden)]
     pub fn renew(&self, properties: &Properties) -> Result<()> {
         let not_renewable = || ClientError::Security("these SASL credentials cannot be replaced".to_owned());
         let renewal = self.renewal.as_ref().ok_or_else(not_renewable)?;

@@ -4,7 +4,7 @@ use super::SlowBroker;
 use crate::reading::{Outcome, Reading};
 use crate::survey::LatencyLimit;
 use crate::{CheckId, Kind, Options, Severity};
-use logbus_load::Measurements;
+use logbus_ops::load::Measurements;
 use logbus_ops::health::{Facts, Unit};
 use logbus_wire::messages::describe_load::SlowDir;
 

@@ -18,7 +18,7 @@ use crate::transfer::{SourceReader, preflight};
 use logbus_client::{At, ClientError, Cluster};
 use logbus_model::{CollectRows as _, TimestampMs};
 use logbus_ops::{OpsError, Result};
-use logbus_shortfall::{Part, Shortfall};
+use logbus_client::shortfall::{Part, Shortfall};
 
 /// The part of a run that reads records.
 pub(super) struct Transfer {

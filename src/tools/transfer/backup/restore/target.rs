@@ -14,7 +14,7 @@ use logbus_model::{CollectRows as _, ErrorCode, SuggestedCommand, TimestampMs, f
 use logbus_ops::configs::{Change, Resource};
 use logbus_ops::topics::{self, DescribedTopic, NewTopic};
 use logbus_ops::{OpsError, Result};
-use logbus_shortfall::{Part, Shortfall};
+use logbus_client::shortfall::{Part, Shortfall};
 
 const PARTITIONS_PER_REQUEST: i32 = 2_000;
 const CONFLICT_HINT: &str = "restore it under another name with --rename OLD=NEW, or leave it out with --exclude";

@@ -50,7 +50,6 @@ impl SchemaTransfer {
     ///
     /// # Errors
     /// Fails if a registry does.
-    #[doc(hidden)]
     pub async fn sync_subjects(&self, topics: Option<&[String]>) -> Result<Failures> {
         let subjects = self.subjects_of(topics).await?;
         // The records of other topics need the state meanwhile.
@@ -81,7 +80,6 @@ impl SchemaTransfer {
     ///
     /// # Errors
     /// Fails if a registry does.
-    #[doc(hidden)]
     pub async fn extra_latest_versions(&self, topics: Option<&[String]>) -> Result<Vec<(String, i32)>> {
         let mut found = Vec::new();
         // Rewritten schemas have other version numbers.

@@ -11,11 +11,11 @@ use crate::support::harness::{CommandResult, free_address, logbus, run_with_stdi
 use crate::support::mock_connect::MockConnect;
 use crate::support::node::{Node, NodeBuilder};
 use crate::support::node_cluster::NodeCluster;
-use logbus::client::{ClientConfig, Cluster, Isolation, OffsetAt, Topics};
-use logbus::ops::cluster::Side;
-use logbus::ops::configs::{self, Resource, Source};
-use logbus::ops::reassign::{requests, throttle};
-use logbus::ops::{acls, groups, log_dirs, quotas, scram, transactions};
+use logbus_client::{ClientConfig, Cluster, Isolation, OffsetAt, Topics};
+use logbus_ops::cluster::Side;
+use logbus_ops::configs::{self, Resource, Source};
+use logbus_ops::reassign::{requests, throttle};
+use logbus_ops::{acls, groups, log_dirs, quotas, scram, transactions};
 
 /// The names of the client files, and of the daemon's clusters that use them.
 const PROFILES: [&str; 4] = ["open", "reader", "read-only", "protected"];
@@ -108,7 +108,7 @@ impl World {
 
     /// Creates the topic, the group and the connector again, and runs further steps.
     pub fn recreate(&mut self, setup: &[&str]) {
-        block_on(logbus::ops::topics::delete(&self.client(), &["t".to_owned()])).unwrap();
+        block_on(logbus_ops::topics::delete(&self.client(), &["t".to_owned()])).unwrap();
         self.state();
         self.connect.add_sink("c", &[]);
         self.step("topics create t --assignment 0:1");

@@ -3,7 +3,7 @@
 //! If such a command exits with 0, then after retention has run, the destination has every record that the user asked
 //! for, except as many as the output counted.
 
-use logbus::model::TimestampMs;
+use logbus_model::TimestampMs;
 
 use super::super::retention::suggested_commands;
 use super::{DAY_MS, Model, Names, Record, data, now_ms};

@@ -8,10 +8,10 @@ mod team;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use logbus::client::{ClientConfig, Cluster};
-use logbus::model::TimestampMs;
-use logbus::ops::configs::{self, Resource};
-use logbus::wire::batch::{BatchBuilder, BuilderOptions, RecordToWrite};
+use logbus_client::{ClientConfig, Cluster};
+use logbus_model::TimestampMs;
+use logbus_ops::configs::{self, Resource};
+use logbus_wire::batch::{BatchBuilder, BuilderOptions, RecordToWrite};
 use proptest::prelude::Rng as _;
 use proptest::test_runner::{RngAlgorithm, TestRng};
 

@@ -1,42 +1,42 @@
 //! Cluster-level requests to a broker: ACLs, users, log directories and reassignments.
 
-use logbus::broker::runtime::origin::ListenerRole::Broker;
-use logbus::model::acl::{Operation, PatternType, Permission, ResourceType};
-use logbus::wire::messages::add_raft_voter::AddRaftVoterRequest;
-use logbus::wire::messages::alter_client_quotas::{
+use logbus_broker::runtime::security::origin::ListenerRole::Broker;
+use logbus_model::acl::{Operation, PatternType, Permission, ResourceType};
+use logbus_wire::messages::add_raft_voter::AddRaftVoterRequest;
+use logbus_wire::messages::alter_client_quotas::{
     AlterClientQuotasRequest, AlterClientQuotasRequestEntityData, AlterClientQuotasRequestEntryData, OpData,
 };
-use logbus::wire::messages::alter_partition_reassignments::{
+use logbus_wire::messages::alter_partition_reassignments::{
     AlterPartitionReassignmentsRequest, ReassignablePartition, ReassignableTopic,
 };
-use logbus::wire::messages::alter_replica_log_dirs::{
+use logbus_wire::messages::alter_replica_log_dirs::{
     AlterReplicaLogDir, AlterReplicaLogDirTopic, AlterReplicaLogDirsRequest,
 };
-use logbus::wire::messages::alter_user_scram_credentials::{AlterUserScramCredentialsRequest, ScramCredentialDeletion};
-use logbus::wire::messages::api_versions::ApiVersionsRequest;
-use logbus::wire::messages::create_acls::{AclCreation, CreateAclsRequest};
-use logbus::wire::messages::create_delegation_token::CreateDelegationTokenRequest;
-use logbus::wire::messages::delete_acls::{DeleteAclsFilter, DeleteAclsRequest};
-use logbus::wire::messages::describe_acls::DescribeAclsRequest;
-use logbus::wire::messages::describe_client_quotas::DescribeClientQuotasRequest;
-use logbus::wire::messages::describe_cluster::DescribeClusterRequest;
-use logbus::wire::messages::describe_delegation_token::DescribeDelegationTokenRequest;
-use logbus::wire::messages::describe_log_dirs::DescribeLogDirsRequest;
-use logbus::wire::messages::describe_quorum::{
+use logbus_wire::messages::alter_user_scram_credentials::{AlterUserScramCredentialsRequest, ScramCredentialDeletion};
+use logbus_wire::messages::api_versions::ApiVersionsRequest;
+use logbus_wire::messages::create_acls::{AclCreation, CreateAclsRequest};
+use logbus_wire::messages::create_delegation_token::CreateDelegationTokenRequest;
+use logbus_wire::messages::delete_acls::{DeleteAclsFilter, DeleteAclsRequest};
+use logbus_wire::messages::describe_acls::DescribeAclsRequest;
+use logbus_wire::messages::describe_client_quotas::DescribeClientQuotasRequest;
+use logbus_wire::messages::describe_cluster::DescribeClusterRequest;
+use logbus_wire::messages::describe_delegation_token::DescribeDelegationTokenRequest;
+use logbus_wire::messages::describe_log_dirs::DescribeLogDirsRequest;
+use logbus_wire::messages::describe_quorum::{
     DescribeQuorumRequest, DescribeQuorumRequestPartitionData, DescribeQuorumRequestTopicData,
 };
-use logbus::wire::messages::describe_user_scram_credentials::{DescribeUserScramCredentialsRequest, UserName};
-use logbus::wire::messages::elect_leaders::{ElectLeadersRequest, TopicPartitions};
-use logbus::wire::messages::expire_delegation_token::ExpireDelegationTokenRequest;
-use logbus::wire::messages::list_config_resources::ListConfigResourcesRequest;
-use logbus::wire::messages::list_partition_reassignments::ListPartitionReassignmentsRequest;
-use logbus::wire::messages::remove_raft_voter::RemoveRaftVoterRequest;
-use logbus::wire::messages::renew_delegation_token::RenewDelegationTokenRequest;
-use logbus::wire::messages::sasl_authenticate::SaslAuthenticateRequest;
-use logbus::wire::messages::sasl_handshake::SaslHandshakeRequest;
-use logbus::wire::messages::unregister_broker::UnregisterBrokerRequest;
-use logbus::wire::messages::unregister_controller::UnregisterControllerRequest;
-use logbus::wire::messages::update_features::UpdateFeaturesRequest;
+use logbus_wire::messages::describe_user_scram_credentials::{DescribeUserScramCredentialsRequest, UserName};
+use logbus_wire::messages::elect_leaders::{ElectLeadersRequest, TopicPartitions};
+use logbus_wire::messages::expire_delegation_token::ExpireDelegationTokenRequest;
+use logbus_wire::messages::list_config_resources::ListConfigResourcesRequest;
+use logbus_wire::messages::list_partition_reassignments::ListPartitionReassignmentsRequest;
+use logbus_wire::messages::remove_raft_voter::RemoveRaftVoterRequest;
+use logbus_wire::messages::renew_delegation_token::RenewDelegationTokenRequest;
+use logbus_wire::messages::sasl_authenticate::SaslAuthenticateRequest;
+use logbus_wire::messages::sasl_handshake::SaslHandshakeRequest;
+use logbus_wire::messages::unregister_broker::UnregisterBrokerRequest;
+use logbus_wire::messages::unregister_controller::UnregisterControllerRequest;
+use logbus_wire::messages::update_features::UpdateFeaturesRequest;
 
 use super::{Probe, authorization_outcome, codes, probe, probe_with};
 

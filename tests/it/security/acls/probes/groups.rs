@@ -1,24 +1,24 @@
 //! Groups and their offsets.
 
-use logbus::broker::runtime::origin::ListenerRole::Broker;
-use logbus::model::Uuid;
-use logbus::wire::messages::delete_groups::DeleteGroupsRequest;
-use logbus::wire::messages::describe_groups::DescribeGroupsRequest;
-use logbus::wire::messages::find_coordinator::FindCoordinatorRequest;
-use logbus::wire::messages::heartbeat::HeartbeatRequest;
-use logbus::wire::messages::join_group::JoinGroupRequest;
-use logbus::wire::messages::leave_group::{LeaveGroupRequest, MemberIdentity};
-use logbus::wire::messages::list_groups::ListGroupsRequest;
-use logbus::wire::messages::offset_commit::{
+use logbus_broker::runtime::security::origin::ListenerRole::Broker;
+use logbus_model::Uuid;
+use logbus_wire::messages::delete_groups::DeleteGroupsRequest;
+use logbus_wire::messages::describe_groups::DescribeGroupsRequest;
+use logbus_wire::messages::find_coordinator::FindCoordinatorRequest;
+use logbus_wire::messages::heartbeat::HeartbeatRequest;
+use logbus_wire::messages::join_group::JoinGroupRequest;
+use logbus_wire::messages::leave_group::{LeaveGroupRequest, MemberIdentity};
+use logbus_wire::messages::list_groups::ListGroupsRequest;
+use logbus_wire::messages::offset_commit::{
     OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic,
 };
-use logbus::wire::messages::offset_delete::{
+use logbus_wire::messages::offset_delete::{
     OffsetDeleteRequest, OffsetDeleteRequestPartition, OffsetDeleteRequestTopic,
 };
-use logbus::wire::messages::offset_fetch::{
+use logbus_wire::messages::offset_fetch::{
     OffsetFetchRequest, OffsetFetchRequestGroup, OffsetFetchRequestTopic, OffsetFetchRequestTopics,
 };
-use logbus::wire::messages::sync_group::SyncGroupRequest;
+use logbus_wire::messages::sync_group::SyncGroupRequest;
 
 use super::{Probe, codes, join, probe, probe_with};
 
@@ -106,7 +106,7 @@ pub fn probes() -> Vec<Probe> {
                 include_authorized_operations: true,
             },
             |response| {
-                let group = |group: &logbus::wire::messages::describe_groups::DescribedGroup| {
+                let group = |group: &logbus_wire::messages::describe_groups::DescribedGroup| {
                     format!("{}:{}", group.error_code, group.authorized_operations)
                 };
                 join(response.groups.iter().map(group))

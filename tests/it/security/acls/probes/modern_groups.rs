@@ -1,20 +1,20 @@
 //! Consumer, share and streams groups. No probe joins a group, because that would change the type of `m-group`.
 
-use logbus::broker::runtime::origin::ListenerRole::Broker;
-use logbus::wire::messages::consumer_group_describe::ConsumerGroupDescribeRequest;
-use logbus::wire::messages::consumer_group_heartbeat::ConsumerGroupHeartbeatRequest;
-use logbus::wire::messages::find_coordinator::FindCoordinatorRequest;
-use logbus::wire::messages::share_group_describe::ShareGroupDescribeRequest;
-use logbus::wire::messages::share_group_heartbeat::ShareGroupHeartbeatRequest;
-use logbus::wire::messages::streams_group_describe::StreamsGroupDescribeRequest;
-use logbus::wire::messages::streams_group_heartbeat::StreamsGroupHeartbeatRequest;
-use logbus::wire::messages::streams_group_topology_description_update::StreamsGroupTopologyDescriptionUpdateRequest;
-use logbus::wire::messages::{
+use logbus_broker::runtime::security::origin::ListenerRole::Broker;
+use logbus_wire::messages::consumer_group_describe::ConsumerGroupDescribeRequest;
+use logbus_wire::messages::consumer_group_heartbeat::ConsumerGroupHeartbeatRequest;
+use logbus_wire::messages::find_coordinator::FindCoordinatorRequest;
+use logbus_wire::messages::share_group_describe::ShareGroupDescribeRequest;
+use logbus_wire::messages::share_group_heartbeat::ShareGroupHeartbeatRequest;
+use logbus_wire::messages::streams_group_describe::StreamsGroupDescribeRequest;
+use logbus_wire::messages::streams_group_heartbeat::StreamsGroupHeartbeatRequest;
+use logbus_wire::messages::streams_group_topology_description_update::StreamsGroupTopologyDescriptionUpdateRequest;
+use logbus_wire::messages::{
     alter_share_group_offsets as alter, delete_share_group_offsets as delete, delete_share_group_state,
     describe_share_group_offsets as describe, initialize_share_group_state, read_share_group_state,
     read_share_group_state_summary, share_acknowledge, share_fetch, write_share_group_state,
 };
-use logbus::wire::schema::Wire;
+use logbus_wire::schema::Wire;
 
 use super::{Probe, REFUSALS, codes, join, probe, probe_with};
 

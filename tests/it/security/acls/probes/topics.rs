@@ -1,22 +1,22 @@
 //! Topics, their records and their configs.
 
-use logbus::broker::runtime::origin::ListenerRole::Broker;
-use logbus::model::{TimestampMs, Uuid};
-use logbus::wire::messages::create_partitions::{CreatePartitionsRequest, CreatePartitionsTopic};
-use logbus::wire::messages::create_topics::{CreatableTopic, CreateTopicsRequest, CreateTopicsResponse};
-use logbus::wire::messages::delete_records::{DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsTopic};
-use logbus::wire::messages::delete_topics::{DeleteTopicState, DeleteTopicsRequest, DeleteTopicsResponse};
-use logbus::wire::messages::describe_configs::{DescribeConfigsRequest, DescribeConfigsResource};
-use logbus::wire::messages::describe_producers::{self, DescribeProducersRequest};
-use logbus::wire::messages::describe_topic_partitions::{self, DescribeTopicPartitionsRequest};
-use logbus::wire::messages::fetch::{FetchPartition, FetchRequest, FetchTopic, ReplicaState};
-use logbus::wire::messages::list_offsets::{ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic};
-use logbus::wire::messages::metadata::{MetadataRequest, MetadataRequestTopic, MetadataResponse};
-use logbus::wire::messages::offset_for_leader_epoch::{
+use logbus_broker::runtime::security::origin::ListenerRole::Broker;
+use logbus_model::{TimestampMs, Uuid};
+use logbus_wire::messages::create_partitions::{CreatePartitionsRequest, CreatePartitionsTopic};
+use logbus_wire::messages::create_topics::{CreatableTopic, CreateTopicsRequest, CreateTopicsResponse};
+use logbus_wire::messages::delete_records::{DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsTopic};
+use logbus_wire::messages::delete_topics::{DeleteTopicState, DeleteTopicsRequest, DeleteTopicsResponse};
+use logbus_wire::messages::describe_configs::{DescribeConfigsRequest, DescribeConfigsResource};
+use logbus_wire::messages::describe_producers::{self, DescribeProducersRequest};
+use logbus_wire::messages::describe_topic_partitions::{self, DescribeTopicPartitionsRequest};
+use logbus_wire::messages::fetch::{FetchPartition, FetchRequest, FetchTopic, ReplicaState};
+use logbus_wire::messages::list_offsets::{ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic};
+use logbus_wire::messages::metadata::{MetadataRequest, MetadataRequestTopic, MetadataResponse};
+use logbus_wire::messages::offset_for_leader_epoch::{
     OffsetForLeaderEpochRequest, OffsetForLeaderPartition, OffsetForLeaderTopic,
 };
-use logbus::wire::messages::produce::{PartitionProduceData, ProduceRequest, TopicProduceData};
-use logbus::wire::messages::{alter_configs, incremental_alter_configs};
+use logbus_wire::messages::produce::{PartitionProduceData, ProduceRequest, TopicProduceData};
+use logbus_wire::messages::{alter_configs, incremental_alter_configs};
 
 use super::{Probe, authorization_outcome, codes, join, probe, probe_with};
 use crate::support::test_client::batch_of;
@@ -79,14 +79,14 @@ fn create(name: &str) -> CreateTopicsRequest {
 }
 
 fn summarize_created(response: &CreateTopicsResponse) -> String {
-    let topic = |topic: &logbus::wire::messages::create_topics::CreatableTopicResult| {
+    let topic = |topic: &logbus_wire::messages::create_topics::CreatableTopicResult| {
         format!("{}:{}:{}", topic.error_code, topic.topic_config_error_code, topic.num_partitions)
     };
     join(response.topics.iter().map(topic))
 }
 
 fn summarize_deleted(response: &DeleteTopicsResponse) -> String {
-    let topic = |topic: &logbus::wire::messages::delete_topics::DeletableTopicResult| {
+    let topic = |topic: &logbus_wire::messages::delete_topics::DeletableTopicResult| {
         format!("{}:{}", topic.error_code, topic.name.as_deref().unwrap_or("null"))
     };
     join(response.responses.iter().map(topic))

@@ -1,20 +1,20 @@
 //! Producer ids and transactions.
 
-use logbus::broker::runtime::origin::ListenerRole::Broker;
-use logbus::model::{ProducerEpoch, ProducerId, Sequence, TimestampMs, Uuid};
-use logbus::wire::batch::{BatchBuilder, BuilderOptions, RecordToWrite};
-use logbus::wire::messages::add_offsets_to_txn::AddOffsetsToTxnRequest;
-use logbus::wire::messages::add_partitions_to_txn::{
+use logbus_broker::runtime::security::origin::ListenerRole::Broker;
+use logbus_model::{ProducerEpoch, ProducerId, Sequence, TimestampMs, Uuid};
+use logbus_wire::batch::{BatchBuilder, BuilderOptions, RecordToWrite};
+use logbus_wire::messages::add_offsets_to_txn::AddOffsetsToTxnRequest;
+use logbus_wire::messages::add_partitions_to_txn::{
     AddPartitionsToTxnRequest, AddPartitionsToTxnTopic, AddPartitionsToTxnTransaction,
 };
-use logbus::wire::messages::describe_transactions::DescribeTransactionsRequest;
-use logbus::wire::messages::end_txn::EndTxnRequest;
-use logbus::wire::messages::init_producer_id::InitProducerIdRequest;
-use logbus::wire::messages::list_transactions::ListTransactionsRequest;
-use logbus::wire::messages::txn_offset_commit::{
+use logbus_wire::messages::describe_transactions::DescribeTransactionsRequest;
+use logbus_wire::messages::end_txn::EndTxnRequest;
+use logbus_wire::messages::init_producer_id::InitProducerIdRequest;
+use logbus_wire::messages::list_transactions::ListTransactionsRequest;
+use logbus_wire::messages::txn_offset_commit::{
     TxnOffsetCommitRequest, TxnOffsetCommitRequestPartition, TxnOffsetCommitRequestTopic,
 };
-use logbus::wire::messages::write_txn_markers::{WritableTxnMarker, WritableTxnMarkerTopic, WriteTxnMarkersRequest};
+use logbus_wire::messages::write_txn_markers::{WritableTxnMarker, WritableTxnMarkerTopic, WriteTxnMarkersRequest};
 
 use super::{Probe, codes, join, probe, probe_with};
 
@@ -123,7 +123,7 @@ pub fn probes() -> Vec<Probe> {
             },
         ),
         probe(Broker, 9, "transaction", |_| {
-            use logbus::wire::messages::produce::{PartitionProduceData, ProduceRequest, TopicProduceData};
+            use logbus_wire::messages::produce::{PartitionProduceData, ProduceRequest, TopicProduceData};
             let partition_data = vec![PartitionProduceData { index: 0, records: Some(batch().into()) }];
             let topic = TopicProduceData { name: "m-none".into(), partition_data, ..TopicProduceData::default() };
             let transactional_id = Some("m-txn".to_owned());

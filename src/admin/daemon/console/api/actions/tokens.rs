@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use axum::http::StatusCode;
 use parking_lot::Mutex;
 
-use crate::access::{ClientChange, Role};
+use crate::access::ClientChange;
 use crate::actions::runner::Run;
 use crate::{ApiResult, Problem};
 use logbus_model::Uuid;
@@ -37,7 +37,6 @@ pub(super) struct Owner {
 pub(super) struct Pending {
     pub(super) title: String,
     pub(super) plan: Run,
-    pub(super) role: Role,
     pub(super) confirm_with: Option<String>,
     /// The title and the command, for the audit log.
     pub(super) description: String,
@@ -127,7 +126,6 @@ mod tests {
         Pending {
             title: String::new(),
             plan: Box::new(|_| Box::pin(async { Ok(RunResponse::default()) })),
-            role: Role::Operator,
             confirm_with: None,
             description: String::new(),
             client_change: None,

@@ -31,7 +31,6 @@ struct Target {
 
 impl Peers {
     /// Returns the certificate that each dedicated controller has presented on the listener that this node connects to.
-    #[doc(hidden)]
     pub fn controller_certificates(&self) -> Vec<(BrokerId, Certificate)> {
         self.controller_certificates.lock().clone()
     }

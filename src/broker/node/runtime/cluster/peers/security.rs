@@ -36,15 +36,15 @@ impl PeerKind {
     pub fn listener(self, config: &BrokerConfig) -> String {
         match self {
             PeerKind::Brokers => config.inter_broker_listener_name(),
-            PeerKind::Controllers => logbus_node_client::controller_listener(config),
+            PeerKind::Controllers => logbus_client::node::controller_listener(config),
         }
     }
 
     /// Returns the client config for that listener.
     pub fn properties(self, config: &BrokerConfig) -> Properties {
         match self {
-            PeerKind::Brokers => logbus_node_client::to_brokers(config),
-            PeerKind::Controllers => logbus_node_client::to_controllers(config),
+            PeerKind::Brokers => logbus_client::node::to_brokers(config),
+            PeerKind::Controllers => logbus_client::node::to_controllers(config),
         }
     }
 

@@ -27,7 +27,6 @@ impl Counters {
 
 /// A snapshot of a broker's delivery to share groups. The totals count records since startup.
 #[derive(Clone, Debug)]
-#[non_exhaustive]
 pub struct ShareStats {
     /// Open share sessions.
     pub sessions: usize,
@@ -45,7 +44,6 @@ pub struct ShareStats {
 
 /// A snapshot of one share partition.
 #[derive(Clone, Debug)]
-#[non_exhaustive]
 pub struct SharePartitionStats {
     /// The group id.
     pub group: Arc<str>,

@@ -130,7 +130,7 @@ impl AddAssign for TopicBytes {
     }
 }
 
-pub(super) type TopicSamples = SmallVec<[(TopicName, TopicBytes); 2]>;
+pub(super) type TopicSamples = SmallVec<(TopicName, TopicBytes), 2>;
 
 /// The traffic of one connection since its last sample.
 #[derive(Debug, Default)]

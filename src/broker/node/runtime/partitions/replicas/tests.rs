@@ -1,7 +1,7 @@
 //! Tests creating, lazily opening and removing partitions, on real files.
 
 use bytes::Bytes;
-use smallvec::smallvec;
+use smallvec::SmallVec;
 
 use super::*;
 use crate::runtime::partitions::partition::{MARK_EVERY, PartitionLog, ReadRequest};
@@ -87,8 +87,8 @@ fn place_as(
         leader: ME,
         leader_epoch: LeaderEpoch(epoch),
         partition_epoch: epoch,
-        replicas: smallvec![ME],
-        isr: smallvec![ME],
+        replicas: SmallVec::from([ME]),
+        isr: SmallVec::from([ME]),
     };
     let name = TopicPartition::new(TopicName::new("t").unwrap(), 0);
     replicas.place(Placement { name, topic_id: Uuid(topic_id), assignment, directory, is_given_up, config: config() });

@@ -9,7 +9,6 @@ use logbus_model::Uuid;
 
 impl Replicas {
     /// Returns the broker's tiered storage, if it has a bucket.
-    #[doc(hidden)]
     pub fn tiering(&self) -> Option<&Arc<Tiering>> {
         self.tiering.get()
     }

@@ -103,7 +103,6 @@ pub struct Change {
 
 impl Change {
     /// The resource type of a connector, which the admin daemon changes without a Kafka request.
-    #[doc(hidden)]
     pub const CONNECTOR: &'static str = "CONNECTOR";
 }
 

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use smallvec::smallvec;
+use smallvec::SmallVec;
 
 use super::mover::Mover;
 use crate::runtime::cluster::metadata::MetadataCache;
@@ -54,8 +54,8 @@ impl Fixture {
             leader: ME,
             leader_epoch: LeaderEpoch(3),
             partition_epoch: 0,
-            replicas: smallvec![ME],
-            isr: smallvec![ME],
+            replicas: SmallVec::from([ME]),
+            isr: SmallVec::from([ME]),
         };
         let placement =
             Placement { name: name(), topic_id: TOPIC, assignment, directory, is_given_up: false, config: config() };

@@ -15,7 +15,7 @@ use logbus_lag::{Declaration, DeclaredRole, Origin, Policy, Role, Supervision};
 use logbus_model::SortRows as _;
 use logbus_ops::OpsError;
 use logbus_ops::lag::{self, AssessedLag, Measurement, Query, Sample};
-use logbus_shortfall::Part;
+use logbus_client::shortfall::Part;
 
 /// A group, or a declaration that matches none.
 #[derive(Serialize)]

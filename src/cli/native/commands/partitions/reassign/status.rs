@@ -21,7 +21,7 @@ use logbus_ops::reassign::prior_throttles::PriorThrottles;
 use logbus_ops::reassign::progress::{self, PartitionProgress, Progress};
 use logbus_ops::reassign::throttle::Limits;
 use logbus_reassignment::{OpenPlan, PlanMeter, PlanProgress, Plans};
-use logbus_shortfall::{Part, Shortfall};
+use logbus_client::shortfall::{Part, Shortfall};
 
 /// Show reassignment progress, and remove the throttle when finished
 #[derive(Debug, clap::Args)]
