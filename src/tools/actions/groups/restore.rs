@@ -85,7 +85,7 @@ impl Action for RestoreOffsets {
 
     async fn plan(&self, context @ Context { cluster, .. }: &Context, _: Purpose) -> Result<Self::Plan> {
         let (mut saved, file) = self.source.load(cluster).await?;
-        let origin = file.as_deref().map(Origin::from_attribute).unwrap_or_default();
+        let origin = file.as_deref().map(|file| saved.origin(file)).unwrap_or_default();
         let is_last = matches!(self.source, OffsetsSource::LastUndoFile(_));
         // All users of a host share its undo files, and no broker authorizes reading them.
         let topics = Resources::topics(saved.offsets.iter().map(|offset| &offset.topic)).topics;

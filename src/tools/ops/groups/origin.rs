@@ -22,8 +22,8 @@ const MAX_ATTRIBUTE_BYTES: usize = 65_536;
 /// The cluster and the topics that offsets belong to. An ID is absent if the file or the cluster does not have it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Origin {
-    cluster_id: Option<String>,
-    topic_ids: BTreeMap<String, String>,
+    pub(super) cluster_id: Option<String>,
+    pub(super) topic_ids: BTreeMap<String, String>,
 }
 
 /// Returns whether a row of an offsets file holds an ID instead of an offset.

@@ -2,10 +2,12 @@
 //! offsets to another group.
 
 use std::collections::{BTreeMap, HashMap};
+use std::path::Path;
 
 use serde::{Deserialize, Serialize};
 
 use super::delete_offsets;
+use super::origin::Origin;
 use super::reset::check_inactive;
 use super::{ListedGroup, committed_by_listed};
 use crate::{OpsError, Result};
@@ -23,6 +25,9 @@ pub struct SavedOffsets {
     kind: String,
     /// Cluster ID. Offsets are meaningless in any other cluster.
     pub cluster_id: Option<String>,
+    /// Topic IDs by name, with which an undo detects a recreated topic.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(super) topic_ids: BTreeMap<String, String>,
     /// Group ID.
     pub group: String,
     /// Time of the snapshot, in milliseconds since the Unix epoch.
@@ -65,7 +70,16 @@ impl SavedOffsets {
     pub(super) fn new(group: &str, offsets: Vec<SavedOffset>) -> SavedOffsets {
         let kind = KIND.to_owned();
         let group = group.to_owned();
-        SavedOffsets { kind, cluster_id: None, group, taken_ms: TimestampMs::now().0, offsets }
+        let taken_ms = TimestampMs::now().0;
+        SavedOffsets { kind, cluster_id: None, topic_ids: BTreeMap::new(), group, taken_ms, offsets }
+    }
+
+    /// Returns the origin of the offsets, which were read from `file`. Files up to 0.8.0 have it in an extended attribute.
+    pub fn origin(&self, file: &Path) -> Origin {
+        if self.topic_ids.is_empty() {
+            return Origin::from_attribute(file);
+        }
+        Origin { cluster_id: self.cluster_id.clone(), topic_ids: self.topic_ids.clone() }
     }
 
     /// Serializes the snapshot as the contents of a file.
@@ -113,13 +127,7 @@ pub async fn save(cluster: &Cluster, group: &str, only: Option<&[At]>) -> Result
     let (committed, metadata) = tokio::join!(cluster.committed(group, only), cluster.recent_metadata(&[]));
     let offsets = saved_offsets(group, committed, only)?;
 
-    Ok(SavedOffsets {
-        kind: KIND.to_owned(),
-        cluster_id: metadata?.cluster_id,
-        group: group.to_owned(),
-        taken_ms: TimestampMs::now().0,
-        offsets,
-    })
+    Ok(SavedOffsets { cluster_id: metadata?.cluster_id, ..SavedOffsets::new(group, offsets) })
 }
 
 /// Returns all committed offsets of each listed group, with batched requests to each coordinator.
@@ -266,6 +274,7 @@ mod tests {
         SavedOffsets {
             kind: KIND.into(),
             cluster_id: Some("abc".into()),
+            topic_ids: [("t".into(), "id".into())].into(),
             group: "g".into(),
             taken_ms: 1,
             offsets: vec![offset(0, Some(5)), offset(1, None)],
@@ -277,6 +286,38 @@ mod tests {
         assert_eq!(SavedOffsets::parse(&saved().to_json()).unwrap(), saved());
         assert!(SavedOffsets::parse(&saved().to_json().replace(KIND, "plan")).is_err());
         assert!(SavedOffsets::parse("{\"version\":1,\"partitions\":[]}").is_err());
+    }
+
+    const WITH_TOPIC_IDS: &str = include_str!("../../../../tests/data/fixtures/undo-files/0.9.0.json");
+    const WITHOUT_TOPIC_IDS: &str = include_str!("../../../../tests/data/fixtures/undo-files/0.8.0.json");
+    const ATTRIBUTE: &str = include_str!("../../../../tests/data/fixtures/undo-files/0.8.0.attribute");
+
+    #[test]
+    fn stored_undo_files_open_whole() {
+        for text in [WITH_TOPIC_IDS, WITHOUT_TOPIC_IDS] {
+            assert_eq!(SavedOffsets::parse(text).unwrap().to_json(), text);
+        }
+    }
+
+    #[test]
+    fn a_copy_of_an_undo_file_keeps_its_origin() {
+        let copy = tempfile::NamedTempFile::new().unwrap();
+        let saved = SavedOffsets::parse(WITH_TOPIC_IDS).unwrap();
+
+        assert_eq!(saved.origin(copy.path()), Origin::parse(ATTRIBUTE));
+    }
+
+    #[test]
+    fn an_undo_file_without_topic_ids_has_the_origin_of_its_attribute() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        let saved = SavedOffsets::parse(WITHOUT_TOPIC_IDS).unwrap();
+        assert_eq!(saved.origin(file.path()), Origin::default());
+
+        // Not every file system has extended attributes.
+        let flags = rustix::fs::XattrFlags::empty();
+        if rustix::fs::fsetxattr(&file, "user.logbus.origin", ATTRIBUTE.as_bytes(), flags).is_ok() {
+            assert_eq!(saved.origin(file.path()).topics(), ["orders"]);
+        }
     }
 
     #[test]

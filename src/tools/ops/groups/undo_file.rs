@@ -20,13 +20,13 @@ pub fn for_undo(group: &str) -> PathBuf {
 
 /// Returns whether an undo has changed the group's offsets since these were saved. `origin` is that of their file.
 pub fn was_undone_since(reset: &SavedOffsets, origin: &Origin) -> bool {
-    // Two clusters may have the same ID, but their topics do not.
-    let files = undo::files(&format!("undone-{}", reset.group)).into_iter();
-    let files = files.filter(|file| Origin::from_attribute(file).differences(origin).is_empty());
+    undo::files(&format!("undone-{}", reset.group)).iter().any(|file| {
+        let Ok(undo) = read(file) else { return false };
 
-    files
-        .filter_map(|file| read(&file).ok())
-        .any(|undo| undo.group == reset.group && undo.cluster_id == reset.cluster_id && undo.taken_ms >= reset.taken_ms)
+        // Two clusters may have the same ID, but their topics do not.
+        let is_same_cluster = undo.cluster_id == reset.cluster_id && undo.origin(file).differences(origin).is_empty();
+        is_same_cluster && undo.group == reset.group && undo.taken_ms >= reset.taken_ms
+    })
 }
 
 /// Returns the offsets from before the last reset of this group and cluster that was made on this host.
@@ -73,8 +73,8 @@ pub async fn write(cluster: &Cluster, group: &str, partitions: &[At], file: Opti
     let mut topics: Vec<String> = partitions.iter().map(|(topic, _)| topic.clone()).collect();
     topics.dedup();
     let (saved, origin) = tokio::join!(save_existing(cluster, group, partitions), Origin::of(cluster, &topics));
-    let saved = saved?;
-    let origin = origin?;
+    let mut saved = saved?;
+    saved.topic_ids = origin?.topic_ids;
 
     // Never overwrite: an existing undo file may be the only record of earlier offsets.
     let (path, mut file) = match file {
@@ -82,8 +82,6 @@ pub async fn write(cluster: &Cluster, group: &str, partitions: &[At], file: Opti
         None => undo::create(&file_label(group)).map_err(|(path, error)| write_error(&path, &error))?,
     };
 
-    // The origin goes into an attribute, because earlier releases reject unknown fields.
-    origin.set_attribute(&file);
     let written = file.write_all(saved.to_json().as_bytes()).and_then(|()| file.sync_all());
     written.map_err(|error| write_error(&path, &error))?;
     Ok(path)

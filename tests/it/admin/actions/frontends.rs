@@ -235,10 +235,7 @@ fn a_preview_names_what_would_surprise_its_user() {
     console.apply(&delete);
     setup.tool("topics create orders --partitions 2");
     assert_says(&console.preview(&undo), "warnings", "The new offset is outside the log");
-    let probe = tempfile::tempfile_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
-    if rustix::fs::fsetxattr(&probe, "user.probe", b"1", rustix::fs::XattrFlags::empty()).is_ok() {
-        assert_says(&console.preview(&undo), "warnings", "Topic orders was recreated");
-    }
+    assert_says(&console.preview(&undo), "warnings", "Topic orders was recreated");
 
     let empty = console.preview(&delete);
     setup.tool_with_input("produce orders", "record\n");
