@@ -5,11 +5,10 @@
 use std::collections::BTreeSet;
 use std::io::{Read as _, Write as _};
 use std::net::{TcpListener, TcpStream};
-use std::process::{Command, Stdio};
 use std::sync::Mutex;
 use std::time::Duration;
 
-use crate::support::harness::{CommandResult, command_result, logbus, logbus_bin, repository};
+use crate::support::harness::{CommandResult, command_result, logbus};
 use crate::support::local_cluster::LocalCluster;
 
 /// Read-only native commands and their arguments. [`prepared_cluster`] creates the resources that they need.
@@ -22,11 +21,9 @@ const INSPECTING: &[(&str, &str)] = &[
     ("brokers log-dirs", ""),
     ("clients list", ""),
     ("cluster describe", ""),
-    ("cluster health", ""),
     ("configs describe", "--topic clicks"),
     ("features describe", ""),
     ("groups describe", "billing"),
-    ("groups lag", "--sample 0s"),
     ("groups list", ""),
     ("health", ""),
     ("isr", ""),
@@ -34,7 +31,6 @@ const INSPECTING: &[(&str, &str)] = &[
     ("explain group", "billing --sample 0s"),
     ("explain lso", "clicks"),
     ("explain throttle", "loader"),
-    ("log-dirs describe", ""),
     ("offsets get", "clicks"),
     ("partitions reassign status", "--sample 0s"),
     ("producers list", "clicks"),
@@ -97,7 +93,7 @@ const KAFKA_INSPECTING: &[&str] = &[
 ];
 
 /// Runbook scripts that end with a verdict.
-const SCRIPTS: &[&str] = &[
+const RUNBOOKS: &[&str] = &[
     "under-replicated-partitions",
     "consumer-lag --sample 0s",
     "disk-full",
@@ -172,15 +168,8 @@ fn assert_none_succeeds(cluster: &LocalCluster, missing: &[&str]) {
         command_result(command.output().unwrap())
     });
     kafka.into_iter().for_each(|(line, ran)| check(line, ran));
-    let scripts = run_all(SCRIPTS.iter().map(|line| (*line).to_owned()).collect(), |line| {
-        let mut words = line.split_whitespace();
-        let script = format!("docs/runbooks/{}.sh", words.next().unwrap());
-        let mut command = Command::new(repository().join(script));
-        command.args(words).args(["--dry-run", "-b", cluster.bootstrap()]);
-        command.env("LOGBUS", logbus_bin()).env("XDG_CONFIG_HOME", "/dev/null/config");
-        command_result(command.stdin(Stdio::null()).output().unwrap())
-    });
-    for (line, ran) in scripts {
+    let runbooks = RUNBOOKS.iter().map(|line| format!("runbook {line}")).collect();
+    for (line, ran) in run_all(runbooks, |line| cluster.try_tool(line)) {
         assert_ne!(ran.code, 4, "{line} claims to have changed something: {}{}", ran.out, ran.err);
         check(line, ran);
     }

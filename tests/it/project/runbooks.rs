@@ -1,5 +1,5 @@
-//! Tests `logbus runbook` through the scripts in `docs/runbooks`. Each must resolve its incident, which is verified on
-//! the cluster and not only by the exit code. Each must also report a healthy cluster as such and leave it unchanged.
+//! `logbus runbook`. Each runbook must resolve its incident, which is verified on the cluster and not only by the exit
+//! code. Each must also report a healthy cluster as such and leave it unchanged.
 //!
 //! One three-broker cluster goes through the incidents in turn. The full disk test has its own broker, and the
 //! transaction test uses Apache Kafka's transaction coordinator.
@@ -22,12 +22,12 @@ use serde_json::Value;
 
 use crate::support::apache_kafka::ApacheKafka;
 use crate::support::harness::{
-    CommandResult, TinyDisk, command_result, logbus, logbus_bin, repository, run_with_stdin, skip, wait_until,
+    CommandResult, TinyDisk, command_result, logbus, logbus_bin, repository, run_with_stdin, wait_until,
 };
 use crate::support::local_cluster::LocalCluster;
 use crate::support::test_client::{TestClient, batch_of, code};
 
-/// An operator's shell: the scripts, `logbus` on the PATH, and a directory for undo files.
+/// An operator's shell: `logbus` on the PATH, and a directory for undo files.
 struct Operator {
     bootstrap: String,
     dir: tempfile::TempDir,
@@ -40,17 +40,18 @@ impl Operator {
         Operator { bootstrap: bootstrap.to_owned(), dir }
     }
 
-    /// Returns the directory that scripts and commands share, so that a command can undo a script's change.
+    /// Returns the directory that runbooks and commands share, so that a command can undo a runbook's change.
     fn state(&self) -> PathBuf {
         self.dir.path().join("state")
     }
 
-    /// Runs a script.
-    fn run(&self, script: &str, words: &[&str]) -> CommandResult {
-        self.program(repository().join(format!("docs/runbooks/{script}.sh")), words)
+    /// Runs a runbook with `--execute`, unless `words` has `--dry-run`.
+    fn run(&self, runbook: &str, words: &[&str]) -> CommandResult {
+        let execute: &[&str] = if words.contains(&"--dry-run") { &[] } else { &["--execute"] };
+        self.program("logbus", &[&["runbook", runbook], execute, words].concat())
     }
 
-    fn program(&self, program: impl AsRef<std::ffi::OsStr>, words: &[&str]) -> CommandResult {
+    fn program(&self, program: &str, words: &[&str]) -> CommandResult {
         let mut command = Command::new(program);
         command.current_dir(self.dir.path());
         let path = std::env::var("PATH").unwrap_or_default();
@@ -58,21 +59,25 @@ impl Operator {
         command.env("LOGBUS_BOOTSTRAP_SERVER", &self.bootstrap).env("LOGBUS_UNDO_DIR", self.dir.path());
         command
             .env_remove("LOGBUS_PROFILE")
-            .env_remove("LOGBUS")
             .env("XDG_STATE_HOME", self.state())
             .env("XDG_CONFIG_HOME", self.dir.path().join("config"));
         command_result(command.stdin(Stdio::null()).output().unwrap())
     }
 
-    /// Runs a script and asserts its exit code and verdict.
-    fn expect(&self, script: &str, words: &[&str], code: i32, verdict: &str) -> CommandResult {
-        let ran = self.run(script, words);
-        let last = ran.out.lines().last().unwrap_or_default();
-        let is_expected = ran.code == code && last.starts_with(&format!("{verdict}: "));
+    /// Runs a runbook and asserts its exit code and outcome. The outcome `failed` is an error on stderr.
+    fn expect(&self, runbook: &str, words: &[&str], code: i32, outcome: &str) -> CommandResult {
+        let ran = self.run(runbook, words);
+        let has_outcome = match outcome {
+            "failed" => ran.err.lines().any(|line| line.starts_with("error: ")),
+            _ => ran.out.lines().last().is_some_and(|line| line.starts_with(&format!("{outcome}: "))),
+        };
+
         assert!(
-            is_expected,
-            "{script} {words:?} exited with {}, expected {code} {verdict}\n{}{}",
-            ran.code, ran.out, ran.err
+            ran.code == code && has_outcome,
+            "{runbook} {words:?} exited with {}, expected {code} {outcome}\n{}{}",
+            ran.code,
+            ran.out,
+            ran.err
         );
         ran
     }
@@ -103,7 +108,7 @@ impl Operator {
         self.logbus(&format!("consume {topic} --from-beginning --until end --read-committed --quiet")).lines().count()
     }
 
-    /// Returns the state that a script might change: leaders, replicas, configs, throttles and committed offsets.
+    /// Returns the state that a runbook might change: leaders, replicas, configs, throttles and committed offsets.
     fn snapshot(&self, group: &str) -> String {
         let words = ["topics describe", "brokers throttle", "partitions reassign status --sample 0s"];
         let cluster: Vec<String> = words.iter().map(|words| self.json(words).to_string()).collect();
@@ -121,10 +126,10 @@ impl Operator {
         described[0]["offsets"].as_array().unwrap().iter().map(row).collect()
     }
 
-    /// Asserts that every script, except those listed, finds the cluster healthy and changes nothing.
+    /// Asserts that every runbook, except those listed, finds the cluster healthy and changes nothing.
     fn assert_no_changes_except(&self, group: &str, topic: &str, not: &[&str]) {
         let before = self.snapshot(group);
-        for (script, words) in [
+        for (runbook, words) in [
             ("under-replicated-partitions", &["--start-with", "exit 9"][..]),
             ("consumer-lag", &[group, "--sample", "200ms", "--start-with", "exit 9"]),
             ("disk-full", &["--limit", "100", "--move", "--restart-with", "exit 9"]),
@@ -136,10 +141,10 @@ impl Operator {
             ("stalled-uploads", &["--repair-with", "exit 9"]),
         ]
         .into_iter()
-        .filter(|(script, _)| !not.contains(script))
+        .filter(|(runbook, _)| !not.contains(runbook))
         {
-            let ran = self.expect(script, words, 0, "well");
-            assert!(!ran.out.contains("do: "), "{script} took an action:\n{}", ran.out);
+            let ran = self.expect(runbook, words, 0, "healthy");
+            assert!(!ran.out.contains("step: "), "{runbook} took an action:\n{}", ran.out);
         }
         assert_eq!(self.snapshot(group), before);
     }
@@ -184,14 +189,14 @@ fn three_brokers_recover_from_each_incident_in_turn() {
 fn consumer_lag(operator: &Operator) {
     operator.produce("clicks", &lines(600));
     let before = operator.snapshot("billing");
-    let run = operator.expect("consumer-lag", &["billing", "--max", "100", "--sample", "200ms"], 5, "broken");
+    let run = operator.expect("consumer-lag", &["billing", "--max", "100", "--sample", "200ms"], 5, "unresolved");
     assert!(run.out.contains("found: billing lags by 600 records on clicks; "), "{}", run.out);
-    assert!(run.out.contains("\nleft: start consumers of billing, up to 6 more"), "{}", run.out);
+    assert!(run.out.contains("\nnext: start consumers of billing, up to 6 more"), "{}", run.out);
     let start = format!("logbus consume clicks --group $GROUP --idle 3s -b {} >/dev/null 2>&1 &", operator.bootstrap);
     let words = ["billing", "--max", "100", "--sample", "200ms", "--start-with", &start];
-    operator.expect("consumer-lag", &[&words[..], &["--dry-run"]].concat(), 5, "broken");
+    operator.expect("consumer-lag", &[&words[..], &["--dry-run"]].concat(), 5, "preview");
     assert_eq!(operator.snapshot("billing"), before, "a dry run changes nothing");
-    operator.expect("consumer-lag", &words, 0, "mended");
+    operator.expect("consumer-lag", &words, 0, "fixed");
     let behind: i64 = operator.offsets("billing").values().map(|[committed, _, end]| end - committed).sum();
     assert!(behind <= 100, "{behind} records are left");
     // The consumer leaves the group when it is idle.
@@ -204,9 +209,9 @@ fn offset_reset(operator: &Operator) {
     operator.logbus("topics trim clicks --offset 100 --yes");
     let lost = operator.offsets("billing");
     assert!(lost.values().all(|[committed, start, _]| (*committed, *start) == (0, 100)), "{lost:?}");
-    operator.expect("offset-reset", &["billing", "--dry-run"], 5, "broken");
+    operator.expect("offset-reset", &["billing", "--dry-run"], 5, "preview");
     assert_eq!(operator.offsets("billing"), lost);
-    let fixed = operator.expect("offset-reset", &["billing"], 0, "mended");
+    let fixed = operator.expect("offset-reset", &["billing"], 0, "fixed");
     assert!(operator.offsets("billing").values().all(|[committed, start, _]| committed == start), "{}", fixed.out);
 
     let undo = fixed.out.lines().find_map(|line| line.strip_prefix("undo: logbus ")).expect("an undo command");
@@ -216,10 +221,10 @@ fn offset_reset(operator: &Operator) {
     let mut member = logbus(["consume", "clicks", "--group", "billing", "-b", &operator.bootstrap]);
     let mut member = member.stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap();
     operator.logbus("wait --until group-stable billing");
-    let blocked = operator.expect("offset-reset", &["billing", "--to-earliest"], 5, "broken");
-    assert!(blocked.out.contains("left: stop its consumers"), "{}", blocked.out);
+    let blocked = operator.expect("offset-reset", &["billing", "--to-earliest"], 5, "unresolved");
+    assert!(blocked.out.contains("next: stop its consumers"), "{}", blocked.out);
     let stop = format!("kill -INT {}", member.id());
-    operator.expect("offset-reset", &["billing", "--to-earliest", "--stop-with", &stop], 0, "mended");
+    operator.expect("offset-reset", &["billing", "--to-earliest", "--stop-with", &stop], 0, "fixed");
     member.wait().unwrap();
     assert!(operator.offsets("billing").values().all(|[committed, start, _]| committed == start));
     operator.logbus("groups reset-offsets billing --topic clicks --to-latest --execute");
@@ -229,9 +234,9 @@ fn offset_reset(operator: &Operator) {
 fn skewed_partitions(operator: &Operator) {
     operator.logbus("topics create hot --assignment 1:2,1:2,1:2,1:2,1:2,1:2");
     operator.produce("hot", &lines(600));
-    let run = operator.expect("skewed-partitions", &["--dry-run"], 5, "broken");
+    let run = operator.expect("skewed-partitions", &["--dry-run"], 5, "preview");
     assert!(run.out.contains("found: the brokers are unbalanced: "), "{}", run.out);
-    operator.expect("skewed-partitions", &[], 0, "mended");
+    operator.expect("skewed-partitions", &[], 0, "fixed");
     let even = |values: Vec<i64>| values.iter().max().unwrap() - values.iter().min().unwrap() <= 1;
     let shares = broker_load(operator);
     assert!(even(shares.values().map(|share| share.0).collect()), "replicas: {shares:?}");
@@ -245,8 +250,8 @@ fn skewed_partitions(operator: &Operator) {
     operator.logbus("wait --until in-sync");
     let before = operator.snapshot("billing");
     // A real run would move other leaders away from the hot partition's broker.
-    let run = operator.expect("skewed-partitions", &["--topic", "keyed", "--dry-run"], 5, "broken");
-    assert!(run.out.contains("% of the sampled records have the key one"), "{}", run.out);
+    let run = operator.run("skewed-partitions", &["--topic", "keyed", "--dry-run"]);
+    assert!(run.code == 5 && run.out.contains("% of the sampled records have the key one"), "{}", run.out);
     assert_eq!(operator.snapshot("billing"), before);
     operator.logbus("topics delete hot keyed --yes");
 }
@@ -258,11 +263,11 @@ fn under_replicated_partitions(operator: &Operator, cluster: &LocalCluster) {
     assert!(wait_until(is_out), "broker 3 is down but still in the ISR");
     operator.logbus("brokers throttle --rate 1");
     operator.produce("clicks", &lines(600));
-    let run = operator.expect("under-replicated-partitions", &["--dry-run"], 5, "broken");
-    assert!(run.out.contains("left: start broker 3 "), "{}", run.out);
+    let run = operator.expect("under-replicated-partitions", &["--dry-run"], 5, "preview");
+    assert!(run.out.contains("next: start broker 3 "), "{}", run.out);
     assert_ne!(operator.json("brokers throttle")["brokers"], serde_json::json!({}), "a dry run changes nothing");
     let start = format!("logbus cluster start $ID --timeout 3m --dir {}", cluster.directory().display());
-    operator.expect("under-replicated-partitions", &["--start-with", &start], 0, "mended");
+    operator.expect("under-replicated-partitions", &["--start-with", &start], 0, "fixed");
     assert_eq!(operator.json("isr"), serde_json::json!([]));
     assert_eq!(operator.json("brokers throttle")["brokers"], serde_json::json!({}));
     for topic in operator.json("topics describe").as_array().unwrap() {
@@ -281,7 +286,8 @@ fn broker_restart(operator: &Operator, cluster: &LocalCluster) {
         format!("logbus cluster kill $ID --dir {directory}; logbus cluster start $ID --timeout 3m --dir {directory}");
     operator.logbus("topics create lone --assignment 1");
     let (first, second) = (pid(1), pid(2));
-    let needed = operator.expect("broker-restart", &["1", "--restart-with", &restart, "--timeout", "1s"], 5, "broken");
+    let needed =
+        operator.expect("broker-restart", &["1", "--restart-with", &restart, "--step-timeout", "1s"], 5, "unresolved");
     assert!(needed.out.contains("lone-0"), "{}", needed.out);
     assert_eq!(pid(1), first, "it was not restarted");
     operator.logbus("topics delete lone --yes");
@@ -289,7 +295,7 @@ fn broker_restart(operator: &Operator, cluster: &LocalCluster) {
     cluster.run_ok("pause 2");
     let hangs = || operator.run("broker-restart", &["2"]).out.contains("found: broker 2 is fenced");
     assert!(wait_until(hangs), "the hung broker 2 is not reported");
-    operator.expect("broker-restart", &["2", "--restart-with", &restart], 0, "mended");
+    operator.expect("broker-restart", &["2", "--restart-with", &restart], 0, "fixed");
     assert_ne!(pid(2), second);
     assert_eq!(operator.json("isr"), serde_json::json!([]));
     assert_eq!(cluster.states(), ["ok"; 3]);
@@ -302,11 +308,11 @@ fn lost_controller(operator: &Operator, cluster: &LocalCluster) {
     let properties = std::fs::read_to_string(cluster.node(1).join("server.properties")).unwrap();
     let voters = properties.lines().find_map(|line| line.strip_prefix("controller.quorum.voters=")).expect("voters");
     cluster.run_ok(&format!("kill {active} {other}"));
-    let lost = operator.expect("lost-controller", &["--controllers", voters], 5, "broken");
+    let lost = operator.expect("lost-controller", &["--controllers", voters], 5, "unresolved");
     assert!(lost.out.contains(&format!("found: controller {active} does not respond")), "{}", lost.out);
     assert!(lost.out.contains(&format!("found: controller {other} does not respond")), "{}", lost.out);
     let start = format!("logbus cluster start $ID --timeout 3m --dir {}", cluster.directory().display());
-    operator.expect("lost-controller", &["--controllers", voters, "--start-with", &start], 0, "mended");
+    operator.expect("lost-controller", &["--controllers", voters, "--start-with", &start], 0, "fixed");
     operator.logbus("topics create after -r 3");
     operator.logbus("wait --until in-sync");
     assert_eq!(cluster.states(), ["ok"; 3]);
@@ -334,7 +340,7 @@ fn full_disk_is_resolved_by_growing_moving_and_trimming() {
     for partition in 0..4 {
         assert_eq!(code(&client.produce("spread", partition, batch_of(&value, TimestampMs::now()))), ErrorCode::None);
     }
-    operator.expect("disk-full", &["--move"], 0, "well");
+    operator.expect("disk-full", &["--move"], 0, "healthy");
     let on_small: Vec<i32> = (0..4).filter(|p| small.path().join(format!("spread-{p}")).is_dir()).collect();
     assert_eq!(on_small.len(), 2, "partitions are spread over the directories");
     for turn in 0.. {
@@ -349,12 +355,12 @@ fn full_disk_is_resolved_by_growing_moving_and_trimming() {
 
     let health = command_result(logbus(["health", "-b", cluster.bootstrap()]).output().unwrap());
     assert!(health.code == 5 && health.err.contains("disk"), "{}", health.err);
-    let run = operator.expect("disk-full", &[], 5, "broken");
+    let run = operator.expect("disk-full", &[], 5, "unresolved");
     assert!(run.out.contains(&format!("found: {} of broker 1 is ", small.path().display())), "{}", run.out);
     assert!(!run.out.contains("restart"), "no restart is needed: {}", run.out);
     // Growing the disk this much is not enough, so replicas must also move. That makes the trim unnecessary.
     let grow = "mount -o remount,size=9m \"$DIR\"";
-    operator.expect("disk-full", &["--grow-with", grow, "--move", "--trim", "spread", "--keep", "0s"], 0, "mended");
+    operator.expect("disk-full", &["--grow-with", grow, "--move", "--trim", "spread", "--keep", "0s"], 0, "fixed");
     for dir in operator.json("brokers log-dirs").as_array().unwrap() {
         let free = dir["usable_bytes"].as_f64().unwrap() / dir["total_bytes"].as_f64().unwrap();
         assert!(dir["error"] == "NONE" && free >= 0.15, "{dir}");
@@ -373,8 +379,8 @@ fn full_disk_is_resolved_by_growing_moving_and_trimming() {
         dirs.as_array().unwrap().iter().map(used).fold(0.0, f64::max)
     };
     let limit = format!("{:.0}", fullest(&operator) - 10.0);
-    operator.expect("disk-full", &["--limit", &limit], 5, "broken");
-    operator.expect("disk-full", &["--limit", &limit, "--trim", "spread", "--keep", "0s"], 0, "mended");
+    operator.expect("disk-full", &["--limit", &limit], 5, "unresolved");
+    operator.expect("disk-full", &["--limit", &limit, "--trim", "spread", "--keep", "0s"], 0, "fixed");
     assert!(fullest(&operator) <= limit.parse::<f64>().unwrap());
 }
 
@@ -440,7 +446,7 @@ fn healthy_apache_kafka_is_left_unchanged_and_open_transactions_are_aborted() {
     operator.logbus("topics create orders");
     operator.produce("payments", &lines(10));
     operator.logbus("groups reset-offsets billing --topic payments --to-latest --execute");
-    operator.expect("broker-restart", &["1"], 5, "broken");
+    operator.expect("broker-restart", &["1"], 5, "unresolved");
     operator.assert_no_changes_except("billing", "payments", &["broker-restart"]);
 
     // One transaction that no coordinator knows, and one that is ongoing.
@@ -454,60 +460,30 @@ fn healthy_apache_kafka_is_left_unchanged_and_open_transactions_are_aborted() {
     std::thread::sleep(std::time::Duration::from_millis(1_100));
 
     let before = operator.snapshot("billing");
-    let run = operator.expect("hanging-transaction", &["--older-than", "1s", "--dry-run"], 5, "broken");
+    let run = operator.expect("hanging-transaction", &["--older-than", "1s", "--dry-run"], 5, "preview");
     assert!(run.out.contains("would: abort the transaction at offset 10 of payments-0"), "{}", run.out);
     assert_eq!((seen(), operator.snapshot("billing")), ((10, 0), before), "a dry run changes nothing");
-    let run = operator.expect("hanging-transaction", &["--older-than", "1s"], 4, "broken");
-    assert!(run.out.contains("left: shop ends at its transaction.timeout.ms"), "{}", run.out);
+    let run = operator.expect("hanging-transaction", &["--older-than", "1s"], 4, "unresolved");
+    assert!(run.out.contains("next: shop ends at its transaction.timeout.ms"), "{}", run.out);
     assert_eq!(seen(), (15, 0), "the hanging transaction is aborted");
-    operator.expect("hanging-transaction", &["--older-than", "1s", "--open"], 0, "mended");
+    operator.expect("hanging-transaction", &["--older-than", "1s", "--open"], 0, "fixed");
     assert_eq!(seen(), (15, 5), "the open transaction is aborted");
-    operator.expect("hanging-transaction", &["--older-than", "1s", "--open"], 0, "well");
+    operator.expect("hanging-transaction", &["--older-than", "1s", "--open"], 0, "healthy");
 }
 
 #[test]
-fn every_runbook_has_a_page_and_a_script_that_documents_its_exit_codes() {
+fn every_runbook_has_a_page_with_the_same_sections() {
+    let listed = Operator::new("").program("logbus", &["runbook", "-o", "name"]);
+    assert_eq!((listed.code, listed.out.lines().count()), (0, 10), "{}", listed.err);
+
     let folder = repository().join("docs/runbooks");
-    let mut names: Vec<PathBuf> = std::fs::read_dir(&folder).unwrap().map(|entry| entry.unwrap().path()).collect();
-    names.retain(|path| path.extension().is_some_and(|end| end == "sh") && !path.ends_with("common.sh"));
-    assert_eq!(names.len(), 10, "{names:?}");
     let index = std::fs::read_to_string(folder.join("README.md")).unwrap();
-    for script in names {
-        let page = script.with_extension("md");
-        let name = page.file_name().unwrap().to_string_lossy().into_owned();
-        assert!(page.is_file() && index.contains(&format!("]({name})")), "{name}");
-        let text = std::fs::read_to_string(&page).unwrap();
+    for name in listed.out.lines() {
+        assert!(index.contains(&format!("]({name}.md)")), "{name}");
+
+        let text = std::fs::read_to_string(folder.join(format!("{name}.md"))).unwrap();
         let parts = ["## Symptom", "## Check", "## Decide", "## Run", "## Verify", "## Undo"];
         let at: Vec<Option<usize>> = parts.iter().map(|part| text.find(part)).collect();
         assert!(at.iter().all(Option::is_some) && at.is_sorted(), "{name} has missing or misordered sections: {at:?}");
-        let help = command_result(Command::new(&script).env("LOGBUS", logbus_bin()).arg("--help").output().unwrap());
-        assert!(
-            help.code == 0 && help.out.contains("\nusage: ") && help.out.contains("\nexit codes: 0 "),
-            "{}",
-            help.out
-        );
-        let strange =
-            command_result(Command::new(&script).env("LOGBUS", logbus_bin()).arg("--no-such-option").output().unwrap());
-        assert_eq!(strange.code, 2, "{}{}", strange.out, strange.err);
-        let checked = command_result(Command::new("sh").arg("-n").arg(&script).output().unwrap());
-        assert_eq!((checked.code, checked.err.as_str()), (0, ""), "{}", script.display());
-        let mode = std::os::unix::fs::PermissionsExt::mode(&std::fs::metadata(&script).unwrap().permissions());
-        assert_eq!(mode & 0o111, 0o111, "{} is not executable", script.display());
-    }
-}
-
-#[test]
-fn shellcheck_finds_nothing_in_the_runbooks() {
-    let folder = repository().join("docs/runbooks");
-    let installed = repository().join(".cache/venv/bin/shellcheck");
-    let mut command = Command::new(if installed.exists() { installed } else { "shellcheck".into() });
-    let mut scripts: Vec<PathBuf> = std::fs::read_dir(&folder).unwrap().map(|entry| entry.unwrap().path()).collect();
-    scripts.retain(|path| path.extension().is_some_and(|end| end == "sh"));
-    match command.arg("-x").args(scripts).current_dir(repository()).output() {
-        Ok(output) => {
-            let ran = command_result(output);
-            assert_eq!(ran.code, 0, "{}{}", ran.out, ran.err);
-        }
-        Err(_) => skip("the runbooks under shellcheck", "no shellcheck"),
     }
 }

@@ -107,10 +107,7 @@ def lose_the_leader(operator: Operator, recover_with: str) -> Node:
     expected += [f"node {dead.id} was not reached", "must run the same software"]
 
     def check(*command: str) -> None:
-        done = subprocess.run(
-            [*command, *operator.cluster.connection()],
-            env={**os.environ, "LOGBUS": operator.logbus}, capture_output=True, text=True, check=False,
-        )  # fmt: skip
+        done = subprocess.run([*command, *operator.cluster.connection()], capture_output=True, text=True, check=False)
         expect(f"{command} fails", done.returncode != 0, True)
         for part in expected:
             expect_in(str(command), done.stderr, part)
@@ -118,7 +115,7 @@ def lose_the_leader(operator: Operator, recover_with: str) -> Node:
 
     operator.eventually(lambda: check(operator.logbus, "quorum", "describe"))
     check(operator.logbus, "migrate", "status")
-    check(f"{ROOT}/docs/runbooks/migrate.sh", "--to", recover_with, "--dry-run", *operator.files())
+    check(operator.logbus, "runbook", "migrate", "--to", recover_with, *operator.files())
     for node in operator.cluster.running_nodes():
         if bool(node.logbus) != (recover_with == "logbus"):
             node.kill()

@@ -1,4 +1,4 @@
-"""Moves a secured Apache Kafka cluster to logbus and back with docs/runbooks/migrate.sh, under load.
+"""Moves a secured Apache Kafka cluster to logbus and back with `logbus runbook migrate`, under load.
 
 No acknowledged record may be lost or doubled, no client may fail, and no producer may pause for more than 5 seconds.
 Before each step, the mixed cluster must serve tokens, reassignments and DescribeQuorum through every broker.
@@ -145,11 +145,11 @@ def migrate(cluster: SecuredCluster, to: str, port: int) -> list[str]:
     def hook(action: str) -> str:
         return f"curl -fsS --noproxy 127.0.0.1 http://127.0.0.1:{port}/{action}/$ID/$SOFTWARE"
 
-    script = [f"{ROOT}/docs/runbooks/migrate.sh", "--to", to, "--timeout", "2m", *cluster.connection()]
+    runbook = [cluster.logbus, "runbook", "migrate", "--to", to, "--step-timeout", "2m", "--execute"]
     hooks = ["--stop-with", hook("stop"), "--start-with", hook("start")]
-    code = subprocess.call([*script, *hooks, *cluster.files()], env={**os.environ, "LOGBUS": cluster.logbus})
+    code = subprocess.call([*runbook, *cluster.connection(), *hooks, *cluster.files()])
     if code != 0:
-        return [f"migrate.sh --to {to} exited with {code}"]
+        return [f"runbook migrate --to {to} exited with {code}"]
     return [f"node {node.id} runs {software_of(node)}" for node in cluster.nodes.values() if software_of(node) != to]
 
 

@@ -29,7 +29,7 @@ use logbus_runbooks::runbook::under_replicated::UnderReplicated;
 
 /// Diagnose and fix common incidents
 #[derive(Debug, clap::Args)]
-#[command(args_conflicts_with_subcommands = true, args_override_self = true)]
+#[command(args_conflicts_with_subcommands = true)]
 #[command(after_help = "\
 Without a command, this lists the runbooks. A runbook only shows its steps
 unless you add --execute.

@@ -1,4 +1,4 @@
-//! The command's interface, and what the scripts add to it.
+//! The command's interface.
 
 use serde_json::{Value, json};
 
@@ -17,13 +17,6 @@ pub(super) fn lagging_group() -> (Broker, Operator) {
 
 pub(super) fn committed(operator: &Operator) -> i64 {
     operator.offsets("billing")[&("orders".to_owned(), 0)][0]
-}
-
-#[test]
-fn the_command_lists_one_runbook_for_each_script() {
-    let listed = Operator::new("").program("logbus", &["runbook", "-o", "name"]);
-    assert_eq!((listed.code, listed.out.lines().count()), (0, 10), "{}", listed.err);
-    assert!(listed.out.lines().all(|name| repository().join(format!("docs/runbooks/{name}.sh")).is_file()));
 }
 
 #[test]
@@ -46,27 +39,26 @@ fn the_command_previews_unless_it_gets_execute() {
 }
 
 #[test]
-fn a_script_passes_values_and_names_on_unchanged() {
-    let (broker, operator) = lagging_group();
-    operator.expect("offset-reset", &["billing", "--to-offset", "3", "--to-offset", "9", "-C", ""], 0, "mended");
-    let words = ["--shift-by", "-2", "--start-with", "", "-b", &broker.bootstrap(), "--backup", "--execute", "billing"];
-    operator.expect("offset-reset", &words, 0, "mended");
+fn values_and_names_are_passed_on_unchanged() {
+    let (_broker, operator) = lagging_group();
+    operator.expect("offset-reset", &["billing", "--to-offset", "9"], 0, "fixed");
+    operator.expect("offset-reset", &["--shift-by", "-2", "--backup=--execute", "billing"], 0, "fixed");
     assert_eq!((committed(&operator), operator.dir.path().join("--execute").is_file()), (7, true));
     // An unset variable must not select all topics.
-    operator.expect("offset-reset", &["billing", "--to-latest", "--topic", ""], 1, "broken");
-    for invalid in [&["--timeout", "soon"][..], &["--timeout"], &["other"]] {
+    operator.expect("offset-reset", &["billing", "--to-latest", "--topic", ""], 1, "failed");
+    for invalid in [&["--step-timeout", "soon"][..], &["--step-timeout"], &["other"]] {
         assert_eq!(operator.run("offset-reset", &[&["billing", "--to-latest"], invalid].concat()).code, 2);
     }
 
-    let name = "--my 'own' $HOME\nwell: group";
-    let created = operator.expect("offset-reset", &["--topic", "orders", "--to-earliest", "--", name], 0, "mended");
-    assert!(!created.out.contains("\nwell: "), "{}", created.out);
+    let name = "--my 'own' $HOME\nhealthy: group";
+    let created = operator.expect("offset-reset", &["--topic", "orders", "--to-earliest", "--", name], 0, "fixed");
+    assert!(!created.out.contains("\nhealthy: "), "{}", created.out);
     let hook = "printf %s \"$GROUP\" >name";
     operator.expect(
         "consumer-lag",
-        &["--max", "0", "--sample", "0s", "--timeout", "2s", "--start-with", hook, "--", name],
+        &["--max", "0", "--sample", "0s", "--step-timeout", "2s", "--start-with", hook, "--", name],
         4,
-        "broken",
+        "unresolved",
     );
     assert_eq!(std::fs::read_to_string(operator.dir.path().join("name")).unwrap(), name);
 }

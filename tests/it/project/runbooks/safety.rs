@@ -47,7 +47,7 @@ fn hook_steps() -> [(&'static str, Vec<&'static str>); 4] {
 }
 
 /// Runs each of [`hook_steps`], asserts that none changes the cluster, and returns whether a hook created `ran`.
-fn run_hooks(more: &[&str], code: i32, text: &str) -> bool {
+fn run_hooks(more: &[&str], code: i32, outcome: &str, text: &str) -> bool {
     let (broker, operator) = lagging_group();
     operator.logbus("groups reset-offsets idle --topic orders --to-earliest --execute");
     let profile =
@@ -55,11 +55,12 @@ fn run_hooks(more: &[&str], code: i32, text: &str) -> bool {
     assert_eq!(profile.code, 0, "{}", profile.err);
     let _member = stuck_member(&operator, 5);
     std::thread::scope(|scope| {
-        for (script, words) in hook_steps() {
+        for (runbook, words) in hook_steps() {
             let operator = &operator;
             scope.spawn(move || {
-                let ran = operator.expect(script, &[&words, more].concat(), code, "broken");
-                assert!(ran.out.contains(text), "{script}: {}", ran.out);
+                let ran = operator.expect(runbook, &[&words, more].concat(), code, outcome);
+                let output = if outcome == "failed" { &ran.err } else { &ran.out };
+                assert!(output.contains(text), "{runbook}: {output}");
             });
         }
     });
@@ -77,7 +78,7 @@ fn a_full_disk_is_not_trimmed_while_the_reassignments_are_unknown() {
     operator.logbus("topics create orders -p 1");
     operator.produce("orders", &lines(20));
 
-    let ran = operator.expect("disk-full", &["--limit", "0", "--trim", "orders", "--keep", "0s"], 5, "broken");
+    let ran = operator.expect("disk-full", &["--limit", "0", "--trim", "orders", "--keep", "0s"], 5, "unresolved");
 
     assert!(ran.out.contains("no records are deleted while a reassignment may fill the disk"), "{}", ran.out);
     assert_eq!(operator.committed_records("orders"), 20);
@@ -85,22 +86,22 @@ fn a_full_disk_is_not_trimmed_while_the_reassignments_are_unknown() {
 
 #[test]
 fn a_failed_hook_fails_the_run() {
-    assert!(run_hooks(&["touch ran; exit 255"], 1, "exit code 255"));
+    assert!(run_hooks(&["touch ran; exit 255"], 1, "failed", "exit code 255"));
 }
 
 #[test]
 fn a_hook_without_effect_is_not_a_success() {
-    assert!(run_hooks(&["touch ran", "--timeout", "3s"], 4, "touch ran"));
+    assert!(run_hooks(&["touch ran", "--step-timeout", "3s"], 4, "unresolved", "touch ran"));
 }
 
 #[test]
 fn a_read_only_profile_refuses_before_any_hook() {
-    assert!(!run_hooks(&["touch ran", "-C", "viewer"], 1, "read-only"));
+    assert!(!run_hooks(&["touch ran", "-C", "viewer"], 1, "failed", "read-only"));
 }
 
 #[test]
 fn a_dry_run_runs_no_hook() {
-    assert!(!run_hooks(&["touch ran", "--dry-run"], 5, "would: "));
+    assert!(!run_hooks(&["touch ran", "--dry-run"], 5, "preview", "would: "));
 }
 
 #[test]
@@ -113,15 +114,16 @@ fn a_delayed_restart_is_awaited_and_a_blocked_one_says_why() {
     let hook = format!("(sleep 3; logbus cluster stop {node}; sleep 2; logbus cluster start {node}) >/dev/null 2>&1 &");
     for id in 1..=3 {
         let before = cluster.status()[id - 1]["pid"].clone();
-        operator.expect("broker-restart", &[&id.to_string(), "--restart-with", &hook], 0, "mended");
+        operator.expect("broker-restart", &[&id.to_string(), "--restart-with", &hook], 0, "fixed");
         assert_ne!(cluster.status()[id - 1]["pid"], before);
         assert_eq!(cluster.states(), ["ok"; 3]);
     }
     cluster.run_ok("stop 3");
-    let blocked = operator.expect("broker-restart", &["1", "--restart-with", "exit 9", "--timeout", "2s"], 5, "broken");
+    let blocked =
+        operator.expect("broker-restart", &["1", "--restart-with", "exit 9", "--step-timeout", "2s"], 5, "unresolved");
     assert!(blocked.out.contains("waiting until a restart is safe: broker 3 is down"), "{}", blocked.out);
-    operator.expect("under-replicated-partitions", &["--start-with", "exit 9"], 1, "broken");
-    operator.expect("under-replicated-partitions", &["--start-with", "true", "--timeout", "2s"], 4, "broken");
+    operator.expect("under-replicated-partitions", &["--start-with", "exit 9"], 1, "failed");
+    operator.expect("under-replicated-partitions", &["--start-with", "true", "--step-timeout", "2s"], 4, "unresolved");
 }
 
 #[test]
@@ -133,10 +135,10 @@ fn a_reset_without_a_target_skips_no_records() {
     drop(stuck_member(&operator, 500));
     operator.logbus("wait --until group-empty billing");
     let before = operator.offsets("billing");
-    let ran = operator.expect("offset-reset", &["billing", "--topic", "orders", "--topic", "unread"], 5, "broken");
+    let ran = operator.expect("offset-reset", &["billing", "--topic", "orders", "--topic", "unread"], 5, "unresolved");
     assert!(ran.out.contains("logbus runbook offset-reset billing --topic orders:0 --to-earliest"), "{}", ran.out);
     assert_eq!(operator.offsets("billing"), before);
-    let ran = operator.expect("offset-reset", &["billing", "--topic", "orders:0", "--to-earliest"], 0, "mended");
+    let ran = operator.expect("offset-reset", &["billing", "--topic", "orders:0", "--to-earliest"], 0, "fixed");
     assert!(!ran.out.contains("replay") && ran.out.ends_with("reset 1 offset of billing\n"), "{}", ran.out);
     assert_eq!(committed(&operator), 0);
 }
@@ -144,8 +146,8 @@ fn a_reset_without_a_target_skips_no_records() {
 #[test]
 fn a_reset_of_a_mistyped_group_says_that_it_is_new() {
     let (_broker, operator) = lagging_group();
-    assert!(operator.expect("offset-reset", &["biling"], 5, "broken").out.contains("did you mean billing?"));
-    let ran = operator.expect("offset-reset", &["biling", "--topic", "orders", "--to-earliest"], 0, "mended");
+    assert!(operator.expect("offset-reset", &["biling"], 5, "unresolved").out.contains("did you mean billing?"));
+    let ran = operator.expect("offset-reset", &["biling", "--topic", "orders", "--to-earliest"], 0, "fixed");
     assert!(ran.out.contains("did you mean billing?") && ran.out.contains("created the new group"), "{}", ran.out);
 }
 
@@ -163,7 +165,7 @@ fn no_records_are_deleted_once_the_disk_has_grown() {
     }
     // Like a cloud volume, this one grows after the command has returned.
     let grow = "(sleep 2; mount -o remount,size=256m \"$DIR\") &";
-    operator.expect("disk-full", &["--limit", "25", "--grow-with", grow, "--trim", "big", "--keep", "0s"], 0, "mended");
+    operator.expect("disk-full", &["--limit", "25", "--grow-with", grow, "--trim", "big", "--keep", "0s"], 0, "fixed");
     assert_eq!(operator.committed_records("big"), 6);
 }
 
@@ -173,7 +175,7 @@ fn a_stalled_group_is_reported_however_small_its_lag() {
     let (_broker, operator) = lagging_group();
     let _member = stuck_member(&operator, 5);
     assert!(wait_until(|| operator.logbus("lag billing --sample 6s").contains("stalled")));
-    let ran = operator.expect("consumer-lag", &["billing", "--start-with", "exit 9"], 5, "broken");
+    let ran = operator.expect("consumer-lag", &["billing", "--start-with", "exit 9"], 5, "unresolved");
     assert!(ran.out.contains("does not get past offset 5 of orders-0"), "{}", ran.out);
 }
 
@@ -184,14 +186,14 @@ fn a_recent_hanging_transaction_is_reported_but_not_aborted() {
     client.create("payments", 1, &[]);
     assert_eq!(write_in_transaction(&client, "payments", "lost", (4_242, 0)), ErrorCode::None);
     operator.produce("payments", &lines(5));
-    let ran = operator.expect("hanging-transaction", &[], 5, "broken");
+    let ran = operator.expect("hanging-transaction", &[], 5, "unresolved");
     assert!(ran.out.contains("hanging transaction of producer 4242, younger than 15m"), "{}", ran.out);
     let findings = operator.program("logbus", &["runbook", "hanging-transaction", "-o", "name"]);
     assert_eq!(
         (findings.out.as_str(), operator.committed_records("payments")),
         ("hanging-transaction:payments-0\n", 0)
     );
-    operator.expect("hanging-transaction", &["--older-than", "0s"], 0, "mended");
+    operator.expect("hanging-transaction", &["--older-than", "0s"], 0, "fixed");
     assert_eq!(operator.committed_records("payments"), 5);
 }
 
@@ -203,7 +205,7 @@ fn the_running_transactions_of_other_topics_are_left_alone() {
         client.create(topic, 1, &[]);
         begin_and_abandon(&client, topic, id);
     }
-    operator.expect("hanging-transaction", &["--topic", "orders", "--older-than", "0s", "--open"], 0, "mended");
+    operator.expect("hanging-transaction", &["--topic", "orders", "--older-than", "0s", "--open"], 0, "fixed");
     assert_eq!(operator.logbus("transactions list --state Ongoing -o name"), "flink\n");
 }
 
@@ -212,13 +214,12 @@ fn a_migration_previews_its_steps_and_needs_to_see_the_new_software() {
     let cluster = LocalCluster::start(3, &[]);
     let operator = Operator::new(cluster.bootstrap());
     assert!(wait_until(|| cluster.try_tool("migrate status").code == 0));
-    let preview = operator.expect("migrate", &["--to", "kafka", "--dry-run"], 5, "would");
-    assert!(!preview.out.contains("broken"), "{}", preview.out);
+    operator.expect("migrate", &["--to", "kafka", "--dry-run"], 5, "preview");
     assert_eq!(operator.run("migrate", &["--to", "kafka"]).code, 2);
     let log = "echo $SOFTWARE >>hooks";
-    let words = |stop| ["--to", "kafka", "--stop-with", stop, "--start-with", log, "--timeout", "3s"];
-    operator.expect("migrate", &words("exit 9"), 1, "broken");
-    assert!(operator.expect("migrate", &words(log), 4, "broken").out.contains("\nundo: stop Kafka on node "));
+    let words = |stop| ["--to", "kafka", "--stop-with", stop, "--start-with", log, "--step-timeout", "3s"];
+    operator.expect("migrate", &words("exit 9"), 1, "failed");
+    assert!(operator.expect("migrate", &words(log), 4, "unresolved").out.contains("\nundo: stop Kafka on node "));
     assert_eq!(std::fs::read_to_string(operator.dir.path().join("hooks")).unwrap(), "logbus\nkafka\n");
 }
 
@@ -231,13 +232,14 @@ fn a_deleted_backlog_is_not_a_fix_and_its_consumers_are_not_started() {
         "10",
         "--sample",
         "0s",
-        "--timeout",
+        "--step-timeout",
         "3s",
         "--start-with",
         "logbus topics trim orders --offset 15 --yes",
     ];
-    operator.expect("consumer-lag", &trim, 4, "broken");
-    let ran = operator.expect("consumer-lag", &["billing", "--sample", "0s", "--start-with", "exit 9"], 5, "broken");
+    operator.expect("consumer-lag", &trim, 4, "unresolved");
+    let ran =
+        operator.expect("consumer-lag", &["billing", "--sample", "0s", "--start-with", "exit 9"], 5, "unresolved");
     assert!(ran.out.contains("logbus runbook offset-reset billing"), "{}", ran.out);
 }
 

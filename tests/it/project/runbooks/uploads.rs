@@ -56,18 +56,18 @@ fn stalled_uploads_are_fixed_only_once_the_waiting_segments_are_copied() {
     tiered.create("t");
     let segment = tiered.produce("t", 15) * 10 / 15;
     tiered.wait_for("t", "/tiers/remote_bytes", segment);
-    operator.expect("stalled-uploads", &["--repair-with", "exit 9"], 0, "well");
+    operator.expect("stalled-uploads", &["--repair-with", "exit 9"], 0, "healthy");
 
     let repair = tiered.break_bucket();
     tiered.produce("t", 10);
     tiered.wait_for("t", "/uploads/cause", "failing");
-    let ran = operator.expect("stalled-uploads", &[], 5, "broken");
+    let ran = operator.expect("stalled-uploads", &[], 5, "unresolved");
     assert!(ran.out.contains("segment 10 of t-0 has waited"), "{}", ran.out);
-    operator.expect("stalled-uploads", &["--repair-with", &repair, "--dry-run"], 5, "broken");
-    let ran = operator.expect("stalled-uploads", &["--repair-with", "true", "--timeout", "1s"], 4, "broken");
+    operator.expect("stalled-uploads", &["--repair-with", &repair, "--dry-run"], 5, "preview");
+    let ran = operator.expect("stalled-uploads", &["--repair-with", "true", "--step-timeout", "1s"], 4, "unresolved");
     assert!(ran.out.contains("segment 10 of t-0 has no finished copy"), "{}", ran.out);
 
-    operator.expect("stalled-uploads", &["--topic", "t", "--repair-with", &repair], 0, "mended");
+    operator.expect("stalled-uploads", &["--topic", "t", "--repair-with", &repair], 0, "fixed");
     assert_eq!(tiered.json("topics describe t")[0]["tiers"]["remote_bytes"], 2 * segment);
     assert_eq!(operator.committed_records("t"), 25);
 }

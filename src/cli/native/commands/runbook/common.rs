@@ -26,9 +26,6 @@ pub(crate) struct Common {
     /// Limit for each of your commands and each wait; --timeout limits only single requests here
     #[arg(long, value_name = "TIME", default_value = "5m", value_parser = display::parse_duration)]
     step_timeout: Duration,
-    /// Replace line prefixes, for the scripts in docs/runbooks
-    #[arg(long, value_name = "OLD=NEW,…", value_delimiter = ',', hide = true)]
-    prefixes: Vec<String>,
     #[command(flatten)]
     pub(super) connect: ConnectionArgs,
     #[command(flatten)]
@@ -49,15 +46,10 @@ impl Common {
         self.output.is_table() && !self.output.is_arranged()
     }
 
-    /// Formats a line. Control characters are escaped even in a pipe, so that a name cannot forge a result.
-    fn format(&self, kind: &str, text: &str) -> String {
-        let replaced = self.prefixes.iter().rev().find_map(|pair| pair.strip_prefix(kind)?.strip_prefix('='));
-        let line = crate::follow_up::complete(&format!("{kind}: {}", visible_line(text)));
-        format!("{}{}", replaced.unwrap_or(kind), &line[kind.len()..])
-    }
-
     fn print(&self, kind: &str, text: &str) {
-        let text = self.format(kind, text);
+        // Control characters are escaped even in a pipe, so that a name cannot forge a result.
+        let text = crate::follow_up::complete(&format!("{kind}: {}", visible_line(text)));
+
         // On a closed pipe, `print_out` would exit with 0, even between two steps.
         let is_printed = self.prints_lines() && writeln!(std::io::stdout(), "{text}").is_ok();
         if !is_printed && self.execute {
@@ -71,11 +63,11 @@ impl Common {
         if !self.prints_lines() {
             let ids = || report.findings.iter().map(|finding| finding.id.to_string()).collect();
             self.output.show("runbook", &report, ids, |_, _| table(&report))?;
-        } else if !self.prefixes.is_empty() || outcome != Outcome::Failed {
-            let is_hinted = outcome == Outcome::Preview && self.prefixes.is_empty();
-            let hint = if is_hinted { "; add --execute to run these steps" } else { "" };
+        } else if outcome != Outcome::Failed {
+            let hint = if outcome == Outcome::Preview { "; add --execute to run these steps" } else { "" };
             self.print(outcome.name(), &format!("{summary}{hint}"));
         }
+
         match report.conclusion.error {
             Some(error) => Err((*error).into()),
             None if outcome.is_success() => Ok(Exit::Done),
