@@ -9,8 +9,8 @@ use super::client::Client;
 use super::{MAX_MESSAGE_BYTES, McpTools, bounds, catalog, tools};
 
 pub(super) const CURRENT_VERSION: &str = "2026-07-28";
-/// The revisions that start with `initialize`, newest first.
-pub(super) const HANDSHAKE_VERSIONS: [&str; 3] = ["2025-11-25", "2025-06-18", "2025-03-26"];
+/// The revisions that start with `initialize`, newest first. 2025-03-26 would require batches.
+pub(super) const HANDSHAKE_VERSIONS: [&str; 2] = ["2025-11-25", "2025-06-18"];
 
 const VERSION_KEY: &str = "io.modelcontextprotocol/protocolVersion";
 const CAPABILITIES_KEY: &str = "io.modelcontextprotocol/clientCapabilities";
@@ -60,13 +60,17 @@ impl RpcError {
         RpcError { data: Some(data), ..RpcError::new(UNSUPPORTED_VERSION, "unsupported protocol version") }
     }
 
-    /// Returns the response. The ID is null if it could not be read from the request.
+    /// Returns the response. It has no ID if the request's is unknown, because MCP's schema does not allow null.
     pub(super) fn into_response(self, id: Option<&Value>) -> Value {
         let mut error = json!({"code": self.code, "message": self.message});
         if let Some(data) = self.data {
             error["data"] = data;
         }
-        json!({"jsonrpc": "2.0", "id": id, "error": error})
+
+        match id {
+            Some(id) => json!({"jsonrpc": "2.0", "id": id, "error": error}),
+            None => json!({"jsonrpc": "2.0", "error": error}),
+        }
     }
 }
 

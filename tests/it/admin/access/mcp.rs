@@ -74,6 +74,32 @@ fn stdio_serves_both_revisions_and_survives_bad_input() {
 }
 
 #[test]
+fn an_error_has_an_id_only_if_that_of_its_request_is_known() {
+    let broker = HungBroker::start();
+    let null_id = json!({"jsonrpc": "2.0", "id": null, "method": "ping"});
+    let lines = ["{".to_owned(), "x".repeat(1 << 20), null_id.to_string(), json!({"id": 1}).to_string()];
+
+    let responses = over_stdio(&broker.bootstrap(), &lines);
+
+    assert!(responses.iter().all(|response| response["error"].is_object()), "{responses:?}");
+    let ids: Vec<Option<&Value>> = responses.iter().map(|response| response.get("id")).collect();
+    assert_eq!(ids, [None, None, None, Some(&json!(1))]);
+}
+
+#[test]
+fn the_revision_that_requires_batches_is_not_offered() {
+    let broker = HungBroker::start();
+    let initialize =
+        json!({"jsonrpc": "2.0", "id": 1, "method": "initialize", "params": {"protocolVersion": "2025-03-26"}});
+    let lines = [initialize.to_string(), request(2, "server/discover", json!({})).to_string()];
+
+    let responses = over_stdio(&broker.bootstrap(), &lines);
+
+    assert_eq!(responses[0]["result"]["protocolVersion"], "2025-11-25");
+    assert_eq!(responses[1]["result"]["supportedVersions"], json!([VERSION, "2025-11-25", "2025-06-18"]));
+}
+
+#[test]
 fn http_needs_the_option_credentials_and_matching_headers() {
     let broker = HungBroker::start();
     let list = request(1, "tools/list", json!({}));
