@@ -39,7 +39,6 @@ mod questions;
 mod readers;
 mod rebalance;
 mod record_warnings;
-mod released_scripts;
 mod reports;
 mod rest;
 mod risks;

@@ -13,6 +13,7 @@ use serde_json::Value;
 
 use crate::support::apache_kafka::ApacheKafka;
 use crate::support::harness::{Broker, CommandResult, KillOnDrop, command_result, logbus, run_with_stdin, wait_until};
+use crate::support::http::request;
 
 const TRANSACTIONS: usize = 12;
 const RECORDS_PER_TRANSACTION: usize = 40;
@@ -240,7 +241,7 @@ fn a_stream_restores_acls_schemas_and_a_point_in_time_under_another_name() {
     let records: Vec<Value> = source.records("clicks").into_values().collect();
     let stream = source.command(&format!("backup create - {from}")).output().unwrap().stdout;
 
-    let words = format!("backup restore - --rename *=old.* --before @{} --execute {to}", records[2]["timestamp"]);
+    let words = format!("backup restore - --rename *=old.* --until @{} --execute {to}", records[2]["timestamp"]);
     let restore = |bytes: &[u8]| {
         let mut child = target.command(&words).stdin(Stdio::piped()).stdout(Stdio::null()).spawn().unwrap();
         std::io::Write::write_all(&mut child.stdin.take().unwrap(), bytes).unwrap();
@@ -298,4 +299,41 @@ fn a_copy_by_pattern_translates_offsets_and_a_foreign_offsets_file_draws_a_warni
     let import = "groups reset-offsets at-48 --from-file offsets.csv";
     assert_eq!(source.run(import).err, "");
     assert!(target.run(import).err.starts_with("warning: the offsets were exported from cluster"));
+}
+
+#[test]
+fn a_backup_needs_no_registry_for_plain_records_and_no_options_for_a_team() {
+    let broker = Broker::with(&[
+        "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+        "allow.everyone.if.no.acl.found=true",
+        "offsets.topic.num.partitions=1",
+    ]);
+    let home = tempfile::tempdir().unwrap();
+    let cli = Cli { bootstrap: broker.bootstrap(), directory: home.path() };
+    request(&broker, "POST", "/subjects/hr-value/versions", r#"{"schema":"\"int\""}"#);
+    cli.done("topics create shop.orders hr -p 1");
+    cli.produce("shop.orders", "record\n");
+    cli.done("groups reset-offsets shop.billing --topic shop.orders --to-latest --execute");
+    let plain = cli.run("backup create plain");
+    assert!(plain.code == 0 && plain.err.contains("schemas are not included"), "{plain:?}");
+    cli.done("backup verify plain");
+    cli.done("backup restore plain --rename *=restored.* --no-groups --execute");
+
+    cli.produce("shop.orders", "record\n");
+    cli.done("topics trim shop.orders --all --execute");
+    let trimmed = cli.run("backup create plain -o json");
+    let report: Value = serde_json::from_str(&trimmed.out).unwrap();
+    assert!(trimmed.code == 4 && report["data"]["complete"] == true, "{trimmed:?}");
+
+    cli.done("acls add --allow User:ANONYMOUS --operation all --topic shop. --group shop. --prefixed");
+    cli.done("acls add --allow User:other --operation all --topic * --group * --yes");
+    cli.done("acls add --allow User:other --operation all --cluster --yes");
+    for line in ["backup create team", "backup create team --topic shop.*"] {
+        let report = cli.json(line);
+        assert_eq!(report["topics"][0]["groups"], serde_json::json!(["shop.billing"]), "{line}");
+        cli.done("backup verify team");
+    }
+    // This backup has topics that the principal can no longer see.
+    let narrowed = cli.run("backup create plain");
+    assert!(narrowed.code == 4 && narrowed.err.contains("may not describe all topics"), "{narrowed:?}");
 }

@@ -46,7 +46,7 @@ fn each_check_has_a_value_a_limit_and_a_level() {
     let all = checks(&warned.out);
     let lag = check(&all, "consumer lag");
     assert_eq!((&lag["level"], &lag["value"], &lag["limit"]), (&"warn".into(), &1500.0.into(), &100_000.0.into()));
-    assert_eq!(lag["detail"], "billing on orders");
+    assert_eq!((&lag["id"], &lag["detail"]), (&"lag".into(), &"billing on orders".into()));
     assert_eq!(all[0]["check"], "consumer lag", "problems are listed first");
     assert_eq!(check(&all, "ISR changes")["level"], "ok");
     assert_eq!(check(&all, "network")["level"], "unknown");
@@ -227,4 +227,21 @@ fn a_cluster_that_lacks_optional_apis_is_green_everywhere() {
     assert_eq!(run_at(&bootstrap, "wait --until healthy").code, 0);
     let top = run_at(&bootstrap, "top --once");
     assert!(top.code == 0 && top.out.contains("✓ Healthy"), "{top:?}");
+}
+
+#[test]
+fn strict_health_fails_for_the_lag_of_a_stopped_group() {
+    let broker = Broker::with(&["offsets.topic.num.partitions=1"]);
+    run(&broker, "topics create orders -p 1");
+    let lines = "x\n".repeat(1_500);
+    assert_eq!(run_with_stdin(&mut logbus(["produce", "orders", "-b", &broker.bootstrap()]), &lines).code, 0);
+
+    run(&broker, "groups reset-offsets billing --topic orders --to-earliest --execute");
+    for sample in ["0", "200ms"] {
+        let failed = run(&broker, &format!("health --strict --sample {sample} --disk 100 -o name"));
+        assert_eq!((failed.code, failed.out.as_str()), (5, "consumer lag\n"));
+    }
+
+    run(&broker, "groups reset-offsets billing --topic orders --to-offset 1400 --execute");
+    assert_eq!(run(&broker, "health --strict --sample 0 --disk 100").code, 0);
 }

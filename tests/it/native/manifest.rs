@@ -269,3 +269,25 @@ fn topics_beyond_one_controller_batch_are_created() {
     let file = fixture.file(&format!("topics:\n  t0: &shared {shared}\n{others}"));
     assert!(fixture.done(&format!("apply -f {}", file.display())).out.ends_with("applied 1700 of 1700 changes\n"));
 }
+
+#[test]
+fn a_limited_principal_exports_and_sizes_what_it_may_see() {
+    let broker = Broker::with(&[
+        "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+        "allow.everyone.if.no.acl.found=true",
+    ]);
+    let fixture = Fixture { broker, dir: tempfile::tempdir().unwrap() };
+    fixture.done("topics create own secret -p 1");
+    fixture.done("acls add --allow User:ANONYMOUS --operation all --topic own");
+    // Once a resource has an ACL, it is closed to everyone else.
+    fixture.done("acls add --allow User:other --operation all --topic *");
+    fixture.done("acls add --allow User:other --operation all --cluster");
+    for line in ["export", "export --only topics", "report capacity"] {
+        let ran = fixture.done(line);
+        assert!(ran.out.contains("own") && !ran.out.contains("secret"), "{line}\n{}", ran.out);
+        assert!(ran.err.contains("note: the view is partial"), "{line}\n{}", ran.err);
+    }
+    assert_eq!(fixture.run("export --only acls").code, 1);
+    assert_eq!(fixture.run("export --topic secret").code, 1);
+    assert_eq!(fixture.run("report capacity secret").code, 1);
+}

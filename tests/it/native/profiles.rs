@@ -4,6 +4,7 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
 
 use crate::support::harness::{Broker, CommandResult, command_result, free_port, logbus, logbus_bin, run_with_stdin};
+use crate::support::node::Node;
 use crate::support::terminal::Terminal;
 
 /// Runs a command line with `home` as the config directory.
@@ -294,4 +295,55 @@ fn top_switches_to_the_next_profile() {
     top.wait_for_text("logbus top   one");
     top.type_text("2");
     top.wait_for_text("topic-of-one");
+}
+
+/// Runs a command in a directory that also has its profiles. `produce` gets one record.
+#[track_caller]
+fn expect(home: &Path, code: i32, line: &str) -> CommandResult {
+    let mut command = logbus(line.split(' '));
+    command.env("XDG_CONFIG_HOME", home).env("LOGBUS_UNDO_DIR", home).current_dir(home);
+    let ran = run_with_stdin(&mut command, if line.starts_with("produce") { "record\n" } else { "" });
+    assert_eq!(ran.code, code, "{line}\n{}{}", ran.out, ran.err);
+    ran
+}
+
+#[test]
+fn the_current_profile_logs_in_only_to_its_own_brokers_and_controllers() {
+    let [port, controller] = [free_port(), free_port()];
+    let login = "org.apache.kafka.common.security.plain.PlainLoginModule required username=\"ann\" password=\"secret\" \
+                 user_ann=\"secret\";";
+    let _prod = Node::start(&format!(
+        "process.roles=broker,controller\nnode.id=1\ncontroller.listener.names=CONTROLLER\n\
+         controller.quorum.bootstrap.servers=127.0.0.1:{controller}\n\
+         listeners=LOGIN://127.0.0.1:{port},CONTROLLER://127.0.0.1:{controller}\ninter.broker.listener.name=LOGIN\n\
+         listener.security.protocol.map=LOGIN:SASL_PLAINTEXT,CONTROLLER:SASL_PLAINTEXT\nsasl.enabled.mechanisms=PLAIN\n\
+         sasl.mechanism.inter.broker.protocol=PLAIN\nsasl.mechanism.controller.protocol=PLAIN\n\
+         listener.name.login.plain.sasl.jaas.config={login}\nlistener.name.controller.plain.sasl.jaas.config={login}\n"
+    ));
+    let (plaintext, directory) = (Broker::start(), tempfile::tempdir().unwrap());
+    let home = directory.path();
+    let client = format!("security.protocol=SASL_PLAINTEXT\nsasl.mechanism=PLAIN\nsasl.jaas.config={login}\n");
+    std::fs::write(home.join("client.properties"), &client).unwrap();
+    expect(home, 0, &format!("profiles create prod -b 127.0.0.1:{port} --command-config client.properties"));
+    expect(home, 0, "profiles use prod");
+    expect(home, 0, "topics create orders -p 1");
+    expect(home, 0, "produce orders");
+
+    // The destination would refuse a login.
+    let copy = format!("copy orders orders --create-topics --to-bootstrap-server {}", plaintext.bootstrap());
+    assert!(expect(home, 0, &copy).err.contains("its route and credentials are not used"));
+    expect(home, 1, &format!("{copy} -C prod --dry-run"));
+    let connectors = expect(home, 0, &format!("{copy} --follow --mirror-maker")).out;
+    assert!(connectors.contains("source.cluster.sasl") && !connectors.contains("target.cluster.sasl"), "{connectors}");
+
+    expect(home, 0, &format!("quorum describe --bootstrap-controller 127.0.0.1:{controller}"));
+    let other = expect(home, 1, &format!("quorum describe --bootstrap-controller {}", plaintext.bootstrap()));
+    assert!(other.err.contains("its route and credentials are not used"), "{}", other.err);
+
+    // A client file may list more servers of the profile's cluster, but not those of another.
+    for (code, servers) in [(0, format!("127.0.0.1:{port},127.0.0.1:{}", free_port())), (1, plaintext.bootstrap())] {
+        let login = if code == 0 { &client[..] } else { "" };
+        std::fs::write(home.join("admin.properties"), format!("{login}bootstrap.servers={servers}\n")).unwrap();
+        expect(home, code, "topics create more -p 1 -C prod --command-config admin.properties");
+    }
 }

@@ -1,5 +1,6 @@
 //! Reassignments on three nodes: balancing, draining and demoting, and what a second terminal can do meanwhile.
 
+mod throttles;
 mod unattended_plans;
 
 use std::io::Write as _;
@@ -336,9 +337,13 @@ fn a_drain_of_a_stopped_broker_leaves_out_its_offline_partitions() {
     let cluster = LocalCluster::start(3, &[]);
     cluster.tool("topics create orders --assignment 3:1");
     cluster.tool("topics create single --assignment 3 -c unclean.leader.election.enable=true");
+    cluster.tool("topics create other --assignment 2");
     cluster.wait_until_in_sync();
     cluster.run_ok("stop 3");
     assert!(wait_until(|| data(&cluster, "brokers drain 3")["left_out"][0]["partitions"][0] == "single-0"));
+    // A plan that does not need the offline partition is complete.
+    cluster.tool("brokers drain 2");
+
     let drained = cluster.try_tool("brokers drain 3 --execute");
     assert!(drained.code == 4 && drained.err.contains("no leader to copy from: single-0"), "{drained:?}");
     assert!(drained.out.contains("moved: 1 partition") && moving(&cluster) == 0, "{drained:?}");

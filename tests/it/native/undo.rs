@@ -150,3 +150,37 @@ fn apply_refuses_an_answer_about_a_value_that_has_changed() {
     terminal.wait_for_text("preview it again");
     assert!(first.run(0, "configs describe t").out.contains("-1"));
 }
+
+#[test]
+fn a_reset_is_undone_after_its_consumers_have_committed_and_from_its_file() {
+    let broker = Broker::with(&["offsets.topic.num.partitions=1", "group.initial.rebalance.delay.ms=0"]);
+    let user = User::of(&broker.bootstrap());
+    user.run(0, "topics create t -p 1");
+    user.run(0, "produce t");
+    user.run(0, "groups reset-offsets g --topic t --to-latest --execute");
+
+    user.run(0, "groups reset-offsets g --topic t --to-earliest --execute");
+    user.run(0, "consume t -g g -n 1");
+    assert_eq!(user.offset("g"), "t,0,1");
+    let undone = user.run(0, "undo last --yes").err;
+    assert!(undone.contains("(t-0 from 0 to 1), and this overwrites that"), "{undone}");
+    assert_eq!(user.offset("g"), "t,0,3");
+
+    let reset = user.run(0, "groups reset-offsets g --topic t --to-earliest --execute").err;
+    assert_eq!(user.offset("g"), "t,0,0");
+    let hints = reset.lines().filter(|line| line.starts_with("to undo"));
+    let file = hints.flat_map(str::split_whitespace).find(|word| word.contains(".json")).expect(&reset);
+    user.run(0, &format!("groups undo-reset {file} --execute"));
+    assert_eq!(user.offset("g"), "t,0,3");
+}
+
+#[test]
+fn the_undo_of_a_reassignment_has_finished_once_nothing_moves() {
+    let cluster = LocalCluster::with_options("--nodes 2 --controllers 1", &[]);
+    let user = User::of(cluster.bootstrap());
+    user.run(0, "topics create t --assignment 1");
+    user.run(0, "partitions reassign move t --onto 2 --yes");
+    user.run(0, "undo last --yes");
+    user.run(0, "wait --until no-moves");
+    assert_eq!(user.data("topics describe t")[0]["partitions"][0]["replicas"].to_string(), "[1]");
+}

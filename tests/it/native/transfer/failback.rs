@@ -261,3 +261,23 @@ fn a_failover_and_a_fail_back_touch_only_the_topics_of_their_copy() {
     old.done(&failback(&old, "* dr.* --exclude pay.* --execute"));
     assert_eq!((old.values("shop.orders", 0), old.values("pay.cards", 0)), (Vec::new(), values(0..3)));
 }
+
+#[test]
+fn a_standby_by_key_fails_over_and_back() {
+    let (source, destination) = sides([&[], &[]]);
+    source.done("topics create t");
+    destination.done("topics create t -p 4");
+    source.produce("t -k :", "a:1\nb:2\nc:3\nd:4\n");
+    let standby = source.spawn("copy t t @TO --by-key --state s --create-topics --follow --sync-interval 100ms");
+    standby.wait_for("caught up");
+    standby.wait(|| destination.run("failover", "").code == 0);
+    drop(standby);
+    destination.done("failover --execute");
+
+    source.produce("t -k :", "a:5\nb:6\nc:7\nd:8\n");
+    source.expect(1, "recover t @TO --state s --execute", "add --by-key");
+    source.done("recover t @TO --state s --by-key --execute");
+    let partition_of = |value: u32| (0..4).find(|index| destination.values("t", *index).contains(&value.to_string()));
+    assert_eq!([5, 6, 7, 8].map(partition_of), [1, 2, 3, 4].map(partition_of));
+    source.done(&format!("failback --from-bootstrap-server {}", source.other.0));
+}

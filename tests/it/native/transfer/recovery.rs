@@ -281,3 +281,44 @@ fn a_suggested_config_change_selects_the_destination() {
     let err = source.expect(0, "copy t t @TO", "logbus configs set --topic t").err;
     assert!(err.contains(&format!(" -b {}`", source.other.0)), "{err}");
 }
+
+#[test]
+fn one_group_redrives_to_two_clusters_if_filters_divide_the_records() {
+    let (eu, us) = sides([&[], &[]]);
+    eu.done("topics create dead orders");
+    us.done("topics create orders");
+
+    for night in ["first\n", "second\n"] {
+        eu.produce("dead -H region=eu", night);
+        eu.done("redrive dead orders --header region=eu");
+        eu.produce("dead -H region=us", night);
+        eu.done("redrive dead orders --header region=us @TO");
+    }
+    assert_eq!([&eu, &us].map(|side| side.values("orders", 0).join(" ")), ["first second"; 2]);
+
+    // It would send nothing, because the other cluster has used up these records.
+    eu.expect(1, "redrive dead orders --header region=us", "belongs to a redrive to cluster");
+}
+
+#[test]
+fn copies_and_standbys_need_no_read_on_the_topic_of_the_fences() {
+    let authorizer = "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer";
+    let (source, destination) = sides([&[], &[authorizer, "allow.everyone.if.no.acl.found=true"]]);
+    source.done("topics create t");
+    source.fill("t", 0..3);
+    destination.done("topics create other");
+    destination.run("failover other --execute", "");
+    destination.done("acls add --allow User:ANONYMOUS --operation describe --topic __logbus_failover --yes");
+
+    let line = "copy t t @TO --state s --create-topics --follow --sync-interval 100ms";
+    let mut standby = source.spawn(line);
+    standby.wait(|| destination.values("t", 0) == values(0..3) && destination.offset("logbus-standby", "t").is_some());
+    destination.done("copy t within --create-topics");
+    destination.done("copy t outside @TO --create-topics");
+    destination.run("failover t --execute", "");
+    assert!(standby.exit_code() == 1 && standby.err().contains("the copy is fenced"), "{}", standby.err());
+
+    // This has the effect of offsets.retention.minutes.
+    destination.done("groups delete logbus-standby --execute");
+    source.expect(1, line, "give the standby Read on topic __logbus_failover");
+}

@@ -124,3 +124,25 @@ fn a_topic_that_changes_under_a_standby_stops_alone_and_fails_the_run() {
     assert_eq!(["recreated", "truncated"].map(|topic| destination.values(topic, 0)), [values(0..5), values(0..10)]);
     assert_eq!(standby.stop(), 1, "{}", standby.err());
 }
+
+#[test]
+fn a_standby_starts_in_a_topic_that_is_in_use_and_a_plain_copy_recovers_it() {
+    let (source, destination) = sides([&[], &[]]);
+    source.done("topics create t -c segment.ms=3600000");
+    source.fill("t", 0..2);
+    destination.done("topics create t -c retention.ms=86400000 -c segment.ms=7200000");
+    destination.fill("t", 50..51);
+    let standby =
+        source.spawn("copy * * @TO --state s --translate-offsets --create-topics --follow --sync-interval 100ms");
+    standby.wait(|| destination.values("t", 0).len() == 3 && destination.offset("logbus-standby", "t").is_some());
+    // It keeps the topic's own configs, but raises a limit that would lose records.
+    assert_eq!(destination.config("t", "segment.ms"), "7200000");
+    assert_eq!(destination.config("t", "retention.ms"), "604800000");
+    drop(standby);
+    destination.run("failover --execute", "");
+
+    // Both clusters use one registry.
+    source.produce("t", "\0\0\0\0\u{1}framed\n");
+    source.expect(0, "copy * * @TO --state s --create-topics", "have schema IDs");
+    assert_eq!(destination.values("t", 0).len(), 4);
+}

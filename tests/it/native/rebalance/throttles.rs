@@ -1,4 +1,4 @@
-//! Reassignment plans.
+//! The throttles of plans, beside those that an operator or Kafka's tool has set.
 
 use crate::support::harness::{logbus, run_with_stdin, wait_until};
 use crate::support::local_cluster::LocalCluster;
@@ -53,7 +53,7 @@ fn the_throttles_of_kafkas_tool_are_not_taken_for_a_plan() {
     assert!(is_unthrottled(&cluster));
 }
 
-/// 0.5.0 needed Describe on all topics, and AlterConfigs for a throttle. Many operators also have Read.
+/// An operator has Describe on all topics, AlterConfigs for a throttle, and often Read.
 #[test]
 fn an_operator_without_acls_for_the_plan_topic_works_beside_a_colleagues_plan() {
     for operation in ["describe", "read"] {
@@ -74,15 +74,4 @@ fn an_operator_without_acls_for_the_plan_topic_works_beside_a_colleagues_plan() 
         cluster.tool("partitions reassign move orders:0 --replicas 1,2 --execute --throttle 900MB");
         assert!(is_unthrottled(&cluster));
     }
-}
-
-/// 0.5.0 exited with 0 here, but its plan had a move that could not copy, and that could elect an empty replica.
-#[test]
-fn only_a_plan_that_has_to_leave_out_an_offline_partition_exits_with_4() {
-    let cluster = LocalCluster::start(3, &[]);
-    cluster.tool("topics create single --assignment 3");
-    cluster.tool("topics create orders --assignment 2");
-    cluster.run_ok("stop 3");
-    assert!(wait_until(|| cluster.try_tool("brokers drain 3").code == 4));
-    cluster.tool("brokers drain 2");
 }
