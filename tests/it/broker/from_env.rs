@@ -134,25 +134,40 @@ fn bitnami_node(data: &Path, port: u16) -> Command {
     command
 }
 
+/// Verifies that the node serves the stored records, and returns its configs.
+fn configs_of_stored_node(port: u16) -> String {
+    let tool = |line: &str| {
+        let mut command = logbus(line.split(' '));
+        command_result(command.args(["-b", &format!("127.0.0.1:{port}")]).output().unwrap()).out
+    };
+
+    assert!(tool("consume orders --from-beginning --until end").contains("order 2\n"));
+    tool("configs describe --broker 1 --all -o csv")
+}
+
 #[test]
-fn a_variable_that_bitnamis_image_ignores_applies_only_to_the_data_of_an_earlier_release() {
-    for (archive, applies) in [("format-4.tar.gz", true), ("format-24.tar.gz", false)] {
-        let directory = unpack(archive);
-        // The second start must not take the first for a reason to change the rule.
-        for _ in 0..2 {
-            let port = free_port();
-            let output = run(bitnami_node(&directory.path().join("data"), port), &|| {
-                let tool = |line: &str| {
-                    let mut command = logbus(line.split(' '));
-                    command_result(command.args(["-b", &format!("127.0.0.1:{port}")]).output().unwrap()).out
-                };
-                assert_eq!(tool("configs describe --broker 1 --all -o csv").contains("max.connections,777"), applies);
-                assert!(tool("consume orders --from-beginning --until end").contains("order 2\n"));
-            });
-            let warning = if applies { "applying KAFKA_MAX_CONNECTIONS" } else { "ignoring KAFKA_MAX_CONNECTIONS" };
-            assert!(output.contains(warning), "{output}");
-        }
-    }
+fn a_variable_that_bitnamis_image_ignores_stops_the_start_on_data_that_may_depend_on_it() {
+    let directory = unpack("format-4.tar.gz");
+    let (data, port) = (directory.path().join("data"), free_port());
+
+    let refused = command_result(bitnami_node(&data, port).output().unwrap());
+    assert_eq!(refused.code, 1, "{refused:?}");
+    assert!(refused.err.contains("rename KAFKA_MAX_CONNECTIONS to KAFKA_CFG_MAX_CONNECTIONS"), "{refused:?}");
+
+    let mut renamed = bitnami_node(&data, port);
+    renamed.env_remove("KAFKA_MAX_CONNECTIONS").env("KAFKA_CFG_MAX_CONNECTIONS", "777");
+    run(renamed, &|| assert!(configs_of_stored_node(port).contains("max.connections,777")));
+}
+
+#[test]
+fn a_variable_that_bitnamis_image_ignores_is_a_warning_on_data_that_never_had_it() {
+    let directory = unpack("format-24.tar.gz");
+    let port = free_port();
+
+    let command = bitnami_node(&directory.path().join("data"), port);
+    let output = run(command, &|| assert!(!configs_of_stored_node(port).contains("max.connections,777")));
+
+    assert!(output.contains("ignoring KAFKA_MAX_CONNECTIONS"), "{output}");
 }
 
 #[test]

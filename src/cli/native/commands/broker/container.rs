@@ -59,11 +59,13 @@ impl Startup {
         let mut flags = Properties::new();
         apply_flags(&mut flags)?;
         let candidates = volumes::candidates(&[source.properties(), &variables.all_settings(), &flags]);
-        if markers::is_from_earlier_release(&candidates) {
-            variables.keep_unmapped();
-        }
 
         let mut merged = sources::merge(source, &variables)?;
+        if markers::may_depend_on_ignored_variables(&candidates) {
+            bitnami::refuse_unmapped(&variables)?;
+            merged.refuse_left_out()?;
+        }
+
         let properties = &mut merged.properties;
         apply_flags(properties)?;
 
@@ -153,7 +155,7 @@ impl Startup {
         if lock.is_some() {
             markers::record_zookeeper(&dir).map_err(failed)?;
         }
-        if bitnami::is_used(&self.variables) && !self.merged.has_unmapped_variables {
+        if bitnami::is_used(&self.variables) || self.merged.has_bitnami_file {
             markers::record_mapped_variables(&dir).map_err(failed)?;
         }
         Ok(lock)

@@ -102,15 +102,23 @@ pub(super) fn is_mapped(variable: &str, setting: &str) -> bool {
 /// Returns a warning that names the variables that the image does not map.
 pub(super) fn unmapped_warning(variables: &Variables) -> Option<String> {
     let names = variables.unmapped().join(", ");
+    (!names.is_empty())
+        .then(|| format!("ignoring {names}, as Bitnami's image does: start the variable of a config with {PREFIX}"))
+}
+
+/// Fails if a variable that the image does not map stands for a known config.
+pub(super) fn refuse_unmapped(variables: &Variables) -> Result<(), CliError> {
+    let known = variables.for_known_settings();
+    let mut names = variables.unmapped();
+    names.retain(|name| known.contains(name));
     if names.is_empty() {
-        return None;
+        return Ok(());
     }
-    let action = if variables.keeps_unmapped() {
-        format!("applying {names} only because an earlier release did so on this data")
-    } else {
-        format!("ignoring {names}, as Bitnami's image does")
-    };
-    Some(format!("{action}: start the variable of a config with {PREFIX}"))
+
+    let renamings = names.iter().map(|name| format!("{name} to {}", name.replacen("KAFKA_", PREFIX, 1)));
+    let problem = format!("this node's data may depend on {}, which Bitnami's image ignores", names.join(", "));
+    let hint = format!("rename {}, or remove what you do not need", Vec::from_iter(renamings).join(", "));
+    Err(CliError::failed(problem).with_hint(hint))
 }
 
 /// Returns the config file that the user mounted, or that the image wrote in its place.
@@ -328,15 +336,17 @@ mod tests {
     }
 
     #[test]
-    fn a_variable_that_the_image_does_not_map_applies_only_to_the_data_of_an_earlier_release() {
-        let mut variables = Variables::of(&[ROLES, ("KAFKA_LOG_RETENTION_MS", "60000"), ("KAFKA_NUM_PARTITIONS", "3")]);
+    fn a_variable_that_the_image_does_not_map_is_ignored_with_a_warning() {
+        let variables = Variables::of(&[ROLES, ("KAFKA_LOG_RETENTION_MS", "60000"), ("KAFKA_NUM_PARTITIONS", "3")]);
         assert_eq!(variables.settings().get("log.retention.ms"), None);
         assert_eq!(variables.settings().get("num.partitions"), Some("3"));
         assert!(unmapped_warning(&variables).unwrap().starts_with("ignoring KAFKA_LOG_RETENTION_MS, as"));
+    }
 
-        variables.keep_unmapped();
-        assert_eq!(variables.settings().get("log.retention.ms"), Some("60000"));
-        assert!(unmapped_warning(&variables).unwrap().starts_with("applying KAFKA_LOG_RETENTION_MS only"));
+    #[test]
+    fn only_an_unmapped_variable_of_a_known_config_is_refused() {
+        assert!(refuse_unmapped(&Variables::of(&[ROLES, ("KAFKA_LOG_RETENTION_MS", "60000")])).is_err());
+        assert!(refuse_unmapped(&Variables::of(&[ROLES, ("KAFKA_NUM_PARTITIONS", "3"), ("KAFKA_TEAM", "a")])).is_ok());
     }
 
     #[test]

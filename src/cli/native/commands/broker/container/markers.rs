@@ -81,7 +81,7 @@ pub(super) fn has_run_logbus(dir: &Path) -> bool {
 }
 
 /// Returns whether the data in these directories may depend on variables that Bitnami's image ignores.
-pub(super) fn is_from_earlier_release(dirs: &[PathBuf]) -> bool {
+pub(super) fn may_depend_on_ignored_variables(dirs: &[PathBuf]) -> bool {
     let is_marked = dirs.iter().any(|dir| dir.join(MAPPED_VARIABLES_FILE).exists());
     !is_marked && dirs.iter().any(|dir| has_run_logbus(dir))
 }

@@ -40,8 +40,23 @@ pub(super) struct Merged {
     /// The SCRAM users of a new cluster, as arguments of `--add-scram`.
     pub(super) scram_credentials: Vec<String>,
     pub(super) warnings: Vec<String>,
-    /// Whether variables apply that Bitnami's image ignores, because an earlier release applied them to this data.
-    pub(super) has_unmapped_variables: bool,
+    pub(super) has_bitnami_file: bool,
+    /// The configs that only variables set, if a mounted file has replaced the variables.
+    left_out: Vec<String>,
+}
+
+impl Merged {
+    /// Fails if a mounted file lacks a config of the variables that it replaces.
+    pub(super) fn refuse_left_out(&self) -> Result<(), CliError> {
+        if self.left_out.is_empty() {
+            return Ok(());
+        }
+
+        let names = self.left_out.join(", ");
+        let problem =
+            format!("this node's data may depend on the variables for {names}, which a mounted file replaces");
+        Err(CliError::failed(problem).with_hint("add these configs to server.properties, or remove their variables"))
+    }
 }
 
 impl Source {
@@ -82,13 +97,12 @@ impl Source {
 pub(super) fn merge(source: Source, variables: &Variables) -> Result<Merged, CliError> {
     let is_complete = source.is_complete();
     let Source { path, kind, mut properties, has_bitnami_file } = source;
-    let keeps_variables = variables.keeps_unmapped() && has_bitnami_file;
     let mut warnings = Vec::new();
 
     let settings = variables.settings();
     for (name, value) in settings.iter() {
         // Kafka's images do not know the configs of logbus, so their variables apply beside any file.
-        let fills_gaps = !is_complete || keeps_variables || name.starts_with("logbus.");
+        let fills_gaps = !is_complete || name.starts_with("logbus.");
         if kind == Kind::Base || (fills_gaps && !properties.contains(name)) {
             properties.set(name, value);
         }
@@ -99,8 +113,12 @@ pub(super) fn merge(source: Source, variables: &Variables) -> Result<Merged, Cli
 
     let mut with_secrets = properties.clone();
     warnings.extend(secrets::apply(variables, Path::new(secrets::DIRECTORY), &mut with_secrets)?);
-    if !is_complete || keeps_variables {
+    let mut left_out = Vec::new();
+    if !is_complete {
         properties = with_secrets;
+    } else if kind == Kind::Bitnami {
+        let names = settings.iter().chain(with_secrets.iter()).map(|(name, _)| name.to_owned());
+        left_out.extend(names.filter(|name| !properties.contains(name)));
     }
 
     let mut scram_credentials = Vec::new();
@@ -121,8 +139,7 @@ pub(super) fn merge(source: Source, variables: &Variables) -> Result<Merged, Cli
     }
     warnings.extend(bitnami::check_unused(variables, &properties)?);
 
-    let has_unmapped_variables = keeps_variables || (variables.keeps_unmapped() && !variables.unmapped().is_empty());
-    Ok(Merged { file: path, properties, scram_credentials, warnings, has_unmapped_variables })
+    Ok(Merged { file: path, properties, scram_credentials, warnings, has_bitnami_file, left_out })
 }
 
 /// Returns a warning that names the settings of the variables that the file has replaced or left out.
@@ -173,11 +190,13 @@ mod tests {
     }
 
     #[test]
-    fn the_data_of_an_earlier_release_keeps_the_variables_beside_a_file() {
-        let mut variables = Variables::of(&NODE);
-        variables.keep_unmapped();
-        let merged = merged(Kind::Bitnami, "process.roles=controller,broker", &variables);
-        assert_eq!(merged.properties.get("log.retention.hours"), Some("1"));
-        assert!(merged.has_unmapped_variables);
+    fn only_the_configs_that_a_mounted_file_lacks_are_refused() {
+        let variables = Variables::of(&NODE);
+        let lacking = merged(Kind::Bitnami, "process.roles=controller,broker", &variables);
+        assert_eq!(lacking.left_out, ["log.retention.hours"]);
+        assert!(lacking.refuse_left_out().is_err());
+
+        let whole = merged(Kind::Bitnami, "process.roles=controller,broker\nlog.retention.hours=2", &variables);
+        assert!(whole.refuse_left_out().is_ok());
     }
 }

@@ -30,8 +30,6 @@ const NOT_SETTINGS: &[&str] = &[
 /// The variables that Kafka's images read. Has no `Debug`, because values may be secrets.
 pub(super) struct Variables {
     values: BTreeMap<String, String>,
-    /// Whether the variables that Bitnami's image does not map are settings, as in earlier releases.
-    keeps_unmapped: bool,
 }
 
 impl Variables {
@@ -46,15 +44,7 @@ impl Variables {
             ["CLUSTER_ID", "ALLOW_PLAINTEXT_LISTENER"].contains(&name.as_str())
                 || (name.starts_with(PREFIX) && !is_service_link(name, value))
         });
-        Variables { values: all, keeps_unmapped: false }
-    }
-
-    pub(super) fn keep_unmapped(&mut self) {
-        self.keeps_unmapped = true;
-    }
-
-    pub(super) fn keeps_unmapped(&self) -> bool {
-        self.keeps_unmapped
+        Variables { values: all }
     }
 
     /// Replaces each of Bitnami's `*_FILE` variables with the variable whose value is in that file.
@@ -98,7 +88,7 @@ impl Variables {
 
     /// Returns the settings that apply.
     pub(super) fn settings(&self) -> Properties {
-        self.settings_without(if self.keeps_unmapped { Vec::new() } else { self.unmapped() })
+        self.settings_without(self.unmapped())
     }
 
     /// Returns the settings of all variables, including those that Bitnami's image ignores.
