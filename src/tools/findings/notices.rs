@@ -1,6 +1,6 @@
 //! The findings from storage notices, in which a logbus broker reports what only it knows about its stored records.
 //!
-//! Apache Kafka and older releases send none, and get no check. The checks appear only while there is something to report.
+//! Apache Kafka sends none, and gets no check. The checks appear only while there is something to report.
 
 use std::collections::{BTreeMap, BTreeSet};
 

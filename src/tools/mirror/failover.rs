@@ -154,7 +154,7 @@ async fn commit_fences(cluster: &Cluster, fences: &Notes, waits: bool) -> Result
             return Ok(());
         }
     }
-    Err(blocked("a standby keeps removing the fence", "stop it: releases without `logbus failover` ignore the fence"))
+    Err(blocked("a standby keeps removing the fence", "stop it, and repeat the failover"))
 }
 
 /// Returns the topics to fence, and the others that a pattern matches.

@@ -102,7 +102,7 @@ pub(crate) async fn read(cluster: &Cluster) -> Result<Notes> {
     with_fences(cluster, committed(cluster).await?).await
 }
 
-/// Returns the notes that are committed now. A running standby of an earlier release knows only these.
+/// Returns the notes that are committed now. A standby that may not read the fences knows only these.
 pub(crate) async fn committed(cluster: &Cluster) -> Result<Notes, ClientError> {
     // A search for a coordinator would create the offsets topic.
     let metadata = cluster.metadata(Topics::Named(&[OFFSETS_TOPIC.to_owned()])).await?;

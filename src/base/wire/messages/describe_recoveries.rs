@@ -25,7 +25,7 @@ message! {
         topics: Vec<OngoingTopicReassignment>,
         // One for each partition without a leader.
         recoveries: Option<Vec<PartitionRecovery>> [0+; null 0+; tag 10000 0+],
-        // The brokers whose logs the controller cannot compare. Null from logbus 0.6.
+        // The brokers whose logs the controller cannot compare. Null from Apache Kafka.
         brokers_without_log_info: Option<Vec<i32>> [0+; null 0+; tag 10001 0+],
     }
     PartitionRecovery {

@@ -17,9 +17,9 @@ message! {
         want_shut_down: bool,
         offline_log_dirs: Vec<Uuid> [1+; tag 0 1+],
         cordoned_log_dirs: Option<Vec<Uuid>> [2+; null 2+; tag 1 2+],
-        // The broker's replicas of partitions without a leader. Null from Apache Kafka and from logbus 0.5.
+        // The broker's replicas of partitions without a leader. Null from Apache Kafka.
         log_infos: Option<Vec<ReplicaLogInfo>> [0+; null 0+; tag 10000 0+],
-        // Whether they are complete without ELR too. logbus 0.6 never reports a replica that is in the ISR.
+        // Set with `log_infos`, which a controller of logbus 0.8.0 otherwise ignores while ELR is disabled.
         reports_without_elr: bool [0+; tag 10001 0+],
     }
     ReplicaLogInfo {

@@ -4,8 +4,6 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::Bytes;
-
 use super::call::{Call, Dispatched, decoded, now};
 use super::screening::{Screened, Screening};
 use crate::runtime::broker::Broker;
@@ -31,7 +29,6 @@ use logbus_wire::schema::Request;
 
 const NOT_ALLOWED: i16 = ErrorCode::DelegationTokenRequestNotAllowed.code();
 const AUTH_DISABLED: i16 = ErrorCode::DelegationTokenAuthDisabled.code();
-const NOT_FOUND: i16 = ErrorCode::DelegationTokenNotFound.code();
 /// The timestamp in an error response (`DelegationTokenManager.ErrorTimestamp`).
 const NO_TIME: i64 = -1;
 /// Maximum time to wait for a new token to reach this node's metadata.
@@ -185,18 +182,6 @@ async fn wait_for_token(broker: &Broker, id: &str) {
     }
 }
 
-/// Returns the id of the token with this HMAC. Controllers up to logbus 0.2.0 find a token only if they get its id in
-/// place of the HMAC.
-fn token_id_for_hmac(broker: &Broker, hmac: &[u8]) -> Result<Bytes, ErrorCode> {
-    if !broker.logins.has_tokens() {
-        return Err(ErrorCode::DelegationTokenAuthDisabled);
-    }
-    let image = broker.metadata.image();
-    let has_hmac = |token: &&DelegationTokenRecord| broker.logins.token_hmac(&token.token_id).as_deref() == Some(hmac);
-    let token = image.delegation_tokens().find(has_hmac).ok_or(ErrorCode::DelegationTokenNotFound)?;
-    Ok(token.token_id.clone().into())
-}
-
 fn not_renewed(error_code: i16, expiry_timestamp_ms: i64) -> RenewDelegationTokenResponse {
     RenewDelegationTokenResponse { error_code, expiry_timestamp_ms, ..Default::default() }
 }
@@ -210,14 +195,11 @@ pub async fn renew(
     if !allows_token_requests(&broker, &call.origin) {
         return not_renewed(NOT_ALLOWED, NO_TIME);
     }
-    let id = match token_id_for_hmac(&broker, &request.hmac) {
-        Ok(id) => id,
-        Err(code) => return not_renewed(code.code(), 0),
-    };
-    let mut done = broker.controller.forward(&call.origin, request.clone()).await;
-    if done.as_ref().is_ok_and(|done| done.answer.error_code == NOT_FOUND) {
-        done = broker.controller.forward(&call.origin, RenewDelegationTokenRequest { hmac: id, ..request }).await;
+    if !broker.logins.has_tokens() {
+        return not_renewed(ErrorCode::DelegationTokenAuthDisabled.code(), 0);
     }
+
+    let done = broker.controller.forward(&call.origin, request).await;
     done.map_or_else(|refusal| not_renewed(refusal.code.code(), 0), |done| done.answer)
 }
 
@@ -234,14 +216,11 @@ pub async fn expire(
     if !allows_token_requests(&broker, &call.origin) {
         return not_expired(NOT_ALLOWED, NO_TIME);
     }
-    let id = match token_id_for_hmac(&broker, &request.hmac) {
-        Ok(id) => id,
-        Err(code) => return not_expired(code.code(), 0),
-    };
-    let mut done = broker.controller.forward(&call.origin, request.clone()).await;
-    if done.as_ref().is_ok_and(|done| done.answer.error_code == NOT_FOUND) {
-        done = broker.controller.forward(&call.origin, ExpireDelegationTokenRequest { hmac: id, ..request }).await;
+    if !broker.logins.has_tokens() {
+        return not_expired(ErrorCode::DelegationTokenAuthDisabled.code(), 0);
     }
+
+    let done = broker.controller.forward(&call.origin, request).await;
     done.map_or_else(|refusal| not_expired(refusal.code.code(), 0), |done| done.answer)
 }
 

@@ -143,7 +143,7 @@ pub(super) fn power_cuts(partitions: &UnprotectedPartitions, has_logbus_broker: 
         return None;
     }
     let reading = Reading::count(CheckId::PowerCutProtection, partitions.count, 0, partitions.why.clone());
-    Some(reading.with_next(partitions.next).is(Kind::PowerCutProtectionOff, Severity::Warn))
+    Some(reading.with_next("logbus migrate status").is(Kind::PowerCutProtectionOff, Severity::Warn))
 }
 
 #[cfg(test)]

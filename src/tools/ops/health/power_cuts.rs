@@ -12,8 +12,6 @@ pub struct UnprotectedPartitions {
     pub has_logbus_controller: bool,
     /// The reason, and what follows from it.
     pub why: String,
-    /// The command that shows more.
-    pub next: &'static str,
 }
 
 impl UnprotectedPartitions {
@@ -22,12 +20,8 @@ impl UnprotectedPartitions {
 
         let partitions = metadata.topics.values().flat_map(|topic| &topic.partitions);
         let count = partitions.filter(|partition| is_affected(&obstacle, &partition.replicas)).count();
-        let next = match obstacle {
-            Obstacle::FeatureLevel => "logbus features describe",
-            Obstacle::Controller | Obstacle::Brokers(_) => "logbus migrate status",
-        };
         let has_logbus_controller = obstacle != Obstacle::Controller;
-        UnprotectedPartitions { count, has_logbus_controller, why: obstacle.warning(), next }
+        UnprotectedPartitions { count, has_logbus_controller, why: obstacle.warning() }
     }
 }
 
@@ -38,7 +32,7 @@ fn is_affected(obstacle: &Obstacle, replicas: &[i32]) -> bool {
     }
 
     match obstacle {
-        Obstacle::Controller | Obstacle::FeatureLevel => true,
+        Obstacle::Controller => true,
         Obstacle::Brokers(ids) => replicas.iter().any(|id| ids.contains(id)),
     }
 }
@@ -49,8 +43,8 @@ mod tests {
 
     #[test]
     fn single_replicas_and_partitions_on_other_brokers_are_not_affected() {
-        assert!(is_affected(&Obstacle::FeatureLevel, &[1, 2]));
-        assert!(!is_affected(&Obstacle::FeatureLevel, &[1]));
+        assert!(is_affected(&Obstacle::Controller, &[1, 2]));
+        assert!(!is_affected(&Obstacle::Controller, &[1]));
         assert!(is_affected(&Obstacle::Brokers(vec![3]), &[1, 3]));
         assert!(!is_affected(&Obstacle::Brokers(vec![3]), &[1, 2]));
     }

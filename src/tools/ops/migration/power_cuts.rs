@@ -30,7 +30,7 @@ pub async fn power_cut_warning(cluster: &Cluster, status: &Status) -> Option<Str
         Ok(response) => response?,
         Err(error) => return Some(format!("it is unknown whether a power cut can lose records: {error}")),
     };
-    Some(Obstacle::find(cluster, &response).await?.warning())
+    Some(Obstacle::find(&response)?.warning())
 }
 
 /// Returns a warning if the protection is off now, or will be off during the migration.

@@ -50,7 +50,7 @@ pub(crate) async fn moving_and_obstacle(cluster: &Cluster) -> Result<(BTreeMap<A
     let response = cluster.request(Target::Controller, &request).await?;
     ClientError::check(response.error_code, response.error_message.as_deref(), || "cannot list reassignments".into())?;
 
-    let obstacle = Obstacle::find(cluster, &response).await;
+    let obstacle = Obstacle::find(&response);
     Ok((moving_by_partition(response.topics), obstacle))
 }
 

@@ -64,12 +64,11 @@ impl Session {
             listed.insert(name);
         }
         let unlisted: Vec<(String, u64)> = self.existing.extract_if(.., |name, _| !listed.contains(name)).collect();
-        // Last file first, because earlier releases expect no hole in the numbering.
-        unlisted.iter().rev().try_for_each(|(name, _)| self.place.delete(name))
+        unlisted.iter().try_for_each(|(name, _)| self.place.delete(name))
     }
 
-    /// Starts the data file that follows `files`. It is only numbered if that is safe, so that earlier releases can
-    /// still read a directory.
+    /// Starts the data file that follows `files`. It is numbered, as the manual describes, unless a stopped writer
+    /// could use the same name or the backup already has named files.
     pub(super) fn create_next_file(&mut self, files: &[FileEntry]) -> Result<OpenFile> {
         if self.place.has_expiring_locks() || files.iter().any(|file| file.name.is_some()) {
             return self.create_named_file();

@@ -33,7 +33,6 @@ use logbus_state::controller::{
     AlterConfigs, ConfigRules, Context, Decision, Defaults, HeartbeatReply, ProducerIdBlock, Refusal,
     allocate_producer_ids, alter_configs, broker_heartbeat, register_broker, unregister_broker,
 };
-use logbus_state::metadata::ELR_FEATURE;
 use logbus_wire::messages::broker_heartbeat::BrokerHeartbeatRequest;
 use logbus_wire::messages::broker_registration::BrokerRegistrationRequest;
 use logbus_wire::messages::replica_log_info::HeartbeatWithLogInfo;
@@ -232,15 +231,12 @@ impl Controller {
         &self,
         request: HeartbeatWithLogInfo,
     ) -> Result<HeartbeatReply, Refusal> {
-        let reports_without_elr = request.reports_without_elr;
         let (request, log_infos) = request.split();
         let id = BrokerId(request.broker_id);
         let epoch = request.broker_epoch;
         let broker_offset = request.current_metadata_offset;
 
         let pending = self.execute(move |active, now| {
-            let is_comparable = reports_without_elr || active.tip.features().level(ELR_FEATURE) > 0;
-            let log_infos = if is_comparable { log_infos } else { None };
             active.recovery.report(&active.tip, id, epoch, log_infos, now);
 
             let end = active.tip.offset().next();

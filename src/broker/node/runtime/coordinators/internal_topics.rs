@@ -71,7 +71,7 @@ pub fn spec(name: &str, config: &BrokerConfig) -> Option<CreatableTopic> {
                 set("min.insync.replicas", &own.min_isr.to_string()),
                 // Kafka lets the topic inherit the broker's limit, which would delete the locations of live segments.
                 set("retention.bytes", "-1"),
-                // logbus syncs this topic whatever its config. Kafka and older releases need the config.
+                // logbus syncs this topic whatever its config. Kafka needs the config.
                 set("flush.messages", "1"),
             ];
             Some(topic(own.partitions, own.replication_factor.into(), configs))

@@ -103,7 +103,7 @@ impl Reassign {
             };
             let moves = (0..states.len()).filter(remains).map(|position| &job.moves[position]);
             let moves = Vec::from_iter(moves.map(|planned| (planned.change.clone(), planned.bytes)));
-            // A plan that only this machine knows may be from 0.5.0, and old. If nothing moves, a new one is better.
+            // A plan that only this machine knows may be old. If nothing moves, a new one is better.
             let is_fixed = matches!(self.goal, Goal::Resume | Goal::File(_) | Goal::Undo(..));
             let is_open = is_moving || !unfinished.is_empty() && plan.is_shared();
             if is_same && !moves.is_empty() && (is_open || is_fixed) {

@@ -17,13 +17,12 @@ impl Controller {
         Controller { token_secret, ..self }
     }
 
-    /// Returns the id of the token with this HMAC. Anything else is returned unchanged, because brokers up to logbus
-    /// 0.2.0 send the id itself. Only the token's owner and renewers can use either.
-    fn token_id(&self, hmac: Bytes) -> Bytes {
-        let Some(secret) = &self.token_secret else { return hmac };
+    /// Returns the id of the token with this HMAC. If there is none, the id is empty, which no token has.
+    fn token_id(&self, hmac: &[u8]) -> Bytes {
+        let Some(secret) = &self.token_secret else { return Bytes::new() };
         let image = self.metadata.image();
         let token = image.delegation_tokens().find(|token| secret.hmac(&token.token_id) == hmac);
-        token.map_or(hmac, |token| token.token_id.clone().into())
+        token.map(|token| token.token_id.clone().into()).unwrap_or_default()
     }
 
     /// Handles CreateDelegationToken for the requesting principal.
@@ -55,7 +54,7 @@ impl Controller {
         request: RenewDelegationTokenRequest,
         requester: Principal,
     ) -> Result<ControllerReply<RenewDelegationTokenResponse>, Refusal> {
-        let request = RenewDelegationTokenRequest { hmac: self.token_id(request.hmac), ..request };
+        let request = RenewDelegationTokenRequest { hmac: self.token_id(&request.hmac), ..request };
         self.execute(move |active, _| Ok(renew_token(&active.ctx(), &request, &requester, TimestampMs::now()))).await
     }
 
@@ -68,7 +67,7 @@ impl Controller {
         request: ExpireDelegationTokenRequest,
         requester: Principal,
     ) -> Result<ControllerReply<ExpireDelegationTokenResponse>, Refusal> {
-        let request = ExpireDelegationTokenRequest { hmac: self.token_id(request.hmac), ..request };
+        let request = ExpireDelegationTokenRequest { hmac: self.token_id(&request.hmac), ..request };
         self.execute(move |active, _| Ok(expire_token(&active.ctx(), &request, &requester, TimestampMs::now()))).await
     }
 }

@@ -211,7 +211,7 @@ impl PeerRequest {
                 // The receiver writes its own control records, from the voter set that it knows.
                 let batches = to_batches(&request.entries, leader, &Membership::default(), TimestampMs::NONE)?;
                 put_bytes(&mut out, &batches.concat());
-                // Earlier releases ignore this trailing byte and serve a heartbeat as an append.
+                // Only this trailing byte distinguishes a heartbeat from an append.
                 if matches!(self, PeerRequest::Heartbeat(_)) {
                     put_i8(&mut out, 1);
                 }
