@@ -12,6 +12,7 @@ use super::model::Model;
 use super::options::{Options, TopError};
 use super::update::{Event, apply_event, observe};
 use super::view::frame_as_text;
+use logbus_client::shortfall::facts;
 use logbus_watch::connect;
 use logbus_watch::findings::{MissingData, of_cluster, part_warnings};
 use logbus_watch::inventory::survey;
@@ -111,8 +112,8 @@ pub(super) async fn poll_twice(
     if let Some(load) = load {
         let result = load.await.unwrap_or_else(|error| std::panic::resume_unwind(error.into_panic()));
         missing_load = match &result {
-            LoadResult::Clients(Ok(found)) => found.missing.iter().map(|part| part.message.clone()).collect(),
-            LoadResult::Brokers(Ok(found)) => found.missing.iter().map(|part| part.message.clone()).collect(),
+            LoadResult::Clients(Ok(found)) => facts(found.shortfalls()),
+            LoadResult::Brokers(Ok(found)) => facts(found.shortfalls()),
             LoadResult::Clients(Err(why)) => vec![why.clone()],
             // The tab works without the load, as it does for a principal that may not describe the cluster.
             LoadResult::Brokers(Err(_)) => Vec::new(),

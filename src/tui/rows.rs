@@ -138,7 +138,7 @@ pub(super) fn brokers(model: &Model) -> Vec<BrokerRow> {
 
 /// Returns the clients, filtered and sorted.
 pub(super) fn clients(model: &Model) -> Vec<ClientRow<'_>> {
-    let clients = model.cluster.clients().into_iter().flatten().flat_map(|found| &found.clients);
+    let clients = model.cluster.clients().into_iter().flatten().flat_map(|found| &found.value().clients);
     let rows = clients.enumerate().map(|(rank, client)| ClientRow { client, rank }).collect();
     filter_and_sort(model, Screen::Brokers, rows, &client_sorts())
 }

@@ -83,8 +83,8 @@ test("estimates are marked, and the list says what it lacks", async () => {
     { ...client, producer_id: 4007, estimated_records_per_second: 2100, last_record_ms: Date.now() },
     { ...client, client_id: "billing-1", address: "10.0.0.7", group: "billing", last_record_ms: null },
   ];
-  const missing = [{ broker_id: 2, message: "broker 2 did not respond" }];
-  await withResponse("clients", { is_measured: false, clients, notes: ["no client table"], missing }, async () => {
+  const shortfalls = [{ broker: 2, fact: "broker 2 did not respond" }];
+  await withResponse("clients", { is_measured: false, clients, notes: ["no client table"], shortfalls }, async () => {
     await go("/clients");
     await row("Producer 4007").getByText("~2.1 k").waitFor();
     await row("billing-1").getByRole("link", { name: "billing" }).waitFor();
@@ -92,7 +92,7 @@ test("estimates are marked, and the list says what it lacks", async () => {
     await assertSound("clients-estimated");
   });
   const load = { broker_id: 1, is_estimated: true, bytes_in_per_second: 2e6, latency_ms: 1.5 };
-  await withResponse("broker-load", { brokers: [load], notes: ["~ marks estimates"], missing }, async () => {
+  await withResponse("broker-load", { brokers: [load], notes: ["~ marks estimates"], shortfalls }, async () => {
     await go("/brokers");
     await until("estimates are shown", async () => /~2 MB\/s(\s+–){3}\s+~1.5 ms/.test(await loadTable().innerText()));
     await page.getByText("Broker 2 did not respond").waitFor();

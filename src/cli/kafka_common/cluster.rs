@@ -81,6 +81,14 @@ impl Failure {
         Failure::new("org.apache.kafka.common.KafkaException", format!("Failed to find brokers to send {request}"))
     }
 
+    /// Creates the failure of a broker that did not list its groups, which Java does not retry.
+    pub fn of_listing(error: ClientError) -> Failure {
+        match error {
+            ClientError::Refused { code, message, .. } => Failure::from_code(code, message.as_deref()),
+            other => Failure::from_ops_error(&other.into(), "listGroups"),
+        }
+    }
+
     /// Creates the failure for a protocol error code.
     pub fn from_code(code: ErrorCode, message: Option<&str>) -> Failure {
         let message = logbus_client::error_text(code, message);
@@ -113,14 +121,14 @@ impl Failure {
             }
             OpsError::Client(error) if error.is_unreachable() => Failure::unreachable(call),
             OpsError::Client(ClientError::Unsupported { api, detail, .. }) => {
-                let message = match detail == ClientError::REQUEST_UNKNOWN {
-                    true if *api == ApiKey::ShareGroupHeartbeat => NO_SHARE_GROUPS.to_owned(),
-                    true if *api == ApiKey::ConsumerGroupHeartbeat => NO_CONSUMER_PROTOCOL.to_owned(),
+                let message = match detail {
+                    None if *api == ApiKey::ShareGroupHeartbeat => NO_SHARE_GROUPS.to_owned(),
+                    None if *api == ApiKey::ConsumerGroupHeartbeat => NO_CONSUMER_PROTOCOL.to_owned(),
                     // The first line is Java's, and the cause names the Kafka release that has the API.
-                    true => {
+                    None => {
                         format!("The node does not support {}\nCaused by: {error}", screaming_snake_case(api.name()))
                     }
-                    false => error.to_string(),
+                    Some(_) => error.to_string(),
                 };
                 Failure::new("org.apache.kafka.common.errors.UnsupportedVersionException", message)
             }
@@ -142,7 +150,8 @@ impl Failure {
             OpsError::Client(ClientError::Guarded { .. }) => {
                 Failure::new("org.apache.kafka.common.errors.PolicyViolationException", error.to_string())
             }
-            OpsError::Client(_) => Failure::new("org.apache.kafka.common.KafkaException", error.to_string()),
+            OpsError::Client(_) | OpsError::StoreOutage(_) => Failure::new("org.apache.kafka.common.KafkaException", error.to_string()),
+            OpsError::UnknownPartitions(_) => Failure::new("org.apache.kafka.common.errors.UnknownTopicOrPartitionException", error.to_string()),
             OpsError::Invalid(text) => Failure::new("java.lang.IllegalArgumentException", text),
             OpsError::Blocked { message, .. } => Failure::new("org.apache.kafka.common.KafkaException", message),
             OpsError::Leaderless { .. } => {
@@ -497,15 +506,15 @@ mod tests {
 
     #[test]
     fn unsupported_request_error_matches_java() {
-        let unsupported = |detail: &str| {
+        let unsupported = |detail: Option<&str>| {
             let error =
-                ClientError::Unsupported { broker: "b:1".into(), api: ApiKey::DescribeAcls, detail: detail.into() };
+                ClientError::Unsupported { broker: "b:1".into(), api: ApiKey::DescribeAcls, detail: detail.map(str::to_owned) };
             Failure::from_ops_error(&error.into(), "describeAcls").message
         };
         assert!(
-            unsupported(ClientError::REQUEST_UNKNOWN)
+            unsupported(None)
                 .starts_with("The node does not support DESCRIBE_ACLS\nCaused by: b:1")
         );
-        assert_eq!(unsupported("versions"), "b:1 does not support DescribeAcls: versions");
+        assert_eq!(unsupported(Some("versions")), "b:1 does not support DescribeAcls: versions");
     }
 }

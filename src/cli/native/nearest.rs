@@ -77,7 +77,8 @@ pub(crate) fn suggest(mut command: &Command, mut matches: &ArgMatches) {
                 .for_each(|name| hint("topic", name, &known, takes_patterns));
         }
         if !group_ids.is_empty() {
-            let known = Vec::from_iter(groups::list(&cluster, &[], &[]).await.ok()?.0.into_iter().map(|g| g.group));
+            let listed = groups::list(&cluster, &[], &[]).await.ok()?.best_effort();
+            let known = Vec::from_iter(listed.into_iter().map(|listed| listed.group));
             group_ids.iter().for_each(|name| hint("group", name, &known, takes_patterns));
         }
         Some(())

@@ -82,11 +82,7 @@ pub(crate) fn select_topics_of(existing: &[String], typed: Vec<String>) -> Selec
 }
 
 pub(crate) async fn select_groups(cluster: &Cluster, typed: Vec<String>) -> Result<Selection, OpsError> {
-    let (listed, failed) = groups::list(cluster, &[], &[]).await?;
-    if let Some((broker, refusal)) = failed.into_iter().next() {
-        return Err(refusal.about(format!("cannot match the pattern, because broker {broker} did not list its groups")));
-    }
-
+    let listed = groups::list(cluster, &[], &[]).await?.whole()?;
     let existing = Vec::from_iter(listed.into_iter().filter(|group| !group.is_internal()).map(|group| group.group));
     Ok(expand(typed, &existing, glob_matches))
 }

@@ -121,12 +121,17 @@ impl Reporter {
 
     /// Adds something that the result lacks.
     pub(crate) fn add(&mut self, shortfall: Shortfall) {
+        if let Some(cause) = shortfall.cause.clone() {
+            self.first_failure.get_or_insert(CliError::from(*cause).exit());
+        }
         self.shortfalls.push(shortfall);
     }
 
     /// Returns the value of a read, and adds what it lacks.
     pub(crate) fn take<T>(&mut self, read: Partial<T>) -> T {
-        read.report_to(&mut self.shortfalls)
+        let (value, shortfalls) = read.into_parts();
+        shortfalls.into_iter().for_each(|shortfall| self.add(shortfall));
+        value
     }
 
     /// Adds shortfalls, which are listed under a headline.
@@ -248,7 +253,7 @@ mod tests {
     fn error_names_its_subject_once() {
         let message = |error: OpsError| CliError::from(error).about("group g").to_string();
         assert_eq!(message(refused("cannot describe group g")).matches("group g").count(), 1);
-        let silent = ClientError::Unreachable { tried: vec![("h:1".into(), "refused".into())] };
+        let silent = ClientError::unreachable("h:1", "refused");
         assert_eq!(message(silent.into()), "group g: cannot reach h:1 (refused)");
     }
 }

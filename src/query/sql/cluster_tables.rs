@@ -135,10 +135,7 @@ fn partitions(execution: &Execution, metadata: &Metadata) -> Result<Rows> {
 /// Lists each partition of each group. A group without partitions has one row.
 fn groups(execution: &Execution, hidden: &mut Hidden) -> Result<Rows> {
     let cluster = &execution.engine.cluster;
-    let (listed, failures) = execution.wait(groups::list_consuming(cluster))??;
-    for (broker, refusal) in failures {
-        execution.report_missing(Part::Groups, &format!("the groups of broker {broker}"), refusal.text())?;
-    }
+    let listed = execution.take(execution.wait(groups::list_consuming(cluster))??)?;
     let mut described = Vec::new();
     for (name, result) in execution.wait(groups::describe_listed(cluster, &listed))?? {
         match result {

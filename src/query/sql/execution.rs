@@ -19,7 +19,7 @@ use logbus_client::{At, Cluster};
 use logbus_model::{format, plural};
 use logbus_records::Decoder;
 use logbus_registry::RegistryClient;
-use logbus_client::shortfall::{Part, Shortfall};
+use logbus_client::shortfall::{Part, Partial, Shortfall};
 use logbus_transfer::bounded::{Omission, TRANSACTION_WAIT};
 
 /// Interval at which a wait for the cluster checks for cancellation.
@@ -323,6 +323,18 @@ impl Execution {
         }
         self.tally.lock().add_missing(part, subject.to_owned(), reason);
         Ok(())
+    }
+
+    /// Returns the value of a read and notes what it lacks, or fails unless a partial result is allowed.
+    pub fn take<T>(&self, read: Partial<T>) -> Result<T> {
+        let (value, shortfalls) = read.into_parts();
+        for shortfall in shortfalls {
+            if !self.engine.allow_partial {
+                return Err(SqlError::Unavailable(shortfall.fact));
+            }
+            self.tally.lock().missing.insert(shortfall.fact.clone(), shortfall);
+        }
+        Ok(value)
     }
 
     /// Stores the error of a callback, and returns one that makes SQLite stop.

@@ -26,7 +26,7 @@ mod tests;
 
 pub use catalog::Catalog;
 pub use event::{Event, EventError, METADATA_TOPIC, metadata_partition};
-pub use loss::{Gap, Resumption};
+pub use loss::{LostRange, Resumption};
 pub use plan::{LocalLog, LocalSegment, Plan, plan};
 pub use remote_log::{History, Piece, RemoteLog};
 pub use rules::{Limits, Rules};

@@ -13,7 +13,7 @@ use logbus_model::{LeaderEpoch, Offset};
 pub struct Resumption {
     /// The log start offset.
     pub start: Offset,
-    /// The next offset. One offset stays unused after the last copy, so that there is a [`Gap`] in which to abort open
+    /// The next offset. One offset stays unused after the last copy, so that there is a [`LostRange`] in which to abort open
     /// transactions.
     pub end: Offset,
     /// The leader epochs. The unused offset is in the new leader's, so that a follower with a record there truncates it.
@@ -24,7 +24,7 @@ pub struct Resumption {
 
 /// The lost offsets between the remote part and the new local log.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Gap {
+pub struct LostRange {
     /// The offsets. One segment can span them.
     pub offsets: Range<Offset>,
     /// The segment before them.
@@ -78,7 +78,7 @@ impl RemoteLog {
 
     /// Returns the offsets between the last copy and `resumed_at`, where the log was restarted. Without any copy there
     /// is no gap, because the log then starts on disk.
-    pub fn gap_below(&self, local: &LocalLog, resumed_at: Offset) -> Option<Gap> {
+    pub fn gap_below(&self, local: &LocalLog, resumed_at: Offset) -> Option<LostRange> {
         // A crash may have kept the log from being restarted.
         if resumed_at > local.local_start() {
             return None;
@@ -86,6 +86,6 @@ impl RemoteLog {
         let last = self.pieces(local.history(), local.start).take_while(|piece| piece.from < resumed_at).last()?;
         // Offsets within a segment have 32 bits.
         let offsets = last.to..resumed_at.min(last.to + i64::from(i32::MAX));
-        (!offsets.is_empty()).then(|| Gap { offsets, previous: last.segment.clone() })
+        (!offsets.is_empty()).then(|| LostRange { offsets, previous: last.segment.clone() })
     }
 }

@@ -140,7 +140,7 @@ pub fn plan(rules: &Rules, local: &LocalLog, remote: Option<&RemoteLog>, now: Ti
             plan.roll |= plan.copy.is_empty() && strands_followers(local, remote, plan.log_start);
         }
         let discarded = expired_discarded(rules.retention, local, remote, plan.log_start, now);
-        // Below the local log, an unfinished copy may be the only one of its offsets, as that of a `Gap` is.
+        // Below the local log, an unfinished copy may be the only one of its offsets, as that of a `LostRange` is.
         let has_other_copy = |segment: &RemoteSegment| {
             let mut pieces = remote.contiguous(local.history(), segment.start.max(plan.log_start));
             pieces.any(|piece| piece.to >= segment.end) && !overlaps(&missing, &(segment.start..segment.end))

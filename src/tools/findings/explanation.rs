@@ -6,15 +6,16 @@ use serde::Serialize;
 
 use crate::declarations::{LoadedPolicy, PolicyConfig};
 use crate::group::Reason;
-use crate::{Condition, GroupEvidence, GroupVerdict, Kind};
+use crate::{Condition, Finding, GroupEvidence, GroupVerdict, Kind};
+use logbus_client::shortfall::{HEALTH_HINT, Part, Shortfall};
 use logbus_client::{Cluster, StartAt};
 use logbus_lag::Status;
 use logbus_model::{TimestampMs, plural};
 use logbus_ops::OpsError;
 use logbus_ops::groups::{self, DescribedGroup};
-use logbus_ops::lag::diagnosis::{self, Finding};
+use logbus_ops::lag::diagnosis::{self, Observation};
 use logbus_ops::lag::rebalances::Rebalance;
-use logbus_ops::lag::{self, Lags, Query, Sample, TopicLag};
+use logbus_ops::lag::{self, Measurement, Query, Sample, TopicLag};
 use logbus_records::Encoding;
 use logbus_text::{display, table::Table};
 use logbus_transfer::browse::{self, Field, Limits, Position, Start, View};
@@ -36,7 +37,7 @@ pub struct Explanation {
     /// The group state.
     pub state: String,
     /// The observations, as sentences.
-    pub findings: Vec<Finding>,
+    pub observations: Vec<Observation>,
     /// The recent rebalances, or `None` if the offsets topic could not be read.
     pub rebalances: Option<Vec<Rebalance>>,
     /// Why the group is behind, if the evidence decides that.
@@ -84,7 +85,7 @@ pub struct Observed {
     /// The lag on each topic, including the partitions whose offsets are unavailable.
     pub lags: Vec<TopicLag>,
     /// Each subject that could not be read, with its error.
-    pub failures: Vec<(String, OpsError)>,
+    pub shortfalls: Vec<Shortfall>,
 }
 
 /// Watches a group's offsets for `sample`, and explains them. `view` decodes the records of stuck partitions, and
@@ -112,8 +113,8 @@ pub async fn observe(
     let verdict = evidence.verdict(name, &measured.rows, policy);
     let forecasts = evidence.forecasts();
     let remarks = Vec::from_iter(measured.rows.iter().filter_map(diagnosis::remark));
-    let Lags { rows: lags, untold: mut failures } = measured.into();
-    failures.extend(error.map(|error| ("declarations".to_owned(), error)));
+    let Measurement { rows: lags, mut shortfalls, .. } = measured;
+    shortfalls.extend(error.map(|error| error.into_shortfall(Part::Groups).about("declarations").or_hint(HEALTH_HINT)));
 
     let topics: Vec<String> = lags.iter().map(|row| row.topic.clone()).collect();
     let timeline = lag::timeline(cluster, name, &topics).await;
@@ -123,26 +124,29 @@ pub async fn observe(
     if let Some((topic, partition, offset)) = verdict.cause.as_ref().and_then(|cause| cause.record.as_ref()) {
         match read_record(cluster, topic, *partition, *offset, view, has_schemas).await {
             Ok(stuck) => stuck_partitions.extend(stuck),
-            Err(error) => failures.push((format!("{topic}-{partition}"), error)),
+            Err(error) => {
+                let shortfall = error.into_shortfall(Part::Groups).about(&format!("{topic}-{partition}"));
+                shortfalls.push(shortfall.or_hint(HEALTH_HINT));
+            }
         }
     }
 
-    let mut findings = diagnosis::findings(&group, timeline.as_ref(), &[], TimestampMs::now().0);
-    findings.extend(remarks);
-    findings.extend(diagnosis::deliveries(&deliveries));
-    findings.extend(causes(&verdict, &forecasts));
+    let mut observations = diagnosis::observations(&group, timeline.as_ref(), TimestampMs::now().0);
+    observations.extend(remarks);
+    observations.extend(diagnosis::deliveries(&deliveries));
+    observations.extend(causes(&verdict, &forecasts));
 
     let explanation = Explanation {
         reason: verdict.cause.as_ref().and_then(|cause| cause.reason),
         next: next_step(&verdict, &forecasts),
-        findings,
+        observations,
         rebalances: timeline.map(|timeline| timeline.rebalances),
         group: group.group,
         kind: group.kind,
         state: group.state,
         stuck_partitions,
     };
-    Ok(Observed { explanation, lags, failures })
+    Ok(Observed { explanation, lags, shortfalls })
 }
 
 async fn describe(cluster: &Cluster, names: &[String]) -> Result<DescribedGroup, OpsError> {
@@ -151,23 +155,23 @@ async fn describe(cluster: &Cluster, names: &[String]) -> Result<DescribedGroup,
 }
 
 /// Returns the cause of the lag, and the problems that the verdicts on the topics do not show.
-fn causes(verdict: &GroupVerdict, forecasts: &[crate::Finding]) -> Vec<Finding> {
+fn causes(verdict: &GroupVerdict, forecasts: &[Finding]) -> Vec<Observation> {
     let mut all = Vec::new();
     if let Some(cause) = &verdict.cause {
-        all.extend(cause.sentence.iter().map(|sentence| Finding::new("cause", format!("Cause: {sentence}."))));
-        all.extend(cause.caution.iter().map(|caution| Finding::new("caution", format!("Caution: {caution}."))));
+        all.extend(cause.sentence.iter().map(|sentence| Observation::new("cause", format!("Cause: {sentence}."))));
+        all.extend(cause.caution.iter().map(|caution| Observation::new("caution", format!("Caution: {caution}."))));
     }
 
     let of_members = verdict.findings.iter().filter(|found| found.id.kind == Kind::GroupSubscriptionsDiffer);
-    all.extend(of_members.map(|found| Finding::new("subscriptions", format!("Warning: {found}."))));
-    all.extend(forecasts.iter().map(|found| Finding::new("retention", format!("Warning: {found}."))));
+    all.extend(of_members.map(|found| Observation::new("subscriptions", format!("Warning: {found}."))));
+    all.extend(forecasts.iter().map(|found| Observation::new("retention", format!("Warning: {found}."))));
     all
 }
 
-fn next_step(verdict: &GroupVerdict, forecasts: &[crate::Finding]) -> Option<String> {
+fn next_step(verdict: &GroupVerdict, forecasts: &[Finding]) -> Option<String> {
     // A group that need not run has no finding for its rebalance loop.
     let has_problem = verdict.status >= Status::Warn || verdict.condition == Condition::Rebalancing;
-    let is_guess = verdict.findings.iter().any(crate::Finding::is_guess) && verdict.condition != Condition::Rebalancing;
+    let is_guess = verdict.findings.iter().any(Finding::is_guess) && verdict.condition != Condition::Rebalancing;
     if has_problem && !is_guess {
         return Some(verdict.next());
     }

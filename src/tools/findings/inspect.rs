@@ -292,8 +292,8 @@ async fn sample_groups(
         Ok(measured) => measured,
         Err(error) => return unchecked(Unchecked::Failed(error.to_string()), Vec::new()),
     };
-    let is_complete = measured.failures.is_empty() && inspection.lag_coverage.is_complete();
-    let error = measured.failures.first().map(|(_, error)| error.to_string());
+    let is_complete = measured.shortfalls.is_empty() && inspection.lag_coverage.is_complete();
+    let error = measured.shortfalls.first().map(|shortfall| shortfall.fact.clone());
     let evidence = Box::pin(GroupEvidence::fetch(cluster, &measured, policy)).await;
     let verdicts = verdicts(&measured, &evidence, policy);
     let mut groups = GroupFacts { verdicts, is_complete, error, ..GroupFacts::default() };

@@ -6,7 +6,7 @@ use crate::cluster::count;
 use crate::reading::Reading;
 use crate::{CheckId, Evidence, Finding, Kind, Severity, Subject};
 use logbus_model::{SuggestedCommand, format};
-use logbus_ops::tiering::{Gap, METADATA_TOPIC, Tiers};
+use logbus_ops::tiering::{MetadataGap, METADATA_TOPIC, Tiers};
 
 /// The partitions that have remote offsets without a finished segment.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -25,7 +25,7 @@ pub struct MissingMetadata {
     pub partitions: usize,
 }
 
-fn gaps(tiers: &Tiers) -> impl Iterator<Item = (&str, i32, Gap)> {
+fn gaps(tiers: &Tiers) -> impl Iterator<Item = (&str, i32, MetadataGap)> {
     tiers.partitions().filter_map(|(topic, index, partition)| Some((topic, index, partition.gap?)))
 }
 

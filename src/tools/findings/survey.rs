@@ -75,7 +75,7 @@ impl Survey {
     }
 
     fn of_facts(facts: &Facts, limits: &Limits, latency_limit: LatencyLimit) -> Survey {
-        let held_back = || facts.held_back.iter().flat_map(|report| &report.held_back);
+        let held_back = || facts.held_back.iter().flat_map(|report| report.value());
         let mut survey = Survey {
             disks: Storage::of(facts),
             transactions: held_back().filter_map(|held| OpenTransaction::of(held, facts.now_ms)).collect(),

@@ -34,10 +34,7 @@ pub struct Finished {
 impl Finished {
     /// Returns everything that the destination lacks, apart from the topics that have failed.
     pub fn shortfalls(&self) -> Vec<Shortfall> {
-        let hint =
-            "choose those offsets in the destination with `logbus groups reset-offsets`; --to-earliest skips no record";
-        let untranslated = self.translation.iter().flat_map(|translation| &translation.failures);
-        let untranslated = untranslated.map(|fact| Shortfall::new(Part::Groups, fact, hint));
+        let untranslated = self.translation.iter().flat_map(|translation| translation.shortfalls.clone());
         let of_topics = self.outcomes.iter().filter(|_| !self.is_refused).flat_map(Outcome::shortfalls);
         of_topics.chain(self.left_behind.clone()).chain(untranslated).collect()
     }

@@ -90,7 +90,7 @@ pub fn verify<'f>(plan: &'f Plan, on_topic: &'f mut dyn FnMut(&str)) -> LocalBox
         if let Some(patterns) = &plan.groups {
             for (offsets, cluster) in verifier.offsets.iter_mut().zip([&job.source, &job.destination]) {
                 *offsets = SourceOffsets::read(cluster, &|group| job.selects_group(patterns, group)).await?;
-                verifier.result.unverified.extend(offsets.failures.iter().map(|fact| unverified(Part::Groups, fact)));
+                verifier.result.unverified.extend(offsets.shortfalls.iter().map(|each| unverified(each.part, &each.fact)));
             }
         }
         if let Some(schemas) = verifier.schemas {

@@ -135,15 +135,6 @@ pub async fn preview(
     cluster: &Cluster,
     kind: ElectionType,
     partitions: Option<&[(String, i32)]>,
-) -> Result<Vec<Election>> {
-    Ok(preview_with_candidates(cluster, kind, partitions).await?.into_iter().map(|row| row.election).collect())
-}
-
-/// Like [`preview`], with the replicas that would become leaders.
-pub async fn preview_with_candidates(
-    cluster: &Cluster,
-    kind: ElectionType,
-    partitions: Option<&[(String, i32)]>,
 ) -> Result<Vec<ElectionRow>> {
     let mut rows = predict_from_metadata(cluster, kind, partitions).await?;
     if kind == ElectionType::Unclean && rows.iter().any(|row| row.candidate.is_some()) {

@@ -4,7 +4,7 @@ use serde::Serialize;
 
 use logbus_client::{ClientError, ErrorKind, error_text};
 use logbus_model::ErrorCode;
-use logbus_client::shortfall::RequestError;
+use logbus_client::shortfall::{Part, RequestError, Shortfall};
 
 /// The result of an operation.
 pub type Result<T, E = OpsError> = std::result::Result<T, E>;
@@ -34,6 +34,12 @@ pub enum OpsError {
         /// Comma-separated `topic-partition` names.
         partitions: String,
     },
+    /// These partitions do not exist, as comma-separated `topic-partition` names.
+    #[error("The partitions \"{0}\" do not exist")]
+    UnknownPartitions(String),
+    /// An object store does not respond, which says nothing about the backup in it.
+    #[error("{0}")]
+    StoreOutage(String),
 }
 
 impl OpsError {
@@ -47,12 +53,20 @@ impl OpsError {
         OpsError::blocked(format!("internal error: {error}"), "this is a bug in logbus; please report it")
     }
 
+    /// Converts the error of one read to what the whole result lacks because of it.
+    pub fn into_shortfall(self, part: Part) -> Shortfall {
+        match self {
+            OpsError::Client(error) => Shortfall::of_error(part, error),
+            other => Shortfall::new(part, other.to_string(), other.hint().unwrap_or_default()),
+        }
+    }
+
     /// Classifies the error.
     pub fn kind(&self) -> ErrorKind {
         match self {
             OpsError::Client(e) => e.kind(),
-            OpsError::Leaderless { .. } => ErrorKind::Unreachable,
-            OpsError::Invalid(_) | OpsError::Blocked { .. } => ErrorKind::Other,
+            OpsError::Leaderless { .. } | OpsError::StoreOutage(_) => ErrorKind::Unreachable,
+            OpsError::Invalid(_) | OpsError::UnknownPartitions(_) | OpsError::Blocked { .. } => ErrorKind::Other,
         }
     }
 
@@ -61,8 +75,8 @@ impl OpsError {
         let passes = |code: ErrorCode| code.is_retriable();
         match self {
             OpsError::Client(e) => e.is_unreachable() || e.code().is_some_and(passes),
-            OpsError::Leaderless { .. } => true,
-            OpsError::Invalid(_) | OpsError::Blocked { .. } => false,
+            OpsError::Leaderless { .. } | OpsError::StoreOutage(_) => true,
+            OpsError::Invalid(_) | OpsError::UnknownPartitions(_) | OpsError::Blocked { .. } => false,
         }
     }
 
@@ -76,7 +90,10 @@ impl OpsError {
                  --timeout"
                     .into(),
             ),
-            OpsError::Invalid(_) => None,
+            OpsError::StoreOutage(_) => {
+                Some("check the endpoint and the network, or raise --bucket-timeout; then run the command again".into())
+            }
+            OpsError::Invalid(_) | OpsError::UnknownPartitions(_) => None,
         }
     }
 }

@@ -83,12 +83,7 @@ struct Brokers {
 ///
 /// # Errors
 /// [`crate::OpsError`] if the cluster is unreachable or a named topic cannot be described.
-pub async fn out_of_sync(cluster: &Cluster, names: Option<&[String]>) -> Result<Vec<OutOfSync>> {
-    Ok(find_out_of_sync(cluster, names).await?.report_to(&mut Vec::new()))
-}
-
-/// Like [`out_of_sync`], with the failures that may make a row wrong.
-pub async fn find_out_of_sync(cluster: &Cluster, names: Option<&[String]>) -> Result<Partial<Vec<OutOfSync>>> {
+pub async fn out_of_sync(cluster: &Cluster, names: Option<&[String]>) -> Result<Partial<Vec<OutOfSync>>> {
     let mut shortfalls = Vec::new();
     let topics = describe_topics(cluster, names).await?;
     let brokers = brokers(cluster, &mut shortfalls).await?;

@@ -11,11 +11,10 @@ mod reports;
 
 use std::time::Duration;
 
-use serde::Serialize;
-
 pub use self::brokers::{BrokerLoad, BrokerLoads};
 pub use self::clients::{Client, ClientKind, Clients, Filter, LeftOut, TopicTraffic, Totals, Traffic};
 pub use self::measurements::Measurements;
+use logbus_client::shortfall::{HEALTH_HINT, Part, Shortfall};
 use logbus_client::{ClientError, Cluster, Metadata, Topics};
 
 /// Timeout of each step for a view that refreshes by itself.
@@ -29,15 +28,6 @@ pub struct LoadSource {
     cluster: Cluster,
     timeout: Duration,
     sample: Duration,
-}
-
-/// A part of a result that could not be fetched.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-pub struct Missing {
-    /// The broker, if the part is a broker's whole response.
-    pub broker_id: Option<i32>,
-    /// The part and the reason, as one line.
-    pub message: String,
 }
 
 impl LoadSource {
@@ -65,6 +55,11 @@ impl LoadSource {
     async fn metadata(&self, topics: Topics<'_>) -> Result<Metadata, ClientError> {
         self.step("Metadata", self.cluster.metadata(topics)).await
     }
+}
+
+/// Returns the shortfall for a part of the load that could not be fetched.
+pub fn shortfall(fact: String) -> Shortfall {
+    Shortfall::new(Part::Nodes, fact, HEALTH_HINT)
 }
 
 /// Returns a count per second. A broker that has just started has no window yet, and no counts in it.

@@ -12,7 +12,6 @@ mod topic_configs;
 mod versions;
 
 pub use crate::configs::software::Software;
-pub use check::check_with_storage;
 pub use check::{Finding, NodeFile, check};
 pub use clients::CLIENTS_CHECK;
 pub use leaderless::leaderless_status;

@@ -104,14 +104,6 @@ pub enum Reason {
     },
 }
 
-/// Checks whether broker `id` can be restarted now.
-///
-/// # Errors
-/// [`crate::OpsError`] if the cluster is unreachable or the broker does not exist.
-pub async fn can_restart(cluster: &Cluster, id: i32) -> Result<Verdict> {
-    Ok(check(cluster, id).await?.0)
-}
-
 /// Returns what blocks a restart of broker `id`. Fails if ACLs hide the result, because waiting does not change them.
 pub async fn blockers(cluster: &Cluster, id: i32) -> Result<Vec<Blocker>> {
     let Assessment { verdict, mut blockers, failover } = assess(cluster, id).await?;
@@ -130,7 +122,7 @@ pub fn quorum_blocker(quorum: &Quorum, id: i32) -> Option<Blocker> {
     blockers::group(&[check_majority(quorum, id)?], &[], quorum.voters.len()).pop()
 }
 
-/// Like [`can_restart`], and also returns the reasons grouped by cause.
+/// Checks whether broker `id` can be restarted now. Also returns the reasons grouped by cause.
 pub async fn check(cluster: &Cluster, id: i32) -> Result<(Verdict, Vec<Blocker>)> {
     let Assessment { mut verdict, blockers, failover } = assess(cluster, id).await?;
     if verdict.can_restart {

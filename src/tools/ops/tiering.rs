@@ -14,7 +14,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-pub use gaps::Gap;
+pub use gaps::MetadataGap;
 pub use logbus_tiering::METADATA_TOPIC;
 pub use poller::Poller;
 pub use topics::{Discovery, TieredTopic, discover};
@@ -65,7 +65,7 @@ pub struct PartitionTiers {
     pub uploads: Uploads,
     /// Remote offsets that the metadata topic has no segment for.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub gap: Option<Gap>,
+    pub gap: Option<MetadataGap>,
 }
 
 /// The size of a partition or a topic in each tier. A figure is `None` if it is unknown.

@@ -8,9 +8,8 @@ mod producers;
 
 pub use self::owners::hides_transactional_ids;
 pub use abort::{AbortSpec, abort, terminate};
-pub use hanging::{Hanging, Search, find_hanging, partitions_to_search};
-pub use held_back::held_back_by_anyone;
-pub use held_back::{HeldBack, HeldBackReport, held_back};
+pub use hanging::{Hanging, find_hanging, partitions_to_search};
+pub use held_back::{HeldBack, held_back, held_back_by_anyone};
 pub(crate) use held_back::{identify_transactions, stable_offsets};
 pub use owners::{Owner, owner};
 pub use producers::{Producer, ProducersOf, describe_producers};
@@ -18,6 +17,7 @@ pub use producers::{Producer, ProducersOf, describe_producers};
 use serde::{Deserialize, Serialize};
 
 use crate::Result;
+use logbus_client::shortfall::{Part, Partial, Shortfall};
 use logbus_client::{At, Capability, ClientError, Cluster, ErrorKind, Target};
 use logbus_model::{SortRows as _, TimestampMs};
 use logbus_tasks::JoinSet;
@@ -50,30 +50,11 @@ pub struct ListFilter {
     pub pattern: Option<String>,
 }
 
-/// The listed transactional IDs, and the brokers that did not respond.
-#[derive(Debug, Default)]
-pub struct TransactionList {
-    /// The IDs from the brokers that responded.
-    pub listed: Vec<Listed>,
-    /// The brokers that did not respond. If there are any, the list is incomplete.
-    pub silent: Vec<(i32, ClientError)>,
-}
-
-impl TransactionList {
-    /// Returns the list if every broker responded.
-    ///
-    /// # Errors
-    /// The error of the first broker that did not respond.
-    pub fn whole(self) -> Result<Vec<Listed>, ClientError> {
-        self.silent.into_iter().next().map_or(Ok(self.listed), |(_, error)| Err(error))
-    }
-}
-
-/// Lists the transactional IDs on all brokers.
+/// Lists the transactional IDs on all brokers. Each broker that does not respond is a shortfall.
 ///
 /// # Errors
 /// [`crate::OpsError`] if the cluster is unreachable or a broker rejects the request.
-pub async fn list(cluster: &Cluster, filter: &ListFilter) -> Result<TransactionList> {
+pub async fn list(cluster: &Cluster, filter: &ListFilter) -> Result<Partial<Vec<Listed>>> {
     let metadata = cluster.recent_metadata(&[]).await?;
     let mut requests = JoinSet::new();
     for &broker in metadata.brokers.keys() {
@@ -83,15 +64,20 @@ pub async fn list(cluster: &Cluster, filter: &ListFilter) -> Result<TransactionL
     }
     let mut results = requests.join_all().await;
     results.sort_rows_by_key(|(broker, _)| *broker);
-    let mut combined = TransactionList::default();
+
+    let mut all = Vec::new();
+    let mut shortfalls = Vec::new();
     for (broker, result) in results {
         match result {
-            Ok(listed) => combined.listed.extend(listed),
-            Err(silent) if silent.is_unreachable() => combined.silent.push((broker, silent)),
+            Ok(listed) => all.extend(listed),
+            Err(error) if error.is_unreachable() => {
+                let fact = format!("cannot list the transactions of broker {broker}: {error}");
+                shortfalls.push(Shortfall::new(Part::Transactions, fact, "").of_broker(broker).caused_by(error));
+            }
             Err(error) => return Err(error.into()),
         }
     }
-    Ok(combined)
+    Ok(Partial::new(all, shortfalls))
 }
 
 async fn list_from_broker(cluster: &Cluster, broker: i32, filter: &ListFilter) -> Result<Vec<Listed>, ClientError> {

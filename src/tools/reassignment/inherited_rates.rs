@@ -4,10 +4,11 @@ use std::collections::BTreeMap;
 
 use serde::Serialize;
 
+use logbus_client::shortfall::Shortfall;
 use logbus_client::{Cluster, Topics};
 use logbus_ops::Result;
 use logbus_ops::configs::{self, Change, Resource, Source};
-use logbus_ops::reassign::throttle::{self, FOLLOWER_RATE, LEADER_RATE};
+use logbus_ops::reassign::throttle::{FOLLOWER_RATE, LEADER_RATE};
 
 /// The rates that no broker has set for itself. Each is the lower of the leader and the follower rate.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
@@ -39,9 +40,10 @@ pub async fn remove_default_rate(cluster: &Cluster, dry_run: bool) -> Result<()>
 }
 
 /// Reads the rates, except those of the brokers in `skipped`.
-pub async fn read(cluster: &Cluster, skipped: &throttle::Silent) -> Result<InheritedRates> {
+pub async fn read(cluster: &Cluster, skipped: &[Shortfall]) -> Result<InheritedRates> {
     let mut rates = InheritedRates { default_rate: default_rate(cluster).await?, ..InheritedRates::default() };
-    for id in cluster.metadata(Topics::None).await?.brokers.into_keys().filter(|id| !skipped.contains_key(id)) {
+    let is_available = |id: &i32| skipped.iter().all(|shortfall| shortfall.broker != Some(*id));
+    for id in cluster.metadata(Topics::None).await?.brokers.into_keys().filter(is_available) {
         rates.static_rates.extend(rate(cluster, Some(id), Source::StaticBroker).await?.map(|rate| (id, rate)));
     }
     Ok(rates)

@@ -32,7 +32,6 @@ pub(crate) async fn measure(cluster: &Cluster, snapshot: &mut Snapshot, sample: 
         async { lookup.await.ok().and_then(Result::ok).unwrap_or_default() }
     };
     let now = TimestampMs::now();
-    let mut unlisted = Vec::new();
     let ends = async {
         let ends = look_up(OffsetAt::Latest).await;
         let started = Instant::now();
@@ -45,9 +44,9 @@ pub(crate) async fn measure(cluster: &Cluster, snapshot: &mut Snapshot, sample: 
         look_up(OffsetAt::EarliestLocal),
         look_up(OffsetAt::Time(now + -(WINDOW.as_millis() as i64))),
         ends,
-        timeout(TIMEOUT, count_readers(cluster, &mut unlisted)),
+        timeout(TIMEOUT, count_readers(cluster)),
     );
-    let readers = readers.ok().and_then(Result::ok).filter(|_| unlisted.is_empty());
+    let readers = readers.ok().and_then(Result::ok).and_then(|readers| readers.whole().ok());
     let log = |partition: &Partition| {
         let at = at(partition);
         let found = |offsets: &Offsets| offsets.get(&at)?.as_ref().ok().copied();

@@ -19,5 +19,5 @@ pub use self::held::hides_committed_records;
 pub(crate) use self::held::{HeldSince, held_since};
 pub use self::leaders::Leaders;
 pub(crate) use self::leaders::Lookup;
-pub use self::omission::{Gap, Omission, Outage};
+pub use self::omission::{OffsetCount, Omission, Outage};
 pub use self::reader::Reader;

@@ -20,7 +20,7 @@ pub use self::merge::{Field, Limits, PageRecord};
 pub use self::view::View;
 
 use self::cursor::Truncation;
-use self::gaps::Gaps;
+use self::gaps::PageOmissions;
 use self::merge::Merge;
 use self::requests::{LogOffsets, Offsets, Reply};
 use self::scan::{MAX_FETCH_BYTES, Scan};
@@ -140,7 +140,7 @@ async fn read_once(
     cursor: Cursor,
     limits: Limits,
     view: View,
-) -> Result<(Page, Gaps)> {
+) -> Result<(Page, PageOmissions)> {
     let name = &topic.name;
     let count = topic.partitions.len();
     if let Some(index) = cursor.partition.filter(|index| !topic.partitions.iter().any(|p| p.index == *index)) {
@@ -406,7 +406,7 @@ impl Reader<'_> {
     }
 
     /// Returns the page without its report of gaps and the warnings of its view.
-    fn into_page(mut self) -> (Page, Gaps) {
+    fn into_page(mut self) -> (Page, PageOmissions) {
         let warnings = Vec::from_iter(self.beyond_end_warning());
         self.note_truncations();
 
@@ -446,7 +446,7 @@ impl Reader<'_> {
             is_backward || !has_more && self.scans.get(index).is_some_and(|scan| !scan.is_cut_short())
         });
         self.cursor.skipped.has_uncompared |= self.merge.has_uncompared;
-        let gaps = Gaps::new(self.topic, self.held, self.failed, self.cursor.skipped, is_backward);
+        let gaps = PageOmissions::new(self.topic, self.held, self.failed, self.cursor.skipped, is_backward);
         let records = self.merge.into_records();
         let cursor = (!is_complete).then_some(self.cursor);
         (Page { records, cursor, has_more, missing: self.notes, warnings, scanned, remaining }, gaps)

@@ -7,9 +7,10 @@ use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 
+use logbus_client::shortfall::Partial;
 use logbus_client::{Capability, Cluster};
 use logbus_ops::groups::{self, ListedGroup};
-use logbus_ops::{Refusal, Result};
+use logbus_ops::Result;
 
 /// Time after which such a principal sees a new group.
 const FILTERED_INTERVAL: Duration = Duration::from_secs(60);
@@ -20,14 +21,14 @@ pub(super) struct GroupListing(Mutex<Option<(Instant, Vec<ListedGroup>)>>);
 
 impl GroupListing {
     /// Returns the groups, and the brokers that did not list theirs.
-    pub(super) async fn list(&self, cluster: &Cluster) -> Result<(Vec<ListedGroup>, Vec<(i32, Refusal)>)> {
+    pub(super) async fn list(&self, cluster: &Cluster) -> Result<Partial<Vec<ListedGroup>>> {
         if let Some((_, known)) = self.0.lock().as_ref().filter(|(at, _)| at.elapsed() < FILTERED_INTERVAL) {
-            return Ok((known.clone(), Vec::new()));
+            return Ok(Partial::new(known.clone(), Vec::new()));
         }
-        let (listed, failed) = groups::list_consuming(cluster).await?;
+        let listed = groups::list_consuming(cluster).await?;
         let logs_denials = !cluster.supports(Capability::GroupTypes).await? && !cluster.visibility().await?.cluster;
-        *self.0.lock() = (logs_denials && failed.is_empty()).then(|| (Instant::now(), listed.clone()));
-        Ok((listed, failed))
+        *self.0.lock() = (logs_denials && listed.is_complete()).then(|| (Instant::now(), listed.value().clone()));
+        Ok(listed)
     }
 
     /// Forgets the groups that no longer exist. They would otherwise return as unreachable when their coordinator fails.

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use super::poller::now_ms;
 use super::snapshot::ClusterSnapshot;
+use logbus_client::shortfall::Partial;
 use logbus_ops::load::{BrokerLoads, Clients, Filter, LoadSource};
 
 /// Minimum time between polls. Brokers update their figures once per second.
@@ -26,16 +27,16 @@ pub enum LoadPart {
 #[derive(Clone, Debug)]
 pub enum LoadResult {
     /// The result for [`LoadPart::Brokers`].
-    Brokers(Result<BrokerLoads, String>),
+    Brokers(Result<Partial<BrokerLoads>, String>),
     /// The result for [`LoadPart::Clients`].
-    Clients(Result<Clients, String>),
+    Clients(Result<Partial<Clients>, String>),
 }
 
 /// The last results, with their times.
 #[derive(Clone, Debug, Default)]
 pub(super) struct LoadState {
-    brokers: Option<(i64, Result<BrokerLoads, String>)>,
-    clients: Option<(i64, Result<Clients, String>)>,
+    brokers: Option<(i64, Result<Partial<BrokerLoads>, String>)>,
+    clients: Option<(i64, Result<Partial<Clients>, String>)>,
 }
 
 /// Polls a part once.
@@ -59,9 +60,9 @@ pub async fn poll_forever(
         let result = poll(&source, part).await;
         let is_cheap = match &result {
             LoadResult::Brokers(loads) => {
-                loads.as_ref().is_ok_and(|loads| !loads.brokers.iter().any(|b| b.is_estimated))
+                loads.as_ref().is_ok_and(|loads| !loads.value().brokers.iter().any(|b| b.is_estimated))
             }
-            LoadResult::Clients(clients) => clients.as_ref().is_ok_and(|clients| clients.is_measured),
+            LoadResult::Clients(clients) => clients.as_ref().is_ok_and(|clients| clients.value().is_measured),
         };
         if !on_result(result, now_ms()) {
             return;
@@ -80,12 +81,12 @@ impl ClusterSnapshot {
     }
 
     /// Returns the load of the brokers, unless it has not been polled recently.
-    pub fn broker_loads(&self) -> Option<&Result<BrokerLoads, String>> {
+    pub fn broker_loads(&self) -> Option<&Result<Partial<BrokerLoads>, String>> {
         self.if_recent(self.history.load.brokers.as_ref())
     }
 
     /// Returns the clients, unless they have not been polled recently.
-    pub fn clients(&self) -> Option<&Result<Clients, String>> {
+    pub fn clients(&self) -> Option<&Result<Partial<Clients>, String>> {
         self.if_recent(self.history.load.clients.as_ref())
     }
 

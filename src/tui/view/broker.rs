@@ -26,7 +26,7 @@ pub(super) fn draw(model: &Model, id: i32, theme: &Theme, area: Rect, buf: &mut 
     let endpoint = broker.as_ref().map_or("gone", |broker| broker.endpoint.as_str());
     let response = model.details.as_ref().and_then(|details| details.response.as_ref());
     let mut lines: Vec<(String, Style)> = broker.iter().map(|broker| (summary(broker), Style::new())).collect();
-    let load = model.cluster.broker_loads().and_then(|loads| loads.as_ref().ok()?.of(id));
+    let load = model.cluster.broker_loads().and_then(|loads| loads.as_ref().ok()?.value().of(id));
     lines.extend(load.into_iter().flat_map(BrokerLoad::summary).map(|line| (line, Style::new())));
     match response {
         Some(Ok(DetailsResponse::Broker(Ok(dirs), _))) => lines.extend(dirs.iter().map(|dir| directory(dir, theme))),

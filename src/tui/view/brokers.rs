@@ -79,13 +79,13 @@ pub(super) fn draw(model: &Model, theme: &Theme, area: Rect, buf: &mut Buffer) -
             Cell::from(state).styled(style),
         ];
         if let Some(loads) = loads {
-            cells.splice(LOAD_AT..LOAD_AT, load_cells(loads.of(r.id)));
+            cells.splice(LOAD_AT..LOAD_AT, load_cells(loads.value().of(r.id)));
         }
         cells
     };
     let body = section(&format!("Brokers ({})", rows.len()), &controls(model), theme, area, buf);
     let body = match polled {
-        Some(Ok(loads)) => remarks::draw(&loads.missing, &loads.notes, theme, body, buf),
+        Some(Ok(loads)) => remarks::draw(loads.shortfalls(), &loads.value().notes, theme, body, buf),
         Some(Err(why)) => remarks::draw(&[], std::slice::from_ref(why), theme, body, buf),
         None => body,
     };

@@ -42,15 +42,15 @@ pub(super) fn draw(model: &Model, theme: &Theme, area: Rect, buf: &mut Buffer) -
     let polled = model.cluster.clients();
     let found = polled.and_then(|polled| polled.as_ref().ok());
     let body = section(&format!("Brokers › Clients ({})", rows.len()), &controls(model), theme, area, buf);
-    let body = found.map_or(body, |found| remarks::draw(&found.missing, &found.notes, theme, body, buf));
+    let body = found.map_or(body, |found| remarks::draw(found.shortfalls(), &found.value().notes, theme, body, buf));
     let empty = match polled {
         None => "loading …".to_owned(),
         Some(Err(why)) => why.clone(),
-        Some(Ok(found)) if !found.clients.is_empty() => "no clients match".to_owned(),
-        Some(Ok(found)) if !found.missing.is_empty() => "unknown: not all brokers responded".to_owned(),
+        Some(Ok(found)) if !found.value().clients.is_empty() => "no clients match".to_owned(),
+        Some(Ok(found)) if !found.is_complete() => "unknown: not all brokers responded".to_owned(),
         Some(Ok(_)) => "no clients found".to_owned(),
     };
-    let is_measured = found.is_some_and(|found| found.is_measured);
+    let is_measured = found.is_some_and(|found| found.value().is_measured);
     let cells = |row: &ClientRow| if is_measured { measured(row, theme) } else { inferred(row) };
     let columns = if is_measured { MEASURED } else { INFERRED };
     Table { columns, rows: &rows, cells: &cells, selected: selected(model, &rows), empty: &empty }
@@ -110,7 +110,8 @@ mod tests {
     use super::*;
     use crate::load::apply;
     use crate::{Event, Key, update};
-    use logbus_ops::load::{BrokerLoad, BrokerLoads, Client, Clients, Missing};
+    use logbus_client::shortfall::Partial;
+    use logbus_ops::load::{BrokerLoad, BrokerLoads, Client, Clients, shortfall};
     use logbus_watch::load::LoadResult;
 
     fn with(result: LoadResult, keys: &str) -> Model {
@@ -126,12 +127,12 @@ mod tests {
             traffic: Some(Traffic { bytes_in_per_second, throttle_ms, ..Traffic::default() }),
             ..Client::default()
         };
-        LoadResult::Clients(Ok(Clients {
+        let clients = Clients {
             is_measured: true,
             clients: vec![client("loader", 18e6, 0), client("billing", 900.0, 2_000)],
-            missing: vec![Missing { broker_id: Some(3), message: "cannot read the clients of broker 3".to_owned() }],
             ..Clients::default()
-        }))
+        };
+        LoadResult::Clients(Ok(Partial::new(clients, vec![shortfall("cannot read the clients of broker 3".to_owned())])))
     }
 
     #[test]
@@ -158,8 +159,8 @@ mod tests {
     fn the_brokers_tab_marks_estimates() {
         let load =
             BrokerLoad { broker_id: 1, is_estimated: true, bytes_in_per_second: Some(2e6), ..Default::default() };
-        let loads = BrokerLoads { brokers: vec![load], notes: vec!["~ marks estimates".into()], missing: Vec::new() };
-        let frame = frame_as_text(&with(LoadResult::Brokers(Ok(loads)), "5"), 80, 24);
+        let loads = BrokerLoads { brokers: vec![load], notes: vec!["~ marks estimates".into()] };
+        let frame = frame_as_text(&with(LoadResult::Brokers(Ok(Partial::new(loads, Vec::new()))), "5"), 80, 24);
         assert!(frame.contains("~2.0 MB/s") && frame.contains("~ marks estimates"), "{frame}");
     }
 }

@@ -217,7 +217,8 @@ fn replication_is_separate_and_a_broker_that_does_not_respond_is_named() {
         let partial = cluster.try_tool(&format!("{words} -o json"));
         assert_eq!(partial.code, 4, "{partial:?}");
         assert_eq!(partial.err.matches(&format!("error: broker {stopped} is unreachable")).count(), 1, "{partial:?}");
-        assert_eq!(data(&partial)["missing"][0]["broker_id"], stopped, "{partial:?}");
+        let document: Value = serde_json::from_str(&partial.out).unwrap();
+        assert!(document["shortfalls"].to_string().contains(&format!("broker {stopped} ")), "{partial:?}");
     }
 
     cluster.run_ok(&format!("resume {stopped}"));

@@ -20,9 +20,9 @@ pub(super) async fn collect(cluster: &Cluster, node: &dyn MetricsSource, cache: 
     };
 
     let lags = &fetched.lags;
-    let by_group = lags.rows.chunk_by(|a, b| a.group == b.group);
+    let by_group = lags.by_group();
     let incomplete = by_group.filter(|rows| rows.iter().any(|row| row.unknown_partitions() > 0)).count();
-    page.add(&metrics::GROUPS_UNTOLD, &[], (lags.untold.len() + incomplete) as f64);
+    page.add(&metrics::GROUPS_UNTOLD, &[], (lags.shortfalls.len() + incomplete) as f64);
     for row in &lags.rows {
         let labels = [("group", row.group.as_str()), ("topic", row.topic.as_str())];
         if let Some(records) = row.lag {

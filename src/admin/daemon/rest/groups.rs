@@ -205,11 +205,8 @@ pub(crate) async fn list_groups(
 ) -> ApiResult<Json<Collection<ConsumerGroupData>>> {
     let Path(path) = path?;
     let (cluster, _) = resolve_cluster(&state, &base, cluster_id_of(&path), Topics::None).await?;
-    let (listed, failures) = groups::list_consuming(&state.cluster).await?;
     // The response cannot mark a broker's groups as missing, so a partial list would look complete.
-    if let Some((id, cause)) = failures.into_iter().next() {
-        return Err(cause.about(format!("cannot list the groups of broker {id}")).into());
-    }
+    let listed = groups::list_consuming(&state.cluster).await?.whole()?;
     let is_consumer_group = |kind: &str| matches!(kind, "consumer" | "");
     let listed: Vec<_> = listed.into_iter().filter(|g| is_consumer_group(&g.protocol_type)).collect();
     let mut list = Vec::with_capacity(listed.len());

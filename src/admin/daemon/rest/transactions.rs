@@ -182,10 +182,7 @@ pub(crate) async fn last_stable_offset(
     let (cluster, topic) = fetch_topic(&state, &base, &path.cluster_id, &path.topic_name).await?;
     find_partition(&topic, path.partition_id)?;
     let at = (path.topic_name.clone(), path.partition_id);
-    let response = transactions::held_back(&state.cluster, std::slice::from_ref(&at)).await?;
-    if let Some(((topic, partition), refusal)) = response.untold.into_iter().next() {
-        return Err(refusal.about(format!("cannot get the last stable offset of {topic}-{partition}")).into());
-    }
+    let held_back = transactions::held_back(&state.cluster, std::slice::from_ref(&at)).await?.whole()?;
     let held = |held: HeldBack| HeldBackData {
         last_stable_offset: held.stable_offset,
         high_watermark: held.end_offset,
@@ -198,7 +195,7 @@ pub(crate) async fn last_stable_offset(
         cluster_id: path.cluster_id,
         topic_name: path.topic_name,
         partition_id: path.partition_id,
-        held_back: response.held_back.into_iter().next().map(held),
+        held_back: held_back.into_iter().next().map(held),
     };
     let place = partition_place(&cluster, &at.0, at.1).join("last-stable-offset");
     Ok(Json(Resource::new("KafkaLastStableOffset", &place, data)))

@@ -340,10 +340,7 @@ async fn find_hanging(cluster: &Cluster, options: &Namespace, out: &mut dyn Writ
     };
     let search =
         transactions::find_hanging(cluster, &partitions, broker, max_timeout_ms, now).await.map_err(to_stop)?;
-    if let Some(((topic, partition), refusal)) = search.untold.into_iter().next() {
-        return Err(to_stop(refusal.about(format!("cannot describe the producers of {topic}-{partition}"))));
-    }
-    let mut found = search.found;
+    let mut found = search.whole().map_err(|error| to_stop(error.into()))?;
     hash_map_order_of_longs(&mut found, |hanging| hanging.producer.producer_id);
     report::rows("hanging_transactions", &found);
     Ok(out.write_all(hanging_text(&found, now).as_bytes())?)

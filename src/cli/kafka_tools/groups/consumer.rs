@@ -275,12 +275,10 @@ async fn list_groups(
     states: &[String],
     types: &[String],
 ) -> Result<Vec<groups::ListedGroup>, ActionError> {
-    let (mut all, broker_errors) = groups::list_unsorted(cluster, states, types)
+    let listed = groups::list_as_reported(cluster, states, types)
         .await
         .map_err(|error| Failure::without_brokers(&error, "ListGroups").inside(EXECUTION).inside(RUNTIME))?;
-    if let Some((_, refusal)) = broker_errors.into_iter().next() {
-        return Err(Failure::from(refusal).into());
-    }
+    let mut all = listed.whole().map_err(Failure::of_listing)?;
     all.retain(|group| {
         matches!(group.protocol_type.as_str(), "consumer" | "")
             && !matches!(group.kind.to_ascii_lowercase().as_str(), "share" | "streams")

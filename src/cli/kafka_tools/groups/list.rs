@@ -83,12 +83,10 @@ pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
 
 async fn list_groups(options: &Options) -> Result<Vec<ListedGroup>, Failure> {
     let cluster = connect(options)?;
-    let (mut all, broker_errors) = groups::list_unsorted(&cluster, &[], &[])
+    let listed = groups::list_as_reported(&cluster, &[], &[])
         .await
         .map_err(|error| Failure::without_brokers(&error, "ListGroups"))?;
-    if let Some((_, refusal)) = broker_errors.into_iter().next() {
-        return Err(refusal.into());
-    }
+    let mut all = listed.whole().map_err(Failure::of_listing)?;
     hash_map_order(&mut all, |group| &group.group);
     // Brokers send group types in lower case, and Java capitalizes them. Brokers before 3.8 send none.
     for group in all.iter_mut().filter(|group| !group.kind.is_empty()) {

@@ -200,12 +200,10 @@ async fn run_action(cluster: &Cluster, options: &Options, streams: &mut Streams<
 /// Lists the share groups, in the order of Java's result map.
 async fn list_groups(cluster: &Cluster, states: &[String]) -> Result<Vec<ListedGroup>, Failure> {
     let share = ["Share".to_owned()];
-    let (mut all, broker_errors) = groups::list_unsorted(cluster, states, &share)
+    let listed = groups::list_as_reported(cluster, states, &share)
         .await
         .map_err(|error| Failure::from_ops_error(&error, "findAllBrokers").inside(EXECUTION))?;
-    if let Some((_, refusal)) = broker_errors.into_iter().next() {
-        return Err(Failure::from(refusal).inside(EXECUTION));
-    }
+    let mut all = listed.whole().map_err(|error| Failure::of_listing(error).inside(EXECUTION))?;
     // `--delete --all-groups` deletes whatever is listed, so do not rely on the broker's filter alone.
     all.retain(|group| group.kind.eq_ignore_ascii_case("share"));
     hash_map_order(&mut all, |group| &group.group);

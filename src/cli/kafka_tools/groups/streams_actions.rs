@@ -67,10 +67,7 @@ pub(crate) async fn run_action(options: &Options, out: &mut Streams<'_>) -> Resu
 }
 
 async fn list_groups(cluster: &Cluster, states: &[String]) -> Result<Vec<ListedGroup>, OpsError> {
-    let (mut all, broker_errors) = groups::list_unsorted(cluster, states, &["Streams".to_owned()]).await?;
-    if let Some((broker, refusal)) = broker_errors.into_iter().next() {
-        return Err(refusal.about(format!("groups of broker {broker}")));
-    }
+    let mut all = groups::list_as_reported(cluster, states, &["Streams".to_owned()]).await?.whole()?;
     // `--delete --all-groups` deletes whatever is listed, so do not rely on the broker's filter alone.
     all.retain(|group| group.kind.eq_ignore_ascii_case("streams"));
     hash_map_order(&mut all, |group| &group.group);

@@ -148,8 +148,7 @@ impl ConfigsClient<'_> {
         let all: Vec<(String, Change)> = set.chain(unset).collect();
         match configs::alter_at(&self.cluster, self.side, &resource(kind, name), &all, false).await {
             Ok(()) => Ok(()),
-            Err(OpsError::Client(ClientError::Unsupported { detail, .. }))
-                if detail == ClientError::REQUEST_UNKNOWN =>
+            Err(OpsError::Client(ClientError::Unsupported { detail: None, .. })) =>
             {
                 fail(
                     "The INCREMENTAL_ALTER_CONFIGS API is not supported by the cluster. The API is supported starting from version 2.3.0. You may want to use an older version of this tool to interact with your cluster, or upgrade your brokers to version 2.3.0 or newer to avoid this error.",
@@ -357,10 +356,8 @@ impl ConfigsClient<'_> {
                 let supported = self.cluster.require(Capability::GroupConfigs).await;
                 supported.map_err(|error| self.request_error(&error.into(), "describeConfigs"))?;
                 let listed = groups::list(&self.cluster, &[], &[]).await;
-                let (listed, broker_errors) = listed.map_err(|error| self.request_error(&error, "listGroups"))?;
-                if let Some((_, refusal)) = broker_errors.into_iter().next() {
-                    return Err(self.execution_error(refusal.into()));
-                }
+                let listed = listed.map_err(|error| self.request_error(&error, "listGroups"))?;
+                let listed = listed.whole().map_err(|error| self.execution_error(Failure::of_listing(error)))?;
                 let mut names: Vec<String> = listed.into_iter().map(|group| group.group).collect();
                 if wanted.is_some_and(|wanted| names.contains(wanted)) {
                     return Ok(names);

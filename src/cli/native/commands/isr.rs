@@ -131,7 +131,7 @@ impl Inspection {
 /// Inspects the given topics, or all that the principal may describe.
 async fn inspect(cluster: &Cluster, topics: Option<&[String]>) -> Result<Inspection, OpsError> {
     let mut shortfalls = Vec::new();
-    let replicas = isr::find_out_of_sync(cluster, topics).await?.report_to(&mut shortfalls);
+    let replicas = isr::out_of_sync(cluster, topics).await?.report_to(&mut shortfalls);
     let visibility = if topics.is_none() { cluster.visibility().await? } else { Visibility::COMPLETE };
 
     let findings = diagnose(cluster, &replicas).await;

@@ -23,7 +23,7 @@ use logbus_lag::{AgeSource, Assessment, Condition, Doubt, Policy, Status, Superv
 use logbus_model::{ErrorCode, SortRows as _, SuggestedCommand, format, plural};
 use logbus_ops::OpsError;
 use logbus_ops::groups::Deliveries;
-use logbus_ops::lag::{self, AssessedLag, Measurement, PartitionVerdict, Query, Sample, TopicDeliveries, TopicLag};
+use logbus_ops::lag::{self, Measurement, PartitionVerdict, Query, Sample, TopicDeliveries, TopicLag};
 use logbus_ops::topic_patterns::is_pattern;
 use logbus_client::shortfall::Part;
 
@@ -59,8 +59,6 @@ pub struct Args {
 struct LagRow<'a> {
     #[serde(flatten)]
     row: &'a TopicLag,
-    /// The condition of the worst partition. It distinguishes more cases than the verdict.
-    condition: Condition,
     /// Whether the profile ignores the group.
     ignored: bool,
     /// How `lag_ms` was measured.
@@ -70,8 +68,6 @@ struct LagRow<'a> {
     unknown_partitions: usize,
     /// Set for a share group whose brokers report it.
     deliveries: Option<Deliveries>,
-    /// The first of `findings`.
-    finding: Option<Finding>,
     /// The group's problems on this topic.
     findings: Vec<Finding>,
     /// The forecast that retention deletes the unread records.
@@ -84,14 +80,13 @@ struct LagRow<'a> {
 
 impl<'a> LagRow<'a> {
     fn new(
-        row: &'a AssessedLag,
+        row: &'a TopicLag,
         verdict: &GroupVerdict,
         deliveries: &TopicDeliveries,
         expiring: &[ExpiringBacklog],
         policy: &Policy,
     ) -> LagRow<'a> {
         let deliveries = deliveries.get(&(row.group.clone(), row.topic.clone())).copied().flatten();
-        let findings = verdict.findings.clone();
         let forecast =
             expiring.iter().find(|b| b.group == row.group && b.topic == row.topic).map(ExpiringBacklog::finding);
         let ignored = policy.ignores(&row.group);
@@ -104,14 +99,12 @@ impl<'a> LagRow<'a> {
         ];
         LagRow {
             row,
-            condition: row.condition,
             ignored,
             lag_ms_source: oldest.filter(|_| row.lag_ms > Some(0)).map(|age| age.source),
             min_unread: row.min_unread(),
             unknown_partitions: row.unknown_partitions(),
             deliveries,
-            finding: findings.first().cloned(),
-            findings,
+            findings: verdict.findings.clone(),
             forecast,
             supervision: row.supervision(policy),
             text: Vec::from_iter(parts.into_iter().flatten()).join("; "),
@@ -155,14 +148,14 @@ impl Args {
                 tokio::join!(lags.deliveries(&cluster), Box::pin(GroupEvidence::fetch(&cluster, &lags, policy)));
             Ok::<_, OpsError>((lags, deliveries, causes, view, loaded))
         };
-        let ((Measurement { mut rows, failures: mut silent, .. }, deliveries, causes, view, loaded), evidence) =
+        let ((Measurement { mut rows, mut shortfalls, .. }, deliveries, causes, view, loaded), evidence) =
             self.connect.run_with_evidence(&activity, operation)?;
         reporter.add_evidence(&evidence);
         causes.shortfalls.iter().cloned().for_each(|shortfall| reporter.note(shortfall));
         let policy = &unreadable::policy(loaded, reporter);
         if !view.all_groups {
             // With Describe on the cluster, the list has other people's groups too.
-            silent.retain(|(_, error)| error.kind() != ErrorKind::Denied);
+            shortfalls.retain(|shortfall| shortfall.kind() != ErrorKind::Denied);
         }
         // "Within the limit" is a verdict about all groups, unless they are named.
         let is_verdict = has_limit && self.groups.is_empty();
@@ -174,9 +167,7 @@ impl Args {
             }
             _ => reporter.note_view(view.ignoring_cluster()),
         }
-        for (subject, error) in silent {
-            reporter.add_error(Part::Groups, unreadable::group(&subject, error));
-        }
+        shortfalls.into_iter().for_each(|shortfall| reporter.add(shortfall));
         for group in rows.chunk_by(|a, b| a.group == b.group) {
             let partitions = group.iter().flat_map(|row| &row.partitions).map(|p| &p.standing);
             if let Some(error) = unreadable::partitions(&group[0].group, partitions) {
@@ -184,7 +175,7 @@ impl Args {
             }
         }
         let verdicts = verdicts_by_row(&rows, &causes, policy);
-        let verdict_of = |row: &AssessedLag| &verdicts[&(row.group.clone(), row.topic.clone())];
+        let verdict_of = |row: &TopicLag| &verdicts[&(row.group.clone(), row.topic.clone())];
         rows.sort_rows_by_key(|row| {
             let is_running = !policy.ignores(&row.group) && !row.condition.is_inactive();
             std::cmp::Reverse((is_running, row.unknown_partitions() > 0, min_lag_ms(row), row.min_unread()))
@@ -239,7 +230,7 @@ impl Args {
         Ok(())
     }
 
-    fn print_hints(&self, rows: &[AssessedLag], is_partial_view: bool) {
+    fn print_hints(&self, rows: &[TopicLag], is_partial_view: bool) {
         let visible = if is_partial_view { " that this principal may describe" } else { "" };
         match (self.topic.as_deref(), rows.is_empty()) {
             _ if !self.groups.is_empty() => {}
@@ -254,14 +245,14 @@ impl Args {
         if let Some(row) = rows.iter().find(|row| row.condition == Condition::Unsubscribed && row.state == "Stable") {
             note!("hint: if the group has left the topic for good, run `{}`", delete_offsets(&row.group, &row.topic));
         }
-        let needs_longer_sample = |row: &&AssessedLag| row.condition == Condition::Pending && row.members > 0;
+        let needs_longer_sample = |row: &&TopicLag| row.condition == Condition::Pending && row.members > 0;
         if let Some(row) = rows.iter().find(needs_longer_sample).filter(|_| self.sample.is_none()) {
             note!("next: {}", SuggestedCommand::new("lag").arg(&row.group).flag("--sample 1m"));
         }
     }
 
     /// Returns whether the lag is known to exceed a limit.
-    fn exceeds_limit(&self, row: &AssessedLag) -> bool {
+    fn exceeds_limit(&self, row: &TopicLag) -> bool {
         let records = self.max.is_some_and(|max| row.limited().map(PartitionVerdict::min_unread).sum::<i64>() > max);
         let oldest_ms = row.limited().filter_map(|p| p.lag_ms).max();
         let time = self.max_time.zip(oldest_ms).is_some_and(|(max, ms)| ms as u128 > max.as_millis());
@@ -269,7 +260,7 @@ impl Args {
     }
 
     /// Returns whether the lag cannot be compared with the limits. Unavailable partitions are reported separately.
-    fn is_indeterminate(&self, row: &AssessedLag) -> bool {
+    fn is_indeterminate(&self, row: &TopicLag) -> bool {
         let has_no_time = |p: &PartitionVerdict| p.lag_ms.is_none() && p.lag.is_some_and(|lag| lag > 0);
         row.is_past_end() || self.max_time.is_some() && row.limited().any(has_no_time)
     }
@@ -283,7 +274,7 @@ async fn check_exists(cluster: &Cluster, topic: &str) -> Result<(), OpsError> {
 }
 
 /// Lists the groups that have a role, with their limits, because a default table with those columns would not fit a terminal.
-fn print_roles(rows: &[AssessedLag], policy: &Policy) {
+fn print_roles(rows: &[TopicLag], policy: &Policy) {
     const MAX_NAMES: usize = 3;
 
     let mut assessments: BTreeMap<&str, Vec<&Assessment>> = BTreeMap::new();
@@ -310,7 +301,7 @@ fn print_roles(rows: &[AssessedLag], policy: &Policy) {
 }
 
 /// Shows how to declare the first group that fails or warns for want of a role.
-fn print_declaration(rows: &[AssessedLag], policy: &Policy) {
+fn print_declaration(rows: &[TopicLag], policy: &Policy) {
     for row in rows.iter().filter(|row| !policy.ignores(&row.group)) {
         let failing = row.assessments.iter().filter(|verdict| verdict.failure.is_some());
         let oldest = failing.max_by_key(|verdict| verdict.age.map(|age| age.ms));
@@ -327,7 +318,7 @@ fn print_declaration(rows: &[AssessedLag], policy: &Policy) {
 
 /// Evaluates each group on each of its topics. The rows of a group must be next to each other.
 fn verdicts_by_row(
-    rows: &[AssessedLag],
+    rows: &[TopicLag],
     causes: &GroupEvidence,
     policy: &Policy,
 ) -> BTreeMap<(String, String), GroupVerdict> {
@@ -401,6 +392,14 @@ fn or_at_least(exact: Option<i64>, min: Option<i64>, show: impl Fn(i64) -> Strin
     }
 }
 
+fn drain_time(row: &TopicLag, style: Style) -> String {
+    match (row.drains_in_ms, row.condition) {
+        (Some(ms), _) => style.duration(Duration::from_secs(ms.unsigned_abs().div_ceil(1000))),
+        (None, Condition::FallingBehind | Condition::Stalled | Condition::Rebalancing) => "never".into(),
+        (None, _) => display::EMPTY.into(),
+    }
+}
+
 fn table(rows: &[LagRow<'_>], is_wide: bool, style: Style) -> Table {
     let mut columns = vec!["GROUP", "TOPIC", ">LAG REC", ">LAG TIME", ">IN/S", ">OUT/S", "DRAINS IN", "VERDICT"];
     if is_wide {
@@ -414,13 +413,9 @@ fn table(rows: &[LagRow<'_>], is_wide: bool, style: Style) -> Table {
             row.topic.clone(),
             or_at_least(row.lag, Some(row.min_unread()), |n| style.count(n), style),
             or_at_least(row.lag_ms, min_lag_ms(row), |ms| style.duration(Duration::from_secs(ms as u64 / 1000)), style),
-            display::or_empty(row.in_rate, |rate| style.rate(rate)),
-            display::or_empty(row.out_rate, |rate| style.rate(rate)),
-            match row.drains_in_s {
-                Some(seconds) => style.duration(Duration::from_secs(seconds.ceil().min(1e12) as u64)),
-                None if row.verdict.lasts() => "never".into(),
-                None => display::EMPTY.into(),
-            },
+            display::or_empty(row.records_in_per_second, |rate| style.rate(rate)),
+            display::or_empty(row.records_out_per_second, |rate| style.rate(rate)),
+            drain_time(row, style),
             text.clone(),
         ];
         if is_wide && *ignored {

@@ -146,7 +146,7 @@ async fn check_nodes(
         storage.push(tiered);
     }
     let mut findings =
-        migration::check_with_storage(cluster, status, to, &checked, &storage, max_feature_level).await?;
+        migration::check(cluster, status, to, &checked, &storage, max_feature_level).await?;
     if to == Software::Kafka {
         findings.extend(set_aside::check(cluster, status).await);
     } else {

@@ -57,13 +57,9 @@ fn parse_at(text: &str) -> Result<At, String> {
     }))
 }
 
-/// The hint for partitions that no leader serves.
-pub(crate) const LEADERLESS_HINT: &str =
-    "`logbus topics describe --unavailable` shows leaderless partitions and their replicas";
-
 fn lookup_failure(partitions: &str, code: ErrorCode) -> CliError {
     let error = CliError::from(lookup_error(partitions, code));
-    if is_leader_missing(code) { error.or_hint(LEADERLESS_HINT) } else { error }
+    if is_leader_missing(code) { error.or_hint(offsets::LEADERLESS_HINT) } else { error }
 }
 
 impl Verb {

@@ -26,6 +26,7 @@ use crate::display;
 use crate::error::{CliError, Exit};
 use crate::output::Output;
 use crate::table::Table;
+use logbus_client::shortfall::Partial;
 use logbus_actions::partitions::ReassignmentWatcher;
 use logbus_actions::{Context, with_connection_options};
 use logbus_cli_common::terminal;
@@ -141,8 +142,8 @@ struct Tabs<'a> {
     plans: &'a [PlanProgress],
     quorum: Option<&'a Quorum>,
     transactions: Option<&'a [Described]>,
-    broker_load: Option<&'a BrokerLoads>,
-    clients: Option<&'a Clients>,
+    broker_load: Option<&'a Partial<BrokerLoads>>,
+    clients: Option<&'a Partial<Clients>>,
     /// The last known connectors. Absent without Kafka Connect.
     #[serde(skip_serializing_if = "Option::is_none")]
     connectors: Option<Vec<ConnectorRef<'a>>>,

@@ -172,9 +172,9 @@ impl DeclareGroups {
     }
 
     async fn matching_groups(&self, cluster: &Cluster) -> Result<(Vec<String>, bool)> {
-        let (listed, failed_brokers) = groups::list(cluster, &[], &[]).await?;
+        let (listed, shortfalls) = groups::list(cluster, &[], &[]).await?.into_parts();
         let names = listed.into_iter().map(|listed| listed.group).filter(|group| glob_matches(&self.pattern, group));
-        Ok((names.collect(), failed_brokers.is_empty()))
+        Ok((names.collect(), shortfalls.is_empty()))
     }
 
     fn report(&self, plan: &Plan, is_preview: bool) -> Report {

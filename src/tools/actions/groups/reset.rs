@@ -198,7 +198,7 @@ impl Action for ResetOffsets {
     async fn plan(&self, Context { cluster, .. }: &Context, purpose: Purpose) -> Result<Reset> {
         let group = &self.group;
         check_group_name(cluster, group).await?;
-        let PlanWithLogs { plan, logs } = offset_reset::plan_with_logs(cluster, group, &self.scope, &self.to).await?;
+        let PlanWithLogs { plan, logs } = offset_reset::plan(cluster, group, &self.scope, &self.to).await?;
         self.check_expected_offset(&plan)?;
         let offsets = |m: &OffsetReset| Restored {
             topic: m.topic.clone(),
@@ -238,7 +238,7 @@ impl Action for ResetOffsets {
         let mut new_group = None;
         if plan.state == "Dead" {
             // The list only serves the suggestion.
-            let (known, _) = groups::list(cluster, &[], &[]).await.unwrap_or_default();
+            let known = groups::list(cluster, &[], &[]).await.unwrap_or_default().best_effort();
             let nearest = logbus_config::table::nearest_of(group, known.iter().map(|listed| listed.group.as_str()));
             let suggestion = nearest.map_or_else(String::new, |name| format!("; did you mean {name}?"));
             let effect = if plan.moves.is_empty() { "" } else { ", so the reset creates it" };

@@ -49,7 +49,7 @@ impl Action for ElectLeaders {
     }
 
     async fn preview(&self, context: &Context, partitions: &Self::Plan) -> Result<(Report, Vec<ElectionRow>)> {
-        let planned = elections::preview_with_candidates(&context.cluster, self.0, partitions.as_deref()).await?;
+        let planned = elections::preview(&context.cluster, self.0, partitions.as_deref()).await?;
         let hints = unregister_hints(context, &planned).await;
         let (mut report, planned) = report("would get", planned, &hints);
         if self.is_unclean() && report.has_changes {

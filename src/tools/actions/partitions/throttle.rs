@@ -5,11 +5,12 @@ use std::collections::BTreeMap;
 use super::ThrottlePlan;
 use crate::command::Optional as _;
 use crate::{Action, ActionError, Context, Item, Purpose, Report, Resources, Result, Role};
+use logbus_client::shortfall::Partial;
 use logbus_client::{Cluster, PLAN_TOPIC};
 use logbus_model::{SuggestedCommand, plural};
 use logbus_ops::reassign::requests;
 use logbus_ops::reassign::throttle::{
-    self, ALL_REPLICAS, FOLLOWER_RATE, FOLLOWER_REPLICAS, LEADER_RATE, LEADER_REPLICAS, Limits, Silent,
+    self, ALL_REPLICAS, FOLLOWER_RATE, FOLLOWER_REPLICAS, LEADER_RATE, LEADER_REPLICAS, Limits,
 };
 use logbus_reassignment::{OpenPlan, Pace, Plans, Throttle, inherited_rates};
 use logbus_text::display;
@@ -27,12 +28,12 @@ pub struct ChangeThrottles {
 
 /// What a change of throttles applies to.
 pub enum Scope {
-    /// A plan that has moves left, with its new rate. Scripts for 0.6.0 rely on this instead of [`ThrottlePlan`].
+    /// A plan that has moves left, with its new rate.
     Plan(OpenPlan, u64),
     /// The configs of brokers and topics.
     Configs {
         /// For a preview, the throttles that would change, and the brokers that did not respond.
-        changes: (Limits, Silent),
+        changes: Partial<Limits>,
         /// The plans that must not revert the change.
         plans: Plans,
     },
@@ -68,7 +69,8 @@ impl Action for ChangeThrottles {
     }
 
     fn resources(&self, scope: &Scope) -> Resources {
-        let Scope::Configs { changes: (limits, _), .. } = scope else { return Resources::default() };
+        let Scope::Configs { changes, .. } = scope else { return Resources::default() };
+        let limits = changes.value();
         Resources::topics(limits.whole_topics.union(&limits.moved_topics).filter(|topic| *topic != PLAN_TOPIC))
     }
 
@@ -87,13 +89,13 @@ impl Action for ChangeThrottles {
                 .warnings
                 .push("a reassignment is in progress, and copying without a throttle can slow down clients".into());
         }
-        Ok((report, changes.0.clone()))
+        Ok((report, changes.value().clone()))
     }
 
     fn difference(&self, previewed: &Scope, current: &Scope) -> Option<String> {
         let (previewed, current) = match (previewed, current) {
-            (Scope::Configs { changes: (previewed, _), .. }, Scope::Configs { changes: (current, _), .. }) => {
-                (previewed, current)
+            (Scope::Configs { changes: previewed, .. }, Scope::Configs { changes: current, .. }) => {
+                (previewed.value(), current.value())
             }
             (Scope::Plan(previewed, _), Scope::Plan(current, _))
                 if previewed.record.job.id == current.record.job.id =>
@@ -118,13 +120,13 @@ impl Action for ChangeThrottles {
         let change = self.send(cluster, false);
         let changed = match plans.open.first() {
             Some(plan) => {
-                plan.with_changed_throttles(cluster, change, |(changed, _), own| self.keep(changed, own)).await?
+                plan.with_changed_throttles(cluster, change, |changed, own| self.keep(changed.value(), own)).await?
             }
             None => change.await?,
         };
         let mut report = self.report(&changed, plans, ["throttled", "removed"]);
         self.remove_default_rate(cluster, &mut report, false).await?;
-        Ok((report, changed.0))
+        Ok((report, changed.best_effort()))
     }
 
     async fn verify(&self, context: &Context, scope: &Scope, changed: &Limits) -> Result<bool> {
@@ -132,7 +134,7 @@ impl Action for ChangeThrottles {
         if !matches!(scope, Scope::Configs { plans, .. } if plans.open.is_empty()) {
             return Ok(true);
         }
-        let (now, _) = throttle::available_limits(&context.cluster).await?;
+        let now = throttle::limits(&context.cluster).await?.best_effort();
         let is_throttled = |topic| now.whole_topics.contains(topic) || now.moved_topics.contains(topic);
         Ok(changed.brokers.keys().all(|id| now.brokers.get(id).copied() == self.rate)
             && changed
@@ -182,14 +184,15 @@ impl ChangeThrottles {
         Ok(())
     }
 
-    async fn send(&self, cluster: &Cluster, dry_run: bool) -> logbus_ops::Result<(Limits, Silent)> {
+    async fn send(&self, cluster: &Cluster, dry_run: bool) -> logbus_ops::Result<Partial<Limits>> {
         match self.rate {
             Some(rate) => throttle::set_throttle(cluster, &self.brokers, &self.topics, rate, dry_run).await,
             None => throttle::remove_throttle(cluster, &self.brokers, &self.topics, dry_run).await,
         }
     }
 
-    fn report(&self, (scope, unreachable): &(Limits, Silent), plans: &Plans, [set, removed]: [&str; 2]) -> Report {
+    fn report(&self, changes: &Partial<Limits>, plans: &Plans, [set, removed]: [&str; 2]) -> Report {
+        let scope = changes.value();
         let brokers = display::ids(&scope.brokers.keys().copied().collect::<Vec<_>>());
         let topics = plural(scope.whole_topics.len() + scope.moved_topics.len(), "topic");
         let mut report = match self.rate {
@@ -207,10 +210,11 @@ impl ChangeThrottles {
         report
             .warnings
             .extend(plans.missing().map(|reason| format!("a plan may set its own throttle again: {reason}")));
-        let state = if self.rate.is_some() { "was not throttled" } else { "may still be throttled" };
-        for (id, error) in unreachable {
-            let hint = format!("when the broker is back, run: {}", self.command(&[*id]));
-            report.add(&id.to_string(), Err(ActionError::blocked(format!("broker {id} {state}: {error}"), hint)));
+
+        for shortfall in changes.shortfalls() {
+            let id = shortfall.broker.unwrap_or(-1);
+            let hint = format!("when the broker is back, run: {}", self.command(&[id]));
+            report.add(&id.to_string(), Err(ActionError::blocked(shortfall.fact.clone(), hint)));
         }
         report
     }

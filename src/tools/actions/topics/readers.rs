@@ -33,8 +33,7 @@ pub async fn find_within(cluster: &Cluster, topics: &[String], limit: Duration) 
 
 async fn search(cluster: &Cluster, topics: &[String]) -> Result<Vec<Reader>> {
     let mut readers = Vec::new();
-    let (all, mut failed) = groups::list_consuming(cluster).await?;
-    failed.pop().map_or(Ok(()), |(_, refusal)| Err(refusal.about("cannot list the groups")))?;
+    let all = groups::list_consuming(cluster).await?.whole()?;
     let reads_topic = |member: &Member| {
         member.subscribed.iter().chain(member.assignment.iter().map(|(topic, _)| topic)).any(|t| topics.contains(t))
     };

@@ -2,19 +2,34 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::*;
-use crate::compat::evaluate;
+use crate::group_lag::{Reach, RecordLimits};
+use crate::snapshot::{NodeFacts, Snapshot};
+use crate::survey::Survey;
 use crate::coverage::{Coverage, explain_absence};
 use crate::{Kind, Subject};
+use logbus_client::shortfall::{Part, Partial};
 use logbus_client::{At, ClientError};
 use logbus_model::ErrorCode;
 use logbus_ops::Refusal;
 use logbus_ops::health::{Absences, Fact, Facts, GroupLag, Limits, certificates};
 use logbus_ops::log_dirs::LogDirDescription;
-use logbus_ops::transactions::{HeldBack, HeldBackReport, Producer};
+use logbus_ops::transactions::{HeldBack, Producer};
+
+fn evaluate(facts: &Facts, limits: &Limits) -> Vec<Check> {
+    let survey = std::sync::Arc::new(Survey::of(facts, limits));
+    let nodes = NodeFacts::of(facts, &[]);
+    let snapshot = Snapshot { limits: *limits, nodes, survey: Some(survey.clone()), ..Snapshot::default() };
+    let mut checks = derive(&survey, &snapshot.findings());
+
+    let in_records = RecordLimits { limits, reach: Reach::All, policy: logbus_lag::Policy::DEFAULT };
+    let (reading, high_lags) = in_records.evaluate(facts.lags.as_deref(), &[]);
+    checks.push(check(&reading, &high_lags));
+    checks
+}
 
 fn level_of(facts: &Facts, name: &str) -> (Level, Option<f64>) {
     let checks = evaluate(facts, &Limits::default());
-    let check = checks.iter().find(|c| c.check == name).unwrap();
+    let check = checks.iter().find(|c| c.id.title() == name).unwrap();
     (check.level, check.value)
 }
 
@@ -91,11 +106,10 @@ fn warns_about_long_blocking_transactions() {
         transaction: None,
     };
     let after = |now_ms, unreported: &[At]| {
-        let unreported = unreported
-            .iter()
-            .map(|at| (at.clone(), Refusal { code: ErrorCode::NotLeaderOrFollower, message: None }))
-            .collect();
-        let response = HeldBackReport { held_back: vec![held(1_000)], untold: unreported };
+        let unchecked = |(topic, _): &At| {
+            Refusal { code: ErrorCode::NotLeaderOrFollower, message: None }.about(topic).into_shortfall(Part::Partitions)
+        };
+        let response = Partial::new(vec![held(1_000)], unreported.iter().map(unchecked).collect());
         level_of(&Facts { held_back: Some(response), now_ms, ..Facts::default() }, "partitions held back")
     };
     assert_eq!(after(61_000, &[]), (Level::Ok, Some(0.0)));
@@ -143,7 +157,7 @@ fn expiring_certificates_warn_and_expired_ones_fail() {
     let expired =
         certificates::Seen { broker: 3, certificate: Err(CertificateProblem { kind: ProblemKind::Expired, text }) };
     assert_eq!(level(&with(vec![seen(2, 13), expired])), (Level::Fail, Some(2.0)));
-    assert!(evaluate(&Facts::default(), &Limits::default()).iter().all(|c| !c.check.contains("certificates")));
+    assert!(evaluate(&Facts::default(), &Limits::default()).iter().all(|c| !c.id.title().contains("certificates")));
 }
 
 #[test]
@@ -154,7 +168,7 @@ fn a_fenced_broker_warns_and_its_partitions_fail_beyond_their_limit() {
     assert_eq!(level_of(&facts, "under-replicated partitions"), (Level::Fail, Some(2.0)));
 
     let tolerant = evaluate(&facts, &Limits { under_replicated: 2, ..Limits::default() });
-    assert_eq!(logbus_ops::health::worst(&tolerant), Level::Warn);
+    assert_eq!(tolerant.iter().map(|check| check.level).min(), Some(Level::Warn));
 }
 
 #[test]

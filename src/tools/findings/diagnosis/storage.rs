@@ -18,7 +18,7 @@ use serde::Serialize;
 
 use self::configs::Configs;
 use self::logs::Log;
-use self::verdict::{Gap, Verdict};
+use self::verdict::{FailedRead, Verdict};
 use super::{Context, Diagnosis};
 use crate::{CheckId, Evidence, Finding, Kind, Severity, Subject};
 use logbus_client::{BoxFuture, Cluster, Metadata, Topics};
@@ -187,8 +187,8 @@ pub(super) async fn diagnose(context: Context<'_>, memory: &mut Memory) -> Diagn
         memory.refresh(&sample).await;
 
         let without_sizes = inspection.absences.of(Fact::LogDirs).map(|absence| match absence {
-            Absence::NotOffered => Gap::NotOffered("the brokers do not report their log sizes".to_owned()),
-            Absence::Failed(error) => Gap::Failed(error.clone()),
+            Absence::NotOffered => FailedRead::NotOffered("the brokers do not report their log sizes".to_owned()),
+            Absence::Failed(error) => FailedRead::Failed(error.clone()),
         });
         for verdict in memory.verdicts.iter_mut().filter(|verdict| verdict.check != CheckId::InternalTopics) {
             verdict.add_gaps(without_sizes.clone());

@@ -11,7 +11,7 @@ use crate::{Condition, Finding, GroupVerdict};
 use logbus_client::{Cluster, ErrorKind};
 use logbus_lag::{Assessment, Policy, Status};
 use logbus_model::SortRows as _;
-use logbus_ops::lag::{AssessedLag, Measurement};
+use logbus_ops::lag::{Measurement, TopicLag};
 use logbus_client::shortfall::Shortfall;
 
 /// What explains the lags of a [`Measurement`].
@@ -33,7 +33,7 @@ impl GroupEvidence {
         let mut evidence = GroupEvidence { rosters: rosters.collect(), ..GroupEvidence::default() };
 
         // During an outage, a quick partial result matters more.
-        if measured.failures.iter().any(|(_, error)| error.kind() == ErrorKind::Unreachable) {
+        if measured.shortfalls.iter().any(|shortfall| shortfall.kind() == ErrorKind::Unreachable) {
             return evidence;
         }
 
@@ -48,12 +48,12 @@ impl GroupEvidence {
     }
 
     /// Evaluates a group from all its rows.
-    pub fn verdict(&self, group: &str, rows: &[AssessedLag], policy: &Policy) -> GroupVerdict {
+    pub fn verdict(&self, group: &str, rows: &[TopicLag], policy: &Policy) -> GroupVerdict {
         GroupVerdict::of(group, &self.states(rows), self.details(group), policy).unless_ignored(policy)
     }
 
     /// Evaluates a group on each of its topics, in the order of its rows.
-    pub fn verdicts_by_topic(&self, group: &str, rows: &[AssessedLag], policy: &Policy) -> Vec<GroupVerdict> {
+    pub fn verdicts_by_topic(&self, group: &str, rows: &[TopicLag], policy: &Policy) -> Vec<GroupVerdict> {
         let verdicts = GroupVerdict::of_each_topic(group, &self.states(rows), self.details(group), policy);
         verdicts.into_iter().map(|verdict| verdict.unless_ignored(policy)).collect()
     }
@@ -68,8 +68,8 @@ impl GroupEvidence {
         Details { roster: self.rosters.get(group), influences: self.influences.get(group) }
     }
 
-    fn states<'a>(&self, rows: &'a [AssessedLag]) -> Vec<PartitionState<'a>> {
-        let states = rows.iter().flat_map(AssessedLag::assessed).map(|(p, assessment)| PartitionState {
+    fn states<'a>(&self, rows: &'a [TopicLag]) -> Vec<PartitionState<'a>> {
+        let states = rows.iter().flat_map(TopicLag::assessed).map(|(p, assessment)| PartitionState {
             topic: &p.topic,
             partition: p.partition,
             lag: p.lag.unwrap_or(0).unsigned_abs(),
@@ -78,7 +78,7 @@ impl GroupEvidence {
             member: p.member,
             retention: self.retentions.get(&p.topic).copied(),
             assessment: *assessment,
-            verdict: p.verdict.clone(),
+            description: p.description.clone(),
         });
         states.collect()
     }
@@ -91,9 +91,9 @@ fn suspects<'a>(measured: &'a Measurement, policy: &Policy) -> Vec<Suspect<'a>> 
         Condition::Stalled | Condition::FallingBehind | Condition::NoCommits => verdict.status() >= Status::Warn,
         _ => false,
     };
-    let suspect = |rows: &'a [AssessedLag]| {
+    let suspect = |rows: &'a [TopicLag]| {
         let group = measured.described.get(&rows[0].group).filter(|group| !policy.ignores(&group.group))?;
-        let behind = rows.iter().flat_map(AssessedLag::assessed).filter(|(_, verdict)| is_suspect(verdict));
+        let behind = rows.iter().flat_map(TopicLag::assessed).filter(|(_, verdict)| is_suspect(verdict));
 
         let is_looping = behind.clone().any(|(_, verdict)| verdict.condition == Condition::Rebalancing);
         let rows = Vec::from_iter(behind.map(|(partition, _)| partition.standing.clone()));

@@ -76,7 +76,7 @@ async fn leftover_throttle(cluster: &Cluster, facts: &Facts, plans: &Plans) -> R
         }
         Err(error) => return Err(error),
     }
-    let (limits, _) = throttle::available_limits(cluster).await?;
+    let limits = throttle::limits(cluster).await?.best_effort();
     let is_deliberate = !limits.whole_topics.is_empty() && limits.moved_topics.is_empty();
     // A reassignment may have started since the inspection.
     let has_started = Plans::read(cluster, Duration::ZERO).await?.open.len() > plans.open.len()

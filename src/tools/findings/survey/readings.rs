@@ -112,14 +112,11 @@ pub(super) fn held_back(facts: &Facts, limits: &Limits) -> Reading {
 
     let limit = limits.transaction.as_millis() as i64;
     let is_long = |held: &&HeldBack| held.began_ms().is_some_and(|began| facts.now_ms - began > limit);
-    let long: Vec<&HeldBack> = report.held_back.iter().filter(is_long).collect();
-    if long.is_empty() && !report.untold.is_empty() {
-        let why = format!("status unknown for {}", plural(report.untold.len(), "partition"));
+    let long: Vec<&HeldBack> = report.value().iter().filter(is_long).collect();
+    if long.is_empty() && !report.is_complete() {
+        let why = format!("status unknown for {}", plural(report.shortfalls().len(), "partition"));
         // Old brokers and principals without Read cannot describe a transaction, and a deleted topic has none.
-        let has_error = report
-            .untold
-            .iter()
-            .any(|(_, refusal)| matches!(refusal.kind(), ErrorKind::Unreachable | ErrorKind::Other));
+        let has_error = report.shortfalls().iter().any(|each| matches!(each.kind(), ErrorKind::Unreachable | ErrorKind::Other));
         if has_error {
             return Reading::unanswered(CHECK, 0.0, Unit::Count, why);
         }

@@ -9,6 +9,7 @@ use std::time::{Duration, Instant};
 use super::synced::{Synced, SyncedOffsets};
 use super::{GroupCounts, Health, Notice, Standby};
 use crate::{Result, with_hint};
+use logbus_client::shortfall::Shortfall;
 use logbus_client::{At, CommittedOffset, Isolation, Metadata, OffsetAt, Topics};
 use logbus_model::{CollectRows as _, SuggestedCommand, TimestampMs};
 use logbus_ops::groups::translated::{GroupTranslation, SourceOffsets, TranslatedOffset, TranslationState};
@@ -130,8 +131,8 @@ impl Syncer<'_> {
         let is_known = |group: &str| source.groups.contains_key(group) || synced.has(group);
         let destination = SourceOffsets::read(&job.destination, &is_known).await?;
         // Without a group's current offsets, it is unknown whether someone else commits them.
-        if let Some(failure) = destination.failures.first() {
-            self.skip("", format!("cannot sync group offsets: in the destination, {failure}"));
+        if let Some(Shortfall { fact, .. }) = destination.shortfalls.first() {
+            self.skip("", format!("cannot sync group offsets: in the destination, {fact}"));
             return Ok(());
         }
         synced.retain(|group| destination.groups.contains_key(group));
@@ -191,7 +192,7 @@ impl Syncer<'_> {
             skipped.extend(reason.map(|reason| (group, reason)));
         }
         let is_current =
-            |group: &String| skipped.contains_key(group) || (group.is_empty() && !source.failures.is_empty());
+            |group: &String| skipped.contains_key(group) || (group.is_empty() && !source.shortfalls.is_empty());
         standby.status.lock().skipped_groups.retain(|group, _| is_current(group));
         let counts = GroupCounts {
             synced: wanted.keys().filter(|group| !skipped.contains_key(*group)).count(),
@@ -200,8 +201,8 @@ impl Syncer<'_> {
         for (group, reason) in skipped {
             self.skip(&group, format!("group {group} is not synced: {reason}"));
         }
-        match source.failures.first() {
-            Some(failure) => self.skip("", format!("cannot sync all group offsets: {failure}")),
+        match source.shortfalls.first() {
+            Some(Shortfall { fact, .. }) => self.skip("", format!("cannot sync all group offsets: {fact}")),
             None => standby.status.lock().groups = Some((counts, now)),
         }
         Ok(())

@@ -4,7 +4,8 @@ use std::collections::HashSet;
 
 use serde::Serialize;
 
-use crate::{Refusal, Result};
+use crate::{OpsError, Refusal, Result};
+use logbus_client::shortfall::{HEALTH_HINT, Part, Partial, Shortfall};
 use logbus_client::{Capability, ClientError, Cluster, Target};
 use logbus_model::{ErrorCode, SortRows as _};
 use logbus_tasks::JoinSet;
@@ -35,57 +36,55 @@ impl ListedGroup {
     }
 }
 
-/// Lists the groups of every broker, optionally filtered by state and type. Also returns the brokers that failed to
-/// respond, so that callers can tell when the list is incomplete. Before Kafka 3.8, every group is of type `Classic`.
-pub async fn list(
-    cluster: &Cluster,
-    states: &[String],
-    types: &[String],
-) -> Result<(Vec<ListedGroup>, Vec<(i32, Refusal)>)> {
-    let (mut groups, failed_brokers) = list_unsorted(cluster, states, types).await?;
+/// Lists the groups of every broker, optionally filtered by state and type. Each broker that did not list its groups is
+/// a shortfall. Before Kafka 3.8, every group is of type `Classic`.
+pub async fn list(cluster: &Cluster, states: &[String], types: &[String]) -> Result<Partial<Vec<ListedGroup>>> {
+    let (mut groups, shortfalls) = list_as_reported(cluster, states, types).await?.into_parts();
     groups.iter_mut().filter(|group| group.kind.is_empty()).for_each(|group| CLASSIC.clone_into(&mut group.kind));
     groups.sort_rows();
-    Ok((groups, failed_brokers))
+    Ok(Partial::new(groups, shortfalls))
 }
 
 /// Like [`list`] without filters, for reports and verdicts. It leaves out internal groups.
-///
-/// # Errors
-/// See [`list`].
-pub async fn list_consuming(cluster: &Cluster) -> Result<(Vec<ListedGroup>, Vec<(i32, Refusal)>)> {
-    let (mut groups, failed_brokers) = list(cluster, &[], &[]).await?;
+pub async fn list_consuming(cluster: &Cluster) -> Result<Partial<Vec<ListedGroup>>> {
+    let (mut groups, shortfalls) = list(cluster, &[], &[]).await?.into_parts();
     groups.retain(|listed| !listed.is_internal());
-    Ok((groups, failed_brokers))
+    Ok(Partial::new(groups, shortfalls))
 }
 
-/// Like [`list`], but ordered by broker and then in response order, as Kafka's tools print them.
-///
-/// # Errors
-/// See [`list`].
-pub async fn list_unsorted(
+/// Lists the groups in the order and with the types of the brokers' responses, on which Kafka's tools' output depends.
+pub async fn list_as_reported(
     cluster: &Cluster,
     states: &[String],
     types: &[String],
-) -> Result<(Vec<ListedGroup>, Vec<(i32, Refusal)>)> {
-    let (groups, failed_brokers) = list_once(cluster, states, types).await?;
-    if failed_brokers.is_empty() {
-        return Ok((groups, failed_brokers));
+) -> Result<Partial<Vec<ListedGroup>>> {
+    let listed = list_once(cluster, states, types).await?;
+    if listed.is_complete() {
+        return Ok(listed);
     }
 
     // The groups of a broker that was fenced meanwhile have moved to the others.
+    let failed_brokers = Vec::from_iter(listed.shortfalls().iter().filter_map(|shortfall| shortfall.broker));
     match cluster.recent_metadata(&[]).await {
-        Ok(metadata) if failed_brokers.iter().any(|(id, _)| !metadata.brokers.contains_key(id)) => {
+        Ok(metadata) if failed_brokers.iter().any(|id| !metadata.brokers.contains_key(id)) => {
             list_once(cluster, states, types).await
         }
-        _ => Ok((groups, failed_brokers)),
+        _ => Ok(listed),
     }
 }
 
-async fn list_once(
-    cluster: &Cluster,
-    states: &[String],
-    types: &[String],
-) -> Result<(Vec<ListedGroup>, Vec<(i32, Refusal)>)> {
+/// Returns the shortfall for a group that could not be read.
+pub fn unreadable(group: &str, error: impl Into<OpsError>) -> Shortfall {
+    let hint = "`logbus groups list` shows the existing groups and their coordinators";
+    error.into().into_shortfall(Part::Groups).about(&format!("group {group}")).or_hint(hint)
+}
+
+fn unlisted(broker: i32, refusal: Refusal) -> Shortfall {
+    let error = refusal.about(format!("cannot list the groups of broker {broker}"));
+    error.into_shortfall(Part::Groups).of_broker(broker).or_hint(HEALTH_HINT)
+}
+
+async fn list_once(cluster: &Cluster, states: &[String], types: &[String]) -> Result<Partial<Vec<ListedGroup>>> {
     let metadata = cluster.recent_metadata(&[]).await?;
     let selects_all = types.iter().any(|kind| kind.eq_ignore_ascii_case(CLASSIC));
     let types = if selects_all && !cluster.supports(Capability::GroupTypes).await? { &[] } else { types };
@@ -97,8 +96,9 @@ async fn list_once(
     }
     let mut responses: Vec<(i32, Result<ListGroupsResponse, ClientError>)> = requests.join_all().await;
     responses.sort_rows_by_key(|(broker, _)| *broker);
+
     let mut groups = Vec::new();
-    let mut failed_brokers = Vec::new();
+    let mut shortfalls = Vec::new();
     for (broker, response) in responses {
         match response {
             Ok(response) => match Refusal::check(response.error_code, None) {
@@ -109,17 +109,18 @@ async fn list_once(
                     state: g.group_state,
                     coordinator: broker,
                 })),
-                Err(refusal) => failed_brokers.push((broker, refusal)),
+                Err(refusal) => shortfalls.push(unlisted(broker, refusal)),
             },
             Err(e) if e.is_unreachable() => {
-                failed_brokers
-                    .push((broker, Refusal { code: ErrorCode::BrokerNotAvailable, message: Some(e.to_string()) }));
+                let refusal = Refusal { code: ErrorCode::BrokerNotAvailable, message: Some(e.to_string()) };
+                shortfalls.push(unlisted(broker, refusal));
             }
             Err(e) => return Err(e.into()),
         }
     }
+
     // Two brokers may list the same group while its coordinator is moving.
     let mut seen = HashSet::new();
     groups.retain(|group| seen.insert(group.group.clone()));
-    Ok((groups, failed_brokers))
+    Ok(Partial::new(groups, shortfalls))
 }

@@ -10,6 +10,7 @@ use serde::Serialize;
 
 use super::{describe_one, list, saved, share, undoable};
 use crate::{OpsError, Result};
+use logbus_client::shortfall::{Part, Shortfall};
 use logbus_client::{At, Cluster, Committed, CommittedOffset};
 use logbus_model::{CollectRows, ErrorCode, plural};
 
@@ -37,8 +38,8 @@ pub struct SourceOffsets {
     pub share_groups: BTreeSet<String>,
     /// The groups that have members.
     pub active: BTreeSet<String>,
-    /// Messages about the offsets that could not be read.
-    pub failures: Vec<String>,
+    /// The offsets that could not be read.
+    pub shortfalls: Vec<Shortfall>,
 }
 
 impl SourceOffsets {
@@ -55,11 +56,9 @@ impl SourceOffsets {
     /// # Errors
     /// Fails if the cluster does not respond.
     pub async fn read_any(cluster: &Cluster, is_wanted: &dyn Fn(&str) -> bool) -> Result<SourceOffsets> {
-        let (listed, failed_brokers) = list(cluster, &[], &[]).await?;
         let mut read = SourceOffsets::default();
-        for (broker, refusal) in failed_brokers {
-            read.failures.push(format!("cannot list the groups of broker {broker}: {}", refusal.text()));
-        }
+        let listed = list(cluster, &[], &[]).await?.report_to(&mut read.shortfalls);
+
         let mut by_coordinator: BTreeMap<i32, Vec<String>> = BTreeMap::new();
         for group in listed.into_iter().filter(|listed| is_wanted(&listed.group)) {
             if !matches!(group.state.as_str(), "" | "Empty" | "Dead") {
@@ -91,7 +90,7 @@ impl SourceOffsets {
 
     /// Returns whether a group has no offsets here, and is not one that consumes only in the `destination`.
     pub fn is_gone(&self, group: &str, destination: &SourceOffsets) -> bool {
-        self.failures.is_empty() && !self.groups.contains_key(group) && !destination.active.contains(group)
+        self.shortfalls.is_empty() && !self.groups.contains_key(group) && !destination.active.contains(group)
     }
 
     /// Returns the kind of a group's positions.
@@ -103,7 +102,7 @@ impl SourceOffsets {
         match result {
             Ok(offsets) => offsets.into_iter().for_each(|(at, offset)| self.add(group, at, offset)),
             Err(e) if is_missing_group(&e) => {}
-            Err(e) => self.failures.push(e.to_string()),
+            Err(e) => self.shortfalls.push(e.into_shortfall(Part::Groups)),
         }
     }
 
@@ -112,9 +111,9 @@ impl SourceOffsets {
             Ok(committed) if committed.offset < 0 => {}
             Ok(committed) => drop(self.groups.entry(group.to_owned()).or_default().insert(at, committed)),
             Err(code) => {
-                let ((topic, partition), reason) = (at, code.message());
-                self.failures
-                    .push(format!("cannot read the offset of group {group} for {topic}-{partition}: {reason}"));
+                let (topic, partition) = at;
+                let subject = format!("cannot read the offset of group {group} for {topic}-{partition}");
+                self.shortfalls.push(Shortfall::new(Part::Groups, format!("{subject}: {}", code.message()), ""));
             }
         }
     }

@@ -21,6 +21,7 @@ use crate::log_dirs::{self, LogDirDescription};
 use crate::quorum::{self, Quorum};
 use crate::reassign::requests::{Moving, moving_and_obstacle};
 use crate::transactions;
+use logbus_client::shortfall::Partial;
 use logbus_client::{At, ClientError, Cluster, Metadata, Target, Topics, api_versions_request};
 use logbus_model::{CollectRows as _, SortRows as _, TimestampMs};
 use logbus_tasks::JoinSet;
@@ -76,7 +77,7 @@ pub struct Facts {
     /// Consumer lags. `None` if no broker listed its groups.
     pub lags: Option<Vec<GroupLag>>,
     /// Partitions where an open transaction blocks `read_committed` consumers. `None` if no broker reports them.
-    pub held_back: Option<transactions::HeldBackReport>,
+    pub held_back: Option<Partial<Vec<transactions::HeldBack>>>,
     /// Sorted request latencies by broker, in milliseconds.
     pub request_ms: BTreeMap<i32, Vec<f64>>,
     /// Partitions whose ISR changed during the sample, once for each observed change.
@@ -98,15 +99,7 @@ pub struct Facts {
     pub certificates: Option<Vec<certificates::Seen>>,
 }
 
-/// Collects the facts.
-///
-/// # Errors
-/// [`crate::OpsError`] if no broker responds.
-pub async fn gather(cluster: &Cluster, sampling: Sampling) -> Result<Facts> {
-    Ok(gather_with_gaps(cluster, sampling, Scope::All).await?.facts)
-}
-
-/// The facts, and the measurements for which that released struct has no field.
+/// The measurements of the sample itself, which `inspect` then adds to.
 pub(super) struct Gathered {
     pub(super) facts: Facts,
     pub(super) gaps: LagGaps,
@@ -436,7 +429,7 @@ mod tests {
             (request.key == logbus_wire::api::ApiKey::Metadata).then(|| request.metadata(&topics)).flatten()
         };
         let metadata = scripted::cluster(script).await.metadata(Topics::All).await.unwrap();
-        let missing = vec![Missing::Broker { id: 2, address: String::new(), why: String::new() }];
+        let missing = vec![Missing::Broker { id: 2, address: String::new(), why: Default::default(), is_displaced: false }];
         let mut facts = Facts { evidence: Evidence { controller: None, missing }, ..Facts::default() };
         classify_partitions(&metadata, None, MinIsrRule::Capped, &BTreeMap::new(), &mut facts);
         assert_eq!(facts.offline, [("t".to_owned(), 1), ("t".to_owned(), 2)]);

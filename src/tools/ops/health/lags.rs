@@ -17,7 +17,7 @@ const GROUPS_PER_REQUEST: usize = 500;
 
 /// Returns the lag of all groups, from their committed offsets and one lookup of the log end offsets.
 pub(super) async fn lags(cluster: &Cluster) -> Result<(Vec<GroupLag>, LagGaps)> {
-    let (listed, silent) = groups::list_consuming(cluster).await?;
+    let (listed, silent) = groups::list_consuming(cluster).await?.into_parts();
     let has_unlisted = !silent.is_empty() || lag::missing_coordinators(cluster).await?.is_some();
     let mut gaps = LagGaps { has_unlisted, ..LagGaps::default() };
     let (sharing, others): (Vec<ListedGroup>, Vec<ListedGroup>) =

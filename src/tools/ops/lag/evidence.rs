@@ -5,7 +5,8 @@ use std::collections::{BTreeMap, HashMap};
 use super::Activity;
 use super::commit_log::{self, Extent};
 use crate::groups::{DescribedGroup, PartitionLag};
-use crate::{OpsError, Refusal, Result};
+use crate::{Refusal, Result};
+use logbus_client::shortfall::{HEALTH_HINT, Part, Shortfall};
 use logbus_client::{At, Cluster, FoundOffset, Isolation, OffsetAt};
 use logbus_lag::{GroupHistory, NextRecord, Policy};
 use logbus_model::{CollectRows as _, ErrorCode, OFFSETS_TOPIC, TimestampMs};
@@ -139,11 +140,10 @@ pub(super) async fn arrival_rates(cluster: &Cluster, rows: &[&PartitionLag]) -> 
 }
 
 /// Reports partitions of the offsets topic without a leader. No broker lists their groups, and none returns an error.
-pub(crate) async fn missing_coordinators(cluster: &Cluster) -> Result<Option<(String, OpsError)>> {
+pub(crate) async fn missing_coordinators(cluster: &Cluster) -> Result<Option<Shortfall>> {
     let metadata = cluster.recent_metadata(&[OFFSETS_TOPIC.to_owned()]).await?;
     let offline = metadata.topics.values().flat_map(|topic| &topic.partitions).filter(|p| p.leader < 0).count();
-    let subject = "some groups".to_owned();
     let message = format!("their coordinator is unavailable (offline partitions of {OFFSETS_TOPIC}: {offline})");
     let refusal = Refusal { code: ErrorCode::CoordinatorNotAvailable, message: Some(message) };
-    Ok((offline > 0).then(|| (subject.clone(), refusal.about(subject))))
+    Ok((offline > 0).then(|| refusal.about("some groups").into_shortfall(Part::Groups).or_hint(HEALTH_HINT)))
 }

@@ -75,12 +75,8 @@ async fn describe(cluster: &Cluster, unstable: BTreeMap<At, Range<i64>>) -> BTre
     let mut open: BTreeMap<At, OpenTransaction> = unstable.iter().map(unnamed).to_map();
 
     let Ok(report) = identify_transactions(cluster, unstable).await else { return open };
-    for held in report.held_back {
+    for held in report.value().iter().filter(|held| !report.lacks_partition(&held.topic, held.partition)) {
         let at = (held.topic.clone(), held.partition);
-        if report.untold.iter().any(|(unknown, _)| *unknown == at) {
-            continue;
-        }
-
         match held.whose() {
             Some(description) => open.insert(at, OpenTransaction { stable_offset: held.stable_offset, description }),
             None => open.remove(&at),

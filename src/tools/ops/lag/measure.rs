@@ -7,9 +7,10 @@ use std::time::{Duration, Instant};
 use super::commit_log::{self, Extent};
 use super::sample::SampledGroup;
 use super::waiting::find_unread;
-use super::{AssessedLag, Lags, OpenTransactions, TopicDeliveries, Unread, evidence, missing_coordinators};
+use super::{OpenTransactions, TopicDeliveries, TopicLag, Unread, evidence, missing_coordinators};
 use crate::groups::{self, Deliveries, DescribedGroup, ListedGroup, PartitionLag, Partitions, ReportedDeliveries};
 use crate::{OpsError, Result};
+use logbus_client::shortfall::Shortfall;
 use logbus_client::{At, BoxFuture, ClientError, Cluster, Topics};
 use logbus_lag::{GroupHistory, Policy};
 use logbus_model::{CollectRows, TimestampMs};
@@ -67,9 +68,9 @@ impl<'a> Query<'a> {
 #[derive(Clone, Debug, Default)]
 pub struct Measurement {
     /// One row per group and topic. The rows of a group are next to each other.
-    pub rows: Vec<AssessedLag>,
-    /// Each failed subject, such as `group billing` or `groups of broker 3`, with its error.
-    pub failures: Vec<(String, OpsError)>,
+    pub rows: Vec<TopicLag>,
+    /// The groups that could not be listed or read.
+    pub shortfalls: Vec<Shortfall>,
     /// The groups that have no row, because they have neither offsets nor a subscription.
     pub without_topics: Vec<String>,
     /// The last description of each group, by ID. The rows refer to its members.
@@ -78,7 +79,7 @@ pub struct Measurement {
 
 impl Measurement {
     /// Returns the rows of each group.
-    pub fn by_group(&self) -> impl Iterator<Item = &[AssessedLag]> {
+    pub fn by_group(&self) -> impl Iterator<Item = &[TopicLag]> {
         self.rows.chunk_by(|a, b| a.group == b.group)
     }
 
@@ -90,17 +91,11 @@ impl Measurement {
             wanted.extend(row.partitions.iter().map(|p| (&*row.group, &*row.topic, p.partition)));
         }
         let reported = ReportedDeliveries::fetch(cluster, wanted).await;
-        let total = |row: &AssessedLag| {
+        let total = |row: &TopicLag| {
             let parts = row.partitions.iter().map(|p| reported.get(&row.group, &row.topic, p.partition));
             ((row.group.clone(), row.topic.clone()), Deliveries::total(parts))
         };
         rows.map(total).to_map()
-    }
-}
-
-impl From<Measurement> for Lags {
-    fn from(measured: Measurement) -> Lags {
-        Lags { rows: measured.rows.into_iter().map(|row| row.topic_lag).collect(), untold: measured.failures }
     }
 }
 
@@ -114,7 +109,7 @@ pub fn measure<'a>(cluster: &'a Cluster, query: Query<'a>) -> BoxFuture<'a, Resu
         let mut run = Run {
             cluster,
             query,
-            failures: Vec::new(),
+            shortfalls: Vec::new(),
             groups: Vec::new(),
             histories: HashMap::new(),
             polled_members: HashMap::new(),
@@ -126,21 +121,21 @@ pub fn measure<'a>(cluster: &'a Cluster, query: Query<'a>) -> BoxFuture<'a, Resu
         run.sample(started).await?;
         run.read_further_back().await;
 
-        let Run { groups, failures, arrival, denied_topics, .. } = run;
+        let Run { groups, shortfalls, arrival, denied_topics, .. } = run;
         let is_fixed = matches!(query.sample, Sample::Fixed(_));
         let without_topics = groups.iter().filter(|g| g.rows.is_empty()).map(|g| g.group.group.clone()).collect();
 
         let rows = groups.iter().flat_map(|group| group.to_rows(&arrival, &denied_topics, is_fixed));
         let rows = rows.filter(|row| query.includes(&row.topic)).collect();
         let described = groups.into_iter().map(|sampled| (sampled.group.group.clone(), sampled.group)).to_map();
-        Ok(Measurement { rows, failures, without_topics, described })
+        Ok(Measurement { rows, shortfalls, without_topics, described })
     })
 }
 
 struct Run<'a> {
     cluster: &'a Cluster,
     query: Query<'a>,
-    failures: Vec<(String, OpsError)>,
+    shortfalls: Vec<Shortfall>,
     groups: Vec<SampledGroup>,
     histories: HashMap<String, GroupHistory>,
     /// The membership changes that polls have seen, for clusters whose offsets topic cannot be read.
@@ -218,14 +213,11 @@ impl Run<'_> {
     async fn poll_all_groups(&mut self) -> Result<FirstPoll> {
         // The following steps need the leaders of most topics.
         let (listed, metadata) = tokio::join!(groups::list_consuming(self.cluster), self.cluster.metadata(Topics::All));
-        let (mut listed, silent) = listed?;
+        let (mut listed, unlisted) = listed?.into_parts();
         metadata?;
 
-        self.failures.extend(silent.into_iter().map(|(id, why)| {
-            let subject = format!("groups of broker {id}");
-            (subject.clone(), why.about(subject))
-        }));
-        self.failures.extend(missing_coordinators(self.cluster).await?);
+        self.shortfalls.extend(unlisted);
+        self.shortfalls.extend(missing_coordinators(self.cluster).await?);
         listed.retain(|g: &ListedGroup| matches!(g.protocol_type.as_str(), "consumer" | "share" | "streams" | ""));
 
         let started = Instant::now();
@@ -253,7 +245,7 @@ impl Run<'_> {
     }
 
     fn fail(&mut self, group: &str, error: OpsError) {
-        self.failures.push((format!("group {group}"), error));
+        self.shortfalls.push(groups::unreadable(group, error));
     }
 
     fn note_members(&mut self, slots: &[usize]) {
@@ -366,7 +358,7 @@ impl Run<'_> {
         let (Sample::Fixed(limit) | Sample::UntilDecided(limit)) = self.query.sample;
         // During an outage, a quick partial result matters more than consume rates.
         let is_complete =
-            self.failures.is_empty() && !self.groups.iter().flat_map(|g| &g.rows).any(PartitionLag::is_unknown);
+            self.shortfalls.is_empty() && !self.groups.iter().flat_map(|g| &g.rows).any(PartitionLag::is_unknown);
         let limit = if is_complete { limit } else { limit.min(MAX_DEGRADED_SAMPLE) };
         let mut sampled = BTreeSet::new();
         let mut elapsed = Duration::ZERO;

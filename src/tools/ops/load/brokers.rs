@@ -5,7 +5,8 @@ mod estimate;
 use serde::Serialize;
 
 use crate::load::reports::{Report, denied};
-use crate::load::{LoadSource, Missing, per_second};
+use crate::load::{LoadSource, per_second};
+use logbus_client::shortfall::Partial;
 use logbus_client::{ClientError, Permission};
 use logbus_model::format;
 
@@ -16,8 +17,6 @@ pub struct BrokerLoads {
     pub brokers: Vec<BrokerLoad>,
     /// How to read the figures, if some are estimates.
     pub notes: Vec<String>,
-    /// The parts that could not be fetched.
-    pub missing: Vec<Missing>,
 }
 
 /// The load of one broker. A figure that the broker does not reveal is `None`.
@@ -137,7 +136,7 @@ impl LoadSource {
     ///
     /// # Errors
     /// Fails if the cluster is unreachable, if there is no such broker, or without Describe on the cluster.
-    pub async fn brokers(&self, only: Option<i32>) -> Result<BrokerLoads, ClientError> {
+    pub async fn brokers(&self, only: Option<i32>) -> Result<Partial<BrokerLoads>, ClientError> {
         if self.cluster.was_denied(&Permission::DescribeCluster) {
             return Err(denied("the load"));
         }
@@ -145,15 +144,16 @@ impl LoadSource {
         let unmeasured = reports.unmeasured();
         let subject = reports.name_unmeasured();
         let brokers = reports.received.iter().map(BrokerLoad::from_report).collect();
-        let mut loads = BrokerLoads { brokers, notes: Vec::from_iter(reports.fenced), missing: reports.missing };
+        let mut loads = BrokerLoads { brokers, notes: Vec::from_iter(reports.fenced) };
+        let mut shortfalls = reports.shortfalls;
         if !unmeasured.is_empty() {
             loads.notes.push(format!(
                 "~ marks estimates for {subject}: traffic is the growth of their logs, and latency is one round trip \
                  from here. Traffic to consumers is unknown"
             ));
-            self.estimate(&unmeasured, &mut loads).await?;
+            shortfalls.extend(self.estimate(&unmeasured, &mut loads).await?);
         }
-        Ok(loads)
+        Ok(Partial::new(loads, shortfalls))
     }
 }
 

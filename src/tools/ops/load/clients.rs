@@ -7,7 +7,8 @@ mod measured;
 use serde::Serialize;
 
 pub use self::filter::Filter;
-use crate::load::{LoadSource, Missing};
+use crate::load::LoadSource;
+use logbus_client::shortfall::Partial;
 use logbus_client::ClientError;
 use logbus_model::{ErrorCode, SortRows as _, format};
 
@@ -24,8 +25,6 @@ pub struct Clients {
     pub left_out: Vec<LeftOut>,
     /// What the list cannot show, one sentence each.
     pub notes: Vec<String>,
-    /// The parts that could not be fetched.
-    pub missing: Vec<Missing>,
 }
 
 /// The source of a row.
@@ -241,11 +240,11 @@ impl LoadSource {
     /// # Errors
     /// Fails if the cluster is unreachable, if the filter cannot be evaluated, or if a logbus broker denies Describe on
     /// the cluster.
-    pub async fn clients(&self, filter: &Filter) -> Result<Clients, ClientError> {
+    pub async fn clients(&self, filter: &Filter) -> Result<Partial<Clients>, ClientError> {
         let reports = self.reports(filter.broker, true).await?;
         let mut clients = measured::merge(&reports.received);
         clients.note_left_out();
-        clients.missing.clone_from(&reports.missing);
+        let mut shortfalls = reports.shortfalls.clone();
         clients.notes.extend(reports.fenced.clone());
         if !reports.unmeasured().is_empty() {
             let subject = reports.name_unmeasured();
@@ -259,10 +258,10 @@ impl LoadSource {
                  software, bytes, requests, errors, throttling, the producers' addresses and client IDs, and all other \
                  clients. ~ marks an estimate"
             ));
-            self.infer(&reports, filter, &mut clients).await?;
+            shortfalls.extend(self.infer(&reports, filter, &mut clients).await?);
         }
         clients.select(filter);
-        Ok(clients)
+        Ok(Partial::new(clients, shortfalls))
     }
 }
 

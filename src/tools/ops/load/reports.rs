@@ -4,7 +4,8 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use crate::load::{LoadSource, Missing};
+use crate::load::{LoadSource, shortfall};
+use logbus_client::shortfall::Shortfall;
 use logbus_client::{ClientError, ErrorKind, Permission, Target, Topics};
 use logbus_model::{ErrorCode, SortRows as _, plural};
 use crate::cluster::listed_brokers;
@@ -22,7 +23,7 @@ pub(crate) struct Report {
 /// The responses of the brokers, by ID, and the brokers that sent none.
 pub(crate) struct Reports {
     pub received: Vec<Report>,
-    pub missing: Vec<Missing>,
+    pub shortfalls: Vec<Shortfall>,
     /// The note about brokers that are fenced, and so were not asked.
     pub fenced: Option<String>,
 }
@@ -72,7 +73,7 @@ impl LoadSource {
         }
         let mut responses = requests.join_all().await;
         responses.sort_rows_by_key(|(id, _)| *id);
-        let mut reports = Reports { received: Vec::new(), missing: Vec::new(), fenced: None };
+        let mut reports = Reports { received: Vec::new(), shortfalls: Vec::new(), fenced: None };
         if only.is_none() {
             reports.fenced = self.fenced().await;
         }
@@ -84,8 +85,8 @@ impl LoadSource {
                     return Err(denied(what));
                 }
                 Err(error) => {
-                    let message = format!("cannot read {what} of broker {id}: {error}");
-                    reports.missing.push(Missing { broker_id: Some(id), message });
+                    let fact = format!("cannot read {what} of broker {id}: {error}");
+                    reports.shortfalls.push(shortfall(fact).of_broker(id));
                 }
             }
         }

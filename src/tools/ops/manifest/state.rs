@@ -69,7 +69,7 @@ pub struct Read {
     /// Sensitive configs, whose values the cluster withholds.
     pub secrets: BTreeSet<(Kind, String, String)>,
     /// Messages about the parts that the cluster does not serve, or that ACLs hide.
-    pub silent: Vec<String>,
+    pub notes: Vec<String>,
     /// Resources that could not be read, with the reason. They must not be treated as missing.
     pub unread: BTreeMap<(Kind, String), String>,
     /// The config names that the cluster knows.
@@ -113,7 +113,7 @@ pub async fn read(cluster: &Cluster, kinds: Kinds) -> Result<Read> {
         let found = list(cluster, Side::Brokers, &Filter::default()).await;
         read.now.acls = skipped.unless_served("ACLs", found.map(acls::group_into_rules))?;
     }
-    read.silent = skipped.messages;
+    read.notes = skipped.messages;
     Ok(read)
 }
 
@@ -153,7 +153,10 @@ async fn read_all_configs(
         // Before KIP-1142, config resources cannot be listed, so fall back to the existing groups.
         let groups = match configs::list(cluster, ResourceType::Group).await {
             Ok(names) => names,
-            Err(_) => groups::list(cluster, &[], &[]).await?.0.into_iter().map(|listed| listed.group).collect(),
+            Err(_) => {
+                let listed = groups::list(cluster, &[], &[]).await?.best_effort();
+                listed.into_iter().map(|listed| listed.group).collect()
+            }
         };
         resources.extend(groups.iter().map(|name| Resource::group(name)));
     }

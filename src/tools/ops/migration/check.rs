@@ -59,25 +59,12 @@ pub struct NodeFile {
 }
 
 /// Checks whether the cluster can move to `to`. `max_level` returns the highest level of a feature that logbus supports.
-/// Findings that differ only in their node are merged. A tiered topic fails the check, because `files` do not name a bucket.
+/// Findings that differ only in their node are merged.
+/// A tiered topic passes only if `storage` shows that every broker can read it.
 ///
 /// # Errors
 /// [`crate::OpsError`] if the cluster does not respond.
 pub async fn check(
-    cluster: &Cluster,
-    status: &Status,
-    to: Software,
-    files: &[NodeFile],
-    max_level: fn(&str) -> i16,
-) -> Result<Vec<Finding>> {
-    check_with_storage(cluster, status, to, files, &[], max_level).await
-}
-
-/// Like [`check`], but accepts tiered topics if `storage` shows that every broker can read them.
-///
-/// # Errors
-/// [`crate::OpsError`] if the cluster does not respond.
-pub async fn check_with_storage(
     cluster: &Cluster,
     status: &Status,
     to: Software,
@@ -155,7 +142,7 @@ async fn check_availability(cluster: &Cluster, status: &Status) -> Result<Findin
     const CHECK: &str = "replication";
     let mut topics = BTreeSet::new();
     for node in status.nodes.iter().filter(|node| node.broker) {
-        for reason in restart::can_restart(cluster, node.id).await?.reasons {
+        for reason in restart::check(cluster, node.id).await?.0.reasons {
             match reason {
                 Reason::OnlyReplica { topic, .. }
                 | Reason::LastInSync { topic, .. }

@@ -79,11 +79,9 @@ pub(super) async fn check_for_logbus(
     }
     let has_scram_users = crate::scram::describe(cluster, &[]).await.is_ok_and(|users| !users.is_empty());
     findings.extend(clients::check(oldest, has_scram_users));
-    let (groups, unlisted) = groups::list(cluster, &[], &[]).await?;
+    let (groups, unlisted) = groups::list(cluster, &[], &[]).await?.into_parts();
     findings.extend(check_groups(&groups, &features));
-    findings.extend(unlisted.into_iter().map(|(broker, refusal)| {
-        Finding::new("groups", Health::Failed, format!("cannot list its groups: {}", refusal.text())).about(broker)
-    }));
+    findings.extend(unlisted.into_iter().map(|shortfall| Finding::new("groups", Health::Failed, shortfall.fact)));
     Ok(findings)
 }
 

@@ -48,19 +48,7 @@ pub async fn out_of_sync(cluster: &Cluster, moving: &BTreeSet<At>) -> Result<BTr
 }
 
 /// Cancels the reassignment of some or all partitions, which return to their original replicas. Returns these
-/// partitions, and the throttles that were removed if no reassignment remains.
-///
-/// # Errors
-/// [`OpsError`] if the cluster is unreachable or rejects a request.
-pub async fn cancel(
-    cluster: &Cluster,
-    only: Option<&BTreeSet<At>>,
-    prior: Option<&PriorThrottles>,
-) -> Result<(Vec<At>, throttle::Limits)> {
-    Ok((cancel_moves(cluster, only).await?, settle(cluster, prior).await?))
-}
-
-/// Like [`cancel`], but leaves the throttles alone.
+/// partitions, and leaves the throttles alone.
 pub async fn cancel_moves(cluster: &Cluster, only: Option<&BTreeSet<At>>) -> Result<Vec<At>> {
     let mut moving = requests::moving(cluster, None).await?;
     moving.retain(|at, _| only.is_none_or(|only| only.contains(at)));

@@ -60,7 +60,7 @@ impl PriorThrottles {
     pub async fn restore(&self, cluster: &Cluster) -> Result<Limits> {
         let listed: Vec<&String> = self.topics.keys().filter(|topic| !self.limits_all_of(topic)).collect();
         if !listed.is_empty() {
-            let left = throttle::limits(cluster).await?.moved_topics;
+            let left = throttle::limits(cluster).await?.whole()?.moved_topics;
             if !listed.into_iter().any(|topic| left.contains(topic)) {
                 return Ok(Limits::default());
             }

@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::requests::Moving;
 use crate::configs::{self, Change, Resource, ResourceType, Source};
 use crate::{OpsError, Refusal, Result};
+use logbus_client::shortfall::{Part, Partial, Shortfall};
 use logbus_client::{At, Cluster, ErrorKind, Target, Topics};
 use logbus_model::CollectRows as _;
 use logbus_wire::messages::incremental_alter_configs::{
@@ -167,23 +168,29 @@ pub struct Limits {
 
 /// Brokers whose config could not be read or changed, with the error. Each broker serves its own config, and one that
 /// has just crashed is still listed as live.
-pub type Silent = BTreeMap<i32, OpsError>;
+type FailedBrokers = BTreeMap<i32, OpsError>;
 
-/// Returns the current throttles.
-///
-/// # Errors
-/// [`crate::OpsError`] if the cluster or one of its brokers is unreachable.
-pub async fn limits(cluster: &Cluster) -> Result<Limits> {
-    let (limits, failed) = available_limits(cluster).await?;
-    failed.into_values().next().map_or(Ok(limits), Err)
+/// Returns the throttles with a shortfall for each failed broker, which says what its `state` is.
+fn partial(limits: Limits, failed: FailedBrokers, state: &str) -> Partial<Limits> {
+    let shortfall = |(id, error): (i32, OpsError)| Shortfall {
+        fact: format!("broker {id} {state}: {error}"),
+        hint: "when the broker is back, run: logbus brokers throttle".to_owned(),
+        ..error.into_shortfall(Part::Configs).of_broker(id)
+    };
+    Partial::new(limits, failed.into_iter().map(shortfall).collect())
 }
 
-/// Returns the throttles that can be read, and the brokers that failed.
-pub async fn available_limits(cluster: &Cluster) -> Result<(Limits, Silent)> {
+/// Returns the current throttles. Each broker that does not report its own is a shortfall.
+pub async fn limits(cluster: &Cluster) -> Result<Partial<Limits>> {
+    let (limits, failed) = read_limits(cluster).await?;
+    Ok(partial(limits, failed, "did not report its throttle"))
+}
+
+async fn read_limits(cluster: &Cluster) -> Result<(Limits, FailedBrokers)> {
     let metadata = cluster.metadata(Topics::All).await?;
     let topics: Vec<Resource> = metadata.topics.keys().map(|name| Resource::topic(name)).collect();
     let mut described = configs::describe(cluster, &topics, false).await?;
-    let mut failed = Silent::new();
+    let mut failed = FailedBrokers::new();
     for id in metadata.brokers.into_keys() {
         match configs::describe(cluster, &[Resource::broker(Some(id))], false).await {
             Ok(result) => described.extend(result),
@@ -224,7 +231,7 @@ pub async fn available_limits(cluster: &Cluster) -> Result<(Limits, Silent)> {
 /// Removes the throttles that reassignments left behind, and returns them. Call it only when no reassignment is in
 /// progress. Throttles on whole topics were set manually and stay.
 pub async fn clear_leftovers(cluster: &Cluster) -> Result<Limits> {
-    let mut left = limits(cluster).await?;
+    let mut left = limits(cluster).await?.whole()?;
     if left.moved_topics.is_empty() {
         return Ok(Limits::default());
     }
@@ -249,7 +256,7 @@ pub async fn set_throttle(
     topics: &[String],
     rate: u64,
     dry_run: bool,
-) -> Result<(Limits, Silent)> {
+) -> Result<Partial<Limits>> {
     let metadata = cluster.metadata(Topics::All).await?;
     let brokers: BTreeSet<i32> =
         if brokers.is_empty() { metadata.brokers.into_keys().collect() } else { brokers.iter().copied().collect() };
@@ -275,7 +282,7 @@ pub async fn set_throttle(
         }
     }
     let mut throttled = BTreeMap::new();
-    let mut failed = Silent::new();
+    let mut failed = FailedBrokers::new();
     for id in brokers {
         match configs::alter(cluster, &Resource::broker(Some(id)), &rates, dry_run).await {
             Ok(()) => drop(throttled.insert(id, rate)),
@@ -287,7 +294,8 @@ pub async fn set_throttle(
     {
         return Err(error);
     }
-    Ok((Limits { brokers: throttled, whole_topics: topics, ..Limits::default() }, failed))
+    let limits = Limits { brokers: throttled, whole_topics: topics, ..Limits::default() };
+    Ok(partial(limits, failed, "was not throttled"))
 }
 
 /// Removes the throttles of `brokers` and `topics`, or all throttles if both are empty. Returns the removed throttles
@@ -300,8 +308,8 @@ pub async fn remove_throttle(
     brokers: &[i32],
     topics: &[String],
     dry_run: bool,
-) -> Result<(Limits, Silent)> {
-    let (mut found, failed) = available_limits(cluster).await?;
+) -> Result<Partial<Limits>> {
+    let (mut found, failed) = read_limits(cluster).await?;
     // Naming only brokers leaves topics unchanged, and vice versa.
     let everything = brokers.is_empty() && topics.is_empty();
     found.brokers.retain(|id, _| everything || brokers.contains(id));
@@ -323,10 +331,13 @@ pub async fn remove_throttle(
             failed.insert(id, error);
         }
     }
-    if found != Limits::default() {
-        return Ok((found, failed));
+
+    if found == Limits::default()
+        && let Some((_, error)) = failed.pop_first()
+    {
+        return Err(error);
     }
-    failed.into_values().next().map_or(Ok((found, Silent::new())), Err)
+    Ok(partial(found, failed, "may still be throttled"))
 }
 
 /// Lowest adapted rate in bytes per second. A partition that is written faster than the throttle never catches up.
@@ -392,9 +403,9 @@ mod tests {
             _ => None,
         });
         let cluster = cluster.await;
-        let (released, failed) = remove_throttle(&cluster, &[scripted::NODE, 9], &[], false).await.unwrap();
+        let (released, failed) = remove_throttle(&cluster, &[scripted::NODE, 9], &[], false).await.unwrap().into_parts();
         assert_eq!(released.brokers, [(scripted::NODE, 5_000)].into());
-        assert_eq!(failed.into_keys().collect::<Vec<_>>(), [9]);
+        assert_eq!(Vec::from_iter(failed.iter().map(|shortfall| shortfall.broker)), [Some(9)]);
         assert!(remove_throttle(&cluster, &[9], &[], false).await.is_err(), "nothing was removed");
     }
 

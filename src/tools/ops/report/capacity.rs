@@ -10,6 +10,7 @@ use crate::log_dirs::Directories;
 use crate::log_size::{self, Logs, ReplicaSizes};
 use crate::topics::DescribedTopic;
 use crate::{Result, groups, topics};
+use logbus_client::shortfall::{HEALTH_HINT, Part, Partial, Shortfall};
 use logbus_client::{At, Cluster, Isolation, OffsetAt, Topics};
 use logbus_model::{CollectRows as _, ErrorCode, TimestampMs};
 
@@ -25,9 +26,9 @@ pub struct Load {
     pub topic: String,
     /// Records produced per second. NaN, which is null in JSON, if it is unknown for every partition.
     pub records_per_second: f64,
-    /// Seconds over which the rate was measured: the window, or the age of the topic's records if that is less. `None`
+    /// Milliseconds over which the rate was measured: the window, or the age of the topic's records if that is less. `None`
     /// if the rate was given.
-    pub measured_s: Option<f64>,
+    pub measured_ms: Option<u64>,
     /// Average record size on disk in bytes, after compression. NaN, which is null in JSON, if it is unknown.
     pub record_bytes: f64,
     /// `retention.ms`, or `None` if unlimited.
@@ -41,28 +42,28 @@ pub struct Load {
     /// Number of groups that consume the topic.
     pub readers: usize,
     /// Current size of all replicas in bytes. `None` if a broker does not report it.
-    pub disk_now: Option<i64>,
+    pub disk_bytes: Option<i64>,
 }
 
 /// Minimum measurement time in seconds for a projection.
-const MIN_MEASURED_S: f64 = 60.0;
+const MIN_MEASURED_MS: u64 = 60_000;
 
 /// The capacity that a topic needs. The network figures are NaN if the rate or the record size is unknown.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize)]
 pub struct Needs {
     /// Size of all replicas in bytes at full retention. `None` if the topic is unbounded, compacted or too new, or
     /// if the rate or the record size is unknown.
-    pub disk: Option<f64>,
+    pub disk_bytes: Option<f64>,
     /// Inbound bytes per second, from producers and replication.
-    pub network_in: f64,
+    pub bytes_in_per_second: f64,
     /// Outbound bytes per second, to followers and consumers.
-    pub network_out: f64,
+    pub bytes_out_per_second: f64,
 }
 
 impl Load {
     /// Returns whether the rate was measured over too short a time for a projection.
     pub fn is_too_young(&self) -> bool {
-        self.records_per_second > 0.0 && self.measured_s.is_some_and(|seconds| seconds < MIN_MEASURED_S)
+        self.records_per_second > 0.0 && self.measured_ms.is_some_and(|ms| ms < MIN_MEASURED_MS)
     }
 
     /// Returns the capacity that this load needs.
@@ -77,9 +78,9 @@ impl Load {
             (a, b) => a.or(b),
         };
         Needs {
-            disk: kept.map(|bytes| bytes * replicas),
-            network_in: rate * replicas,
-            network_out: rate * (replicas - 1.0 + self.readers as f64),
+            disk_bytes: kept.map(|bytes| bytes * replicas),
+            bytes_in_per_second: rate * replicas,
+            bytes_out_per_second: rate * (replicas - 1.0 + self.readers as f64),
         }
     }
 }
@@ -92,9 +93,9 @@ pub struct Tiering {
     /// `local.retention.bytes` summed over all partitions, or `None` if unlimited.
     pub local_retention_bytes: Option<i64>,
     /// The bytes that are only in remote storage now, or `None` if unknown.
-    pub remote_now: Option<i64>,
+    pub remote_bytes: Option<i64>,
     /// Whether that figure is an estimate.
-    pub remote_now_estimated: bool,
+    pub remote_bytes_estimated: bool,
 }
 
 impl Tiering {
@@ -103,7 +104,7 @@ impl Tiering {
         let retention_ms = self.local_retention_ms;
         let retention_bytes = self.local_retention_bytes;
         let local = Load { retention_ms, retention_bytes, ..load.clone() };
-        (local.needs(), Load { replication_factor: 1, ..load.clone() }.needs().disk)
+        (local.needs(), Load { replication_factor: 1, ..load.clone() }.needs().disk_bytes)
     }
 }
 
@@ -119,29 +120,20 @@ pub struct Storage {
 }
 
 /// The loads of topics, and the available disk space.
-#[derive(Clone, Debug, Serialize)]
+#[derive(Clone, Debug, Default)]
 pub struct Measured {
     /// The load of each topic.
     pub loads: Vec<Load>,
     /// Total size of all brokers' disks in bytes. `None` if a broker does not report it.
-    pub disk_total: Option<i64>,
+    pub disk_total_bytes: Option<i64>,
     /// Free space on these disks in bytes.
-    pub disk_free: Option<i64>,
-    /// Messages about what the figures omit, and why.
-    pub untold: Vec<String>,
+    pub disk_free_bytes: Option<i64>,
+    /// The storage facts by topic.
+    pub storage: BTreeMap<String, Storage>,
 }
 
 /// Measures the load of topics over the last `window`.
-pub async fn measure(cluster: &Cluster, names: Option<&[String]>, window: Duration) -> Result<Measured> {
-    Ok(measure_with_storage(cluster, names, window).await?.0)
-}
-
-/// Like [`measure`], and also returns the storage facts by topic.
-pub async fn measure_with_storage(
-    cluster: &Cluster,
-    names: Option<&[String]>,
-    window: Duration,
-) -> Result<(Measured, BTreeMap<String, Storage>)> {
+pub async fn measure(cluster: &Cluster, names: Option<&[String]>, window: Duration) -> Result<Partial<Measured>> {
     let mut described = Vec::new();
     let mut omitted = Vec::new();
     for (name, topic) in topics::describe(cluster, names, PARTITIONS_PER_REQUEST).await? {
@@ -152,6 +144,7 @@ pub async fn measure_with_storage(
             _ => {}
         }
     }
+
     let metadata = cluster.metadata(Topics::All).await?;
     let now = TimestampMs::now();
     let since = now + -(window.as_millis() as i64);
@@ -162,11 +155,12 @@ pub async fn measure_with_storage(
     let (logs, firsts, readers) = tokio::join!(
         log_size::measure(cluster, &all, &ids),
         cluster.list_offsets(in_window, Isolation::ReadUncommitted),
-        count_readers(cluster, &mut omitted),
+        count_readers(cluster),
     );
     let logs = logs?;
     let firsts = firsts?;
-    let readers = readers?;
+    let (readers, mut shortfalls) = readers?.into_parts();
+
     let samples = described.iter().filter_map(|topic| sample_position(&logs, &topic.name));
     let sampled = log_size::sample_record_bytes(cluster, samples.collect()).await;
     let sizes = ReplicaSizes::new(&logs.directories);
@@ -205,21 +199,23 @@ pub async fn measure_with_storage(
         let load = Load {
             topic: name.clone(),
             records_per_second: if rates.is_empty() { f64::NAN } else { rates.into_iter().sum() },
-            measured_s: Some(measured.as_secs_f64()),
+            measured_ms: Some(measured.as_millis() as u64),
             record_bytes: record_bytes.unwrap_or(f64::NAN),
             retention_ms: limit(topic, "retention.ms"),
             retention_bytes: size_limit(topic, "retention.bytes"),
             compacted: setting(topic, "cleanup.policy").is_some_and(|policy| !policy.contains("delete")),
             replication_factor: topic.replication_factor(),
             readers: readers.get(name).copied().unwrap_or(0),
-            disk_now: replicas.map(replica_size).sum(),
+            disk_bytes: replicas.map(replica_size).sum(),
         };
         let tiering = tiering(topic, &load, &logs);
         storage.insert(name.clone(), Storage { record_bytes_sampled: sampled.contains_key(name), tiering });
         loads.push(load);
     }
-    let (disk_total, disk_free) = disk_space(&logs.directories);
-    Ok((Measured { loads, disk_total, disk_free, untold: omitted }, storage))
+
+    let (disk_total_bytes, disk_free_bytes) = disk_space(&logs.directories);
+    shortfalls.extend(omitted.into_iter().map(|fact| Shortfall::new(Part::Partitions, fact, HEALTH_HINT)));
+    Ok(Partial::new(Measured { loads, disk_total_bytes, disk_free_bytes, storage }, shortfalls))
 }
 
 /// Returns where to sample a topic's record size, if it has records and the brokers' sizes do not show it.
@@ -247,8 +243,8 @@ fn tiering(topic: &DescribedTopic, load: &Load, logs: &Logs) -> Option<Tiering> 
     (is_on("remote.storage.enable") && !is_on("remote.log.copy.disable")).then(|| Tiering {
         local_retention_ms: limit(topic, "local.retention.ms").or(load.retention_ms),
         local_retention_bytes: size_limit(topic, "local.retention.bytes").or(load.retention_bytes),
-        remote_now: logs.topic_size(&topic.name).remote.map_or(Some(0), |remote| remote.estimated_bytes),
-        remote_now_estimated: logs.topic_size(&topic.name).is_estimate(),
+        remote_bytes: logs.topic_size(&topic.name).remote.map_or(Some(0), |remote| remote.estimated_bytes),
+        remote_bytes_estimated: logs.topic_size(&topic.name).is_estimate(),
     })
 }
 
@@ -269,17 +265,15 @@ fn disk_space(disks: &BTreeMap<i32, Directories>) -> (Option<i64>, Option<i64>) 
     sums
 }
 
-/// Counts the groups that consume each topic. Adds a message to `omitted` for each failure.
 /// Returns the number of groups with members that read each topic.
-pub async fn count_readers(cluster: &Cluster, omitted: &mut Vec<String>) -> Result<BTreeMap<String, usize>> {
-    let (listed, failed) = groups::list_consuming(cluster).await?;
-    omitted.extend(failed.iter().map(|(id, why)| format!("groups of broker {id}: {}", why.text())));
+pub async fn count_readers(cluster: &Cluster) -> Result<Partial<BTreeMap<String, usize>>> {
+    let (listed, mut shortfalls) = groups::list_consuming(cluster).await?.into_parts();
     let mut readers: BTreeMap<String, usize> = BTreeMap::new();
     for group in listed.iter().filter(|group| !matches!(group.state.as_str(), "Empty" | "Dead")) {
         let committed = match cluster.committed(&group.group, None).await {
             Ok(committed) => committed,
             Err(e) => {
-                omitted.push(format!("group {}: {e}", group.group));
+                shortfalls.push(groups::unreadable(&group.group, e));
                 continue;
             }
         };
@@ -288,7 +282,7 @@ pub async fn count_readers(cluster: &Cluster, omitted: &mut Vec<String>) -> Resu
             *readers.entry(topic).or_default() += 1;
         }
     }
-    Ok(readers)
+    Ok(Partial::new(readers, shortfalls))
 }
 
 #[cfg(test)]
@@ -300,40 +294,40 @@ mod tests {
         Load {
             topic: "t".into(),
             records_per_second: 1_000.0,
-            measured_s: Some(3_600.0),
+            measured_ms: Some(3_600_000),
             record_bytes: 100.0,
             retention_ms: Some(3_600_000),
             retention_bytes: None,
             compacted: false,
             replication_factor: 3,
             readers: 2,
-            disk_now: None,
+            disk_bytes: None,
         }
     }
 
     #[test]
     fn disk_is_rate_times_size_times_retention_times_replicas() {
         let needs = load().needs();
-        assert_eq!(needs.disk, Some(1_000.0 * 100.0 * 3_600.0 * 3.0));
-        assert_eq!((needs.network_in, needs.network_out), (300_000.0, 400_000.0));
+        assert_eq!(needs.disk_bytes, Some(1_000.0 * 100.0 * 3_600.0 * 3.0));
+        assert_eq!((needs.bytes_in_per_second, needs.bytes_out_per_second), (300_000.0, 400_000.0));
     }
 
     #[test]
     fn the_lower_retention_limit_applies_and_no_limit_is_unbounded() {
         let small = Load { retention_bytes: Some(1_000), ..load() };
-        assert_eq!(small.needs().disk, Some(3_000.0));
-        assert_eq!(Load { retention_ms: None, ..load() }.needs().disk, None);
-        assert_eq!(Load { compacted: true, ..load() }.needs().disk, None);
+        assert_eq!(small.needs().disk_bytes, Some(3_000.0));
+        assert_eq!(Load { retention_ms: None, ..load() }.needs().disk_bytes, None);
+        assert_eq!(Load { compacted: true, ..load() }.needs().disk_bytes, None);
     }
 
     #[test]
     fn a_short_measurement_gives_no_projection() {
-        let young = Load { measured_s: Some(12.0), ..load() };
-        assert_eq!((young.needs().disk, young.is_too_young()), (None, true));
+        let young = Load { measured_ms: Some(12_000), ..load() };
+        assert_eq!((young.needs().disk_bytes, young.is_too_young()), (None, true));
         assert!(!Load { records_per_second: 0.0, ..young }.is_too_young());
         assert_eq!(
-            Load { measured_s: None, ..load() }.needs().disk,
-            load().needs().disk,
+            Load { measured_ms: None, ..load() }.needs().disk_bytes,
+            load().needs().disk_bytes,
             "a given rate has no minimum duration"
         );
     }
@@ -362,7 +356,7 @@ mod tests {
         let needs = Load { record_bytes: f64::NAN, retention_bytes: Some(1_000), ..load() }.needs();
         assert_eq!(
             serde_json::json!(needs),
-            serde_json::json!({"disk": null, "network_in": null, "network_out": null})
+            serde_json::json!({"disk_bytes": null, "bytes_in_per_second": null, "bytes_out_per_second": null})
         );
     }
 
@@ -371,10 +365,10 @@ mod tests {
         let tiering = Tiering {
             local_retention_ms: Some(60_000),
             local_retention_bytes: None,
-            remote_now: None,
-            remote_now_estimated: false,
+            remote_bytes: None,
+            remote_bytes_estimated: false,
         };
         let (needs, remote) = tiering.needs(&load());
-        assert_eq!((needs.disk, remote), (Some(100_000.0 * 60.0 * 3.0), Some(100_000.0 * 3_600.0)));
+        assert_eq!((needs.disk_bytes, remote), (Some(100_000.0 * 60.0 * 3.0), Some(100_000.0 * 3_600.0)));
     }
 }

@@ -10,10 +10,10 @@ use crate::configs::{self, Resource};
 use crate::groups::{self, DescribedGroup, PartitionLag};
 use crate::topics::{self, ListedTopic};
 use crate::usage;
-use crate::{OpsError, Result};
+use crate::Result;
 use logbus_client::{At, Capability, ClientError, Cluster, ErrorKind, Isolation, OffsetAt, Topics};
 use logbus_model::{CollectRows as _, ErrorCode, TimestampMs, plural};
-use logbus_client::shortfall::{OptionalRead as _, Part, Partial, Shortfall};
+use logbus_client::shortfall::{HEALTH_HINT, OptionalRead as _, Part, Partial, Shortfall};
 
 /// The kind of resource.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
@@ -62,22 +62,14 @@ pub struct Stale {
     /// Whether the topic is compacted. Schema registries and connectors keep state in such topics: they read without a
     /// group and write rarely.
     pub compacted: bool,
+    /// The reason why it may be in use after all.
+    pub doubt: Option<&'static str>,
 }
 
 /// Time between two polls of the log end offsets.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// Time between two polls of committed offsets: more than the default `auto.commit.interval.ms`.
 const COMMIT_SAMPLE: Duration = Duration::from_secs(6);
-
-/// The result of the search.
-#[derive(Clone, Debug, Default)]
-pub struct Report {
-    /// The resources that appear unused.
-    pub stale: Vec<Stale>,
-    /// The groups that could not be described, with the error. If there are any, no topics are reported, because these
-    /// groups may read any topic.
-    pub untold: Vec<(String, OpsError)>,
-}
 
 /// The state of a group that this report needs.
 #[derive(Clone, Debug, Default)]
@@ -120,32 +112,19 @@ impl Reader {
     }
 }
 
-/// Finds the topics and groups that appear unused.
-pub async fn stale(cluster: &Cluster, older_than_ms: i64, now_ms: i64) -> Result<Report> {
-    Ok(stale_with_doubts(cluster, older_than_ms, now_ms).await?.report_to(&mut Vec::new()).report)
-}
-
-/// The reasons why resources that appear unused may be in use.
-pub type Doubts = BTreeMap<(Kind, String), &'static str>;
-
-/// A report, with what it cannot be sure of.
-pub struct QualifiedReport {
-    pub report: Report,
-    pub doubts: Doubts,
-}
-
-/// Like [`stale`], with the doubts.
-pub async fn stale_with_doubts(cluster: &Cluster, older_than_ms: i64, now_ms: i64) -> Result<Partial<QualifiedReport>> {
-    let mut topics = topics::list(cluster, false, true).await?;
-    let (mut readers, mut failures) = describe_readers(cluster).await?;
+/// Finds the topics and groups that appear unused. With a shortfall in the groups, no topics are reported, because those
+/// groups may read any topic.
+pub async fn stale(cluster: &Cluster, older_than_ms: i64, now_ms: i64) -> Result<Partial<Vec<Stale>>> {
+    let mut topics = topics::list(cluster, false, topics::Figures::Sizes).await?;
+    let (mut readers, mut failures) = describe_readers(cluster).await?.into_parts();
     let before_ms = now_ms - older_than_ms;
 
     // A hidden group may consume any topic, and a group's offsets for hidden topics are left out.
     // Only a principal that may list the ACLs can rule out a deny rule for one of them.
     let visibility = cluster.visibility().await?;
     if let Err(error) = visibility.require("cannot tell what is unused") {
-        failures.retain(|(_, failure)| failure.kind() != ErrorKind::Denied);
-        failures.push(("cannot tell what is unused".to_owned(), error.into()));
+        failures.retain(|failure| failure.kind() != ErrorKind::Denied);
+        failures.push(Shortfall::of_error(Part::Groups, error));
         readers.retain(|_| visibility.all_topics && visibility.cluster);
     }
 
@@ -165,9 +144,8 @@ pub async fn stale_with_doubts(cluster: &Cluster, older_than_ms: i64, now_ms: i6
     let mut stale = classify(&topics, &readers, before_ms);
     stale.retain(|one| failures.is_empty() || one.kind == Kind::Group);
     recheck_topics(cluster, &mut stale).await?;
-    let doubts = doubts(&stale, &readers, &emptied(cluster, &topics).await?);
-    let report = QualifiedReport { report: Report { stale, untold: failures }, doubts };
-    Ok(Partial::new(report, Vec::from_iter(offline_shortfall(&topics))))
+    add_doubts(&mut stale, &readers, &emptied(cluster, &topics).await?);
+    Ok(Partial::new(stale, offline_shortfall(&topics).into_iter().chain(failures).collect()))
 }
 
 /// Reports the topics with an offline partition. Neither they nor their groups can be checked.
@@ -176,12 +154,12 @@ fn offline_shortfall(topics: &[ListedTopic]) -> Option<Shortfall> {
     let first = &offline.first()?.name;
 
     let fact = format!("cannot check {} with an offline partition, such as {first}", plural(offline.len(), "topic"));
-    Some(Shortfall::new(Part::Partitions, fact, "`logbus health` shows what is wrong with the cluster"))
+    Some(Shortfall::new(Part::Partitions, fact, HEALTH_HINT))
 }
 
 /// Marks the groups without members whose offsets move as active, and those that may have had a consumer since `since_ms`.
 /// Returns the groups whose offsets could not be fetched, which count as active.
-async fn find_consumers(cluster: &Cluster, readers: &mut [Reader], since_ms: i64) -> Vec<(String, OpsError)> {
+async fn find_consumers(cluster: &Cluster, readers: &mut [Reader], since_ms: i64) -> Vec<Shortfall> {
     let is_candidate = |reader: &Reader| !reader.is_active && !reader.committed.is_empty();
     let names = Vec::from_iter(readers.iter().filter(|reader| !reader.is_active).map(|reader| reader.name.as_str()));
     let recent = usage::recent(cluster, &names).await;
@@ -201,7 +179,7 @@ async fn find_consumers(cluster: &Cluster, readers: &mut [Reader], since_ms: i64
                 Ok(has_committed) => reader.is_active = has_committed,
                 Err(error) => {
                     reader.is_active = true;
-                    failures.push((format!("group {}", reader.name), error));
+                    failures.push(groups::unreadable(&reader.name, error));
                 }
             },
             None => {}
@@ -227,7 +205,7 @@ async fn emptied(cluster: &Cluster, topics: &[ListedTopic]) -> Result<BTreeSet<S
     Ok(ends.into_iter().filter(|(_, end)| !end.is_ok_and(|end| end.offset == 0)).map(|((topic, _), _)| topic).collect())
 }
 
-fn doubts(stale: &[Stale], readers: &[Reader], emptied: &BTreeSet<String>) -> Doubts {
+fn add_doubts(stale: &mut [Stale], readers: &[Reader], emptied: &BTreeSet<String>) {
     const EMPTIED: &str = "records were deleted, so the time of the last one is unknown";
     const READ: &str = "a consumer may have used it within that time";
     const NEW: &str = "it has never had a record, so it may be new";
@@ -242,7 +220,7 @@ fn doubts(stale: &[Stale], readers: &[Reader], emptied: &BTreeSet<String>) -> Do
             reader.filter(|reader| reader.may_be_in_use && one.why != StaleReason::TopicsGone).map(|_| READ)
         }
     };
-    stale.iter().filter_map(|one| Some(((one.kind, one.name.clone()), doubt(one)?))).to_map()
+    stale.iter_mut().for_each(|one| one.doubt = doubt(one));
 }
 
 /// Finds the last timestamp of the topics that have no record since `before_ms`, where it cannot be looked up.
@@ -320,36 +298,31 @@ async fn recheck_topics(cluster: &Cluster, stale: &mut Vec<Stale>) -> Result<()>
     Ok(())
 }
 
-/// Returns the groups that could be described, and the errors for the others.
-async fn describe_readers(cluster: &Cluster) -> Result<(Vec<Reader>, Vec<(String, OpsError)>)> {
-    let (listed, silent) = groups::list_consuming(cluster).await?;
-    let mut failures: Vec<(String, OpsError)> = Vec::new();
-    for (id, why) in silent {
-        let subject = format!("groups of broker {id}");
-        failures.push((subject.clone(), why.about(subject)));
-    }
+/// Returns the groups that could be described.
+async fn describe_readers(cluster: &Cluster) -> Result<Partial<Vec<Reader>>> {
+    let (listed, mut failures) = groups::list_consuming(cluster).await?.into_parts();
     let mut described = Vec::with_capacity(listed.len());
     for (name, result) in groups::describe_listed(cluster, &listed).await? {
         match result {
             Ok(group) if has_known_subscriptions(&group) => described.push(group),
             Ok(_) => {
-                let subject = format!("group {name}");
                 let why = Some("the group is rebalancing: try again".to_owned());
-                failures
-                    .push((subject.clone(), ClientError::refused(subject, ErrorCode::RebalanceInProgress, why).into()));
+                let error = ClientError::refused(format!("group {name}"), ErrorCode::RebalanceInProgress, why);
+                failures.push(groups::unreadable(&name, error));
             }
-            Err(e) => failures.push((format!("group {name}"), e.into())),
+            Err(e) => failures.push(groups::unreadable(&name, e)),
         }
     }
+
     let rows = groups::offsets_of(cluster, &described).await?;
     let mut readers = Vec::with_capacity(described.len());
     for (group, rows) in described.into_iter().zip(rows) {
         match rows {
             Ok(rows) => readers.push(Reader::new(group, rows)),
-            Err(e) => failures.push((format!("group {}", group.group), e)),
+            Err(e) => failures.push(groups::unreadable(&group.group, e)),
         }
     }
-    Ok((readers, failures))
+    Ok(Partial::new(readers, failures))
 }
 
 /// Determines which groups were active since `since_ms`. A nightly job has no members and a lag during the day, but has
@@ -414,6 +387,7 @@ fn classify(topics: &[ListedTopic], readers: &[Reader], before_ms: i64) -> Vec<S
             last_record_ms: topic.detail.last_record_ms,
             bytes: topic.detail.bytes,
             compacted: false,
+            doubt: None,
         });
     }
     for reader in readers.iter().filter(|reader| !reader.is_active) {
@@ -440,6 +414,7 @@ fn classify(topics: &[ListedTopic], readers: &[Reader], before_ms: i64) -> Vec<S
             last_record_ms: last,
             bytes: None,
             compacted: false,
+            doubt: None,
         });
     }
     found
@@ -460,7 +435,8 @@ mod tests {
             replication_factor: 1,
             under_replicated: 0,
             offline: 0,
-            detail: TopicDetail { bytes: Some(5), records: Some(i64::from(last_record_ms.is_some())), last_record_ms },
+            detail: TopicDetail { bytes: Some(5), records: Some(i64::from(last_record_ms.is_some())), last_record_ms, ..TopicDetail::default() },
+            replica_counts: None,
         }
     }
 

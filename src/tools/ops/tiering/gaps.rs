@@ -18,7 +18,7 @@ const MAX_PROBES: usize = 4;
 
 /// The first range of a partition's remote offsets without a finished copy.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Gap {
+pub struct MetadataGap {
     /// The first offset.
     pub from: i64,
     /// The offset after the last.
@@ -29,9 +29,9 @@ pub struct Gap {
     pub is_confirmed: bool,
 }
 
-impl Gap {
+impl MetadataGap {
     /// Returns the first gap between two offsets that were looked up before `log` was read.
-    pub(super) fn find(log: &RemoteLog, start: i64, local_start: i64, is_trimmed: bool) -> Option<Gap> {
+    pub(super) fn find(log: &RemoteLog, start: i64, local_start: i64, is_trimmed: bool) -> Option<MetadataGap> {
         // A new leader may not know yet that its predecessor's retention has deleted segments.
         let mut from = start.max(log.deleted_end().0);
         let mut to = local_start;
@@ -42,34 +42,34 @@ impl Gap {
             }
             from = piece.to.0;
         }
-        (from < to).then_some(Gap { from, to, is_trimmed, is_confirmed: !is_trimmed })
+        (from < to).then_some(MetadataGap { from, to, is_trimmed, is_confirmed: !is_trimmed })
     }
 
     /// Returns the part that is still remote, by offsets that were looked up after the metadata was read and after the
     /// probe. A probe of an offset that retention has deleted since proves nothing.
-    fn within(self, start: i64, local_start: i64, has_failed_probe: bool) -> Option<Gap> {
+    fn within(self, start: i64, local_start: i64, has_failed_probe: bool) -> Option<MetadataGap> {
         let from = self.from.max(start);
         let to = self.to.min(local_start);
         let is_confirmed = self.is_confirmed || (has_failed_probe && from == self.from);
-        (from < to).then_some(Gap { from, to, is_confirmed, ..self })
+        (from < to).then_some(MetadataGap { from, to, is_confirmed, ..self })
     }
 }
 
 /// Looks the offsets up again, because retention may have run, or a topic may have been recreated, during the read.
 /// A partition whose leader does not return them is left out. Sends no request without a suspected gap.
-pub(super) async fn recheck(cluster: &Cluster, suspected: &BTreeMap<At, Gap>) -> Result<BTreeMap<At, Option<Gap>>> {
+pub(super) async fn recheck(cluster: &Cluster, suspected: &BTreeMap<At, MetadataGap>) -> Result<BTreeMap<At, Option<MetadataGap>>> {
     let unreadable = probe(cluster, suspected).await;
     let partitions: Vec<At> = suspected.keys().cloned().collect();
     let local_starts = offsets(cluster, &partitions, OffsetAt::EarliestLocal, Isolation::ReadUncommitted).await?;
     let starts = offsets(cluster, &partitions, OffsetAt::Earliest, Isolation::ReadUncommitted).await?;
-    let rechecked = |(at, gap): (&At, &Gap)| {
+    let rechecked = |(at, gap): (&At, &MetadataGap)| {
         Some((at.clone(), gap.within(*starts.get(at)?, *local_starts.get(at)?, unreadable.contains(at))))
     };
     Ok(suspected.iter().filter_map(rechecked).to_map())
 }
 
 /// Returns the partitions with an unconfirmed gap whose leader fails to read it.
-async fn probe(cluster: &Cluster, suspected: &BTreeMap<At, Gap>) -> BTreeSet<At> {
+async fn probe(cluster: &Cluster, suspected: &BTreeMap<At, MetadataGap>) -> BTreeSet<At> {
     let mut requests = JoinSet::new();
     for (at, gap) in suspected.iter().filter(|(_, gap)| !gap.is_confirmed).take(MAX_PROBES) {
         let cluster = cluster.clone();
@@ -95,7 +95,7 @@ mod tests {
         for (id, &(from, to, is_finished)) in (1..).zip(copies) {
             copy(id, from..to, 0, is_finished).into_iter().for_each(|event| catalog.apply(event));
         }
-        Gap::find(catalog.log(KEY), start, local_start, false).map(|gap| (gap.from, gap.to))
+        MetadataGap::find(catalog.log(KEY), start, local_start, false).map(|gap| (gap.from, gap.to))
     }
 
     #[test]
@@ -111,10 +111,10 @@ mod tests {
 
     #[test]
     fn offsets_that_were_deleted_during_the_read_are_no_gap() {
-        let gap = Gap { from: 0, to: 100, is_trimmed: true, is_confirmed: false };
+        let gap = MetadataGap { from: 0, to: 100, is_trimmed: true, is_confirmed: false };
         assert_eq!(gap.within(100, 200, true), None);
         assert_eq!(gap.within(0, 0, true), None, "the topic was recreated");
-        assert_eq!(gap.within(50, 200, true), Some(Gap { from: 50, ..gap }));
-        assert_eq!(gap.within(0, 200, true), Some(Gap { is_confirmed: true, ..gap }));
+        assert_eq!(gap.within(50, 200, true), Some(MetadataGap { from: 50, ..gap }));
+        assert_eq!(gap.within(0, 200, true), Some(MetadataGap { is_confirmed: true, ..gap }));
     }
 }

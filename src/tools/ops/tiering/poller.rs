@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::gaps::{self, Gap};
+use super::gaps::{self, MetadataGap};
 use super::uploads::{Observed, Recorded, Sample};
 use super::{Discovery, METADATA_TOPIC, PartitionTiers, TierSize, TieredTopic, Tiers, Uploads, discover};
 use crate::Result;
@@ -109,10 +109,10 @@ impl Poller {
 
     /// Returns the remote offsets of a partition that seem to have no segment. A cluster without the metadata topic has
     /// none, because it may keep its metadata elsewhere.
-    fn gap(&self, read: &Read, at: &At, log: &PartitionLog) -> Option<Gap> {
+    fn gap(&self, read: &Read, at: &At, log: &PartitionLog) -> Option<MetadataGap> {
         let reader = &self.cache.metadata;
         let is_trimmed = reader.is_trimmed(read.metadata_partition(at)?);
-        Gap::find(reader.replay.log(read.key(at).ok()?), log.start?, log.local_start?, is_trimmed)
+        MetadataGap::find(reader.replay.log(read.key(at).ok()?), log.start?, log.local_start?, is_trimmed)
     }
 
     /// Returns a partition's sizes, and the evidence about its uploads if its offsets are known.

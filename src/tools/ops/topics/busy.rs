@@ -49,13 +49,7 @@ pub struct RecreatedTopic {
     pub replication_factor: usize,
 }
 
-/// Returns the named topics that are receiving records. Failures of single partitions are ignored, so that they do not
-/// block a deletion.
-pub async fn busy(cluster: &Cluster, names: &[String]) -> Result<Vec<BusyTopic>> {
-    Ok(find_busy(cluster, names).await?.report_to(&mut Vec::new()))
-}
-
-/// Like [`busy`], with a shortfall if a failure may hide a producer.
+/// Returns the named topics that are receiving records, with a shortfall if a failure may hide a producer.
 pub async fn find_busy(cluster: &Cluster, names: &[String]) -> Result<Partial<Vec<BusyTopic>>> {
     let metadata = cluster.metadata(Topics::Named(names)).await?;
     let led =

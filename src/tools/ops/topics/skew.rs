@@ -7,8 +7,11 @@ use serde::Serialize;
 
 use super::{Written, rates};
 use crate::Result;
-use logbus_client::{At, Cluster, Consumer, ConsumerConfig, Isolation, OffsetAt, StartAt, Topics};
+use crate::offsets::LEADERLESS_HINT;
+use logbus_client::shortfall::{Part, Partial, Shortfall};
+use logbus_client::{At, Cluster, Consumer, ConsumerConfig, Isolation, OffsetAt, StartAt, Topics, is_leader_missing, lookup_error};
 use logbus_model::{CollectRows, ErrorCode, SortRows as _, TimestampMs};
+use logbus_text::display;
 
 /// Maximum time for reading the sample.
 const SAMPLE_TIMEOUT: Duration = Duration::from_secs(60);
@@ -25,7 +28,7 @@ pub struct Share {
     /// Bytes on the leader's disk.
     pub bytes: Option<i64>,
     /// Records produced per second over the window.
-    pub rate: f64,
+    pub records_per_second: f64,
     /// Its record count relative to the mean of all partitions. 1 means even.
     pub of_mean: f64,
     /// Its rate relative to the mean.
@@ -50,9 +53,6 @@ pub struct Skew {
     pub topic: String,
     /// The partitions, sorted by index.
     pub partitions: Vec<Share>,
-    /// Partitions whose offsets are unavailable, for example without a leader. The means exclude them.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub untold: Vec<i32>,
     /// Number of records that were sampled for keys.
     pub sampled: u64,
     /// The most frequent keys of the sample, in descending order.
@@ -67,24 +67,17 @@ impl Skew {
 }
 
 /// Measures a topic's skew: rates over the last `window`, and keys of the last `sample` records across all partitions.
+/// The means exclude the partitions whose offsets are unavailable.
 ///
 /// # Errors
 /// [`crate::OpsError`] if the topic does not exist or cannot be read.
-pub async fn skew(cluster: &Cluster, topic: &str, window: Duration, sample: u64, keys: usize) -> Result<Skew> {
-    Ok(skew_with_errors(cluster, topic, window, sample, keys).await?.0)
-}
-
-/// Like [`skew`], and also returns the error code of each partition in [`Skew::untold`].
-///
-/// # Errors
-/// As [`skew`].
-pub async fn skew_with_errors(
+pub async fn skew(
     cluster: &Cluster,
     topic: &str,
     window: Duration,
     sample: u64,
     keys: usize,
-) -> Result<(Skew, Vec<(i32, ErrorCode)>)> {
+) -> Result<Partial<Skew>> {
     let described = cluster.topic(topic, true).await?;
     let metadata = cluster.metadata(Topics::Named(&[topic.to_owned()])).await?;
     let now = TimestampMs::now();
@@ -102,6 +95,7 @@ pub async fn skew_with_errors(
     let starts = starts?;
     let ends = ends?;
     let firsts = firsts?;
+
     let mut shares = Vec::new();
     let mut logs = Vec::new();
     let mut unavailable = Vec::new();
@@ -124,26 +118,45 @@ pub async fn skew_with_errors(
             leader: (p.leader >= 0).then_some(p.leader),
             records: (end - start).max(0),
             bytes: sizes.get(&(topic.to_owned(), p.index, p.leader)).copied(),
-            rate: 0.0,
+            records_per_second: 0.0,
             of_mean: 0.0,
             rate_of_mean: 0.0,
         });
     }
+
     let (rates, _) = rates(&logs, now, window);
-    shares.iter_mut().zip(rates).for_each(|(share, rate)| share.rate = rate);
+    shares.iter_mut().zip(rates).for_each(|(share, rate)| share.records_per_second = rate);
     relate_to_mean(&mut shares);
     let (sampled, keys) = if sample > 0 { hot_keys(cluster, topic, &shares, sample, keys).await? } else { (0, vec![]) };
-    let untold = unavailable.iter().map(|(partition, _)| *partition).collect();
-    Ok((Skew { topic: topic.to_owned(), partitions: shares, untold, sampled, keys }, unavailable))
+    let skew = Skew { topic: topic.to_owned(), partitions: shares, sampled, keys };
+    Ok(Partial::new(skew, shortfalls(topic, unavailable)))
+}
+
+/// Reports the partitions that have no leader, and those whose leader returned an error.
+fn shortfalls(topic: &str, errors: Vec<(i32, ErrorCode)>) -> Vec<Shortfall> {
+    let (leaderless, failed): (Vec<_>, Vec<_>) = errors.into_iter().partition(|(_, code)| is_leader_missing(*code));
+    let mut shortfalls = Vec::new();
+    if !leaderless.is_empty() {
+        let ids: Vec<i32> = leaderless.iter().map(|(partition, _)| *partition).collect();
+        let fact = format!("topic {topic}: offsets are unavailable for these partitions: {}", display::ids(&ids));
+        shortfalls.push(Shortfall::new(Part::Partitions, fact, LEADERLESS_HINT));
+    }
+
+    if let Some((partition, code)) = failed.first() {
+        let more = if failed.len() > 1 { format!(" and {} more", failed.len() - 1) } else { String::new() };
+        let error = lookup_error(&format!("{topic}-{partition}{more}"), *code);
+        shortfalls.push(Shortfall::of_error(Part::Partitions, error));
+    }
+    shortfalls
 }
 
 fn relate_to_mean(shares: &mut [Share]) {
     let n = shares.len() as f64;
     let records: i64 = shares.iter().map(|s| s.records).sum();
-    let rate: f64 = shares.iter().map(|s| s.rate).sum();
+    let rate: f64 = shares.iter().map(|s| s.records_per_second).sum();
     for share in shares {
         share.of_mean = if records > 0 { share.records as f64 * n / records as f64 } else { 0.0 };
-        share.rate_of_mean = if rate > 0.0 { share.rate * n / rate } else { 0.0 };
+        share.rate_of_mean = if rate > 0.0 { share.records_per_second * n / rate } else { 0.0 };
     }
 }
 
@@ -221,7 +234,7 @@ mod tests {
             leader: None,
             records,
             bytes: None,
-            rate,
+            records_per_second: rate,
             of_mean: 0.0,
             rate_of_mean: 0.0,
         };
@@ -229,7 +242,7 @@ mod tests {
         relate_to_mean(&mut shares);
         let reported: Vec<(f64, f64)> = shares.iter().map(|s| (s.of_mean, s.rate_of_mean)).collect();
         assert_eq!(reported, [(1.5, 0.0), (0.5, 0.0), (1.0, 3.0)]);
-        let skew = Skew { topic: "t".into(), partitions: shares, untold: vec![], sampled: 0, keys: vec![] };
+        let skew = Skew { topic: "t".into(), partitions: shares, sampled: 0, keys: vec![] };
         assert!((skew.worst() - 3.0).abs() < 1e-9);
     }
 

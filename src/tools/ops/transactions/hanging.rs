@@ -4,9 +4,10 @@ use serde::Serialize;
 
 use super::owners::{Owner, owners};
 use super::{Producer, describe_producers};
-use crate::{Refusal, Result};
+use crate::Result;
+use logbus_client::shortfall::{Part, Partial};
 use logbus_client::{At, ClientError, Cluster, Topics};
-use logbus_model::SortRows as _;
+use logbus_model::{SortRows as _, plural};
 
 /// A hanging transaction in a partition.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -18,15 +19,6 @@ pub struct Hanging {
     /// The producer, and the transaction's start offset.
     #[serde(flatten)]
     pub producer: Producer,
-}
-
-/// The result of a search for hanging transactions.
-#[derive(Clone, Debug, Default)]
-pub struct Search {
-    /// The hanging transactions.
-    pub found: Vec<Hanging>,
-    /// The partitions that could not be checked, with the reason.
-    pub untold: Vec<(At, Refusal)>,
 }
 
 /// Returns the partitions of `topics`, or of all topics. With `broker`, returns only those that have a replica on it.
@@ -53,7 +45,7 @@ pub async fn find_hanging(
     broker: Option<i32>,
     older_than_ms: i64,
     now_ms: i64,
-) -> Result<Search> {
+) -> Result<Partial<Vec<Hanging>>> {
     let mut open: Vec<(At, Producer)> = Vec::new();
     let mut unchecked = Vec::new();
     for ((topic, partition), producers) in describe_producers(cluster, partitions, broker).await? {
@@ -68,6 +60,7 @@ pub async fn find_hanging(
             }
         }
     }
+
     open.sort_rows_by_key(|(_, producer)| producer.producer_id);
     let owners = owners(cluster, &open, broker, older_than_ms).await?;
     let mut found = Vec::new();
@@ -78,5 +71,12 @@ pub async fn find_hanging(
             Owner::Unknown(_) | Owner::Coordinator(_) | Owner::Ended => {}
         }
     }
-    Ok(Search { found, untold: unchecked })
+
+    let failed = unchecked.len();
+    let shortfall = unchecked.into_iter().next().map(|((topic, partition), refusal)| {
+        let searched = plural(partitions.len() - failed, "partition");
+        let subject = format!("searched {searched}, but could not search {failed}, including {topic}-{partition}");
+        refusal.about(subject).into_shortfall(Part::Partitions)
+    });
+    Ok(Partial::new(found, Vec::from_iter(shortfall)))
 }

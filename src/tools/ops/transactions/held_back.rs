@@ -9,8 +9,9 @@ use super::owners::{MAX_TIMEOUT_MS, Owner, owners};
 use super::{Described, Producer, describe_producers};
 use crate::batching::batches;
 use crate::{Refusal, Result};
+use logbus_client::shortfall::{Part, Partial, Shortfall};
 use logbus_client::{At, Cluster, Isolation, OffsetAt};
-use logbus_model::ErrorCode;
+use logbus_model::{ErrorCode, SuggestedCommand};
 
 /// A partition in which `read_committed` consumers cannot reach the end.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -51,34 +52,29 @@ impl HeldBack {
     }
 }
 
-/// The result of a search for blocked partitions.
-#[derive(Clone, Debug, Default)]
-pub struct HeldBackReport {
-    /// The partitions that an open transaction blocks.
-    pub held_back: Vec<HeldBack>,
-    /// The partitions that could not be checked, with the reason.
-    pub untold: Vec<(At, Refusal)>,
-}
+/// Finds the transaction that blocks `read_committed` consumers in each of `partitions`. Each partition that could not
+/// be checked is a shortfall.
+pub async fn held_back(cluster: &Cluster, partitions: &[At]) -> Result<Partial<Vec<HeldBack>>> {
+    let (mut found, shortfalls) = held_back_by_anyone(cluster, partitions).await?.into_parts();
 
-/// Finds the transaction that blocks `read_committed` consumers in each of `partitions`.
-pub async fn held_back(cluster: &Cluster, partitions: &[At]) -> Result<HeldBackReport> {
-    let mut report = held_back_by_anyone(cluster, partitions).await?;
     // Without a transaction, an entry would look like a hanging one.
-    let unknown: HashSet<(&str, i32)> = report.untold.iter().map(|((topic, p), _)| (topic.as_str(), *p)).collect();
-    report.held_back.retain(|held| !unknown.contains(&(held.topic.as_str(), held.partition)));
-    Ok(report)
+    let unknown: HashSet<&At> = shortfalls.iter().filter_map(|shortfall| shortfall.partition.as_ref()).collect();
+    found.retain(|held| !unknown.contains(&(held.topic.clone(), held.partition)));
+    Ok(Partial::new(found, shortfalls))
 }
 
-/// Like [`held_back`], but a partition whose transaction no coordinator confirms or denies is in both lists.
-///
-/// # Errors
-/// As for [`held_back`].
-pub async fn held_back_by_anyone(cluster: &Cluster, partitions: &[At]) -> Result<HeldBackReport> {
-    let StableOffsets { unstable, mut unavailable } = stable_offsets(cluster, partitions).await?;
-    let mut report = identify_transactions(cluster, unstable).await?;
+/// Like [`held_back`], but a partition whose transaction no coordinator confirms or denies has an entry too.
+pub async fn held_back_by_anyone(cluster: &Cluster, partitions: &[At]) -> Result<Partial<Vec<HeldBack>>> {
+    let StableOffsets { unstable, unavailable } = stable_offsets(cluster, partitions).await?;
+    let mut shortfalls = Vec::from_iter(unavailable.into_iter().map(|(at, refusal)| unchecked(at, refusal)));
+    let found = identify_transactions(cluster, unstable).await?.report_to(&mut shortfalls);
+    Ok(Partial::new(found, shortfalls))
+}
 
-    unavailable.append(&mut report.untold);
-    Ok(HeldBackReport { untold: unavailable, ..report })
+fn unchecked((topic, partition): At, refusal: Refusal) -> Shortfall {
+    let hint = format!("`{}` shows its producers", SuggestedCommand::new("producers list").arg(&topic));
+    let shortfall = refusal.about(format!("{topic}-{partition}")).into_shortfall(Part::Partitions).or_hint(hint);
+    Shortfall { partition: Some((topic, partition)), ..shortfall }
 }
 
 /// What the partitions' leaders alone say about open transactions.
@@ -124,37 +120,38 @@ pub(crate) async fn stable_offsets(cluster: &Cluster, partitions: &[At]) -> Resu
 pub(crate) async fn identify_transactions(
     cluster: &Cluster,
     mut unstable: BTreeMap<At, Range<i64>>,
-) -> Result<HeldBackReport> {
-    let mut report = HeldBackReport::default();
+) -> Result<Partial<Vec<HeldBack>>> {
     if unstable.is_empty() {
-        return Ok(report);
+        return Ok(Partial::default());
     }
 
+    let mut found = Vec::new();
+    let mut shortfalls = Vec::new();
     let blocked: Vec<At> = unstable.keys().cloned().collect();
     for (at, producers) in describe_producers(cluster, &blocked, None).await? {
         let Some(Range { start: stable_offset, end: end_offset }) = unstable.remove(&at) else { continue };
         let producer = match producers {
             Ok(all) => all.into_iter().filter(|p| p.transaction_start.is_some()).min_by_key(|p| p.transaction_start),
             Err(refusal) => {
-                report.untold.push((at, refusal));
+                shortfalls.push(unchecked(at, refusal));
                 continue;
             }
         };
         let (topic, partition) = at;
-        report.held_back.push(HeldBack { topic, partition, stable_offset, end_offset, producer, transaction: None });
+        found.push(HeldBack { topic, partition, stable_offset, end_offset, producer, transaction: None });
     }
 
     let open = |held: &HeldBack| Some(((held.topic.clone(), held.partition), held.producer.clone()?));
-    let open: Vec<(At, Producer)> = report.held_back.iter().filter_map(open).collect();
+    let open: Vec<(At, Producer)> = found.iter().filter_map(open).collect();
     let owners = owners(cluster, &open, None, MAX_TIMEOUT_MS).await?;
     let mut owners: HashMap<At, Owner> = open.into_iter().map(|(at, _)| at).zip(owners).collect();
-    for held in &mut report.held_back {
+    for held in &mut found {
         match owners.remove_entry(&(held.topic.clone(), held.partition)) {
             Some((_, Owner::Coordinator(described))) => held.transaction = Some(described),
             Some((_, Owner::Ended)) => held.producer = None,
-            Some((at, Owner::Unknown(refusal))) => report.untold.push((at, refusal)),
+            Some((at, Owner::Unknown(refusal))) => shortfalls.push(unchecked(at, refusal)),
             Some((_, Owner::Hanging)) | None => {}
         }
     }
-    Ok(report)
+    Ok(Partial::new(found, shortfalls))
 }

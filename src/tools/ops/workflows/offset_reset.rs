@@ -25,15 +25,7 @@ pub enum ActiveMembers {
 ///
 /// # Errors
 /// Fails for unknown or leaderless partitions, and for share groups.
-pub async fn plan(cluster: &Cluster, group: &str, scope: &Scope, to: &ResetTo) -> Result<ResetPlan> {
-    Ok(plan_with_logs(cluster, group, scope, to).await?.plan)
-}
-
-/// Like [`plan`], and also returns the offsets of the logs.
-///
-/// # Errors
-/// As for [`plan`].
-pub async fn plan_with_logs(
+pub async fn plan(
     cluster: &Cluster,
     group: &str,
     scope: &Scope,

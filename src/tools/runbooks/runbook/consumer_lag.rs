@@ -13,7 +13,7 @@ use logbus_findings::group::{Cause, Reason};
 use logbus_findings::{Condition, Finding, GroupEvidence, GroupVerdict, Kind};
 use logbus_lag::{Excuse, Policy, Status};
 use logbus_model::{format, plural};
-use logbus_ops::lag::{self, AssessedLag, Measurement, Query, Sample};
+use logbus_ops::lag::{self, TopicLag, Measurement, Query, Sample};
 
 /// Diagnoses lagging groups, and waits for those that can catch up.
 pub struct ConsumerLag {
@@ -39,8 +39,8 @@ impl Runbook for ConsumerLag {
         }
 
         let lags = self.measure(&run.cluster(), &self.groups, &policy).await?;
-        if let (true, Some((_, error))) = (lags.rows.is_empty(), lags.failures.first()) {
-            return Err(error.clone().into());
+        if let (true, Some(shortfall)) = (lags.rows.is_empty(), lags.shortfalls.first()) {
+            return Err(shortfall.clone().into_error().into());
         }
 
         let evidence = GroupEvidence::fetch(&run.cluster(), &lags, &policy).await;
@@ -71,7 +71,7 @@ impl Runbook for ConsumerLag {
         }
 
         let groups = Vec::from_iter(BTreeSet::from_iter(awaited.iter().map(|row| row.group.clone())));
-        let is_awaited = |now: &AssessedLag| awaited.iter().any(|row| row.group == now.group && row.topic == now.topic);
+        let is_awaited = |now: &TopicLag| awaited.iter().any(|row| row.group == now.group && row.topic == now.topic);
         run.wait(&format!("the lag is at most {}", records(self.max)), async |cluster| {
             let now = self.measure(cluster, &groups, &policy).await?;
             // A lag also shrinks when its records are deleted.
@@ -93,14 +93,14 @@ impl ConsumerLag {
         let sample = |time| lag::measure(cluster, Query { policy, ..Query::of(groups, Sample::Fixed(time)) });
         let now = sample(Duration::ZERO).await?;
         // The advice depends on rates, and a stalled group may have any lag.
-        let is_read = |row: &AssessedLag| {
+        let is_read = |row: &TopicLag| {
             !matches!(row.condition, Condition::Stopped | Condition::Inactive | Condition::Unsubscribed)
         };
         let needs_sample = now.rows.iter().any(|row| row.min_unread() > 0 && is_read(row));
         Ok(if needs_sample && !self.sample.is_zero() { sample(self.sample).await? } else { now })
     }
 
-    fn is_problem(&self, row: &AssessedLag) -> bool {
+    fn is_problem(&self, row: &TopicLag) -> bool {
         if row.assessments.iter().all(|verdict| verdict.excuse == Some(Excuse::NeverCommitted)) {
             return false;
         }
@@ -111,12 +111,12 @@ impl ConsumerLag {
         is_over || fails || condition(row) > Condition::Stopped || has_expired(row)
     }
 
-    fn needs_consumers(&self, row: &AssessedLag, verdict: &GroupVerdict) -> bool {
+    fn needs_consumers(&self, row: &TopicLag, verdict: &GroupVerdict) -> bool {
         self.is_problem(row) && remedy(row, verdict.cause.as_ref()) == Remedy::Start
     }
 
     /// Reports a group's lag on one topic. Returns whether to wait for it.
-    fn diagnose(&self, run: &mut Run<'_>, row: &AssessedLag, verdict: &GroupVerdict) -> bool {
+    fn diagnose(&self, run: &mut Run<'_>, row: &TopicLag, verdict: &GroupVerdict) -> bool {
         if !self.is_problem(row) {
             if condition(row).status() != Status::Ok
                 || matches!(row.condition, Condition::Unsubscribed | Condition::Inactive)
@@ -163,7 +163,7 @@ impl ConsumerLag {
             let now = self.measure(&run.cluster(), &[group.to_owned()], policy).await?;
             let evidence = GroupEvidence::fetch(&run.cluster(), &now, policy).await;
             let mut verdicts = now.rows.iter().zip(evidence.verdicts_by_topic(group, &now.rows, policy));
-            if now.failures.is_empty() && !verdicts.any(|(row, verdict)| self.needs_consumers(row, &verdict)) {
+            if now.shortfalls.is_empty() && !verdicts.any(|(row, verdict)| self.needs_consumers(row, &verdict)) {
                 run.note(format!("{group} no longer needs more consumers"));
                 return Ok(());
             }
@@ -209,14 +209,14 @@ enum Remedy {
     Manual,
 }
 
-fn remedy(row: &AssessedLag, cause: Option<&Cause>) -> Remedy {
+fn remedy(row: &TopicLag, cause: Option<&Cause>) -> Remedy {
     let reason = cause.and_then(|cause| cause.reason);
     match condition(row) {
         _ if has_expired(row) => Remedy::Manual,
         _ if matches!(reason, Some(Reason::NoMembers | Reason::TooFewConsumers)) => Remedy::Start,
         // An ignored group has no cause, and the user may have named it.
         Condition::Stopped | Condition::BetweenRuns | Condition::Inactive => Remedy::Start,
-        Condition::Pending if row.members == 0 && row.out_rate <= Some(0.0) => Remedy::Start,
+        Condition::Pending if row.members == 0 && row.records_out_per_second <= Some(0.0) => Remedy::Start,
         Condition::Pending | Condition::Rewound => Remedy::Wait,
         condition if condition.status() == Status::Ok => Remedy::Wait,
         _ => Remedy::Manual,
@@ -237,18 +237,18 @@ fn suggest(run: &mut Run<'_>, next: &str) {
 }
 
 /// Returns whether a consumer that starts now would find its offset deleted, and follow `auto.offset.reset`.
-fn has_expired(row: &AssessedLag) -> bool {
+fn has_expired(row: &TopicLag) -> bool {
     row.deleted_unread > 0 && row.members == 0
 }
 
-fn condition(row: &AssessedLag) -> Condition {
+fn condition(row: &TopicLag) -> Condition {
     row.assessments.iter().map(logbus_lag::Assessment::shown).max().unwrap_or(row.condition)
 }
 
 /// Names a lag that could not be measured, and so may be of any size.
 fn unmeasured(lags: &Measurement, named: &[String]) -> Option<String> {
-    if let Some((_, error)) = lags.failures.first() {
-        return Some(error.to_string());
+    if let Some(shortfall) = lags.shortfalls.first() {
+        return Some(shortfall.fact.clone());
     }
     if let Some(row) = lags.rows.iter().find(|row| row.unknown_partitions() > 0) {
         return Some(describe(row));
@@ -257,10 +257,10 @@ fn unmeasured(lags: &Measurement, named: &[String]) -> Option<String> {
     Some(format!("group {missing} has no committed offsets and no subscription"))
 }
 
-fn describe(row: &AssessedLag) -> String {
+fn describe(row: &TopicLag) -> String {
     let bound = if row.lag.is_some() { "" } else { "at least " };
     let lag = records(row.min_unread().unsigned_abs());
-    let drains = row.drains_in_s.map(|seconds| format!(", drains in {}", format::millis((seconds * 1e3) as i64)));
+    let drains = row.drains_in_ms.map(|ms| format!(", drains in {}", format::millis(ms)));
     format!("{} lags by {bound}{lag} on {}; {}{}", row.group, row.topic, row.describe(), drains.unwrap_or_default())
 }
 

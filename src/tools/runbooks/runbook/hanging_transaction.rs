@@ -3,13 +3,14 @@
 use std::time::Duration;
 
 use super::{Conclusion, Outcome, Result, Run, Runbook};
+use logbus_client::shortfall::Partial;
 use logbus_actions::transactions::AbortTransaction;
 use logbus_client::{At, Cluster, ErrorKind};
 use logbus_findings::{Finding, Kind, survey};
 use logbus_model::{SuggestedCommand, TimestampMs, format, plural};
 use logbus_ops::health::{Facts, Limits};
 use logbus_ops::reassign::name;
-use logbus_ops::transactions::{self, Described, Hanging, HeldBack, ListFilter, Search};
+use logbus_ops::transactions::{self, Described, Hanging, HeldBack, ListFilter};
 
 const ONGOING: &str = "Ongoing";
 
@@ -88,7 +89,7 @@ impl HangingTransaction {
         self.older_than.as_millis().try_into().unwrap_or(i64::MAX)
     }
 
-    async fn search(&self, cluster: &Cluster, partitions: &[At]) -> logbus_ops::Result<Search> {
+    async fn search(&self, cluster: &Cluster, partitions: &[At]) -> logbus_ops::Result<Partial<Vec<Hanging>>> {
         transactions::find_hanging(cluster, partitions, None, self.older_than_ms(), TimestampMs::now().0).await
     }
 
@@ -101,8 +102,12 @@ impl HangingTransaction {
             Box::pin(self.search(cluster, &partitions)),
             Box::pin(transactions::held_back(cluster, &partitions)),
         )?;
+        let gap = search.shortfalls().iter().chain(blocked.shortfalls()).chain(listed.shortfalls()).next();
+        let gap = gap.map(|shortfall| shortfall.fact.clone());
+        let hanging = search.best_effort();
+
         let mut open = Vec::new();
-        for transaction in &listed.listed {
+        for transaction in listed.value() {
             open.push(transactions::describe(cluster, &transaction.transactional_id).await?);
         }
         let now_ms = TimestampMs::now().0;
@@ -112,12 +117,9 @@ impl HangingTransaction {
 
         let is_old = |held: &HeldBack| {
             let is_here = |old: &&Hanging| old.topic == held.topic && old.partition == held.partition;
-            search.found.iter().filter(is_here).any(|old| Some(&old.producer) == held.producer.as_ref())
+            hanging.iter().filter(is_here).any(|old| Some(&old.producer) == held.producer.as_ref())
         };
-        let recent = blocked.held_back.iter().filter(|held| held.is_hanging() && !is_old(held)).cloned().collect();
-        let unchecked = search.untold.first().or(blocked.untold.first());
-        let gap = unchecked.map(|(at, refusal)| format!("{}: {}", name(at), refusal.text()));
-        let gap = gap.or_else(|| listed.silent.first().map(|(_, error)| error.to_string()));
+        let recent = blocked.value().iter().filter(|held| held.is_hanging() && !is_old(held)).cloned().collect();
 
         let facts = Facts { held_back: Some(blocked), now_ms, ..Facts::default() };
         let older = |transaction, kind| {
@@ -127,7 +129,7 @@ impl HangingTransaction {
         };
         let findings =
             older(Duration::ZERO, Kind::HangingTransaction).chain(older(self.older_than, Kind::LongTransaction));
-        Ok(Survey { hanging: search.found, recent, open, findings: findings.collect(), gap })
+        Ok(Survey { hanging, recent, open, findings: findings.collect(), gap })
     }
 
     fn report(&self, run: &mut Run<'_>, survey: &Survey) {
@@ -154,7 +156,7 @@ impl HangingTransaction {
 
     async fn abort_hanging(&self, run: &mut Run<'_>, hanging: &Hanging) -> Result<()> {
         let at = (hanging.topic.clone(), hanging.partition);
-        let is_hanging = self.search(&run.cluster(), std::slice::from_ref(&at)).await?.found.contains(hanging);
+        let is_hanging = self.search(&run.cluster(), std::slice::from_ref(&at)).await?.value().contains(hanging);
         let Some(start) = hanging.producer.transaction_start.filter(|_| is_hanging) else {
             run.note(format!("the transaction in {} has changed, so it is not aborted", name(&at)));
             return Ok(());

@@ -91,8 +91,9 @@ impl SkewedPartitions {
         let mut count = 0;
         for topic in &self.topics {
             let skew = Box::pin(skew(&run.cluster(), topic, RATE_WINDOW, SAMPLED_RECORDS, TOP_KEYS)).await?;
-            if let Some(partition) = skew.untold.first() {
-                return Err(Outcome::Unknown.because(format!("the offsets of {topic}-{partition} are unavailable")));
+            let (skew, shortfalls) = skew.into_parts();
+            if let Some(shortfall) = shortfalls.first() {
+                return Err(Outcome::Unknown.because(&shortfall.fact));
             }
             let factors = skew.partitions.iter().map(|share| (share.partition, share.of_mean.max(share.rate_of_mean)));
             for (partition, factor) in factors.filter(|(_, factor)| *factor > self.factor) {
@@ -163,8 +164,8 @@ async fn finish(run: &mut Run<'_>, mut execution: Execution) -> Result<()> {
 
 /// Reports the throttle of an earlier run that stopped waiting. Only its undo file has the throttles to restore.
 async fn report_leftover_throttle(run: &mut Run<'_>) {
-    let limits = logbus_ops::reassign::throttle::available_limits(&run.cluster()).await;
-    if limits.is_ok_and(|(limits, _)| !limits.moved_topics.is_empty()) {
+    let limits = logbus_ops::reassign::throttle::limits(&run.cluster()).await;
+    if limits.is_ok_and(|limits| !limits.value().moved_topics.is_empty()) {
         run.note("the throttle of an earlier reassignment is still set");
         run.suggest("remove it once that has ended", &SuggestedCommand::new("partitions reassign status"));
     }

@@ -101,7 +101,7 @@ fn affects_replicas(finding: &Finding) -> bool {
 async fn remove_leftover_throttle(run: &mut Run<'_>) -> Result<()> {
     let cluster = run.cluster();
     let read = async {
-        let (limits, skipped) = throttle::available_limits(&cluster).await?;
+        let (limits, skipped) = throttle::limits(&cluster).await?.into_parts();
         Ok::<_, logbus_ops::OpsError>((limits, inherited_rates::read(&cluster, &skipped).await?))
     };
     let (throttles, inherited) = match read.await {

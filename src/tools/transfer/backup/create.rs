@@ -25,7 +25,7 @@ use logbus_model::TimestampMs;
 use logbus_ops::topic_patterns::TopicSelection;
 use logbus_ops::{OpsError, Result};
 use logbus_registry::RegistryClient;
-use logbus_client::shortfall::{Shortfall, facts};
+use logbus_client::shortfall::Shortfall;
 
 /// The place to write a backup to.
 #[derive(Debug)]
@@ -69,8 +69,6 @@ pub struct CreateReport {
     /// Things that the operator should know.
     pub warnings: Vec<String>,
     /// Things that should be in the backup, but are not.
-    pub omissions: Vec<String>,
-    /// The same, with the part that each affects and its remedy.
     #[serde(skip)]
     pub shortfalls: Vec<Shortfall>,
     /// Elapsed time, in milliseconds.
@@ -215,7 +213,6 @@ fn report(
         acls: manifest.acl_count(),
         subjects: manifest.schemas.as_ref().map(|schemas| schemas.subjects.len()),
         warnings,
-        omissions: facts(&shortfalls),
         shortfalls,
         took_ms: u64::try_from(took.as_millis()).unwrap_or(u64::MAX),
     }

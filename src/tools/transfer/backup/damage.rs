@@ -8,7 +8,6 @@ use std::ops::Range;
 
 use super::frame::Records;
 use super::manifest::{FileEntry, Topic};
-use super::place::store_outage;
 use super::reader::DataReader;
 use super::{Backup, MAX_LISTED, OnProgress, name_topics};
 use logbus_client::At;
@@ -20,7 +19,7 @@ const END_OF_FILE: u64 = u64::MAX;
 
 /// A part of a data file that cannot be used.
 #[derive(Debug)]
-pub(super) struct Gap {
+pub(super) struct DamagedRange {
     file: String,
     bytes: Range<u64>,
     error: OpsError,
@@ -29,7 +28,7 @@ pub(super) struct Gap {
 /// The result of reading a whole backup.
 #[derive(Debug, Default)]
 pub(super) struct Damage {
-    pub(super) gaps: Vec<Gap>,
+    pub(super) gaps: Vec<DamagedRange>,
     /// The topics that cannot be restored.
     pub(super) topics: Vec<String>,
 }
@@ -76,14 +75,14 @@ pub(super) struct RecordReader<'a> {
     finished_bytes: u64,
     total_bytes: u64,
     /// The only gaps that may be skipped, or `None` while they are being searched for.
-    known_gaps: Option<&'a [Gap]>,
-    gaps: Vec<Gap>,
+    known_gaps: Option<&'a [DamagedRange]>,
+    gaps: Vec<DamagedRange>,
     tallies: BTreeMap<At, Tally>,
 }
 
 impl<'a> RecordReader<'a> {
     /// Creates a reader that fails at any damage but these gaps, so that no record is left out unnoticed.
-    pub(super) fn new(backup: &'a Backup, known_gaps: &'a [Gap]) -> RecordReader<'a> {
+    pub(super) fn new(backup: &'a Backup, known_gaps: &'a [DamagedRange]) -> RecordReader<'a> {
         RecordReader { known_gaps: Some(known_gaps), ..RecordReader::skipping_damage(backup) }
     }
 
@@ -158,7 +157,7 @@ impl<'a> RecordReader<'a> {
 
     /// An outage says nothing about the file.
     fn may_skip(&self, file: &str, bytes: Range<u64>, error: &OpsError) -> bool {
-        store_outage(error).is_none() && (self.known_gaps.is_none() || self.is_known(file, &bytes))
+        !matches!(error, OpsError::StoreOutage(_)) && (self.known_gaps.is_none() || self.is_known(file, &bytes))
     }
 
     fn add_gap(&mut self, file: &str, bytes: Range<u64>, error: OpsError) -> Result<()> {
@@ -167,7 +166,7 @@ impl<'a> RecordReader<'a> {
         }
         // The size explains a file that ends early better than the frame at which it ends.
         let error = self.backup.size_error(file).filter(|_| bytes.end == END_OF_FILE).unwrap_or(error);
-        self.gaps.push(Gap { file: file.to_owned(), bytes, error });
+        self.gaps.push(DamagedRange { file: file.to_owned(), bytes, error });
         Ok(())
     }
 

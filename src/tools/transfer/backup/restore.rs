@@ -91,9 +91,6 @@ pub struct RestoreReport {
     pub schema_versions: usize,
     /// Things that the operator should know.
     pub warnings: Vec<String>,
-    /// The named queries and redrives whose offsets are restored without all that they had written.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub missing_results: Vec<String>,
     /// Each change to the Schema Registry.
     pub registry_changes: Vec<String>,
     /// What the restored topics lack.
@@ -204,11 +201,9 @@ impl<'a> Restore<'a> {
                 let beside = topics.iter().filter(|(_, topic)| topic.is_beside_original);
                 let left_alone = beside.flat_map(|(from, _)| manifest.topics[from].groups());
                 report.groups_left_alone = left_alone.map(ToString::to_string).to_set();
-                report.missing_results = missing_results(manifest, &topics, &report.topics);
+                let facts = missing_results(manifest, &topics, &report.topics);
                 let hint = "before you start that named query or redrive, move its group back with `logbus groups reset-offsets`";
-                report
-                    .shortfalls
-                    .extend(report.missing_results.iter().map(|fact| Shortfall::new(Part::Records, fact, hint)));
+                report.shortfalls.extend(facts.iter().map(|fact| Shortfall::new(Part::Records, fact, hint)));
                 for (group, (kind, offsets)) in translate_offsets(manifest, &topics) {
                     report.groups.push(GroupTranslation::plan(cluster, group, kind, offsets).await);
                 }

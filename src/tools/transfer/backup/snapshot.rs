@@ -26,7 +26,7 @@ use logbus_ops::topic_patterns::SCHEMAS_TOPIC;
 use logbus_ops::topics::{self, DescribedTopic};
 use logbus_ops::{OpsError, Result};
 use logbus_registry::RegistryClient;
-use logbus_client::shortfall::{Part, Partial, Shortfall};
+use logbus_client::shortfall::{Part, Partial, Shortfall, facts};
 
 const PARTITIONS_PER_REQUEST: i32 = 2_000;
 
@@ -216,8 +216,8 @@ impl Snapshot {
             self.warnings.push("the backup has only the groups that this principal may describe".to_owned());
             hidden = None;
         }
-        let facts = hidden.into_iter().chain(offsets.failures.clone());
-        Ok(Partial::new(offsets, facts.map(|fact| Shortfall::new(Part::Groups, fact, hint).in_topics(names)).collect()))
+        let unread = hidden.into_iter().chain(facts(&offsets.shortfalls));
+        Ok(Partial::new(offsets, unread.map(|fact| Shortfall::new(Part::Groups, fact, hint).in_topics(names)).collect()))
     }
 
     fn add_groups(

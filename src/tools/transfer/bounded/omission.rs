@@ -14,7 +14,7 @@ const MAX_LISTED: usize = 10;
 
 /// Offsets in some partitions of a topic. Its size is fixed, so that it fits in a cursor.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Gap {
+pub struct OffsetCount {
     /// One of the partitions.
     pub first_partition: i32,
     /// Number of partitions.
@@ -23,7 +23,7 @@ pub struct Gap {
     pub offsets: u64,
 }
 
-impl Gap {
+impl OffsetCount {
     /// Adds offsets of another partition.
     pub fn add(&mut self, partition: i32, offsets: u64) {
         if offsets > 0 {
@@ -33,8 +33,8 @@ impl Gap {
         }
     }
 
-    fn by_topic<'a>(counts: impl Iterator<Item = (&'a At, u64)>) -> impl Iterator<Item = (String, Gap)> {
-        let mut gaps: BTreeMap<String, Gap> = BTreeMap::new();
+    fn by_topic<'a>(counts: impl Iterator<Item = (&'a At, u64)>) -> impl Iterator<Item = (String, OffsetCount)> {
+        let mut gaps: BTreeMap<String, OffsetCount> = BTreeMap::new();
         for ((topic, partition), offsets) in counts.filter(|(_, offsets)| *offsets > 0) {
             gaps.entry(topic.clone()).or_default().add(*partition, offsets);
         }
@@ -86,9 +86,9 @@ impl Outage {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Omission {
     /// Offsets behind open transactions.
-    HeldBack(String, Gap),
+    HeldBack(String, OffsetCount),
     /// Offsets that were deleted before the read reached them.
-    Deleted(String, Gap),
+    Deleted(String, OffsetCount),
     /// Partitions that could not be read.
     Unreachable(String, Vec<i32>, Outage),
     /// Keys and values that a search could not examine, with their number if it is known.
@@ -99,13 +99,13 @@ impl Omission {
     /// Reports held back ranges, once for each topic.
     pub fn held_back<'a>(ranges: impl Iterator<Item = (&'a At, Range<i64>)>) -> Vec<Omission> {
         let counts = ranges.map(|(at, offsets)| (at, offsets.end.abs_diff(offsets.start)));
-        Gap::by_topic(counts).map(|(topic, gap)| Omission::HeldBack(topic, gap)).collect()
+        OffsetCount::by_topic(counts).map(|(topic, gap)| Omission::HeldBack(topic, gap)).collect()
     }
 
     /// Reports numbers of deleted offsets, once for each topic.
     pub fn deleted(counts: &BTreeMap<At, u64>) -> Vec<Omission> {
         let counts = counts.iter().map(|(at, count)| (at, *count));
-        Gap::by_topic(counts).map(|(topic, gap)| Omission::Deleted(topic, gap)).collect()
+        OffsetCount::by_topic(counts).map(|(topic, gap)| Omission::Deleted(topic, gap)).collect()
     }
 
     /// Reports partitions that could not be read, once for each topic and cause.
@@ -120,7 +120,7 @@ impl Omission {
     /// Returns what was left out, and why.
     pub fn fact(&self) -> String {
         match self {
-            Omission::HeldBack(topic, gap @ Gap { partitions: 1, .. }) => {
+            Omission::HeldBack(topic, gap @ OffsetCount { partitions: 1, .. }) => {
                 format!("an open transaction holds back {}", gap.describe(topic))
             }
             Omission::HeldBack(topic, gap) => format!("open transactions hold back {}", gap.describe(topic)),

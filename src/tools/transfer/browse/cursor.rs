@@ -5,7 +5,7 @@ use std::str::FromStr;
 
 use super::MAX_PARTITIONS;
 use super::requests::LogOffsets;
-use crate::bounded::Gap;
+use crate::bounded::OffsetCount;
 use logbus_client::{FetchPosition, StartAt, Topic};
 use logbus_model::{TimestampMs, base64_decode, base64_encode};
 
@@ -52,15 +52,15 @@ impl Start {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Skipped {
     /// The offsets behind open transactions when a backward read began.
-    pub(super) held_back: Gap,
-    pub(super) deleted: Gap,
+    pub(super) held_back: OffsetCount,
+    pub(super) deleted: OffsetCount,
     /// Whether a search could not examine some record.
     pub(super) has_uncompared: bool,
 }
 
 impl Skipped {
     fn to_numbers(self) -> impl Iterator<Item = i64> {
-        let gap = |gap: Gap| [gap.first_partition.into(), gap.partitions.cast_signed(), gap.offsets.cast_signed()];
+        let gap = |gap: OffsetCount| [gap.first_partition.into(), gap.partitions.cast_signed(), gap.offsets.cast_signed()];
         gap(self.held_back).into_iter().chain(gap(self.deleted)).chain([self.has_uncompared.into()])
     }
 
@@ -68,7 +68,7 @@ impl Skipped {
         let gap = |numbers: &[i64]| {
             let partitions = numbers[1].cast_unsigned();
             let offsets = numbers[2].cast_unsigned();
-            Some(Gap { first_partition: numbers[0].try_into().ok()?, partitions, offsets })
+            Some(OffsetCount { first_partition: numbers[0].try_into().ok()?, partitions, offsets })
         };
         Some(Skipped { held_back: gap(numbers)?, deleted: gap(&numbers[3..])?, has_uncompared: numbers[6] != 0 })
     }

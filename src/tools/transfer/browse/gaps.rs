@@ -11,25 +11,25 @@ use logbus_client::Cluster;
 const TRANSACTION_WAIT: Duration = Duration::from_secs(1);
 
 /// The gaps that reading a page has found.
-pub(super) struct Gaps {
+pub(super) struct PageOmissions {
     held: Extents,
     unreachable: Vec<Omission>,
     skipped: Skipped,
     is_backward: bool,
 }
 
-impl Gaps {
+impl PageOmissions {
     pub(super) fn new(
         topic: &str,
         held: BTreeMap<i32, Extent>,
         failed: BTreeMap<i32, Outage>,
         skipped: Skipped,
         is_backward: bool,
-    ) -> Gaps {
+    ) -> PageOmissions {
         let at = |index| (topic.to_owned(), index);
         let held = held.into_iter().map(|(index, extent)| (at(index), extent)).collect();
         let unreachable = Omission::unreachable(failed.into_iter().map(|(index, outage)| (at(index), outage)));
-        Gaps { held, unreachable, skipped, is_backward }
+        PageOmissions { held, unreachable, skipped, is_backward }
     }
 
     /// Gives the transactions that cut the page short a moment to end. Returns whether more can be read now.
@@ -37,7 +37,7 @@ impl Gaps {
         self.held.wait_for_transactions(Leaders::All(cluster), TRANSACTION_WAIT).await
     }
 
-    pub(super) fn keep_held_back_of(&mut self, earlier: Gaps) {
+    pub(super) fn keep_held_back_of(&mut self, earlier: PageOmissions) {
         self.held = earlier.held;
     }
 

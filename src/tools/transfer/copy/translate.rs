@@ -20,6 +20,7 @@ use super::route::{Partitioning, Route};
 use super::state::Resume;
 use crate::fetch;
 use crate::transfer::{Fingerprint, OffsetMap, Translated, fingerprint, preflight, without_schema_ids};
+use logbus_client::shortfall::{Part, Shortfall};
 use logbus_client::{At, CommittedOffset, LocalBoxFuture, Metadata, OffsetAt, Topics, glob_matches};
 use logbus_model::{CollectRows as _, TimestampMs, plural};
 use logbus_ops::groups::translated::{GroupTranslation, SourceOffsets, TranslatedOffset};
@@ -36,8 +37,17 @@ pub struct Translation {
     pub groups: Vec<GroupTranslation>,
     /// Things that the operator should know.
     pub warnings: Vec<String>,
-    /// Messages about the offsets that could not be translated.
-    pub failures: Vec<String>,
+    /// The offsets that could not be translated.
+    #[serde(skip)]
+    pub shortfalls: Vec<Shortfall>,
+}
+
+impl Translation {
+    fn add_shortfall(&mut self, fact: impl Into<String>) {
+        let hint =
+            "choose those offsets in the destination with `logbus groups reset-offsets`; --to-earliest skips no record";
+        self.shortfalls.push(Shortfall::new(Part::Groups, fact, hint));
+    }
 }
 
 /// What a copy knows about the new offsets of its records.
@@ -205,14 +215,15 @@ pub fn translate_copied<'f>(copies: &'f [Copied], patterns: &'f [String]) -> Loc
     Box::pin(async move {
         let Some(first) = copies.first().map(|copied| &copied.job) else { return Ok(Translation::default()) };
         let mut source = SourceOffsets::read(&first.source, &|group| first.selects_group(patterns, group)).await?;
-        let mut result = Translation { failures: source.failures.clone(), ..Translation::default() };
+        let mut result = Translation::default();
+        source.shortfalls.iter().for_each(|each| result.add_shortfall(&each.fact));
         let is_copied = |at: &At| copies.iter().any(|each| each.job.from == at.0 && each.next.contains_key(&at.1));
         let rewound = super::rewind_truncated(&first.source, &mut source, &is_copied).await?;
-        result.failures.extend(rewound.into_iter().map(|(group, reason)| format!("group {group}: {reason}")));
+        rewound.iter().for_each(|(group, reason)| result.add_shortfall(format!("group {group}: {reason}")));
         let destination = SourceOffsets::read(&first.destination, &|group| source.groups.contains_key(group)).await?;
         // Without the groups' current offsets, it is unknown what they would skip.
-        if !destination.failures.is_empty() {
-            result.failures.extend(destination.failures.iter().map(|failure| format!("in the destination, {failure}")));
+        if !destination.shortfalls.is_empty() {
+            destination.shortfalls.iter().for_each(|each| result.add_shortfall(format!("in the destination, {}", each.fact)));
             return Ok(result);
         }
         let mut translated: BTreeMap<&String, Vec<TranslatedOffset>> = BTreeMap::new();
@@ -223,7 +234,7 @@ pub fn translate_copied<'f>(copies: &'f [Copied], patterns: &'f [String]) -> Loc
             let topic = &copied.job.from;
             let to = copied.destination()?;
             if !copied.has_same_source(&metadata) {
-                result.failures.push(format!("topic {topic} was deleted or recreated after it was copied"));
+                result.add_shortfall(format!("topic {topic} was deleted or recreated after it was copied"));
                 continue;
             }
             let is_read = |index: &&i32| source.of((topic.clone(), **index)).next().is_some();
@@ -248,17 +259,15 @@ pub fn translate_copied<'f>(copies: &'f [Copied], patterns: &'f [String]) -> Loc
                     let unfinished = || "its redrive is unfinished, and may send records twice".to_owned();
                     if let Some(reason) = reason.or_else(|| is_unfinished.then(unfinished)) {
                         let partition = format!("{topic}-{}", at.1);
-                        result
-                            .failures
-                            .push(format!("cannot translate offset {old} of group {group} in {partition}: {reason}"));
+                        result.add_shortfall(format!("cannot translate offset {old} of group {group} in {partition}: {reason}"));
                     }
                     offset.into_iter().for_each(|offset| translated.entry(group).or_default().push(offset));
                 }
             }
         }
         for glob in patterns.iter().filter(|glob| !seen.iter().any(|group| glob_matches(glob, group))) {
-            let messages = if glob == "*" { &mut result.warnings } else { &mut result.failures };
-            messages.push(format!("no group that matches {glob} has committed offsets for the copied partitions"));
+            let fact = format!("no group that matches {glob} has committed offsets for the copied partitions");
+            if glob == "*" { result.warnings.push(fact) } else { result.add_shortfall(fact) }
         }
         for (group, offsets) in source.groups.iter().filter(|(group, _)| seen.contains(group)) {
             if offsets.values().any(|each| offset_metadata::is_unfinished_copy(&each.metadata)) {

@@ -13,6 +13,7 @@ use super::groups::GroupQuery;
 use super::unavailable;
 use crate::ApiResult;
 use crate::clusters::{Caller, ClusterContext};
+use logbus_client::shortfall::facts;
 use logbus_actions::{next_with_connection_options, with_connection_options};
 use logbus_findings::explanation::{self, LATER_RECORD, Observed, StuckPartition};
 use logbus_model::{SuggestedCommand, plural};
@@ -38,19 +39,18 @@ pub(super) async fn explain_group(
     let observed = tokio::time::timeout(TIMEOUT, observe(&state, &id)).await.map_err(|_| {
         unavailable(format!("cannot explain group {id}: the cluster did not respond within {} s", TIMEOUT.as_secs()))
     });
-    let (Observed { explanation, lags, failures }, evidence) = observed??;
+    let (Observed { explanation, lags, shortfalls }, evidence) = observed??;
     let options = &state.managed.config.command_options;
     let unknown_lags = lags.iter().filter(|lag| lag.unknown_partitions() > 0).map(|lag| {
         format!("the lag is unknown in {} of topic {}", plural(lag.unknown_partitions(), "partition"), lag.topic)
     });
-    let failures = failures.iter().map(|(subject, error)| format!("cannot read {subject}: {error}"));
     let missing: Vec<String> =
-        evidence.missing.iter().map(ToString::to_string).chain(unknown_lags).chain(failures).collect();
+        evidence.missing.iter().map(ToString::to_string).chain(unknown_lags).chain(facts(&shortfalls)).collect();
     let stuck = |stuck: &StuckPartition| json!({"text": stuck.sentence(), "topic": stuck.topic, "partition": stuck.partition, "offset": stuck.offset});
     let rebalances = explanation.rebalances.as_deref().unwrap_or_default();
     let latest = &rebalances[rebalances.len().saturating_sub(MAX_REBALANCES)..];
     Ok(Json(json!({
-        "findings": explanation.findings,
+        "observations": explanation.observations,
         "stuck_partitions": explanation.stuck_partitions.iter().map(stuck).collect::<Vec<_>>(),
         "stuck_note": (!explanation.stuck_partitions.is_empty()).then_some(LATER_RECORD),
         "rebalances": explanation::rebalance_table(latest).into_parts().1,

@@ -10,7 +10,8 @@ use serde::Deserialize;
 use super::view;
 use crate::ApiResult;
 use crate::clusters::Caller;
-use logbus_ops::load::{BrokerLoads, Clients, Filter, LoadSource, Missing};
+use logbus_client::shortfall::Partial;
+use logbus_ops::load::{self, BrokerLoads, Clients, Filter, LoadSource};
 
 #[derive(Deserialize)]
 pub(super) struct ClientsQuery {
@@ -22,23 +23,21 @@ pub(super) struct ClientsQuery {
 pub(super) async fn list_clients(
     Caller(state): Caller,
     query: Result<Query<ClientsQuery>, QueryRejection>,
-) -> ApiResult<Json<Clients>> {
+) -> ApiResult<Json<Partial<Clients>>> {
     let Query(ClientsQuery { broker, replication }) = query?;
     let filter = Filter { broker, replication, ..Filter::default() };
-    let mut clients = LoadSource::for_polling(&state.cluster).clients(&filter).await?;
+    let (mut clients, shortfalls) = LoadSource::for_polling(&state.cluster).clients(&filter).await?.into_parts();
     // A topic that the caller's other views do not show must not appear here.
     view(&state, |snapshot| {
         let visible: HashSet<&str> = snapshot.snapshot.topics.iter().map(|topic| topic.name.as_str()).collect();
         clients.retain_topics(|name| visible.contains(name));
     })
     .await;
-    Ok(Json(clients))
+    Ok(Json(Partial::new(clients, shortfalls)))
 }
 
-/// Returns the load. The broker views work without it, so a failure is a missing part and not an error.
-pub(super) async fn list_broker_loads(Caller(state): Caller) -> Json<BrokerLoads> {
-    Json(LoadSource::for_polling(&state.cluster).brokers(None).await.unwrap_or_else(|error| {
-        let missing = Missing { broker_id: None, message: error.to_string() };
-        BrokerLoads { missing: vec![missing], ..BrokerLoads::default() }
-    }))
+/// Returns the load. The broker views work without it, so a failure is a shortfall and not an error.
+pub(super) async fn list_broker_loads(Caller(state): Caller) -> Json<Partial<BrokerLoads>> {
+    let loads = LoadSource::for_polling(&state.cluster).brokers(None).await;
+    Json(loads.unwrap_or_else(|error| Partial::new(BrokerLoads::default(), vec![load::shortfall(error.to_string())])))
 }

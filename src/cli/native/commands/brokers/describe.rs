@@ -14,7 +14,6 @@ use crate::table::Table;
 use logbus_client::{Cluster, ErrorKind};
 use logbus_ops::load::BrokerLoad;
 use logbus_ops::brokers::{self, BrokerSummary};
-use logbus_ops::evidence::Evidence;
 use logbus_ops::isr::{self, OutOfSync};
 use logbus_ops::log_dirs::{self, LogDirDescription};
 
@@ -54,9 +53,10 @@ impl Args {
             } else {
                 load::alongside(&cluster, timeout, Some(id)).await
             };
-            described.load = loads.of(id).cloned();
+            described.load = loads.value().of(id).cloned();
             Ok::<_, CliError>((described, loads, cluster.visibility().await?))
         })?;
+        reporter.take(loads);
         let shown = Viewed::new(&described, visibility, reporter);
         let names = || vec![id.to_string()];
         reporter.show_pages(
@@ -66,7 +66,6 @@ impl Args {
             |_| text(&described),
             |_, style| log_dirs_table(&described, style),
         )?;
-        load::report_missing(reporter, &[], &loads.missing, &Evidence::default());
         Ok(())
     }
 }
@@ -81,7 +80,7 @@ async fn describe(cluster: &Cluster, id: i32) -> Result<BrokerDescription, CliEr
     // The log directories are reported in full in a separate field.
     broker.log_dirs.clear();
     let directories = if broker.fenced { None } else { log_dirs::describe(cluster, &[id]).await.remove(&id) };
-    let mut out_of_sync = isr::out_of_sync(cluster, None).await?;
+    let mut out_of_sync = isr::out_of_sync(cluster, None).await?.best_effort();
     out_of_sync.retain(|replica| replica.replica == id);
     // The note about the partial view explains a denial.
     let directories = directories.filter(|found| !found.as_ref().is_err_and(|e| e.kind() == ErrorKind::Denied));

@@ -11,6 +11,7 @@ use crate::output::{Format, Listing};
 use crate::reporter::Reporter;
 use crate::style::Style;
 use crate::table::Table;
+use logbus_client::shortfall::Partial;
 use logbus_client::Cluster;
 use logbus_ops::load::BrokerLoads;
 use logbus_model::plural;
@@ -49,7 +50,7 @@ impl Args {
         let is_wide = self.output.is_wide() || self.output.is_arranged() || self.output.format == Format::Csv;
         let timeout = self.connect.timeout();
         let operation = |cluster: Cluster| async move {
-            let loads = if is_wide { load::alongside(&cluster, timeout, None).await } else { BrokerLoads::default() };
+            let loads = if is_wide { load::alongside(&cluster, timeout, None).await } else { Partial::default() };
             let summary = brokers::list(&cluster).await?;
             let responding =
                 summary.brokers.iter().filter(|broker| !broker.log_dirs.is_empty()).map(|broker| broker.id);
@@ -60,6 +61,7 @@ impl Args {
         };
         let ((mut cluster, cordoned, releases, loads, visibility), evidence) =
             self.connect.run_with_evidence("querying all brokers", operation)?;
+        let (loads, shortfalls) = loads.into_parts();
         // In KRaft mode, Metadata names a random broker.
         cluster.controller = evidence.controller.unwrap_or(-1);
         mark_displaced(&mut cluster, &evidence);
@@ -68,15 +70,15 @@ impl Args {
         let shown = Viewed::new(&listed, visibility, reporter);
         let is_verified = evidence.has_controller() && !shown.partial_view;
         reporter.show("brokers", &shown, names, |wide, style| table(&listed, &loads, is_verified, wide, style))?;
-        load::report_missing(reporter, &loads.notes, &loads.missing, &evidence);
+        load::report_missing(reporter, &loads.notes, shortfalls, &evidence);
         Ok(())
     }
 }
 
 /// Removes what another broker has reported in the place of one that advertises its address.
 fn mark_displaced(summary: &mut ClusterSummary, evidence: &Evidence) {
-    for node in evidence.missing.iter().filter(|node| node.is_displaced()) {
-        let Missing::Broker { id, .. } = node else { continue };
+    for node in &evidence.missing {
+        let Missing::Broker { id, is_displaced: true, .. } = node else { continue };
         let Some(broker) = summary.brokers.iter_mut().find(|broker| broker.id == *id) else { continue };
 
         broker.silent = Some("another broker responds at this address".to_owned());

@@ -10,9 +10,9 @@ use crate::reporter::Reporter;
 use crate::style::Style;
 use crate::table::Table;
 use logbus_client::{Cluster, ErrorKind};
-use logbus_ops::load::{BrokerLoad, BrokerLoads, LoadSource, Missing};
+use logbus_ops::load::{self, BrokerLoad, BrokerLoads, LoadSource};
 use logbus_ops::evidence::Evidence;
-use logbus_client::shortfall::{Part, Shortfall};
+use logbus_client::shortfall::{Partial, Shortfall};
 
 /// Time between the two samples of an estimate, for a command without `--sample`.
 const SHORT_SAMPLE: Duration = Duration::from_secs(1);
@@ -70,37 +70,34 @@ impl Args {
             let only = self.broker;
             async move { source.brokers(only).await }
         })?;
+        let (loads, shortfalls) = loads.into_parts();
+
         let names = || loads.brokers.iter().map(|load| load.broker_id.to_string()).collect();
         reporter.show("broker-load", &loads, names, |wide, style| table(&loads, wide, style))?;
-        report_missing(reporter, &loads.notes, &loads.missing, &evidence);
+        report_missing(reporter, &loads.notes, shortfalls, &evidence);
         Ok(())
     }
 }
 
 /// Reports the notes and the missing parts of a load. An unreachable broker is named once.
-pub(crate) fn report_missing(reporter: &mut Reporter, notes: &[String], missing: &[Missing], evidence: &Evidence) {
+pub(crate) fn report_missing(reporter: &mut Reporter, notes: &[String], shortfalls: Vec<Shortfall>, evidence: &Evidence) {
     for text in notes {
         note!("note: {text}");
     }
     reporter.add_evidence(evidence);
-    for part in missing.iter().filter(|part| evidence.silent().all(|id| part.broker_id != Some(id))) {
-        reporter.add(Shortfall::new(
-            Part::Nodes,
-            &part.message,
-            "`logbus health` shows what is wrong with the cluster",
-        ));
-    }
+    let is_new = |shortfall: &Shortfall| evidence.silent().all(|id| shortfall.broker != Some(id));
+    shortfalls.into_iter().filter(is_new).for_each(|shortfall| reporter.add(shortfall));
 }
 
-/// Fetches the load for a command that is mainly about something else. A failure becomes a missing part. A denial
+/// Fetches the load for a command that is mainly about something else. A failure becomes a shortfall. A denial
 /// leaves the load empty, because the command's note about the partial view explains it.
-pub(super) async fn alongside(cluster: &Cluster, timeout: Duration, only: Option<i32>) -> BrokerLoads {
+pub(super) async fn alongside(cluster: &Cluster, timeout: Duration, only: Option<i32>) -> Partial<BrokerLoads> {
     match LoadSource::new(cluster, timeout, SHORT_SAMPLE).brokers(only).await {
         Ok(loads) => loads,
-        Err(error) if error.kind() == ErrorKind::Denied => BrokerLoads::default(),
+        Err(error) if error.kind() == ErrorKind::Denied => Partial::default(),
         Err(error) => {
-            let missing = Missing { broker_id: only, message: format!("cannot read the load: {error}") };
-            BrokerLoads { missing: vec![missing], ..BrokerLoads::default() }
+            let shortfall = Shortfall { broker: only, ..load::shortfall(format!("cannot read the load: {error}")) };
+            Partial::new(BrokerLoads::default(), vec![shortfall])
         }
     }
 }

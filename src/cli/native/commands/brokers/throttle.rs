@@ -5,6 +5,7 @@ use crate::commands::partitions::execute::parse_rate;
 use crate::connection::ConnectionArgs;
 use crate::error::{CliError, Exit};
 use crate::output::{Output, print_out};
+use crate::reporter::Reporter;
 use crate::style::Style;
 use crate::table::Table;
 use logbus_actions::partitions::ChangeThrottles;
@@ -67,9 +68,11 @@ impl Args {
             }
             return actions.finish(&format!("leave out --dry-run to {effect}"));
         }
-        let (shown, unreachable) = self.connect.run(|cluster| async move {
-            let (limits, unreachable) = throttle::available_limits(&cluster).await?;
-            let inherited = inherited_rates::read(&cluster, &unreachable).await?;
+
+        let mut reporter = Reporter::new(&self.output);
+        let shown = self.connect.run(async |cluster| {
+            let limits = throttle::limits(&cluster).await?;
+            let inherited = inherited_rates::read(&cluster, limits.shortfalls()).await?;
             let plans = Plans::read(&cluster, Plans::BRIEF_WAIT).await?;
             plans.record_completion(&cluster).await;
             let open = plans.open;
@@ -78,18 +81,15 @@ impl Args {
             // A finished plan limits nothing but the brokers and topics that are listed anyway.
             let is_throttling = |plan: &PlanProgress| plan.throttle.is_some() && plan.moving + plan.not_started > 0;
             let plans = open.iter().map(|plan| plan.progress(&moving)).filter(is_throttling).collect();
-            Ok::<_, logbus_ops::OpsError>((Throttles { limits, inherited, plans }, unreachable))
+            Ok::<_, logbus_ops::OpsError>(Throttles { limits: reporter.take(limits), inherited, plans })
         })?;
+
         if shown == Throttles::default() && self.output.is_table() {
             print_out("No throttle is set.\n")?;
         } else {
-            self.output.show("throttles", &shown, || names(&shown.limits), |_, style| table(&shown, style))?;
+            reporter.show("throttles", &shown, || names(&shown.limits), |_, style| table(&shown, style))?;
         }
-        for (id, error) in &unreachable {
-            let error = CliError::failed(format!("broker {id} did not report its throttle: {error}"));
-            error.with_hint("when the broker is back, run: logbus brokers throttle").print();
-        }
-        Ok(if unreachable.is_empty() { Exit::Done } else { Exit::Partly })
+        reporter.finish()
     }
 
     /// Returns the action, or `None` if the command only shows the throttles.

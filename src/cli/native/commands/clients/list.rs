@@ -56,7 +56,7 @@ impl Args {
     fn report(self, reporter: &mut Reporter) -> Result<(), CliError> {
         let Args { topic, client_id, user, address, broker, replication, limit, sample, connect, output } = self;
         let filter = Filter { client_id, user, address, topic, broker, replication };
-        let ((mut found, view), evidence) = connect.run_with_evidence("querying all brokers", |cluster| {
+        let ((found, view), evidence) = connect.run_with_evidence("querying all brokers", |cluster| {
             let source = sample.source(&cluster, &connect);
             let filter = &filter;
             async move {
@@ -73,6 +73,8 @@ impl Args {
                 Ok::<_, CliError>((source.clients(filter).await?, view))
             }
         })?;
+
+        let (mut found, shortfalls) = found.into_parts();
         let default_limit = (output.is_table() && !output.is_arranged()).then_some(DEFAULT_LIMIT);
         let count = found.clients.len();
         if let Some(limit) = limit.map(NonZeroUsize::get).or(default_limit).filter(|limit| *limit < count) {
@@ -86,7 +88,7 @@ impl Args {
             note!("note: replication ({rate}) is listed separately, with --replication");
         }
         reporter.note_view(view.ignoring_cluster());
-        report_missing(reporter, &found.notes, &found.missing, &evidence);
+        report_missing(reporter, &found.notes, shortfalls, &evidence);
         Ok(())
     }
 }

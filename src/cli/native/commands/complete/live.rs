@@ -14,7 +14,6 @@ use logbus_cli_common::terminal::cell;
 use logbus_client::{Cluster, Topics};
 use logbus_log::files::{FileClass, replace_file};
 use logbus_machine::profiles::Profiles;
-use logbus_model::SortRows as _;
 use logbus_ops::configs::{self, Resource};
 use logbus_ops::groups;
 
@@ -106,8 +105,7 @@ async fn fetch(cluster: &Cluster, kind: NameKind, resource: Option<Resource>) ->
             Some(topics.map(|topic| Candidate::new(topic.name, &about(topic.partitions.len()))).collect())
         }
         NameKind::Group => {
-            let (mut found, _) = groups::list(cluster, &[], &[]).await.ok()?;
-            found.sort_rows();
+            let found = groups::list(cluster, &[], &[]).await.ok()?.best_effort();
             Some(found.into_iter().map(|group| Candidate::new(group.group, &group.state)).collect())
         }
         NameKind::Broker => {

@@ -48,7 +48,6 @@ struct Copies<'a> {
     translation: &'a Translation,
     /// The topics that could not be copied.
     failed: Vec<&'a String>,
-    left_behind: Vec<String>,
 }
 
 /// Checks the output options, before anything is copied.
@@ -75,7 +74,6 @@ fn show_many(reporter: &mut Reporter, plan: &Plan, preflight: &Preflight, finish
         created: &preflight.created,
         translation: finished.translation.as_ref().unwrap_or(&untranslated),
         failed: finished.failures.iter().map(|(topic, _)| topic).collect(),
-        left_behind: facts(&finished.left_behind),
     };
 
     let outcomes = &finished.outcomes;

@@ -63,27 +63,25 @@ impl Args {
         let observe = |cluster| async move {
             explanation::observe(&cluster, group, self.sample, &policy, &view, has_schemas).await
         };
-        let (Observed { explanation, lags, failures }, evidence) =
+        let (Observed { explanation, lags, shortfalls }, evidence) =
             self.connect.run_with_evidence("watching the group", observe)?;
         reporter.add_evidence(&evidence);
         let partitions = lags.iter().flat_map(|row| &row.partitions).map(|p| &p.standing);
         if let Some(error) = unreadable::partitions(group, partitions) {
             reporter.add_error(Part::Partitions, error);
         }
-        for (subject, error) in failures {
-            reporter.add_error(Part::Groups, unreadable::group(&subject, error));
-        }
+        shortfalls.into_iter().for_each(|shortfall| reporter.add(shortfall));
         let options = self.connect.typed_options();
         let next = explanation.next.as_ref().map(|next| next_with_connection_options(next, &options));
         let document = Document { explanation: &explanation, next };
         let names = || vec![group.to_owned()];
         let page = |wide| page(&document, wide);
-        reporter.show_pages("group_explanation", &document, names, page, |_, _| table(&explanation))
+        reporter.show_pages("group-explanation", &document, names, page, |_, _| table(&explanation))
     }
 }
 
 fn page(Document { explanation, next }: &Document<'_>, wide: bool) -> String {
-    let mut text: String = explanation.findings.iter().map(|finding| wrapped("", &finding.text, 2)).collect();
+    let mut text: String = explanation.observations.iter().map(|each| wrapped("", &each.text, 2)).collect();
     for stuck in &explanation.stuck_partitions {
         let size = display::size(stuck.value_size as i64);
         text.push_str(&format!("\n{}:\n", cell(&stuck.sentence())));
@@ -107,7 +105,7 @@ fn page(Document { explanation, next }: &Document<'_>, wide: bool) -> String {
 }
 
 fn table(explanation: &Explanation) -> Table {
-    let mut table = Table::new(&["KIND", "FINDING"]);
-    explanation.findings.iter().for_each(|finding| table.row([finding.kind.to_owned(), finding.text.clone()]));
+    let mut table = Table::new(&["KIND", "OBSERVATION"]);
+    explanation.observations.iter().for_each(|each| table.row([each.kind.to_owned(), each.text.clone()]));
     table
 }

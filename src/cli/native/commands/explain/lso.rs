@@ -11,8 +11,7 @@ use crate::style::Style;
 use crate::table::Table;
 use logbus_client::At;
 use logbus_model::{SuggestedCommand, TimestampMs};
-use logbus_ops::transactions::{self, Described, HeldBack, HeldBackReport};
-use logbus_client::shortfall::Part;
+use logbus_ops::transactions::{self, Described, HeldBack};
 
 /// Show the open transactions that block read_committed consumers
 ///
@@ -50,7 +49,7 @@ impl Args {
             targets.extend(topics.into_iter().map(|topic| (topic, partition)));
         }
 
-        let (checked, HeldBackReport { held_back, untold: unreported }) = self.connect.run(|cluster| async move {
+        let (checked, found) = self.connect.run(|cluster| async move {
             let topics: Vec<String> = targets.iter().map(|(topic, _)| topic.clone()).collect();
             let mut partitions = transactions::partitions_to_search(&cluster, &topics, None).await?;
             let is_wanted =
@@ -63,31 +62,26 @@ impl Args {
         })?;
 
         let now = TimestampMs::now().0;
-        let is_unknown =
-            |held: &HeldBack| unreported.iter().any(|(at, _)| at.0 == held.topic && at.1 == held.partition);
+        let held_back = reporter.take(found.clone());
+        let is_unknown = |held: &HeldBack| found.lacks_partition(&held.topic, held.partition);
         let rows: Vec<Row<'_>> = held_back.iter().map(|held| Row { held, owner_unknown: is_unknown(held) }).collect();
         if held_back.is_empty() && self.output.is_table() {
-            if unreported.is_empty() && checked > 0 {
+            if found.is_complete() && checked > 0 {
                 let partitions = if checked == 1 { "partition" } else { "partitions" };
                 note!("no open transaction blocks read_committed consumers ({checked} {partitions} checked)");
             }
         } else {
             let names = || held_back.iter().map(|h| format!("{}:{}", h.topic, h.partition)).collect();
-            reporter.show("held_back", &rows, names, |_, style| table(&rows, now, style))?;
+            reporter.show("held-back", &rows, names, |_, style| table(&rows, now, style))?;
         }
         if self.output.is_table() {
             advice(&rows, now).iter().for_each(|line| note!("{line}"));
-        }
-        for ((topic, partition), refusal) in &unreported {
-            let error = CliError::from(refusal.clone().about(format!("{topic}-{partition}")));
-            let producers = SuggestedCommand::new("producers list").arg(topic);
-            reporter.add_error(Part::Partitions, error.or_hint(format!("`{producers}` shows its producers")));
         }
         if checked == 0 {
             let error = CliError::failed(format!("partition {} does not exist", self.targets.join(", ")));
             return Err(error.with_hint("`logbus topics describe TOPIC` lists the partitions"));
         }
-        reporter.set_has_result(unreported.len() < checked || !rows.is_empty());
+        reporter.set_has_result(found.shortfalls().len() < checked || !rows.is_empty());
         Ok(())
     }
 }

@@ -15,7 +15,7 @@ use logbus_cli_common::terminal::cell;
 use logbus_model::plural;
 use logbus_ops::OpsError;
 use logbus_ops::groups::{self, DescribedGroup, PartitionLag};
-use logbus_ops::lag::Verdict;
+use logbus_ops::lag::describe_past_end;
 use logbus_client::shortfall::Part;
 
 /// Show a group's offsets, lag and members
@@ -60,14 +60,13 @@ impl Args {
         let shown = self.connect.run(async |cluster| {
             let mut shown: Vec<GroupView> = Vec::new();
             for (name, described) in groups::describe_any(&cluster, &wanted).await? {
-                let subject = format!("group {name}");
                 match described {
                     Ok(group) => {
                         let (all, offsets_error) = match groups::all_partition_offsets(&cluster, &group).await {
                             Ok(offsets) => (offsets, None),
                             Err(e) => {
                                 let why = e.to_string();
-                                reporter.add_error(Part::Groups, unreadable::group(&subject, e));
+                                reporter.add(groups::unreadable(&name, e));
                                 (Vec::new(), Some(why))
                             }
                         };
@@ -79,7 +78,7 @@ impl Args {
                         let application = Application::of(&group, &offsets);
                         shown.push(GroupView { group, application, offsets, uncommitted, offsets_error });
                     }
-                    Err(e) => reporter.add_error(Part::Groups, unreadable::group(&subject, e.into())),
+                    Err(e) => reporter.add(groups::unreadable(&name, e)),
                 }
             }
             if !shown.is_empty() {
@@ -142,7 +141,7 @@ fn remarks(shown: &GroupView) -> Vec<String> {
         let Some(position) = row.position() else { continue };
         let partition = format!("{}-{}", row.topic, row.partition);
         if let Some(committed) = position.committed.filter(|_| position.is_past_end()) {
-            remarks.push(format!("{partition}: {}", Verdict::PastEnd { committed, end: position.end }));
+            remarks.push(format!("{partition}: {}", describe_past_end(committed, position.end)));
         }
         if position.deleted_unread() > 0 {
             remarks.push(format!(

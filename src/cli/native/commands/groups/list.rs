@@ -15,7 +15,6 @@ use crate::style::Style;
 use crate::table::Table;
 use logbus_client::Cluster;
 use logbus_ops::groups::{self, ListedGroup, PartitionLag};
-use logbus_client::shortfall::Part;
 
 #[rustfmt::skip]
 const STATES: [&str; 9] = [
@@ -49,8 +48,8 @@ impl Args {
     }
 
     fn report(self, reporter: &mut Reporter) -> Result<(), CliError> {
-        let (listed, failed, lags) = self.connect.run(async |cluster| {
-            let (mut listed, failed) = groups::list(&cluster, &self.state, &self.kind).await?;
+        let (mut listed, lags) = self.connect.run(async |cluster| {
+            let mut listed = reporter.take(groups::list(&cluster, &self.state, &self.kind).await?);
             listed.retain(|group| !group.is_internal() && crate::patterns::is_listed(&self.patterns, &group.group));
             let lags = if self.output.needs_rows() { lags(&cluster, &listed).await } else { BTreeMap::new() };
 
@@ -59,18 +58,19 @@ impl Args {
             view.all_groups |= view.cluster;
             view.all_topics |= !self.output.needs_rows();
             reporter.note_view(view.ignoring_cluster());
-            Ok::<_, CliError>((listed, failed, lags))
+            Ok::<_, CliError>((listed, lags))
         })?;
+
+        // Brokers send the type in lowercase. `groups describe` and Kafka's tools capitalize it, like the state.
+        for group in &mut listed {
+            if let Ok(kind) = one_of(&TYPES, &group.kind) {
+                group.kind = kind;
+            }
+        }
 
         let rows = Vec::from_iter(listed.iter().map(|listed| Row { listed, lag: lags.get(&listed.group).copied() }));
         let names = || listed.iter().map(|g| g.group.clone()).collect();
-        reporter.show("groups", &rows, names, |_, style| table(&rows, style))?;
-
-        for (broker, refusal) in &failed {
-            let error = CliError::failed(format!("cannot list the groups on broker {broker}: {}", refusal.text()));
-            reporter.add_error(Part::Groups, error);
-        }
-        Ok(())
+        reporter.show("groups", &rows, names, |_, style| table(&rows, style))
     }
 }
 

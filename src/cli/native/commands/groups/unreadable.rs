@@ -5,18 +5,12 @@ use crate::reporter::Reporter;
 use logbus_client::ClientError;
 use logbus_findings::declarations::LoadedPolicy;
 use logbus_lag::Policy;
-use logbus_ops::OpsError;
 use logbus_ops::groups::PartitionLag;
+use logbus_ops::offsets::LEADERLESS_HINT;
 use logbus_client::shortfall::Part;
 
 /// Maximum number of partitions to name in one error. The rest are counted.
 const MAX_NAMED_PARTITIONS: usize = 3;
-
-/// Returns the error for a failed request about a group, or about the groups of a broker.
-pub(crate) fn group(subject: &str, error: OpsError) -> CliError {
-    let hint = "`logbus groups list` shows the existing groups and their coordinators";
-    CliError::from(error).about(subject).or_hint(hint)
-}
 
 /// Returns the policy, and reports it if the cluster's declarations are missing from it.
 pub(crate) fn policy(loaded: LoadedPolicy, reporter: &mut Reporter) -> Policy {
@@ -40,6 +34,5 @@ pub(crate) fn partitions<'a>(group: &str, rows: impl IntoIterator<Item = &'a Par
     if unavailable.len() > MAX_NAMED_PARTITIONS {
         text.push_str(&format!(" and {} more", unavailable.len() - MAX_NAMED_PARTITIONS));
     }
-    let hint = "`logbus topics describe --unavailable` shows leaderless partitions and their replicas";
-    Some(CliError::from(ClientError::refused(format!("group {group}"), *code, Some(text))).or_hint(hint))
+    Some(CliError::from(ClientError::refused(format!("group {group}"), *code, Some(text))).or_hint(LEADERLESS_HINT))
 }

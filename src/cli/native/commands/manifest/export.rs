@@ -12,7 +12,7 @@ use crate::yaml;
 use logbus_model::SuggestedCommand;
 use logbus_ops::configs::Resource;
 use logbus_ops::manifest::{self, Kinds};
-use logbus_client::shortfall::{Part, Shortfall};
+use logbus_client::shortfall::{HEALTH_HINT, Part, Shortfall};
 
 /// Export the cluster's state as a manifest for `plan` and `apply`
 #[derive(Debug, clap::Args)]
@@ -83,8 +83,7 @@ impl Args {
             read.unread.retain(|(_, name), _| self.topics.contains(name));
         }
         for ((_, name), reason) in &read.unread {
-            let hint = "`logbus health` shows what is wrong with the cluster";
-            shortfalls.push(Shortfall::new(Part::Configs, format!("skipped {name}: {reason}"), hint));
+            shortfalls.push(Shortfall::new(Part::Configs, format!("skipped {name}: {reason}"), HEALTH_HINT));
         }
         if let (Some(topics), false) = (&mut read.now.topics, self.topics.is_empty()) {
             let is_missing = |name: &&String| !topics.contains_key(*name) && shortfalls.is_empty();
@@ -97,7 +96,7 @@ impl Args {
         if read.now.remove_throttles() > 0 {
             note!("note: skipped the throttles of reassignments; `logbus brokers throttle` shows them");
         }
-        for part in &read.silent {
+        for part in &read.notes {
             note!("note: {part}");
         }
         for (_, name, setting) in &read.secrets {
@@ -106,7 +105,7 @@ impl Args {
         let value = serde_json::to_value(&read.now)
             .map_err(|e| CliError::failed(format!("cannot serialize the manifest: {e}")))?;
         let text = match self.output {
-            Syntax::Yaml => yaml::write(&value),
+            Syntax::Yaml => yaml::write(&value)?,
             Syntax::Json => format!("{}\n", escape_controls(&format!("{value:#}"))),
         };
         if self.out == Path::new("-") {

@@ -1,6 +1,5 @@
 //! `logbus report capacity`.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use serde::Serialize;
@@ -13,7 +12,6 @@ use crate::reporter::Reporter;
 use crate::style::Style;
 use crate::table::Table;
 use logbus_ops::report::capacity::{self, Load, Measured, Needs, Storage};
-use logbus_client::shortfall::{Part, Shortfall};
 
 /// Estimate the disk space and network bandwidth that topics need
 #[derive(Debug, clap::Args)]
@@ -68,15 +66,15 @@ struct Row {
     storage: Storage,
     /// The bytes in remote storage at full retention, for a tiered topic.
     #[serde(skip_serializing_if = "Option::is_none")]
-    remote_needed: Option<f64>,
+    remote_bytes_needed: Option<f64>,
 }
 
 #[derive(Serialize)]
 struct CapacityReport {
     topics: Vec<Row>,
     total: Needs,
-    disk_total: Option<i64>,
-    disk_free: Option<i64>,
+    disk_total_bytes: Option<i64>,
+    disk_free_bytes: Option<i64>,
 }
 
 impl Args {
@@ -89,11 +87,8 @@ impl Args {
         if !(self.growth.is_finite() && self.growth > 0.0) {
             return Err(CliError::usage(format!("invalid --growth {}: expected a factor greater than 0", self.growth)));
         }
-        let (measured, storage) = match (self.rate, self.record_size) {
-            (Some(rate), Some(size)) => {
-                let loads = vec![self.hypothetical_load(rate, size)];
-                (Measured { loads, disk_total: None, disk_free: None, untold: vec![] }, BTreeMap::new())
-            }
+        let measured = match (self.rate, self.record_size) {
+            (Some(rate), Some(size)) => Measured { loads: vec![self.hypothetical_load(rate, size)], ..Measured::default() },
             _ => {
                 let names = (!self.topics.is_empty()).then(|| self.topics.clone());
                 let window = self.window;
@@ -101,18 +96,12 @@ impl Args {
                     if names.is_none() {
                         reporter.note_view(cluster.visibility().await?.ignoring_cluster().ignoring_groups());
                     }
-                    capacity::measure_with_storage(&cluster, names.as_deref(), window).await
+                    capacity::measure(&cluster, names.as_deref(), window).await.map(|measured| reporter.take(measured))
                 })?
             }
         };
-        for what in &measured.untold {
-            reporter.add(Shortfall::new(
-                Part::Partitions,
-                what,
-                "`logbus health` shows what is wrong with the cluster",
-            ));
-        }
-        let report = estimate(measured, &storage, self.growth);
+
+        let report = estimate(measured, self.growth);
         let names = || report.topics.iter().map(|row| row.load.topic.clone()).collect();
         let page = |_| format!("{}{}", table(&report, Style::Human).render(), total_line(&report));
         reporter.show_pages("capacity", &report, names, page, |_, style| table(&report, style))
@@ -122,33 +111,33 @@ impl Args {
         Load {
             topic: "(given)".to_owned(),
             records_per_second: rate,
-            measured_s: None,
+            measured_ms: None,
             record_bytes: size as f64,
             retention_ms: i64::try_from(self.retention.as_millis()).ok(),
             retention_bytes: None,
             compacted: false,
             replication_factor: self.replication_factor,
             readers: self.readers,
-            disk_now: None,
+            disk_bytes: None,
         }
     }
 }
 
-fn estimate(measured: Measured, storage: &BTreeMap<String, Storage>, growth: f64) -> CapacityReport {
-    let mut total = Needs { disk: Some(0.0), network_in: 0.0, network_out: 0.0 };
+fn estimate(measured: Measured, growth: f64) -> CapacityReport {
+    let mut total = Needs { disk_bytes: Some(0.0), bytes_in_per_second: 0.0, bytes_out_per_second: 0.0 };
     let mut topics = Vec::new();
     for mut load in measured.loads {
         load.records_per_second *= growth;
-        let storage = storage.get(&load.topic).copied().unwrap_or_default();
-        let (needs, remote_needed) = storage.tiering.map_or((load.needs(), None), |tiering| tiering.needs(&load));
+        let storage = measured.storage.get(&load.topic).copied().unwrap_or_default();
+        let (needs, remote_bytes_needed) = storage.tiering.map_or((load.needs(), None), |tiering| tiering.needs(&load));
         // A topic without a retention limit needs at least its current size.
-        let disk = needs.disk.or(load.disk_now.map(|bytes| bytes as f64)).unwrap_or(0.0);
-        total.disk = total.disk.map(|sum| sum + disk);
-        total.network_in += needs.network_in;
-        total.network_out += needs.network_out;
-        topics.push(Row { load, needs, storage, remote_needed });
+        let disk = needs.disk_bytes.or(load.disk_bytes.map(|bytes| bytes as f64)).unwrap_or(0.0);
+        total.disk_bytes = total.disk_bytes.map(|sum| sum + disk);
+        total.bytes_in_per_second += needs.bytes_in_per_second;
+        total.bytes_out_per_second += needs.bytes_out_per_second;
+        topics.push(Row { load, needs, storage, remote_bytes_needed });
     }
-    CapacityReport { topics, total, disk_total: measured.disk_total, disk_free: measured.disk_free }
+    CapacityReport { topics, total, disk_total_bytes: measured.disk_total_bytes, disk_free_bytes: measured.disk_free_bytes }
 }
 
 /// Formats a number of bytes, which is NaN if it is unknown.
@@ -176,7 +165,7 @@ fn table(report: &CapacityReport, style: Style) -> Table {
     }
     let mark = if style.is_exact() { "" } else { "~" };
     let mut table = Table::new(&columns);
-    for Row { load, needs, storage, remote_needed } in &report.topics {
+    for Row { load, needs, storage, remote_bytes_needed } in &report.topics {
         let retention = match (load.compacted, load.retention_ms, load.retention_bytes) {
             (true, ..) => "compacted".to_owned(),
             (_, Some(ms), None) => style.millis(ms),
@@ -191,17 +180,17 @@ fn table(report: &CapacityReport, style: Style) -> Table {
             retention,
             load.replication_factor.to_string(),
             load.readers.to_string(),
-            display::or_empty(load.disk_now, |bytes| style.size(bytes)),
-            display::or_empty(needs.disk, |item| bytes(item, style)),
-            bytes(needs.network_in, style),
-            bytes(needs.network_out, style),
-            display::or_empty(load.measured_s, |seconds| style.duration(Duration::from_secs_f64(seconds))),
+            display::or_empty(load.disk_bytes, |bytes| style.size(bytes)),
+            display::or_empty(needs.disk_bytes, |item| bytes(item, style)),
+            bytes(needs.bytes_in_per_second, style),
+            bytes(needs.bytes_out_per_second, style),
+            display::or_empty(load.measured_ms, |ms| style.duration(Duration::from_millis(ms))),
         ];
         if has_tiers {
-            let now = storage.tiering.and_then(|tiering| tiering.remote_now);
-            let mark = if storage.tiering.is_some_and(|tiering| tiering.remote_now_estimated) { mark } else { "" };
+            let now = storage.tiering.and_then(|tiering| tiering.remote_bytes);
+            let mark = if storage.tiering.is_some_and(|tiering| tiering.remote_bytes_estimated) { mark } else { "" };
             row.push(display::or_empty(now, |bytes| format!("{mark}{}", style.size(bytes))));
-            row.push(display::or_empty(*remote_needed, |needed| bytes(needed, style)));
+            row.push(display::or_empty(*remote_bytes_needed, |needed| bytes(needed, style)));
         }
         table.row(row);
     }
@@ -210,9 +199,9 @@ fn table(report: &CapacityReport, style: Style) -> Table {
 
 /// Formats the total of the estimates, compared with the available disk space.
 fn total_line(report: &CapacityReport) -> String {
-    let needed = report.total.disk.unwrap_or(0.0);
+    let needed = report.total.disk_bytes.unwrap_or(0.0);
     // Topics without an estimate count with their current size only.
-    let unestimated = report.topics.iter().filter(|row| row.needs.disk.is_none()).count();
+    let unestimated = report.topics.iter().filter(|row| row.needs.disk_bytes.is_none()).count();
     let at_least = if unestimated > 0 { "at least " } else { "" };
     let young: Vec<&str> =
         report.topics.iter().filter(|row| row.load.is_too_young()).map(|row| row.load.topic.as_str()).collect();
@@ -223,18 +212,18 @@ fn total_line(report: &CapacityReport) -> String {
             format!("{name} and {} more have less than a minute of records: try again later\n", more.len())
         }
     };
-    let disks = match report.disk_total {
+    let disks = match report.disk_total_bytes {
         Some(total) if total > 0 => {
             let percent = needed / total as f64 * 100.0;
             format!(" of {} on all disks ({percent:.0} %)", display::size(total))
         }
         _ => String::new(),
     };
-    let into = bytes(report.total.network_in, Style::Human);
-    let out = bytes(report.total.network_out, Style::Human);
+    let into = bytes(report.total.bytes_in_per_second, Style::Human);
+    let out = bytes(report.total.bytes_out_per_second, Style::Human);
     let network =
-        if report.total.network_in.is_nan() { "unknown".to_owned() } else { format!("{into}/s in, {out}/s out") };
-    let is_unknown = |row: &Row| row.needs.disk.is_none() && row.load.disk_now.is_none();
+        if report.total.bytes_in_per_second.is_nan() { "unknown".to_owned() } else { format!("{into}/s in, {out}/s out") };
+    let is_unknown = |row: &Row| row.needs.disk_bytes.is_none() && row.load.disk_bytes.is_none();
     let disk = match needed == 0.0 && report.topics.iter().any(is_unknown) {
         true => "unknown".to_owned(),
         false => format!("{at_least}{}{disks}", bytes(needed, Style::Human)),

@@ -3,7 +3,6 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use crate::commands::groups::unreadable;
 use crate::connection::ConnectionArgs;
 use crate::display;
 use crate::error::{CliError, Exit};
@@ -12,7 +11,7 @@ use crate::reporter::Reporter;
 use crate::style::Style;
 use crate::table::Table;
 use logbus_model::{TimestampMs, plural, shell_quoted};
-use logbus_ops::report::stale::{self, Kind, QualifiedReport, Report, Stale, StaleReason};
+use logbus_ops::report::stale::{self, Kind, Stale, StaleReason};
 use logbus_client::shortfall::Part;
 
 const CAVEAT_PREFIX: &str = "; but ";
@@ -56,27 +55,21 @@ impl Args {
     fn report(self, reporter: &mut Reporter) -> Result<(), CliError> {
         let older = i64::try_from(self.older_than.as_millis()).unwrap_or(i64::MAX);
         let now = TimestampMs::now().0;
-        let report = self.connect.run(|cluster| async move { stale::stale_with_doubts(&cluster, older, now).await })?;
-        let QualifiedReport { report: Report { stale: found, untold: failures }, doubts } = reporter.take(report);
-
-        let row = |stale: Stale| Row { doubt: doubts.get(&(stale.kind, stale.name.clone())).copied(), stale };
-        let found = Vec::from_iter(found.into_iter().map(row));
-        let knows_subscriptions = failures.is_empty();
-        for (subject, error) in failures {
-            reporter.add_error(Part::Groups, unreadable::group(&subject, error));
-        }
+        let report = self.connect.run(|cluster| async move { stale::stale(&cluster, older, now).await })?;
+        let knows_subscriptions = report.shortfalls().iter().all(|shortfall| shortfall.part != Part::Groups);
+        let found = reporter.take(report);
 
         if let Some(path) = &self.script {
             std::fs::write(path, script(&found, older, &self.connect.script_options()?))
                 .map_err(|e| CliError::file("write", path, &e))?;
             note!("wrote {}: review it before you run it", path.display());
-            if found.iter().any(|row| row.stale.kind == Kind::Topic && row.caveat().is_none()) {
+            if found.iter().any(|item| item.kind == Kind::Topic && caveat(item).is_none()) {
                 note!("warning: a topic also looks stale if it was filled with old timestamps");
             }
         }
 
         if !found.is_empty() || !self.output.is_table() {
-            let names = || found.iter().map(|row| row.stale.name.clone()).collect();
+            let names = || found.iter().map(|item| item.name.clone()).collect();
             reporter.show("stale", &found, names, |_, style| table(&found, style))?;
         } else if reporter.is_complete() {
             print_out("No stale topics or groups found.\n")?;
@@ -88,21 +81,9 @@ impl Args {
     }
 }
 
-/// A resource that appears unused.
-#[derive(serde::Serialize)]
-struct Row {
-    #[serde(flatten)]
-    stale: Stale,
-    /// The reason why it may be in use after all.
-    doubt: Option<&'static str>,
-}
-
-impl Row {
-    fn caveat(&self) -> Option<&'static str> {
-        let compacted =
-            "it is compacted or its configs are hidden, so it may store schemas, connector state or similar";
-        self.doubt.or(self.stale.compacted.then_some(compacted))
-    }
+fn caveat(stale: &Stale) -> Option<&'static str> {
+    let compacted = "it is compacted or its configs are hidden, so it may store schemas, connector state or similar";
+    stale.doubt.or(stale.compacted.then_some(compacted))
 }
 
 const fn kind(kind: Kind) -> &'static str {
@@ -112,9 +93,9 @@ const fn kind(kind: Kind) -> &'static str {
     }
 }
 
-fn reason(row: &Row, style: Style) -> String {
-    let caveat = row.caveat().map(|caveat| format!("{CAVEAT_PREFIX}{caveat}")).unwrap_or_default();
-    format!("{}{caveat}", reason_text(&row.stale.why, style))
+fn reason(item: &Stale, style: Style) -> String {
+    let caveat = caveat(item).map(|caveat| format!("{CAVEAT_PREFIX}{caveat}")).unwrap_or_default();
+    format!("{}{caveat}", reason_text(&item.why, style))
 }
 
 fn reason_text(why: &StaleReason, style: Style) -> String {
@@ -128,16 +109,16 @@ fn reason_text(why: &StaleReason, style: Style) -> String {
     }
 }
 
-fn table(found: &[Row], style: Style) -> Table {
+fn table(found: &[Stale], style: Style) -> Table {
     let mut table = Table::new(&["KIND", "NAME", "LAST RECORD", ">SIZE", "WHY"]);
     let now = TimestampMs::now().0;
-    for row @ Row { stale: item, .. } in found {
+    for item in found {
         table.row([
             kind(item.kind).to_owned(),
             item.name.clone(),
             display::or_empty(item.last_record_ms, |ms| style.ago(ms, now)),
             display::or_empty(item.bytes, |bytes| style.size(bytes)),
-            reason(row, style),
+            reason(item, style),
         ]);
     }
     table
@@ -145,22 +126,22 @@ fn table(found: &[Row], style: Style) -> Table {
 
 /// Returns a script with one delete command per resource, each below its reason. `cluster` contains the connection
 /// options. Commands for resources that may still be in use are commented out.
-fn script(found: &[Row], older_than_ms: i64, cluster: &str) -> String {
-    let has_topics = found.iter().any(|row| row.stale.kind == Kind::Topic && row.caveat().is_none());
+fn script(found: &[Stale], older_than_ms: i64, cluster: &str) -> String {
+    let has_topics = found.iter().any(|item| item.kind == Kind::Topic && caveat(item).is_none());
     let mut text = if has_topics { recheck(older_than_ms, cluster) } else { String::new() };
-    for row @ Row { stale: item, .. } in found {
+    for item in found {
         let name = shell_quoted(&item.name);
-        let comment = if row.caveat().is_some() { "# " } else { "" };
+        let comment = if caveat(item).is_some() { "# " } else { "" };
         let arguments = if item.name.starts_with('-') {
             format!("{cluster} --execute -- {name}")
         } else {
             format!(" {name}{cluster} --execute")
         };
-        let is_checked = item.kind == Kind::Topic && row.caveat().is_none();
+        let is_checked = item.kind == Kind::Topic && caveat(item).is_none();
         let check = if is_checked { format!("still_stale {name}\n") } else { String::new() };
         text.push_str(&format!(
             "# {}\n{check}{comment}logbus {}s delete{arguments}\n",
-            reason(row, Style::Human),
+            reason(item, Style::Human),
             kind(item.kind)
         ));
     }
@@ -196,6 +177,7 @@ mod tests {
             last_record_ms: None,
             bytes: None,
             compacted: false,
+            doubt: None,
         };
         let topic = Stale {
             kind: Kind::Topic,
@@ -204,7 +186,7 @@ mod tests {
             compacted: true,
             ..group.clone()
         };
-        let script = |found: &[Stale], cluster| script(&[Row { stale: found[0].clone(), doubt: None }], 0, cluster);
+        let script = |found: &[Stale], cluster| script(found, 0, cluster);
         let named = |name: &str| script(&[Stale { name: name.into(), ..group.clone() }], "");
         assert!(named("--help").ends_with("\nlogbus groups delete --execute -- '--help'\n"));
         assert!(named("a\nb").starts_with("#!/bin/bash\n"));

@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use crate::commands::offsets::LEADERLESS_HINT;
 use crate::connection::ConnectionArgs;
 use crate::display;
 use crate::error::{CliError, Exit};
@@ -11,10 +10,8 @@ use crate::patterns;
 use crate::reporter::Reporter;
 use crate::style::Style;
 use crate::table::Table;
-use logbus_client::{is_leader_missing, lookup_error};
-use logbus_model::{ErrorCode, plural};
-use logbus_ops::topics::skew::{Skew, skew_with_errors};
-use logbus_client::shortfall::{Part, Shortfall};
+use logbus_model::plural;
+use logbus_ops::topics::skew::{Skew, skew};
 
 /// Show hot partitions and hot keys
 #[derive(Debug, clap::Args)]
@@ -53,13 +50,11 @@ impl Args {
     }
 
     fn report(&self, topic: &str, reporter: &mut Reporter) -> Result<(), CliError> {
-        let (skew, errors) = self
-            .connect
-            .run(async |cluster| skew_with_errors(&cluster, topic, self.window, self.sample, self.keys).await)?;
+        let measured = self.connect.run(async |cluster| skew(&cluster, topic, self.window, self.sample, self.keys).await)?;
+        let skew = reporter.take(measured);
 
         let names = || skew.partitions.iter().map(|p| format!("{}-{}", skew.topic, p.partition)).collect();
         reporter.show_pages("skew", &skew, names, |_| details(&skew), |_, style| partitions(&skew, style))?;
-        report_errors(reporter, &skew.topic, &errors);
 
         if let Some(max) = self.max.filter(|max| skew.worst() > *max) {
             let error =
@@ -68,21 +63,6 @@ impl Args {
             return Err(error.with_exit(Exit::ConditionFails).with_hint(hint));
         }
         Ok(())
-    }
-}
-
-/// Reports the partitions that have no leader, and those whose leader returned an error.
-fn report_errors(reporter: &mut Reporter, topic: &str, errors: &[(i32, ErrorCode)]) {
-    let (leaderless, failed): (Vec<(i32, ErrorCode)>, Vec<_>) =
-        errors.iter().copied().partition(|(_, code)| is_leader_missing(*code));
-    if !leaderless.is_empty() {
-        let ids: Vec<i32> = leaderless.iter().map(|(partition, _)| *partition).collect();
-        let message = format!("topic {topic}: offsets are unavailable for these partitions: {}", display::ids(&ids));
-        reporter.add(Shortfall::new(Part::Partitions, message, LEADERLESS_HINT));
-    }
-    if let Some((partition, code)) = failed.first() {
-        let more = if failed.len() > 1 { format!(" and {} more", failed.len() - 1) } else { String::new() };
-        reporter.add_error(Part::Partitions, lookup_error(&format!("{topic}-{partition}{more}"), *code));
     }
 }
 
@@ -113,7 +93,7 @@ fn partitions(skew: &Skew, style: Style) -> Table {
             style.count(share.records),
             format!("{:.2}", share.of_mean),
             display::or_empty(share.bytes, |bytes| style.size(bytes)),
-            style.rate(share.rate),
+            style.rate(share.records_per_second),
             format!("{:.2}", share.rate_of_mean),
         ]);
     }

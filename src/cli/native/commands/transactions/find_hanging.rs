@@ -10,8 +10,8 @@ use crate::reporter::Reporter;
 use crate::style::Style;
 use crate::table::Table;
 use logbus_model::{SuggestedCommand, TimestampMs, plural};
-use logbus_ops::transactions::{self, Hanging, HeldBack, HeldBackReport, Search};
-use logbus_client::shortfall::Part;
+use logbus_ops::transactions::{self, Hanging, HeldBack};
+use logbus_client::shortfall::Partial;
 
 /// Find hanging transactions, which no coordinator will complete
 #[derive(Debug, clap::Args)]
@@ -45,17 +45,11 @@ impl Args {
         let (searched, found, held) = self.connect.run(|cluster| async move {
             let partitions = transactions::partitions_to_search(&cluster, &topics, broker).await?;
             let found = transactions::find_hanging(&cluster, &partitions, broker, max_age_ms, now).await?;
-            let needs_younger = lists_younger && found.untold.is_empty();
+            let needs_younger = lists_younger && found.is_complete();
             let held = if needs_younger { Some(transactions::held_back(&cluster, &partitions).await) } else { None };
             Ok::<_, logbus_ops::OpsError>((partitions.len(), found, held))
         })?;
-        let Search { found, untold: unreported } = found;
-        if let Some(((topic, partition), refusal)) = unreported.first() {
-            let searched = plural(searched - unreported.len(), "partition");
-            let failed = unreported.len();
-            let context = format!("searched {searched}, but could not search {failed}, including {topic}-{partition}");
-            reporter.add_error(Part::Partitions, refusal.clone().about(context));
-        }
+        let found = reporter.take(found);
         let younger = held.map_or_else(String::new, |held| describe_younger(held, &found, now));
         if self.output.is_table() && found.is_empty() {
             if !reporter.is_complete() {
@@ -85,9 +79,9 @@ impl Args {
 }
 
 /// Describes the hanging transactions that the age limit left out, which `lag` and `explain lso` already report.
-fn describe_younger(report: logbus_ops::Result<HeldBackReport>, found: &[Hanging], now: i64) -> String {
+fn describe_younger(report: logbus_ops::Result<Partial<Vec<HeldBack>>>, found: &[Hanging], now: i64) -> String {
     let report = match report {
-        Ok(report) => report,
+        Ok(report) => report.best_effort(),
         Err(error) => return format!("Younger transactions could not be checked: {error}\n"),
     };
     let is_listed = |held: &HeldBack| found.iter().any(|h| h.topic == held.topic && h.partition == held.partition);
@@ -96,7 +90,7 @@ fn describe_younger(report: logbus_ops::Result<HeldBackReport>, found: &[Hanging
         let age = Style::Human.millis((now - held.began_ms()?).max(0));
         Some(format!("  {}-{}: producer {producer}, last record {age} ago\n", held.topic, held.partition))
     };
-    let lines: String = report.held_back.iter().filter(|h| h.is_hanging() && !is_listed(h)).filter_map(line).collect();
+    let lines: String = report.iter().filter(|h| h.is_hanging() && !is_listed(h)).filter_map(line).collect();
     if lines.is_empty() {
         return lines;
     }

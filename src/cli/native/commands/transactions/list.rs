@@ -10,7 +10,7 @@ use crate::output::Listing;
 use crate::reporter::Reporter;
 use crate::table::Table;
 use logbus_model::SortRows as _;
-use logbus_ops::transactions::{self, ListFilter, TransactionList};
+use logbus_ops::transactions::{self, ListFilter};
 use logbus_client::shortfall::{Part, Shortfall};
 
 #[rustfmt::skip]
@@ -48,8 +48,8 @@ impl Args {
             pattern: self.pattern,
             ..ListFilter::default()
         };
-        let TransactionList { mut listed, silent } = self.connect.run(async |cluster| {
-            let list = transactions::list(&cluster, &filter).await?;
+        let mut listed = self.connect.run(async |cluster| {
+            let list = reporter.take(transactions::list(&cluster, &filter).await?);
             if transactions::hides_transactional_ids(&cluster).await? {
                 let fact = "the view is partial: this principal may not describe all transactional IDs";
                 reporter.note(Shortfall::new(Part::Transactions, fact, ""));
@@ -69,11 +69,6 @@ impl Args {
                 ]);
             }
             table
-        })?;
-        for (broker, error) in &silent {
-            let error = CliError::failed(format!("cannot list the transactions of broker {broker}: {error}"));
-            reporter.add_error(Part::Transactions, error);
-        }
-        Ok(())
+        })
     }
 }

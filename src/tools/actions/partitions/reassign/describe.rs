@@ -31,8 +31,9 @@ pub(super) async fn report(cluster: &Cluster, output: &mut Reassignment, activit
         warnings.push("copying without a throttle can slow down clients".to_owned());
     }
     if let Some(rate) = output.throttle.filter(|_| !output.is_resumed)
-        && let Ok((mut limits, _)) = throttle::available_limits(cluster).await
+        && let Ok(limits) = throttle::limits(cluster).await
     {
+        let mut limits = limits.best_effort();
         if !limits.moved_topics.is_empty() {
             // Their rates go with them, unless other topics need those.
             limits.brokers.retain(|_, _| !limits.whole_topics.is_empty());

@@ -7,7 +7,7 @@ use futures_util::future::join_all;
 
 use super::Sample;
 use super::internal_topics::INTERNAL_TOPICS;
-use super::verdict::{Gap, response};
+use super::verdict::{FailedRead, response};
 use logbus_model::CollectRows as _;
 use logbus_ops::configs::{Values, selected_of_broker, selected_of_topics};
 
@@ -31,7 +31,7 @@ const BROKER_CONFIGS: [&str; 3] = ["log.cleaner.enable", "log.cleaner.threads", 
 pub(super) struct Configs {
     pub(super) topics: BTreeMap<String, TopicConfig>,
     brokers: BTreeMap<i32, BrokerConfig>,
-    pub(super) gaps: Vec<Gap>,
+    pub(super) gaps: Vec<FailedRead>,
 }
 
 #[derive(Clone, Copy, Debug, Default)]
@@ -70,7 +70,7 @@ impl Configs {
         for (topic, values) in of_topics.unwrap_or_default() {
             match values {
                 Ok(values) => configs.topics.extend(TopicConfig::parse(&values).map(|config| (topic, config))),
-                Err(code) => configs.gaps.extend(Gap::of_code("topic configs", code)),
+                Err(code) => configs.gaps.extend(FailedRead::of_code("topic configs", code)),
             }
         }
         for (id, values) in of_brokers {

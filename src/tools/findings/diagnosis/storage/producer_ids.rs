@@ -8,7 +8,7 @@ use futures_util::future::join_all;
 
 use super::internal_topics::INTERNAL_TOPICS;
 use super::logs::Log;
-use super::verdict::{Gap, Verdict, response};
+use super::verdict::{FailedRead, Verdict, response};
 use super::{Reason, Sample, TopicStorage};
 use crate::{CheckId, Finding, Kind, Subject};
 use logbus_client::{At, ErrorKind, Permission};
@@ -93,9 +93,9 @@ fn choose<'a, 'b>(largest_first: &[&'a Log<'b>], known: &[Finding], run: usize) 
     ranked.into_iter().map(|(_, log)| log).collect()
 }
 
-async fn describe(sample: &Sample<'_>, logs: &[&Log<'_>]) -> (BTreeMap<At, Vec<Producer>>, Vec<Gap>) {
+async fn describe(sample: &Sample<'_>, logs: &[&Log<'_>]) -> (BTreeMap<At, Vec<Producer>>, Vec<FailedRead>) {
     let cluster = sample.cluster;
-    let denial = || Gap::NotOffered("it needs the Read ACL on the topics".to_owned());
+    let denial = || FailedRead::NotOffered("it needs the Read ACL on the topics".to_owned());
 
     let mut gaps = Vec::new();
     let mut by_leader: BTreeMap<i32, Vec<At>> = BTreeMap::new();
@@ -122,7 +122,7 @@ async fn describe(sample: &Sample<'_>, logs: &[&Log<'_>]) -> (BTreeMap<At, Vec<P
                     cluster.record_denial(Permission::ReadTopic(at.0));
                     gaps.push(denial());
                 }
-                Err(refusal) => gaps.extend(Gap::of_code("the producer state", refusal.code)),
+                Err(refusal) => gaps.extend(FailedRead::of_code("the producer state", refusal.code)),
             }
         }
     }

@@ -13,7 +13,7 @@ use self::rules::Partition;
 use super::Sample;
 use super::configs::Configs;
 use super::internal_topics::INTERNAL_TOPICS;
-use super::verdict::{Gap, Verdict, response};
+use super::verdict::{FailedRead, Verdict, response};
 use crate::CheckId;
 use logbus_client::{At, Capability, Cluster, FoundOffset, Isolation, OffsetAt, Peeked, Permission};
 use logbus_model::TimestampMs;
@@ -58,7 +58,7 @@ pub(super) async fn diagnose(sample: &Sample<'_>, configs: &Configs, memory: &mu
     verdict
 }
 
-async fn look_up_offsets(cluster: &Cluster, partitions: &mut [Partition<'_>]) -> Vec<Gap> {
+async fn look_up_offsets(cluster: &Cluster, partitions: &mut [Partition<'_>]) -> Vec<FailedRead> {
     let lookups: [Lookup; 4] = [
         |partition| partition.expiry_ms().map(|_| OffsetAt::Earliest),
         |partition| partition.expiry_ms().map(|_| OffsetAt::Latest),
@@ -84,7 +84,7 @@ async fn look_up_offsets(cluster: &Cluster, partitions: &mut [Partition<'_>]) ->
 }
 
 /// Dates the records of the partitions that have mostly expired, or have a future record. It sends nothing if there are none.
-async fn look_up_suspects(cluster: &Cluster, partitions: &mut [Partition<'_>]) -> Vec<Gap> {
+async fn look_up_suspects(cluster: &Cluster, partitions: &mut [Partition<'_>]) -> Vec<FailedRead> {
     let mut lookups: Vec<Lookup> = vec![|partition| partition.is_suspect().then(|| at_time(0)), |partition| {
         partition.long_expired_ms().filter(|_| partition.is_suspect()).map(at_time)
     }];
@@ -117,7 +117,7 @@ async fn look_up(
     cluster: &Cluster,
     partitions: &[Partition<'_>],
     lookups: &[Lookup],
-) -> (Vec<BTreeMap<At, FoundOffset>>, Vec<Gap>) {
+) -> (Vec<BTreeMap<At, FoundOffset>>, Vec<FailedRead>) {
     let mut requests = Vec::new();
     for lookup in lookups {
         let mut wanted = Vec::new();
@@ -135,7 +135,7 @@ async fn look_up(
         for (at, result) in results.unwrap_or_default() {
             match result {
                 Ok(offset) => _ = found.insert(at, offset),
-                Err(code) => gaps.extend(Gap::of_code("offsets", code)),
+                Err(code) => gaps.extend(FailedRead::of_code("offsets", code)),
             }
         }
         all.push(found);

@@ -17,24 +17,24 @@ const TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The reason why a check lacks evidence.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Gap {
+pub(super) enum FailedRead {
     /// The cluster does not offer it, or not to this principal.
     NotOffered(String),
     /// A request failed.
     Failed(String),
 }
 
-impl Gap {
+impl FailedRead {
     /// Returns the gap that the error of a topic or a partition leaves. A deleted one leaves none.
-    pub(super) fn of_code(what: &str, code: ErrorCode) -> Option<Gap> {
+    pub(super) fn of_code(what: &str, code: ErrorCode) -> Option<FailedRead> {
         let kind = ErrorKind::of(code);
-        (kind != ErrorKind::Absent).then(|| Gap::new(kind, format!("cannot read {what}: {}", error_text(code, None))))
+        (kind != ErrorKind::Absent).then(|| FailedRead::new(kind, format!("cannot read {what}: {}", error_text(code, None))))
     }
 
-    fn new(kind: ErrorKind, why: String) -> Gap {
+    fn new(kind: ErrorKind, why: String) -> FailedRead {
         match kind {
-            ErrorKind::Unsupported | ErrorKind::Denied => Gap::NotOffered(why),
-            _ => Gap::Failed(why),
+            ErrorKind::Unsupported | ErrorKind::Denied => FailedRead::NotOffered(why),
+            _ => FailedRead::Failed(why),
         }
     }
 }
@@ -43,14 +43,14 @@ impl Gap {
 pub(super) async fn response<T, E: Into<OpsError>>(
     cluster: &Cluster,
     request: impl Future<Output = Result<T, E>>,
-) -> Result<T, Gap> {
+) -> Result<T, FailedRead> {
     match tokio::time::timeout(cluster.extend_for_latency(TIMEOUT), request).await {
         Ok(Ok(value)) => Ok(value),
         Ok(Err(error)) => {
             let error: OpsError = error.into();
-            Err(Gap::new(error.kind(), error.to_string()))
+            Err(FailedRead::new(error.kind(), error.to_string()))
         }
-        Err(_) => Err(Gap::Failed("the cluster did not respond in time".to_owned())),
+        Err(_) => Err(FailedRead::Failed("the cluster did not respond in time".to_owned())),
     }
 }
 
@@ -59,7 +59,7 @@ pub(super) struct Verdict {
     pub(super) check: CheckId,
     /// At most one for each kind and topic, the worst first.
     findings: Vec<Finding>,
-    gap: Option<Gap>,
+    gap: Option<FailedRead>,
     /// A description of the part that was checked, unless that was all.
     part: Option<String>,
 }
@@ -79,7 +79,7 @@ impl Verdict {
     }
 
     /// Records missing evidence. An error outranks what is not offered, because it may hide a problem.
-    pub(super) fn add_gaps(&mut self, gaps: impl IntoIterator<Item = Gap>) {
+    pub(super) fn add_gaps(&mut self, gaps: impl IntoIterator<Item = FailedRead>) {
         for gap in gaps {
             if !self.has_failed() {
                 self.gap = Some(gap);
@@ -88,7 +88,7 @@ impl Verdict {
     }
 
     pub(super) const fn has_failed(&self) -> bool {
-        matches!(self.gap, Some(Gap::Failed(_)))
+        matches!(self.gap, Some(FailedRead::Failed(_)))
     }
 
     /// Returns whether it has neither a problem nor an error that may end soon.
@@ -103,10 +103,10 @@ impl Verdict {
 
     pub(super) fn reading(&self) -> Reading {
         match &self.gap {
-            Some(Gap::Failed(why)) if self.findings.is_empty() => {
+            Some(FailedRead::Failed(why)) if self.findings.is_empty() => {
                 Reading::unanswered(self.check, 0.0, Unit::Count, why)
             }
-            Some(Gap::NotOffered(why)) if self.findings.is_empty() => {
+            Some(FailedRead::NotOffered(why)) if self.findings.is_empty() => {
                 Reading::not_applicable(self.check, 0.0, Unit::Count, why)
             }
             _ => {
@@ -130,7 +130,7 @@ mod tests {
     fn a_denial_leaves_a_check_out_and_an_error_leaves_it_unanswered() {
         let completeness = |codes: &[ErrorCode]| {
             let mut verdict = Verdict::new(CheckId::Retention, Vec::new());
-            verdict.add_gaps(codes.iter().filter_map(|code| Gap::of_code("offsets", *code)));
+            verdict.add_gaps(codes.iter().filter_map(|code| FailedRead::of_code("offsets", *code)));
             verdict.reading().completeness
         };
 

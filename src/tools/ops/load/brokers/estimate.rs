@@ -6,7 +6,8 @@ use tokio::time::Instant;
 
 use super::BrokerLoads;
 use crate::load::reports::denied;
-use crate::load::{LoadSource, Missing};
+use crate::load::{LoadSource, shortfall};
+use logbus_client::shortfall::Shortfall;
 use logbus_client::{At, ClientError, ErrorKind, Metadata, Topics};
 use logbus_model::ErrorCode;
 use crate::log_dirs;
@@ -16,8 +17,8 @@ use logbus_tasks::JoinSet;
 type Sizes = HashMap<At, i64>;
 
 impl LoadSource {
-    /// Sets the byte rates of the given brokers.
-    pub(super) async fn estimate(&self, brokers: &[i32], loads: &mut BrokerLoads) -> Result<(), ClientError> {
+    /// Sets the byte rates of the given brokers, and reports those that did not respond.
+    pub(super) async fn estimate(&self, brokers: &[i32], loads: &mut BrokerLoads) -> Result<Vec<Shortfall>, ClientError> {
         let mut requests = JoinSet::new();
         for &id in brokers {
             let source = self.clone();
@@ -27,7 +28,9 @@ impl LoadSource {
         if samples.iter().any(|(_, sample)| sample.as_ref().is_err_and(|error| error.kind() == ErrorKind::Denied)) {
             return Err(denied("the load"));
         }
+
         let metadata = self.metadata(Topics::All).await?;
+        let mut shortfalls = Vec::new();
         for (id, sample) in samples {
             match sample {
                 Ok((before, after, seconds)) => {
@@ -38,15 +41,15 @@ impl LoadSource {
                     }
                 }
                 Err(error) => {
-                    let message = format!("cannot estimate the traffic of broker {id}: {error}");
-                    loads.missing.push(Missing { broker_id: Some(id), message });
+                    let fact = format!("cannot estimate the traffic of broker {id}: {error}");
+                    shortfalls.push(shortfall(fact).of_broker(id));
                 }
             }
         }
         if !self.step("DescribeAcls", self.cluster.visibility()).await?.all_topics {
             loads.notes.push("the estimates cover only the topics that this principal may describe".to_owned());
         }
-        Ok(())
+        Ok(shortfalls)
     }
 
     /// Returns two samples, and the seconds between them.

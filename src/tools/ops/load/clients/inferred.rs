@@ -6,7 +6,8 @@ use tokio::time::Instant;
 
 use super::{Client, ClientKind, Clients, Filter, TopicTraffic};
 use crate::load::reports::Reports;
-use crate::load::{LoadSource, Missing};
+use crate::load::{LoadSource, shortfall};
+use logbus_client::shortfall::{Partial, Shortfall};
 use logbus_client::{At, ClientError, ErrorKind, Metadata, Permission, Topics};
 use logbus_model::{SortRows as _, TimestampMs, plural};
 use crate::groups::{self, DescribedGroup};
@@ -21,38 +22,37 @@ type ProducerStates = BTreeMap<At, Result<Vec<Producer>, Refusal>>;
 
 impl LoadSource {
     /// Adds the members of all groups, and the producers of the partitions whose leaders keep no client table.
+    /// Returns what could not be listed.
     pub(super) async fn infer(
         &self,
         reports: &Reports,
         filter: &Filter,
         clients: &mut Clients,
-    ) -> Result<(), ClientError> {
+    ) -> Result<Vec<Shortfall>, ClientError> {
         let metadata = self.metadata(Topics::All).await?;
         let leaders = reports.unmeasured();
         let topic = filter.topic.as_deref();
         let (producers, members) = tokio::join!(self.producers(&metadata, &leaders, topic), self.members(&metadata));
+
+        let mut shortfalls = Vec::new();
         for (what, part) in [("producers", producers), ("group members", members)] {
             match part {
                 Ok(part) => {
+                    let part = part.report_to(&mut shortfalls);
                     clients.clients.extend(part.clients);
                     clients.notes.extend(part.notes);
-                    clients.missing.extend(part.missing);
                 }
-                Err(error) => clients.missing.push(missing(format!("cannot list {what}: {error}"))),
+                Err(error) => shortfalls.push(shortfall(format!("cannot list {what}: {error}"))),
             }
         }
         clients.notes.extend(self.step("DescribeAcls", self.cluster.visibility()).await?.ignoring_cluster().gap());
-        Ok(())
+        Ok(shortfalls)
     }
 
-    async fn members(&self, metadata: &Metadata) -> Result<Clients, OpsError> {
-        let (mut listed, failed) = self.step("ListGroups", groups::list(&self.cluster, &[], &[])).await?;
+    async fn members(&self, metadata: &Metadata) -> Result<Partial<Clients>, OpsError> {
+        let (mut listed, mut shortfalls) = self.step("ListGroups", groups::list(&self.cluster, &[], &[])).await?.into_parts();
         listed.retain(|group| group.state != "Empty");
         let mut found = Clients::default();
-        for (id, refusal) in failed {
-            let message = format!("cannot list the groups of broker {id}: {}", refusal.text());
-            found.missing.push(Missing { broker_id: Some(id), message });
-        }
         let mut described = self.step("DescribeGroups", groups::describe_listed(&self.cluster, &listed)).await?;
         described.sort_rows_by(|a, b| a.0.cmp(&b.0));
         let mut errors = Vec::new();
@@ -65,12 +65,12 @@ impl LoadSource {
             }
         }
         if let Some(first) = errors.first() {
-            found.missing.push(missing(format!("cannot describe {}: {first}", plural(errors.len(), "group"))));
+            shortfalls.push(shortfall(format!("cannot describe {}: {first}", plural(errors.len(), "group"))));
         }
-        Ok(found)
+        Ok(Partial::new(found, shortfalls))
     }
 
-    async fn producers(&self, metadata: &Metadata, leaders: &[i32], topic: Option<&str>) -> Result<Clients, OpsError> {
+    async fn producers(&self, metadata: &Metadata, leaders: &[i32], topic: Option<&str>) -> Result<Partial<Clients>, OpsError> {
         let topics = metadata.topics.values();
         let topics = topics.filter(|each| topic.map_or(!each.internal, |wanted| wanted == each.name));
         let mut denied = BTreeSet::new();
@@ -106,11 +106,13 @@ impl LoadSource {
             let topics = plural(denied.len(), "topic");
             found.notes.push(format!("the producers of {topics} are not listed, because that needs Read on the topic"));
         }
+
+        let mut shortfalls = Vec::new();
         if let Some(first) = errors.first() {
             let partitions = plural(errors.len(), "partition");
-            found.missing.push(missing(format!("cannot list the producers of {partitions}: {}", first.text())));
+            shortfalls.push(shortfall(format!("cannot list the producers of {partitions}: {}", first.text())));
         }
-        Ok(found)
+        Ok(Partial::new(found, shortfalls))
     }
 
     async fn producer_states(&self, partitions: &[At]) -> Result<ProducerStates, OpsError> {
@@ -119,10 +121,6 @@ impl LoadSource {
         }
         self.step("DescribeProducers", describe_producers(&self.cluster, partitions, None)).await
     }
-}
-
-const fn missing(message: String) -> Missing {
-    Missing { broker_id: None, message }
 }
 
 fn leader((topic, index): &At, metadata: &Metadata) -> Option<i32> {

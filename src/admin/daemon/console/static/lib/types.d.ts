@@ -139,7 +139,7 @@ export interface LogDir {
 /** What a result lacks, and how to read it. */
 export interface Remarks {
   notes: string[];
-  missing: { broker_id?: number | null; message: string }[];
+  shortfalls: { broker?: number; fact: string }[];
 }
 
 export interface BrokerLoad {
@@ -262,7 +262,7 @@ export interface TopicAcls {
 }
 
 export interface Explanation {
-  findings: { kind: string; text: string }[];
+  observations: { kind: string; text: string }[];
   stuck_partitions: { text: string; topic: string; partition: number; offset: number }[];
   stuck_note: string | null;
   rebalances: string[][];
@@ -428,7 +428,7 @@ export interface PlanProgress {
   throttle: number | null;
   current_throttle: number | null;
   bytes_per_second: number | null;
-  seconds_left: number | null;
+  time_left_ms: number | null;
 }
 
 export interface Reassignments extends Polled<Reassignment> {

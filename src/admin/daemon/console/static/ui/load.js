@@ -42,7 +42,7 @@ export function remarks(result) {
   return h(
     "div.slot",
     null,
-    result?.missing.map(({ message }) => notice("warn", capitalized(message))),
+    result?.shortfalls.map(({ fact }) => notice("warn", capitalized(fact))),
     result?.notes.map((note) => notice("not_known", `${capitalized(note)}.`)),
   );
 }
@@ -57,7 +57,7 @@ function brokerLoads(context) {
   const { data, error } = context.get("broker-load");
   if (!error) return data;
   // The banner reports an unreachable daemon once for the whole page.
-  return { brokers: [], notes: [], missing: error.status === 0 ? [] : [{ message: error.message }] };
+  return { brokers: [], notes: [], shortfalls: error.status === 0 ? [] : [{ fact: error.message }] };
 }
 
 /**
@@ -110,7 +110,7 @@ export function loadStats(context, id) {
   const loads = brokerLoads(context);
   const load = loads?.brokers.find((each) => each.broker_id === id);
   const isMeasured = load?.is_estimated === false;
-  const missing = loads?.missing.filter((part) => (part.broker_id ?? id) === id) ?? [];
+  const shortfalls = loads?.shortfalls.filter((part) => (part.broker ?? id) === id) ?? [];
   return [
     stats([
       {
@@ -135,6 +135,6 @@ export function loadStats(context, id) {
         href: clientsLink(context, id),
       },
     ]),
-    remarks({ missing, notes: load?.is_estimated ? (loads?.notes ?? []) : [] }),
+    remarks({ shortfalls, notes: load?.is_estimated ? (loads?.notes ?? []) : [] }),
   ];
 }

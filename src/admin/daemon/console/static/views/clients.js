@@ -115,7 +115,7 @@ export function clientsView(context) {
       columns: columns(context, found),
       text: searchText,
       controls: (found.is_measured || show) && choice,
-      empty: found.missing.length
+      empty: found.shortfalls.length
         ? empty("Not known", "The cluster has not fully responded.", "not_known")
         : empty(show ? "No replication" : "No clients found", null, "clients"),
     }),

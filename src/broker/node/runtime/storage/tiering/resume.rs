@@ -18,7 +18,7 @@ use logbus_log::producers::{ProducerStates, SnapshotEntry, parse_snapshot, rende
 use logbus_log::{AbortedTxn, LogError};
 use logbus_model::{LeaderEpoch, Offset, SortRows as _, TimestampMs, Uuid};
 use logbus_segment_objects::{IndexKind, Indexes, ObjectError};
-use logbus_tiering::{Event, Gap, LocalLog, METADATA_TOPIC, RemoteLog, RemotePartition, RemoteSegment, SegmentState};
+use logbus_tiering::{Event, LostRange, LocalLog, METADATA_TOPIC, RemoteLog, RemotePartition, RemoteSegment, SegmentState};
 use logbus_wire::batch::{BatchBuilder, BatchError, BatchHeader, BuilderOptions, compute_crc};
 
 /// The pause while a leader waits for its log to open, or for the catalog.
@@ -26,7 +26,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 const BACKOFF: Duration = Duration::from_millis(500);
 
 /// Returns the lost offsets that a leader has yet to upload a segment for.
-pub(super) fn gap_of(partition: &Partition, local: &LocalLog, remote: &RemoteLog) -> Option<Gap> {
+pub(super) fn gap_of(partition: &Partition, local: &LocalLog, remote: &RemoteLog) -> Option<LostRange> {
     // A log that replaces a failed one has no leader epoch until its first append, and no copy is valid for it until then.
     local.leads.and(local.epochs.first())?;
     let gap = remote.gap_below(local, partition.resumed_at()?);
@@ -179,7 +179,7 @@ impl Tiering {
 }
 
 /// Returns the transactions that were open where the gap starts. Their markers are lost, so they count as aborted.
-fn interrupted_transactions(producers: &[SnapshotEntry], gap: &Gap) -> Vec<AbortedTxn> {
+fn interrupted_transactions(producers: &[SnapshotEntry], gap: &LostRange) -> Vec<AbortedTxn> {
     let mut open: Vec<_> =
         producers.iter().filter(|one| (Offset::ZERO..gap.offsets.start).contains(&one.txn_first_offset)).collect();
     open.sort_rows_by_key(|producer| producer.txn_first_offset);
@@ -200,7 +200,7 @@ fn snapshot_after_gap(producers: &[SnapshotEntry]) -> Vec<u8> {
 }
 
 /// Builds a batch that spans the gap and has no records, like those that compaction leaves.
-fn empty_batch(gap: &Gap, leader_epoch: LeaderEpoch) -> Result<Vec<u8>, BatchError> {
+fn empty_batch(gap: &LostRange, leader_epoch: LeaderEpoch) -> Result<Vec<u8>, BatchError> {
     let options = BuilderOptions { base_offset: gap.offsets.start, leader_epoch, ..BuilderOptions::default() };
     let mut header = BatchHeader::parse(&BatchBuilder::new(options).build()?)?;
     header.last_offset_delta = i32::try_from(gap.offsets.end - gap.offsets.start - 1).unwrap_or(i32::MAX);

@@ -13,7 +13,7 @@ use crate::runtime::broker::Broker;
 use crate::runtime::partitions::partition::{Partition, PlannedLog, run_blocking};
 use crate::runtime::support::log_limit::limited;
 use logbus_model::{Offset, TimestampMs, Uuid};
-use logbus_tiering::{Gap, LocalSegment, Plan, Rules, plan};
+use logbus_tiering::{LostRange, LocalSegment, Plan, Rules, plan};
 
 /// The least time between two rounds, however often one is requested.
 const MIN_INTERVAL: Duration = Duration::from_millis(50);
@@ -64,7 +64,7 @@ pub(super) struct Planned {
     pub(super) rules: Rules,
     pub(super) log: PlannedLog,
     pub(super) plan: Plan,
-    pub(super) gap: Option<Gap>,
+    pub(super) gap: Option<LostRange>,
 }
 
 impl Planned {

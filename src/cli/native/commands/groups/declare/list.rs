@@ -14,7 +14,7 @@ use logbus_client::{Cluster, DECLARATIONS_TOPIC, ErrorKind, glob_matches};
 use logbus_lag::{Declaration, DeclaredRole, Origin, Policy, Role, Supervision};
 use logbus_model::SortRows as _;
 use logbus_ops::OpsError;
-use logbus_ops::lag::{self, AssessedLag, Measurement, Query, Sample};
+use logbus_ops::lag::{self, TopicLag, Measurement, Query, Sample};
 use logbus_client::shortfall::Part;
 
 /// A group, or a declaration that matches none.
@@ -58,13 +58,13 @@ fn report(connect: &ConnectionArgs, reporter: &mut Reporter) -> Result<(), CliEr
 
     let mut rows = group_rows(&measured, &policy);
     // A group that could not be read may be the one that a declaration matches.
-    if measured.failures.is_empty() {
+    if measured.shortfalls.is_empty() {
         rows.extend(unmatched(&rows, &policy));
     }
-    for (subject, error) in measured.failures {
+    for shortfall in measured.shortfalls {
         // With Describe on the cluster, the list has other people's groups too.
-        if view.all_groups || error.kind() != ErrorKind::Denied {
-            reporter.add_error(Part::Groups, unreadable::group(&subject, error));
+        if view.all_groups || shortfall.kind() != ErrorKind::Denied {
+            reporter.add(shortfall);
         }
     }
 
@@ -81,7 +81,7 @@ fn group_rows(measured: &Measurement, policy: &Policy) -> Vec<Row> {
     rows
 }
 
-fn group_row(group: &str, lags: &[AssessedLag], policy: &Policy) -> Row {
+fn group_row(group: &str, lags: &[TopicLag], policy: &Policy) -> Row {
     let supervision = Supervision::of(policy.expectation(group), lags.iter().flat_map(|lag| &lag.assessments));
     let is_ignored = policy.ignores(group);
     let role = match supervision.role {
