@@ -1,7 +1,7 @@
-"""Runs the examples in the docs of earlier commits with two binaries, and reports hangs and changed exit codes.
+"""Checks that the examples in the docs of the last release still run, except for those in BREAKS.
 
-Each page runs on a new cluster for each binary, once without a terminal and once on one that nobody types in.
-With --json, it runs once with `-o json` instead, and also reports the fields that have vanished.
+Each page runs with that release's binary and with the new one, each time on a new cluster of that release. An example
+must keep its exit code, and must not begin to hang. Its JSON must keep the fields that its page or a `.data` path names.
 """
 
 import argparse
@@ -10,10 +10,54 @@ import re
 import signal
 import sys
 from collections import Counter
+from collections.abc import Iterator
+from enum import Enum
+from itertools import chain
 from pathlib import Path
+from typing import NamedTuple
 
 from tests.harness import ROOT, run
 from tests.suites.commands import sandbox, shell
+from tests.suites.upgrade import documented_steps, previous_release
+
+
+class Mode(Enum):
+    SCRIPT = "without a terminal"
+    TERMINAL = "on a terminal that nobody types in"
+    JSON = "with -o json"
+
+
+class Page(NamedTuple):
+    path: str
+    lines: list[str]
+    # Words that include the documented JSON fields of its examples.
+    names: set[str]
+
+
+class Difference(NamedTuple):
+    line: str
+    description: str
+    # The name of a JSON field that has vanished. Without one, the exit code has changed.
+    field: str | None = None
+
+
+class Break(NamedTuple):
+    # A pattern for the examples that differ.
+    example: str
+    # Words of its step in docs/upgrading.md.
+    step: str
+    # As in a Difference.
+    field: str | None = None
+
+    def allows(self, difference: Difference) -> bool:
+        return self.field == difference.field and re.search(self.example, difference.line) is not None
+
+
+# The intended differences from the last release. Each release empties this list.
+BREAKS: list[Break] = [
+    Break(r"^logbus lag\b", step="`verdict`", field="verdict"),
+    Break(r"^logbus lag\b", step="`finding`", field="finding"),
+]
 
 PROGRAMS = {"logbus", "echo", "printf", "seq", "sed", "jq", "head", "tail", "grep"}
 # An example that matches one of these cannot run here.
@@ -28,8 +72,7 @@ SKIPPED = {
     "runs until it is stopped": r"--follow|--watch|logbus sql$|logbus (top|events)\b(?!.*--once)|logbus wait "
     r"|consume (?!.*(-n |--until|--idle))|^logbus produce [^<]*$",
 }
-# 0.4.0 asked only before a config change that may delete records.
-ASKED_IN_0_4 = re.compile(r"(configs (un)?set|topics alter) .*(retention\.|cleanup\.policy)")
+USAGE_ERROR = 2
 CONNECTION = f"-b {sandbox.BROKER} --schema-registry http://{sandbox.ADMIN}"
 SETUP = (
     "logbus topics create orders payments clicks --partitions 3",
@@ -62,21 +105,25 @@ def reason_to_skip(line: str) -> str | None:
     return reason or (None if programs <= PROGRAMS else "needs another program")
 
 
-def pages(options: argparse.Namespace, counts: Counter[str]) -> dict[str, list[str]]:
-    """Returns the examples that can run, by page. A page that two commits share runs once."""
-    found: dict[str, list[str]] = {}
-    for commit in options.commits:
-        for path in run("git", "-C", ROOT, "ls-tree", "-r", "--name-only", commit, "README.md", "docs").split():
-            if not path.endswith(".md") or not options.pages.search(path):
-                continue
-            lines = examples(run("git", "-C", ROOT, "show", f"{commit}:{path}"))
-            counts.update(f"skipped: {reason}" for reason in map(reason_to_skip, lines) if reason)
-            lines = [line for line in lines if not reason_to_skip(line)]
-            if lines in found.values():
-                counts["the same as on another page"] += len(lines)
-            elif lines:
-                found[f"{commit}:{path}"] = lines
-    return found
+def names_in(page: str) -> set[str]:
+    return {name for code in re.findall(r"```.*?```|`[^`]+`", page, re.DOTALL) for name in re.findall(r"\w+", code)}
+
+
+def pages(commit: str, selection: re.Pattern[str], counts: Counter[str]) -> Iterator[Page]:
+    """Returns the pages that have examples that can run here, and counts the examples."""
+    # Any page may show a field in a path for jq.
+    jq_paths = run("git", "-C", ROOT, "grep", "-hoE", r"\.data[][a-z_.]*", commit, "--", "*.md")
+    jq_names = set(re.findall(r"\w+", jq_paths))
+
+    for path in run("git", "-C", ROOT, "ls-tree", "-r", "--name-only", commit, "README.md", "docs").split():
+        if not path.endswith(".md") or not selection.search(path):
+            continue
+
+        text = run("git", "-C", ROOT, "show", f"{commit}:{path}")
+        lines = examples(text)
+        counts.update(f"skipped: {reason}" if reason else "examples" for reason in map(reason_to_skip, lines))
+        if runnable := [line for line in lines if not reason_to_skip(line)]:
+            yield Page(path, runnable, names_in(text) | jq_names)
 
 
 def play(options: argparse.Namespace, logbus: Path, lines: list[str], has_terminal: bool) -> list[shell.Result]:
@@ -92,70 +139,100 @@ def with_json(line: str) -> str:
     return f"{line} -o json 2>/dev/null" if is_one_command else line
 
 
-def fields(value: object, path: str = "") -> set[str]:
+def fields(value: object, path: tuple[str, ...] = ()) -> Iterator[tuple[str, ...]]:
     """Returns the paths of all fields. The items of a list count as one."""
     if isinstance(value, list):
-        return {field for item in value for field in fields(item, f"{path}[]")}
-    if isinstance(value, dict):
-        return {field for key, item in value.items() for field in {f"{path}.{key}", *fields(item, f"{path}.{key}")}}
-    return set()
+        for item in value:
+            yield from fields(item, path)
+    elif isinstance(value, dict):
+        for key, item in value.items():
+            yield (*path, key)
+            yield from fields(item, (*path, key))
 
 
-def fields_of(result: shell.Result) -> set[str]:
+def fields_of(result: shell.Result) -> set[tuple[str, ...]]:
     try:
-        return fields(json.loads(result.text))
+        return set(fields(json.loads(result.text)))
     except ValueError:
         return set()
 
 
-def verdict(line: str, old: shell.Result, new: shell.Result) -> str:
-    if new.code == shell.HANGS and new.has_asked:
-        return "waits for an answer, as in 0.4.0" if ASKED_IN_0_4.search(line) else "FAILED: waits for an answer"
-    if new.code == shell.HANGS:
-        return "is too slow with both" if old.code == shell.HANGS else "FAILED: hangs"
-    if old.code == shell.HANGS:
-        return "no longer hangs"
-    if old.code == 2 and new.code != 2 and line.endswith(" -o json 2>/dev/null"):
-        return "has JSON output only now"
+def compare(page: Page, line: str, old: shell.Result, new: shell.Result) -> Iterator[Difference]:
+    # The release has rejected this command line, or has not finished it, so no program relies on the result.
+    if old.code in (USAGE_ERROR, shell.HANGS):
+        return
+
     if old.code != new.code:
-        return "FAILED: another exit code"
-    if vanished := fields_of(old) - fields_of(new):
-        return f"FAILED: {line} lacks {', '.join(sorted(vanished))}"
-    if fields_of(old):
-        return "keeps its JSON fields"
-    return "succeeds with both" if new.code == 0 else "has the same other exit code"
+        outcome = "hangs" if new.code == shell.HANGS else f"exits with {new.code} instead of {old.code}"
+        yield Difference(line, f"{outcome}\n{old.text[-300:]}\n---\n{new.text[-500:]}")
+        return
+
+    vanished = fields_of(old) - fields_of(new)
+    for path in sorted(vanished):
+        if path[:-1] not in vanished and path[-1] in page.names:
+            yield Difference(line, f"lacks the field {'.'.join(path)}", field=path[-1])
 
 
-def main() -> int:
+def differences(options: argparse.Namespace, page: Page, mode: Mode) -> Iterator[Difference]:
+    lines = [with_json(line) for line in page.lines] if mode is Mode.JSON else page.lines
+    olds, news = (play(options, binary, lines, mode is Mode.TERMINAL) for binary in (options.old, options.logbus))
+    for line, old, new in zip(lines, olds, news, strict=True):
+        yield from compare(page, line, old, new)
+
+
+def check(options: argparse.Namespace, selected: list[Page]) -> Iterator[str]:
+    """Returns the differences that BREAKS lacks, and the entries of BREAKS that no example needs."""
+    unused = set(BREAKS)
+    for page in selected:
+        print(f"{page.path}: {len(page.lines)} examples", flush=True)
+        for mode in Mode:
+            for difference in differences(options, page, mode):
+                allowing = {intended for intended in BREAKS if intended.allows(difference)}
+                unused -= allowing
+                if not allowing:
+                    yield f"{page.path}, {mode.value}: `{difference.line}` {difference.description}"
+
+    # A page that was left out may need them.
+    if not options.pages.pattern:
+        yield from (f"no example needs {intended}: remove it from BREAKS" for intended in unused)
+
+
+def parse_options() -> argparse.Namespace:
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("commits", nargs="+", metavar="COMMIT")
-    parser.add_argument("--logbus", type=lambda path: Path(path).resolve(), required=True, help="the new binary")
-    parser.add_argument("--old", type=lambda path: Path(path).resolve(), required=True, help="also runs the clusters")
+    parser.add_argument("--logbus", type=Path, default=ROOT / "target/release/logbus", help="the new binary")
+    parser.add_argument("--old", type=Path, help="the release's binary (default: LOGBUS_OLD_BIN, or a cached build)")
     parser.add_argument("--pages", type=re.compile, default="", metavar="REGEX", help="run only these")
     parser.add_argument("--timeout", type=float, default=25, metavar="SECONDS", help="a slower example hangs")
     parser.add_argument("--list", action="store_true", help="only print the examples that would run")
-    parser.add_argument("--json", action="store_true", help="add -o json to the examples, and compare the fields")
-    options = parser.parse_args()
+    return parser.parse_args()
+
+
+def main() -> int:
+    options = parse_options()
+    release = previous_release.find()
+    counts = Counter[str]()
+    selected = list(pages(release.commit, options.pages, counts))
+    if not selected:
+        raise SystemExit(f"no selected page of {release.version} has an example that can run")
+    if options.list:
+        print(*(f"{page.path}: {line}" for page in selected for line in page.lines), sep="\n")
+        return 0
+
+    # The build of the release needs the network, which the namespace lacks.
+    options.old = (options.old or previous_release.binary()).resolve()
+    options.logbus = options.logbus.resolve()
     sandbox.enter_namespace()
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))
-    counts = Counter[str]()
-    for page, written in pages(options, counts).items():
-        counts["examples"] += len(written)
-        print(f"{page}: {len(written)} examples", *(written if options.list else ()), sep="\n    ", flush=True)
-        if options.list:
-            continue
 
-        lines = [with_json(line) for line in written] if options.json else written
-        for has_terminal in (False,) if options.json else (False, True):
-            olds, news = (play(options, binary, lines, has_terminal) for binary in (options.old, options.logbus))
-            for line, old, new in zip(lines, olds, news, strict=True):
-                counts[found := verdict(line, old, new)] += 1
-                if old.code != new.code or new.code == shell.HANGS:
-                    codes = " -> ".join("hangs" if one.code == shell.HANGS else str(one.code) for one in (old, new))
-                    where = "on a terminal" if has_terminal else "without a terminal"
-                    print(f"{found} ({codes}, {where}): {line}\n{old.text[-300:]}\n---\n{new.text[-500:]}\n", flush=True)
+    steps = documented_steps.steps_from(release.version)
+    undocumented = [intended for intended in BREAKS if intended.step not in steps]
+    problems = (f"docs/upgrading.md has no step from {release.version} for {intended}" for intended in undocumented)
+    for problem in chain(problems, check(options, selected)):
+        counts["failures"] += 1
+        print(f"FAILED: {problem}", flush=True)
+
     print(*(f"{count:5} {name}" for name, count in sorted(counts.items())), sep="\n")
-    return int(not counts["examples"] or any(name.startswith("FAILED") for name in counts))
+    return int(counts["failures"] > 0)
 
 
 if __name__ == "__main__":

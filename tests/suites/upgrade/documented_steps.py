@@ -27,6 +27,12 @@ def restart_commands() -> list[str]:
     return commands
 
 
+def steps_from(version: str) -> str:
+    """Returns the page's section on the upgrade from a version, on one line."""
+    section = PAGE.read_text().partition(f"\n## From {version} to ")[2].partition("\n## ")[0]
+    return " ".join(section.split())
+
+
 def install(cluster: LogbusCluster, binary: str) -> None:
     """Gives each node a link to the binary, which the page's commands replace. Call it before the cluster starts."""
     for node in cluster.nodes.values():

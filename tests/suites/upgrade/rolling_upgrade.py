@@ -237,7 +237,6 @@ def main() -> int:
     parser.add_argument("--logbus", default=f"{ROOT}/target/release/logbus", help="the new binary")
     parser.add_argument(
         "--old",
-        default=os.environ.get("LOGBUS_OLD_BIN"),
         help="the previous release's binary (default: LOGBUS_OLD_BIN, or else a cached build from git)",
     )
     parser.add_argument("--scenario", action="append", choices=SCENARIOS, help="may be repeated (default: all)")
