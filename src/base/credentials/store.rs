@@ -127,9 +127,8 @@ fn load(
         let text = text.split(" (os error").next().unwrap_or(&text).to_lowercase();
         StoreError(format!("cannot read the {role} {path}: {text}"))
     })?;
-    // A certificate bundle may have comments in any encoding. It is decoded as UTF-16 only if it is recognizable as
-    // such.
-    let pem = text::decode(&bytes).unwrap_or_else(|_| String::from_utf8_lossy(&bytes));
+    // A certificate bundle may have comments in any encoding.
+    let pem = text::decode_lossy(&bytes);
     let is_pem = pem[..pem.floor_char_boundary(1 << 16)].contains("-----BEGIN ");
     // Java accepts JKS and PKCS12 under either type name, but PEM only under its own.
     match kind.map(str::to_ascii_uppercase).as_deref() {

@@ -3,7 +3,9 @@
 
 use std::fmt::Write as _;
 
-use super::text::{self, NotText, TextEncoding};
+use encoding_rs::{Encoding, UTF_8};
+
+use super::text::{self, NotText};
 
 /// Keys and values, in the order in which they were first set.
 ///
@@ -24,24 +26,21 @@ impl Properties {
         Properties::parse_str(&bytes.iter().map(|&b| char::from(b)).collect::<String>())
     }
 
-    /// Like [`Properties::parse`], for user-edited files. Also accepts UTF-8 with a byte order mark, and UTF-16.
+    /// Like [`Properties::parse`], for user-edited files. Also accepts UTF-8 and UTF-16 with a byte order mark.
     ///
     /// # Errors
     /// [`NotText`] if the bytes are not text.
     pub fn read(bytes: &[u8]) -> Result<Properties, NotText> {
-        match TextEncoding::of(bytes) {
-            TextEncoding::Unmarked => match memchr::memchr(0, bytes) {
-                Some(at) => Err(NotText::Zero(1 + memchr::memchr_iter(b'\n', &bytes[..at]).count())),
-                None => Ok(Properties::parse(bytes)),
-            },
-            _ => Ok(Properties::parse_str(&text::decode(bytes)?)),
+        if Encoding::for_bom(bytes).is_none() && !bytes.contains(&0) {
+            return Ok(Properties::parse(bytes));
         }
+        Ok(Properties::parse_str(&text::decode(bytes)?))
     }
 
     /// Like [`Properties::read`], for a node's config file, but rejects UTF-16. That file decides where data is
     /// written, and Kafka's own programs, which cannot decode UTF-16, read it too.
     pub fn read_of_node(bytes: &[u8]) -> Result<Properties, NotText> {
-        if matches!(TextEncoding::of(bytes), TextEncoding::Utf16(..)) {
+        if Encoding::for_bom(bytes).is_some_and(|(encoding, _)| encoding != UTF_8) {
             Err(NotText::Utf16)
         } else {
             Properties::read(bytes)
@@ -300,12 +299,13 @@ mod tests {
     fn reads_files_with_a_byte_order_mark_and_in_utf_16() {
         let text = "security.protocol=SASL_SSL\r\nname=Ünal\r\n";
         let wide: Vec<u8> = format!("\u{feff}{text}").encode_utf16().flat_map(u16::to_le_bytes).collect();
-        for bytes in [format!("\u{feff}{text}").as_bytes(), &wide, &wide[2..]] {
+        for bytes in [format!("\u{feff}{text}").as_bytes(), &wide] {
             let p = Properties::read(bytes).unwrap();
             assert_eq!(p.iter().collect::<Vec<_>>(), [("security.protocol", "SASL_SSL"), ("name", "Ünal")]);
         }
         assert_eq!(Properties::read(b"name=\xdcnal").unwrap().get("name"), Some("Ünal"), "ISO-8859-1");
         assert_eq!(Properties::read(b"a=1\nb=\0"), Err(NotText::Zero(2)));
+        assert_eq!(Properties::read(&wide[2..]), Err(NotText::Zero(1)));
         assert_eq!(Properties::read_of_node(&wide), Err(NotText::Utf16));
         assert_eq!(Properties::read_of_node(b"\xef\xbb\xbflog.dirs=/d").unwrap().get("log.dirs"), Some("/d"));
     }

@@ -1,13 +1,15 @@
 //! Reads lines from stdin or a file on a separate thread, because an async command must not block on a terminal. A line
 //! ends at `\n`, `\r\n` or `\r`, as in Kafka's tools.
 
+use std::collections::VecDeque;
 use std::io::{self, BufRead, BufReader, IsTerminal as _, Read};
 use std::path::Path;
 
+use encoding_rs::{Decoder, DecoderResult, Encoding, UTF_8};
 use tokio::sync::mpsc;
 
 use logbus_client::text_file::not_text;
-use logbus_model::text::{ByteOrder, NotText, TextEncoding, UTF8_MARK};
+use logbus_model::text::NotText;
 
 /// Number of bytes per read.
 const CHUNK_BYTES: usize = 256 << 10;
@@ -41,19 +43,30 @@ impl LineTooLong {
 /// A chunk of input. Every chunk except the last ends with a complete line.
 pub type Chunk = io::Result<Vec<u8>>;
 
+/// The meaning of a byte order mark at the start of the input.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ByteOrderMark {
+    /// It names the encoding of the input, which is converted to UTF-8.
+    Decode,
+    /// It is a part of the first record.
+    Keep,
+}
+
 /// Starts reading records. The channel closes at the end of the input.
 ///
 /// A line that is far longer than `max_request_size` yields [`LineTooLong`], and reading continues with the next line.
-pub fn read(path: Option<&Path>, max_request_size: usize) -> io::Result<mpsc::Receiver<Chunk>> {
-    let source: Box<dyn Read + Send> = match path {
+pub fn read(path: Option<&Path>, mark: ByteOrderMark, max_request_size: usize) -> io::Result<mpsc::Receiver<Chunk>> {
+    let mut source: Box<dyn Read + Send> = match path {
         Some(path) => Box::new(std::fs::File::open(path)?),
         None => Box::new(io::stdin()),
     };
+    if mark == ByteOrderMark::Decode {
+        source = Box::new(DecodingReader::new(source));
+    }
+
     let max_line = max_request_size.saturating_add(MAX_LINE);
     let (sender, receiver) = mpsc::channel(READ_AHEAD_CHUNKS);
-    std::thread::spawn(move || {
-        pump(DecodingReader::new(source), max_line, |chunk| sender.blocking_send(chunk).is_ok())
-    });
+    std::thread::spawn(move || pump(source, max_line, |chunk| sender.blocking_send(chunk).is_ok()));
     Ok(receiver)
 }
 
@@ -159,110 +172,74 @@ pub fn lines(chunk: &[u8]) -> impl Iterator<Item = &[u8]> {
     })
 }
 
-/// A reader that strips the byte order mark and converts UTF-16 to UTF-8. Other input passes through unchanged, because
-/// records may be binary.
+/// A reader that strips a byte order mark, and converts UTF-16 that has one to UTF-8. Other input passes through
+/// unchanged, because records may be binary.
+///
+/// `encoding_rs_io` would wait for three bytes, which holds back a short line, and it replaces invalid UTF-16.
 struct DecodingReader<R> {
     source: R,
-    /// Decoded bytes to return before reading more.
-    ready: Vec<u8>,
-    position: usize,
-    utf16: Option<Utf16Decoder>,
-    is_detected: bool,
+    /// Bytes to return before reading more.
+    ready: VecDeque<u8>,
+    state: State,
 }
 
-/// State of UTF-16 decoding.
-struct Utf16Decoder {
-    order: ByteOrder,
-    /// An incomplete character: an odd byte, or the first half of a surrogate pair.
-    bytes: Vec<u8>,
+enum State {
+    Start,
+    Unchanged,
+    Utf16(Decoder),
+    Ended,
 }
 
 impl<R: Read> DecodingReader<R> {
     fn new(source: R) -> DecodingReader<R> {
-        DecodingReader { source, ready: Vec::new(), position: 0, utf16: None, is_detected: false }
+        DecodingReader { source, ready: VecDeque::new(), state: State::Start }
     }
 
-    /// Reads enough input to detect the encoding.
-    fn detect_encoding(&mut self, read_size: usize) -> io::Result<()> {
-        let mut head = std::mem::take(&mut self.ready);
-        while !can_detect_encoding(&head) {
-            let filled = head.len();
-            head.resize(filled + read_size.max(4), 0);
-            let read = self.source.read(&mut head[filled..]);
-            head.truncate(filled + *read.as_ref().unwrap_or(&0));
-            match read {
-                Ok(0) => break,
-                Ok(_) => {}
-                Err(error) => {
-                    self.ready = head;
-                    return Err(error);
-                }
+    fn read_mark(&mut self) -> io::Result<State> {
+        // No mark contains an ASCII byte, so this never waits for input after the end of a line.
+        let mut head = Vec::new();
+        while head.len() < 3 && !head.last().is_some_and(u8::is_ascii) {
+            if self.source.by_ref().take(1).read_to_end(&mut head)? == 0 {
+                self.ready = head.into();
+                return Ok(State::Ended);
+            }
+            match Encoding::for_bom(&head) {
+                Some((encoding, _)) if encoding == UTF_8 => return Ok(State::Unchanged),
+                Some((encoding, _)) => return Ok(State::Utf16(encoding.new_decoder_without_bom_handling())),
+                None => {}
             }
         }
-        self.is_detected = true;
-        match TextEncoding::of(&head) {
-            TextEncoding::Unmarked => self.ready = head,
-            TextEncoding::MarkedUtf8 => self.ready = head.split_off(UTF8_MARK.len()),
-            TextEncoding::Utf32 => return Err(not_text(NotText::Utf32)),
-            TextEncoding::Utf16(order, mark) => {
-                let mut wide = Utf16Decoder { order, bytes: Vec::new() };
-                self.ready = wide.decode(&head[mark..])?;
-                self.utf16 = Some(wide);
-            }
-        }
-        Ok(())
-    }
-}
 
-/// Returns whether `head` is long enough to detect the encoding. A byte order mark has at most four bytes. Without one,
-/// the zero bytes in the first complete line decide.
-fn can_detect_encoding(head: &[u8]) -> bool {
-    let end = head.iter().position(|&byte| byte == b'\n');
-    if head.contains(&0) {
-        end.is_some_and(|at| at + 1 < head.len() || head.len().is_multiple_of(2)) || head.len() >= CHUNK_BYTES
-    } else {
-        end.is_some() || head.len() >= 4
-    }
-}
-
-impl Utf16Decoder {
-    /// Appends `more` and returns all complete characters as UTF-8.
-    fn decode(&mut self, more: &[u8]) -> io::Result<Vec<u8>> {
-        self.bytes.extend_from_slice(more);
-        let mut whole = self.bytes.len() / 2 * 2;
-        let unit = |at: usize| self.order.unit([self.bytes[at], self.bytes[at + 1]]);
-        if whole > 0 && (0xd800..0xdc00).contains(&unit(whole - 2)) {
-            whole -= 2;
-        }
-        let units = (0..whole).step_by(2).map(unit);
-        let text: Result<String, _> = char::decode_utf16(units).collect();
-        let text = text.map_err(|_| not_text(NotText::HalfLetter))?;
-        self.bytes.drain(..whole);
-        Ok(text.into_bytes())
+        self.ready = head.into();
+        Ok(State::Unchanged)
     }
 }
 
 impl<R: Read> Read for DecodingReader<R> {
     fn read(&mut self, buf: &mut [u8]) -> io::Result<usize> {
-        if !self.is_detected {
-            self.detect_encoding(buf.len())?;
-        }
-        loop {
-            if self.position < self.ready.len() {
-                let n = buf.len().min(self.ready.len() - self.position);
-                buf[..n].copy_from_slice(&self.ready[self.position..self.position + n]);
-                self.position += n;
-                return Ok(n);
+        while self.ready.is_empty() {
+            match &mut self.state {
+                State::Start => self.state = self.read_mark()?,
+                State::Unchanged => return self.source.read(buf),
+                State::Ended => return Ok(0),
+                State::Utf16(decoder) => {
+                    let mut bytes = [0; 8 << 10];
+                    let len = self.source.read(&mut bytes)?;
+                    let mut text = String::with_capacity(2 * bytes.len());
+                    let (result, _) = decoder.decode_to_string_without_replacement(&bytes[..len], &mut text, len == 0);
+                    if len == 0 {
+                        self.state = State::Ended;
+                    }
+
+                    // The mark of UTF-32 reads as that of UTF-16 and a zero.
+                    if result != DecoderResult::InputEmpty || text.contains('\0') {
+                        return Err(not_text(NotText::InvalidStream));
+                    }
+                    self.ready = text.into_bytes().into();
+                }
             }
-            let Some(wide) = &mut self.utf16 else { return self.source.read(buf) };
-            let mut more = vec![0; buf.len().max(4)];
-            let n = self.source.read(&mut more)?;
-            if n == 0 {
-                return if wide.bytes.is_empty() { Ok(0) } else { Err(not_text(NotText::HalfLetter)) };
-            }
-            self.ready = wide.decode(&more[..n])?;
-            self.position = 0;
         }
+        self.ready.read(buf)
     }
 }
 
@@ -311,14 +288,37 @@ mod tests {
         for unit in [u16::to_le_bytes, u16::to_be_bytes] {
             let wide: Vec<u8> = "\u{feff}é😀,b\r\nc\n".encode_utf16().flat_map(unit).collect();
             assert_eq!(read(&wide), ["é😀,b".as_bytes(), b"c"]);
-            assert_eq!(read(&b"a\0\n\0b\0\n\0"[..]), [b"a", b"b"], "without a byte order mark");
         }
     }
 
     #[test]
     fn passes_binary_records_through() {
         assert_eq!(read(b"\xff\x00\x01a\nb\0c\n"), [&b"\xff\x00\x01a"[..], b"b\0c"]);
-        assert_eq!(read(b"M\xfcller"), [b"M\xfcller"]);
+        for line in [&b"M\xfcller"[..], b"a\0b\0c\0", b"\0a\0b", b"\xef\xbb", b"\xff", b"\xfe\xfe\xff"] {
+            assert_eq!(read(line), [line]);
+        }
+        assert_eq!(read(b"\xef\xbb\xbfM\xfcller"), [b"M\xfcller"]);
+    }
+
+    #[test]
+    fn a_short_line_is_returned_without_waiting_for_more_input() {
+        struct Idle;
+        impl Read for Idle {
+            fn read(&mut self, _: &mut [u8]) -> io::Result<usize> {
+                Err(io::ErrorKind::WouldBlock.into())
+            }
+        }
+
+        let cases: [(&[u8], &[u8]); 4] =
+            [(b"\n", b"\n"), (b"a\r", b"a\r"), (b"\xff\n", b"\xff\n"), (b"\xff\xfe\n\0", b"\n")];
+        for (typed, expected) in cases {
+            let mut first = None;
+            pump(DecodingReader::new(typed.chain(Idle)), MAX_LINE, |chunk| {
+                first = chunk.ok();
+                false
+            });
+            assert_eq!(first.as_deref(), Some(expected));
+        }
     }
 
     #[test]
@@ -346,6 +346,15 @@ mod tests {
         });
         assert!(refused);
         assert!(LineTooLong::is(&text(io::repeat(b'x')).read_line(&mut String::new()).unwrap_err()));
+    }
+
+    #[test]
+    fn rejects_a_lone_surrogate_and_utf_32_but_not_a_replacement_character() {
+        for input in [&b"\xff\xfe\x00\xd8a\0"[..], b"\xff\xfe\0\0a\0\0\0"] {
+            let error = io::read_to_string(text(input)).unwrap_err();
+            assert_eq!(error.to_string(), NotText::InvalidStream.to_string());
+        }
+        assert_eq!(read(b"\xff\xfe\xfd\xff"), ["\u{fffd}".as_bytes()]);
     }
 
     #[test]

@@ -14,7 +14,7 @@ pub use self::encoders::{Chosen, Encoders, no_registry};
 use self::json_line::JsonLine;
 pub use self::replay::ReplayCheck;
 use logbus_actions::ActionError;
-use logbus_cli_common::lines::{self, LineTooLong};
+use logbus_cli_common::lines::{self, ByteOrderMark, LineTooLong};
 use logbus_client::{LocalBoxFuture, Producer, ProducerRecord};
 use logbus_records::Part;
 use logbus_records::framing::is_id_header;
@@ -30,6 +30,8 @@ pub struct Sender<'a> {
     pub topic: &'a str,
     /// The file to read, or `None` for stdin.
     pub file: Option<&'a Path>,
+    /// The meaning of a byte order mark in the input.
+    pub mark: ByteOrderMark,
     /// Whether a line is a whole record, as `consume -f json` writes it.
     pub is_json: bool,
     /// Whether to refuse indented JSON, and a separator that is evidently a key.
@@ -125,7 +127,7 @@ impl Sender<'_> {
         sent: &mut Totals,
     ) -> Result<(), ActionError> {
         let file = self.file;
-        let mut input = lines::read(file, max_request_size)
+        let mut input = lines::read(file, self.mark, max_request_size)
             .map_err(|e| ActionError::file("open", file.unwrap_or(Path::new("stdin")), &e))?;
         let headers = self.added_headers();
         let mut all_text = true;
@@ -384,6 +386,7 @@ mod tests {
         Sender {
             topic: "clicks",
             file: None,
+            mark: ByteOrderMark::Decode,
             is_json: false,
             refuses_mistakes: true,
             repartition: false,

@@ -5,7 +5,7 @@ use std::path::Path;
 
 use logbus_model::text::{self, NotText};
 
-/// Reads a text file and detects its encoding.
+/// Reads a text file in UTF-8, or in UTF-16 with a byte order mark.
 ///
 /// # Errors
 /// Any I/O error, or [`io::ErrorKind::InvalidData`] wrapping [`NotText`] if the file is not text.

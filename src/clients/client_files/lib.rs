@@ -23,7 +23,7 @@ pub use format::check_names_cluster;
 use logbus_client::Properties;
 use logbus_client::text_file::{decoded, not_text};
 use logbus_model::shell_word;
-use logbus_model::text::{self, TextEncoding};
+use logbus_model::text::{self, NotText};
 pub use paths::make_stores_absolute;
 pub use trust::Privileged;
 
@@ -143,9 +143,7 @@ fn read(path: &Path) -> Result<Vec<u8>, FileError> {
 fn approximate_text(bytes: &[u8]) -> io::Result<String> {
     match text::decode(bytes) {
         Ok(text) => Ok(text.into_owned()),
-        Err(_) if TextEncoding::of(bytes) == TextEncoding::Unmarked && !bytes.contains(&0) => {
-            Ok(bytes.iter().copied().map(char::from).collect())
-        }
+        Err(NotText::Invalid { .. }) => Ok(text::decode_lossy(bytes).into_owned()),
         Err(error) => Err(not_text(error)),
     }
 }

@@ -16,7 +16,7 @@ pub struct NotJson;
 
 /// Returns bytes as text, without a byte order mark.
 pub fn text(bytes: &[u8]) -> Result<&str, NotJson> {
-    str::from_utf8(bytes.strip_prefix(logbus_model::text::UTF8_MARK).unwrap_or(bytes)).map_err(|_| NotJson)
+    str::from_utf8(logbus_model::text::without_mark(bytes)).map_err(|_| NotJson)
 }
 
 /// Returns whether the text is a JSON object or array.

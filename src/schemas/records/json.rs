@@ -106,7 +106,7 @@ impl<T, S: Fn(&str) -> T> Visitor<'_> for Selector<S> {
 
 /// Removes a byte order mark and surrounding whitespace.
 pub fn trim(data: &[u8]) -> &[u8] {
-    data.strip_prefix(logbus_model::text::UTF8_MARK).unwrap_or(data).trim_ascii()
+    logbus_model::text::without_mark(data).trim_ascii()
 }
 
 /// Returns the text, if it starts like JSON that can contain fields.

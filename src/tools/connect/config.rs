@@ -34,8 +34,7 @@ impl Definition {
     pub fn parse(bytes: &[u8]) -> Result<Definition> {
         let invalid = |error: text::NotText| ConnectError::Invalid(error.to_string());
         // A properties file may be in ISO-8859-1, so only its own reader decides whether it is text.
-        let decoded = text::decode(bytes).unwrap_or_else(|_| String::from_utf8_lossy(bytes));
-        if decoded.trim_start().starts_with(['{', '[']) {
+        if text::decode_lossy(bytes).trim_start().starts_with(['{', '[']) {
             let value = serde_json::from_str(&text::decode(bytes).map_err(invalid)?);
             return Definition::from_json(value.map_err(|e| ConnectError::Invalid(format!("invalid JSON: {e}")))?);
         }

@@ -44,6 +44,33 @@ fn both_producers_accept_cr_and_crlf_line_endings() {
 }
 
 #[test]
+fn producers_guess_no_encoding_and_raw_keeps_a_byte_order_mark() {
+    let broker = Broker::start();
+    let bootstrap = broker.bootstrap();
+    let folder = tempfile::tempdir().unwrap();
+    done(&broker, ["topics", "create", "t"]);
+
+    for words in [
+        &["produce", "t", "--raw", "-b"][..],
+        &["produce", "t", "-b"],
+        &["kafka-console-producer", "--topic", "t", "--bootstrap-server"],
+    ] {
+        let sent = run_with_stdin(logbus(words).arg(&bootstrap), "a\0b\0c\0");
+        assert_eq!(sent.code, 0, "{words:?}: {}", sent.err);
+    }
+    for bytes in ["\u{feff}a".as_bytes(), &utf16("a")] {
+        done(&broker, ["produce", "t", "--raw", "-f", &write_file(folder.path(), "marked", bytes)]);
+    }
+    let line = write_file(folder.path(), "line.json", &utf16("{\"value\":\"a\"}\r\n"));
+    done(&broker, ["produce", "t", "--raw", "--input-format", "json", "-f", &line]);
+
+    let values =
+        done(&broker, ["consume", "t", "--from", "0", "--until", "end", "--value-format", "hex", "-f", "{value}"]);
+    let expected = ["610062006300", "610062006300", "610062006300", "efbbbf61", "fffe6100", "61"];
+    assert_eq!(values.lines().collect::<Vec<_>>(), expected);
+}
+
+#[test]
 fn keys_are_the_same_with_a_bom_and_in_utf_16() {
     let broker = Broker::start();
     let folder = tempfile::tempdir().unwrap();

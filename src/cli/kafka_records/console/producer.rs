@@ -266,8 +266,8 @@ async fn send(
     streams: &mut Streams<'_>,
 ) -> Result<(), Stop> {
     let prompt = std::io::stdin().is_terminal() && std::io::stdout().is_terminal();
-    let mut input =
-        lines::read(None, max_request_size).map_err(|_| Stop::Failure("cannot read standard input".to_owned()))?;
+    let mut input = lines::read(None, lines::ByteOrderMark::Decode, max_request_size)
+        .map_err(|_| Stop::Failure("cannot read standard input".to_owned()))?;
     let mut number = 0;
     let mut stopped = Ok(());
     let mut sent_count: u64 = 0;

@@ -13,6 +13,7 @@ use crate::connection::{ConnectionArgs, block_on};
 use crate::error::{CliError, Exit};
 use crate::output::print_json;
 use crate::{display, note};
+use logbus_cli_common::lines::ByteOrderMark;
 use logbus_client::{Cluster, Producer, ProducerConfig, Topics};
 use logbus_config::table::nearest_of;
 use logbus_model::{ErrorCode, TimestampMs, plural};
@@ -221,9 +222,12 @@ impl Args {
         let mut encoders = self.schemas.encoders(&self.topic, lines, &self.connect, self.quiet).await?;
         let is_json = self.input_format == Some(InputFormat::Json);
         let replay = if is_json { Some(self.replay_check(&cluster).await?) } else { None };
+        // A JSON line only describes the bytes of its record.
+        let mark = if self.schemas.is_raw() && !is_json { ByteOrderMark::Keep } else { ByteOrderMark::Decode };
         let sender = Sender {
             topic: &self.topic,
             file: self.file.as_deref(),
+            mark,
             is_json,
             refuses_mistakes: self.input_format.is_none(),
             repartition: self.repartition,

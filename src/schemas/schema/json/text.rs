@@ -4,7 +4,7 @@ use serde_json::value::RawValue;
 
 /// Appends `text` without whitespace between tokens. The error is a predicate, such as "is not valid JSON".
 pub fn compact(text: &[u8], max_depth: usize, out: &mut Vec<u8>) -> Result<(), String> {
-    let text = text.strip_prefix("\u{feff}".as_bytes()).unwrap_or(text);
+    let text = logbus_model::text::without_mark(text);
     // This pass comes first, because the syntax check allocates for each level of nesting.
     let mut at = 0;
     let mut copied = 0;

@@ -59,7 +59,8 @@ pub fn too_many_elements() -> String {
 /// Returns the import paths, also of a text with errors, so that the caller gets as far as the parser's message.
 pub fn imports(text: &str) -> Vec<String> {
     let mut statement = String::new();
-    let mut tokens = tokens(text).map(|(_, token)| token);
+    let text = logbus_model::text::decode_lossy(text.as_bytes());
+    let mut tokens = tokens(&text).map(|(_, token)| token);
     let (mut depth, mut previous) = (0usize, ";");
     let mut paths = Vec::new();
     while let Some(token) = tokens.next() {
@@ -84,7 +85,7 @@ pub fn imports(text: &str) -> Vec<String> {
 
 /// Splits text into words, quoted strings and single characters, with their offsets. Comments are skipped.
 fn tokens(text: &str) -> impl Iterator<Item = (usize, &str)> {
-    let mut rest = text.trim_start_matches('\u{feff}');
+    let mut rest = text;
     std::iter::from_fn(move || {
         loop {
             rest = rest.trim_ascii_start();

@@ -41,7 +41,8 @@ impl Source {
     }
 
     pub fn from_text(name: &str, text: &str) -> Result<Source, String> {
-        let text = text.trim_start_matches('\u{feff}');
+        // Like protoc, accept a byte order mark.
+        let text = &*logbus_model::text::decode_lossy(text.as_bytes());
         let at = |offset: usize, reason: String| {
             let before = &text[..text.floor_char_boundary(offset)];
             let column = before.chars().rev().take_while(|&character| character != '\n').count();

@@ -76,7 +76,7 @@ pub struct Topic {
     pub partitions: Vec<Partition>,
     /// The committed offsets, by group and partition.
     pub(super) groups: BTreeMap<String, BTreeMap<i32, StoredOffset>>,
-    /// The start offsets of share groups. They are apart, so that an older release does not commit them.
+    /// The start offsets of share groups.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(super) share_groups: BTreeMap<String, BTreeMap<i32, StoredOffset>>,
     /// The brokers' values of the other configs that decide which records the topic accepts and keeps.
@@ -265,7 +265,7 @@ impl Manifest {
     /// Parses and verifies a manifest. `name` is its source, for errors.
     pub(super) fn decode(name: &str, json: &[u8]) -> Result<Manifest> {
         let invalid = |e: serde_json::Error| damaged(name, format!("the manifest is invalid: {e}"));
-        let json = json.strip_prefix("\u{feff}".as_bytes()).unwrap_or(json);
+        let json = logbus_model::text::without_mark(json);
         let Version { format } = serde_json::from_slice(json).map_err(invalid)?;
         if ![FORMAT, NAMED_FILES_FORMAT, RENAMED_TOPICS_FORMAT].map(u64::from).contains(&format) {
             return Err(unsupported_format(name, format));

@@ -392,7 +392,7 @@ pub(super) async fn load(resume: &Resume, cluster: &Cluster, from: &str) -> Resu
 
 fn load_file(path: &Path, from: &str) -> Result<Option<Checkpoint>> {
     let cannot_resume = |reason: String| OpsError::Invalid(format!("cannot resume from {}: {reason}", path.display()));
-    let text = match std::fs::read_to_string(path) {
+    let text = match logbus_client::read_text(path) {
         Err(e) if e.kind() == std::io::ErrorKind::NotFound => return Ok(None),
         Err(e) if e.kind() == std::io::ErrorKind::IsADirectory => {
             return Err(cannot_resume(format!(
@@ -401,8 +401,7 @@ fn load_file(path: &Path, from: &str) -> Result<Option<Checkpoint>> {
         }
         read => read.map_err(|e| cannot_resume(e.to_string()))?,
     };
-    let file: StateFile =
-        serde_json::from_str(text.trim_start_matches('\u{feff}')).map_err(|e| cannot_resume(e.to_string()))?;
+    let file: StateFile = serde_json::from_str(&text).map_err(|e| cannot_resume(e.to_string()))?;
     if file.kind != KIND || file.from != from {
         return Err(cannot_resume(format!(
             "the file belongs to a different copy (kind {}, source topic {})",

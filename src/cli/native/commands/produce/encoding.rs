@@ -41,6 +41,11 @@ pub enum Lines {
 }
 
 impl Options {
+    /// Returns whether keys and values are sent as plain bytes.
+    pub const fn is_raw(&self) -> bool {
+        self.files.raw
+    }
+
     /// Fetches the schemas.
     pub async fn encoders(
         &self,
