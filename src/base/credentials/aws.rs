@@ -12,5 +12,5 @@ mod sources;
 pub use chain::{Identity, Role};
 pub use msk::{bearer_token, is_acknowledged, payload, region_of};
 pub use profiles::{Profile, Profiles};
-pub use signing::{AwsKey, Scope, presigned};
+pub use signing::{AwsKey, Ring};
 pub use sources::{CredentialSource, Sources, parse_process_output};

@@ -324,7 +324,7 @@ impl Output {
             return json_text(document);
         }
         let start = if watch::is_on() { "---\n" } else { "" };
-        Ok(format!("{start}{}", yaml::write(&to_value(document)?)))
+        Ok(format!("{start}{}", yaml::write(&to_value(document)?)?))
     }
 
     /// Applies `--sort` and `--columns` to a table.

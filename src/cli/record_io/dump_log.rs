@@ -76,7 +76,7 @@ pub const COLUMNS: [&str; 12] = [
 /// Writes one JSON line or YAML document.
 pub fn write_value(format: Format, value: &Value, out: &mut dyn Write) -> Result<(), EntryError> {
     match format {
-        Format::Yaml => write!(out, "---\n{}", yaml::write(value))?,
+        Format::Yaml => write!(out, "---\n{}", yaml::write(value)?)?,
         _ => writeln!(out, "{value}")?,
     }
     Ok(())

@@ -202,8 +202,9 @@ impl RowSink for Printer {
                 let values = quoted.collect::<Vec<_>>();
                 let mut json = Vec::new();
                 write_json_object(self.columns.iter().zip(&values), &mut json);
-                match serde_json::from_slice(&json) {
-                    Ok(row) => self.text.extend(yaml::write(&serde_json::Value::Array(vec![row])).bytes()),
+                let row = serde_json::from_slice(&json).map_err(std::io::Error::from);
+                match row.and_then(|row| yaml::write(&serde_json::Value::Array(vec![row]))) {
+                    Ok(text) => self.text.extend(text.bytes()),
                     Err(error) => {
                         self.failure = Some(ActionError::failed(format!("cannot print a row as YAML: {error}")))
                     }

@@ -1,31 +1,10 @@
 //! The name patterns of grants and profiles.
 
+use wildmatch::WildMatch;
+
 /// Returns whether a glob matches the whole name. `*` matches any characters, and `?` matches one.
 pub fn glob_matches(glob: &str, name: &str) -> bool {
-    let mut glob = glob.chars();
-    let mut name = name.chars();
-    // The positions after the last star, from which to try again.
-    let mut star = None;
-    loop {
-        let before = name.clone();
-        match (glob.next(), name.next()) {
-            (Some('*'), _) if glob.as_str().is_empty() => return true,
-            (Some('*'), _) => {
-                name = before;
-                star = Some((glob.clone(), name.clone()));
-            }
-            (None, None) => return true,
-            (Some(wanted), Some(found)) if wanted == '?' || wanted == found => {}
-            _ => {
-                // The last star consumes one more character.
-                let Some((after_star, rest)) = &mut star else { return false };
-                if rest.next().is_none() {
-                    return false;
-                }
-                (glob, name) = (after_star.clone(), rest.clone());
-            }
-        }
-    }
+    WildMatch::new(glob).matches(name)
 }
 
 #[cfg(test)]
@@ -41,6 +20,13 @@ mod tests {
         }
         for (glob, name) in [("prod-*", "my-prod-a"), ("a*b", "a-b-c"), ("?", ""), ("", "a"), ("a.b", "a-b")] {
             assert!(!glob_matches(glob, name), "{glob} {name}");
+        }
+    }
+
+    #[test]
+    fn brackets_braces_backslashes_and_case_are_literal() {
+        for (glob, other) in [("[ab]", "a"), ("{a,b}", "a"), ("\\a", "a"), ("a\\*", "a*"), ("A", "a")] {
+            assert!(glob_matches(glob, glob) && !glob_matches(glob, other), "{glob}");
         }
     }
 

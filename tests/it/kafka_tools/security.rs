@@ -104,18 +104,18 @@ fn manifest_acls_are_applied_once_exported_unchanged_and_deleted_only_by_prune()
     assert_eq!(run_ok(&kafka, &format!("apply -f {file}")), "No changes are needed.\n");
     assert_eq!(
         run_ok(&kafka, "export --only acls").split_once("acls:\n").unwrap().1,
-        "  User:alice:
+        "  \"User:alice\":
     - allow: read describe
       topic: clicks
     - allow: write
-      topic: \"team.*\"
+      topic: team.*
       host: \"10.0.0.1\"
     - allow: read
       group: billing
-  User:eve:
+  \"User:eve\":
     - deny: all
       cluster: true
-  User:zoe:
+  \"User:zoe\":
     - allow: read
       topic: others
 "

@@ -1,5 +1,7 @@
 //! The single client message of `AWS_MSK_IAM`, in the format of Amazon's Java library.
 
+use std::time::Duration;
+
 use serde_json::{Map, Value};
 
 use logbus_model::{TimestampMs, percent_encoded};
@@ -9,29 +11,33 @@ use crate::oauth::base64_url;
 
 const VERSION: &str = "2020_10_22";
 
-/// The validity period of a signature, in seconds. Brokers reject longer periods.
-const SIGNATURE_VALIDITY_SECONDS: u32 = 900;
+/// The validity period of a signature. Brokers reject longer periods.
+const SIGNATURE_VALIDITY: Duration = Duration::from_mins(15);
 
 /// Builds the message that a client sends to the broker with this host name.
-pub fn payload(key: &AwsKey, region: &str, host: &str, user_agent: &str, now: TimestampMs) -> Vec<u8> {
-    let scope = Scope { region, service: "kafka-cluster", host, seconds: SIGNATURE_VALIDITY_SECONDS };
-    let signed = presigned(key, scope, &[("Action", "kafka-cluster:Connect")], now);
+pub fn payload(key: &AwsKey, region: &str, host: &str, user_agent: &str, now: TimestampMs) -> Result<Vec<u8>, String> {
+    let query = signed_query(key, region, host, now)?;
+
+    let fields = form_urlencoded::parse(query.as_bytes());
     let mut message: Map<String, Value> =
-        signed.into_iter().map(|(name, value)| (name.to_ascii_lowercase(), value.into())).collect();
+        fields.map(|(name, value)| (name.to_ascii_lowercase(), value.into())).collect();
     message.insert("version".into(), VERSION.into());
     message.insert("host".into(), host.into());
     message.insert("user-agent".into(), user_agent.into());
-    Value::Object(message).to_string().into_bytes()
+    Ok(Value::Object(message).to_string().into_bytes())
 }
 
 /// Builds the equivalent OAUTHBEARER token: a presigned service URL in base64.
-pub fn bearer_token(key: &AwsKey, region: &str, user_agent: &str, now: TimestampMs) -> String {
+pub fn bearer_token(key: &AwsKey, region: &str, user_agent: &str, now: TimestampMs) -> Result<String, String> {
     let host = format!("kafka.{region}.amazonaws.com");
-    let scope = Scope { region, service: "kafka-cluster", host: &host, seconds: SIGNATURE_VALIDITY_SECONDS };
-    let mut query = presigned(key, scope, &[("Action", "kafka-cluster:Connect")], now);
-    query.push(("User-Agent".into(), user_agent.into()));
-    let query: Vec<_> = query.iter().map(|(name, value)| format!("{name}={}", percent_encoded(value))).collect();
-    base64_url(format!("https://{host}/?{}", query.join("&")).as_bytes())
+    let query = signed_query(key, region, &host, now)?;
+    Ok(base64_url(format!("https://{host}/?{query}&User-Agent={}", percent_encoded(user_agent)).as_bytes()))
+}
+
+fn signed_query(key: &AwsKey, region: &str, host: &str, now: TimestampMs) -> Result<String, String> {
+    let scope = Scope { region, service: "kafka-cluster", host, validity: SIGNATURE_VALIDITY };
+    presigned(key, scope, "Action=kafka-cluster%3AConnect", now)
+        .map_err(|error| format!("cannot sign the request for {host} with the AWS key: {error}"))
 }
 
 /// Returns whether the broker's response acknowledges the message.
@@ -71,7 +77,7 @@ mod tests {
     fn the_message_has_the_fields_that_msk_reads() {
         let key = AwsKey { id: "AKID".into(), secret: "secret".into(), session: Some("ses/sion".into()) };
         let host = "b-1.demo.abc.c2.kafka.us-east-1.amazonaws.com";
-        let message = payload(&key, "us-east-1", host, "logbus", TimestampMs(1_440_938_160_000));
+        let message = payload(&key, "us-east-1", host, "logbus", TimestampMs(1_440_938_160_000)).unwrap();
         let message: Map<String, Value> = serde_json::from_slice(&message).unwrap();
         let expected = [
             ("action", "kafka-cluster:Connect"),
@@ -93,9 +99,19 @@ mod tests {
     }
 
     #[test]
+    fn a_base64_session_token_and_an_ipv6_host_arrive_unchanged() {
+        let key = AwsKey { id: "AKID".into(), secret: "secret".into(), session: Some("a+b/c==".into()) };
+        let message = payload(&key, "us-east-1", "fd00::1", "logbus", TimestampMs(1_440_938_160_000)).unwrap();
+
+        let message: Value = serde_json::from_slice(&message).unwrap();
+        assert_eq!(message["x-amz-security-token"], "a+b/c==");
+        assert_eq!(message["host"], "fd00::1");
+    }
+
+    #[test]
     fn a_token_is_a_presigned_url() {
         let key = AwsKey { id: "AKID".into(), secret: "secret".into(), session: None };
-        let token = bearer_token(&key, "eu-west-1", "logbus", TimestampMs(1_440_938_160_000));
+        let token = bearer_token(&key, "eu-west-1", "logbus", TimestampMs(1_440_938_160_000)).unwrap();
         let address = String::from_utf8(crate::oauth::from_base64_url(&token).unwrap()).unwrap();
         let start = "https://kafka.eu-west-1.amazonaws.com/?Action=kafka-cluster%3AConnect&X-Amz-Algorithm=AWS4-HMAC-SHA256\
                      &X-Amz-Credential=AKID%2F20150830%2Feu-west-1%2Fkafka-cluster%2Faws4_request&X-Amz-Date=20150830T123600Z\

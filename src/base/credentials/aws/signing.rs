@@ -1,6 +1,13 @@
 //! AWS Signature Version 4 for presigned URLs.
 
-use logbus_model::{TimestampMs, percent_encoded};
+use std::time::Duration;
+
+use futures_util::FutureExt as _;
+use logbus_model::TimestampMs;
+use reqsign_aws_v4::{Credential, EMPTY_STRING_SHA256, PayloadHash, RequestSigner};
+use reqsign_core::crypto::CryptoProvider;
+use reqsign_core::time::Timestamp;
+use reqsign_core::{Context, Error, Result, SignRequest as _};
 use ring::{digest, hmac};
 
 /// An access key.
@@ -29,56 +36,59 @@ pub struct Scope<'a> {
     pub service: &'a str,
     /// The host that the request is sent to.
     pub host: &'a str,
-    /// The validity period, in seconds.
-    pub seconds: u32,
+    /// The validity period.
+    pub validity: Duration,
 }
 
-/// Signs `GET https://HOST/?QUERY` and returns all query parameters, in order and not percent-encoded.
-pub fn presigned(key: &AwsKey, scope: Scope<'_>, query: &[(&str, &str)], now: TimestampMs) -> Vec<(String, String)> {
-    let at = jiff::Timestamp::from_millisecond(now.0).unwrap_or_default();
-    let time = at.strftime("%Y%m%dT%H%M%SZ").to_string();
-    let day = at.strftime("%Y%m%d").to_string();
-    let Scope { region, service, host, seconds } = scope;
-    let credential_scope = format!("{day}/{region}/{service}/aws4_request");
-    let mut query: Vec<(String, String)> =
-        query.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect();
-    let mut add = |name: &str, value: String| query.push((name.to_owned(), value));
-    add("X-Amz-Algorithm", "AWS4-HMAC-SHA256".into());
-    add("X-Amz-Credential", format!("{}/{credential_scope}", key.id));
-    add("X-Amz-Date", time.clone());
-    add("X-Amz-Expires", seconds.to_string());
-    add("X-Amz-SignedHeaders", "host".into());
-    if let Some(session) = &key.session {
-        add("X-Amz-Security-Token", session.clone());
-    }
-    query.sort_by_cached_key(|(name, value)| (percent_encoded(name), percent_encoded(value)));
+/// Signs `GET https://HOST/?QUERY` and returns the signed query. Both queries are percent-encoded.
+pub fn presigned(key: &AwsKey, scope: Scope<'_>, query: &str, now: TimestampMs) -> Result<String> {
+    let credential = Credential {
+        access_key_id: key.id.clone(),
+        secret_access_key: key.secret.clone(),
+        session_token: key.session.clone(),
+        expires_in: None,
+    };
+    // Only the header is signed. It can hold an IPv6 address without brackets, which a URL cannot.
+    let request = http::Request::get(format!("https://host/?{query}")).header(http::header::HOST, scope.host);
+    let (mut request, ()) = request.extension(PayloadHash::new(EMPTY_STRING_SHA256)?).body(())?.into_parts();
 
-    let line: Vec<_> =
-        query.iter().map(|(name, value)| format!("{}={}", percent_encoded(name), percent_encoded(value))).collect();
-    let request = format!("GET\n/\n{}\nhost:{host}\n\nhost\n{}", line.join("&"), hash(""));
-    let text = format!("AWS4-HMAC-SHA256\n{time}\n{credential_scope}\n{}", hash(&request));
-    let mut secret = format!("AWS4{}", key.secret).into_bytes();
-    for part in [day.as_str(), region, service, "aws4_request", &text] {
-        secret = hmac::sign(&hmac::Key::new(hmac::HMAC_SHA256, &secret), part.as_bytes()).as_ref().to_vec();
-    }
-    query.push(("X-Amz-Signature".into(), hex::encode(secret)));
-    query
+    let signer = RequestSigner::new(scope.service, scope.region).with_time(Timestamp::from_millisecond(now.0)?);
+    let context = Context::new().with_crypto(Ring);
+    let signed = signer.sign_request(&context, &mut request, Some(&credential), Some(scope.validity)).now_or_never();
+    signed.ok_or_else(|| Error::unexpected("the signer waited for I/O"))??;
+
+    Ok(request.uri.query().unwrap_or_default().to_owned())
 }
 
-fn hash(text: &str) -> String {
-    hex::encode(digest::digest(&digest::SHA256, text.as_bytes()))
+/// The cryptography of `reqsign`.
+#[derive(Debug)]
+pub struct Ring;
+
+fn array<const N: usize>(bytes: impl AsRef<[u8]>) -> Result<[u8; N]> {
+    bytes.as_ref().try_into().map_err(|_| Error::unexpected("a digest has an unexpected length"))
+}
+
+impl CryptoProvider for Ring {
+    fn sha1(&self, input: &[u8]) -> Result<[u8; 20]> {
+        array(digest::digest(&digest::SHA1_FOR_LEGACY_USE_ONLY, input))
+    }
+
+    fn sha256(&self, input: &[u8]) -> Result<[u8; 32]> {
+        array(digest::digest(&digest::SHA256, input))
+    }
+
+    fn hmac_sha1(&self, key: &[u8], input: &[u8]) -> Result<[u8; 20]> {
+        array(hmac::sign(&hmac::Key::new(hmac::HMAC_SHA1_FOR_LEGACY_USE_ONLY, key), input))
+    }
+
+    fn hmac_sha256(&self, key: &[u8], input: &[u8]) -> Result<[u8; 32]> {
+        array(hmac::sign(&hmac::Key::new(hmac::HMAC_SHA256, key), input))
+    }
 }
 
 #[cfg(test)]
 mod tests {
-    use std::sync::Arc;
-    use std::task::{Poll, Waker};
-    use std::time::Duration;
-
-    use parking_lot::Mutex;
-    use reqsign_aws_v4::{Credential, EMPTY_STRING_SHA256, RequestSigner};
-    use reqsign_core::crypto::CryptoProvider;
-    use reqsign_core::{Context, Result, SignRequest as _};
+    use logbus_model::percent_encoded;
 
     use super::*;
 
@@ -89,7 +99,8 @@ mod tests {
     #[test]
     fn signatures_match_the_aws_test_suite() {
         let now = TimestampMs("2015-08-30T12:36:00Z".parse::<jiff::Timestamp>().unwrap().as_millisecond());
-        let scope = Scope { region: "us-east-1", service: "service", host: "example.amazonaws.com", seconds: 3600 };
+        let validity = Duration::from_hours(1);
+        let scope = Scope { region: "us-east-1", service: "service", host: "example.amazonaws.com", validity };
         let plain = AwsKey {
             id: "AKIDEXAMPLE".into(),
             secret: "wJalrXUtnFEMI/K7MDENG+bPxRfiCYEXAMPLEKEY".into(),
@@ -137,59 +148,10 @@ mod tests {
             ),
         ];
         for (name, key, query, signature) in cases {
-            let signed = presigned(key, scope, query, now);
-            assert_eq!(signed.last().unwrap(), &("X-Amz-Signature".to_owned(), signature.to_owned()), "{name}");
+            let pairs: Vec<_> =
+                query.iter().map(|(name, value)| format!("{}={value}", percent_encoded(name))).collect();
+            let signed = presigned(key, scope, &pairs.join("&"), now).unwrap();
+            assert!(signed.ends_with(&format!("&X-Amz-Signature={signature}")), "{name}: {signed}");
         }
-    }
-
-    /// Records the canonical request, which is the only text that a signer hashes.
-    #[derive(Debug, Default)]
-    struct Recorder(Mutex<String>);
-
-    impl CryptoProvider for Recorder {
-        fn sha256(&self, input: &[u8]) -> Result<[u8; 32]> {
-            *self.0.lock() = String::from_utf8_lossy(input).into_owned();
-            Ok([0; 32])
-        }
-
-        fn sha1(&self, _: &[u8]) -> Result<[u8; 20]> {
-            Ok([0; 20])
-        }
-
-        fn hmac_sha1(&self, _: &[u8], _: &[u8]) -> Result<[u8; 20]> {
-            Ok([0; 20])
-        }
-
-        fn hmac_sha256(&self, _: &[u8], _: &[u8]) -> Result<[u8; 32]> {
-            Ok([0; 32])
-        }
-    }
-
-    /// Returns the canonical request that `reqsign` signs for a presigned URL.
-    fn canonical_request_of_reqsign(request: http::request::Builder) -> String {
-        let recorder = Arc::new(Recorder::default());
-        let context = Context::new().with_crypto(recorder.clone());
-        let key = Credential { access_key_id: "id".into(), secret_access_key: "secret".into(), ..Default::default() };
-        let (mut request, ()) = request.body(()).unwrap().into_parts();
-
-        let signer = RequestSigner::new("kafka-cluster", "us-east-1");
-        let signing = signer.sign_request(&context, &mut request, Some(&key), Some(Duration::from_secs(900)));
-        let signed = std::pin::pin!(signing).poll(&mut std::task::Context::from_waker(Waker::noop()));
-        assert!(matches!(signed, Poll::Ready(Ok(()))), "{signed:?}");
-
-        recorder.0.lock().clone()
-    }
-
-    /// The reason why `presigned` does not use `reqsign` (decision 10). MSK expects a signature of only the `host`
-    /// header, and of the hash of an empty payload.
-    #[test]
-    fn reqsign_signs_an_empty_payload_only_with_a_second_header() {
-        let request = || http::Request::get("https://broker.example/?Action=kafka-cluster%3AConnect");
-
-        let plain = canonical_request_of_reqsign(request());
-        assert!(plain.ends_with("\nhost\nUNSIGNED-PAYLOAD"), "{plain}");
-
-        let with_hash = canonical_request_of_reqsign(request().header("x-amz-content-sha256", EMPTY_STRING_SHA256));
-        assert!(with_hash.ends_with(&format!("\nhost;x-amz-content-sha256\n{EMPTY_STRING_SHA256}")), "{with_hash}");
     }
 }

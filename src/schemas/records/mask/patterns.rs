@@ -1,12 +1,12 @@
 //! Parses the patterns of a mask, and matches them against a path, one name at a time.
 
-use logbus_client::glob_matches;
+use wildmatch::WildMatch;
 
 use crate::path::{FieldPath, Step};
 
 /// Patterns that match the end of a path, in any case. Array indexes are ignored, so every item is hidden.
 #[derive(Clone, Debug, Default)]
-pub struct Patterns(Vec<Vec<String>>);
+pub struct Patterns(Vec<Vec<WildMatch>>);
 
 /// The patterns that have matched in part: the index of each, and of the glob that must match next.
 pub type Progress = Vec<(usize, usize)>;
@@ -20,7 +20,7 @@ impl Patterns {
     }
 
     pub fn everything() -> Patterns {
-        Patterns(vec![vec!["*".to_owned()]])
+        Patterns(vec![vec![WildMatch::new("*")]])
     }
 
     pub const fn is_empty(&self) -> bool {
@@ -51,7 +51,7 @@ impl Patterns {
     /// Returns whether a field of this name is hidden at some path.
     pub fn may_hide(&self, name: &str) -> bool {
         let is_last =
-            |segment: &str| self.0.iter().filter_map(|globs| globs.last()).any(|glob| glob_matches(glob, segment));
+            |segment: &str| self.0.iter().filter_map(|globs| globs.last()).any(|glob| glob.matches(segment));
         segments(&name.to_lowercase()).any(is_last)
     }
 
@@ -66,7 +66,7 @@ impl Patterns {
         let mut is_complete = false;
         for (pattern, at) in (0..self.0.len()).map(|pattern| (pattern, 0)).chain(progress.iter().copied()) {
             let globs = &self.0[pattern];
-            if glob_matches(&globs[at], name) {
+            if globs[at].matches(name) {
                 is_complete |= at + 1 == globs.len();
                 next.extend((at + 1 < globs.len()).then_some((pattern, at + 1)));
             }
@@ -87,7 +87,7 @@ fn segments(name: &str) -> impl Iterator<Item = &str> {
 }
 
 /// Parses one pattern. It is stricter than a search, because a mistake here would silently show the field.
-fn globs(pattern: &str) -> Result<Vec<String>, String> {
+fn globs(pattern: &str) -> Result<Vec<WildMatch>, String> {
     if pattern.starts_with(['"', '\'']) {
         return Err("remove the quotes around it".to_owned());
     }
@@ -99,7 +99,7 @@ fn globs(pattern: &str) -> Result<Vec<String>, String> {
                 "unexpected {odd:?}; separate fields with commas, and write an unusual name as $.\"first name\""
             ));
         }
-        globs.extend(segments(&text.to_lowercase()).map(str::to_owned));
+        globs.extend(segments(&text.to_lowercase()).map(WildMatch::new));
     }
     if globs.is_empty() { Err("it names no field".to_owned()) } else { Ok(globs) }
 }

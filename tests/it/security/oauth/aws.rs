@@ -112,7 +112,8 @@ fn tools_authenticate_to_amazon_msk_with_the_available_credentials() {
     ] {
         let done = listener.run(&iam(options), environment, home.path());
         assert!(done.out.contains("SaslHandshake"), "{}{}", done.out, done.err);
-        assert!(listener.received_only("AWS_MSK_IAM", |host, at| payload(&key, region, host, AGENT, at)), "{options}");
+        let message = |host: &str, at| payload(&key, region, host, AGENT, at).unwrap();
+        assert!(listener.received_only("AWS_MSK_IAM", message), "{options}");
     }
 
     for (options, environment, expected_error) in [
@@ -148,7 +149,7 @@ fn the_same_keys_sign_a_token_for_oauthbearer() {
     assert!(done.out.contains("SaslHandshake"), "{}{}", done.out, done.err);
     let key = key("ENV", None);
     let message = |_: &str, at| {
-        format!("n,,\u{1}auth=Bearer {}\u{1}\u{1}", bearer_token(&key, "us-east-1", AGENT, at)).into_bytes()
+        format!("n,,\u{1}auth=Bearer {}\u{1}\u{1}", bearer_token(&key, "us-east-1", AGENT, at).unwrap()).into_bytes()
     };
     assert!(listener.received_only("OAUTHBEARER", message));
 }

@@ -94,7 +94,8 @@ fn serve(mut client: TcpStream, broker: &str, keys: &Keys, logins: &Logins) -> O
 fn verify(message: &[u8], keys: &Keys) -> Option<Issued> {
     let fields: Value = serde_json::from_slice(message).ok()?;
     let (issued, now) = (keys.valid(fields["x-amz-credential"].as_str()?)?, TimestampMs::now());
-    (0..900).any(|ago| payload(&issued.key, REGION, "127.0.0.1", AGENT, now + -1000 * ago) == message).then_some(issued)
+    let signed_at = |time| payload(&issued.key, REGION, "127.0.0.1", AGENT, time).unwrap();
+    (0..900).any(|ago| signed_at(now + -1000 * ago) == message).then_some(issued)
 }
 
 fn read_frame(socket: &mut TcpStream) -> Option<Bytes> {

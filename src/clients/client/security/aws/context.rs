@@ -4,10 +4,9 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use logbus_credentials::aws::Ring;
 use parking_lot::Mutex;
-use reqsign_core::crypto::CryptoProvider;
 use reqsign_core::{Context, Error, FileRead, HttpSend, Result, StaticEnv};
-use ring::{digest, hmac};
 
 use crate::security::aws::{Config, Host, Location, Request};
 
@@ -87,30 +86,5 @@ struct Files;
 impl FileRead for Files {
     async fn file_read(&self, path: &str) -> Result<Vec<u8>> {
         Ok(std::fs::read(path)?)
-    }
-}
-
-#[derive(Debug)]
-struct Ring;
-
-fn array<const N: usize>(bytes: impl AsRef<[u8]>) -> Result<[u8; N]> {
-    bytes.as_ref().try_into().map_err(|_| Error::unexpected("a digest has an unexpected length"))
-}
-
-impl CryptoProvider for Ring {
-    fn sha1(&self, input: &[u8]) -> Result<[u8; 20]> {
-        array(digest::digest(&digest::SHA1_FOR_LEGACY_USE_ONLY, input))
-    }
-
-    fn sha256(&self, input: &[u8]) -> Result<[u8; 32]> {
-        array(digest::digest(&digest::SHA256, input))
-    }
-
-    fn hmac_sha1(&self, key: &[u8], input: &[u8]) -> Result<[u8; 20]> {
-        array(hmac::sign(&hmac::Key::new(hmac::HMAC_SHA1_FOR_LEGACY_USE_ONLY, key), input))
-    }
-
-    fn hmac_sha256(&self, key: &[u8], input: &[u8]) -> Result<[u8; 32]> {
-        array(hmac::sign(&hmac::Key::new(hmac::HMAC_SHA256, key), input))
     }
 }

@@ -52,13 +52,13 @@ impl AwsAuthenticator {
     /// Builds the `AWS_MSK_IAM` message for the broker with this host name. Waits at most `timeout` for credentials.
     pub async fn payload(&self, host: &str, timeout: Duration) -> Result<Vec<u8>, String> {
         let (config, region) = self.select(Some(host), None)?;
-        Ok(payload(&key(config, timeout).await?, &region, host, USER_AGENT, TimestampMs::now()))
+        payload(&key(config, timeout).await?, &region, host, USER_AGENT, TimestampMs::now())
     }
 
     /// Builds a token as `IAMOAuthBearerLoginCallbackHandler` does.
     pub async fn token(&self, timeout: Duration) -> Result<String, String> {
         let (config, region) = self.select(self.host.as_deref(), None)?;
-        Ok(bearer_token(&key(config, timeout).await?, &region, USER_AGENT, TimestampMs::now()))
+        bearer_token(&key(config, timeout).await?, &region, USER_AGENT, TimestampMs::now())
     }
 
     /// Returns the identity and the cluster's region. The files in `~/.aws` are read each time, so that a daemon
