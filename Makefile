@@ -138,19 +138,6 @@ clippy: ## Run clippy on all Rust code
 $(SUITES:%=test-%): test-%: setup release
 	LOGBUS_BIN=$(RELEASE) tests/suites/$*/run $(ARGS)
 
-# The suites' earlier names and variables.
-chaos: test-chaos
-container-test: test-containers
-contract: test-contract
-parity: test-parity
-test-chaos: ARGS = --minutes $(or $(MINUTES),5) $(if $(SEED),--seed $(SEED)) $(CHAOS)
-test-contract: ARGS = $(CONTRACT)
-test-ktls: ARGS = $(KTLS)
-test-migration: ARGS = $(MIGRATION)
-test-parity: ARGS = $(PARITY)
-test-restart: ARGS = $(RESTART)
-test-versions: ARGS = $(VERSIONS)
-
 ##@ More tests. Run one after a change to what is in [brackets]
 
 versions-smoke: ## Run the main commands on Kafka 3.6, after `make setup test-build`
@@ -173,7 +160,7 @@ test-disk-failure: setup release ## Fail disks under leaders and followers, as r
 
 chaos-xfs: setup release ## Inject each kind of fault once on XFS, as root; installs xfsprogs
 	scripts/setup/test-env xfs
-	scripts/python tests/suites/chaos/run.py --logbus $(RELEASE) --file-system xfs --minutes $(or $(MINUTES),1) $(if $(SEED),--seed $(SEED)) $(CHAOS)
+	scripts/python tests/suites/chaos/run.py --logbus $(RELEASE) --file-system xfs --minutes $(or $(MINUTES),1) $(if $(SEED),--seed $(SEED)) $(ARGS)
 
 histories: setup release ## Play 80 histories of an operator's steps, as root (HISTORIES=5 SEED=… JOBS=… for others) [startup, elections, recovery, tiering, cleanup]
 	scripts/python tests/suites/chaos/history.py --logbus $(RELEASE) --histories $(or $(HISTORIES),80) --seed $(or $(SEED),1) \
@@ -208,7 +195,7 @@ soak: setup ## Run the tests ten times under CPU load, as root (hours; SOAK="--r
 
 nightly: ## Run the benchmark smoke test, and five minutes of chaos with a new seed
 	$(MAKE) bench-smoke
-	$(MAKE) chaos MINUTES=5
+	$(MAKE) test-chaos
 
 ##@ Benchmarks
 
@@ -229,7 +216,7 @@ bench-baseline: ## Update the instruction counts; explain the change in the comm
 ##@ Generated files
 
 parity-record: setup test-build ## Record the output of Kafka's tools, which `make test-slow` compares with ours
-	LOGBUS_BIN=$(QUICK) tests/suites/parity/run --record $(PARITY)
+	LOGBUS_BIN=$(QUICK) tests/suites/parity/run --record $(ARGS)
 
 screenshots: setup release ## Update the screenshots in docs/images (17 minutes)
 	LOGBUS_BIN=$(RELEASE) node tests/console/screenshots.js

@@ -10,9 +10,9 @@ use clap::{ArgMatches, Args as _, CommandFactory as _, FromArgMatches as _, Pars
 
 use super::commands::{
     acls, backup, bench, broker, brokers, clients, cluster, complete, configs, connectors, consume, copy, demo, docs,
-    doctor, dump_log, explain, features, groups, health, isr, lag, links, log_dirs, manifest, metadata, metrics,
-    migrate, offsets, partitions, produce, producers, profiles, quorum, quotas, report, runbook, schemas, sim, sql,
-    storage, tokens, top, topics, transactions, undo, users, wait,
+    doctor, dump_log, explain, features, groups, health, isr, lag, links, manifest, metadata, metrics, migrate,
+    offsets, partitions, produce, producers, profiles, quorum, quotas, report, runbook, schemas, sim, sql, storage,
+    tokens, top, topics, transactions, undo, users, wait,
 };
 use super::error::{CliError, Exit};
 use super::usage::{self, Parsed};
@@ -121,9 +121,6 @@ enum Command {
     /// Find the clients that cause the load
     #[command(subcommand)]
     Clients(clients::Verb),
-    /// Show log directories and their replicas
-    #[command(subcommand, hide = true)]
-    LogDirs(log_dirs::Verb),
     /// Show broker metrics and client metrics subscriptions
     #[command(subcommand)]
     Metrics(metrics::Verb),
@@ -223,7 +220,6 @@ impl Command {
             Command::Users(verb) => verb.run(),
             Command::Brokers(verb) => verb.run(),
             Command::Clients(verb) => verb.run(),
-            Command::LogDirs(verb) => verb.run(),
             Command::Metrics(verb) => verb.run(),
             Command::Acls(verb) => verb.run(),
             Command::Tokens(verb) => verb.run(),

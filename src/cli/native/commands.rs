@@ -26,7 +26,6 @@ pub(crate) mod isr;
 mod jvm_environment;
 pub(crate) mod lag;
 pub(crate) mod links;
-pub(crate) mod log_dirs;
 pub(crate) mod manifest;
 pub(crate) mod mcp;
 pub(crate) mod metadata;

@@ -137,7 +137,6 @@ pub const EXAMPLES: &[(&str, &str)] = &[
         "logbus connect plugins\n\
          logbus connect plugins FileStreamSinkConnector -o wide",
     ),
-    ("groups lag", "logbus groups lag\nlogbus groups lag billing --sample 0s"),
     ("groups list", "logbus groups list\nlogbus groups list -o name"),
     ("groups describe", "logbus groups describe billing\nlogbus groups describe billing --members -o json"),
     (
@@ -211,7 +210,6 @@ pub const EXAMPLES: &[(&str, &str)] = &[
         "brokers throttle",
         "logbus brokers throttle\nlogbus brokers throttle --rate 20MB\nlogbus brokers throttle --clear",
     ),
-    ("log-dirs describe", "logbus log-dirs describe\nlogbus log-dirs describe 1 --columns dir,size,disk-free"),
     ("metrics list", "logbus metrics list"),
     (
         "metrics get",

@@ -62,7 +62,7 @@ fn the_forms_that_people_try_first_do_the_same_as_the_full_commands() {
     let consume = "consume clicks --from-beginning --until end";
     assert_eq!(done(&broker, &format!("{consume} -o json")), done(&broker, &format!("{consume} -f json")));
     done(&broker, "groups reset-offsets billing --topic clicks --to-earliest --execute");
-    assert_eq!(json(&broker, "groups lag billing --sample 0")[0]["lag"], 2);
+    assert_eq!(json(&broker, "lag billing --sample 0")[0]["lag"], 2);
 
     let overrides = || done(&broker, "configs describe --topic clicks -o name");
     let alter = "topics alter clicks --config retention.ms=-1 -c max.message.bytes=2000";
@@ -409,11 +409,6 @@ fn a_cluster_its_directories_and_its_metrics_are_shown() {
     done(&broker, "topics create clicks -p 3");
     let cluster = json(&broker, "cluster describe");
     assert_eq!(done(&broker, "cluster id").trim(), cluster["cluster_id"]);
-    // Compare only the paths, because free space changes between the calls.
-    let paths = |words: &str| {
-        json(&broker, words).as_array().unwrap().iter().map(|dir| dir["path"].clone()).collect::<Vec<_>>()
-    };
-    assert_eq!(paths("log-dirs describe"), paths("brokers log-dirs"));
     let count = "kafka_server_replicamanager_partitioncount";
     let metrics = |words: &str| run(&broker, &format!("metrics {words} --admin {}", broker.admin()));
     let got: Value = serde_json::from_str(&metrics(&format!("get {count} -o json")).out).unwrap();

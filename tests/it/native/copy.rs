@@ -78,7 +78,7 @@ fn a_copy_applies_filters_and_the_rate_limit() {
     assert_eq!((&keyed["copied"], &keyed["filtered"]), (&22.into(), &418.into()));
     assert_eq!(counts(&done(&broker, "copy from headed --header error=timeout -o json"))["copied"], 40);
     assert_eq!(counts(&done(&broker, "copy from headed --header error=other -o json"))["copied"], 0);
-    assert_eq!(counts(&done(&broker, "copy from headed --before -1h -o json"))["copied"], 0);
+    assert_eq!(counts(&done(&broker, "copy from headed --until -1h -o json"))["copied"], 0);
     assert_eq!(counts(&done(&broker, "copy from few -n 7 -o json"))["copied"], 7);
     assert_eq!(content(&broker, "few").len(), 7);
     let slow = counts(&done(&broker, "copy from slow -n 50 --rate 100 -o json"));
@@ -187,7 +187,7 @@ fn dead_letters_skipped_by_a_filter_remain_for_a_later_run() {
         assert_eq!(copied(" --header error=timeout -n 15"), 15);
         assert_eq!(copied(" --header error=timeout"), 25);
         assert_eq!(copied(" --header error=timeout"), 0);
-        assert_eq!(copied(" --since -1s --before -1h"), 0, "a time is a filter too");
+        assert_eq!(copied(" --since -1s --until -1h"), 0, "a time is a filter too");
         assert_eq!((copied(" -p 1,2") > 0, copied("") > 0, copied("")), (true, true, 0));
         assert_eq!(content(&broker, to).len(), expected, "{to}: each record exactly once");
     }

@@ -104,7 +104,7 @@ fn a_url_prints_what_the_local_segment_prints() {
         "-p",
         "-p -o json --from-offset 120 --to-offset 125",
         "-p -o csv --key-prefix order-13",
-        "--deep-iteration -o name --from-time @1700000000",
+        "--deep-iteration -o name --since @1700000000",
         "--summary transactions",
         "--summary producers -o json",
     ] {

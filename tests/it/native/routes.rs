@@ -268,7 +268,7 @@ fn a_service_that_lists_no_replicas_and_refuses_broker_configs_has_no_problems()
 fn swapped_mappings_are_refused() {
     let cluster = LocalCluster::start(2, &[]);
     let (one, two) = cluster.bootstrap().split_once(',').unwrap();
-    let ran = run(&format!("log-dirs describe -b {one} --map-address {one}={two} --map-address {two}={one}"));
+    let ran = run(&format!("brokers log-dirs -b {one} --map-address {one}={two} --map-address {two}={one}"));
     assert!(ran.code != 0 && ran.err.contains("which is not broker"), "{}{}", ran.out, ran.err);
 }
 

@@ -113,8 +113,6 @@ fn all() -> Vec<(String, Vec<String>)> {
 fn every_command_has_an_example() {
     let without: Vec<String> = all()
         .into_iter()
-        // The help of this hidden duplicate shows the spelling that users should learn.
-        .filter(|(path, _)| path != "cluster health")
         .filter(|(path, lines)| !lines.iter().any(|line| line.contains(&format!("logbus {path}"))))
         .map(|(path, _)| path)
         .collect();

@@ -54,7 +54,7 @@ VALUES: dict[str, Sequence[str]] = {
     **dict.fromkeys(
         ("topics create --config", "topics alter --config", "configs set NAME=VALUE"), CONFIGS + BROKER_CONFIGS
     ),
-    **dict.fromkeys(("--time", "--to-datetime", "--before", "--since"), ("-1h", "-3d", "2099-01-01T00:00:00")),
+    **dict.fromkeys(("--time", "--to-datetime", "--since"), ("-1h", "-3d", "2099-01-01T00:00:00")),
     **dict.fromkeys(("--offset", "--to-offset", "--shift-by"), ("0", "3", "999")),
     **dict.fromkeys(("--by-duration", "--older-than", "--keep", "--after", "--for", "--max-life", "groups declare --limit"), ("2h", "9d")),
     **dict.fromkeys(("--throttle", "brokers throttle --rate", "partitions reassign throttle --rate"), ("900MB",)),

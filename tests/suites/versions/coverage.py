@@ -14,8 +14,7 @@ from .daemon import CLUSTER_PATH, Daemon
 from .table import REQUIRED, Row
 
 # These have no man page.
-HIDDEN = {"bench floor", "bench null-broker", "cluster health", "groups lag", "log-dirs describe"}
-HIDDEN |= {"sim", "sim check", "sim scale"}
+HIDDEN = {"bench floor", "bench null-broker", "sim", "sim check", "sim scale"}
 
 
 def commands(logbus: Path) -> set[str]:

@@ -23,9 +23,6 @@ pub enum Verb {
     Describe(describe::DescribeArgs),
     /// Print the cluster ID
     Id(describe::IdArgs),
-    /// Check cluster health (same as `logbus health`)
-    #[command(hide = true)]
-    Health(super::health::Args),
     /// Create a local cluster, or start its stopped nodes
     Start(start::Args),
     /// Stop local nodes with a controlled shutdown
@@ -51,7 +48,6 @@ impl Verb {
         match self {
             Verb::Describe(args) => args.run(),
             Verb::Id(args) => args.run(),
-            Verb::Health(args) => args.run(),
             Verb::Start(args) => args.run(),
             Verb::Stop(args) => args.run(),
             Verb::Kill(args) => args.run(),

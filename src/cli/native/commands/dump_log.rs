@@ -57,14 +57,11 @@ pub struct DumpLog {
     #[arg(long, value_name = "OFFSET", allow_negative_numbers = true, help_heading = "Filters")]
     to_offset: Option<i64>,
     /// Skip records before this time, such as 2026-11-22T14:00:00Z, @1700000000 or -1h
-    #[arg(long, alias = "from-time", value_name = "TIME", allow_hyphen_values = true, help_heading = "Filters")]
+    #[arg(long, value_name = "TIME", allow_hyphen_values = true, help_heading = "Filters")]
     since: Option<String>,
     /// Skip records at or after this time
     #[arg(long, value_name = "TIME", allow_hyphen_values = true, help_heading = "Filters")]
     until: Option<String>,
-    /// Like --until, but includes the time itself
-    #[arg(long, hide = true, value_name = "TIME", allow_hyphen_values = true, conflicts_with = "until")]
-    to_time: Option<String>,
     /// Only show records with this key
     #[arg(long, value_name = "KEY", group = "keys", help_heading = "Filters")]
     key: Option<String>,
@@ -77,15 +74,6 @@ pub struct DumpLog {
     /// How to decode keys and values
     #[arg(long, value_enum, default_value_t = Decode::Auto)]
     decode: Decode,
-    /// Same as `--decode offsets --print-data-log`
-    #[arg(long, hide = true)]
-    offsets_decoder: bool,
-    /// Same as `--decode transactions --print-data-log`
-    #[arg(long, hide = true)]
-    transaction_log_decoder: bool,
-    /// Same as `--decode metadata --print-data-log`
-    #[arg(long, hide = true)]
-    cluster_metadata_decoder: bool,
     /// Verify index files against their log segments without printing them; the indexes of a directory are always
     /// verified
     #[arg(long)]
@@ -99,12 +87,12 @@ pub struct DumpLog {
     /// Compare the directories that several brokers have for one partition, and name the longest intact replica; exit
     /// code 5 if they differ
     #[arg(long, conflicts_with_all = [
-        "summary", "rebuild_indexes", "print_data_log", "deep_iteration", "keys", "from_offset", "to_offset", "since", "until", "to_time",
+        "summary", "rebuild_indexes", "print_data_log", "deep_iteration", "keys", "from_offset", "to_offset", "since", "until",
     ])]
     compare: bool,
     /// Rebuild offset, time and transaction indexes that are missing or do not match the log, and set the old ones aside;
     /// the broker must be stopped
-    #[arg(long, conflicts_with_all = ["summary", "keys", "from_offset", "to_offset", "since", "until", "to_time"])]
+    #[arg(long, conflicts_with_all = ["summary", "keys", "from_offset", "to_offset", "since", "until"])]
     rebuild_indexes: bool,
     /// Show what --rebuild-indexes would do without changing anything
     #[arg(long, requires = "rebuild_indexes")]
@@ -156,7 +144,7 @@ impl DumpLog {
     /// Fails if the arguments are invalid or conflict.
     pub fn run(&self) -> Result<Exit, CliError> {
         let filter = self.filter()?;
-        if self.wants_contents() {
+        if self.print_data_log {
             let connect = ConnectionArgs::new(None, self.profile.clone(), self.command_config.clone());
             let decoder = self.decoding.decoder(&connect)?;
             self.schemas.get_or_init(|| Arc::new(decoder));
@@ -215,7 +203,7 @@ impl DumpLog {
         let parse_time = |text: &Option<String>| {
             text.as_deref().map(|text| display::parse_time(text, now)).transpose().map_err(CliError::usage)
         };
-        let last_ms = parse_time(&self.until)?.map(|until| until.saturating_sub(1)).or(parse_time(&self.to_time)?);
+        let last_ms = parse_time(&self.until)?.map(|until| until.saturating_sub(1));
         let times = match (parse_time(&self.since)?, last_ms) {
             (None, None) => None,
             (from, to) => Some(from.unwrap_or(i64::MIN)..=to.unwrap_or(i64::MAX)),
@@ -256,35 +244,24 @@ impl DumpLog {
         Ok(self.output.csv_rows(&Table::new(&lines::COLUMNS), true)?)
     }
 
-    const fn wants_contents(&self) -> bool {
-        self.print_data_log || self.offsets_decoder || self.transaction_log_decoder || self.cluster_metadata_decoder
-    }
-
     const fn only_verifies_indexes(&self) -> bool {
         self.verify_index_only || self.index_sanity_check
     }
 
     const fn wants_records(&self) -> bool {
-        self.wants_contents()
+        self.print_data_log
             || self.deep_iteration
             || self.from_offset.is_some()
             || self.to_offset.is_some()
             || self.since.is_some()
             || self.until.is_some()
-            || self.to_time.is_some()
             || self.key.is_some()
             || self.key_prefix.is_some()
             || self.key_regex.is_some()
     }
 
     fn decode(&self, path: &Path) -> Decode {
-        if self.offsets_decoder {
-            Decode::Offsets
-        } else if self.transaction_log_decoder {
-            Decode::Transactions
-        } else if self.cluster_metadata_decoder {
-            Decode::Metadata
-        } else if self.decode == Decode::Auto {
+        if self.decode == Decode::Auto {
             match logbus_cli_common::dump_json::partition_of(path).rsplit_once('-').map(|(topic, _)| topic) {
                 Some("__consumer_offsets") => Decode::Offsets,
                 Some("__transaction_state") => Decode::Transactions,

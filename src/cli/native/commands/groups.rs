@@ -22,15 +22,11 @@ pub enum Verb {
     List(list::Args),
     /// Show a group's offsets, lag and members
     Describe(describe::Args),
-    /// Show consumer lag (same as `logbus lag`)
-    #[command(hide = true)]
-    Lag(super::lag::Args),
     /// Declare a group a service or a job, or ignore it; without a name, list the roles
     Declare(declare::Args),
     /// Reset a group's offsets; shows the plan unless --execute is given
     ResetOffsets(reset_offsets::Args),
-    /// Restore a group's offsets from an undo file; `logbus undo` replaces this
-    #[command(hide = true)]
+    /// Restore a group's offsets from an undo file; shows the plan unless --execute is given
     UndoReset(restore::UndoArgs),
     /// Copy committed offsets to another group; shows the plan unless --execute is given
     Clone(restore::CloneArgs),
@@ -46,7 +42,6 @@ impl Verb {
         match self {
             Verb::List(args) => args.run(),
             Verb::Describe(args) => args.run(),
-            Verb::Lag(args) => args.run(),
             Verb::Declare(args) => args.run(),
             Verb::ResetOffsets(args) => args.run(),
             Verb::UndoReset(args) => args.run(),

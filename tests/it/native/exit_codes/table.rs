@@ -45,9 +45,7 @@ pub(crate) const TABLE: &[Row] = &[
     ),
     row("demo", "", false, &[]),
     row("cluster describe", "", true, &[]),
-    row("cluster health", "--sample 0 --disk 100", true, &[]),
     row("cluster id", "", true, &[]),
-    row("log-dirs describe", "", true, &[("77", "broker 77 is fenced or not registered")]),
     row("metrics list", "", false, &[]),
     row("metrics get", "up", false, &[]),
     row("metrics watch", "up", false, &[]),
@@ -231,7 +229,6 @@ pub(crate) const TABLE: &[Row] = &[
     row("failover", "clicks", true, &[("nothing", "no topic in the cluster matches nothing")]),
     row("recover", "clicks other --state /dev/null/state", true, &[]),
     row("failback", "", true, &[]),
-    row("groups lag", "", true, &[("nobody", "cannot describe group nobody: ")]),
     row("groups list", "", true, &[]),
     row("groups describe", "readers", true, &[("nobody", "cannot describe group nobody: ")]),
     row(

@@ -25,10 +25,10 @@ fn a_hole_is_reported_until_it_is_pruned() {
     source.done("backup create b");
     assert_eq!(source.json("backup list b")["complete"], false);
     source.expect(4, "backup verify b", "the cluster deleted 1 offset of topic t");
-    for (code, options) in [(4, ""), (4, " --before -25h"), (0, " --allow-incomplete")] {
+    for (code, options) in [(4, ""), (4, " --until -25h"), (0, " --allow-incomplete")] {
         destination.expect(code, &format!("backup restore b --dry-run{options}"), "the backup of t lacks 1 offset");
     }
-    destination.done("backup restore b --dry-run --before -45h");
+    destination.done("backup restore b --dry-run --until -45h");
     let restored = destination.expect(4, "backup restore b --execute -o json", "lacks 1 offset");
     assert!(restored.out.contains("shortfalls"), "{}", restored.out);
     assert_eq!(destination.values("t", 0), ["50h", "40h", "20h", "10h"]);
@@ -38,7 +38,7 @@ fn a_hole_is_reported_until_it_is_pruned() {
     source.done("backup prune b --keep 15h --ignore-retention --execute");
     source.done("backup verify b");
     destination.done("backup restore b --rename t=u --dry-run");
-    destination.expect(4, "backup restore b --rename t=u --dry-run --before -15h", "has removed all records of t");
+    destination.expect(4, "backup restore b --rename t=u --dry-run --until -15h", "has removed all records of t");
 }
 
 #[test]
@@ -109,10 +109,10 @@ fn a_point_in_time_before_a_topic_was_recreated_needs_its_earlier_log() {
     source.recreate("t", 1);
     produce_aged(&source, 10);
     source.done("backup create b");
-    destination.expect(4, "backup restore b --topic t --before -20h --dry-run", "may be in topic t-replaced-1");
-    destination.done("backup restore b --topic t --before -5h --dry-run");
-    destination.done("backup restore b --before -20h --dry-run");
-    destination.done("backup restore b --topic t-replaced-1 --rename t-replaced-1=t --before -20h --execute");
+    destination.expect(4, "backup restore b --topic t --until -20h --dry-run", "may be in topic t-replaced-1");
+    destination.done("backup restore b --topic t --until -5h --dry-run");
+    destination.done("backup restore b --until -20h --dry-run");
+    destination.done("backup restore b --topic t-replaced-1 --rename t-replaced-1=t --until -20h --execute");
     assert_eq!(destination.values("t", 0), ["50h"]);
 }
 

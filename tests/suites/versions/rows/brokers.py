@@ -79,23 +79,14 @@ def api_versions(c: Check) -> None:
     c.equal(found, c.oracle.api_versions(1))
 
 
-def check_log_dirs(c: Check, command: str) -> None:
-    dirs = c.json(f"{command} 1", cluster_acl=True)
+@row("brokers log-dirs")
+def broker_log_dirs(c: Check) -> None:
+    dirs = c.json("brokers log-dirs 1", cluster_acl=True)
     c.equal(pick(dirs, "path"), c.cluster.nodes[1].configs["log.dirs"].split(","))
     replica = one((replica for found in dirs for replica in found["replicas"]), topic="app-flights", partition=0)
     c.equal(replica["size"], c.world.segment_bytes(1, "app-flights"))
     total = dirs[0]["total_bytes"]
     c.holds(total > 0 if c.has(DISK_SIZES) else total is None, "the disk's size if it is known, or else null")
-
-
-@row("brokers log-dirs")
-def broker_log_dirs(c: Check) -> None:
-    check_log_dirs(c, "brokers log-dirs")
-
-
-@row("log-dirs describe")
-def describe_log_dirs(c: Check) -> None:
-    check_log_dirs(c, "log-dirs describe")
 
 
 @row("brokers can-restart", situations=BOTH_USERS_UP_AND_DOWN, smoke=True)

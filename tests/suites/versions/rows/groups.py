@@ -51,11 +51,11 @@ def describe_foreign_group_is_denied(c: Check) -> None:
     c.run("groups describe other-audit", cluster_acl=True)
 
 
-@row("lag", "groups lag", situations=BOTH_USERS_UP_AND_DOWN, smoke=True)
+@row("lag", situations=BOTH_USERS_UP_AND_DOWN, smoke=True)
 def lag(c: Check) -> None:
     (billing,) = c.json("lag app-billing --sample 0s")
     c.equal([partition["lag"] for partition in billing["partitions"]], billing_lags(c))
-    everyone = c.json("groups lag --sample 0s")
+    everyone = c.json("lag --sample 0s")
     for group, total in {"app-billing": sum(billing_lags(c)), "app-live": 9, "other-audit": 3}.items():
         c.equal([found["lag"] for found in everyone if found["group"] == group], [total] * len(c.visible([group])))
     c.run(f"lag app-billing --sample 0s --max {sum(billing_lags(c))}")
@@ -71,7 +71,7 @@ def lag_limit_does_not_pass_without_acls(c: Check) -> None:
 def explain_group(c: Check) -> None:
     for group, state in {"app-billing": "Empty with 0 members", "app-live": "Stable with 1 member"}.items():
         explanation = c.json(f"explain group {group} --sample 0s")
-        c.matches(one(explanation["findings"], kind="state")["text"], state)
+        c.matches(one(explanation["observations"], kind="state")["text"], state)
         # The history is in __consumer_offsets.
         c.equal(explanation["rebalances"] is None, c.limited, "unknown rebalances:")
 

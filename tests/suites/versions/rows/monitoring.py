@@ -25,7 +25,7 @@ def under_replicated(c: Check) -> list[tuple[str, int]]:
     return [at for at in replicas_on(c, STOPPED_BROKER) if at[0] != "other-solo"] if c.down else []
 
 
-@row("health", "cluster health", situations=BOTH_USERS_UP_AND_DOWN, smoke=True)
+@row("health", situations=BOTH_USERS_UP_AND_DOWN, smoke=True)
 def health(c: Check) -> None:
     code = 5 if c.down else 4 if c.limited else 0
     checks = {check["check"]: check for check in c.json(f"health {LIMITS}", exit=code)}
@@ -39,7 +39,7 @@ def health(c: Check) -> None:
         c.matches(checks["fenced brokers"]["detail"], rf"\b{STOPPED_BROKER}\b")
     if not c.has(DISK_SIZES):
         c.equal([check["level"] for name, check in checks.items() if "disk" in name], ["unknown"])
-    text = c.run(f"cluster health {LIMITS}", exit=code).text
+    text = c.run(f"health {LIMITS}", exit=code).text
     if c.limited:
         c.matches(text, "(?i)partial")
 
@@ -118,11 +118,11 @@ def report_capacity(c: Check) -> None:
     (orders,) = c.json("report capacity app-orders")["topics"]
     c.holds(orders["records_per_second"] > 0, "a record rate")
     if c.limited and orders["record_bytes"] is None:
-        c.equal(orders["needs"]["network_in"], None, "an unknown rate")
+        c.equal(orders["needs"]["bytes_in_per_second"], None, "an unknown rate")
     else:
         c.holds(ORDER_BYTES <= orders["record_bytes"] < ORDER_BYTES * 1.2, f"records of about {ORDER_BYTES} bytes")
-        c.holds(orders["needs"]["network_in"] > 0, "a byte rate")
-    c.equal(orders["disk_now"] is None, c.limited, "an unknown size")
+        c.holds(orders["needs"]["bytes_in_per_second"] > 0, "a byte rate")
+    c.equal(orders["disk_bytes"] is None, c.limited, "an unknown size")
 
 
 def check_snapshot(c: Check, snapshot: Any) -> None:

@@ -43,7 +43,7 @@ pub struct Args {
     #[arg(long = "rename", value_name = "OLD=NEW", value_parser = parse_rename)]
     renames: Vec<(String, Rename)>,
     /// End each partition before its first record at or after this time, such as `yesterday 14:00Z` or -1h
-    #[arg(long, alias = "before", value_name = "TIME", allow_hyphen_values = true, value_parser = crate::commands::copy::parse_time)]
+    #[arg(long, value_name = "TIME", allow_hyphen_values = true, value_parser = crate::commands::copy::parse_time)]
     until: Option<i64>,
     /// Replication factor of new topics; also caps their min.insync.replicas [default: as in the backup]
     #[arg(short, long, value_name = "N", value_parser = clap::value_parser!(i16).range(1..))]

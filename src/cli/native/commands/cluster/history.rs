@@ -27,17 +27,14 @@ pub struct Args {
     #[arg(short, long, value_name = "ID", requires = "topic")]
     partition: Option<i32>,
     /// Show the state at this time, such as 2026-11-22T14:00:00Z, @1700000000 or -1h
-    #[arg(long, value_name = "TIME", allow_hyphen_values = true, conflicts_with_all = ["since", "until", "to"])]
+    #[arg(long, value_name = "TIME", allow_hyphen_values = true, conflicts_with_all = ["since", "until"])]
     at: Option<String>,
     /// Only show changes at or after this time
-    #[arg(long, alias = "from", value_name = "TIME", allow_hyphen_values = true)]
+    #[arg(long, value_name = "TIME", allow_hyphen_values = true)]
     since: Option<String>,
     /// Only show changes before this time
     #[arg(long, value_name = "TIME", allow_hyphen_values = true)]
     until: Option<String>,
-    /// Like --until, but includes the time itself
-    #[arg(long, hide = true, value_name = "TIME", allow_hyphen_values = true, conflicts_with = "until")]
-    to: Option<String>,
     #[command(flatten)]
     output: Output,
 }
@@ -90,7 +87,7 @@ impl Args {
         };
         let at = time(&self.at)?;
         let from_ms = time(&self.since)?;
-        let to_ms = time(&self.until)?.map(|until| until.saturating_sub(1)).or(time(&self.to)?);
+        let to_ms = time(&self.until)?.map(|until| until.saturating_sub(1));
 
         let mut history = read(&self.metadata_dir).map_err(|error| {
             let hint = match error {

@@ -51,7 +51,7 @@ pub(super) struct Common {
     #[arg(long, value_name = "TIME", allow_hyphen_values = true, value_parser = Since::parse, help_heading = "Filters")]
     since: Option<Since>,
     /// Only records before this time
-    #[arg(long, alias = "before", value_name = "TIME", allow_hyphen_values = true, value_parser = parse_time, help_heading = "Filters")]
+    #[arg(long, value_name = "TIME", allow_hyphen_values = true, value_parser = parse_time, help_heading = "Filters")]
     until: Option<i64>,
     /// Stop after this many records
     #[arg(short = 'n', long, value_name = "N", help_heading = "Filters")]

@@ -70,7 +70,7 @@ impl Run<'_> {
         }
 
         // Without the checkpoint of the log start offsets, deleted records look like others.
-        if args.wants_contents() {
+        if args.print_data_log {
             let problems = self.resolver.log_dirs.iter().flat_map(|log_dir| &log_dir.problems);
             let problems = problems.filter(|problem| problem.file.ends_with(LOG_START_OFFSET_CHECKPOINT));
             self.damage.report(problems, true, self.out, self.err)?;
@@ -271,7 +271,7 @@ impl DumpLog {
         let columns = self.output.chosen_columns(&Table::new(&lines::COLUMNS))?;
         let options = lines::DumpOptions {
             deep: self.wants_records(),
-            decoder: if self.wants_contents() { Some(decoder) } else { None },
+            decoder: if self.print_data_log { Some(decoder) } else { None },
             schemas,
             filter,
             format: self.output.format,
@@ -318,7 +318,7 @@ impl DumpLog {
 
     /// Returns the options of `kafka-dump-log` that print the same text.
     fn kafka_options(&self, decode: Decode) -> Result<Options, ShowError> {
-        let contents = self.wants_contents();
+        let contents = self.print_data_log;
         let flags = [
             (contents, "print-data-log"),
             (self.wants_records(), "deep-iteration"),

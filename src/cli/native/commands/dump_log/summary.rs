@@ -90,7 +90,7 @@ pub(super) fn write(
     let several = read.len() > 1;
     let text = match summary {
         Summary::Producers => {
-            let rows = rows(read, Activity::producers, |producer| producer.open_since.is_some());
+            let rows = rows(read, Activity::producers, |producer| producer.transaction_start.is_some());
             let names = || rows.iter().map(|row| row.row.producer_id.to_string()).collect();
             output.render("producers", &rows, names, |wide, style| producers(&rows, several || wide, wide, style))?
         }
@@ -176,10 +176,10 @@ fn producers(rows: &[PartitionRow<ProducerActivity>], with_partition: bool, wide
             style.grouped(signed(p.batches)),
             style.grouped(signed(p.committed)),
             style.grouped(signed(p.aborted)),
-            display::or_empty(p.open_since, |n| style.grouped(n)),
+            display::or_empty(p.transaction_start, |n| style.grouped(n)),
         ];
         if wide {
-            cells.extend([known(i64::from(p.last_sequence)), time(p.last_timestamp, style)]);
+            cells.extend([known(i64::from(p.last_sequence)), time(p.last_timestamp_ms, style)]);
         }
         cells
     })
@@ -210,8 +210,8 @@ fn transaction_table(rows: &[PartitionRow<Transaction>], with_partition: bool, w
             style.grouped(t.last_offset),
             style.grouped(signed(t.records)),
             style.grouped(signed(t.batches)),
-            display::or_empty(t.first_timestamp.filter(|&ms| ms >= 0), |ms| style.time(ms)),
-            time(t.last_timestamp, style),
+            display::or_empty(t.first_timestamp_ms.filter(|&ms| ms >= 0), |ms| style.time(ms)),
+            time(t.last_timestamp_ms, style),
         ];
         if wide {
             cells.push(display::or_empty(t.coordinator_epoch, |epoch| epoch.to_string()));

@@ -79,7 +79,7 @@ impl Model {
         let asked = self.records_at(name, until_ms);
 
         // Releases up to 0.7.0 know the option only under this name.
-        let until = until_ms.map(|ms| format!(" --before @{ms}")).unwrap_or_default();
+        let until = until_ms.map(|ms| format!(" --until @{ms}")).unwrap_or_default();
         let mut ran = self.run(&format!("backup restore b -t {name} --rename {name}={target}{until} -y -o json"));
         if ran.code == 1 {
             let saved = self.records_at(name, None);
