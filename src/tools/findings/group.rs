@@ -17,7 +17,7 @@ use logbus_forecast::RetentionPolicy;
 use logbus_lag::{Age, AgeSource, Assessment, Doubt, Excuse, Expectation, Policy, Role, Status, Supervision};
 use logbus_model::{SuggestedCommand, format};
 use logbus_ops::health::{Level, Unit};
-use logbus_ops::lag::{PAUSED, Verdict, gap_hint};
+use logbus_ops::lag::{PAUSED, describe_rewind, gap_hint};
 
 pub use self::cause::{Cause, Reason};
 pub use self::subscriptions::Overlap;
@@ -70,14 +70,14 @@ pub struct PartitionState<'a> {
     /// The result of the state machine.
     pub assessment: Assessment,
     /// The same with its details, for messages.
-    pub verdict: Verdict,
+    pub description: String,
 }
 
 impl PartitionState<'_> {
     /// Returns a partition of the topic `t` without offsets or a member.
     #[cfg(test)]
     pub(crate) fn for_test(partition: i32, lag: u64, assessment: Assessment) -> PartitionState<'static> {
-        let verdict = Verdict::of(&assessment, None, None, None);
+        let description = logbus_ops::lag::describe_partition(&assessment, None, None, None);
         PartitionState {
             topic: "t",
             partition,
@@ -87,7 +87,7 @@ impl PartitionState<'_> {
             member: None,
             retention: None,
             assessment,
-            verdict,
+            description,
         }
     }
 
@@ -216,10 +216,8 @@ impl<'a> Worst<'a> {
             Condition::Stalled if !example.assessment.has_members => {
                 format!("stalled: its consumer makes no progress{places}")
             }
-            Condition::Rewound => {
-                format!("{}{places}", Verdict::Rewound { records: example.assessment.rewound.unwrap_or(0) })
-            }
-            _ => format!("{}{places}", example.verdict),
+            Condition::Rewound => format!("{}{places}", describe_rewind(&example.assessment)),
+            _ => format!("{}{places}", example.description),
         }
     }
 
@@ -269,7 +267,7 @@ impl<'a> Worst<'a> {
 
     /// Returns what a reader needs to assess the finding without a terminal.
     fn effects(&self, states: &[PartitionState<'_>], expectation: Expectation) -> Vec<String> {
-        let PartitionState { topic, assessment, verdict, .. } = self.example;
+        let PartitionState { topic, assessment, description, .. } = self.example;
         let unread = total_lag(states.iter().filter(|state| state.topic == *topic));
         let mut effects = vec![format!("{} on {topic}", count(unread as usize, "unread record"))];
         effects.extend(match self.oldest.age.filter(|_| unread > 0) {
@@ -282,7 +280,7 @@ impl<'a> Worst<'a> {
         });
         if assessment.failure.is_some() {
             effects.push(format!("limit {}", format::millis(expectation.limit_ms)));
-            effects.extend((self.condition == Condition::FallingBehind).then(|| verdict.to_string()));
+            effects.extend((self.condition == Condition::FallingBehind).then(|| description.clone()));
         }
         effects
     }

@@ -11,7 +11,7 @@ use logbus_client::{At, Cluster, ErrorKind, Topics};
 use logbus_model::{ErrorCode, plural};
 use logbus_ops::evidence::Evidence;
 use logbus_ops::groups::{self, PartitionLag};
-use logbus_ops::lag::{self, AssessedLag, GroupPosition, Query, Sample, Verdict, discount_markers};
+use logbus_ops::lag::{self, GroupPosition, Query, Sample, TopicLag, describe_past_end, discount_markers};
 use logbus_ops::reassign::progress;
 use logbus_ops::{OpsError, Result, in_sync, restart};
 
@@ -178,8 +178,8 @@ fn above_limit(name: &str, rows: &[PartitionLag], limit: u64) -> Option<String> 
         return Some(format!("{name} has no committed offsets"));
     }
     if let Some((row, standing)) = past {
-        let verdict = Verdict::PastEnd { committed: row.committed?, end: standing.end };
-        return Some(format!("{name} on {}-{}: {verdict}", row.topic, row.partition));
+        let description = describe_past_end(row.committed?, standing.end);
+        return Some(format!("{name} on {}-{}: {description}", row.topic, row.partition));
     }
     let unknown: Vec<&PartitionLag> = rows.iter().filter(is_unknown).collect();
     if let Some(first) = unknown.first() {
@@ -220,7 +220,7 @@ async fn discount_skipped(cluster: &Cluster, group: &str, rows: &mut Vec<Partiti
     }
     let names = [group.to_owned()];
     let measured = lag::measure(cluster, Query::of(Some(&names), Sample::Fixed(Duration::ZERO))).await?;
-    let all = measured.rows.iter().flat_map(AssessedLag::assessed);
+    let all = measured.rows.iter().flat_map(TopicLag::assessed);
     let skipped: BTreeSet<At> = all.filter(|(_, verdict)| verdict.is_skipped).map(|(row, _)| row.at()).collect();
     rows.retain(|row| row.committed.is_some() || !skipped.contains(&row.at()));
     Ok(())

@@ -192,7 +192,7 @@ pub(super) fn assessments(group: &GroupSample, history: &History, now: i64) -> V
 pub(super) fn partition_states<'a>(group: &'a GroupSample, history: &History, now: i64) -> Vec<PartitionState<'a>> {
     let state = |(o, assessment): (&'a GroupOffset, Assessment)| {
         let held_by = current(o).and_then(|waiting| waiting.held_by.as_deref());
-        let verdict = lag::Verdict::of(&assessment, offsets(o).ok(), o.untold.clone(), held_by);
+        let description = lag::describe_partition(&assessment, offsets(o).ok(), o.untold.as_deref(), held_by);
         let inventory = history.inventory.as_ref().filter(|_| assessment.lost.is_some());
         PartitionState {
             topic: &o.topic,
@@ -203,7 +203,7 @@ pub(super) fn partition_states<'a>(group: &'a GroupSample, history: &History, no
             member: o.member,
             retention: inventory.and_then(|inventory| inventory.retention(&o.topic)).map(|(_, policy)| policy),
             assessment,
-            verdict,
+            description,
         }
     };
     group.offsets.iter().zip(assessments(group, history, now)).map(state).collect()
@@ -359,7 +359,7 @@ mod tests {
         assert!(offline.is_problem());
         assert_eq!((offline.text.as_str(), offline.short.as_str()), ("stalled: 1 partition offline", "1 offline"));
         let unreported =
-            GroupSample { untold: Some(Since { at: 0, or_before: false, why: "broker 3".into() }), ..group(None) };
+            GroupSample { untold: Some(Since { why: "broker 3".into(), ..Since::default() }), ..group(None) };
         assert_eq!(of(&unreported, true).text, "unknown since 00:00:00Z: broker 3");
     }
 }

@@ -64,13 +64,14 @@ pub fn join_and_leave(broker: &Broker) {
 #[test]
 fn a_group_without_members_is_stopped_only_on_evidence() {
     let broker = with_backlog();
-    let verdict = || data(&run(&broker, "lag g --sample 100ms -o json"))[0]["verdict"]["is"].take();
+    let condition = || data(&run(&broker, "lag g --sample 100ms -o json"))[0]["partitions"][0]["condition"].take();
+    let has_no_consumer = || matches!(condition().as_str().unwrap(), "inactive" | "between-runs" | "stopped");
     commit(&broker, 0, 1);
-    assert_eq!(verdict(), "stopped", "a single commit is an offset reset");
+    assert!(has_no_consumer(), "a single commit is an offset reset");
     commit(&broker, 0, 2);
-    assert_ne!(verdict(), "stopped", "a job that is processing old records has committed again");
+    assert!(!has_no_consumer(), "a job that is processing old records has committed again");
     join_and_leave(&broker);
-    assert_eq!(verdict(), "stopped", "its last member left after the last commit");
+    assert!(has_no_consumer(), "its last member left after the last commit");
 }
 
 #[test]
@@ -78,8 +79,8 @@ fn a_rebalance_loop_is_named_although_the_group_is_empty_and_has_no_offsets() {
     let broker = with_backlog();
     (0..4).for_each(|_| join_and_leave(&broker));
     let row = data(&run(&broker, "lag --sample 0s -o json"))[0].take();
-    assert_eq!((&row["lag"], &row["verdict"]["is"]), (&10.into(), &"rebalancing".into()), "{row}");
-    assert_eq!(row["verdict"]["why"]["rejoins"], 3);
+    assert_eq!((&row["lag"], &row["condition"]), (&10.into(), &"rebalancing".into()), "{row}");
+    assert!(run(&broker, "lag --sample 0s").out.contains("members rejoined 3 times"));
     let found = check(&run(&broker, "health --sample 10ms -o json"), "groups in a rebalance loop");
     assert_eq!(found["level"], "warn");
     assert!(found["next"].as_str().unwrap().starts_with("logbus groups reset-offsets g"), "{found}");

@@ -99,7 +99,7 @@ fn a_group_past_the_end_is_never_ok() {
     produce_records(&broker, 0, 1_000);
     commit(&broker, 5_000);
     assert!(done(&broker, "lag g --sample 0").contains("committed offset 5,000 is past the log end offset 1,000"));
-    assert_eq!(lag(&broker)["verdict"]["is"], "past-end");
+    assert_eq!(lag(&broker)["condition"], "past-end");
     assert_eq!(run(&broker, "lag g --sample 0 --max 100000").code, 5, "regardless of the limit");
     let waited = run(&broker, "wait --until lag-below=100000 g --timeout 5s --interval 50ms");
     assert!(
@@ -118,7 +118,7 @@ fn a_partition_without_a_commit_counts_as_unread() {
     produce_records(&broker, 1, 1_000);
     done(&broker, "groups reset-offsets g --topic t:0 --to-latest --execute");
     let reported = lag(&broker);
-    assert_eq!((&reported["lag"], &reported["verdict"]["is"]), (&1_000.into(), &"no-commits".into()));
+    assert_eq!((&reported["lag"], &reported["partitions"][1]["condition"]), (&1_000.into(), &"idle".into()));
     assert!(done(&broker, "lag g --sample 0").contains("no offset committed (t-1)"));
     assert_eq!(run(&broker, "lag g --sample 0 --max 0").code, 5);
     assert!(done(&broker, "groups describe g").ends_with("t-1: 1,000 records, no committed offset\n"));
@@ -136,7 +136,7 @@ fn a_transaction_marker_is_not_an_unread_record() {
     commit(&broker, 3);
     let reported = lag(&broker);
     assert_eq!(
-        (&reported["lag"], &reported["lag_ms"], &reported["verdict"]["is"]),
+        (&reported["lag"], &reported["lag_ms"], &reported["condition"]),
         (&1.into(), &0.into(), &"ok".into()),
         "{reported}"
     );

@@ -32,7 +32,7 @@ CALLS: list[tuple[Call, str]] = [
     (("describe_topic", {"topic": "orders"}), "retention.ms"),
     (("describe_broker", {"broker": 1}), "log_dirs"),
     (("list_groups", {"filter": "READER"}), "orders-reader"),
-    (("explain_group", {"group": "orders-reader"}), "findings"),
+    (("explain_group", {"group": "orders-reader"}), "observations"),
     (("list_clients", {}), "is_measured"),
     (("list_transactions", {}), "is_known"),
     (("list_connectors", {}), "orders-sink"),

@@ -9,7 +9,7 @@ use tokio::time::timeout;
 
 use logbus_client::{Cluster, Topics};
 use logbus_ops::groups::{self, DescribedGroup};
-use logbus_ops::lag::{Lags, current_lag};
+use logbus_ops::lag::{Measurement, current_lag};
 
 /// How long a result is cached.
 const CACHE_TTL: Duration = Duration::from_secs(5);
@@ -18,7 +18,7 @@ const FETCH_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The result of one fetch.
 pub(crate) struct NodeLag {
-    pub(crate) lags: Lags,
+    pub(crate) lags: Measurement,
     /// Fetched only on request.
     pub(crate) membership: Option<Membership>,
 }

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::forecasts::{ExpiringBacklog, is_stalled};
 use crate::overtaking::{self, Position};
+use logbus_client::shortfall::{NOT_OFFERED, OptionalRead as _, Part, Partial};
 use logbus_client::{At, Cluster, Permission, Topics};
 use logbus_forecast::RetentionPolicy;
 use logbus_forecast::retention::Backlog;
@@ -12,9 +13,8 @@ use logbus_model::CollectRows;
 use logbus_model::SortRows as _;
 use logbus_ops::Result;
 use logbus_ops::configs::{self, Resource, ResourceConfigs};
-use logbus_ops::lag::{AssessedLag, PartitionVerdict};
+use logbus_ops::lag::{PartitionVerdict, TopicLag};
 use logbus_ops::topics::log_size;
-use logbus_client::shortfall::{NOT_OFFERED, OptionalRead as _, Part, Partial};
 
 /// The consequence of a failed request.
 const NO_FORECAST: &str = "it is unknown whether retention will delete unread records";
@@ -24,7 +24,7 @@ pub(super) type Retentions = BTreeMap<String, RetentionPolicy>;
 
 /// Returns the retention of the topics on which a group may lose records, and the forecast for each group and topic that
 /// has one, the earliest first. A topic whose configs are unavailable has neither.
-pub(super) async fn forecast(cluster: &Cluster, rows: &[&AssessedLag]) -> Partial<(Retentions, Vec<ExpiringBacklog>)> {
+pub(super) async fn forecast(cluster: &Cluster, rows: &[&TopicLag]) -> Partial<(Retentions, Vec<ExpiringBacklog>)> {
     let is_at_risk = |(partition, verdict): (&PartitionVerdict, &Assessment)| {
         let may_be_overtaken = position(partition, verdict, None).is_some_and(|at| overtaking::is_possible(&at));
         is_stalled(verdict.condition).is_some() || verdict.lost.is_some() || may_be_overtaken
@@ -40,7 +40,7 @@ pub(super) async fn forecast(cluster: &Cluster, rows: &[&AssessedLag]) -> Partia
     let sizes = Box::pin(leader_sizes(cluster, &policies)).await;
     let sizes = sizes.or_partial(NOT_OFFERED, Part::Partitions, NO_FORECAST).report_to(&mut shortfalls);
 
-    let earliest = |row: &AssessedLag| {
+    let earliest = |row: &TopicLag| {
         let policy = policies.get(&row.topic)?;
         let of_partition = |(p, verdict): (&PartitionVerdict, &Assessment)| {
             forecast_partition(&row.group, p, verdict, policy, sizes.get(&p.at()).copied())
@@ -80,7 +80,7 @@ fn forecast_partition(
     Some(ExpiringBacklog { group: group.to_owned(), topic, partition: partition.partition, forecast, skipped })
 }
 
-async fn policies(cluster: &Cluster, rows: &[&AssessedLag]) -> Result<Retentions> {
+async fn policies(cluster: &Cluster, rows: &[&TopicLag]) -> Result<Retentions> {
     let topics: BTreeSet<&str> = rows.iter().map(|row| row.topic.as_str()).to_set();
     let is_allowed = |topic: &&str| !cluster.was_denied(&Permission::DescribeTopicConfigs((*topic).to_owned()));
     let resources: Vec<Resource> = topics.into_iter().filter(is_allowed).map(Resource::topic).collect();

@@ -5,30 +5,28 @@ use std::collections::BTreeMap;
 use serde::Serialize;
 
 use super::rebalances::{Departure, LeaveReason, StoredMember, Timeline};
-use super::{TopicDeliveries, TopicLag, Verdict};
+use super::{TopicDeliveries, TopicLag};
 use crate::groups::{Deliveries, DescribedGroup, Member};
-use logbus_lag::Condition;
 use logbus_model::SortRows;
 use logbus_model::format::millis;
 use logbus_model::plural;
-
 
 /// Maximum number of members that a sentence names.
 const MAX_NAMED: usize = 3;
 
 /// One observation about a group.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-pub struct Finding {
+pub struct Observation {
     /// The subject, such as `state`, `waiting`, `rebalances`, `members-leave`, `lag`, `deliveries` or `cause`.
     pub kind: &'static str,
     /// The observation, as whole sentences.
     pub text: String,
 }
 
-impl Finding {
+impl Observation {
     /// Creates an observation.
-    pub const fn new(kind: &'static str, text: String) -> Finding {
-        Finding { kind, text }
+    pub const fn new(kind: &'static str, text: String) -> Observation {
+        Observation { kind, text }
     }
 }
 
@@ -49,35 +47,27 @@ fn list(names: impl ExactSizeIterator<Item = String>) -> String {
     if more == 0 { named } else { format!("{named} and {more} more") }
 }
 
-/// Returns the findings about a group. `timeline` is `None` if the offsets topic could not be read.
-pub fn findings(group: &DescribedGroup, timeline: Option<&Timeline>, lags: &[TopicLag], now_ms: i64) -> Vec<Finding> {
+/// Returns the observations about a group. `timeline` is `None` if the offsets topic could not be read.
+pub fn observations(group: &DescribedGroup, timeline: Option<&Timeline>, now_ms: i64) -> Vec<Observation> {
     let kind = group.kind.to_lowercase();
     let members = plural(group.members.len(), "member");
-    let mut all = vec![Finding::new(
+    let mut all = vec![Observation::new(
         "state",
         format!("Group {} is {} with {members} ({kind} protocol).", group.group, group.state),
     )];
-    all.extend(waiting(group, timeline, now_ms).map(|text| Finding::new("waiting", text)));
-    all.push(Finding::new("rebalances", rebalances(timeline, now_ms)));
-    all.extend(timeline.into_iter().flat_map(departures).map(|text| Finding::new("members-leave", text)));
-    let is_notable = |lag: &&TopicLag| !matches!(lag.verdict, Verdict::Ok | Verdict::NotKnownYet);
-    all.extend(
-        lags.iter()
-            .filter(is_notable)
-            .map(|lag| Finding::new("lag", format!("Topic {}: {}.", lag.topic, lag.reason()))),
-    );
+    all.extend(waiting(group, timeline, now_ms).map(|text| Observation::new("waiting", text)));
+    all.push(Observation::new("rebalances", rebalances(timeline, now_ms)));
+    all.extend(timeline.into_iter().flat_map(departures).map(|text| Observation::new("members-leave", text)));
     all
 }
 
-/// Returns the finding about a topic, unless the group simply keeps up with it.
-pub fn remark(row: &super::AssessedLag) -> Option<Finding> {
-    let is_plain =
-        matches!(row.verdict, Verdict::Ok | Verdict::NotKnownYet) && row.condition != Condition::Unsubscribed;
-    (!is_plain).then(|| Finding::new("lag", format!("Topic {}: {}.", row.topic, row.describe())))
+/// Returns the observation about a topic, unless the group simply keeps up with it.
+pub fn remark(row: &TopicLag) -> Option<Observation> {
+    row.is_notable().then(|| Observation::new("lag", format!("Topic {}: {}.", row.topic, row.describe())))
 }
 
-/// Returns the findings about the deliveries of a share group.
-pub fn deliveries(topics: &TopicDeliveries) -> Vec<Finding> {
+/// Returns the observations about the deliveries of a share group.
+pub fn deliveries(topics: &TopicDeliveries) -> Vec<Observation> {
     let describe = |((_, topic), deliveries): (&(String, String), &Option<Deliveries>)| {
         let text = match deliveries {
             None => format!("Topic {topic}: its leaders do not report the records in flight."),
@@ -87,7 +77,7 @@ pub fn deliveries(topics: &TopicDeliveries) -> Vec<Finding> {
                  for longer than share.record.lock.duration.ms."
             ),
         };
-        Finding::new("deliveries", text)
+        Observation::new("deliveries", text)
     };
     topics.iter().map(describe).collect()
 }
@@ -233,7 +223,7 @@ mod tests {
             assignment_epoch: Some(5),
             members: epochs.iter().enumerate().map(member).collect(),
         };
-        findings(&group, None, &[], 0).into_iter().map(|finding| finding.text).collect::<Vec<_>>().join("\n")
+        observations(&group, None, 0).into_iter().map(|each| each.text).collect::<Vec<_>>().join("\n")
     }
 
     #[test]

@@ -4,9 +4,8 @@ use std::ops::Deref;
 
 use serde::Serialize;
 
-use super::verdict::with_separators;
-use super::{Next, Verdict};
-use crate::OpsError;
+use super::Next;
+use super::description::{consumed_percent, describe_partition, is_too_early, with_separators};
 use crate::groups::{DescribedGroup, PartitionLag};
 use logbus_lag::{Assessment, Condition, Excuse, Gap, Policy, ReadError, Supervision, is_rebalancing};
 use logbus_model::{OFFSETS_TOPIC, SortRows as _, plural};
@@ -34,44 +33,145 @@ pub struct TopicLag {
     pub deleted_unread: i64,
     /// Records produced per second, from the growth of the log end offsets during the sample. Without a sample, it is
     /// an estimate from record timestamps.
-    pub in_rate: Option<f64>,
+    pub records_in_per_second: Option<f64>,
     /// Records consumed per second, over the sample, or over the latest commits if the sample is too short.
-    pub out_rate: Option<f64>,
-    /// Seconds until the lag reaches zero at these rates.
-    pub drains_in_s: Option<f64>,
-    /// The verdict on the worst partition.
-    pub verdict: Verdict,
-    /// The partitions that the verdict applies to, largest lag first. Empty if it applies to all.
+    pub records_out_per_second: Option<f64>,
+    /// Milliseconds until the lag reaches zero at these rates.
+    pub drains_in_ms: Option<i64>,
+    /// The condition of the worst partition. One whose offsets are unavailable does not hide a problem in another.
+    pub condition: Condition,
+    /// The partitions that the description applies to, largest lag first. Empty if it applies to all, or is ok.
     pub worst: Vec<i32>,
-    /// The lag and verdict of each partition.
+    /// The index in `partitions` of the one that the description is about.
+    #[serde(skip)]
+    pub example: usize,
+    /// The lag and condition of each partition.
     pub partitions: Vec<PartitionVerdict>,
+    /// One for each partition.
+    #[serde(skip)]
+    pub assessments: Vec<Assessment>,
+    /// Whether the group is a share group.
+    #[serde(skip)]
+    pub is_share: bool,
 }
 
 impl TopicLag {
-    /// Describes the verdict and the partitions that it applies to.
-    pub fn reason(&self) -> String {
-        let mut text = match (&self.verdict, places(&self.topic, &self.worst)) {
-            // Name the partitions: a plain "no commits" would contradict the consume rate of the others.
-            (Verdict::Stalled, Some(places)) => format!("stalled: no commits for {places}"),
-            (Verdict::Stalled, None) if self.members == 0 => "stalled: keeps committing the same offset".to_owned(),
-            (verdict, Some(places)) => format!("{verdict} ({places})"),
-            (verdict, None) => verdict.to_string(),
+    /// Sums up the partitions of one topic.
+    pub(super) fn new(group: &DescribedGroup, measured: &[Measured]) -> TopicLag {
+        let partitions: Vec<PartitionVerdict> = measured.iter().map(Measured::verdict).collect();
+        let assessments: Vec<Assessment> = measured.iter().map(|each| each.assessment).collect();
+        let Worst { condition, example, ids } = Worst::of(&partitions, &assessments);
+
+        // A sum over some of the partitions would understate each figure just when it matters most.
+        let is_complete = partitions.iter().all(|p| !p.is_unknown());
+        let total = |rate: fn(&Measured) -> Option<f64>| {
+            let mut existing = measured.iter().filter(|each| each.row.error.is_none()).peekable();
+            existing.peek().filter(|_| is_complete)?;
+            existing.map(rate).sum::<Option<f64>>().map(f64::abs)
         };
+
+        let is_draining = match condition {
+            Condition::FallingBehind => consumed_percent(&assessments[example]) >= 100,
+            condition => condition == Condition::CatchingUp,
+        };
+        // The topic is drained when its last consumer has finished.
+        let drain_seconds = assessments.iter().filter_map(|assessment| assessment.drains_in_s).reduce(f64::max);
+
+        TopicLag {
+            group: group.group.clone(),
+            topic: partitions[0].topic.clone(),
+            state: group.state.clone(),
+            members: group.members.len(),
+            lag: partitions.iter().filter_map(|p| p.lag).reduce(|a, b| a + b).filter(|_| is_complete),
+            lag_ms: partitions.iter().filter_map(|p| p.lag_ms).max().filter(|_| is_complete),
+            deleted_unread: partitions.iter().map(|p| p.deleted_unread).sum(),
+            records_in_per_second: total(|each| each.in_rate),
+            records_out_per_second: total(|each| each.out_rate),
+            drains_in_ms: drain_seconds.filter(|_| is_draining).map(|seconds| (seconds * 1e3) as i64),
+            condition,
+            worst: ids,
+            example,
+            partitions,
+            assessments,
+            is_share: group.is_share(),
+        }
+    }
+
+    /// Returns each partition with its assessment.
+    pub fn assessed(&self) -> impl Iterator<Item = (&PartitionVerdict, &Assessment)> + Clone {
+        self.partitions.iter().zip(&self.assessments)
+    }
+
+    /// Returns the group's role on this topic, and its time limit.
+    pub fn supervision(&self, policy: &Policy) -> Supervision {
+        Supervision::of(policy.expectation(&self.group), &self.assessments)
+    }
+
+    /// Describes the condition, and the partitions that it applies to.
+    pub fn describe(&self) -> String {
+        let has_excuse = |excuse| self.assessments.iter().any(|verdict| verdict.excuse == Some(excuse));
+        match self.condition {
+            Condition::Unsubscribed => self.condition.label().to_owned(),
+            Condition::NoCommits if has_excuse(Excuse::NeverCommitted) => {
+                "ok: the group commits only its other topics".to_owned()
+            }
+            Condition::Inactive if has_excuse(Excuse::Paused) => self.with_deleted(PAUSED),
+            Condition::Inactive => self.with_deleted("inactive: no consumer is running"),
+            Condition::BetweenRuns => self.with_deleted("ok: between two runs of a job"),
+            Condition::Pending => match self.assessments.iter().find_map(|verdict| gap_hint(verdict, &self.topic)) {
+                Some(hint) => format!("{}; {hint}", self.reason()),
+                None => self.reason(),
+            },
+            Condition::Idle if self.members > 0 => "no offset committed, and no new records".to_owned(),
+            Condition::Ok | Condition::CatchingUp if self.members > 0 && !self.keeps_up() => {
+                format!("ok; {}", self.reason())
+            }
+            Condition::CatchingUp if self.keeps_up() => self.with_deleted(self.condition.label()),
+            _ => self.reason(),
+        }
+    }
+
+    /// Returns the partitions that a limit applies to: all but those whose records a running consumer has skipped.
+    pub fn limited(&self) -> impl Iterator<Item = &PartitionVerdict> {
+        self.assessed().filter(|(_, verdict)| !verdict.is_skipped).map(|(partition, _)| partition)
+    }
+
+    /// Describes the example partition, and names those that are like it.
+    fn reason(&self) -> String {
+        let PartitionVerdict { condition, description, .. } = &self.partitions[self.example];
+        let mut text = match (condition, places(&self.topic, &self.worst)) {
+            // Name the partitions: a plain "no commits" would contradict the consume rate of the others.
+            (Condition::Stalled, Some(places)) => format!("stalled: no commits for {places}"),
+            (Condition::Stalled, None) if self.members == 0 => "stalled: keeps committing the same offset".to_owned(),
+            (_, Some(places)) => format!("{description} ({places})"),
+            (_, None) => description.clone(),
+        };
+
         let unknown = self.unknown_partitions();
-        if unknown > 0 && !matches!(self.verdict, Verdict::Untold { .. }) {
+        if unknown > 0 && !matches!(self.condition, Condition::Unknown | Condition::Deleted) {
             text.push_str(&format!("; lag unknown in {unknown} of {} partitions", self.partitions.len()));
         }
         if self.lag > Some(0) && self.min_unread() == 0 {
             text.push_str("; only markers or aborted records are left");
         }
-        if self.verdict.is_standstill() || self.verdict == Verdict::NoCommits {
+        if matches!(condition, Condition::Pending | Condition::Stalled | Condition::Idle | Condition::NoCommits) {
             if is_rebalancing(&self.state) {
                 text.push_str("; rebalancing now");
-            } else if self.members == 0 && self.verdict != Verdict::Stalled {
+            } else if self.members == 0 && *condition != Condition::Stalled {
                 text.push_str("; no members");
             }
         }
         self.with_deleted(&text)
+    }
+
+    /// Returns whether the group keeps up, and has a committed offset in every partition.
+    fn keeps_up(&self) -> bool {
+        matches!(self.partitions[self.example].condition, Condition::Ok | Condition::CatchingUp)
+    }
+
+    /// Returns whether there is more to say than that the group keeps up, or that it is too early to tell.
+    pub(super) fn is_notable(&self) -> bool {
+        !self.keeps_up() && !is_too_early(&self.assessments[self.example])
     }
 
     fn with_deleted(&self, text: &str) -> String {
@@ -94,7 +194,7 @@ impl TopicLag {
 
     /// Returns whether a committed offset is past the log end offset, which makes the lag unreliable.
     pub fn is_past_end(&self) -> bool {
-        self.partitions.iter().any(|p| matches!(p.verdict, Verdict::PastEnd { .. }))
+        self.partitions.iter().any(|p| p.condition == Condition::PastEnd)
     }
 }
 
@@ -110,8 +210,11 @@ pub struct PartitionVerdict {
     pub waiting_since_ms: Option<i64>,
     /// Number of records that were deleted before the group read them.
     pub deleted_unread: i64,
-    /// The verdict.
-    pub verdict: Verdict,
+    /// What the group is doing in this partition.
+    pub condition: Condition,
+    /// The same with its details, for messages.
+    #[serde(skip)]
+    pub description: String,
 }
 
 impl PartitionVerdict {
@@ -126,36 +229,6 @@ impl Deref for PartitionVerdict {
 
     fn deref(&self) -> &PartitionLag {
         &self.standing
-    }
-}
-
-/// The measured lags, and the errors for those that could not be measured.
-#[derive(Clone, Debug, Default)]
-pub struct Lags {
-    /// One row per group and topic.
-    pub rows: Vec<TopicLag>,
-    /// Each failed subject, such as `group billing` or `groups of broker 3`, with its error.
-    pub untold: Vec<(String, OpsError)>,
-}
-
-/// A row with the assessments behind its verdicts, which distinguish more cases than [`Verdict`] can.
-#[derive(Clone, Debug)]
-pub struct AssessedLag {
-    /// The row.
-    pub topic_lag: TopicLag,
-    /// The condition of the worst partition. One whose offsets are unavailable does not hide a problem in another.
-    pub condition: Condition,
-    /// One for each partition.
-    pub assessments: Vec<Assessment>,
-    /// Whether the group is a share group.
-    pub is_share: bool,
-}
-
-impl Deref for AssessedLag {
-    type Target = TopicLag;
-
-    fn deref(&self) -> &TopicLag {
-        &self.topic_lag
     }
 }
 
@@ -175,92 +248,18 @@ impl Measured {
         let waiting_since_ms = self.next.and_then(Next::written);
         let has_nothing = self.next == Some(Next::Nothing) || row.lag == Some(0);
         let lost = self.assessment.lost.filter(|_| row.committed.is_none()).unwrap_or(0);
+        let description =
+            describe_partition(&self.assessment, row.offsets().ok(), row.reason().as_deref(), self.held_by.as_deref());
+
         PartitionVerdict {
             standing: row.clone(),
             // Zero would mean that only markers are left.
             lag_ms: if has_nothing { Some(0) } else { self.assessment.age.map(|age| age.ms.max(1)) },
             waiting_since_ms,
             deleted_unread: row.position().map_or(0, |position| position.deleted_unread()).max(lost),
-            verdict: Verdict::of(&self.assessment, row.offsets().ok(), row.reason(), self.held_by.as_deref()),
+            condition: self.assessment.shown(),
+            description,
         }
-    }
-}
-
-impl AssessedLag {
-    /// Sums up the partitions of one topic.
-    pub(super) fn new(group: &DescribedGroup, measured: &[Measured]) -> AssessedLag {
-        let partitions: Vec<PartitionVerdict> = measured.iter().map(Measured::verdict).collect();
-        let assessments: Vec<Assessment> = measured.iter().map(|each| each.assessment).collect();
-        let (condition, verdict, worst) = worst_verdict(&partitions, &assessments);
-        // A sum over some of the partitions would understate each figure just when it matters most.
-        let is_complete = partitions.iter().all(|p| !p.is_unknown());
-        let total = |rate: fn(&Measured) -> Option<f64>| {
-            let mut existing = measured.iter().filter(|each| each.row.error.is_none()).peekable();
-            existing.peek().filter(|_| is_complete)?;
-            existing.map(rate).sum::<Option<f64>>().map(f64::abs)
-        };
-        let is_draining =
-            matches!(verdict, Verdict::FallingBehind { percent: 100.. }) || condition == Condition::CatchingUp;
-        let topic_lag = TopicLag {
-            group: group.group.clone(),
-            topic: partitions[0].topic.clone(),
-            state: group.state.clone(),
-            members: group.members.len(),
-            lag: partitions.iter().filter_map(|p| p.lag).reduce(|a, b| a + b).filter(|_| is_complete),
-            lag_ms: partitions.iter().filter_map(|p| p.lag_ms).max().filter(|_| is_complete),
-            deleted_unread: partitions.iter().map(|p| p.deleted_unread).sum(),
-            in_rate: total(|each| each.in_rate),
-            out_rate: total(|each| each.out_rate),
-            // The topic is drained when its last consumer has finished.
-            drains_in_s: measured
-                .iter()
-                .filter_map(|each| each.assessment.drains_in_s)
-                .reduce(f64::max)
-                .filter(|_| is_draining),
-            verdict,
-            worst,
-            partitions,
-        };
-        AssessedLag { topic_lag, condition, assessments, is_share: group.is_share() }
-    }
-
-    /// Returns each partition with its assessment.
-    pub fn assessed(&self) -> impl Iterator<Item = (&PartitionVerdict, &Assessment)> + Clone {
-        self.partitions.iter().zip(&self.assessments)
-    }
-
-    /// Returns the group's role on this topic, and its time limit.
-    pub fn supervision(&self, policy: &Policy) -> Supervision {
-        Supervision::of(policy.expectation(&self.group), &self.assessments)
-    }
-
-    /// Like [`TopicLag::reason`], with the cases that only the assessments show.
-    pub fn describe(&self) -> String {
-        let has_excuse = |excuse| self.assessments.iter().any(|verdict| verdict.excuse == Some(excuse));
-        match self.condition {
-            Condition::Unsubscribed => self.condition.label().to_owned(),
-            Condition::NoCommits if has_excuse(Excuse::NeverCommitted) => {
-                "ok: the group commits only its other topics".to_owned()
-            }
-            Condition::Inactive if has_excuse(Excuse::Paused) => self.with_deleted(PAUSED),
-            Condition::Inactive => self.with_deleted("inactive: no consumer is running"),
-            Condition::BetweenRuns => self.with_deleted("ok: between two runs of a job"),
-            Condition::Pending => match self.assessments.iter().find_map(|verdict| gap_hint(verdict, &self.topic)) {
-                Some(hint) => format!("{}; {hint}", self.reason()),
-                None => self.reason(),
-            },
-            Condition::Idle if self.members > 0 => "no offset committed, and no new records".to_owned(),
-            Condition::Ok | Condition::CatchingUp if self.members > 0 && !self.verdict.is_ok() => {
-                format!("ok; {}", self.reason())
-            }
-            Condition::CatchingUp if self.verdict.is_ok() => self.with_deleted(self.condition.label()),
-            _ => self.reason(),
-        }
-    }
-
-    /// Returns the partitions that a limit applies to: all but those whose records a running consumer has skipped.
-    pub fn limited(&self) -> impl Iterator<Item = &PartitionVerdict> {
-        self.assessed().filter(|(_, verdict)| !verdict.is_skipped).map(|(partition, _)| partition)
     }
 }
 
@@ -287,23 +286,34 @@ fn places(topic: &str, partitions: &[i32]) -> Option<String> {
     }
 }
 
-/// Returns the worst condition and verdict among a topic's partitions, and the partitions that have it, largest lag
-/// first. The list is empty if the verdict applies to all, or is ok.
-fn worst_verdict(partitions: &[PartitionVerdict], assessments: &[Assessment]) -> (Condition, Verdict, Vec<i32>) {
-    let rank = |verdict: &Assessment| if verdict.condition.is_outage() { Condition::Unknown } else { verdict.shown() };
-    let condition = assessments.iter().map(rank).max().unwrap_or_default();
-    // Records without a commit count as lag, so the verdict names them even if the group keeps up elsewhere.
-    let has_idle = assessments.iter().any(|verdict| rank(verdict) == Condition::Idle);
-    let named = if has_idle && matches!(condition, Condition::Ok | Condition::CatchingUp) {
-        Condition::Idle
-    } else {
-        condition
-    };
-    let alike = partitions.iter().zip(assessments).filter(|(_, verdict)| rank(verdict) == named);
-    let mut alike: Vec<&PartitionVerdict> = alike.map(|(partition, _)| partition).collect();
-    alike.sort_rows_by_key(|p| std::cmp::Reverse(p.lag));
-    let verdict = alike.first().map_or(Verdict::Ok, |p| p.verdict.clone());
-    let is_general = alike.len() == partitions.len() && !(verdict.is_partition_specific() && partitions.len() > 1);
-    let worst = alike.iter().map(|p| p.partition).filter(|_| !is_general && !verdict.is_ok()).collect();
-    (condition, verdict, worst)
+/// The partitions of a topic that its description is about.
+struct Worst {
+    condition: Condition,
+    example: usize,
+    ids: Vec<i32>,
+}
+
+impl Worst {
+    fn of(partitions: &[PartitionVerdict], assessments: &[Assessment]) -> Worst {
+        let rank = |each: &Assessment| if each.condition.is_outage() { Condition::Unknown } else { each.shown() };
+        let ranks = Vec::from_iter(assessments.iter().map(rank));
+        let condition = ranks.iter().copied().max().unwrap_or_default();
+
+        // Records without a commit count as lag, so the description names them even if the group keeps up elsewhere.
+        let named = match condition {
+            Condition::Ok | Condition::CatchingUp if ranks.contains(&Condition::Idle) => Condition::Idle,
+            condition => condition,
+        };
+        let mut alike = Vec::from_iter((0..ranks.len()).filter(|index| ranks[*index] == named));
+        alike.sort_rows_by_key(|index| std::cmp::Reverse(partitions[*index].lag));
+
+        let is_named = match named {
+            Condition::Ok | Condition::CatchingUp | Condition::Unsubscribed => false,
+            // Their descriptions have a number that is specific to one partition.
+            Condition::FallingBehind | Condition::Rewound | Condition::PastEnd => partitions.len() > 1,
+            _ => alike.len() < partitions.len(),
+        };
+        let ids = alike.iter().map(|index| partitions[*index].partition).filter(|_| is_named).collect();
+        Worst { condition, example: alike[0], ids }
+    }
 }

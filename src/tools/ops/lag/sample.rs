@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::rows::{AssessedLag, Measured};
+use super::rows::{Measured, TopicLag};
 use super::{Activity, Next, OpenTransactions, Unread};
 use crate::groups::{DescribedGroup, PartitionLag};
 use logbus_client::At;
@@ -217,7 +217,7 @@ impl SampledGroup {
         arrival: &BTreeMap<At, f64>,
         denied: &BTreeSet<String>,
         is_fixed: bool,
-    ) -> Vec<AssessedLag> {
+    ) -> Vec<TopicLag> {
         let measured = |(row, assessment): (&PartitionLag, &Assessment)| {
             let (known, (in_rate, out_rate)) = (self.evidence_at(row), self.rates(row, assessment, arrival, is_fixed));
             let next = known.and_then(|known| known.next);
@@ -231,7 +231,7 @@ impl SampledGroup {
             Measured { row: row.clone(), assessment, next, held_by, in_rate, out_rate }
         };
         let all: Vec<Measured> = self.rows.iter().zip(&self.verdicts).map(measured).collect();
-        all.chunk_by(|a, b| a.row.topic == b.row.topic).map(|topic| AssessedLag::new(&self.group, topic)).collect()
+        all.chunk_by(|a, b| a.row.topic == b.row.topic).map(|topic| TopicLag::new(&self.group, topic)).collect()
     }
 
     /// Returns the records produced and consumed per second.

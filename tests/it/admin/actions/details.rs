@@ -54,10 +54,10 @@ fn a_group_is_explained_in_the_words_of_the_command_but_without_its_records() {
     let (_, explained) = get(&setup, "group/explanation?id=g");
     let printed = setup.tool("explain group g --sample 0s").split_whitespace().collect::<Vec<_>>().join(" ");
     let stuck = &explained["stuck_partitions"][0];
-    for text in [&explained["findings"][0]["text"], &stuck["text"], &explained["stuck_note"], &explained["next"]] {
+    for text in [&explained["observations"][0]["text"], &stuck["text"], &explained["stuck_note"], &explained["next"]] {
         assert!(printed.contains(text.as_str().unwrap()), "no {text} in {printed}");
     }
-    assert!(explained["findings"][1]["text"].as_str().unwrap().starts_with("It rebalanced 8 times"), "{explained}");
+    assert!(explained["observations"][1]["text"].as_str().unwrap().starts_with("It rebalanced 8 times"), "{explained}");
     assert_eq!((explained["rebalances"].as_array().unwrap().len(), &explained["missing"]), (8, &json!([])));
     assert!(printed.contains("hunter2") && !explained.to_string().contains("hunter2"), "{explained}");
     paste(&explained);

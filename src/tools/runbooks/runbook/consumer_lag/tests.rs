@@ -1,23 +1,12 @@
 use super::*;
 use logbus_model::ErrorCode;
 use logbus_ops::groups::PartitionLag;
-use logbus_ops::lag::{PartitionVerdict, TopicLag, Verdict};
+use logbus_ops::lag::PartitionVerdict;
 
-const BEHIND: Verdict = Verdict::FallingBehind { percent: 50 };
-
-/// Returns the row of a group with one member, from each partition's lag and verdict.
-fn row(group: &str, partitions: &[(i64, Verdict)]) -> AssessedLag {
-    let condition = |verdict: &Verdict| match verdict {
-        Verdict::FallingBehind { .. } => Condition::FallingBehind,
-        Verdict::HeldBack { .. } => Condition::HeldBack,
-        Verdict::Stalled => Condition::Stalled,
-        Verdict::PastEnd { .. } => Condition::PastEnd,
-        Verdict::Rebalancing { .. } => Condition::Rebalancing,
-        _ => Condition::Ok,
-    };
-    let assess =
-        |(_, verdict): &(i64, Verdict)| logbus_lag::Assessment { condition: condition(verdict), ..Default::default() };
-    let partition = |(partition, (lag, verdict)): (i32, &(i64, Verdict))| PartitionVerdict {
+/// Returns the row of a group with one member, from each partition's lag and condition.
+fn row(group: &str, partitions: &[(i64, Condition)]) -> TopicLag {
+    let assess = |&(_, condition): &(i64, Condition)| logbus_lag::Assessment { condition, ..Default::default() };
+    let partition = |(partition, (lag, condition)): (i32, &(i64, Condition))| PartitionVerdict {
         standing: PartitionLag {
             topic: "t".into(),
             partition,
@@ -32,9 +21,11 @@ fn row(group: &str, partitions: &[(i64, Verdict)]) -> AssessedLag {
         lag_ms: None,
         waiting_since_ms: None,
         deleted_unread: 0,
-        verdict: verdict.clone(),
+        condition: *condition,
+        description: String::new(),
     };
-    let topic_lag = TopicLag {
+
+    TopicLag {
         group: group.into(),
         topic: "t".into(),
         state: "Stable".into(),
@@ -42,28 +33,28 @@ fn row(group: &str, partitions: &[(i64, Verdict)]) -> AssessedLag {
         lag: Some(partitions.iter().map(|(lag, _)| lag).sum()),
         lag_ms: None,
         deleted_unread: 0,
-        in_rate: None,
-        out_rate: None,
-        drains_in_s: None,
-        verdict: partitions.last().unwrap().1.clone(),
+        records_in_per_second: None,
+        records_out_per_second: None,
+        drains_in_ms: None,
+        condition: partitions[0].1,
         worst: Vec::new(),
+        example: 0,
         partitions: (0..).zip(partitions).map(partition).collect(),
-    };
-    let condition = condition(&topic_lag.verdict);
-    let assessments = partitions.iter().map(assess).collect();
-    AssessedLag { topic_lag, condition, assessments, is_share: false }
+        assessments: partitions.iter().map(assess).collect(),
+        is_share: false,
+    }
 }
 
 #[test]
 fn consumers_are_started_only_if_too_few_are_the_cause() {
     let cause = |reason| Cause { reason, sentence: None, caution: None, next: String::new(), record: None };
-    let behind = row("g", &[(5_000, BEHIND), (5_000, BEHIND)]);
+    let behind = row("g", &[(5_000, Condition::FallingBehind), (5_000, Condition::FallingBehind)]);
 
     assert_eq!(remedy(&behind, Some(&cause(Some(Reason::TooFewConsumers)))), Remedy::Start);
     for reason in [Some(Reason::HotPartition), Some(Reason::Quota), None] {
         assert_eq!(remedy(&behind, Some(&cause(reason))), Remedy::Manual);
     }
-    assert_eq!(remedy(&row("g", &[(5_000, Verdict::Ok)]), None), Remedy::Wait);
+    assert_eq!(remedy(&row("g", &[(5_000, Condition::Ok)]), None), Remedy::Wait);
 }
 
 #[test]
@@ -75,16 +66,16 @@ fn the_lag_limit_does_not_hide_a_failing_verdict() {
         policy: PolicyConfig::default(),
         start_with: None,
     };
-    assert!(runbook.is_problem(&row("g", &[(223, Verdict::Stalled)])));
-    assert!(!runbook.is_problem(&row("g", &[(223, Verdict::Ok)])));
+    assert!(runbook.is_problem(&row("g", &[(223, Condition::Stalled)])));
+    assert!(!runbook.is_problem(&row("g", &[(223, Condition::Ok)])));
 }
 
 #[test]
 fn a_lag_that_was_not_measured_is_unknown() {
-    let mut lags = Measurement { rows: vec![row("g", &[(18, Verdict::Ok)])], ..Measurement::default() };
+    let mut lags = Measurement { rows: vec![row("g", &[(18, Condition::Ok)])], ..Measurement::default() };
     assert_eq!(unmeasured(&lags, &["g".into()]), None);
     assert!(unmeasured(&lags, &["other".into()]).is_some());
-    let partition = &mut lags.rows[0].topic_lag.partitions[0].standing;
+    let partition = &mut lags.rows[0].partitions[0].standing;
     (partition.lag, partition.end, partition.error) = (None, None, Some(ErrorCode::LeaderNotAvailable));
     assert!(unmeasured(&lags, &[]).is_some());
 }

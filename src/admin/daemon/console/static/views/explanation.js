@@ -93,7 +93,7 @@ export function explanationCard(context, { id, level }) {
     h(
       "div.explanation",
       null,
-      explanation.findings.map(({ text }) => h("p", null, text)),
+      explanation.observations.map(({ text }) => h("p", null, text)),
       explanation.stuck_partitions.map((stuck) => stuckPartition(context, stuck)),
       explanation.stuck_note && h("p.muted", null, explanation.stuck_note),
       h(
