@@ -1,5 +1,6 @@
 //! The result of a health check.
 
+use serde::ser::SerializeMap as _;
 use serde::{Serialize, Serializer};
 
 use crate::CheckId;
@@ -22,8 +23,8 @@ pub enum Completeness {
 /// The result of one health check.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct Check {
-    /// The check. JSON has its title.
-    #[serde(rename = "check", serialize_with = "serialize_title")]
+    /// The check. JSON also has its title, as `check`.
+    #[serde(flatten, serialize_with = "serialize_id_and_title")]
     pub id: CheckId,
     /// The severity.
     pub level: Level,
@@ -89,6 +90,9 @@ impl Check {
     }
 }
 
-fn serialize_title<S: Serializer>(id: &CheckId, serializer: S) -> Result<S::Ok, S::Error> {
-    serializer.serialize_str(id.title())
+fn serialize_id_and_title<S: Serializer>(id: &CheckId, serializer: S) -> Result<S::Ok, S::Error> {
+    let mut fields = serializer.serialize_map(Some(2))?;
+    fields.serialize_entry("id", id)?;
+    fields.serialize_entry("check", id.title())?;
+    fields.end()
 }

@@ -178,7 +178,7 @@ kinds! {
 
 macro_rules! check_ids {
     ($($variant:ident = $title:literal,)*) => {
-        /// The ID of a health check.
+        /// The ID of a health check. Scripts match on the names of the variants.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
         #[serde(rename_all = "kebab-case")]
         pub enum CheckId {

@@ -46,7 +46,7 @@ pub struct PlanProgress {
     /// The measured rate of all copies together.
     pub bytes_per_second: Option<f64>,
     /// The time left, if the remainder shrinks.
-    pub seconds_left: Option<u64>,
+    pub time_left_ms: Option<u64>,
 }
 
 /// The progress of the open plans.
@@ -118,7 +118,7 @@ impl PlanProgress {
     pub fn bytes(&self) -> String {
         let mut parts = vec![format!("{} of {}", format::size(self.done_bytes), format::size(self.total_bytes))];
         parts.extend(self.bytes_per_second.map(format::byte_rate));
-        let left = self.seconds_left.map(|seconds| format!("{} left", format::duration(Duration::from_secs(seconds))));
+        let left = self.time_left_ms.map(|ms| format!("{} left", format::duration(Duration::from_millis(ms))));
         parts.push(left.unwrap_or_else(|| "time left unknown".to_owned()));
         parts.join(", ")
     }
@@ -151,7 +151,8 @@ impl PlanMeter {
             plan.bytes_per_second = Some(plan.done_bytes.saturating_sub(done_then) as f64 / seconds);
             // Producers add to the remainder, so it shrinks more slowly than the copies grow.
             let shrinking = left_then.saturating_sub(left) as f64 / seconds;
-            plan.seconds_left = (shrinking >= 1.0 && !plan.is_stopped).then(|| (left as f64 / shrinking).ceil() as u64);
+            plan.time_left_ms =
+                (shrinking >= 1.0 && !plan.is_stopped).then(|| (left as f64 / shrinking).ceil() as u64 * 1000);
         }
         polls.push_back((now, plan.done_bytes, left));
     }
@@ -169,8 +170,8 @@ mod tests {
             meter.measure(&mut PlanProgress { total_bytes: 1000, ..PlanProgress::default() }, start);
             let mut plan = PlanProgress { done_bytes, total_bytes, ..PlanProgress::default() };
             meter.measure(&mut plan, start + Duration::from_secs(2));
-            (plan.bytes_per_second, plan.seconds_left)
+            (plan.bytes_per_second, plan.time_left_ms)
         };
-        assert_eq!([after(200, 1000), after(200, 1300)], [(Some(100.0), Some(8)), (Some(100.0), None)]);
+        assert_eq!([after(200, 1000), after(200, 1300)], [(Some(100.0), Some(8_000)), (Some(100.0), None)]);
     }
 }

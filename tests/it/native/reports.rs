@@ -119,8 +119,11 @@ fn no_topic_is_stale_while_the_offsets_of_a_group_are_unreadable() {
 fn capacity_is_measured_or_given() {
     let broker = Broker::start();
     let given = json(&broker, "report capacity --rate 1000 --record-size 1000 --retention 1h -r 3 --readers 2");
-    assert_eq!(given["total"]["disk"], 1000.0 * 1000.0 * 3600.0 * 3.0);
-    assert_eq!((&given["total"]["network_in"], &given["total"]["network_out"]), (&3e6.into(), &4e6.into()));
+    assert_eq!(given["total"]["disk_bytes"], 1000.0 * 1000.0 * 3600.0 * 3.0);
+    assert_eq!(
+        (&given["total"]["bytes_in_per_second"], &given["total"]["bytes_out_per_second"]),
+        (&3e6.into(), &4e6.into())
+    );
 
     done(&broker, "topics create t -p 2 -c retention.ms=3600000");
     send(&broker, "produce t", &"0123456789\n".repeat(7_200));
@@ -128,10 +131,10 @@ fn capacity_is_measured_or_given() {
     let row = &measured["topics"][0];
     let number = |name: &str| row[name].as_f64().unwrap();
     // The measured period is the age of the records, regardless of the window.
-    assert!((number("records_per_second") * number("measured_s") - 7_200.0).abs() < 1.0, "{row}");
-    assert!(number("measured_s") < 3_600.0 && number("disk_now") > 0.0, "{row}");
-    if number("measured_s") < 60.0 {
-        assert_eq!(row["needs"]["disk"], Value::Null, "too little data for an estimate");
+    assert!((number("records_per_second") * number("measured_ms") / 1e3 - 7_200.0).abs() < 1.0, "{row}");
+    assert!(number("measured_ms") < 3_600_000.0 && number("disk_bytes") > 0.0, "{row}");
+    if number("measured_ms") < 60_000.0 {
+        assert_eq!(row["needs"]["disk_bytes"], Value::Null, "too little data for an estimate");
     }
 }
 

@@ -130,7 +130,7 @@ fn format_4_directory_keeps_groups_of_every_type() {
         assert_eq!(offsets.out, expected, "{group}");
     }
     let types = tool(&at, "groups list -o csv --columns group,type --no-headers").out;
-    assert_eq!(types, "billing,classic\ndone,classic\njobs,share\npricing,consumer\ntotals,streams\n");
+    assert_eq!(types, "billing,Classic\ndone,Classic\njobs,Share\npricing,Consumer\ntotals,Streams\n");
 }
 
 #[test]

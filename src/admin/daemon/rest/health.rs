@@ -20,7 +20,7 @@ use logbus_findings::connectors::health::Outage;
 use logbus_findings::group_lag::Reach;
 use logbus_findings::snapshot::ConnectFacts;
 use logbus_findings::survey::LatencyLimit;
-use logbus_findings::{Check, Groups, Kind, Options, Sample};
+use logbus_findings::{Check, CheckId, Groups, Kind, Options, Sample};
 use logbus_ops::evidence::Evidence;
 use logbus_ops::health::{Level, Limits};
 use logbus_watch::ClusterSnapshot;
@@ -87,6 +87,9 @@ pub(crate) struct ClusterHealth {
 #[derive(Debug, Serialize)]
 #[cfg_attr(test, derive(utoipa::ToSchema))]
 pub(crate) struct HealthCheck {
+    /// The stable ID of the check, such as `under-replicated`.
+    #[cfg_attr(test, schema(value_type = String))]
+    id: CheckId,
     /// The name of the check, such as `under-replicated partitions`.
     check: &'static str,
     level: &'static str,
@@ -103,6 +106,7 @@ pub(crate) struct HealthCheck {
 impl From<Check> for HealthCheck {
     fn from(check: Check) -> HealthCheck {
         HealthCheck {
+            id: check.id,
             check: check.title(),
             level: level_name(check.level),
             value: check.value,

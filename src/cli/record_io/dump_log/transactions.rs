@@ -58,7 +58,7 @@ fn read_once(
     let mut checks = Vec::new();
     for (index, segment) in replica.segments.iter().enumerate().skip(segments.start) {
         // Later segments are read only for the markers of open transactions.
-        if index >= segments.end && activity.open_since().is_none() {
+        if index >= segments.end && activity.transaction_start().is_none() {
             break;
         }
 

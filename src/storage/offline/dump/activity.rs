@@ -33,9 +33,9 @@ pub struct ProducerActivity {
     /// Transactions that were aborted.
     pub aborted: u64,
     /// First offset of its open transaction.
-    pub open_since: Option<i64>,
+    pub transaction_start: Option<i64>,
     /// Largest timestamp, in milliseconds.
-    pub last_timestamp: i64,
+    pub last_timestamp_ms: i64,
 }
 
 /// The outcome of a transaction.
@@ -79,9 +79,9 @@ pub struct TransactionActivity {
     /// Batches.
     pub batches: u64,
     /// Timestamp of its first batch, in milliseconds.
-    pub first_timestamp: Option<i64>,
+    pub first_timestamp_ms: Option<i64>,
     /// Timestamp of its marker, or the largest of its records.
-    pub last_timestamp: i64,
+    pub last_timestamp_ms: i64,
     /// Epoch of the coordinator that ended it.
     pub coordinator_epoch: Option<i32>,
 }
@@ -152,7 +152,7 @@ impl Activity {
 
     /// Records that records are lost here. The outcome of the open transactions is then unknown.
     pub fn interrupt(&mut self) {
-        self.producers.values_mut().for_each(|producer| producer.open_since = None);
+        self.producers.values_mut().for_each(|producer| producer.transaction_start = None);
         self.interrupted.extend(self.open.drain().map(|(_, transaction)| transaction));
     }
 
@@ -163,7 +163,7 @@ impl Activity {
     }
 
     /// Returns the first offset of the oldest open transaction.
-    pub fn open_since(&self) -> Option<i64> {
+    pub fn transaction_start(&self) -> Option<i64> {
         self.open.values().filter_map(|transaction| transaction.first_offset).min()
     }
 
@@ -179,12 +179,12 @@ impl Activity {
             last_sequence: -1,
             committed: 0,
             aborted: 0,
-            open_since: None,
-            last_timestamp: header.max_timestamp.0,
+            transaction_start: None,
+            last_timestamp_ms: header.max_timestamp.0,
         });
         producer.epoch = producer.epoch.max(header.producer_epoch.0);
         producer.last_offset = header.last_offset().0;
-        producer.last_timestamp = producer.last_timestamp.max(header.max_timestamp.0);
+        producer.last_timestamp_ms = producer.last_timestamp_ms.max(header.max_timestamp.0);
         producer
     }
 
@@ -197,7 +197,7 @@ impl Activity {
         if !header.is_transactional() {
             return;
         }
-        producer.open_since.get_or_insert(header.base_offset.0);
+        producer.transaction_start.get_or_insert(header.base_offset.0);
         let transaction = self.open.entry(header.producer_id.0).or_insert_with(|| TransactionActivity {
             producer_id: header.producer_id.0,
             epoch: header.producer_epoch.0,
@@ -206,20 +206,20 @@ impl Activity {
             last_offset: header.last_offset().0,
             records: 0,
             batches: 0,
-            first_timestamp: Some(header.base_timestamp.0),
-            last_timestamp: header.max_timestamp.0,
+            first_timestamp_ms: Some(header.base_timestamp.0),
+            last_timestamp_ms: header.max_timestamp.0,
             coordinator_epoch: None,
         });
         transaction.epoch = header.producer_epoch.0;
         transaction.last_offset = header.last_offset().0;
         transaction.records += records;
         transaction.batches += 1;
-        transaction.last_timestamp = transaction.last_timestamp.max(header.max_timestamp.0);
+        transaction.last_timestamp_ms = transaction.last_timestamp_ms.max(header.max_timestamp.0);
     }
 
     fn end(&mut self, header: &BatchHeader, committed: bool, coordinator_epoch: i32) {
         let producer = self.producer(header);
-        producer.open_since = None;
+        producer.transaction_start = None;
         if committed {
             producer.committed += 1;
         } else {
@@ -234,8 +234,8 @@ impl Activity {
             last_offset: header.base_offset.0,
             records: 0,
             batches: 0,
-            first_timestamp: None,
-            last_timestamp: header.max_timestamp.0,
+            first_timestamp_ms: None,
+            last_timestamp_ms: header.max_timestamp.0,
             coordinator_epoch: None,
         });
         self.ended.push(TransactionActivity {
@@ -243,7 +243,7 @@ impl Activity {
             epoch: header.producer_epoch.0,
             state: if committed { TransactionEnd::Committed } else { TransactionEnd::Aborted },
             last_offset: header.base_offset.0,
-            last_timestamp: header.max_timestamp.0,
+            last_timestamp_ms: header.max_timestamp.0,
             coordinator_epoch: Some(coordinator_epoch),
             ..started
         });
@@ -252,7 +252,7 @@ impl Activity {
     /// Returns the producers: those with an open transaction first, then by first offset.
     pub fn producers(self) -> Vec<ProducerActivity> {
         let mut all: Vec<_> = self.producers.into_values().collect();
-        all.sort_rows_by_key(|p| (p.open_since.is_none(), p.open_since, p.first_offset));
+        all.sort_rows_by_key(|p| (p.transaction_start.is_none(), p.transaction_start, p.first_offset));
         all
     }
 
@@ -347,7 +347,7 @@ mod tests {
         let actual: Vec<_> = sample()
             .producers()
             .into_iter()
-            .map(|p| (p.producer_id, p.open_since, p.first_offset, p.last_offset, p.records, p.last_sequence))
+            .map(|p| (p.producer_id, p.transaction_start, p.first_offset, p.last_offset, p.records, p.last_sequence))
             .collect();
         assert_eq!(actual, [(2, Some(2), 2, 7, 4, 3), (1, None, 0, 8, 3, 2), (7, None, 9, 12, 4, 3)]);
         let one = sample().producers().into_iter().find(|p| p.producer_id == 1).unwrap();

@@ -23,9 +23,9 @@ pub struct SegmentSummary {
     /// Offset of the last record, if there is one.
     pub last_offset: Option<i64>,
     /// Timestamp of the first batch, in milliseconds.
-    pub first_timestamp: Option<i64>,
+    pub first_timestamp_ms: Option<i64>,
     /// Largest timestamp, in milliseconds.
-    pub last_timestamp: Option<i64>,
+    pub last_timestamp_ms: Option<i64>,
     /// Codecs in use, by name.
     pub codecs: BTreeSet<&'static str>,
     /// The first problem found, if any.
@@ -88,8 +88,8 @@ impl SegmentSummary {
             batches: check.batches,
             bytes: check.bytes,
             last_offset: check.last_offset.map(|offset| offset.0),
-            first_timestamp: check.first_timestamp.map(|at| at.0),
-            last_timestamp: check.max_timestamp.map(|at| at.0),
+            first_timestamp_ms: check.first_timestamp.map(|at| at.0),
+            last_timestamp_ms: check.max_timestamp.map(|at| at.0),
             codecs: check.codecs.clone(),
             fault: check.problems.first().map(Fault::of),
         }

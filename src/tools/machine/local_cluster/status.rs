@@ -18,7 +18,7 @@ const REQUEST_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(2);
 
 /// The state of a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
-#[serde(rename_all = "snake_case")]
+#[serde(rename_all = "kebab-case")]
 pub enum NodeState {
     /// It is running and serving.
     Ok,
@@ -53,8 +53,8 @@ pub struct NodeStatus {
     pub state: NodeState,
     /// Its process ID.
     pub pid: Option<u32>,
-    /// The uptime of its process, in seconds.
-    pub up_seconds: Option<u64>,
+    /// The uptime of its process, in milliseconds.
+    pub uptime_ms: Option<u64>,
     /// Its role in the metadata quorum, or `None` if the cluster did not report it.
     pub quorum: Option<QuorumRole>,
     /// Number of partitions that it leads.
@@ -154,7 +154,7 @@ fn node_status(node: &Node, process: Option<Process>, view: Option<&ClusterView>
         id: node.id,
         state,
         pid: process.as_ref().map(|process| process.pid),
-        up_seconds: process.as_ref().and_then(Process::age).map(|age| age.as_secs()),
+        uptime_ms: process.as_ref().and_then(Process::age).map(|age| age.as_secs() * 1000),
         quorum,
         leaders: view.map(|view| view.leaders.get(&node.id).copied().unwrap_or_default()),
         kafka: node.kafka.clone(),

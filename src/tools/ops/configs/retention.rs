@@ -17,7 +17,7 @@ pub(super) struct Retention {
 
 /// Why a config change removes records.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
-#[serde(rename_all = "snake_case", tag = "cause", content = "limit")]
+#[serde(rename_all = "kebab-case", tag = "cause", content = "limit")]
 pub enum Cause {
     /// Records older than this many milliseconds are deleted.
     RetentionMs(i64),

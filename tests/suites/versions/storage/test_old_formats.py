@@ -111,7 +111,8 @@ class OldFormats(ClusterTest):
 
     def test_a_rate_without_timestamps_is_unknown(self) -> None:
         (row,) = json.loads(self.run_logbus("report capacity v0-none -o json", code=4).stdout)["data"]["topics"]
-        self.assertEqual([row["records_per_second"], row["needs"]["network_in"], row["needs"]["disk"]], [None] * 3)
+        needs = row["needs"]
+        self.assertEqual([row["records_per_second"], needs["bytes_in_per_second"], needs["disk_bytes"]], [None] * 3)
 
     def test_replica_verification_reaches_the_end(self) -> None:
         command = [os.environ["LOGBUS_BIN"], "kafka-replica-verification", "--broker-list", self.cluster.bootstrap]

@@ -150,8 +150,8 @@ class Tiers(ClusterTest):
             for row in self.data("report capacity app-tiered app-cold", user)["topics"]:
                 with self.subTest(user=user, topic=row["topic"]):
                     self.assert_near(row["record_bytes"], RECORD_BYTES)
-                    self.assertGreater(row["needs"]["network_in"], 0)
-                    self.assertEqual(row["disk_now"] is None, user == "app")
+                    self.assertGreater(row["needs"]["bytes_in_per_second"], 0)
+                    self.assertEqual(row["disk_bytes"] is None, user == "app")
 
     def test_the_metadata_topic_is_internal(self) -> None:
         self.assertNotIn("__remote_log_metadata", [row["name"] for row in self.data("topics list")])

@@ -69,7 +69,7 @@ pub(super) fn table(statuses: &[NodeStatus], wide: bool, style: Style) -> Table 
             node.kafka.clone().unwrap_or_default(),
             node.admin.clone().unwrap_or_default(),
             display::or_empty(node.pid, |pid| pid.to_string()),
-            display::or_empty(node.up_seconds, |s| style.duration(Duration::from_secs(s))),
+            display::or_empty(node.uptime_ms, |ms| style.duration(Duration::from_millis(ms))),
         ];
         if wide {
             row.push(node.controller.clone().unwrap_or_default());

@@ -19,7 +19,7 @@ struct PlanOutput<'a> {
     replicas: usize,
     bytes: u64,
     /// The time that copying takes at the throttle, or at the default one.
-    seconds: u64,
+    duration_ms: u64,
     brokers: &'a [BrokerImpact],
     notes: &'a [String],
     left_out: &'a [LeftOut],
@@ -46,8 +46,15 @@ pub fn show(plan: &Plan, throttle: Option<u64>, output: &Output) -> Result<(), C
     let time = plan.duration(rate);
     let bytes = plan.bytes();
     let moves = by_name(plan).into_iter().map(MoveOutput::of).collect();
-    let shown =
-        PlanOutput { moves, replicas: plan.replicas(), bytes, seconds: time.as_secs(), brokers, notes, left_out };
+    let shown = PlanOutput {
+        moves,
+        replicas: plan.replicas(),
+        bytes,
+        duration_ms: time.as_millis() as u64,
+        brokers,
+        notes,
+        left_out,
+    };
     let names = || by_name(plan).into_iter().map(|(m, _)| m.name()).collect();
     let show_moves = || output.show("reassignment-plan", &shown, names, |_, style| table(plan, style));
     if !output.is_table() {

@@ -11,6 +11,7 @@ use crate::reporter::Reporter;
 use crate::table::Table;
 use logbus_actions::partitions::reassign::DEFAULT_THROTTLE;
 use logbus_client::ErrorKind;
+use logbus_client::shortfall::{OptionalRead as _, Part, Shortfall, facts};
 use logbus_model::{format, plural};
 use logbus_ops::quorum::Quorum;
 use logbus_ops::reassign::requests;
@@ -18,7 +19,6 @@ use logbus_ops::{OpsError, restart};
 use logbus_planner::failures::{self, BrokersNeeded, Domain, Loss};
 use logbus_planner::{Limits, Load, PlanError, Snapshot, Status};
 use logbus_reassignment::Survey;
-use logbus_client::shortfall::{OptionalRead as _, Part, Shortfall, facts};
 
 /// Show what the loss of each broker or rack would do (exit code 5 if it causes an outage)
 #[derive(Debug, clap::Args)]
@@ -57,9 +57,9 @@ struct Row {
 }
 
 #[derive(Serialize)]
-#[serde(tag = "result", rename_all = "snake_case")]
+#[serde(tag = "result", rename_all = "kebab-case")]
 enum Recovery {
-    Possible { bytes: u64, seconds: u64, max_disk_percent: Option<f64>, max_bytes_in_per_second: Option<f64> },
+    Possible { bytes: u64, duration_ms: u64, max_disk_percent: Option<f64>, max_bytes_in_per_second: Option<f64> },
     TooFewBrokers { reason: String },
     NoSpace { reason: String },
 }
@@ -126,7 +126,7 @@ impl Row {
                     |of: fn(&Load) -> Option<f64>| left().filter_map(|broker| of(&broker.after)).max_by(f64::total_cmp);
                 Recovery::Possible {
                     bytes: plan.bytes(),
-                    seconds: plan.duration(DEFAULT_THROTTLE).as_secs(),
+                    duration_ms: plan.duration(DEFAULT_THROTTLE).as_millis() as u64,
                     max_disk_percent: max(|load| load.disk_percent),
                     max_bytes_in_per_second: max(|load| load.bytes_in_per_second),
                 }
@@ -179,9 +179,9 @@ fn table(losses: &[Row], wide: bool) -> Table {
     let mut table = Table::new(&columns[..if wide { 7 } else { 5 }]);
     for row in losses {
         let (recovery, input) = match &row.recovery {
-            Recovery::Possible { bytes, seconds, max_disk_percent, max_bytes_in_per_second } => {
+            Recovery::Possible { bytes, duration_ms, max_disk_percent, max_bytes_in_per_second } => {
                 let disk = max_disk_percent.map_or("unknown".to_owned(), |percent| format!("{percent:.0}%"));
-                let time = display::duration(std::time::Duration::from_secs(*seconds));
+                let time = display::duration(std::time::Duration::from_secs(duration_ms / 1000));
                 let text = format!("{} in {time}, disk {disk}", format::size(*bytes));
                 (if row.offline.is_empty() { text } else { format!("partial: {text}") }, *max_bytes_in_per_second)
             }

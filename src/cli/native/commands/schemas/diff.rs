@@ -64,7 +64,7 @@ impl Args {
             table
         };
         let names = || vec![self.subject.clone()];
-        self.output.show_pages("schema_diff", &document, names, |_| page(&old.0, &new.0, &comparison), table)?;
+        self.output.show_pages("schema-diff", &document, names, |_| page(&old.0, &new.0, &comparison), table)?;
         Ok(Exit::Done)
     }
 

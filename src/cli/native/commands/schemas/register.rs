@@ -102,7 +102,7 @@ impl CheckArgs {
             reasons.iter().for_each(|reason| table.row([subject.clone(), reason.clone()]));
             table
         };
-        output.show_pages("schema_check", &document, || vec![subject.clone()], page, table)?;
+        output.show_pages("schema-check", &document, || vec![subject.clone()], page, table)?;
         if reasons.is_empty() {
             return Ok(Exit::Done);
         }

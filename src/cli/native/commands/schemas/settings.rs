@@ -76,7 +76,7 @@ impl Target {
                 table
             };
             let page = |_| if is_inherited { format!("{now} (the global {setting})\n") } else { format!("{now}\n") };
-            self.output.show_pages("schema_setting", &document, || vec![now.clone()], page, table)?;
+            self.output.show_pages("schema-setting", &document, || vec![now.clone()], page, table)?;
             return Ok(Exit::Done);
         }
         let actions = Actions::new(&self.output, &format!("set {setting}"), "subject", self.dry_run)?;

@@ -49,7 +49,7 @@ impl Args {
         });
         let report = checked.map_err(|error| self.history_error(&error))?;
         match self.output {
-            OutputFormat::Json => print_json("history_report", &report)?,
+            OutputFormat::Json => print_json("history-report", &report)?,
             OutputFormat::Text => print_out(&format_report(&report))?,
         }
         if report.holds() {

@@ -56,7 +56,7 @@ function planProgress(plan) {
     { label: "Rate", value: byteRate(plan.bytes_per_second), note: throttle },
     {
       label: "Time left",
-      value: duration(plan.seconds_left === null ? null : 1000 * plan.seconds_left),
+      value: duration(plan.time_left_ms),
       note: "for the whole plan",
     },
   ]);

@@ -15,13 +15,13 @@ use crate::table::Table;
 use logbus_actions::partitions::reassign;
 use logbus_actions::partitions::throttle::{cleared_line, down_broker_lines};
 use logbus_client::Cluster;
+use logbus_client::shortfall::{Part, Shortfall};
 use logbus_ops::Result as OpsResult;
 use logbus_ops::reassign::apply;
 use logbus_ops::reassign::prior_throttles::PriorThrottles;
 use logbus_ops::reassign::progress::{self, PartitionProgress, Progress};
 use logbus_ops::reassign::throttle::Limits;
 use logbus_reassignment::{OpenPlan, PlanMeter, PlanProgress, Plans};
-use logbus_client::shortfall::{Part, Shortfall};
 
 /// Show reassignment progress, and remove the throttle when finished
 #[derive(Debug, clap::Args)]
@@ -47,7 +47,7 @@ struct StatusOutput<'a> {
     done_bytes: u64,
     total_bytes: u64,
     bytes_per_second: f64,
-    seconds_left: Option<u64>,
+    time_left_ms: Option<u64>,
     /// The moves that have not started.
     not_started: usize,
     plans: &'a [PlanProgress],
@@ -77,9 +77,9 @@ impl Args {
             done_bytes: moving.done_bytes(),
             total_bytes: moving.total_bytes(),
             bytes_per_second: rate,
-            seconds_left: progress
+            time_left_ms: progress
                 .first()
-                .map_or(moving.time_left(shrinking).map(|left| left.as_secs()), |plan| plan.seconds_left),
+                .map_or(moving.time_left(shrinking).map(|left| left.as_secs() * 1000), |plan| plan.time_left_ms),
             not_started: progress.iter().map(|plan| plan.not_started).sum(),
             plans: &progress,
         };
@@ -94,12 +94,12 @@ impl Args {
             let names = || moving.partitions.iter().map(|p| format!("{}-{}", p.topic, p.partition)).collect();
             reporter.show("reassignments", &shown, names, |_, style| table(&moving, style))?;
             if self.output.is_table() && progress.is_empty() {
-                let StatusOutput { done_bytes, total_bytes, seconds_left, .. } = shown;
+                let StatusOutput { done_bytes, total_bytes, time_left_ms, .. } = shown;
                 let totals = PlanProgress {
                     done_bytes,
                     total_bytes,
                     bytes_per_second: Some(rate),
-                    seconds_left,
+                    time_left_ms,
                     ..Default::default()
                 };
                 print_out(&format!("{}\n", totals.bytes()))?;
