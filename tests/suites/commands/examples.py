@@ -75,6 +75,8 @@ SKIPPED = {
 USAGE_ERROR = 2
 CONNECTION = f"-b {sandbox.BROKER} --schema-registry http://{sandbox.ADMIN}"
 SETUP = (
+    # This changes nothing, but fails until every controller has registered.
+    "until logbus features upgrade group.version=1 --execute; do sleep 0.2; done",
     "logbus topics create orders payments clicks --partitions 3",
     *(
         f"seq 60 | sed 's/.*/key-&:{{\"amount\":&}}/' | logbus produce {t} -k :"
