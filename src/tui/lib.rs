@@ -7,8 +7,6 @@
 //!
 //! The cluster state and its wording come from `logbus_watch`. This crate must contain no rules about the cluster and
 //! no widget state.
-//!
-//! The `logbus` library exports only some of these types, and has its own copies of the others in `src/compat/tui`.
 
 mod diagnosis;
 mod dialog;

@@ -47,7 +47,7 @@ enum Pending {
 
 fn is_from_same_poller(a: &Observation, b: &Observation) -> bool {
     match (a, b) {
-        (Observation::Part(a), Observation::Part(b)) => a.result.part == b.result.part,
+        (Observation::Part(a), Observation::Part(b)) => a.part == b.part,
         _ => std::mem::discriminant(a) == std::mem::discriminant(b),
     }
 }

@@ -293,7 +293,7 @@ fn wrap_line(text: &str) -> Vec<String> {
 mod tests {
     use super::super::update::{Event, Key, update};
     use super::*;
-    use logbus_watch::parts::{Part, PartData, PollResult};
+    use logbus_watch::parts::{Part, PartData, Poll};
     use logbus_watch::samples::{GroupOffset, GroupSample, PartitionSample, TopicSample};
 
     fn press(model: Model, keys: &str) -> Model {
@@ -309,10 +309,7 @@ mod tests {
         let partitions = (0..2).map(|index| PartitionSample { index, ..Default::default() }).collect();
         let topic = TopicSample { name: "orders".into(), partitions, ..Default::default() };
         let response = Ok(PartData::Partitions(vec![topic]));
-        update(
-            Model::default(),
-            Event::polled(PollResult { part: Part::Partitions, begun: 1, at: 1, answer: response }),
-        )
+        update(Model::default(), Event::polled(Poll::new(Part::Partitions, 1, 1, response)))
     }
 
     #[test]

@@ -12,7 +12,6 @@ use super::trends::{RecordCounts, TrafficRequest};
 use super::{menu, navigation, position, problems, replay, rows, search, sort_keys};
 use logbus_watch::ClusterSnapshot;
 use logbus_watch::details::{DetailsRequest, DetailsResponse, Setting};
-use logbus_watch::parts::{Poll, PollResult};
 use logbus_watch::polling::Observation;
 
 /// An input to [`update`].
@@ -49,10 +48,11 @@ pub enum Event {
     Drawn(usize),
 }
 
+#[cfg(test)]
 impl Event {
     /// Returns the event for a poll of one part.
-    pub fn polled(result: PollResult) -> Event {
-        Event::Observed(Box::new(Observation::Part(Box::new(Poll::from_released(result)))))
+    pub fn polled(poll: logbus_watch::parts::Poll) -> Event {
+        Event::Observed(Box::new(Observation::Part(Box::new(poll))))
     }
 }
 
@@ -198,7 +198,7 @@ fn sample(model: &mut Model) {
 /// Returns whether a frozen screen leaves out a result. It takes only the parts that it has none of, and the connectors.
 pub(super) fn is_frozen_out(model: &Model, observation: &Observation) -> bool {
     let is_shown = match observation {
-        Observation::Part(poll) => model.cluster.seen.last(poll.result.part).is_some(),
+        Observation::Part(poll) => model.cluster.seen.last(poll.part).is_some(),
         Observation::Connectors { .. } => false,
         Observation::Inventory { .. } | Observation::Survey(_) => true,
     };
@@ -344,11 +344,11 @@ pub(super) fn move_cursor(model: &mut Model, to: impl FnOnce(usize, usize) -> us
 #[cfg(test)]
 mod tests {
     use super::*;
-    use logbus_watch::parts::{Groups, Part, PartData};
+    use logbus_watch::parts::{Groups, Part, PartData, Poll};
     use logbus_watch::samples::{GroupSample, TopicSample};
 
     fn polled(part: Part, at: i64, response: Result<PartData, String>) -> Event {
-        Event::polled(PollResult { part, begun: at, at, answer: response })
+        Event::polled(Poll::new(part, at, at, response))
     }
 
     fn topics(names: &[&str]) -> Event {

@@ -182,7 +182,7 @@ impl<'a> Evidence<'a> {
         }
         let Some(group) = self.group(id) else {
             // The group was deleted, unless it could not be listed.
-            let is_complete = self.cluster.seen.gaps_of(Part::Groups).is_empty();
+            let is_complete = self.cluster.seen.shortfalls_of(Part::Groups).is_empty();
             return is_complete && self.sees_everything() && unavailable_offsets_partitions(self.cluster) == 0;
         };
         // Recreating its topic takes a group's offsets away, and repairs nothing.
@@ -319,14 +319,15 @@ impl Unavailable<'_> {
 
 #[cfg(test)]
 mod tests {
+    use logbus_client::shortfall::{self, Shortfall};
     use logbus_connect::{Connector, Task};
-    use logbus_watch::parts::{Brokers, Gap, Groups, Node, PartData, PollResult};
+    use logbus_watch::parts::{Brokers, Groups, Node, PartData, Poll};
     use logbus_watch::samples::{PartitionSample, TopicSample};
 
     use super::*;
 
     fn apply(cluster: &mut ClusterSnapshot, part: Part, answer: Result<PartData, String>) {
-        cluster.take(PollResult { part, begun: cluster.now + 1, at: cluster.now + 2, answer });
+        cluster.apply(Poll::new(part, cluster.now + 1, cluster.now + 2, answer));
     }
 
     fn poll_brokers(cluster: &mut ClusterSnapshot, second: BrokerStatus) {
@@ -442,8 +443,9 @@ mod tests {
     fn a_group_counts_as_deleted_only_if_the_listing_is_complete() {
         let mut cluster = healthy();
         assert!(is_absent(&cluster, Kind::GroupStalled, Subject::Group("gone".into())));
-        let gaps = vec![Gap { broker: Some(2), text: "the groups of broker 2".into() }];
-        apply(&mut cluster, Part::Groups, Ok(PartData::Groups(Groups { gaps, ..Groups::default() })));
+        let unlisted = Shortfall::new(shortfall::Part::Groups, "the groups of broker 2", "").of_broker(2);
+        let poll = Poll::new(Part::Groups, cluster.now + 1, cluster.now + 2, Ok(PartData::Groups(Groups::default())));
+        cluster.apply(Poll { shortfalls: vec![unlisted], ..poll });
         assert!(!is_absent(&cluster, Kind::GroupStalled, Subject::Group("gone".into())));
     }
 

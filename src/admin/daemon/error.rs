@@ -145,13 +145,15 @@ impl From<OpsError> for Problem {
     fn from(error: OpsError) -> Problem {
         match error {
             OpsError::Client(e) => e.into(),
-            OpsError::Invalid(message) => Problem::bad_request(message),
+            OpsError::Invalid(_) | OpsError::UnknownPartitions(_) => Problem::bad_request(error.to_string()),
             OpsError::Blocked { message, details, hint } => {
                 let colon = if details.is_empty() { "" } else { ": " };
                 let text = format!("{message}{colon}{} ({hint})", details.join("; "));
                 Problem::new(StatusCode::CONFLICT, 409, text)
             }
-            OpsError::Leaderless { .. } => Problem::new(StatusCode::SERVICE_UNAVAILABLE, 50301, error.to_string()),
+            OpsError::Leaderless { .. } | OpsError::StoreOutage(_) => {
+                Problem::new(StatusCode::SERVICE_UNAVAILABLE, 50301, error.to_string())
+            }
         }
     }
 }

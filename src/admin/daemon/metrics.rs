@@ -8,7 +8,6 @@ mod gzip;
 mod kafka_lag_exporter;
 mod kafka_mixin;
 mod kminion;
-pub mod node_names;
 mod positions;
 mod process;
 mod prometheus;

@@ -49,10 +49,9 @@ impl Exchange for InProcess {
         });
         Box::pin(async move {
             let Ok(Ok(server::Response { status, body })) = timeout_at(deadline, handled).await else {
-                return Err(Failure::Unreachable(vec![(
-                    BUILT_IN.to_owned(),
-                    "its topic could not be read in time".to_owned(),
-                )]));
+                let error =
+                    logbus_http_client::ServerError::NoResponse("its topic could not be read in time".to_owned());
+                return Err(Failure::Unreachable(vec![(BUILT_IN.to_owned(), error)]));
             };
             Ok(Response { url: BUILT_IN.to_owned(), status, body, credentials_withheld: false })
         })

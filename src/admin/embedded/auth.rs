@@ -132,7 +132,7 @@ impl ListenerAuthenticator {
     }
 
     fn rules(&self) -> Option<Arc<Rules>> {
-        self.broker.logins.of(&self.broker.in_force.load_full(), &self.listener)
+        self.broker.logins.listener_rules(&self.broker.in_force.load_full(), &self.listener)
     }
 
     async fn identify(

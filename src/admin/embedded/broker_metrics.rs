@@ -11,7 +11,7 @@ use super::election_counts::ElectionCounts;
 use super::exporters::Readable;
 use super::window::{Reading, Window};
 use super::{activity, cluster_metrics as cluster, coordinators, exporters, metrics, quotas, tiering};
-use logbus_admin::metrics::{MetricsSource, Page, RenderedLabels, node_names};
+use logbus_admin::metrics::{MetricsSource, Page, RenderedLabels};
 use logbus_broker::Broker;
 use logbus_broker::api::log_dirs::disk_space;
 use logbus_broker::runtime::cluster::controller::Controller;
@@ -229,7 +229,7 @@ fn partitions(broker: &Broker, page: &mut Page) {
             let flag = |is_true: bool| f64::from(u8::from(is_true));
             labels.add(page, &metrics::REPLICAS, replication_factor as f64);
             labels.add(page, &metrics::IN_SYNC_REPLICAS, in_sync as f64);
-            labels.add(page, &node_names::PARTITION_UNDER_REPLICATED, flag(in_sync < replication_factor));
+            labels.add(page, &metrics::PARTITION_UNDER_REPLICATED, flag(in_sync < replication_factor));
             labels.add(page, &metrics::AT_MIN_ISR, flag(in_sync == min_isr));
             labels.add(page, &metrics::PARTITION_UNDER_MIN_ISR, flag(in_sync < min_isr));
             if let Some(readable) = readable {

@@ -4,7 +4,7 @@ use std::sync::atomic::Ordering;
 
 use super::election_counts::ElectionCounts;
 use super::{exporters, metrics};
-use logbus_admin::metrics::{Page, node_names};
+use logbus_admin::metrics::Page;
 use logbus_broker::Broker;
 use logbus_model::BrokerId;
 
@@ -21,7 +21,7 @@ pub(super) fn collect(broker: &Broker, elections: &ElectionCounts, page: &mut Pa
     exporters::metadata(broker, &image, page);
     for (metric, value) in [
         (&metrics::OFFLINE_PARTITIONS, leaderless as f64),
-        (&node_names::PREFERRED_REPLICA_IMBALANCE, imbalanced as f64),
+        (&metrics::PREFERRED_REPLICA_IMBALANCE, imbalanced as f64),
         (&metrics::GLOBAL_TOPICS, image.topic_count() as f64),
         (&metrics::GLOBAL_PARTITIONS, image.partition_count() as f64),
         (&metrics::ACTIVE_BROKERS, active.len() as f64),

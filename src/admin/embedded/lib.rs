@@ -11,7 +11,6 @@ mod coordinators;
 mod election_counts;
 mod exporters;
 mod exposure;
-pub mod metrics;
 mod quotas;
 mod tiering;
 mod window;
@@ -32,6 +31,7 @@ pub use logbus_admin::{AllowedHosts, Problem, document};
 
 use audit::BrokerAudit;
 use auth::{ListenerAuthenticator, ListenerTls};
+use logbus_admin::metrics::broker_names as metrics;
 use logbus_admin::{ClusterConfig, Daemon, DaemonConfig, Polling, QueryLimits};
 use logbus_broker::Broker;
 use logbus_client::Cluster;

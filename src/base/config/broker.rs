@@ -66,7 +66,6 @@ struct Inner {
     listeners: Vec<Listener>,
     advertised: Vec<Listener>,
     admin: Option<Listener>,
-    protocols: Vec<(String, SecurityProtocol)>,
 }
 
 impl BrokerConfig {
@@ -156,7 +155,6 @@ impl BrokerConfig {
             listeners: Vec::new(),
             advertised: Vec::new(),
             admin: None,
-            protocols: Vec::new(),
         };
         inner.unify_ids()?;
         inner.read_listeners()?;
@@ -224,11 +222,6 @@ impl BrokerConfig {
     pub fn non_default_u32(&self, name: &str) -> Option<u32> {
         let default = table::find(Scope::Broker, name)?.default;
         self.raw(name).map(str::trim).filter(|text| Some(*text) != default)?.parse().ok()
-    }
-
-    /// Returns `listener.security.protocol.map`, with the entries that are implied.
-    pub(crate) fn protocol_map(&self) -> &[(String, SecurityProtocol)] {
-        &self.inner.protocols
     }
 
     pub(super) fn layer(&self, source: super::describe::Source) -> &BTreeMap<String, String> {

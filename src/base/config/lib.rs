@@ -38,7 +38,6 @@ pub use validate::{
 };
 pub use value::{Value, ValueError};
 
-
 /// The advice for a cluster that still uses ZooKeeper.
 pub const ZOOKEEPER_ROUTES: &str = "migrate the cluster to KRaft with Kafka 3.9 first, or start a new cluster and move the \
                                     records with `logbus copy`; see docs/broker/migration.md";

@@ -150,8 +150,12 @@ impl Failure {
             OpsError::Client(ClientError::Guarded { .. }) => {
                 Failure::new("org.apache.kafka.common.errors.PolicyViolationException", error.to_string())
             }
-            OpsError::Client(_) | OpsError::StoreOutage(_) => Failure::new("org.apache.kafka.common.KafkaException", error.to_string()),
-            OpsError::UnknownPartitions(_) => Failure::new("org.apache.kafka.common.errors.UnknownTopicOrPartitionException", error.to_string()),
+            OpsError::Client(_) | OpsError::StoreOutage(_) => {
+                Failure::new("org.apache.kafka.common.KafkaException", error.to_string())
+            }
+            OpsError::UnknownPartitions(_) => {
+                Failure::new("org.apache.kafka.common.errors.UnknownTopicOrPartitionException", error.to_string())
+            }
             OpsError::Invalid(text) => Failure::new("java.lang.IllegalArgumentException", text),
             OpsError::Blocked { message, .. } => Failure::new("org.apache.kafka.common.KafkaException", message),
             OpsError::Leaderless { .. } => {
@@ -507,14 +511,14 @@ mod tests {
     #[test]
     fn unsupported_request_error_matches_java() {
         let unsupported = |detail: Option<&str>| {
-            let error =
-                ClientError::Unsupported { broker: "b:1".into(), api: ApiKey::DescribeAcls, detail: detail.map(str::to_owned) };
+            let error = ClientError::Unsupported {
+                broker: "b:1".into(),
+                api: ApiKey::DescribeAcls,
+                detail: detail.map(str::to_owned),
+            };
             Failure::from_ops_error(&error.into(), "describeAcls").message
         };
-        assert!(
-            unsupported(None)
-                .starts_with("The node does not support DESCRIBE_ACLS\nCaused by: b:1")
-        );
+        assert!(unsupported(None).starts_with("The node does not support DESCRIBE_ACLS\nCaused by: b:1"));
         assert_eq!(unsupported(Some("versions")), "b:1 does not support DescribeAcls: versions");
     }
 }

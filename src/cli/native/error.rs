@@ -7,10 +7,10 @@ use std::process::ExitCode;
 use logbus_actions::{ActionError, Failure};
 use logbus_cli_common::terminal::line_for_err;
 use logbus_client::ClientError;
+use logbus_client::shortfall::{Part, Shortfall};
 use logbus_model::ErrorCode;
 use logbus_ops::OpsError;
 use logbus_ops::workflows::offset_reset::OffsetsError;
-use logbus_client::shortfall::{Part, Shortfall};
 
 pub use logbus_cli_common::Exit;
 

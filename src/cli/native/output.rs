@@ -17,9 +17,9 @@ use super::style::Style;
 use super::table::Table;
 use super::{change, display, watch, yaml};
 use logbus_cli_common::terminal;
+use logbus_client::shortfall::Shortfall;
 use logbus_model::SortRows as _;
 pub use logbus_record_io::format::{Format, escape_controls};
-use logbus_client::shortfall::Shortfall;
 
 /// The output options.
 #[derive(Clone, Debug, Default, Args)]

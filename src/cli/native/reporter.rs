@@ -12,8 +12,8 @@ use super::style::Style;
 use super::table::Table;
 use logbus_cli_common::terminal::line_for_err;
 use logbus_client::Visibility;
-use logbus_ops::evidence::Evidence;
 use logbus_client::shortfall::{Part, Partial, Shortfall, facts};
+use logbus_ops::evidence::Evidence;
 
 /// Maximum number of hints under one headline.
 const MAX_HINTS: usize = 5;

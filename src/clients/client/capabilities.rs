@@ -101,7 +101,7 @@ impl Cluster {
             return Ok(());
         }
         let broker = connection.address().to_owned();
-        Err(ClientError::Unsupported { broker, api: capability.api(), detail: capability.requirement() })
+        Err(ClientError::Unsupported { broker, api: capability.api(), detail: Some(capability.requirement()) })
     }
 }
 
@@ -134,7 +134,7 @@ impl Connection {
             (ApiKey::UpdateFeatures, "validate_only") => "a dry run".to_owned(),
             _ => format!("the field {field}"),
         };
-        ClientError::Unsupported { broker: self.address().to_owned(), api, detail: needs(&what, api, since) }
+        ClientError::Unsupported { broker: self.address().to_owned(), api, detail: Some(needs(&what, api, since)) }
     }
 }
 

@@ -267,6 +267,7 @@ impl Connection {
     #[cold]
     fn unsupported(&self, api: ApiKey, client_range: &RangeInclusive<i16>) -> ClientError {
         let span = |versions: &RangeInclusive<i16>| format!("{} to {}", versions.start(), versions.end());
+        let broker = self.address().to_owned();
         let detail = match self.versions.ranges.get(&api.code()) {
             Some(broker_range) if broker_range.end() < client_range.start() => {
                 capabilities::needs("the API", api, *client_range.start())
@@ -278,9 +279,9 @@ impl Connection {
                     span(client_range)
                 )
             }
-            None => ClientError::REQUEST_UNKNOWN.into(),
+            None => return ClientError::Unsupported { broker, api, detail: None },
         };
-        ClientError::Unsupported { broker: self.address().to_owned(), api, detail }
+        ClientError::Unsupported { broker, api, detail: Some(detail) }
     }
 
     /// Sends a request in the latest common version and waits for the response.

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use super::read_error::{READ_HINT, is_unreadable_log};
 use super::security::{SaslFailure, TlsFailure};
-use super::{ErrorKind, Liveness, capabilities, error_text};
+use super::{ErrorKind, FailureReason, Liveness, capabilities, error_text};
 use logbus_credentials::store::StoreError;
 use logbus_model::{ErrorCode, SuggestedCommand};
 use logbus_wire::api::ApiKey;
@@ -21,7 +21,7 @@ pub enum ClientError {
     #[error("cannot reach {}", .tried.iter().map(|(address, why)| format!("{address} ({why})")).collect::<Vec<_>>().join(", "))]
     Unreachable {
         /// Each address, with the reason why it failed.
-        tried: Vec<(String, String)>,
+        tried: Vec<(String, FailureReason)>,
     },
     /// The connection closed before the response arrived.
     #[error("{broker} closed the connection during {during}: {reason}")]
@@ -62,14 +62,14 @@ pub enum ClientError {
         message: Option<String>,
     },
     /// The broker and this client have no version of the request in common.
-    #[error("{broker} does not support {api}: {}", unsupported_text(*.api, .detail))]
+    #[error("{broker} does not support {api}: {}", unsupported_text(*.api, .detail.as_deref()))]
     Unsupported {
         /// The broker's address.
         broker: String,
         /// The request.
         api: ApiKey,
-        /// The version ranges of both sides.
-        detail: String,
+        /// The version ranges of both sides. `None` if the broker supports no version of the request.
+        detail: Option<String>,
     },
     /// The response violates the protocol.
     #[error("{broker} sent a malformed response to {during}: {source}")]
@@ -125,10 +125,10 @@ pub enum ClientError {
     Security(String),
 }
 
-fn unsupported_text(api: ApiKey, detail: &str) -> String {
+fn unsupported_text(api: ApiKey, detail: Option<&str>) -> String {
     match detail {
-        ClientError::REQUEST_UNKNOWN => capabilities::needs("the API", api, *api.versions().start()),
-        detail => detail.to_owned(),
+        None => capabilities::needs("the API", api, *api.versions().start()),
+        Some(detail) => detail.to_owned(),
     }
 }
 
@@ -143,18 +143,21 @@ const ROUTE_HINT: &str = "brokers are reached at their advertised addresses: pas
                           socks5h://HOST:PORT or --map-address ADVERTISED=LOCAL";
 
 impl ClientError {
-    /// The detail of [`ClientError::Unsupported`] when the broker supports no version of the request.
-    pub const REQUEST_UNKNOWN: &str = "the API is unknown to the broker";
-
     /// Creates a [`ClientError::Refused`]. An empty message counts as none.
     pub fn refused(subject: impl Into<String>, code: ErrorCode, message: Option<String>) -> ClientError {
         let message = message.filter(|text| !text.is_empty());
         ClientError::Refused { subject: subject.into(), code, message }
     }
 
+    /// Creates the error for one address that accepts no connection.
+    pub fn unreachable(address: impl Into<String>, error: impl Into<String>) -> ClientError {
+        ClientError::Unreachable { tried: vec![(address.into(), FailureReason::new(error))] }
+    }
+
     /// Creates the error for an advertised address that does not lead to its running broker from this machine.
-    pub(crate) fn unreachable_from_here(address: &str, why: &str) -> ClientError {
-        ClientError::Unreachable { tried: vec![(address.to_owned(), Liveness::Running.add_to(why))] }
+    pub(crate) fn unreachable_from_here(address: &str, error: &str) -> ClientError {
+        let reason = FailureReason { error: error.to_owned(), liveness: Some(Liveness::Running) };
+        ClientError::Unreachable { tried: vec![(address.to_owned(), reason)] }
     }
 
     /// Returns `Ok` for error code 0, and [`ClientError::Refused`] otherwise.
@@ -179,7 +182,7 @@ impl ClientError {
     /// Returns whether the cluster is up, but an advertised address does not lead to it from this machine.
     pub fn is_unreachable_from_here(&self) -> bool {
         matches!(self, ClientError::Unreachable { tried }
-            if !tried.is_empty() && tried.iter().all(|(_, why)| Liveness::of(why) == Some(Liveness::Running)))
+            if !tried.is_empty() && tried.iter().all(|(_, why)| why.liveness == Some(Liveness::Running)))
     }
 
     /// Returns whether a node is down or does not respond, so that waiting can help.
@@ -189,14 +192,20 @@ impl ClientError {
 
     /// Returns the cause alone, for output that already shows the broker's address.
     pub fn reason(&self) -> String {
-        match self {
+        self.failure_reason().to_string()
+    }
+
+    /// Returns that cause, with the evidence that the broker is running.
+    pub fn failure_reason(&self) -> FailureReason {
+        let error = match self {
             ClientError::Unreachable { tried } => {
-                tried.iter().map(|(_, why)| why.as_str()).collect::<Vec<_>>().join(", ")
+                tried.iter().map(|(_, why)| why.error.as_str()).collect::<Vec<_>>().join(", ")
             }
             ClientError::TimedOut { after, .. } => format!("no response for {}s", after.as_secs_f64().round().max(1.0)),
             ClientError::Disconnected { reason, .. } => reason.clone(),
             other => other.to_string(),
-        }
+        };
+        FailureReason { error, liveness: self.is_unreachable_from_here().then_some(Liveness::Running) }
     }
 
     /// Returns whether the same request may succeed on a new connection.

@@ -73,8 +73,6 @@ pub use security::Security;
 pub use share::{Acknowledge, Acknowledged, ShareConfig, ShareConsumer, ShareRecord, ShareRecords};
 pub use text_file::read_text;
 pub use unresponsive::describe_quorum_request;
-
-// For the other crates of logbus. These are not part of the library's API.
 pub use {
     capabilities::Capability,
     config::route,
@@ -88,14 +86,13 @@ pub use {
     },
     guard::{before_unsupported_syntax, check_grant},
     known_configs::{is_known_config, may_be_part_of_value},
-    liveness::Liveness,
+    liveness::{FailureReason, Liveness},
     read_error::{READ_HINT, fetch_error, is_leader_missing, is_unreadable_log, lookup_error},
     secret::Secret,
     side_by_side::side_by_side,
     visibility::Visibility,
     warning::set_warning_handler,
 };
-
 
 /// A boxed future. Its code is compiled once, whereas an `async fn` is compiled again wherever it is awaited.
 pub type BoxFuture<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;

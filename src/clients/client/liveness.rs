@@ -1,7 +1,8 @@
 //! What is known about a broker that this client cannot reach.
-//!
-//! The released errors and reports have only a string for the reason of a failure, so a [`Liveness`] is stored as the
-//! end of that string. Only this module knows the texts. Recordings contain them, so they never change.
+
+use std::fmt;
+
+use serde::{Serialize, Serializer};
 
 /// The evidence that an unreachable broker is not down. Its partitions are as the cluster's metadata lists them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -12,43 +13,35 @@ pub enum Liveness {
     Listed,
 }
 
-impl Liveness {
-    /// Returns the liveness that was added to the reason for a failure. The reason may be in parentheses.
-    pub fn of(reason: &str) -> Option<Liveness> {
-        let reason = reason.trim_end_matches(')');
-        [Liveness::Running, Liveness::Listed].into_iter().find(|liveness| reason.ends_with(liveness.suffix()))
-    }
+/// The reason why a broker is unreachable.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct FailureReason {
+    /// The error of the connection.
+    pub error: String,
+    /// The evidence that the broker is not down.
+    pub liveness: Option<Liveness>,
+}
 
-    /// Returns the reason for a failure, with this liveness.
-    pub fn add_to(self, reason: &str) -> String {
-        format!("{reason}{}", self.suffix())
-    }
-
-    /// Returns the reason for a failure, without this liveness.
-    pub fn remove_from(self, reason: &str) -> &str {
-        reason.strip_suffix(self.suffix()).unwrap_or(reason)
-    }
-
-    const fn suffix(self) -> &'static str {
-        match self {
-            Liveness::Running => "; the cluster is up, but this address does not work from this machine",
-            Liveness::Listed => "; the cluster still lists it as live",
-        }
+impl FailureReason {
+    /// Creates a reason without evidence that the broker is running.
+    pub fn new(error: impl Into<String>) -> FailureReason {
+        FailureReason { error: error.into(), liveness: None }
     }
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
+impl fmt::Display for FailureReason {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.error)?;
+        f.write_str(match self.liveness {
+            Some(Liveness::Running) => "; the cluster is up, but this address does not work from this machine",
+            Some(Liveness::Listed) => "; the cluster still lists it as live",
+            None => "",
+        })
+    }
+}
 
-    #[test]
-    fn only_an_added_liveness_is_recognized() {
-        for liveness in [Liveness::Running, Liveness::Listed] {
-            let reason = liveness.add_to("connection refused (os error 111)");
-            assert_eq!(Liveness::of(&reason), Some(liveness));
-            assert_eq!(Liveness::of(&format!("is unreachable ({reason})")), Some(liveness));
-            assert_eq!(liveness.remove_from(&reason), "connection refused (os error 111)");
-        }
-        assert_eq!(Liveness::of("ssh: logins from this machine are not allowed"), None);
+impl Serialize for FailureReason {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.collect_str(self)
     }
 }

@@ -23,7 +23,6 @@ use logbus_wire::messages::metadata::{
 };
 use logbus_wire::schema::{Message, Request};
 
-
 /// The mock broker's node id.
 pub const NODE: i32 = 1;
 

@@ -29,7 +29,6 @@ pub use tls::{CertificateProblem, ProblemKind, Tls, TlsFailure, host_of};
 
 use super::{ClientError, Properties, Result};
 
-
 /// The security protocol of connections. The default is PLAINTEXT.
 #[derive(Clone, Debug, Default)]
 pub struct Security {

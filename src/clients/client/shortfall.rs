@@ -86,7 +86,15 @@ impl Eq for Shortfall {}
 impl Shortfall {
     /// Creates a shortfall that may affect any topic.
     pub fn new(part: Part, fact: impl Into<String>, hint: impl Into<String>) -> Shortfall {
-        Shortfall { part, topics: Vec::new(), broker: None, partition: None, cause: None, fact: fact.into(), hint: hint.into() }
+        Shortfall {
+            part,
+            topics: Vec::new(),
+            broker: None,
+            partition: None,
+            cause: None,
+            fact: fact.into(),
+            hint: hint.into(),
+        }
     }
 
     /// Creates the shortfall of a failed request, with the error's message and hint.

@@ -12,7 +12,7 @@ use logbus_client::BoxFuture;
 use logbus_client::security::TlsFailure;
 use tokio::io::{AsyncRead, AsyncWrite};
 
-use crate::{Method, Server, ServerError, Url, cause_text, tls_failure_text};
+use crate::{Method, Server, ServerError, Url, cause_text, no_response, tls_failure_text};
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -58,7 +58,7 @@ impl Server {
         let (mut sender, connection) = handshake.map_err(|error| ServerError::NotSent(cause_text(&error)))?;
         // The task ends when the response is complete or dropped, and its error is that of the response.
         logbus_tasks::spawn(connection);
-        sender.send_request(request).await.map_err(|error| ServerError::NoResponse(cause_text(&error)))
+        sender.send_request(request).await.map_err(|error| no_response(&error))
     }
 
     async fn connect(&self, address: &str) -> Result<Box<dyn Socket>, ServerError> {
@@ -81,7 +81,7 @@ impl Server {
 pub(crate) async fn read_body(mut incoming: Incoming, max_bytes: usize) -> Result<Vec<u8>, ServerError> {
     let mut body = Vec::new();
     while let Some(frame) = incoming.frame().await {
-        let frame = frame.map_err(|error| ServerError::NoResponse(cause_text(&error)))?;
+        let frame = frame.map_err(|error| no_response(&error))?;
         let chunk = frame.into_data().unwrap_or_default();
         if body.len() + chunk.len() > max_bytes {
             return Err(ServerError::TooLarge);

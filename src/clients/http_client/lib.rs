@@ -78,7 +78,7 @@ pub struct Response {
 #[derive(Clone, Debug)]
 pub enum Failure {
     /// No server responded. Lists each URL with its cause.
-    Unreachable(Vec<(String, String)>),
+    Unreachable(Vec<(String, ServerError)>),
     /// A change was sent, but no response arrived.
     OutcomeUnknown {
         /// The server.
@@ -91,16 +91,33 @@ pub enum Failure {
 }
 
 /// The reason why one server gave no response.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub enum ServerError {
+    /// There is no token for the server, so the request was not sent.
+    NoToken(String),
     /// The connection failed.
     NotSent(String),
     /// The TLS handshake failed, so the request was not sent.
     Handshake(String),
     /// The request may have arrived.
     NoResponse(String),
+    /// TLS failed after the request was sent. TLS 1.3 rejects a client certificate only then.
+    LateTlsFailure(String),
     /// The response exceeds the size limit.
     TooLarge,
+}
+
+impl std::fmt::Display for ServerError {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        match self {
+            ServerError::NoToken(why) => write!(f, "no request was sent: {why}"),
+            ServerError::NotSent(why)
+            | ServerError::Handshake(why)
+            | ServerError::NoResponse(why)
+            | ServerError::LateTlsFailure(why) => f.write_str(why),
+            ServerError::TooLarge => f.write_str("the response is too large"),
+        }
+    }
 }
 
 /// The servers of one service.
@@ -167,7 +184,7 @@ impl Servers {
             let bearer = match server.bearer(deadline.saturating_duration_since(Instant::now())).await {
                 Ok(bearer) => bearer,
                 Err(why) => {
-                    tried.push((server.url.clone(), format!("{TOKEN_FAILURE}: {why}")));
+                    tried.push((server.url.clone(), ServerError::NoToken(why.to_string())));
                     continue;
                 }
             };
@@ -187,12 +204,10 @@ impl Servers {
                     return Ok(response);
                 }
                 Err(ServerError::TooLarge) => return Err(Failure::TooLarge(url)),
-                Err(ServerError::NoResponse(why)) if !request.is_repeatable => {
+                Err(ServerError::NoResponse(why) | ServerError::LateTlsFailure(why)) if !request.is_repeatable => {
                     return Err(Failure::OutcomeUnknown { url, why });
                 }
-                Err(ServerError::NotSent(why) | ServerError::Handshake(why) | ServerError::NoResponse(why)) => {
-                    tried.push((url, why))
-                }
+                Err(error) => tried.push((url, error)),
             }
         }
         Err(Failure::Unreachable(tried))
@@ -254,38 +269,40 @@ impl Server {
     }
 }
 
-const TOKEN_FAILURE: &str = "no request was sent";
-
-/// Returns whether one of the servers in [`Failure::Unreachable`] was skipped because there was no token for it.
-pub fn has_token_failure(tried: &[(String, String)]) -> bool {
-    tried.iter().any(|(_, why)| why.starts_with(TOKEN_FAILURE))
-}
-
-const TLS_FAILURE: &str = "TLS handshake failed";
-
-/// Returns whether one of the servers in [`Failure::Unreachable`] failed in the TLS handshake. Released error types
-/// hold the causes as strings, so only this module writes and reads the prefix.
-pub fn has_tls_failure(tried: &[(String, String)]) -> bool {
-    tried.iter().any(|(_, why)| why.starts_with(TLS_FAILURE))
+/// Returns whether one of the servers in [`Failure::Unreachable`] failed in the TLS handshake.
+pub fn has_tls_failure(tried: &[(String, ServerError)]) -> bool {
+    tried.iter().any(|(_, error)| matches!(error, ServerError::Handshake(_) | ServerError::LateTlsFailure(_)))
 }
 
 fn tls_failure_text(failure: &TlsFailure) -> String {
     match failure {
-        TlsFailure::Refused(alert) => format!("{TLS_FAILURE}: the server sent the alert \"{alert}\""),
-        failure => format!("{TLS_FAILURE}: {failure}"),
+        TlsFailure::Refused(alert) => format!("TLS handshake failed: the server sent the alert \"{alert}\""),
+        failure => format!("TLS handshake failed: {failure}"),
     }
 }
 
-/// Returns the innermost cause. The outer ones say only that a request failed.
-fn cause_text(mut cause: &(dyn Error + 'static)) -> String {
-    while let Some(inner) = inner_error(cause) {
-        cause = inner;
-    }
+/// Classifies the failure of a request that may have arrived.
+fn no_response(error: &(dyn Error + 'static)) -> ServerError {
+    let why = cause_text(error);
+    if innermost(error).is::<rustls::Error>() { ServerError::LateTlsFailure(why) } else { ServerError::NoResponse(why) }
+}
+
+/// Describes the innermost cause. The outer ones say only that a request failed.
+fn cause_text(error: &(dyn Error + 'static)) -> String {
+    let cause = innermost(error);
     if let Some(tls) = cause.downcast_ref::<rustls::Error>() {
         return tls_failure_text(&TlsFailure::of(&std::io::Error::other(tls.clone())));
     }
+
     let text = cause.to_string();
     text.split(" (os error").next().unwrap_or(&text).to_lowercase()
+}
+
+fn innermost<'a>(mut cause: &'a (dyn Error + 'static)) -> &'a (dyn Error + 'static) {
+    while let Some(inner) = inner_error(cause) {
+        cause = inner;
+    }
+    cause
 }
 
 /// Like `source`, but does not skip the error that an I/O error wraps.

@@ -9,7 +9,7 @@ use logbus_model::format;
 use reqwest::header::{CONTENT_TYPE, HeaderMap, HeaderName, HeaderValue};
 use reqwest::{Client, ClientBuilder, StatusCode, Url, redirect};
 
-use crate::{ServerError, TLS_FAILURE, USER_AGENT, cause_text};
+use crate::{USER_AGENT, cause_text};
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -72,12 +72,11 @@ impl Webhook {
         let request = self.http.post(self.url.clone()).headers(self.headers.clone()).body(body.to_string());
         let sent = tokio::time::timeout(timeout, request.send()).await;
         let sent = sent.map_err(|_| format!("no response within {}", format::duration(timeout)))?;
-        let response = sent.map_err(|error| match classify(&error.without_url()) {
+        let response = sent.map_err(|error| {
+            let error = error.without_url();
+            let why = if error.is_timeout() { "connection timed out".to_owned() } else { cause_text(&error) };
             // A TLS error can name the host, and some services put the token there.
-            ServerError::NotSent(why) | ServerError::Handshake(why) | ServerError::NoResponse(why) => {
-                self.url.host_str().map_or(why.clone(), |host| why.replace(host, "HOST"))
-            }
-            ServerError::TooLarge => "the response is too large".to_owned(),
+            self.url.host_str().map_or(why.clone(), |host| why.replace(host, "HOST"))
         })?;
 
         let retry_after = crate::retry_after(response.headers(), std::time::SystemTime::now());
@@ -103,15 +102,6 @@ fn client_builder(url: &Url, tls: &Properties) -> Result<ClientBuilder, ClientEr
 
 fn build(builder: ClientBuilder) -> Result<Client, ClientError> {
     builder.build().map_err(|error| ClientError::Config(format!("cannot create an HTTP client: {error}")))
-}
-
-fn classify(error: &reqwest::Error) -> ServerError {
-    let why = if error.is_timeout() { "connection timed out".to_owned() } else { cause_text(error) };
-    match error.is_connect() {
-        true if why.starts_with(TLS_FAILURE) => ServerError::Handshake(why),
-        true => ServerError::NotSent(why),
-        false => ServerError::NoResponse(why),
-    }
 }
 
 /// `reqwest` needs a TLS configuration even if it never uses it.

@@ -72,7 +72,7 @@ impl Gateway {
             Ok(response) => Err(rejection(&response)),
             Err(Failure::OutcomeUnknown { url, why }) => Err(unreachable(url, why)),
             Err(Failure::Unreachable(tried)) => {
-                Err(unreachable(self.url(), tried.into_iter().map(|(_, why)| why).collect()))
+                Err(unreachable(self.url(), tried.into_iter().map(|(_, why)| why.to_string()).collect()))
             }
             Err(Failure::TooLarge(url)) => Err(FlinkError::invalid(
                 format!("a response from {url} is larger than {}", format::size(MAX_RESPONSE_BYTES as u64)),

@@ -8,11 +8,11 @@ use crate::execution::Execution;
 use crate::snapshot::unavailable_reason;
 use crate::table_ref::ClusterTable;
 use crate::{ColumnType, Result};
+use logbus_client::shortfall::Part;
 use logbus_client::{ErrorKind, Isolation, Metadata, OffsetAt, Topics};
 use logbus_model::{ErrorCode, plural};
 use logbus_ops::configs::{self, Resource};
 use logbus_ops::groups::{self, DescribedGroup, PartitionLag};
-use logbus_client::shortfall::Part;
 
 type Rows = Vec<Vec<Value>>;
 /// The kinds of things that ACLs leave out of a table, such as `topics`.

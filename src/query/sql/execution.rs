@@ -15,11 +15,11 @@ use crate::conversion::ConversionState;
 use crate::seen_schemas::SeenSchemas;
 use crate::spill::SpillMeter;
 use crate::{Result, SqlError, WarningSink};
+use logbus_client::shortfall::{Part, Partial, Shortfall};
 use logbus_client::{At, Cluster};
 use logbus_model::{format, plural};
 use logbus_records::Decoder;
 use logbus_registry::RegistryClient;
-use logbus_client::shortfall::{Part, Partial, Shortfall};
 use logbus_transfer::bounded::{Omission, TRANSACTION_WAIT};
 
 /// Interval at which a wait for the cluster checks for cancellation.

@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use crate::execution::Execution;
 use crate::{Result, SqlError};
-use logbus_registry::RegistryError;
 use logbus_client::shortfall::Part;
+use logbus_registry::RegistryError;
 
 /// Time between attempts.
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);

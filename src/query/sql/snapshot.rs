@@ -7,9 +7,9 @@ use crate::bounds::Bounds;
 use crate::execution::Execution;
 use crate::table_ref::ClusterTable;
 use crate::{Result, SqlError};
+use logbus_client::shortfall::Part;
 use logbus_client::{At, ClientError, Isolation, OffsetAt, Topic, Topics, is_unreadable_log, lookup_error};
 use logbus_model::{CollectRows as _, ErrorCode, TimestampMs, Uuid};
-use logbus_client::shortfall::Part;
 use logbus_transfer::bounded::{Extents, Leaders, Outage};
 
 /// The offset of each partition, or the reason why it is unknown.

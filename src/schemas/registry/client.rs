@@ -5,10 +5,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
+use logbus_client::shortfall::{Part, Partial, Shortfall};
 use logbus_client::{BoxFuture, ClientError, Guard, Properties};
 use logbus_http_client::{Failure, Method, Request, Response, Servers, path_segment, percent_encoded};
 use logbus_schema::{Dependency, Schema};
-use logbus_client::shortfall::{Part, Partial, Shortfall};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};

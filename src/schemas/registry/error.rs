@@ -1,6 +1,7 @@
 //! Errors of registry requests, with hints on what to do next.
 
 use logbus_client::ClientError;
+use logbus_http_client::ServerError;
 use logbus_http_client::{Failure, MAX_RESPONSE_BYTES};
 
 /// The result type of this crate.
@@ -14,7 +15,7 @@ pub enum RegistryError {
     Client(#[from] ClientError),
     /// No server responded. Lists each URL with its cause.
     #[error("cannot reach the Schema Registry at {}", .0.iter().map(|(url, why)| format!("{url} ({why})")).collect::<Vec<_>>().join(", "))]
-    Unreachable(Vec<(String, String)>),
+    Unreachable(Vec<(String, ServerError)>),
     /// A change was sent, but no response arrived.
     #[error("no response from the Schema Registry at {url} ({why}); the change may have been applied")]
     OutcomeUnknown {
@@ -91,7 +92,9 @@ impl RegistryError {
                 "check the schema.registry.ssl.* and bearer.auth.* configs"
             }
             RegistryError::Client(error) => return error.hint(),
-            RegistryError::Unreachable(tried) if logbus_http_client::has_token_failure(tried) => {
+            RegistryError::Unreachable(tried)
+                if tried.iter().any(|(_, why)| matches!(why, ServerError::NoToken(_))) =>
+            {
                 "check the bearer.auth.* configs and the source of the tokens"
             }
             RegistryError::Unreachable(tried) if logbus_http_client::has_tls_failure(tried) => {

@@ -90,4 +90,3 @@ impl ChangeFilter {
 
 #[cfg(test)]
 mod tests;
-

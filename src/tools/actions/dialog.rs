@@ -1,6 +1,6 @@
 //! Actions for frontends that show any of them in the same dialog: `top` and the console.
 
-use crate::{Action, ActionError, BoxedAction, Context, Report, Result, Role, with_connection_options};
+use crate::{Action, ActionError, BoxedAction, Context, Report, Result, with_connection_options};
 use logbus_client::BoxFuture;
 use logbus_model::SuggestedCommand;
 
@@ -19,16 +19,16 @@ pub struct Dialog {
 
 /// An [`Action`] of any type.
 pub trait AnyAction: Send {
-    /// Returns [`Action::title`] and [`Action::role`].
-    fn title_and_role(&self) -> (String, Role);
+    /// Returns [`Action::title`].
+    fn describe(&self) -> String;
 
     /// Previews the action.
     fn dialog(self: Box<Self>, context: &Context) -> BoxFuture<'_, Result<Dialog>>;
 }
 
 impl<A: Action> AnyAction for A {
-    fn title_and_role(&self) -> (String, Role) {
-        (self.title(), self.role())
+    fn describe(&self) -> String {
+        self.title()
     }
 
     fn dialog(self: Box<Self>, context: &Context) -> BoxFuture<'_, Result<Dialog>> {

@@ -133,8 +133,10 @@ impl From<OpsError> for ActionError {
             OpsError::Client(e) if e.is_unreachable() => Failure::Unreachable,
             // The broker responded but timed out itself, for example because there is no active controller.
             _ if code == Some(ErrorCode::RequestTimedOut) => Failure::Unreachable,
-            OpsError::Leaderless { .. } => Failure::Unreachable,
-            OpsError::Client(ClientError::Config(_)) | OpsError::Invalid(_) => Failure::Usage,
+            OpsError::Leaderless { .. } | OpsError::StoreOutage(_) => Failure::Unreachable,
+            OpsError::Client(ClientError::Config(_)) | OpsError::Invalid(_) | OpsError::UnknownPartitions(_) => {
+                Failure::Usage
+            }
             _ => Failure::Other,
         };
         let (details, hint_is_for_commands) = match &error {

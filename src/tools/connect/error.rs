@@ -18,7 +18,7 @@ pub enum ConnectError {
     #[error("cannot reach Kafka Connect at {}", .tried.iter().map(|(url, why)| format!("{url} ({why})")).collect::<Vec<_>>().join(", "))]
     Unreachable {
         /// Each worker, with the reason why it failed.
-        tried: Vec<(String, String)>,
+        tried: Vec<(String, logbus_http_client::ServerError)>,
     },
     /// A change was sent, but no response arrived.
     #[error("no response from Kafka Connect at {url} ({why}); the change may have been applied")]

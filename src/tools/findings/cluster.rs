@@ -19,7 +19,6 @@ use crate::{Finding, Impact, Kind, Severity, Subject};
 use logbus_client::At;
 use logbus_model::format::grouped;
 use logbus_model::{CollectRows as _, plural};
-use logbus_ops::evidence::Missing;
 use logbus_ops::health::addresses::BrokenAddress;
 
 /// A partition that is offline, under min ISR or under-replicated.
@@ -78,15 +77,15 @@ pub fn unreachable(since: &str) -> Finding {
 }
 
 /// Returns the finding for a cluster without an active controller.
-pub fn no_controller(why: &str, since: Option<&str>) -> Finding {
+pub fn no_controller(outage: &crate::snapshot::NoController) -> Finding {
     let mut effects = vec!["the brokers' partition metadata may be stale".to_owned()];
     let mut next = "logbus runbook lost-controller";
-    if (Missing::Controller { why: why.to_owned() }).is_zookeeper() {
-        effects.insert(0, why.to_owned());
+    if outage.lacks_zookeeper {
+        effects.insert(0, outage.why.clone());
         next = "start a majority of the ZooKeeper servers, or restore the brokers' connection to them";
     }
 
-    let cause = with_since("no active controller", since);
+    let cause = with_since("no active controller", outage.since.as_deref());
     Finding { effects, ..Finding::new(Kind::NoController, Subject::Cluster, Severity::Fail, cause, next) }
 }
 

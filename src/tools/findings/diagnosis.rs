@@ -17,8 +17,8 @@ use crate::reading::Reading;
 use crate::survey::expiring_certificates;
 use crate::{Finding, Options, probe};
 use logbus_client::Cluster;
-use logbus_ops::load::LoadSource;
 use logbus_ops::health::Inspection;
+use logbus_ops::load::LoadSource;
 
 /// The sample that a diagnosis starts from.
 #[derive(Clone, Copy)]

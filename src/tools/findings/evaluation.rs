@@ -78,7 +78,7 @@ impl Snapshot {
     fn node_findings(&self) -> Vec<Finding> {
         let nodes = &self.nodes;
         let mut found = Vec::from_iter(nodes.unreachable_since.as_deref().map(cluster::unreachable));
-        found.extend(nodes.no_controller.iter().map(|lack| cluster::no_controller(&lack.why, lack.since.as_deref())));
+        found.extend(nodes.no_controller.iter().map(cluster::no_controller));
 
         let nothing = Investigation::default();
         let investigation = self.survey.as_ref().map_or(&nothing, |survey| &survey.investigation);

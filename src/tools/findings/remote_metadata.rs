@@ -6,7 +6,7 @@ use crate::cluster::count;
 use crate::reading::Reading;
 use crate::{CheckId, Evidence, Finding, Kind, Severity, Subject};
 use logbus_model::{SuggestedCommand, format};
-use logbus_ops::tiering::{MetadataGap, METADATA_TOPIC, Tiers};
+use logbus_ops::tiering::{METADATA_TOPIC, MetadataGap, Tiers};
 
 /// The partitions that have remote offsets without a finished segment.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]

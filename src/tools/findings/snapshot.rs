@@ -75,16 +75,18 @@ impl NodeFacts {
         nodes
     }
 
-    /// Converts the released facts, which have no leaders. `unregistered` are the brokers that only replica lists name.
+    /// Converts the facts, which have no leaders. `unregistered` are the brokers that only replica lists name.
     pub(crate) fn of(facts: &Facts, unregistered: &[i32]) -> NodeFacts {
         let no_controller = facts.evidence.missing.iter().find_map(|missing| match missing {
-            Missing::Controller { why } => Some(NoController { why: why.clone(), since: None }),
+            Missing::Controller { why, lacks_zookeeper } => {
+                Some(NoController { why: why.clone(), lacks_zookeeper: *lacks_zookeeper, since: None })
+            }
             Missing::Broker { .. } => None,
         });
 
         let down = |cause: Cause| {
             let state = match cause.broker {
-                _ if cause.liveness() == Some(Liveness::Running) => crate::Outage::UnreachableFromHere,
+                _ if cause.liveness == Some(Liveness::Running) => crate::Outage::UnreachableFromHere,
                 id if facts.evidence.silent().any(|silent| silent == id) => crate::Outage::Unreachable,
                 id if unregistered.contains(&id) => crate::Outage::NotRegistered,
                 _ => crate::Outage::Fenced,
@@ -128,6 +130,8 @@ impl NodeFacts {
 pub struct NoController {
     /// The reason.
     pub why: String,
+    /// Whether it is ZooKeeper that the controller is missing.
+    pub lacks_zookeeper: bool,
     /// A phrase such as `since 12:22:14Z`.
     pub since: Option<String>,
 }

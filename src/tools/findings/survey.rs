@@ -23,8 +23,8 @@ use crate::coverage::{Coverage, explain_absence};
 use crate::diagnosis::Diagnosis;
 use crate::reading::{Outcome, Reading};
 use crate::{CheckId, Evidence, Finding, Kind};
-use logbus_ops::load::Measurements;
 use logbus_ops::health::{self, Fact, Facts, GroupLag, Inspection, LagCoverage, Limits};
+use logbus_ops::load::Measurements;
 use logbus_ops::transactions::HeldBack;
 
 /// The kinds that one bad moment in a short sample can cause.

@@ -77,7 +77,7 @@ impl Socket {
                 format!("logbus bench would measure {}: run it on a machine that reaches the brokers", config.route());
             return Err(ClientError::Config(text));
         }
-        let unreachable = |e: io::Error| ClientError::Unreachable { tried: vec![(address.to_owned(), e.to_string())] };
+        let unreachable = |e: io::Error| ClientError::unreachable(address, e.to_string());
         let mut last = io::Error::from(io::ErrorKind::AddrNotAvailable);
         for at in config.route().target(address).to_socket_addrs().map_err(unreachable)? {
             match TcpStream::connect_timeout(&at, Duration::from_secs(10)) {

@@ -7,12 +7,12 @@ use serde::Serialize;
 
 use crate::notes::{self, Note, Notes};
 use crate::{Result, blocked, fence, listed};
+use logbus_client::shortfall::{Part, Shortfall, facts};
 use logbus_client::{Cluster, LocalBoxFuture, Topics, glob_matches};
 use logbus_model::{CollectRows, TimestampMs, plural};
 use logbus_ops::OpsError;
 use logbus_ops::groups::translated::STANDBY_GROUP;
 use logbus_ops::topic_patterns::TopicSelection;
-use logbus_client::shortfall::{Part, Shortfall, facts};
 use logbus_transfer::transfer::hidden;
 
 /// The time for which a standby relies on its last check of the fence.

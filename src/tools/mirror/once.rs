@@ -5,9 +5,9 @@ pub(crate) mod left_behind;
 
 use std::sync::atomic::AtomicBool;
 
+use logbus_client::shortfall::{Part, Shortfall, facts};
 use logbus_client::{LocalBoxFuture, glob_matches};
 use logbus_model::{CollectRows as _, TimestampMs, format, plural};
-use logbus_client::shortfall::{Part, Shortfall, facts};
 use logbus_transfer::copy::{self, CopyProgress, Job, Options, Outcome, TopicPair, Translation, Until};
 use logbus_transfer::transfer::TransferError;
 use logbus_transfer::transfer::preflight::has_policy;

@@ -2,13 +2,13 @@
 
 use std::collections::BTreeMap;
 
+use logbus_client::shortfall::{Part, Shortfall, facts};
 use logbus_client::{Cluster, Isolation, LocalBoxFuture, OffsetAt, Topics, glob_matches};
 use logbus_model::CollectRows;
 use logbus_model::plural;
 use logbus_ops::OpsError;
 use logbus_ops::topic_patterns::{Rename, is_pattern};
 use logbus_ops::topics::{self, NewTopic};
-use logbus_client::shortfall::{Part, Shortfall, facts};
 use logbus_transfer::copy::{self, Copied, Job, Options, Resume, Route, TopicPair, Until};
 use logbus_transfer::transfer::preflight::SourceConfigs;
 use logbus_transfer::transfer::{TopicIdentity, hidden};

@@ -11,11 +11,11 @@ use serde::Serialize;
 use self::comparison::{Comparison, Remaining};
 use crate::entries::{Entries, Side};
 use crate::{Plan, Result};
+use logbus_client::shortfall::{Part, Shortfall, facts};
 use logbus_client::{At, Cluster, Isolation, LocalBoxFuture};
 use logbus_model::{CollectRows as _, format, plural};
 use logbus_ops::OpsError;
 use logbus_ops::groups::translated::SourceOffsets;
-use logbus_client::shortfall::{Part, Shortfall, facts};
 use logbus_transfer::bounded::{Extent, Extents, Leaders, Omission, TRANSACTION_WAIT};
 use logbus_transfer::copy::{self, Filter, Partitioning, TopicPair};
 use logbus_transfer::transfer::preflight::{self, SourceConfigs};
@@ -90,7 +90,10 @@ pub fn verify<'f>(plan: &'f Plan, on_topic: &'f mut dyn FnMut(&str)) -> LocalBox
         if let Some(patterns) = &plan.groups {
             for (offsets, cluster) in verifier.offsets.iter_mut().zip([&job.source, &job.destination]) {
                 *offsets = SourceOffsets::read(cluster, &|group| job.selects_group(patterns, group)).await?;
-                verifier.result.unverified.extend(offsets.shortfalls.iter().map(|each| unverified(each.part, &each.fact)));
+                verifier
+                    .result
+                    .unverified
+                    .extend(offsets.shortfalls.iter().map(|each| unverified(each.part, &each.fact)));
             }
         }
         if let Some(schemas) = verifier.schemas {

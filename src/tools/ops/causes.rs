@@ -18,6 +18,9 @@ pub struct Cause {
     pub broker: i32,
     /// The problem: `is fenced` or `is unreachable (connection refused)`.
     pub what: String,
+    /// The evidence that the broker is only unreachable, so that it has no effect on the cluster.
+    #[serde(skip)]
+    pub liveness: Option<Liveness>,
     /// Time of its last fetch from the quorum in milliseconds, if known.
     pub since_ms: Option<i64>,
     /// Number of replicas that it hosts.
@@ -40,19 +43,24 @@ pub struct Placed<'a> {
 }
 
 impl Cause {
+    /// Creates the cause for a broker that does not respond. Its impact is not counted yet.
+    pub fn unreachable(broker: i32, why: &str, liveness: Option<Liveness>) -> Cause {
+        Cause { broker, what: format!("is unreachable ({why})"), liveness, ..Cause::default() }
+    }
+
+    /// Creates the cause for a fenced broker. Its impact is not counted yet.
+    pub fn fenced(broker: i32) -> Cause {
+        Cause { broker, what: "is fenced".to_owned(), ..Cause::default() }
+    }
+
     /// Returns a phrase with the start of the outage, if that is known.
     pub fn since(&self) -> Option<String> {
         self.since_ms.map(|ms| format!("since {}", format_time(ms)))
     }
 
-    /// Returns the evidence that the broker is only unreachable, so that it has no effect on the cluster.
-    pub fn liveness(&self) -> Option<Liveness> {
-        Liveness::of(&self.what)
-    }
-
     /// Returns the command that shows more detail.
     pub fn next(&self) -> String {
-        if self.liveness().is_some() {
+        if self.liveness.is_some() {
             return "logbus doctor".to_owned();
         }
         format!("logbus brokers describe {}", self.broker)
@@ -62,7 +70,7 @@ impl Cause {
 impl fmt::Display for Cause {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "broker {} {}", self.broker, self.what)?;
-        if self.liveness().is_some() {
+        if self.liveness.is_some() {
             return Ok(());
         }
         if let Some(since) = self.since() {
@@ -88,24 +96,34 @@ pub fn find<'a>(
     partitions: impl Iterator<Item = Placed<'a>>,
     readers: &[(&str, &str)],
 ) -> Vec<Cause> {
-    let mut causes: BTreeMap<i32, Cause> = BTreeMap::new();
-    let mut add = |broker: i32, what: String| {
-        let since_ms = quorum.and_then(|quorum| last_fetch_ms(quorum, broker));
-        causes.entry(broker).or_insert(Cause { broker, what, since_ms, ..Cause::default() });
-    };
+    let mut causes = Vec::from_iter(fenced.iter().copied().map(Cause::fenced));
     for missing in &evidence.missing {
         if let Missing::Broker { id, why, .. } = missing {
-            add(*id, format!("is unreachable ({why})"));
+            causes.push(Cause::unreachable(*id, &why.to_string(), why.liveness));
         }
     }
-    fenced.iter().for_each(|id| add(*id, "is fenced".to_owned()));
+
+    for cause in &mut causes {
+        cause.since_ms = quorum.and_then(|quorum| last_fetch_ms(quorum, cause.broker));
+    }
+    with_impact(causes, partitions, readers)
+}
+
+/// Counts the impact of each broker, and returns the largest first. Of two causes for one broker, the later one is kept.
+pub fn with_impact<'a>(
+    causes: Vec<Cause>,
+    partitions: impl Iterator<Item = Placed<'a>>,
+    readers: &[(&str, &str)],
+) -> Vec<Cause> {
     if causes.is_empty() {
         return Vec::new();
     }
+
+    let mut causes: BTreeMap<i32, Cause> = causes.into_iter().map(|cause| (cause.broker, cause)).to_map();
     let mut offline_topics: BTreeMap<i32, BTreeSet<&str>> = BTreeMap::new();
     for p in partitions {
         for id in p.replicas {
-            let Some(cause) = causes.get_mut(id).filter(|cause| cause.liveness().is_none()) else { continue };
+            let Some(cause) = causes.get_mut(id).filter(|cause| cause.liveness.is_none()) else { continue };
             cause.replicas += 1;
             if p.leader.is_none_or(|leader| leader == *id) {
                 cause.offline += 1;
@@ -147,7 +165,12 @@ mod tests {
     fn reports_one_finding_per_unavailable_broker() {
         let evidence = Evidence {
             controller: Some(1),
-            missing: vec![Missing::Broker { id: 3, address: "c:1".into(), why: "connection refused".into() }],
+            missing: vec![Missing::Broker {
+                id: 3,
+                address: "c:1".into(),
+                why: logbus_client::FailureReason::new("connection refused"),
+                is_displaced: false,
+            }],
         };
         let partitions = [
             Placed { topic: "a", replicas: &[1, 2, 3], leader: Some(1) },

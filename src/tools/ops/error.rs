@@ -2,9 +2,9 @@
 
 use serde::Serialize;
 
+use logbus_client::shortfall::{Part, RequestError, Shortfall};
 use logbus_client::{ClientError, ErrorKind, error_text};
 use logbus_model::ErrorCode;
-use logbus_client::shortfall::{Part, RequestError, Shortfall};
 
 /// The result of an operation.
 pub type Result<T, E = OpsError> = std::result::Result<T, E>;

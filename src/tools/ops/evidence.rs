@@ -18,9 +18,9 @@ use tokio::time::{Instant, sleep, timeout_at};
 
 pub use self::pending::PendingEvidence;
 use crate::Result;
-use logbus_client::{Broker, ClientError, Cluster, ErrorKind, Liveness, Metadata, Target, Topics};
-use logbus_model::{ErrorCode, SortRows as _};
 use logbus_client::shortfall::{Part, Shortfall};
+use logbus_client::{Broker, ClientError, Cluster, ErrorKind, FailureReason, Liveness, Metadata, Target, Topics};
+use logbus_model::{ErrorCode, SortRows as _};
 use logbus_tasks::JoinSet;
 use logbus_wire::messages::describe_quorum::DescribeQuorumResponse;
 use logbus_wire::messages::metadata::MetadataRequest;
@@ -64,6 +64,9 @@ pub enum Missing {
     Controller {
         /// The broker's message, which says since when, or a default reason.
         why: String,
+        /// Whether it is ZooKeeper that the controller is missing.
+        #[serde(skip)]
+        lacks_zookeeper: bool,
     },
     /// A broker that the cluster lists as live.
     Broker {
@@ -72,17 +75,20 @@ pub enum Missing {
         /// The broker's address.
         address: String,
         /// The error.
-        why: String,
+        why: FailureReason,
+        /// Whether another broker responds in its place.
+        #[serde(skip)]
+        is_displaced: bool,
     },
 }
 
 impl fmt::Display for Missing {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Missing::Controller { why } => {
+            Missing::Controller { why, .. } => {
                 write!(f, "{}: the brokers' partition metadata may be stale", why.trim_end_matches('.'))
             }
-            Missing::Broker { id, address, why } => write!(f, "broker {id} is unreachable ({address}: {why})"),
+            Missing::Broker { id, address, why, .. } => write!(f, "broker {id} is unreachable ({address}: {why})"),
         }
     }
 }
@@ -95,24 +101,19 @@ impl Missing {
         }
     }
 
-    /// Returns whether it is ZooKeeper that the controller is missing.
-    pub fn is_zookeeper(&self) -> bool {
-        matches!(self, Missing::Controller { why } if why == NO_ZOOKEEPER)
-    }
-
     /// Returns the command that shows more detail.
     pub fn next(&self) -> String {
         match self {
-            Missing::Controller { .. } if self.is_zookeeper() => "logbus brokers list".to_owned(),
+            Missing::Controller { lacks_zookeeper: true, .. } => "logbus brokers list".to_owned(),
             Missing::Controller { .. } => "logbus quorum describe".to_owned(),
             Missing::Broker { .. } => "logbus doctor".to_owned(),
         }
     }
 
     /// Returns the evidence that it is a broker which is not down.
-    pub fn liveness(&self) -> Option<Liveness> {
+    pub const fn liveness(&self) -> Option<Liveness> {
         match self {
-            Missing::Broker { why, .. } => Liveness::of(why),
+            Missing::Broker { why, .. } => why.liveness,
             Missing::Controller { .. } => None,
         }
     }
@@ -149,7 +150,7 @@ impl Evidence {
             Ok(id) => (id, None),
             Err(why) => {
                 cluster.expect_no_elections();
-                (None, Some(Missing::Controller { why }))
+                (None, Some(Missing::Controller { why, lacks_zookeeper: false }))
             }
         };
         Ok((Evidence { controller, missing: why.into_iter().chain(silent).collect() }, responders))
@@ -164,7 +165,7 @@ impl Evidence {
         if cluster.has_lost_zookeeper(&[]).await.unwrap_or(false) {
             self.controller = None;
             self.missing.iter_mut().for_each(liveness::distrust_listing);
-            self.missing.insert(0, Missing::Controller { why: NO_ZOOKEEPER.to_owned() });
+            self.missing.insert(0, Missing::Controller { why: NO_ZOOKEEPER.to_owned(), lacks_zookeeper: true });
             cluster.expect_no_elections();
         }
     }
@@ -175,7 +176,7 @@ impl Evidence {
             return;
         }
         if let Missing::Broker { why, .. } = &mut broker {
-            *why = Liveness::Listed.add_to(why);
+            why.liveness = Some(Liveness::Listed);
         }
         self.missing.push(broker);
         self.missing.sort_rows_by_key(Missing::broker);
@@ -192,7 +193,9 @@ impl Evidence {
     /// Returns what a result may lack, because these nodes did not respond.
     pub fn shortfalls(&self) -> Vec<Shortfall> {
         let hint = |node: &Missing| match node.liveness() {
-            _ if node.is_displaced() => "set its advertised.listeners to its own address".to_owned(),
+            _ if matches!(node, Missing::Broker { is_displaced: true, .. }) => {
+                "set its advertised.listeners to its own address".to_owned()
+            }
             Some(Liveness::Running) => format!("either {UNREACHABLE_CAUSES}"),
             Some(Liveness::Listed) | None => format!("`{}` shows more", node.next()),
         };
@@ -232,7 +235,8 @@ async fn silent(cluster: &Cluster, metadata: &Metadata, since: Instant) -> Vec<M
         let cluster = cluster.clone();
         requests.spawn(async move {
             let error = check_responds(&cluster, broker.id, since).await.err()?;
-            Some(Missing::Broker { id: broker.id, address: broker.address(), why: error.reason() })
+            let why = error.failure_reason();
+            Some(Missing::Broker { id: broker.id, address: broker.address(), why, is_displaced: false })
         });
     }
 

@@ -20,7 +20,7 @@ use serde::Serialize;
 
 use logbus_client::{Metadata, Partition};
 
-pub use facts::{Facts, GroupLag, gather};
+pub use facts::{Facts, GroupLag};
 pub use {
     absences::{Absence, Absences, Fact},
     consumers::LagCoverage,
@@ -115,34 +115,9 @@ pub enum Unit {
     PerMinute,
 }
 
-/// The result of one health check.
-#[derive(Clone, Debug, PartialEq, Serialize)]
-pub struct Check {
-    /// The name of the check, such as `under-replicated partitions`.
-    pub check: &'static str,
-    /// The severity.
-    pub level: Level,
-    /// The measured value, or `None` if the cluster does not report it.
-    pub value: Option<f64>,
-    /// The threshold.
-    pub limit: f64,
-    /// The unit of the value and the limit.
-    pub unit: Unit,
-    /// The affected resources, or the reason why there is no value.
-    pub detail: String,
-    /// The command that shows more detail.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub next: Option<String>,
-}
-
 /// Looks a partition up in the metadata.
 pub fn partition<'a>(metadata: &'a Metadata, topic: &str, index: i32) -> Option<&'a Partition> {
     let partitions = &metadata.topics.get(topic)?.partitions;
     let position = partitions.binary_search_by_key(&index, |partition| partition.index).ok()?;
     partitions.get(position)
-}
-
-/// Returns the worst level, ignoring unknown ones.
-pub fn worst(checks: &[Check]) -> Level {
-    checks.iter().map(|check| check.level).filter(|level| *level != Level::Unknown).min().unwrap_or(Level::Ok)
 }

@@ -16,9 +16,9 @@ use super::reassign::requests::moving;
 use super::replica_offsets::ReplicaOffsets;
 use super::topics::{self, DescribedPartition, DescribedTopic};
 use crate::Result;
+use logbus_client::shortfall::{NOT_OFFERED, OptionalRead as _, Part, Partial, Shortfall};
 use logbus_client::{Cluster, OffsetAt, Topics};
 use logbus_model::CollectRows as _;
-use logbus_client::shortfall::{NOT_OFFERED, OptionalRead as _, Part, Partial, Shortfall};
 
 /// Maximum number of partitions per request.
 const PARTITIONS_PER_REQUEST: i32 = 2_000;

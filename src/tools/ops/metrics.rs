@@ -135,7 +135,10 @@ async fn fetch(url: &Url, address: &str, settings: &Properties) -> Result<Respon
     }
     server.get("/metrics", MAX_RESPONSE_BYTES).await.map_err(|error| match error {
         ServerError::Handshake(why) => insecure(why),
-        ServerError::NotSent(why) | ServerError::NoResponse(why) => {
+        ServerError::NoToken(why)
+        | ServerError::NotSent(why)
+        | ServerError::NoResponse(why)
+        | ServerError::LateTlsFailure(why) => {
             MetricsError::Unreachable { address: address.to_owned(), source: std::io::Error::other(why) }
         }
         ServerError::TooLarge => MetricsError::Refused {

@@ -8,7 +8,8 @@ use logbus_model::ErrorCode;
 use logbus_model::plural;
 
 /// The hint for offsets that are unavailable because a partition has no leader.
-pub const LEADERLESS_HINT: &str = "`logbus topics describe --unavailable` shows leaderless partitions and their replicas";
+pub const LEADERLESS_HINT: &str =
+    "`logbus topics describe --unavailable` shows leaderless partitions and their replicas";
 
 /// The result of an offset lookup.
 #[derive(Clone, Debug, Serialize)]

@@ -15,10 +15,10 @@ use super::quorum::{self, Quorum};
 use super::reassign::requests::moving;
 use super::topics::{self, DescribedPartition, DescribedTopic};
 use crate::Result;
+use logbus_client::shortfall::OptionalRead as _;
 use logbus_client::{ClientError, Cluster, ErrorKind, Liveness, Target, Topics};
 use logbus_model::ErrorCode;
 use logbus_model::plural;
-use logbus_client::shortfall::OptionalRead as _;
 
 pub use blockers::Blocker;
 

@@ -30,7 +30,7 @@ use std::io;
 
 pub use create::{CreateOptions, CreateReport, Destination, Target, TopicReport, create, create_at};
 pub use manifest::{Manifest, Partition, Run, Topic};
-pub use place::{Location, store_outage};
+pub use place::Location;
 pub use progress::TopicStatus;
 pub use prune::{PruneOptions, PruneReport, PrunedTopic, prune};
 pub use reader::Backup;

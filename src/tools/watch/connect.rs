@@ -176,7 +176,7 @@ impl ConnectState {
                 return events;
             }
             (Err(why), None) => {
-                self.failing = Some(Since { at, or_before: self.polled_at.is_none(), why });
+                self.failing = Some(Since { at, or_before: self.polled_at.is_none(), why, cause: None });
                 return events;
             }
         };
@@ -262,7 +262,7 @@ mod tests {
     use super::*;
     use crate::document::Level as DocumentLevel;
     use crate::findings;
-    use crate::parts::{Brokers, Groups, Part, PartData, PollResult, Sizes};
+    use crate::parts::{Brokers, Groups, Part, PartData, Poll, Sizes};
     use logbus_ops::health::Level;
 
     fn sink(task: State) -> ConnectorsResult {
@@ -309,7 +309,7 @@ mod tests {
         ["cdc", "etl"].into_iter().for_each(|name| snapshot.expect_connect_cluster(Some(name)));
         let mut poll = |cluster: &str, result: ConnectorsResult| {
             snapshot.take_connectors_of(Some(cluster), result, 1);
-            snapshot.connectors_check().unwrap().level
+            crate::inventory::survey::connectors_check(&snapshot).unwrap().level
         };
         assert_eq!(poll("etl", sink(State::Running)), Level::Unknown);
         assert_eq!(poll("cdc", sink(State::Running)), Level::Ok);
@@ -333,7 +333,6 @@ mod tests {
         for state in [State::Running, State::Failed] {
             let snapshot = after(vec![sink(state)]);
             let check = crate::inventory::survey::connectors_check(&snapshot).unwrap();
-            let released = snapshot.connectors_check().unwrap();
             assert_eq!(serde_json::to_string(&check).unwrap(), serde_json::to_string(&released).unwrap());
         }
     }
@@ -348,7 +347,7 @@ mod tests {
             (Part::Groups, PartData::Groups(Groups::default())),
             (Part::Sizes, PartData::Sizes(Sizes::default())),
         ] {
-            snapshot.take(PollResult { part, begun: 0, at: 1, answer: Ok(data) });
+            snapshot.apply(Poll::new(part, 0, 1, Ok(data)));
         }
 
         snapshot.expect_connectors();
@@ -356,6 +355,6 @@ mod tests {
         snapshot.take_connectors(sink(State::Running), 1);
         assert_eq!(level(&snapshot), "ok");
         snapshot.now = 60_000;
-        assert_eq!(snapshot.connectors_check().unwrap().level, Level::Unknown);
+        assert_eq!(crate::inventory::survey::connectors_check(&snapshot).unwrap().level, Level::Unknown);
     }
 }

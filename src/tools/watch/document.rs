@@ -370,12 +370,12 @@ impl From<GroupRow> for Group {
 
 #[cfg(test)]
 mod tests {
-    use super::super::parts::{Brokers, Node, Part, PartData, PollResult};
+    use super::super::parts::{Brokers, Node, Part, PartData, Poll};
     use super::super::samples::{PartitionSample, TopicSample};
     use super::*;
 
     fn responded(snapshot: &mut ClusterSnapshot, part: Part, look: PartData) {
-        snapshot.take(PollResult { part, begun: 1_000, at: 1_000, answer: Ok(look) });
+        snapshot.apply(Poll::new(part, 1_000, 1_000, Ok(look)));
     }
 
     fn brokers(standing: BrokerStatus) -> PartData {
@@ -392,8 +392,8 @@ mod tests {
     #[test]
     fn unreachable_cluster_is_not_healthy() {
         let mut snapshot = ClusterSnapshot::default();
-        let refused = PollResult { part: Part::Brokers, begun: 900, at: 1_000, answer: Err("refused".into()) };
-        snapshot.take(refused);
+        let refused = Poll::new(Part::Brokers, 900, 1_000, Err("refused".into()));
+        snapshot.apply(refused);
         assert_eq!(snapshot.document().level, Level::Fail);
     }
 

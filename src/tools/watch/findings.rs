@@ -5,11 +5,11 @@ use std::collections::BTreeSet;
 use super::connect;
 use super::format;
 use super::inventory::survey;
-use super::merge::{NOT_LISTED, find_group};
+use super::merge::find_group;
 use super::partition::{State, Trust};
 use super::parts::Part;
 use super::rows::{GroupRow, Health};
-use super::samples::{BrokerSample, BrokerStatus, Since};
+use super::samples::{BrokerSample, BrokerStatus, OutageCause, Since};
 use super::snapshot::ClusterSnapshot;
 use logbus_client::Liveness;
 use logbus_findings::cluster::{DownBroker, Storage, UnhealthyPartition};
@@ -18,7 +18,6 @@ use logbus_findings::snapshot::{ConnectFacts, GroupFacts, NoController, NodeFact
 use logbus_findings::{self as rules, GroupVerdict, Outage, Severity};
 use logbus_model::{CollectRows as _, OFFSETS_TOPIC};
 use logbus_ops::causes::{self, Cause, Placed};
-use logbus_ops::evidence::{Evidence, Missing};
 use logbus_ops::health::Limits;
 
 /// A problem: its cause and its effects.
@@ -68,8 +67,8 @@ pub(crate) fn broker_poll_warnings(snapshot: &ClusterSnapshot) -> Vec<String> {
         .into_iter()
         .filter_map(|part| Some(format!("cannot fetch {}: {}", part.name(), snapshot.seen.failing(part)?.why)));
     let away = Trust::of(snapshot).away;
-    let gaps = snapshot.seen.gaps().filter(|gap| gap.broker.is_none_or(|id| !away.contains(&id)));
-    let gaps = gaps.map(|gap| format!("missing {}", gap.text));
+    let gaps = snapshot.seen.shortfalls().filter(|gap| gap.broker.is_none_or(|id| !away.contains(&id)));
+    let gaps = gaps.map(|gap| format!("missing {}", gap.fact));
     let hidden_groups = Some(unavailable_offsets_partitions(snapshot)).filter(|n| *n > 0).map(|n| {
         format!(
             "groups may be missing: {} of {OFFSETS_TOPIC} unavailable",
@@ -92,8 +91,8 @@ pub(crate) fn broker_poll_warnings(snapshot: &ClusterSnapshot) -> Vec<String> {
 pub fn part_warnings(snapshot: &ClusterSnapshot, part: Part) -> Vec<String> {
     let away = Trust::of(snapshot).away;
     let failing = snapshot.seen.failing(part).map(|since| format!("cannot fetch {}: {}", part.name(), since.why));
-    let gaps = snapshot.seen.gaps_of(part).iter().filter(|gap| gap.broker.is_none_or(|id| !away.contains(&id)));
-    failing.into_iter().chain(gaps.map(|gap| format!("missing {}", gap.text))).collect()
+    let gaps = snapshot.seen.shortfalls_of(part).iter().filter(|gap| gap.broker.is_none_or(|id| !away.contains(&id)));
+    failing.into_iter().chain(gaps.map(|gap| format!("missing {}", gap.fact))).collect()
 }
 
 /// Counts the unavailable partitions of the offsets topic. The groups stored in them cannot even be listed.
@@ -170,7 +169,7 @@ pub(crate) fn connect_facts(cluster: &ClusterSnapshot) -> Option<ConnectFacts> {
 fn groups(cluster: &ClusterSnapshot, trust: &Trust, verdicts: Vec<GroupVerdict>) -> GroupFacts {
     let is_complete = cluster.is_fresh(Part::Groups);
     let mut absent_services = Vec::new();
-    if is_complete && cluster.seen.gaps_of(Part::Groups).is_empty() && trust.away.is_empty() {
+    if is_complete && cluster.seen.shortfalls_of(Part::Groups).is_empty() && trust.away.is_empty() {
         let all = cluster.snapshot.groups.iter();
         let all = all.map(|group| (&*group.id, group.untold.is_some() || !group.offsets.is_empty()));
         absent_services = rules::group::absent_services(all, cluster.lag_policy());
@@ -196,11 +195,10 @@ fn nodes(cluster: &ClusterSnapshot, trust: &Trust) -> NodeFacts {
             is_under_min_isr: state == State::UnderMinIsr,
         })
     });
-    let no_controller = |since: &Since| NoController { why: since.why.clone(), since: Some(format::since(since)) };
 
     NodeFacts {
         unreachable_since: cluster.seen.unreachable_since().map(format::since),
-        no_controller: snapshot.leaderless.as_ref().map(no_controller),
+        no_controller: snapshot.leaderless.as_ref().map(controller_outage),
         down,
         storage,
         partitions: unhealthy.collect(),
@@ -211,9 +209,9 @@ fn down_broker(brokers: &[BrokerSample], cause: Cause) -> DownBroker {
     let broker = brokers.iter().find(|b| b.id == cause.broker);
     let out = broker.and_then(|b| b.out.as_ref());
     let state = match out {
-        _ if cause.liveness() == Some(Liveness::Running) => Outage::UnreachableFromHere,
+        _ if cause.liveness == Some(Liveness::Running) => Outage::UnreachableFromHere,
         _ if broker.is_some_and(|b| b.standing == BrokerStatus::Silent) => Outage::Unreachable,
-        Some(since) if since.why == NOT_LISTED => Outage::NotRegistered,
+        Some(since) if since.cause == Some(OutageCause::NotRegistered) => Outage::NotRegistered,
         _ => Outage::Fenced,
     };
     DownBroker { cause, state, since: out.map(format::since) }
@@ -228,7 +226,12 @@ fn storage(broker: &BrokerSample) -> Storage {
 
 /// Formats the message for a missing controller.
 pub fn no_controller(since: &Since) -> String {
-    rules::cluster::no_controller(&since.why, Some(&format::since(since))).cause
+    rules::cluster::no_controller(&controller_outage(since)).cause
+}
+
+fn controller_outage(since: &Since) -> NoController {
+    let lacks_zookeeper = since.cause == Some(OutageCause::ZookeeperDown);
+    NoController { why: since.why.clone(), lacks_zookeeper, since: Some(format::since(since)) }
 }
 
 /// Formats a set of brokers: `broker 3`, `brokers 1, 2` or `7 brokers`.
@@ -247,24 +250,29 @@ fn broker_causes(cluster: &ClusterSnapshot) -> Vec<Cause> {
     if snapshot.brokers.iter().all(|b| b.standing == BrokerStatus::Serves) {
         return Vec::new();
     }
-    let with_status = |standing| snapshot.brokers.iter().filter(move |b| b.standing == standing);
-    let why = |b: &BrokerSample| b.out.as_ref().map(|out| out.why.clone()).unwrap_or_default();
-    let missing = |b: &BrokerSample| Missing::Broker { id: b.id, address: b.endpoint.clone(), why: why(b) };
-    let evidence =
-        Evidence { controller: snapshot.controller, missing: with_status(BrokerStatus::Silent).map(missing).collect() };
-    let fenced: BTreeSet<i32> = with_status(BrokerStatus::Fenced).map(|b| b.id).to_set();
+
+    let cause = |broker: &BrokerSample| {
+        let out = broker.out.clone().unwrap_or_default();
+        match broker.standing {
+            BrokerStatus::Serves => None,
+            BrokerStatus::Silent => Some(Cause::unreachable(broker.id, &out.why, out.liveness())),
+            BrokerStatus::Fenced => Some(Cause::fenced(broker.id)),
+        }
+    };
+    let causes = snapshot.brokers.iter().filter_map(cause).collect();
+
     let placed = snapshot
         .topics
         .iter()
         .flat_map(|t| t.partitions.iter().map(|p| Placed { topic: &t.name, replicas: &p.replicas, leader: p.leader }));
     let readers = snapshot.groups.iter().flat_map(|g| g.offsets.iter().map(|o| (g.id.as_str(), o.topic.as_str())));
     let readers: BTreeSet<(&str, &str)> = readers.to_set();
-    causes::find(&evidence, &fenced, None, placed, &readers.into_iter().collect::<Vec<_>>())
+    causes::with_impact(causes, placed, &readers.into_iter().collect::<Vec<_>>())
 }
 
 #[cfg(test)]
 mod tests {
-    use super::super::parts::{PartData, PollResult};
+    use super::super::parts::{PartData, Poll};
     use super::super::samples::{GroupOffset, GroupSample, PartitionSample, TopicSample};
     use super::*;
 
@@ -354,7 +362,7 @@ mod tests {
     fn reports_an_unreachable_cluster() {
         let mut snapshot = picture(vec![broker(1, BrokerStatus::Serves, 0)], vec![partition(0, Some(1), &[1], &[1])]);
         let response: Result<PartData, String> = Err("refused".into());
-        snapshot.seen.note(&PollResult { part: Part::Brokers, begun: 44_534_000, at: 44_536_000, answer: response });
+        snapshot.seen.record(&Poll::new(Part::Brokers, 44_534_000, 44_536_000, response));
         assert_eq!(
             summaries(&snapshot),
             ["cluster unreachable since before 12:22:14Z: showing the last known state > logbus doctor"]

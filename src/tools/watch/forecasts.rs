@@ -141,7 +141,7 @@ mod tests {
 
     use super::*;
     use crate::inventory::{Origin, Value};
-    use crate::parts::{Groups, PartData, PollResult};
+    use crate::parts::{Groups, PartData, Poll};
     use crate::samples::Waiting;
 
     /// Returns the minutes left at each poll for a group that reads `rate` of 60 records per second. Records have 100
@@ -166,7 +166,7 @@ mod tests {
                 GroupOffset { topic: "t".into(), committed: Some(committed), start, end, lag, ..Default::default() };
             let groups = vec![GroupSample { id: "g".into(), members: 1, offsets: vec![offset], ..Default::default() }];
             let answer = Ok(PartData::Groups(Groups { groups, ..Groups::default() }));
-            cluster.take(PollResult { part: Part::Groups, begun: at, at, answer });
+            cluster.apply(Poll::new(Part::Groups, at, at, answer));
             let waiting =
                 Waiting { committed, written: Some(committed * 1_000 / 60), looked: at, ..Waiting::default() };
             cluster.snapshot.groups[0].offsets[0].waiting = Some(waiting);

@@ -9,8 +9,8 @@ use parking_lot::Mutex;
 
 use logbus_client::shortfall::Partial;
 use logbus_client::{Capability, Cluster};
-use logbus_ops::groups::{self, ListedGroup};
 use logbus_ops::Result;
+use logbus_ops::groups::{self, ListedGroup};
 
 /// Time after which such a principal sees a new group.
 const FILTERED_INTERVAL: Duration = Duration::from_secs(60);

@@ -3,8 +3,9 @@
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
-use super::parts::{Gap, Part};
+use super::parts::Part;
 use super::snapshot::ClusterSnapshot;
+use logbus_client::shortfall::{self, Shortfall};
 use logbus_client::{Cluster, ErrorKind};
 use logbus_lag::Policy;
 use logbus_ops::{Result, groups};
@@ -56,14 +57,15 @@ impl HiddenGroups {
     }
 }
 
-/// Returns what a poll of the groups lacks while some have become hidden. Recordings store it, so its text cannot change.
-pub fn gap() -> Gap {
-    Gap { broker: None, text: "groups that this principal may no longer describe".to_owned() }
+/// Returns what a poll of the groups lacks while some have become hidden.
+pub fn shortfall() -> Shortfall {
+    Shortfall::new(shortfall::Part::Groups, "groups that this principal may no longer describe", "")
 }
 
 impl ClusterSnapshot {
     /// Returns whether ACLs hide groups that earlier polls saw.
     pub fn has_lost_groups(&self) -> bool {
-        self.seen.gaps_of(Part::Groups).contains(&gap())
+        // Every other shortfall of the groups is the failure of a broker.
+        self.seen.shortfalls_of(Part::Groups).iter().any(|shortfall| shortfall.broker.is_none())
     }
 }

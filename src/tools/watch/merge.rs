@@ -4,13 +4,12 @@ use std::collections::HashMap;
 
 use super::partition::down_brokers;
 use super::parts::{Brokers, ByPartition, Groups, Node, PartData, Sizes};
-use super::samples::{BrokerSample, BrokerStatus, GroupOffset, GroupSample, Since, Snapshot, TopicSample, Waiting};
+use super::samples::{
+    BrokerSample, BrokerStatus, GroupOffset, GroupSample, OutageCause, Since, Snapshot, TopicSample, Waiting,
+};
 use logbus_model::SortRows as _;
 use logbus_ops::cluster::unlisted_brokers;
 use logbus_ops::groups::Unavailable;
-
-/// The reason for a broker that only the replica lists mention.
-pub(super) const NOT_LISTED: &str = "not listed";
 
 impl Snapshot {
     /// Merges the response to a request that was sent at `started`. Returns the topics that it replaced, if any.
@@ -36,7 +35,7 @@ impl Snapshot {
                 self.moves = Some(moves);
             }
             PartData::Quorum(quorum) => self.quorum = Some(quorum),
-            PartData::Transactions(transactions) => self.transactions = Some(transactions.open),
+            PartData::Transactions(transactions) => self.transactions = Some(transactions),
         }
         None
     }
@@ -46,11 +45,13 @@ impl Snapshot {
             self.cluster_id = response.cluster_id;
         }
         let is_first = self.brokers.is_empty();
-        let since = |before: &Option<Since>, why| match before {
-            Some(since) => Since { why, ..since.clone() },
-            None => Since { at: started, or_before: is_first, why },
+        let since = |before: &Option<Since>, why, cause| match before {
+            Some(since) => Since { why, cause, ..*since },
+            None => Since { at: started, or_before: is_first, why, cause },
         };
-        self.leaderless = response.leaderless.map(|why| since(&self.leaderless, why));
+
+        let cause = response.lacks_zookeeper.then_some(OutageCause::ZookeeperDown);
+        self.leaderless = response.leaderless.map(|why| since(&self.leaderless, why, cause));
         self.controller = response.controller;
         let brokers = std::mem::take(&mut self.brokers);
         let sample = |node: Node| {
@@ -60,7 +61,7 @@ impl Snapshot {
                 endpoint: node.endpoint,
                 rack: node.rack,
                 standing: node.standing,
-                out: (node.standing != BrokerStatus::Serves).then(|| since(&old.out, node.why)),
+                out: (node.standing != BrokerStatus::Serves).then(|| since(&old.out, node.why, node.cause)),
                 ..old
             }
         };
@@ -107,7 +108,8 @@ impl Snapshot {
             let out = old.out.clone().unwrap_or_else(|| Since {
                 at: started,
                 or_before: before.is_empty(),
-                why: NOT_LISTED.to_owned(),
+                why: "not listed".to_owned(),
+                cause: Some(OutageCause::NotRegistered),
             });
             self.brokers.push(BrokerSample { id, standing: BrokerStatus::Fenced, out: Some(out), ..old });
         }
@@ -137,10 +139,11 @@ impl Snapshot {
         let before = std::mem::take(&mut self.groups);
         let unavailable_since = |old: Option<&GroupSample>, why: String| {
             let known = old.and_then(|old| old.untold.as_ref());
-            Some(known.map_or(Since { at: started, or_before: old.is_none(), why: why.clone() }, |since| Since {
-                why,
-                ..since.clone()
-            }))
+            Some(
+                known.map_or(Since { at: started, or_before: old.is_none(), why: why.clone(), cause: None }, |since| {
+                    Since { why, ..since.clone() }
+                }),
+            )
         };
         let mut groups = response.groups;
         for group in &mut groups {
@@ -274,14 +277,14 @@ mod tests {
         let mut s = Snapshot::default();
         s.merge(topic(1, 1), 1);
         s.merge(brokers(vec![node(1, BrokerStatus::Serves)]), 1);
-        s.merge(PartData::Groups(Groups { groups, told_by: vec![2], gaps: vec![] }), 2);
+        s.merge(PartData::Groups(Groups { groups, told_by: vec![2], caveats: Vec::new() }), 2);
         assert_eq!(reason(&s), Some(Unavailable::LeaderUnreachableFromHere));
 
         s.merge(brokers(vec![node(1, BrokerStatus::Silent)]), 3);
         assert_eq!(reason(&s), Some(Unavailable::LeaderUnreachable));
 
-        let why = logbus_client::Liveness::Running.add_to("no response");
-        s.merge(brokers(vec![Node { why, ..node(1, BrokerStatus::Silent) }]), 4);
+        let cause = Some(OutageCause::UnreachableFromHere);
+        s.merge(brokers(vec![Node { cause, ..node(1, BrokerStatus::Silent) }]), 4);
         assert_eq!(reason(&s), Some(Unavailable::LeaderUnreachableFromHere));
         assert!(s.lacks_broker_of(&s.groups[0]));
     }
@@ -309,14 +312,14 @@ mod tests {
     fn group_with_unreachable_coordinator_keeps_its_last_state() {
         let mut s = Snapshot::default();
         let all = vec![group_sample("a", 1), group_sample("b", 2), group_sample("c", 1)];
-        s.merge(PartData::Groups(Groups { groups: all, told_by: vec![1, 2], gaps: vec![] }), 1);
-        let one = Groups { groups: vec![group_sample("c", 1)], told_by: vec![1], gaps: vec![] };
+        s.merge(PartData::Groups(Groups { groups: all, told_by: vec![1, 2], caveats: Vec::new() }), 1);
+        let one = Groups { groups: vec![group_sample("c", 1)], told_by: vec![1], caveats: Vec::new() };
         s.merge(PartData::Groups(one.clone()), 2);
         s.merge(PartData::Groups(one), 3);
         let shown: Vec<_> = s.groups.iter().map(|g| (g.id.as_str(), g.untold.as_ref().map(|u| u.at))).collect();
         assert_eq!(shown, [("b", Some(2)), ("c", None)], "a is gone: its coordinator would have listed it");
         let bare = GroupSample { untold: Some(Since::default()), members: 0, ..group_sample("c", 1) };
-        s.merge(PartData::Groups(Groups { groups: vec![bare], told_by: vec![1, 2], gaps: vec![] }), 4);
+        s.merge(PartData::Groups(Groups { groups: vec![bare], told_by: vec![1, 2], caveats: Vec::new() }), 4);
         assert_eq!((s.groups.len(), s.groups[0].members), (1, 3));
     }
 }

@@ -174,7 +174,7 @@ pub fn incidents(snapshot: &ClusterSnapshot) -> Vec<IncidentRow> {
 
 #[cfg(test)]
 mod tests {
-    use super::super::parts::{Part, PartData, PollResult};
+    use super::super::parts::{Part, PartData, Poll};
     use super::*;
     use logbus_ops::reassign::progress::Progress;
 
@@ -192,7 +192,7 @@ mod tests {
             total_bytes: 900,
         };
         let response = Ok(PartData::Moves(Progress { partitions: vec![p] }));
-        snapshot.take(PollResult { part: Part::Moves, begun: at, at, answer: response });
+        snapshot.apply(Poll::new(Part::Moves, at, at, response));
     }
 
     #[test]

@@ -6,7 +6,6 @@ use std::collections::BTreeSet;
 use super::parts::Part;
 use super::samples::{BrokerSample, BrokerStatus, PartitionSample, Snapshot};
 use super::snapshot::ClusterSnapshot;
-use logbus_client::Liveness;
 use logbus_model::CollectRows as _;
 use logbus_ops::in_sync;
 
@@ -109,8 +108,7 @@ impl Trust {
 /// Returns the IDs for [`Trust::away`].
 pub(super) fn down_brokers(brokers: &[BrokerSample]) -> BTreeSet<i32> {
     let is_live = |broker: &BrokerSample| {
-        broker.standing == BrokerStatus::Serves
-            || broker.out.as_ref().is_some_and(|out| Liveness::of(&out.why).is_some())
+        broker.standing == BrokerStatus::Serves || broker.out.as_ref().is_some_and(|out| out.liveness().is_some())
     };
     brokers.iter().filter(|broker| !is_live(broker)).map(|broker| broker.id).to_set()
 }

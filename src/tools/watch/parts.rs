@@ -9,7 +9,9 @@ use serde::{Deserialize, Serialize};
 use super::caveat::Caveat;
 use super::group_details::GroupDetails;
 use super::redaction;
-use super::samples::{BrokerStatus, GroupSample, Since, TopicSample, Waiting};
+use super::samples::{BrokerStatus, GroupSample, OutageCause, Since, TopicSample, Waiting};
+use logbus_client::shortfall::Shortfall;
+use logbus_client::{ClientError, error_text};
 use logbus_model::CollectRows;
 use logbus_ops::quorum::Quorum;
 use logbus_ops::reassign::progress::Progress;
@@ -92,9 +94,20 @@ impl Part {
 /// A value per partition, by topic and index.
 pub type ByPartition<T> = HashMap<String, HashMap<i32, T>>;
 
+/// Rewords the shortfall of a broker to follow the word "missing", as views show it and recordings store it.
+pub(crate) fn missing_from_broker(what: &str, shortfall: Shortfall) -> Shortfall {
+    let Some(id) = shortfall.broker else { return shortfall };
+    let part = shortfall.part;
+    let reason = match shortfall.into_error() {
+        ClientError::Refused { code, message, .. } => error_text(code, message.as_deref()).to_owned(),
+        error => error.to_string(),
+    };
+    Shortfall::new(part, format!("{what} of broker {id}: {reason}"), "").of_broker(id)
+}
+
 /// The result of polling one part.
 #[derive(Clone, Debug)]
-pub struct PollResult {
+pub struct Poll {
     /// The part that was polled.
     pub part: Part,
     /// Start of the poll, in milliseconds since the epoch.
@@ -103,9 +116,20 @@ pub struct PollResult {
     pub at: i64,
     /// The data, or a one-line error.
     pub answer: Result<PartData, String>,
+    /// What the data lacks. It is shown so that a missing number is not mistaken for zero.
+    pub shortfalls: Vec<Shortfall>,
+    /// The policy that a poll of the groups has read.
+    pub lag_policy: Option<logbus_lag::Policy>,
+    /// What explains the lag of the groups, if this part has fetched some of it.
+    pub group_details: Option<GroupDetails>,
 }
 
-impl PollResult {
+impl Poll {
+    /// Creates a poll whose data lacks nothing.
+    pub const fn new(part: Part, begun: i64, at: i64, answer: Result<PartData, String>) -> Poll {
+        Poll { part, begun, at, answer, shortfalls: Vec::new(), lag_policy: None, group_details: None }
+    }
+
     /// Returns whether the result shows an unreachable broker or controller.
     pub fn reports_unreachable(&self) -> bool {
         match &self.answer {
@@ -116,17 +140,6 @@ impl PollResult {
             Err(_) => self.part == Part::Brokers,
         }
     }
-}
-
-/// The result of polling one part, and what limits the meaning of its data.
-#[derive(Clone, Debug)]
-pub struct Poll {
-    pub result: PollResult,
-    pub(crate) caveats: Vec<Caveat>,
-    /// The policy that a poll of the groups has read.
-    pub(crate) lag_policy: Option<logbus_lag::Policy>,
-    /// What explains the lag of the groups, if this part has fetched some of it.
-    pub(crate) group_details: Option<GroupDetails>,
 }
 
 /// The data of one part.
@@ -150,17 +163,8 @@ pub enum PartData {
     Moves(Progress),
     /// Data of [`Part::Quorum`].
     Quorum(Quorum),
-    /// Data of [`Part::Transactions`].
-    Transactions(Transactions),
-}
-
-/// Open transactions.
-#[derive(Clone, Debug, Default)]
-pub struct Transactions {
-    /// The transactions, sorted by transactional ID.
-    pub open: Vec<Described>,
-    /// Data that could not be fetched.
-    pub gaps: Vec<Gap>,
+    /// Data of [`Part::Transactions`], sorted by transactional ID.
+    Transactions(Vec<Described>),
 }
 
 /// The status of the brokers and the controller.
@@ -172,6 +176,8 @@ pub struct Brokers {
     pub controller: Option<i32>,
     /// The reason why no controller is considered active.
     pub leaderless: Option<String>,
+    /// Whether that reason is that ZooKeeper is down.
+    pub lacks_zookeeper: bool,
     /// Every registered broker, by id.
     pub nodes: Vec<Node>,
 }
@@ -189,6 +195,8 @@ pub struct Node {
     pub standing: BrokerStatus,
     /// The error, if the broker is unreachable.
     pub why: String,
+    /// What is known beyond that error.
+    pub cause: Option<OutageCause>,
 }
 
 /// The groups that the brokers listed.
@@ -198,8 +206,8 @@ pub struct Groups {
     pub groups: Vec<GroupSample>,
     /// Brokers that listed their groups. An unlisted group counts as deleted only if its coordinator is among them.
     pub told_by: Vec<i32>,
-    /// Data that could not be fetched.
-    pub gaps: Vec<Gap>,
+    /// What limits the meaning of the whole snapshot.
+    pub caveats: Vec<Caveat>,
 }
 
 /// Log sizes and disk usage.
@@ -211,8 +219,6 @@ pub struct Sizes {
     pub starts: ByPartition<i64>,
     /// Disks by broker.
     pub disks: HashMap<i32, Disk>,
-    /// Data that could not be fetched.
-    pub gaps: Vec<Gap>,
 }
 
 /// The disks under a broker's log directories.
@@ -230,15 +236,6 @@ pub struct Disk {
     pub failed_dirs: usize,
 }
 
-/// Data that could not be fetched, and why. It is shown so that a missing number is not mistaken for zero.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Gap {
-    /// The broker that failed to respond, if any.
-    pub broker: Option<i32>,
-    /// A one-line description, which is shown after the word "missing".
-    pub text: String,
-}
-
 /// The last success and the current failure of each part.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(transparent)]
@@ -250,7 +247,8 @@ struct PartStatus {
     last: Option<i64>,
     /// Start and reason of the current run of failed polls.
     failing: Option<Since>,
-    gaps: Vec<Gap>,
+    #[serde(rename = "gaps", with = "crate::recording::shortfalls")]
+    shortfalls: Vec<Shortfall>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     caveats: Vec<Caveat>,
 }
@@ -270,22 +268,17 @@ impl PollStatus {
         self.0.get(&Part::Groups).is_some_and(|known| known.caveats.contains(&caveat))
     }
 
-    pub(crate) fn record(&mut self, poll: &Poll) {
-        let polled = &poll.result;
+    pub(crate) fn record(&mut self, polled: &Poll) {
         let known = self.0.entry(polled.part).or_default();
         match &polled.answer {
             Ok(data) => {
-                let gaps = match data {
-                    PartData::Groups(groups) => groups.gaps.clone(),
-                    PartData::Sizes(sizes) => sizes.gaps.clone(),
-                    PartData::Transactions(transactions) => transactions.gaps.clone(),
-                    _ => Vec::new(),
-                };
-                *known = PartStatus { last: Some(polled.at), failing: None, gaps, caveats: poll.caveats.clone() };
+                let caveats = if let PartData::Groups(groups) = data { groups.caveats.clone() } else { Vec::new() };
+                let shortfalls = polled.shortfalls.clone();
+                *known = PartStatus { last: Some(polled.at), failing: None, shortfalls, caveats };
             }
             Err(why) => {
                 let or_before = known.last.is_none();
-                let since = Since { at: polled.begun, or_before, why: why.clone() };
+                let since = Since { at: polled.begun, or_before, ..Since::default() };
                 known.failing.get_or_insert(since).why.clone_from(why);
             }
         }
@@ -314,14 +307,14 @@ impl PollStatus {
         (!has_succeeded(Part::Partitions) && !has_succeeded(Part::Groups)).then_some(since)
     }
 
-    /// Returns the gaps in the last responses of the parts that are always polled.
-    pub fn gaps(&self) -> impl Iterator<Item = &Gap> {
-        Part::ALL.into_iter().flat_map(|part| self.gaps_of(part))
+    /// Returns what the last responses of the parts that are always polled lack.
+    pub fn shortfalls(&self) -> impl Iterator<Item = &Shortfall> {
+        Part::ALL.into_iter().flat_map(|part| self.shortfalls_of(part))
     }
 
-    /// Returns the gaps in the last response of a part.
-    pub fn gaps_of(&self, part: Part) -> &[Gap] {
-        self.0.get(&part).map_or(&[], |known| &known.gaps)
+    /// Returns what the last response of a part lacks.
+    pub fn shortfalls_of(&self, part: Part) -> &[Shortfall] {
+        self.0.get(&part).map_or(&[], |known| &known.shortfalls)
     }
 }
 
@@ -331,15 +324,15 @@ mod tests {
 
     const SECOND: Duration = Duration::from_secs(1);
 
-    fn polled(at: i64, response: Result<PartData, String>) -> PollResult {
-        PollResult { part: Part::Ends, begun: at - 10, at, answer: response }
+    fn polled(at: i64, response: Result<PartData, String>) -> Poll {
+        Poll::new(Part::Ends, at - 10, at, response)
     }
 
     #[test]
     fn freshness_is_tracked_per_part() {
         let mut seen = PollStatus::default();
         assert!(!seen.is_fresh(Part::Ends, 0, SECOND), "a part without a response is not fresh");
-        seen.note(&polled(1_000, Ok(PartData::Ends(HashMap::new()))));
+        seen.record(&polled(1_000, Ok(PartData::Ends(HashMap::new()))));
         assert!(seen.is_fresh(Part::Ends, 3_000, SECOND));
         assert!(!seen.is_fresh(Part::Ends, 9_000, SECOND));
         assert!(seen.is_fresh(Part::Ends, 9_000, SECOND * 10), "a longer interval keeps data fresh for longer");
@@ -349,23 +342,26 @@ mod tests {
     #[test]
     fn failure_keeps_the_first_time_and_the_latest_reason() {
         let mut seen = PollStatus::default();
-        seen.note(&polled(1_010, Err("refused".into())));
-        seen.note(&polled(2_010, Err("no response".into())));
-        assert_eq!(seen.failing(Part::Ends), Some(&Since { at: 1_000, or_before: true, why: "no response".into() }));
-        seen.note(&polled(3_010, Ok(PartData::Ends(HashMap::new()))));
+        seen.record(&polled(1_010, Err("refused".into())));
+        seen.record(&polled(2_010, Err("no response".into())));
+        assert_eq!(
+            seen.failing(Part::Ends),
+            Some(&Since { at: 1_000, or_before: true, why: "no response".into(), cause: None })
+        );
+        seen.record(&polled(3_010, Ok(PartData::Ends(HashMap::new()))));
         assert_eq!(seen.failing(Part::Ends), None);
     }
 
     #[test]
     fn cluster_is_unreachable_only_while_no_part_succeeds() {
         let mut seen = PollStatus::default();
-        let partitions = |at| PollResult { part: Part::Partitions, ..polled(at, Ok(PartData::Partitions(Vec::new()))) };
-        seen.note(&partitions(1_010));
-        seen.note(&PollResult { part: Part::Brokers, begun: 2_000, at: 12_000, answer: Err("late".into()) });
+        let partitions = |at| Poll { part: Part::Partitions, ..polled(at, Ok(PartData::Partitions(Vec::new()))) };
+        seen.record(&partitions(1_010));
+        seen.record(&Poll::new(Part::Brokers, 2_000, 12_000, Err("late".into())));
         assert!(seen.unreachable_since().is_some());
-        seen.note(&partitions(3_010));
+        seen.record(&partitions(3_010));
         assert_eq!(seen.unreachable_since(), None, "one poll timed out, but others succeed");
-        seen.note(&PollResult { part: Part::Partitions, ..polled(4_010, Err("refused".into())) });
+        seen.record(&Poll { part: Part::Partitions, ..polled(4_010, Err("refused".into())) });
         assert!(seen.unreachable_since().is_some(), "now they fail too");
     }
 }

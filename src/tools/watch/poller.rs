@@ -4,14 +4,13 @@ use std::future::Future;
 use std::sync::Arc;
 use std::time::SystemTime;
 
-use super::caveat::Caveat;
-use super::compat::take_caveats;
 use super::details::{DetailsRequest, DetailsResponse};
 use super::group_details::GroupDetails;
 use super::inventory::Inventory;
 use super::inventory::survey::SurveyPoller;
 use super::parts::{Part, PartData};
 use super::search::{Progress, SearchRequest};
+use logbus_client::shortfall::Partial;
 use logbus_connect::ConnectClient;
 use logbus_findings::notices::Notices;
 use logbus_ops::load::LoadSource;
@@ -20,16 +19,7 @@ use logbus_reassignment::PlanStatus;
 /// A source of cluster state.
 pub trait Source: Send + Sync + 'static {
     /// Fetches one part, or returns a one-line error. Called concurrently for different parts.
-    fn look(&self, part: Part) -> impl Future<Output = Result<PartData, String>> + Send;
-
-    /// Fetches one part, with the caveats of its data.
-    fn poll(&self, part: Part) -> impl Future<Output = Result<(PartData, Vec<Caveat>), String>> + Send {
-        async move {
-            let mut data = self.look(part).await?;
-            let caveats = take_caveats(&mut data);
-            Ok((data, caveats))
-        }
-    }
+    fn poll(&self, part: Part) -> impl Future<Output = Result<Partial<PartData>, String>> + Send;
 
     /// Fetches the data of a detail view. A source that only polls need not implement this.
     fn inquire(&self, _question: DetailsRequest) -> impl Future<Output = Result<DetailsResponse, String>> + Send {
@@ -89,14 +79,9 @@ pub trait Source: Send + Sync + 'static {
         None
     }
 
-    /// Returns the client for the cluster's Kafka Connect workers, if it has any.
-    fn connect_client(&self) -> Option<ConnectClient> {
-        None
-    }
-
     /// Returns a client for each of the cluster's Connect clusters.
     fn connect_clients(&self) -> Vec<ConnectClient> {
-        Vec::from_iter(self.connect_client())
+        Vec::new()
     }
 }
 

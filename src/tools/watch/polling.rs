@@ -9,9 +9,9 @@ use std::time::Duration;
 use tokio::sync::watch;
 
 pub use self::observer::{Observation, Observer};
-use super::caveat::Caveat;
-use super::parts::{Part, PartData, Poll, PollResult};
+use super::parts::{Part, PartData, Poll};
 use super::poller::{Source, now_ms};
+use logbus_client::shortfall::Partial;
 use logbus_model::SortRows as _;
 use logbus_tasks::JoinSet;
 
@@ -37,17 +37,10 @@ pub async fn poll(source: &impl Source, part: Part) -> Poll {
 }
 
 /// Returns a poll that ends now.
-fn completed(part: Part, started: i64, response: Result<(PartData, Vec<Caveat>), String>) -> Poll {
-    let (answer, caveats) = match response {
-        Ok((data, caveats)) => (Ok(data), caveats),
-        Err(why) => (Err(why), Vec::new()),
-    };
-    Poll {
-        result: PollResult { part, begun: started, at: now_ms(), answer },
-        caveats,
-        lag_policy: None,
-        group_details: None,
-    }
+fn completed(part: Part, started: i64, response: Result<Partial<PartData>, String>) -> Poll {
+    let mut shortfalls = Vec::new();
+    let answer = response.map(|data| data.report_to(&mut shortfalls));
+    Poll { shortfalls, ..Poll::new(part, started, now_ms(), answer) }
 }
 
 /// Returns the number of intervals to wait after a response of this size.
@@ -71,7 +64,7 @@ pub async fn poll_forever(
     loop {
         let started = tokio::time::Instant::now();
         let polled = poll(&*source, part).await;
-        let intervals = polled.result.answer.as_ref().map_or(1, intervals_between);
+        let intervals = polled.answer.as_ref().map_or(1, intervals_between);
         if !on_result(polled) {
             return;
         }
@@ -131,14 +124,14 @@ pub async fn poll_all(source: &Arc<impl Source>, parts: Vec<Part>) -> Vec<Poll> 
     while let Some(polled) = tasks.join_next().await {
         // A panic in a poll is a bug in this process, so propagate it.
         let polled = polled.unwrap_or_else(|e| std::panic::resume_unwind(e.into_panic()));
-        if polled.result.reports_unreachable() {
+        if polled.reports_unreachable() {
             silence.send_replace(true);
         }
         all.push(polled);
     }
 
     // Sort so that each part is applied after the parts that it extends.
-    all.sort_rows_by_key(|polled| polled.result.part);
+    all.sort_rows_by_key(|polled| polled.part);
     all
 }
 
@@ -153,10 +146,11 @@ mod tests {
     struct HangingSource;
 
     impl Source for HangingSource {
-        async fn look(&self, part: Part) -> Result<PartData, String> {
+        async fn poll(&self, part: Part) -> Result<Partial<PartData>, String> {
             match part {
                 Part::Brokers => {
-                    Ok(PartData::Brokers(Brokers { leaderless: Some("gone".into()), ..Brokers::default() }))
+                    let brokers = Brokers { leaderless: Some("gone".into()), ..Brokers::default() };
+                    Ok(Partial::new(PartData::Brokers(brokers), Vec::new()))
                 }
                 _ => pending().await,
             }
@@ -173,8 +167,7 @@ mod tests {
     #[tokio::test]
     async fn abandons_hanging_polls_once_a_node_is_unreachable() {
         let polled = poll_all(&Arc::new(HangingSource), Part::ALL.to_vec()).await;
-        let given_up =
-            polled.iter().filter(|polled| polled.result.answer.as_ref().is_err_and(|why| why == "no response yet"));
+        let given_up = polled.iter().filter(|polled| polled.answer.as_ref().is_err_and(|why| why == "no response yet"));
         assert_eq!(given_up.count(), Part::ALL.len() - 1);
     }
 }

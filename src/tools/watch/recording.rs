@@ -3,7 +3,7 @@
 //! A recording consists of JSON lines, grouped in chapters. Each chapter is a separate zstd frame, so `zstdcat FILE`
 //! prints the lines and reading can start at any chapter. The first line of a chapter is its header:
 //!
-//! `{"recording":"logbus top","version":1,"at":1763777347000,"interval_ms":1000}`
+//! `{"recording":"logbus top","version":2,"at":1763777347000,"interval_ms":1000}`
 //!
 //! Each further line is one poll. `at` is the time of the response in milliseconds since the epoch, `events` lists the
 //! events, and `change` is a JSON merge patch (RFC 7396) to the document of the previous line. A chapter starts from an
@@ -13,15 +13,17 @@
 //! `connect`, the [`ConnectState`](super::connect::ConnectState). `parts` lists the parts that the line updates, and
 //! `lost` names a part whose poll failed. Rates are computed from these two.
 //!
-//! Recordings must stay readable forever. New fields have a default, and [`VERSION`] increases only for changes that an
-//! older version would misread.
+//! Recordings must stay readable forever. New fields have a default, and [`VERSION`] increases only if older lines need a
+//! migration, or an older reader would misread the new ones.
 
 pub(super) mod keyed;
 mod patch;
 mod play;
 mod read;
+pub(super) mod shortfalls;
 #[cfg(test)]
 mod tests;
+mod version_1;
 mod write;
 
 use serde::{Deserialize, Serialize};
@@ -35,7 +37,7 @@ pub use read::{Recording, RecordingError};
 pub use write::Recorder;
 
 /// The version of the format.
-pub const VERSION: u32 = 1;
+pub const VERSION: u32 = 2;
 /// The format name in each chapter header.
 const NAME: &str = "logbus top";
 

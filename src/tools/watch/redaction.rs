@@ -9,7 +9,7 @@ use std::sync::Arc;
 use super::caveat::Caveat;
 use super::connect::{ConnectState, ConnectorsResult};
 use super::inventory::Inventory;
-use super::parts::{Groups, Part, PartData, Poll, PollResult, Sizes};
+use super::parts::{Groups, Part, PartData, Poll, Sizes};
 use super::samples::{GroupSample, Snapshot, TopicSample, Waiting};
 use super::snapshot::ClusterSnapshot;
 use logbus_grants::{Grants, Resource};
@@ -60,19 +60,15 @@ impl<T: Redact> Redact for Option<T> {
 
 impl Redact for Poll {
     fn visible_to(&self, grants: &Grants) -> Poll {
-        let all = &self.result;
-        let answer = match &all.answer {
+        let answer = match &self.answer {
             Ok(data) => part(data, grants),
-            Err(why) => Err(failure(all.part, why)),
+            Err(why) => Err(failure(self.part, why)),
         };
 
-        let mut caveats = self.caveats.clone();
-        if all.part == Part::Groups {
-            caveats.push(Caveat::PartialView);
-        }
+        // Those of the transactions can name one.
+        let shortfalls = if answer.is_ok() { self.shortfalls.clone() } else { Vec::new() };
         let lag_policy = Redact::visible_to(&self.lag_policy, grants);
-        let result = PollResult { part: all.part, begun: all.begun, at: all.at, answer };
-        Poll { result, caveats, lag_policy, group_details: self.group_details.visible_to(grants) }
+        Poll { answer, shortfalls, lag_policy, group_details: self.group_details.visible_to(grants), ..*self }
     }
 }
 
@@ -98,7 +94,7 @@ fn part(data: &PartData, grants: &Grants) -> Result<PartData, String> {
         PartData::Groups(all) => PartData::Groups(Groups {
             groups: groups(&all.groups, grants),
             told_by: all.told_by.clone(),
-            gaps: all.gaps.clone(),
+            caveats: [&all.caveats[..], &[Caveat::PartialView]].concat(),
         }),
         PartData::Waiting(all) => {
             let visible = all.iter().filter(|(id, _)| grants.show(Resource::Group(id)));
@@ -110,7 +106,6 @@ fn part(data: &PartData, grants: &Grants) -> Result<PartData, String> {
             replicas: of_topics(&all.replicas, grants),
             starts: of_topics(&all.starts, grants),
             disks: all.disks.clone(),
-            gaps: all.gaps.clone(),
         }),
         PartData::Transactions(_) => return Err("your grants do not cover the whole cluster".to_owned()),
     })

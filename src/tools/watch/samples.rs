@@ -6,6 +6,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::recording::keyed;
+use logbus_client::Liveness;
 use logbus_model::{Uuid, uuid_as_text};
 use logbus_ops::groups::Deliveries;
 use logbus_ops::lag::Activity;
@@ -50,6 +51,43 @@ pub struct Since {
     pub or_before: bool,
     /// The reason, as reported.
     pub why: String,
+    /// What is known about an outage of a broker or of the controller.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub cause: Option<OutageCause>,
+}
+
+impl Since {
+    /// Returns the evidence that an unreachable broker is not down.
+    pub const fn liveness(&self) -> Option<Liveness> {
+        match self.cause {
+            Some(OutageCause::UnreachableFromHere) => Some(Liveness::Running),
+            Some(OutageCause::StillListed) => Some(Liveness::Listed),
+            _ => None,
+        }
+    }
+}
+
+/// What is known about an outage beyond its error.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum OutageCause {
+    /// The broker is running. Only the connections from this machine fail.
+    UnreachableFromHere,
+    /// The broker is unreachable, and the cluster still lists it as live.
+    StillListed,
+    /// Only replica lists name the broker.
+    NotRegistered,
+    /// The controller has lost ZooKeeper.
+    ZookeeperDown,
+}
+
+impl From<Liveness> for OutageCause {
+    fn from(liveness: Liveness) -> OutageCause {
+        match liveness {
+            Liveness::Running => OutageCause::UnreachableFromHere,
+            Liveness::Listed => OutageCause::StillListed,
+        }
+    }
 }
 
 /// The status of a broker.

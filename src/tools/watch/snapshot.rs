@@ -8,7 +8,7 @@ use super::caveat::Caveat;
 use super::events::{self, Incident};
 use super::history::History;
 use super::inventory::Inventory;
-use super::parts::{Part, Poll, PollResult, PollStatus};
+use super::parts::{Part, Poll, PollStatus};
 use super::samples::{PartitionSample, Snapshot, TopicSample};
 use logbus_ops::in_sync::MinIsrRule;
 
@@ -45,16 +45,16 @@ impl Default for ClusterSnapshot {
 impl ClusterSnapshot {
     /// Applies a poll.
     pub fn apply(&mut self, poll: Poll) {
-        self.now = self.now.max(poll.result.at);
+        self.now = self.now.max(poll.at);
         self.seen.record(&poll);
         if let Some(policy) = poll.lag_policy {
             self.set_lag_policy(policy);
         }
         if let Some(details) = poll.group_details {
-            self.history.group_details.update(poll.result.part, details);
+            self.history.group_details.update(poll.part, details);
         }
 
-        let PollResult { part, begun: started, at, answer: response } = poll.result;
+        let Poll { part, begun: started, at, answer: response, .. } = poll;
         let succeeded = response.is_ok();
         let evicted = if part == Part::Groups { self.evicted_groups() } else { Vec::new() };
         let old_topics = response.ok().and_then(|data| self.snapshot.merge(data, started));

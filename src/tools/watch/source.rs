@@ -1,7 +1,7 @@
 //! Polls a live cluster through the same `ops` as every other frontend. Each part is polled separately, and parts share
 //! their results.
 
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -9,7 +9,6 @@ use parking_lot::Mutex;
 use tokio::sync::watch;
 
 use super::caveat::Caveat;
-use super::compat::with_caveats;
 use super::details::{self, DetailsRequest, DetailsResponse};
 use super::group_details::{GroupDetails, InfluencePoller};
 use super::group_listing::GroupListing;
@@ -17,7 +16,7 @@ use super::hidden_groups::{self, HiddenGroups};
 use super::inventory::survey::SurveyPoller;
 use super::inventory::{DiskTrends, Inventory, InventoryPoller};
 use super::open_transactions;
-use super::parts::{Brokers, ByPartition, Disk, Gap, Groups, Node, Part, PartData, Sizes};
+use super::parts::{Brokers, ByPartition, Disk, Groups, Node, Part, PartData, Sizes};
 use super::poller::{Source, now_ms};
 use super::polling_client::PollingClient;
 use super::samples::{BrokerStatus, GroupOffset, GroupSample, PartitionSample, Since, TopicSample, Waiting};
@@ -25,18 +24,20 @@ use super::search::{self, Progress, SearchRequest};
 use super::tiers::TierPoller;
 use super::uncommitted::UncommittedGroups;
 use super::waiting::WaitingPoller;
+use crate::parts::missing_from_broker;
+use logbus_client::shortfall::{self, Partial, Shortfall};
 use logbus_client::{BoxFuture, Cluster, ErrorKind, Isolation, Metadata, OffsetAt, Topics};
 use logbus_connect::ConnectClient;
 use logbus_findings::declarations::{Listing, PolicyConfig, PolicyPoller};
 use logbus_findings::notices::Notices;
 use logbus_lag::Policy;
-use logbus_ops::load::LoadSource;
 use logbus_model::{SortRows as _, Uuid};
 use logbus_ops::batching::{PARTITIONS_PER_GROUP, batches};
 use logbus_ops::cluster::{self, Side};
 use logbus_ops::evidence::{Evidence, Missing};
 use logbus_ops::groups::{self, DescribedGroup, PartitionLag};
 use logbus_ops::in_sync::{self, AddingReplicas};
+use logbus_ops::load::LoadSource;
 use logbus_ops::reassign::progress;
 use logbus_ops::{Result, log_dirs, quorum};
 use logbus_reassignment::{PlanMeter, PlanStatus, Plans};
@@ -250,8 +251,8 @@ impl ClusterSource {
         self.client.current()
     }
 
-    async fn poll_part(&self, part: Part) -> Result<(PartData, Vec<Caveat>), String> {
-        let mut caveats = Vec::new();
+    async fn poll_part(&self, part: Part) -> Result<Partial<PartData>, String> {
+        let mut shortfalls = Vec::new();
         let result = match part {
             // These parts depend on another part's data.
             Part::Ends | Part::Sizes | Part::Settings if self.metadata.get().await.is_none() => {
@@ -263,16 +264,15 @@ impl ClusterSource {
             Part::Brokers => self.brokers().await.map(PartData::Brokers),
             Part::Partitions => self.partitions().await.map(PartData::Partitions),
             Part::Ends => self.offsets(OffsetAt::Latest).await.map(PartData::Ends),
-            Part::Groups => self.groups().await.map(|(groups, found)| {
-                caveats = found;
-                PartData::Groups(groups)
-            }),
+            Part::Groups => self.groups().await.map(|groups| PartData::Groups(groups.report_to(&mut shortfalls))),
             Part::Waiting => Ok(PartData::Waiting(self.waiting().await)),
-            Part::Sizes => self.sizes().await.map(PartData::Sizes),
+            Part::Sizes => self.sizes().await.map(|sizes| PartData::Sizes(sizes.report_to(&mut shortfalls))),
             Part::Settings => Ok(PartData::Settings(self.min_isr().await)),
             Part::Moves => self.moves().await.map(PartData::Moves),
             Part::Quorum => quorum::describe_soon(self.cluster(), Side::Brokers).await.map(PartData::Quorum),
-            Part::Transactions => open_transactions::fetch(self.cluster()).await.map(PartData::Transactions),
+            Part::Transactions => open_transactions::fetch(self.cluster())
+                .await
+                .map(|open| PartData::Transactions(open.report_to(&mut shortfalls))),
         };
 
         match part {
@@ -280,7 +280,7 @@ impl ClusterSource {
             Part::Groups if result.is_err() => self.groups.fail(),
             _ => {}
         }
-        result.map(|data| (data, caveats)).map_err(|error| error.to_string())
+        result.map(|data| Partial::new(data, shortfalls)).map_err(|error| error.to_string())
     }
 
     async fn brokers(&self) -> Result<Brokers> {
@@ -296,7 +296,7 @@ impl ClusterSource {
             endpoint: n.address(),
             standing: if n.fenced || !is_live(n.id) { BrokerStatus::Fenced } else { BrokerStatus::Serves },
             rack: n.rack,
-            why: String::new(),
+            ..Node::default()
         };
         let nodes = listed.nodes.into_iter().map(node).collect();
         let mut response = Brokers { cluster_id: listed.cluster_id, nodes, ..Brokers::default() };
@@ -304,12 +304,16 @@ impl ClusterSource {
         response.controller = evidence.controller;
         for missing in evidence.missing {
             match missing {
-                Missing::Controller { why } => response.leaderless = Some(why),
+                Missing::Controller { why, lacks_zookeeper } => {
+                    response.leaderless = Some(why);
+                    response.lacks_zookeeper = lacks_zookeeper;
+                }
                 Missing::Broker { id, why, .. } => {
                     let silent = response.nodes.iter_mut().find(|n| n.id == id && n.standing == BrokerStatus::Serves);
                     if let Some(node) = silent {
                         node.standing = BrokerStatus::Silent;
-                        node.why = why;
+                        node.why = why.to_string();
+                        node.cause = why.liveness.map(Into::into);
                     }
                 }
             }
@@ -392,21 +396,17 @@ impl ClusterSource {
         Ok(by_topic)
     }
 
-    async fn groups(&self) -> Result<(Groups, Vec<Caveat>)> {
+    async fn groups(&self) -> Result<Partial<Groups>> {
         let listing = if self.metadata.last().is_some() { Listing::Cached } else { Listing::Unknown };
         let (groups, ()) = tokio::join!(Box::pin(self.sample_groups()), self.poll_lag_policy(listing));
         groups
     }
 
-    async fn sample_groups(&self) -> Result<(Groups, Vec<Caveat>)> {
+    async fn sample_groups(&self) -> Result<Partial<Groups>> {
         let brokers = self.cluster().metadata(Topics::None).await?.brokers;
-        let (listed, silent) = self.group_listing.list(self.cluster()).await?;
-        let told_by = brokers.into_keys().filter(|id| silent.iter().all(|(silent, _)| silent != id)).collect();
-        let gap = |(id, why): (i32, logbus_ops::Refusal)| Gap {
-            broker: Some(id),
-            text: format!("groups of broker {id}: {}", why.text()),
-        };
-        let mut gaps: Vec<Gap> = silent.into_iter().map(gap).collect();
+        let (listed, unlisted) = self.group_listing.list(self.cluster()).await?.into_parts();
+        let mut shortfalls = Vec::from_iter(unlisted.into_iter().map(|each| missing_from_broker("groups", each)));
+        let told_by = brokers.into_keys().filter(|id| shortfalls.iter().all(|each| each.broker != Some(*id))).collect();
 
         // Connect workers and schema registries also form groups, but consume nothing.
         let is_reader =
@@ -477,12 +477,12 @@ impl ClusterSource {
 
         // While a broker does not respond, its groups are missing for that reason, and describing them would wait.
         let ids: Vec<&str> = samples.iter().map(|group| group.id.as_str()).collect();
-        let visible = gaps.is_empty().then_some(ids.as_slice());
+        let visible = shortfalls.is_empty().then_some(ids.as_slice());
         let policy = self.lag_policy();
         if self.hidden_groups.lock().await.update(self.cluster(), visible, &policy).await? {
-            gaps.push(hidden_groups::gap());
+            shortfalls.push(hidden_groups::shortfall());
         }
-        Ok((Groups { groups: samples, told_by, gaps }, caveats))
+        Ok(Partial::new(Groups { groups: samples, told_by, caveats }, shortfalls))
     }
 
     /// Returns the groups whose member joined and left between two polls. That member counts at the second poll, because a
@@ -515,7 +515,7 @@ impl ClusterSource {
         waiting
     }
 
-    async fn sizes(&self) -> Result<Sizes> {
+    async fn sizes(&self) -> Result<Partial<Sizes>> {
         let metadata = self.metadata.get().await.unwrap_or_default();
         let unreachable = self.unreachable_nodes.lock().clone();
         let mut tasks = JoinSet::new();
@@ -526,7 +526,7 @@ impl ClusterSource {
         let (starts, directories) = tokio::join!(self.offsets(OffsetAt::Earliest), tasks.join_all());
 
         let mut response = Sizes { starts: starts?, ..Sizes::default() };
-        let mut gaps = BTreeMap::new();
+        let mut shortfalls = Vec::new();
         for (id, reply) in directories.into_iter().flatten() {
             match reply {
                 Ok(dirs) => {
@@ -535,12 +535,15 @@ impl ClusterSource {
                 }
                 // No retry will bring the sizes. After a denial, the view is marked as partial.
                 Err(why) if matches!(why.kind(), ErrorKind::Denied | ErrorKind::Unsupported) => {}
-                Err(why) => drop(gaps.insert(id, why.to_string())),
+                Err(why) => {
+                    let fact = format!("sizes of broker {id}: {why}");
+                    shortfalls.push(Shortfall::new(shortfall::Part::Nodes, fact, "").of_broker(id));
+                }
             }
         }
-        let gap = |(id, why)| Gap { broker: Some(id), text: format!("sizes of broker {id}: {why}") };
-        response.gaps = gaps.into_iter().map(gap).collect();
-        Ok(response)
+
+        shortfalls.sort_rows_by_key(|shortfall| shortfall.broker);
+        Ok(Partial::new(response, shortfalls))
     }
 
     /// Fetches `min.insync.replicas` for new topics, and periodically for all topics.
@@ -621,10 +624,6 @@ impl Source for ClusterSource {
         Some(LoadSource::for_polling(self.cluster()))
     }
 
-    fn connect_client(&self) -> Option<ConnectClient> {
-        self.connect.first().cloned()
-    }
-
     fn connect_clients(&self) -> Vec<ConnectClient> {
         self.connect.clone()
     }
@@ -669,11 +668,7 @@ impl Source for ClusterSource {
         })
     }
 
-    async fn look(&self, part: Part) -> Result<PartData, String> {
-        self.poll(part).await.map(|(data, caveats)| with_caveats(data, caveats))
-    }
-
-    fn poll(&self, part: Part) -> impl Future<Output = Result<(PartData, Vec<Caveat>), String>> + Send {
+    fn poll(&self, part: Part) -> impl Future<Output = Result<Partial<PartData>, String>> + Send {
         boxed(async move {
             tokio::select! {
                 result = Box::pin(self.poll_part(part)) => result,

@@ -132,7 +132,10 @@ mod tests {
             clients: vec![client("loader", 18e6, 0), client("billing", 900.0, 2_000)],
             ..Clients::default()
         };
-        LoadResult::Clients(Ok(Partial::new(clients, vec![shortfall("cannot read the clients of broker 3".to_owned())])))
+        LoadResult::Clients(Ok(Partial::new(
+            clients,
+            vec![shortfall("cannot read the clients of broker 3".to_owned())],
+        )))
     }
 
     #[test]

@@ -7,7 +7,7 @@ use logbus_ops::quorum::{Quorum, QuorumNode, Replica};
 use logbus_ops::reassign::progress::{PartitionProgress, Progress};
 use logbus_ops::transactions::Described;
 use logbus_watch::details::{DetailsResponse, ReadRecord, Setting};
-use logbus_watch::parts::{Part, PartData, Transactions};
+use logbus_watch::parts::{Part, PartData};
 
 use super::super::model::Model;
 use super::super::update::{Event, Key, update};
@@ -118,6 +118,6 @@ pub(super) fn on_demand(now: i64, seconds: u64) -> [(Part, PartData); 3] {
     [
         (Part::Moves, PartData::Moves(Progress { partitions: vec![moving(0, 48_000_000), moving(3, 0)] })),
         (Part::Quorum, PartData::Quorum(quorum)),
-        (Part::Transactions, PartData::Transactions(Transactions { open, gaps: Vec::new() })),
+        (Part::Transactions, PartData::Transactions(open)),
     ]
 }

@@ -10,6 +10,7 @@ use super::super::model::*;
 use super::super::replay::Replay;
 use super::super::update::{Event, Key, update};
 use super::*;
+use logbus_client::shortfall::{self, Shortfall};
 use logbus_watch::parts::*;
 use logbus_watch::polling::Observation;
 use logbus_watch::samples::*;
@@ -99,6 +100,7 @@ fn groups(t: i64) -> Vec<GroupSample> {
 
 fn brokers(away: &[(i32, BrokerStatus)]) -> Brokers {
     let node = |id: i32| Node {
+        cause: None,
         id,
         endpoint: format!("kafka-{id}.example:9092"),
         rack: Some(format!("eu-1{}", ['a', 'b', 'c'][id as usize - 1])),
@@ -108,14 +110,14 @@ fn brokers(away: &[(i32, BrokerStatus)]) -> Brokers {
     Brokers {
         cluster_id: "prod-eu-qP3vWm8lR6eYwA".to_owned(),
         controller: Some(2),
-        leaderless: None,
         nodes: [1, 2, 3].map(node).to_vec(),
+        ..Brokers::default()
     }
 }
 
 fn polled(t: i64, part: Part, look: PartData) -> Event {
     let at = START + t * 1000;
-    Event::polled(PollResult { part, begun: at, at, answer: Ok(look) })
+    Event::polled(Poll::new(part, at, at, Ok(look)))
 }
 
 /// Returns the poll results at second `t`. Broker 3 is fenced in the last minute, one group falls behind and one drains
@@ -132,7 +134,6 @@ fn at(t: i64) -> Vec<Event> {
         replicas: each(t, |(_, n, end, bytes)| [1, 2, 3].map(|id| (id, (end / i64::from(n) * bytes) as u64)).to_vec()),
         starts: each(t, |_| 0),
         disks: (1..=if out { 2 } else { 3 }).map(disk).collect(),
-        gaps: Vec::new(),
     };
     // The age of the oldest unconsumed record of each lagging group.
     let ages = [("billing", 19_000), ("click-analytics", 2_470_000), ("nightly-export", 93_600_000)];
@@ -151,7 +152,11 @@ fn at(t: i64) -> Vec<Event> {
         polled(t, Part::Brokers, PartData::Brokers(brokers(fenced))),
         polled(t, Part::Partitions, PartData::Partitions(made(t).map(|made| topic(made, out)).to_vec())),
         polled(t, Part::Ends, PartData::Ends(each(t, |(_, n, end, _)| end / i64::from(n)))),
-        polled(t, Part::Groups, PartData::Groups(Groups { groups: groups(t), told_by: vec![1, 2, 3], gaps: vec![] })),
+        polled(
+            t,
+            Part::Groups,
+            PartData::Groups(Groups { groups: groups(t), told_by: vec![1, 2, 3], caveats: Vec::new() }),
+        ),
         polled(t, Part::Waiting, PartData::Waiting(ages.into_iter().map(waiting).collect())),
         polled(t, Part::Sizes, PartData::Sizes(sizes)),
         polled(t, Part::Settings, PartData::Settings(made(t).map(|(name, ..)| (name.to_owned(), 2)).into())),
@@ -180,7 +185,7 @@ fn dark() -> Model {
             model,
             polled(t, Part::Partitions, PartData::Partitions(made(t).map(|made| topic(made, false)).to_vec())),
         );
-        let none = Groups { groups: Vec::new(), told_by: vec![3], gaps: Vec::new() };
+        let none = Groups { groups: Vec::new(), told_by: vec![3], caveats: Vec::new() };
         model = update(model, polled(t, Part::Groups, PartData::Groups(none)));
         model = update(model, Event::Sample);
     }
@@ -334,7 +339,7 @@ fn no_screen_panics_at_any_size() {
 
 fn failed_poll(part: Part, t: i64, why: &str) -> Event {
     let at = START + t * 1000;
-    Event::polled(PollResult { part, begun: at, at, answer: Err(why.to_owned()) })
+    Event::polled(Poll::new(part, at, at, Err(why.to_owned())))
 }
 
 #[test]
@@ -349,14 +354,15 @@ fn shows_the_bootstrap_servers_before_the_first_response() {
 #[test]
 fn reports_missing_data() {
     let model = (0..3).flat_map(at).fold(Model::default(), update);
-    let gaps = vec![Gap { broker: Some(1), text: "sizes of broker 1: not allowed".into() }];
-    let model = update(model, polled(3, Part::Sizes, PartData::Sizes(Sizes { gaps, ..Default::default() })));
+    let denied = Shortfall::new(shortfall::Part::Nodes, "sizes of broker 1: not allowed", "").of_broker(1);
+    let sizes = Poll::new(Part::Sizes, START + 3_000, START + 3_000, Ok(PartData::Sizes(Sizes::default())));
+    let model = update(model, Event::polled(Poll { shortfalls: vec![denied], ..sizes }));
     assert!(frame_as_text(&model, 80, 24).contains("\n missing sizes of broker 1: not allowed\n"));
 }
 
 /// Returns the poll results at second `t` with only the group that keeps up.
 fn healthy(t: i64) -> Vec<Event> {
-    let audit = Groups { groups: groups(t)[..1].to_vec(), told_by: vec![1, 2, 3], gaps: Vec::new() };
+    let audit = Groups { groups: groups(t)[..1].to_vec(), told_by: vec![1, 2, 3], caveats: Vec::new() };
     let mut events = at(t);
     events.insert(events.len() - 1, polled(t, Part::Groups, PartData::Groups(audit)));
     events
@@ -401,7 +407,7 @@ fn every_tab_shows_the_active_filters() {
 
 #[test]
 fn hanging_part_is_marked_stale_while_others_update() {
-    let is_of_groups = |event: &Event| matches!(event, Event::Observed(polled) if matches!(&**polled, Observation::Part(poll) if poll.result.part == Part::Groups));
+    let is_of_groups = |event: &Event| matches!(event, Event::Observed(polled) if matches!(&**polled, Observation::Part(poll) if poll.part == Part::Groups));
     let looks = (0..60).flat_map(|t| healthy(t).into_iter().filter(move |event| t < 20 || !is_of_groups(event)));
     let frame = frame_as_text(&looks.fold(Model::default(), update), 80, 24);
     assert!(frame.contains("\n stale since 02:09:26Z: groups\n"), "{frame}");

@@ -6,9 +6,9 @@ use std::net::TcpStream;
 use std::process::Command;
 use std::time::Duration;
 
-use logbus_client::{ClientConfig, Cluster};
 use logbus_admin::metrics::ProbeConfig;
 use logbus_admin::{ClusterConfig, Daemon, DaemonConfig, Polling};
+use logbus_client::{ClientConfig, Cluster};
 use tokio::runtime::Runtime;
 
 use crate::support::admin_daemon::AdminDaemon;

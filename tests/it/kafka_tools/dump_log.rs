@@ -7,7 +7,7 @@
 use std::fs;
 use std::path::Path;
 
-use logbus_kafka_tools::grammar::usage::Streams;
+use logbus_kafka_common::grammar::usage::Streams;
 use logbus_kafka_tools::node::dump_log;
 
 const FOLDER: &str = "tests/data/golden/dump-log/";

@@ -84,7 +84,7 @@ fn group_lag_is_exported_in_records_and_seconds_and_under_exporter_names() {
 #[test]
 fn the_dashboard_and_alerts_use_only_existing_metrics() {
     let is_name = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '_';
-    let known: BTreeSet<&str> = logbus_embedded_admin::metrics::ALL.iter().map(|metric| metric.name).collect();
+    let known: BTreeSet<&str> = logbus_admin::metrics::broker_names::ALL.iter().map(|metric| metric.name).collect();
     for file in ["alerts.yml", "grafana.json"] {
         let text = fs::read_to_string(repository().join("docs/monitoring").join(file)).unwrap();
         let used = text.split(|c| !is_name(c)).filter(|word| {

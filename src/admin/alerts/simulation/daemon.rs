@@ -11,7 +11,7 @@ use crate::problem::Problem;
 use crate::state::{Policy, State};
 use logbus_findings::{GroupVerdict, Kind, Severity};
 use logbus_ops::groups::Unavailable;
-use logbus_watch::parts::{Brokers, ByPartition, Groups, Node, Part, PartData, PollResult};
+use logbus_watch::parts::{Brokers, ByPartition, Groups, Node, Part, PartData, Poll};
 use logbus_watch::samples::{BrokerStatus, GroupOffset, GroupSample, PartitionSample, TopicSample, Waiting};
 use logbus_watch::{ClusterSnapshot, findings, rows};
 
@@ -66,7 +66,9 @@ impl Daemon {
             (Part::Groups, PartData::Groups(groups(world))),
             (Part::Waiting, PartData::Waiting([(GROUP.to_owned(), waiting(world, &scan))].into())),
         ] {
-            self.cluster.take(PollResult { part, begun: at, at, answer: Ok(data) });
+            let is_hidden = part == Part::Groups && world.is_hidden;
+            let shortfalls = Vec::from_iter(is_hidden.then(logbus_watch::hidden_groups::shortfall));
+            self.cluster.apply(Poll { shortfalls, ..Poll::new(part, at, at, Ok(data)) });
         }
         self.scan = Some(scan);
         let found = findings::all(&self.cluster, &rows::groups(&self.cluster));
@@ -158,9 +160,8 @@ fn groups(world: &World) -> Groups {
         offsets: world.partitions.iter().filter(|_| has_rows).map(offset).collect(),
         untold: None,
     };
-    let gaps = if world.is_hidden { vec![logbus_watch::hidden_groups::gap()] } else { Vec::new() };
     let is_listed = !world.is_hidden && !world.is_forgotten;
-    Groups { groups: Vec::from_iter(is_listed.then_some(group)), told_by: vec![1], gaps }
+    Groups { groups: Vec::from_iter(is_listed.then_some(group)), told_by: vec![1], caveats: Vec::new() }
 }
 
 fn waiting(world: &World, scan: &Scan) -> ByPartition<Waiting> {

@@ -43,7 +43,7 @@ use logbus_text::units::without_unit;
 /// The default replication throttle of a reassignment, as in `top`.
 const DEFAULT_THROTTLE: &str = "50MB";
 
-/// Returns a short imperative description, which holds no secret and no record content, and the role that is required.
+/// Returns a short imperative description, which holds no secret and no record content.
 pub(crate) fn title(request: &Request) -> String {
     match request {
         Request::RestoreOffsets { group, .. } => format!("Restore the offsets of group {group}"),
@@ -51,7 +51,7 @@ pub(crate) fn title(request: &Request) -> String {
         Request::RestoreAssignment { topic, .. } => format!("Restore the replicas of topic {topic}"),
         // No other title depends on the content of an undo file.
         _ => match parse(request.clone(), &|_, _| Ok(PathBuf::new())) {
-            Ok(action) => capitalize(&action.title()),
+            Ok(action) => capitalize(&action.describe()),
             Err(_) => "Invalid action".to_owned(),
         },
     }

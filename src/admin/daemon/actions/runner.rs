@@ -73,4 +73,3 @@ pub(crate) struct RunResponse {
     pub(super) has_errors: bool,
     pub(super) undo: Option<Request>,
 }
-

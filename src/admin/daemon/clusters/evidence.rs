@@ -5,8 +5,8 @@ use std::time::{Duration, Instant};
 use tokio::sync::Mutex;
 
 use logbus_client::Cluster;
-use logbus_ops::evidence::Evidence;
 use logbus_client::shortfall::{Part, Shortfall};
+use logbus_ops::evidence::Evidence;
 
 /// How long a result is cached for repeated requests.
 const CACHE_TTL: Duration = Duration::from_secs(1);

@@ -23,7 +23,7 @@ use logbus_findings::declarations::PolicyConfig;
 use logbus_lag::SavedGroup;
 use logbus_tasks::JoinSet;
 use logbus_watch::on_demand::PlanStatus;
-use logbus_watch::parts::{Part, Poll, PollResult};
+use logbus_watch::parts::{Part, Poll};
 use logbus_watch::poller::{Source as _, now_ms};
 use logbus_watch::polling::poll;
 use logbus_watch::redaction::{Connect, Connectors, SavedGroups};
@@ -290,7 +290,7 @@ impl Monitor {
     /// Applies the result of a poll, if any, and the current time and interval.
     fn update(&self, polled: Option<Poll>) {
         if let Some(polled) = &polled {
-            self.log_reachability(&polled.result);
+            self.log_reachability(polled);
         }
 
         let interval = self.state.lock().interval();
@@ -324,7 +324,7 @@ impl Monitor {
     }
 
     /// Logs when the daemon's own polls of the brokers start to fail and when they succeed again.
-    fn log_reachability(&self, polled: &PollResult) {
+    fn log_reachability(&self, polled: &Poll) {
         if polled.part != Part::Brokers || self.state.lock().polling != Polling::Continuous {
             return;
         }

@@ -2,7 +2,7 @@
 //! the value is a count. Its fork of kafka_exporter has other names for lag.
 
 use super::prometheus::{Kind, Metric, Page, metrics};
-use super::{broker_names as broker, exporters, node_names as node};
+use super::{broker_names as broker, exporters};
 use logbus_ops::lag::TopicLag;
 
 metrics! {
@@ -34,8 +34,8 @@ const ALIASES: &[(Metric, Metric)] = &[
     (broker::FETCH_REQUESTS, FETCH_REQUESTS),
     (broker::FAILED_PRODUCE_REQUESTS, FAILED_PRODUCE_REQUESTS),
     (broker::FAILED_FETCH_REQUESTS, FAILED_FETCH_REQUESTS),
-    (node::REPLICATION_BYTES_IN, REPLICATION_BYTES_IN),
-    (node::REPLICATION_BYTES_OUT, REPLICATION_BYTES_OUT),
+    (broker::REPLICATION_BYTES_IN, REPLICATION_BYTES_IN),
+    (broker::REPLICATION_BYTES_OUT, REPLICATION_BYTES_OUT),
     (broker::ISR_SHRINKS, ISR_SHRINKS),
     (broker::ISR_EXPANDS, ISR_EXPANDS),
     (broker::UNCLEAN_ELECTIONS, UNCLEAN_ELECTIONS),

@@ -1,7 +1,6 @@
 //! The standard Prometheus process metrics. One that the operating system does not report is omitted.
 
 use super::broker_names as metrics;
-use super::node_names::MAX_FDS;
 use super::prometheus::Page;
 use logbus_platform::process;
 
@@ -10,7 +9,7 @@ pub(super) fn collect(page: &mut Page) {
         page.add(&metrics::OPEN_FDS, &[], count as f64);
     }
     if let Some(limit) = process::file_limit() {
-        page.add(&MAX_FDS, &[], limit as f64);
+        page.add(&metrics::MAX_FDS, &[], limit as f64);
     }
     if let Some(bytes) = process::own_disk_bytes() {
         page.add(&metrics::DISK_READ, &[], bytes.read as f64);

@@ -17,16 +17,14 @@ use tokio::time::timeout;
 
 use super::clusters::{self, Scrape, Visibility};
 use super::prometheus::{Metric, Page};
-use super::{
-    MetricsSource, broker_names as metrics, exporters, group_lag, gzip, kafka_mixin, kminion, node_names, process,
-};
+use super::{MetricsSource, broker_names as metrics, exporters, group_lag, gzip, kafka_mixin, kminion, process};
 use crate::access::Identity;
 use crate::clusters::{ClusterContext, ManagedCluster};
 use crate::{ApiResult, Daemon, Problem};
 use logbus_model::acl::Operation;
 
 /// The metric tables of a broker, in output order.
-const TABLES: &[&[Metric]] = &[metrics::ALL, node_names::ALL, exporters::ALL, kafka_mixin::ALL];
+const TABLES: &[&[Metric]] = &[metrics::ALL, exporters::ALL, kafka_mixin::ALL];
 const TEXT_FORMAT: &str = "text/plain; version=0.0.4; charset=utf-8";
 /// Maximum time that a cluster may take to authorize a caller. It delays the metrics of all clusters.
 const AUTHORIZATION_TIMEOUT: Duration = Duration::from_secs(2);

@@ -146,7 +146,10 @@ pub(crate) async fn list_clusters(
         let state = ClusterContext::new(only, identity)?;
         let (metadata, missing) =
             tokio::join!(state.cluster.metadata(Topics::None), state.data.evidence.missing(&state.cluster));
-        return Ok((warnings(logbus_client::shortfall::facts(&missing)), list(vec![cluster_resource(&base, &metadata?)])));
+        return Ok((
+            warnings(logbus_client::shortfall::facts(&missing)),
+            list(vec![cluster_resource(&base, &metadata?)]),
+        ));
     }
     let fetch = async |managed| -> ApiResult<Metadata> {
         let state = ClusterContext::new(managed, identity.clone())?;

@@ -98,7 +98,10 @@ impl Scoped {
         match serde_json::from_slice(&response.body) {
             Ok(found) if response.status == 200 => Ok(found),
             _ if response.status == 404 => Ok(T::default()),
-            _ => Err(Failure::Unreachable(vec![(response.url, format!("HTTP status {} for {what}", response.status))])),
+            _ => Err(Failure::Unreachable(vec![(
+                response.url,
+                logbus_http_client::ServerError::NoResponse(format!("HTTP status {} for {what}", response.status)),
+            )])),
         }
     }
 

@@ -132,7 +132,8 @@ impl Inner {
             named if named.contains("://") => Some(listener::parse(&named, &protocols)?),
             address => Some(plaintext_admin_listener(&address).ok_or(ConfigError::AdminListener(address))?),
         };
-        (self.listeners, self.advertised, self.protocols) = (listeners, advertised, protocols);
+        self.listeners = listeners;
+        self.advertised = advertised;
         Ok(())
     }
 }

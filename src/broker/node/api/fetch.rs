@@ -32,7 +32,6 @@ use logbus_wire::messages::fetch::{
     AbortedTransaction, EpochEndOffset, FetchRequest, FetchResponse, LeaderIdAndEpoch, PartitionData,
 };
 
-
 /// The first version that identifies topics by id.
 const FETCH_BY_ID: i16 = 13;
 

@@ -25,7 +25,6 @@ use logbus_wire::messages::produce::{
     BatchIndexAndErrorMessage, LeaderIdAndEpoch, NodeEndpoint, PartitionProduceResponse,
 };
 
-
 /// The client id that is required to write to internal topics (`Topic.isInternal`).
 const ADMIN_CLIENT_ID: &str = "__admin_client";
 

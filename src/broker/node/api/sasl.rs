@@ -35,7 +35,7 @@ use super::call::{Call, Dispatched, Reply, Service, close, now, unsupported_vers
 use super::response::{Chunk, Response};
 use crate::runtime::broker::Broker;
 use crate::runtime::security::audit;
-use crate::runtime::security::authentication::{GSSAPI, KerberosRules, ListenerRules, Outcome, Refused};
+use crate::runtime::security::authentication::{GSSAPI, KerberosRules, Outcome, Refused, Rules};
 use crate::runtime::security::origin::{ListenerRole, Origin};
 use logbus_model::{ErrorCode, Principal, TimestampMs};
 use logbus_wire::api::ApiKey;
@@ -53,7 +53,7 @@ const MIN_REAUTH_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The SASL state of one connection.
 pub struct Authenticator {
-    rules: ListenerRules,
+    rules: Arc<Rules>,
     stage: Stage,
     /// Whether SASL messages are wrapped in SaslAuthenticate requests. After a version 0 handshake they are sent raw.
     is_wrapped: bool,
@@ -151,7 +151,7 @@ impl Authenticator {
 
     /// Returns the maximum frame size during authentication (`sasl.server.max.receive.size`), or `None` afterwards.
     pub fn max_frame_bytes(&self) -> Option<usize> {
-        (!matches!(self.stage, Stage::Authenticated)).then_some(self.rules.sasl.most_bytes)
+        (!matches!(self.stage, Stage::Authenticated)).then_some(self.rules.most_bytes)
     }
 
     /// Returns whether the client authenticated with a delegation token.
@@ -284,8 +284,8 @@ impl Authenticator {
         call: &Call,
         request: &SaslHandshakeRequest,
     ) -> Dispatched {
-        let mechanisms = self.rules.mechanisms().map(str::to_owned).collect();
-        let Some(name) = self.rules.mechanisms().find(|name| *name == request.mechanism) else {
+        let mechanisms = self.rules.mechanism_names().map(str::to_owned).collect();
+        let Some(name) = self.rules.mechanism_names().find(|name| *name == request.mechanism) else {
             let error_code = ErrorCode::UnsupportedSaslMechanism.code();
             let response = encode(call, &SaslHandshakeResponse { error_code, mechanisms });
             let requested: String = request.mechanism.chars().take(32).collect();
@@ -355,7 +355,7 @@ impl Authenticator {
         let name = self.mechanism();
         let (step, max_session_ms) = match &mut self.stage {
             Stage::Exchange(_, exchange) => {
-                let mechanism = self.rules.sasl.mechanism(name);
+                let mechanism = self.rules.mechanism(name);
                 let mechanism = mechanism.ok_or_else(|| AuthFailure::new("the mechanism is not enabled"))?;
                 (exchange.step(mechanism, &service.broker, message)?, mechanism.longest_session_ms)
             }
@@ -403,7 +403,7 @@ impl Authenticator {
             origin: Arc::clone(origin),
             mechanism: self.mechanism(),
             is_reauthentication: self.session.is_some(),
-            failure_delay: self.rules.sasl.refusal_delay,
+            failure_delay: self.rules.refusal_delay,
         }
     }
 

@@ -5,7 +5,6 @@ mod row;
 
 use std::sync::Arc;
 
-pub(crate) use self::row::Serve;
 use self::row::apis;
 pub use self::row::{Api, Quota};
 pub(super) use self::row::{Authorization, ThrottleField};

@@ -126,13 +126,13 @@ impl PartitionEdit<'_> {
         let mut forced_isr = false;
         if leader != before.leader {
             if elr.contains(&leader) {
-                target.isr = Replicas::from_slice(&[leader]);
+                target.isr = Replicas::from([leader]);
                 // If the new leader alone satisfies the minimum, it commits records that the others lack.
                 elr.retain(|id| *id != leader && self.min_isr > 1);
             }
             record.leader = leader.get();
             if unclean {
-                target.isr = Replicas::from_slice(&[leader]);
+                target.isr = Replicas::from([leader]);
                 forced_isr = true;
                 if before.recovery != RecoveryState::Recovering {
                     record.leader_recovery_state = RecoveryState::Recovering.code();

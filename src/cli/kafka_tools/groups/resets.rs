@@ -187,9 +187,6 @@ pub(crate) async fn run_reset(
     streams: &mut Streams<'_>,
 ) -> Result<ResetPlan, ActionError> {
     let plan = reset::plan(cluster, group, scope, to).await.map_err(|error| match error {
-        OpsError::Invalid(message) if message.starts_with(reset::UNKNOWN_PARTITIONS) => {
-            Failure::new("org.apache.kafka.common.errors.UnknownTopicOrPartitionException", message).into()
-        }
         OpsError::Invalid(message) => usage_error(message),
         other => ActionError::from(Failure::from_ops_error(&other, "describeTopics")),
     })?;

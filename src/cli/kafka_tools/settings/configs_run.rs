@@ -148,12 +148,9 @@ impl ConfigsClient<'_> {
         let all: Vec<(String, Change)> = set.chain(unset).collect();
         match configs::alter_at(&self.cluster, self.side, &resource(kind, name), &all, false).await {
             Ok(()) => Ok(()),
-            Err(OpsError::Client(ClientError::Unsupported { detail: None, .. })) =>
-            {
-                fail(
-                    "The INCREMENTAL_ALTER_CONFIGS API is not supported by the cluster. The API is supported starting from version 2.3.0. You may want to use an older version of this tool to interact with your cluster, or upgrade your brokers to version 2.3.0 or newer to avoid this error.",
-                )
-            }
+            Err(OpsError::Client(ClientError::Unsupported { detail: None, .. })) => fail(
+                "The INCREMENTAL_ALTER_CONFIGS API is not supported by the cluster. The API is supported starting from version 2.3.0. You may want to use an older version of this tool to interact with your cluster, or upgrade your brokers to version 2.3.0 or newer to avoid this error.",
+            ),
             Err(error) => Err(self.request_error(&error, "incrementalAlterConfigs")),
         }
     }

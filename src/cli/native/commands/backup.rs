@@ -18,7 +18,7 @@ use crate::error::{CliError, Exit};
 use crate::progress::PercentBar;
 use logbus_ops::OpsError;
 use logbus_ops::topic_patterns::TopicSelection;
-use logbus_transfer::backup::{Backup, BackupError, Location, store_outage};
+use logbus_transfer::backup::{Backup, BackupError, Location};
 
 /// The `backup` subcommands.
 #[derive(Debug, Subcommand)]
@@ -116,7 +116,7 @@ impl Source {
         if let Some(location) =
             self.bucket.url(&self.path)?.or_else(|| is_directory.then(|| Location::directory(&self.path)))
         {
-            return open_at(&location).map_err(failure);
+            return Ok(open_at(&location)?);
         }
         let bar = PercentBar::new("reading");
         let on_progress = &mut |done, total| bar.show(done, total);
@@ -131,18 +131,10 @@ impl Source {
     }
 }
 
-/// Converts the error of an operation that may use a bucket.
-fn failure(error: OpsError) -> CliError {
-    let Some(message) = store_outage(&error) else { return error.into() };
-    CliError::failed(message)
-        .with_hint("check the endpoint and the network, or raise --bucket-timeout; then run the command again")
-        .with_exit(Exit::Unreachable)
-}
-
 impl From<BackupError> for CliError {
     fn from(error: BackupError) -> CliError {
         match error {
-            BackupError::Ops(error) => failure(error),
+            BackupError::Ops(error) => error.into(),
             BackupError::Registry(error) => error.into(),
         }
     }

@@ -14,6 +14,7 @@ use crate::output::Listing;
 use crate::reporter::Reporter;
 use crate::style::Style;
 use crate::table::Table;
+use logbus_client::shortfall::{Part, Shortfall};
 use logbus_findings::group_lag::Reach;
 use logbus_findings::probe::Probing;
 use logbus_findings::survey::LatencyLimit;
@@ -21,7 +22,6 @@ use logbus_findings::{
     Check, CheckId, Evidence, Finding, Groups, Options, Report, Severity, Unknown, UnknownKind, is_command,
 };
 use logbus_ops::health::{Level, Limits, Sampling, Unit};
-use logbus_client::shortfall::{Part, Shortfall};
 
 /// Check cluster health; exit code 5 if a check fails
 #[derive(Debug, clap::Args)]

@@ -11,6 +11,7 @@ use crate::reporter::Reporter;
 use crate::style::Style;
 use crate::table::Table;
 use logbus_cli_common::terminal::cell;
+use logbus_client::shortfall::Shortfall;
 use logbus_client::{Cluster, Visibility};
 use logbus_findings::cluster::{Investigation, UnhealthyPartition, replication};
 use logbus_findings::{Evidence, Finding, Kind, fetch_notices};
@@ -19,7 +20,6 @@ use logbus_ops::OpsError;
 use logbus_ops::health::replication::{LaggingReplica, inspect as inspect_replication};
 use logbus_ops::isr::{self, OutOfSync, OutOfSyncReason};
 use logbus_ops::reassign::requests::moving;
-use logbus_client::shortfall::Shortfall;
 
 /// Timeout for the requests behind a note. The replicas matter more, so a broker that hangs must not delay them.
 const NOTE_TIMEOUT: Duration = Duration::from_secs(2);

@@ -15,6 +15,7 @@ use crate::style::Style;
 use crate::table::Table;
 use crate::wrap::wrapped;
 use logbus_cli_common::terminal::cell;
+use logbus_client::shortfall::Part;
 use logbus_client::{ClientError, Cluster, ErrorKind, Topics};
 use logbus_findings::forecasts::ExpiringBacklog;
 use logbus_findings::group::{declare, delete_offsets, describe_limit};
@@ -25,7 +26,6 @@ use logbus_ops::OpsError;
 use logbus_ops::groups::Deliveries;
 use logbus_ops::lag::{self, Measurement, PartitionVerdict, Query, Sample, TopicDeliveries, TopicLag};
 use logbus_ops::topic_patterns::is_pattern;
-use logbus_client::shortfall::Part;
 
 /// Show consumer lag and the estimated time to catch up
 #[derive(Debug, clap::Args)]

@@ -145,8 +145,7 @@ async fn check_nodes(
         checked.push(findings);
         storage.push(tiered);
     }
-    let mut findings =
-        migration::check(cluster, status, to, &checked, &storage, max_feature_level).await?;
+    let mut findings = migration::check(cluster, status, to, &checked, &storage, max_feature_level).await?;
     if to == Software::Kafka {
         findings.extend(set_aside::check(cluster, status).await);
     } else {

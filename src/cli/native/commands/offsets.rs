@@ -8,10 +8,10 @@ use crate::error::{CliError, Exit};
 use crate::output::Listing;
 use crate::reporter::Reporter;
 use crate::table::Table;
+use logbus_client::shortfall::Part;
 use logbus_client::{Isolation, OffsetAt, is_leader_missing, lookup_error};
 use logbus_model::{ErrorCode, TimestampMs};
 use logbus_ops::offsets;
-use logbus_client::shortfall::Part;
 
 /// The `offsets` subcommands.
 #[derive(Debug, Subcommand)]

@@ -10,9 +10,9 @@ use crate::reporter::Reporter;
 use crate::style::Style;
 use crate::table::Table;
 use logbus_client::At;
+use logbus_client::shortfall::Part;
 use logbus_ops::topic_patterns::is_pattern;
 use logbus_ops::transactions::{self, Producer};
-use logbus_client::shortfall::Part;
 
 /// Subcommands of `logbus producers`.
 #[derive(Debug, Subcommand)]

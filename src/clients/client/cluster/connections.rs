@@ -238,13 +238,13 @@ impl Cluster {
 /// Opens a connection in a task. On a slow link, a caller may give up first, and the next one must not start from scratch.
 async fn detached(address: &str, opening: BoxFuture<'static, Result<Connection>>) -> Result<Connection> {
     let opened = logbus_tasks::spawn(opening).await;
-    opened.map_err(|error| ClientError::Unreachable { tried: vec![(address.to_owned(), error.to_string())] })?
+    opened.map_err(|error| ClientError::unreachable(address, error.to_string()))?
 }
 
 /// The errors from trying several addresses.
 #[derive(Default)]
 struct Failures {
-    tried: Vec<(String, String)>,
+    tried: Vec<(String, crate::FailureReason)>,
     unresponsive: Option<ClientError>,
 }
 

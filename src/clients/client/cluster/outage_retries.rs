@@ -64,7 +64,7 @@ impl Cluster {
         let metadata = self.fetch_metadata_from(&connection, topics).await?;
         if metadata.brokers.is_empty() {
             let reason = "it lists no live broker".to_owned();
-            return Err(ClientError::Unreachable { tried: vec![(connection.address().to_owned(), reason)] });
+            return Err(ClientError::unreachable(connection.address(), reason));
         }
         Ok(metadata)
     }
@@ -138,7 +138,7 @@ impl Cluster {
                     && !metadata.brokers.values().map(Broker::address).any(|live| live == address)
                 {
                     let reason = "it does not respond, and the cluster has fenced it".to_owned();
-                    return ClientError::Unreachable { tried: vec![(address.to_owned(), reason)] };
+                    return ClientError::unreachable(address, reason);
                 }
             }
         })

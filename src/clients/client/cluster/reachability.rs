@@ -61,7 +61,7 @@ impl Cluster {
             _ => *advertised = self.try_advertised().await.unwrap_or_default(),
         }
         match *advertised {
-            Advertised::Unreachable(_) => ClientError::unreachable_from_here(address, &error.reason()),
+            Advertised::Unreachable(_) => ClientError::unreachable_from_here(address, &error.failure_reason().error),
             _ => error,
         }
     }

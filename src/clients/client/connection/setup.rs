@@ -203,8 +203,7 @@ async fn open_socket(address: &str, config: &ClientConfig, steps: &mut SetupStep
     steps.start(if route.is_tunneled() { SetupStep::Tcp } else { SetupStep::Dns });
     let timeouts = config.socket_timeouts(config.patience);
     let opened = route.connect_in_steps(address, timeouts, &mut || steps.start(SetupStep::Tcp)).await;
-    let stream =
-        opened.map_err(|error| ClientError::Unreachable { tried: vec![(address.to_owned(), error.reason)] })?;
+    let stream = opened.map_err(|error| ClientError::unreachable(address, error.reason))?;
     if config.network().watches_progress {
         stream.fail_fast();
     }

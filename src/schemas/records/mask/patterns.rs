@@ -50,8 +50,7 @@ impl Patterns {
 
     /// Returns whether a field of this name is hidden at some path.
     pub fn may_hide(&self, name: &str) -> bool {
-        let is_last =
-            |segment: &str| self.0.iter().filter_map(|globs| globs.last()).any(|glob| glob.matches(segment));
+        let is_last = |segment: &str| self.0.iter().filter_map(|globs| globs.last()).any(|glob| glob.matches(segment));
         segments(&name.to_lowercase()).any(is_last)
     }
 

@@ -3,9 +3,9 @@
 use std::collections::HashMap;
 use std::hash::{DefaultHasher, Hash, Hasher as _};
 
+use crate::dump::{Batch, Control, DECOMPRESSED_LIMIT, RecordView, control_record};
 use logbus_log::check::{Halt, Item, Replica};
 use logbus_model::{Offset, ProducerId};
-use crate::dump::{Batch, Control, DECOMPRESSED_LIMIT, RecordView, control_record};
 
 /// The hash of a key.
 type KeyHash = u64;

@@ -10,6 +10,7 @@ use crate::command::Optional as _;
 use crate::journal::{Step, TopicState};
 use crate::metadata::find_topic;
 use crate::{Action, ActionError, Context, Purpose, Report, Resources, Result, Risk, list};
+use logbus_client::shortfall::{Part, Shortfall, facts};
 use logbus_client::{At, Metadata, Topic, Topics};
 use logbus_grants::Resource;
 use logbus_model::{ErrorCode, OFFSETS_TOPIC, SuggestedCommand, plural};
@@ -18,7 +19,6 @@ use logbus_ops::topics::busy::{BusyTopic, NO_RESPONSE, RecreatedTopic, find_busy
 use logbus_ops::topics::log_size::{self, Logs};
 use logbus_ops::workflows::topic_deletion::TopicDeletion;
 use logbus_ops::{Outcome, topics};
-use logbus_client::shortfall::{Part, Shortfall, facts};
 use logbus_text::display;
 
 /// Time to look for a topic's producers. A slow broker must not prevent the deletion.

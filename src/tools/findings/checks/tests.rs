@@ -2,10 +2,10 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::*;
+use crate::coverage::{Coverage, explain_absence};
 use crate::group_lag::{Reach, RecordLimits};
 use crate::snapshot::{NodeFacts, Snapshot};
 use crate::survey::Survey;
-use crate::coverage::{Coverage, explain_absence};
 use crate::{Kind, Subject};
 use logbus_client::shortfall::{Part, Partial};
 use logbus_client::{At, ClientError};
@@ -107,7 +107,9 @@ fn warns_about_long_blocking_transactions() {
     };
     let after = |now_ms, unreported: &[At]| {
         let unchecked = |(topic, _): &At| {
-            Refusal { code: ErrorCode::NotLeaderOrFollower, message: None }.about(topic).into_shortfall(Part::Partitions)
+            Refusal { code: ErrorCode::NotLeaderOrFollower, message: None }
+                .about(topic)
+                .into_shortfall(Part::Partitions)
         };
         let response = Partial::new(vec![held(1_000)], unreported.iter().map(unchecked).collect());
         level_of(&Facts { held_back: Some(response), now_ms, ..Facts::default() }, "partitions held back")

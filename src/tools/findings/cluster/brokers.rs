@@ -25,7 +25,7 @@ pub struct DownBroker {
 impl DownBroker {
     /// Returns whether the cluster counts on it, although it does not respond.
     pub(super) fn is_live(&self) -> bool {
-        self.cause.liveness().is_some()
+        self.cause.liveness.is_some()
     }
 }
 
@@ -68,7 +68,7 @@ fn topics_without_spare_replica(broker: i32, partitions: &[UnhealthyPartition]) 
 pub(super) fn unreachable_but_live(broker: &DownBroker, is_in_sync: bool, address: Option<&BrokenAddress>) -> Finding {
     let id = broker.cause.broker;
     let status = if is_in_sync { "in sync" } else { "live" };
-    let is_running = broker.cause.liveness() == Some(Liveness::Running);
+    let is_running = broker.cause.liveness == Some(Liveness::Running);
 
     let (cause, effect, next) = match address {
         // A forwarded port without a target behaves in the same way, but then no other broker responds either.

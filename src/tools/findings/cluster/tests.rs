@@ -16,7 +16,7 @@ fn lines(nodes: &NodeFacts) -> Vec<String> {
 }
 
 fn with_silent_broker(liveness: Liveness) -> NodeFacts {
-    let cause = Cause { broker: 3, what: liveness.add_to("is unreachable"), ..Cause::default() };
+    let cause = Cause { broker: 3, what: "is unreachable".into(), liveness: Some(liveness), ..Cause::default() };
     let state = if liveness == Liveness::Running { Outage::UnreachableFromHere } else { Outage::Unreachable };
     NodeFacts { down: vec![DownBroker { cause, state, since: None }], ..NodeFacts::default() }
 }

@@ -10,9 +10,9 @@ use serde::Serialize;
 use super::{Context, Diagnosis};
 use crate::reading::{Reading, abbreviated_list};
 use crate::{CheckId, Evidence, Finding, Kind, Severity, Subject};
-use logbus_ops::load::{LoadSource, Measurements};
 use logbus_model::{SortRows as _, plural};
 use logbus_ops::health::Unit;
+use logbus_ops::load::{LoadSource, Measurements};
 use logbus_ops::quotas;
 use logbus_wire::messages::describe_load::BlockedClient;
 

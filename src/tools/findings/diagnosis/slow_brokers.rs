@@ -15,9 +15,9 @@ use super::{Context, Diagnosis};
 use crate::reading::{Reading, abbreviated_list};
 use crate::{CheckId, Evidence, Finding, Kind, Severity, Subject};
 use logbus_client::Metadata;
-use logbus_ops::load::Measurements;
 use logbus_model::{SuggestedCommand, format};
 use logbus_ops::health::Unit;
+use logbus_ops::load::Measurements;
 
 const CHECK: CheckId = CheckId::SlowBrokers;
 

@@ -8,11 +8,11 @@ use crate::forecasts::ExpiringBacklog;
 use crate::group::PartitionState;
 use crate::group::details::{Details, Influences, Roster};
 use crate::{Condition, Finding, GroupVerdict};
+use logbus_client::shortfall::Shortfall;
 use logbus_client::{Cluster, ErrorKind};
 use logbus_lag::{Assessment, Policy, Status};
 use logbus_model::SortRows as _;
 use logbus_ops::lag::{Measurement, TopicLag};
-use logbus_client::shortfall::Shortfall;
 
 /// What explains the lags of a [`Measurement`].
 #[derive(Debug, Default)]

@@ -6,10 +6,10 @@
 use crate::reading::{Outcome, Reading, abbreviated_list};
 use crate::{CheckId, Kind, Severity};
 use logbus_client::security::{Certificate, ProblemKind};
-use logbus_ops::load::Measurements;
 use logbus_model::SortRows as _;
 use logbus_ops::health::certificates::{self, Seen};
 use logbus_ops::health::{Facts, Limits, Unit};
+use logbus_ops::load::Measurements;
 
 const CHECK: CheckId = CheckId::Certificates;
 

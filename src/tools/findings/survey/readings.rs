@@ -116,7 +116,8 @@ pub(super) fn held_back(facts: &Facts, limits: &Limits) -> Reading {
     if long.is_empty() && !report.is_complete() {
         let why = format!("status unknown for {}", plural(report.shortfalls().len(), "partition"));
         // Old brokers and principals without Read cannot describe a transaction, and a deleted topic has none.
-        let has_error = report.shortfalls().iter().any(|each| matches!(each.kind(), ErrorKind::Unreachable | ErrorKind::Other));
+        let has_error =
+            report.shortfalls().iter().any(|each| matches!(each.kind(), ErrorKind::Unreachable | ErrorKind::Other));
         if has_error {
             return Reading::unanswered(CHECK, 0.0, Unit::Count, why);
         }

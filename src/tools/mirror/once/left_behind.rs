@@ -2,10 +2,10 @@
 
 use std::collections::{BTreeMap, HashMap};
 
+use logbus_client::shortfall::{Part, Shortfall};
 use logbus_client::{At, Isolation, Topics};
 use logbus_model::{CollectRows as _, format, plural};
 use logbus_ops::groups::translated::SourceOffsets;
-use logbus_client::shortfall::{Part, Shortfall};
 use logbus_transfer::bounded::{Extents, Leaders};
 use logbus_transfer::copy::{Copied, TopicPair, Translation};
 use logbus_transfer::transfer::Translated;

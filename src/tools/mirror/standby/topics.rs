@@ -11,9 +11,9 @@ use crate::notes::{self, Note};
 use crate::origins::Origins;
 use crate::plan::Stage;
 use crate::{Preflight, Result, with_hint};
+use logbus_client::shortfall::facts;
 use logbus_client::{Metadata, Topics};
 use logbus_model::{CollectRows as _, Uuid, format, plural};
-use logbus_client::shortfall::facts;
 use logbus_transfer::copy::{self, TopicPair};
 use logbus_transfer::transfer::TransferError;
 

@@ -162,7 +162,7 @@ async fn dns(address: &str, timeout: Duration, steps: &mut Vec<Step>) -> Option<
         }
         other => {
             let why = other.err().unwrap_or_else(|| "the name has no address".to_owned());
-            let error = ClientError::Unreachable { tried: vec![(address.to_owned(), why.to_lowercase())] };
+            let error = ClientError::unreachable(address, why.to_lowercase());
             let step = Step::failed("dns", host, &error);
             steps.push(
                 step.with_hint(format!("check the host name: `getent hosts {host}` queries this machine's resolver")),
@@ -201,7 +201,7 @@ async fn tcp(address: &str, route: &Route, timeout: Duration, steps: &mut Vec<St
     } else {
         "a firewall may be dropping packets; also check that the host is up".to_owned()
     };
-    let error = ClientError::Unreachable { tried: vec![(address.to_owned(), failure.reason)] };
+    let error = ClientError::unreachable(address, failure.reason);
     steps.push(Step::failed("tcp", address, &error).with_hint(hint));
     None
 }

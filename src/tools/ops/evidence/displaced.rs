@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::Missing;
-use logbus_client::{Broker, Cluster, Connection, Metadata, Permission, Target, is_same_address};
+use logbus_client::{Broker, Cluster, Connection, FailureReason, Metadata, Permission, Target, is_same_address};
 use logbus_model::SortRows as _;
 use logbus_wire::messages::api_versions::ApiVersionsRequest;
 
@@ -11,8 +11,6 @@ use logbus_wire::messages::api_versions::ApiVersionsRequest;
 const NODE_ID_VERSION: i16 = 5;
 /// Maximum number of IDs to try on a broker that responds at the address of another.
 const MAX_CANDIDATES: usize = 8;
-/// The start of the reason why a broker is missing. The released type has only a string for it.
-const DISPLACED: &str = "the address leads to another broker";
 
 /// A broker that responds at the address of another.
 #[derive(Clone, Copy, Debug)]
@@ -58,13 +56,7 @@ pub(super) fn sharing(metadata: &Metadata) -> Vec<&Broker> {
 
 /// Describes broker `id`, in whose place `other` responds.
 pub(crate) fn missing(id: i32, address: String, other: OtherBroker) -> Missing {
-    let why = other.id.map_or_else(|| DISPLACED.to_owned(), |other| format!("{DISPLACED}, {other}"));
-    Missing::Broker { id, address, why }
-}
-
-impl Missing {
-    /// Returns whether it is a broker in whose place another one responds.
-    pub fn is_displaced(&self) -> bool {
-        matches!(self, Missing::Broker { why, .. } if why.starts_with(DISPLACED))
-    }
+    let other_id = other.id.map(|id| format!(", {id}")).unwrap_or_default();
+    let why = FailureReason::new(format!("the address leads to another broker{other_id}"));
+    Missing::Broker { id, address, why, is_displaced: true }
 }

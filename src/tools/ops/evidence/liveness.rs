@@ -49,7 +49,7 @@ pub(super) async fn check(cluster: &Cluster, mut silent: Vec<Missing>) -> Vec<Mi
         if let Missing::Broker { id, why, .. } = missing
             && alive.contains(id)
         {
-            *why = liveness.add_to(why);
+            why.liveness = Some(liveness);
         }
     }
     silent
@@ -58,7 +58,7 @@ pub(super) async fn check(cluster: &Cluster, mut silent: Vec<Missing>) -> Vec<Mi
 /// Counts a broker as down if only the metadata, which has turned out to be stale, showed it to be live.
 pub(super) fn distrust_listing(missing: &mut Missing) {
     if let Missing::Broker { why, .. } = missing {
-        *why = Liveness::Listed.remove_from(why).to_owned();
+        why.liveness.take_if(|liveness| *liveness == Liveness::Listed);
     }
 }
 
@@ -125,7 +125,8 @@ mod tests {
     const START_MS: i64 = 1_000_000;
 
     fn silent_broker() -> Vec<Missing> {
-        vec![Missing::Broker { id: scripted::NODE, address: String::new(), why: "no response for 2s".to_owned() }]
+        let why = logbus_client::FailureReason::new("no response for 2s");
+        vec![Missing::Broker { id: scripted::NODE, address: String::new(), why, is_displaced: false }]
     }
 
     /// Checks a broker whose last fetch is this function of the controller's clock, which advances with each request.

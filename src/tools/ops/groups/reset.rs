@@ -170,7 +170,7 @@ fn partition_name((topic, partition): &At) -> String {
 /// Plans a reset without changing anything. A group that does not exist yet is treated as empty.
 ///
 /// # Errors
-/// Returns [`OpsError::Invalid`] if a partition does not exist, [`OpsError::Leaderless`] if one has no leader, and
+/// Returns [`OpsError::UnknownPartitions`] if a partition does not exist, [`OpsError::Leaderless`] if one has no leader, and
 /// [`OpsError::Client`] if a request fails.
 pub async fn plan(cluster: &Cluster, group: &str, scope: &Scope, to: &ResetTo) -> Result<ResetPlan> {
     Ok(plan_with_logs(cluster, group, scope, to).await?.plan)
@@ -329,7 +329,7 @@ async fn read_logs(
     let is_deleted = |at: &&At| matches!(ends.get(*at), Some(Err(ErrorCode::UnknownTopicOrPartition)));
     let deleted: Vec<String> = partitions.iter().filter(is_deleted).map(partition_name).collect();
     if !deleted.is_empty() {
-        return Err(unknown_partitions(&deleted));
+        return Err(OpsError::UnknownPartitions(deleted.join(",")));
     }
 
     let mut lookups = vec![&starts, &ends];
@@ -405,14 +405,7 @@ async fn partitions(
         }
     }
 
-    if missing.is_empty() { Ok(all) } else { Err(unknown_partitions(&missing)) }
-}
-
-/// The start of Kafka's message for partitions that do not exist. The released error has only a string.
-pub const UNKNOWN_PARTITIONS: &str = "The partitions ";
-
-fn unknown_partitions(names: &[String]) -> OpsError {
-    OpsError::Invalid(format!("{UNKNOWN_PARTITIONS}\"{}\" do not exist", names.join(",")))
+    if missing.is_empty() { Ok(all) } else { Err(OpsError::UnknownPartitions(missing.join(","))) }
 }
 
 /// Applies a plan. Fails if the group has members, because their commits would overwrite the new offsets.
@@ -663,10 +656,11 @@ mod tests {
     #[test]
     fn parses_offsets_saved_by_a_spreadsheet() {
         let read = |text: &str| parse_csv(text, "g").map_err(|error| error.to_string());
-        for text in ["Topic;Partition;Offset\r\nt;0;5\r\n;;\r\n", "t\t0\t5\n", "t,0,5,,\n", "\"t\", \"0\", \"5\"\n"] {
+        for text in ["Topic;Partition;Offset\r\nt;0;5\r\n;;\r\n", "t\t0\t5\n", "t,0,5,,\n", "\"t\",\"0\", 5\n"] {
             assert_eq!(read(text), Ok(BTreeMap::from([(at(), 5)])), "{text:?}");
         }
         assert_eq!(read("t,0,5\n,0,5").unwrap_err(), "line 2: expected TOPIC,PARTITION,OFFSET but found `,0,5`");
+        assert!(read("sep=;\nt;0;5").unwrap_err().starts_with("line 1: expected TOPIC,PARTITION,OFFSET"));
         assert_eq!(read("t,0,5\nt,1,1E+06").unwrap_err(), "line 2: invalid offset `1E+06`: use digits only");
     }
 }

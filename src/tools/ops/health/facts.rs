@@ -429,7 +429,8 @@ mod tests {
             (request.key == logbus_wire::api::ApiKey::Metadata).then(|| request.metadata(&topics)).flatten()
         };
         let metadata = scripted::cluster(script).await.metadata(Topics::All).await.unwrap();
-        let missing = vec![Missing::Broker { id: 2, address: String::new(), why: Default::default(), is_displaced: false }];
+        let missing =
+            vec![Missing::Broker { id: 2, address: String::new(), why: Default::default(), is_displaced: false }];
         let mut facts = Facts { evidence: Evidence { controller: None, missing }, ..Facts::default() };
         classify_partitions(&metadata, None, MinIsrRule::Capped, &BTreeMap::new(), &mut facts);
         assert_eq!(facts.offline, [("t".to_owned(), 1), ("t".to_owned(), 2)]);

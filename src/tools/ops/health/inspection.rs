@@ -1,4 +1,4 @@
-//! Collects the facts, and those for which that released struct has no field.
+//! Collects all measurements of one sample.
 
 use std::collections::BTreeSet;
 
@@ -27,7 +27,7 @@ pub enum Scope {
 /// All measurements of one sample.
 #[derive(Debug)]
 pub struct Inspection {
-    /// The measurements that the library also returns.
+    /// The input of the checks.
     pub facts: Facts,
     /// The reasons why some of them are absent.
     pub absences: Absences,

@@ -4,9 +4,9 @@ use std::collections::BTreeSet;
 use std::fmt;
 
 use crate::configs::ResourceType;
+use logbus_client::shortfall::{NOT_OFFERED, OptionalRead as _};
 use logbus_client::{ClientError, Cluster, Metadata, Permission, Target};
 use logbus_model::OFFSETS_TOPIC;
-use logbus_client::shortfall::{NOT_OFFERED, OptionalRead as _};
 use logbus_wire::messages::describe_configs::{
     DescribeConfigsRequest, DescribeConfigsResource, DescribeConfigsResponse,
 };

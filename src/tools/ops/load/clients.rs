@@ -8,8 +8,8 @@ use serde::Serialize;
 
 pub use self::filter::Filter;
 use crate::load::LoadSource;
-use logbus_client::shortfall::Partial;
 use logbus_client::ClientError;
+use logbus_client::shortfall::Partial;
 use logbus_model::{ErrorCode, SortRows as _, format};
 
 /// The clients of a cluster.

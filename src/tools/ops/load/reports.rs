@@ -4,11 +4,11 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
+use crate::cluster::listed_brokers;
 use crate::load::{LoadSource, shortfall};
 use logbus_client::shortfall::Shortfall;
 use logbus_client::{ClientError, ErrorKind, Permission, Target, Topics};
 use logbus_model::{ErrorCode, SortRows as _, plural};
-use crate::cluster::listed_brokers;
 use logbus_tasks::JoinSet;
 use logbus_wire::messages::describe_load::{DescribeLoadRequest, Load};
 

@@ -10,9 +10,9 @@ use crate::cluster::Side;
 use crate::configs::{self, ConfigEntry, Resource, ResourceType, Source};
 use crate::reassign::requests::moving;
 use crate::{Result, groups, topics};
+use logbus_client::shortfall::{NOT_OFFERED, OptionalRead as _};
 use logbus_client::{Capability, Cluster, ErrorKind};
 use logbus_model::{CollectRows, ErrorCode};
-use logbus_client::shortfall::{NOT_OFFERED, OptionalRead as _};
 
 /// Maximum number of partitions per request.
 const PARTITIONS_PER_REQUEST: i32 = 2_000;

@@ -403,7 +403,8 @@ mod tests {
             _ => None,
         });
         let cluster = cluster.await;
-        let (released, failed) = remove_throttle(&cluster, &[scripted::NODE, 9], &[], false).await.unwrap().into_parts();
+        let (released, failed) =
+            remove_throttle(&cluster, &[scripted::NODE, 9], &[], false).await.unwrap().into_parts();
         assert_eq!(released.brokers, [(scripted::NODE, 5_000)].into());
         assert_eq!(Vec::from_iter(failed.iter().map(|shortfall| shortfall.broker)), [Some(9)]);
         assert!(remove_throttle(&cluster, &[9], &[], false).await.is_err(), "nothing was removed");

@@ -6,14 +6,14 @@ use std::time::Duration;
 
 use serde::Serialize;
 
+use crate::Result;
 use crate::configs::{self, Resource};
 use crate::groups::{self, DescribedGroup, PartitionLag};
 use crate::topics::{self, ListedTopic};
 use crate::usage;
-use crate::Result;
+use logbus_client::shortfall::{HEALTH_HINT, OptionalRead as _, Part, Partial, Shortfall};
 use logbus_client::{At, Capability, ClientError, Cluster, ErrorKind, Isolation, OffsetAt, Topics};
 use logbus_model::{CollectRows as _, ErrorCode, TimestampMs, plural};
-use logbus_client::shortfall::{HEALTH_HINT, OptionalRead as _, Part, Partial, Shortfall};
 
 /// The kind of resource.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
@@ -435,7 +435,12 @@ mod tests {
             replication_factor: 1,
             under_replicated: 0,
             offline: 0,
-            detail: TopicDetail { bytes: Some(5), records: Some(i64::from(last_record_ms.is_some())), last_record_ms, ..TopicDetail::default() },
+            detail: TopicDetail {
+                bytes: Some(5),
+                records: Some(i64::from(last_record_ms.is_some())),
+                last_record_ms,
+                ..TopicDetail::default()
+            },
             replica_counts: None,
         }
     }

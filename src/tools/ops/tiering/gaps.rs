@@ -57,7 +57,10 @@ impl MetadataGap {
 
 /// Looks the offsets up again, because retention may have run, or a topic may have been recreated, during the read.
 /// A partition whose leader does not return them is left out. Sends no request without a suspected gap.
-pub(super) async fn recheck(cluster: &Cluster, suspected: &BTreeMap<At, MetadataGap>) -> Result<BTreeMap<At, Option<MetadataGap>>> {
+pub(super) async fn recheck(
+    cluster: &Cluster,
+    suspected: &BTreeMap<At, MetadataGap>,
+) -> Result<BTreeMap<At, Option<MetadataGap>>> {
     let unreadable = probe(cluster, suspected).await;
     let partitions: Vec<At> = suspected.keys().cloned().collect();
     let local_starts = offsets(cluster, &partitions, OffsetAt::EarliestLocal, Isolation::ReadUncommitted).await?;

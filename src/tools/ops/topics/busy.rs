@@ -6,9 +6,9 @@ use std::time::{Duration, Instant};
 use crate::Result;
 use crate::configs::{self, Resource};
 use crate::transactions::describe_producers;
+use logbus_client::shortfall::{NOT_OFFERED, OptionalRead as _, Part, Partial, Shortfall};
 use logbus_client::{At, Cluster, FoundOffset, Isolation, Metadata, OffsetAt, Topics};
 use logbus_model::{CollectRows as _, ErrorCode, TimestampMs, Uuid};
-use logbus_client::shortfall::{NOT_OFFERED, OptionalRead as _, Part, Partial, Shortfall};
 
 /// A producer that wrote within this time counts as active.
 const RECENT_MS: i64 = 10_000;

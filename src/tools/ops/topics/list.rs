@@ -29,6 +29,9 @@ pub struct ListedTopic {
     /// Figures that need further requests.
     #[serde(flatten)]
     pub detail: TopicDetail,
+    /// The lowest and the highest replica count, if the partitions differ and none is being reassigned.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub replica_counts: Option<(usize, usize)>,
 }
 
 /// Figures that Metadata does not provide. Each is `None` if it was not requested or is unavailable.
@@ -40,20 +43,9 @@ pub struct TopicDetail {
     pub records: Option<i64>,
     /// Largest timestamp of a record, in milliseconds.
     pub last_record_ms: Option<i64>,
-}
-
-/// A topic in a list, with its remote tier.
-#[derive(Clone, Debug, Serialize)]
-pub struct SizedTopic {
-    /// The topic.
-    #[serde(flatten)]
-    pub topic: ListedTopic,
     /// The records that are only in remote storage, if there are any.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub remote: Option<RemoteTier>,
-    /// The lowest and the highest replica count, if the partitions differ and none is being reassigned.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub replica_counts: Option<(usize, usize)>,
     /// Whether the topic is known to be compacted or transactional, so that some offsets may have no record.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub is_records_upper_bound: bool,
@@ -61,46 +53,27 @@ pub struct SizedTopic {
 
 /// The figures that a listing requests in addition to Metadata.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Figures {
+pub enum Figures {
+    /// Nothing.
     None,
+    /// Sizes and offsets.
     Sizes,
     /// Also finds the topics in which some offsets have no record.
     SizesAndGaps,
 }
 
-/// The figures of a topic that Metadata does not provide.
-#[derive(Default)]
-struct Measured {
-    detail: TopicDetail,
-    remote: Option<RemoteTier>,
-    is_records_upper_bound: bool,
-}
-
-impl SizedTopic {
+impl TopicDetail {
     /// Returns the size of both tiers.
     pub const fn size(&self) -> LogSize {
-        LogSize { local_bytes: self.topic.detail.bytes, remote: self.remote }
+        LogSize { local_bytes: self.bytes, remote: self.remote }
     }
 }
 
-/// Lists topics sorted by name. With `detail`, also requests their sizes and offsets.
+/// Lists topics sorted by name.
 ///
 /// # Errors
 /// [`crate::OpsError`] if the cluster is unreachable. Missing details are not errors.
-pub async fn list(cluster: &Cluster, include_internal: bool, detail: bool) -> Result<Vec<ListedTopic>> {
-    let figures = if detail { Figures::Sizes } else { Figures::None };
-    Ok(list_with(cluster, include_internal, figures).await?.into_iter().map(|sized| sized.topic).collect())
-}
-
-/// Like [`list`], and also returns the remote tier of each topic, and whether its record count is an upper bound.
-///
-/// # Errors
-/// As for [`list`].
-pub async fn list_with_tiers(cluster: &Cluster, include_internal: bool, detail: bool) -> Result<Vec<SizedTopic>> {
-    list_with(cluster, include_internal, if detail { Figures::SizesAndGaps } else { Figures::None }).await
-}
-
-async fn list_with(cluster: &Cluster, include_internal: bool, figures: Figures) -> Result<Vec<SizedTopic>> {
+pub async fn list(cluster: &Cluster, include_internal: bool, figures: Figures) -> Result<Vec<ListedTopic>> {
     let metadata = cluster.metadata(Topics::All).await?;
     let (details, adding) =
         tokio::join!(details(cluster, &metadata, figures), in_sync::adding_replicas(cluster, &metadata));
@@ -108,28 +81,27 @@ async fn list_with(cluster: &Cluster, include_internal: bool, figures: Figures) 
 
     let shown = metadata.topics.into_values().filter(|t| include_internal || !t.internal);
     let listed = shown.map(|t| {
-        let Measured { detail, remote, is_records_upper_bound } =
-            details.get_mut(&t.name).map(std::mem::take).unwrap_or_default();
         let counts = || t.partitions.iter().map(|p| p.replicas.len());
         let is_moving = t.partitions.iter().any(|p| adding.contains_key(&(t.name.clone(), p.index)));
         let replica_counts = counts().min().zip(counts().max()).filter(|(min, max)| min < max && !is_moving);
-        let topic = ListedTopic {
+
+        ListedTopic {
             id: (!t.id.is_zero()).then(|| t.id.to_string()),
             internal: t.internal,
             partitions: t.partitions.len(),
             replication_factor: t.partitions.first().map_or(0, |p| p.replicas.len()),
             under_replicated: t.partitions.iter().filter(|p| !in_sync::out_of(&t.name, p, &adding).is_empty()).count(),
             offline: t.partitions.iter().filter(|p| p.leader < 0).count(),
-            detail,
+            detail: details.remove(&t.name).unwrap_or_default(),
+            replica_counts,
             name: t.name,
-        };
-        SizedTopic { topic, remote, replica_counts, is_records_upper_bound }
+        }
     });
     Ok(listed.collect())
 }
 
 /// Returns the details of each topic. A figure is omitted if that of any partition is missing.
-async fn details(cluster: &Cluster, metadata: &Metadata, figures: Figures) -> Result<BTreeMap<String, Measured>> {
+async fn details(cluster: &Cluster, metadata: &Metadata, figures: Figures) -> Result<BTreeMap<String, TopicDetail>> {
     if figures == Figures::None {
         return Ok(BTreeMap::new());
     }
@@ -149,14 +121,22 @@ async fn details(cluster: &Cluster, metadata: &Metadata, figures: Figures) -> Re
 
     let details = topics().map(|topic| {
         let size = logs.topic_size(&topic.name);
-        let records = logs.of_topic(&topic.name).map(|(_, log)| log.records()).sum();
+        let records: Option<i64> = logs.of_topic(&topic.name).map(|(_, log)| log.records()).sum();
         let mut times =
             logs.of_topic(&topic.name).map(|(at, log)| last_record_ms(log, newest.get(at)?.ok()?.timestamp));
         let last_record_ms = times.try_fold(-1, |last, time| Some(time?.max(last))).filter(|last| *last >= 0);
 
-        let detail = TopicDetail { bytes: size.local_bytes, records, last_record_ms };
-        let is_records_upper_bound = detail.records.is_some() && with_gaps.contains(&topic.name);
-        (topic.name.clone(), Measured { detail, remote: size.remote, is_records_upper_bound })
+        let is_records_upper_bound = records.is_some() && with_gaps.contains(&topic.name);
+        (
+            topic.name.clone(),
+            TopicDetail {
+                bytes: size.local_bytes,
+                records,
+                last_record_ms,
+                remote: size.remote,
+                is_records_upper_bound,
+            },
+        )
     });
     Ok(details.to_map())
 }

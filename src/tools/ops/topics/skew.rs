@@ -9,7 +9,9 @@ use super::{Written, rates};
 use crate::Result;
 use crate::offsets::LEADERLESS_HINT;
 use logbus_client::shortfall::{Part, Partial, Shortfall};
-use logbus_client::{At, Cluster, Consumer, ConsumerConfig, Isolation, OffsetAt, StartAt, Topics, is_leader_missing, lookup_error};
+use logbus_client::{
+    At, Cluster, Consumer, ConsumerConfig, Isolation, OffsetAt, StartAt, Topics, is_leader_missing, lookup_error,
+};
 use logbus_model::{CollectRows, ErrorCode, SortRows as _, TimestampMs};
 use logbus_text::display;
 
@@ -71,13 +73,7 @@ impl Skew {
 ///
 /// # Errors
 /// [`crate::OpsError`] if the topic does not exist or cannot be read.
-pub async fn skew(
-    cluster: &Cluster,
-    topic: &str,
-    window: Duration,
-    sample: u64,
-    keys: usize,
-) -> Result<Partial<Skew>> {
+pub async fn skew(cluster: &Cluster, topic: &str, window: Duration, sample: u64, keys: usize) -> Result<Partial<Skew>> {
     let described = cluster.topic(topic, true).await?;
     let metadata = cluster.metadata(Topics::Named(&[topic.to_owned()])).await?;
     let now = TimestampMs::now();

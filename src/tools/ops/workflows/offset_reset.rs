@@ -25,12 +25,7 @@ pub enum ActiveMembers {
 ///
 /// # Errors
 /// Fails for unknown or leaderless partitions, and for share groups.
-pub async fn plan(
-    cluster: &Cluster,
-    group: &str,
-    scope: &Scope,
-    to: &ResetTo,
-) -> Result<reset::PlanWithLogs> {
+pub async fn plan(cluster: &Cluster, group: &str, scope: &Scope, to: &ResetTo) -> Result<reset::PlanWithLogs> {
     let planned = reset::plan_with_retries(cluster, group, scope, to).await?;
     share::reject_share_group(cluster, &planned.plan).await?;
     Ok(planned)

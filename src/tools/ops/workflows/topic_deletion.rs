@@ -1,7 +1,7 @@
 //! Deletes topics, and detects those that a running producer creates again.
 
-use crate::topics::busy::{BusyTopic, RecreatedTopic, come_back};
 use crate::Outcome;
+use crate::topics::busy::{BusyTopic, RecreatedTopic, come_back};
 use logbus_client::Cluster;
 
 /// The result of deleting topics.

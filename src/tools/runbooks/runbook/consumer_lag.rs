@@ -13,7 +13,7 @@ use logbus_findings::group::{Cause, Reason};
 use logbus_findings::{Condition, Finding, GroupEvidence, GroupVerdict, Kind};
 use logbus_lag::{Excuse, Policy, Status};
 use logbus_model::{format, plural};
-use logbus_ops::lag::{self, TopicLag, Measurement, Query, Sample};
+use logbus_ops::lag::{self, Measurement, Query, Sample, TopicLag};
 
 /// Diagnoses lagging groups, and waits for those that can catch up.
 pub struct ConsumerLag {

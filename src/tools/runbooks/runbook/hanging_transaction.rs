@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use super::{Conclusion, Outcome, Result, Run, Runbook};
-use logbus_client::shortfall::Partial;
 use logbus_actions::transactions::AbortTransaction;
+use logbus_client::shortfall::Partial;
 use logbus_client::{At, Cluster, ErrorKind};
 use logbus_findings::{Finding, Kind, survey};
 use logbus_model::{SuggestedCommand, TimestampMs, format, plural};

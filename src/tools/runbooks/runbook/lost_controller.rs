@@ -128,7 +128,12 @@ fn report(run: &mut Run<'_>, survey: &Survey) {
         run.findings.extend(findings.into_iter().filter(|finding| finding.id.kind == Kind::QuorumDegraded));
         "does not follow the leader"
     } else {
-        run.finding(&no_controller(NO_CONTROLLER, None));
+        let outage = logbus_findings::snapshot::NoController {
+            why: NO_CONTROLLER.to_owned(),
+            lacks_zookeeper: false,
+            since: None,
+        };
+        run.finding(&no_controller(&outage));
         "does not respond"
     };
     survey.down.iter().for_each(|id| run.found(format!("controller {id} {state}")));

@@ -20,12 +20,12 @@ use super::snapshot::Snapshot;
 use super::writer::Output;
 use super::{BackupError, OnProgress};
 use crate::bounded::Omission;
+use logbus_client::shortfall::Shortfall;
 use logbus_client::{Cluster, LocalBoxFuture, Topics};
 use logbus_model::TimestampMs;
 use logbus_ops::topic_patterns::TopicSelection;
 use logbus_ops::{OpsError, Result};
 use logbus_registry::RegistryClient;
-use logbus_client::shortfall::Shortfall;
 
 /// The place to write a backup to.
 #[derive(Debug)]

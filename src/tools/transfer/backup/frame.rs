@@ -6,7 +6,6 @@ use bytes::{Buf as _, Bytes};
 use crc_fast::{CrcAlgorithm, Digest};
 
 use super::manifest::{DataFile, FORMAT, unsupported_format};
-use super::place::store_outage;
 use super::{damaged, io_error};
 use crate::fetch::Batch;
 use logbus_client::At;
@@ -175,7 +174,7 @@ impl<'a> FrameReader<'a> {
         while !self.has_failed {
             let window = match self.read_up_to(SEARCH_BYTES + MAX_PREFIX_BYTES) {
                 Ok(window) => window,
-                Err(error) if store_outage(&error).is_some() => return Err(error),
+                Err(error @ OpsError::StoreOutage(_)) => return Err(error),
                 Err(_) => break,
             };
             let searched = window.len().min(SEARCH_BYTES);

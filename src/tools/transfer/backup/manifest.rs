@@ -12,11 +12,11 @@ use crate::fetch::Batch;
 use crate::transfer::Position;
 use crate::transfer::preflight::{Configs, SourceConfigs};
 use logbus_client::At;
+use logbus_client::shortfall::{Part, Shortfall};
 use logbus_model::{format, plural};
 use logbus_ops::acls::{Acl, Entry, Operation, Pattern, PatternType, Permission, ResourceType};
 use logbus_ops::groups::translated::PositionKind;
 use logbus_ops::{OpsError, Result};
-use logbus_client::shortfall::{Part, Shortfall};
 
 /// The format of data files, and of a manifest whose data files are numbered.
 pub(super) const FORMAT: u16 = 1;

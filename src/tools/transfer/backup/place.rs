@@ -10,7 +10,6 @@ mod lease;
 use std::collections::BTreeMap;
 use std::fmt::{Debug, Display};
 use std::io::{self, Read, Write};
-use std::panic::RefUnwindSafe;
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
@@ -20,7 +19,6 @@ use bytes::Bytes;
 
 use super::damaged;
 use super::manifest::{FileEntry, Manifest};
-pub use bucket::store_outage;
 pub(super) use bucket::{BucketPlace, bucket_error};
 use logbus_bucket::{Bucket, BucketOptions, BucketUrl, Version};
 use logbus_ops::{OpsError, Result};
@@ -32,7 +30,7 @@ pub(super) const LOCK: &str = "lock";
 pub(super) type Listing = BTreeMap<String, u64>;
 
 /// A directory or a bucket. Every call blocks.
-pub(super) trait Place: Debug + Display + Send + Sync + RefUnwindSafe {
+pub(super) trait Place: Debug + Display + Send + Sync {
     /// Returns the path or URL of a file.
     fn name_of(&self, file: &str) -> String;
     /// Creates the place if it is a missing directory.
@@ -127,7 +125,7 @@ pub(super) fn size_error(place: &dyn Place, listing: &Listing, name: &str, file:
 
 /// Returns `error`, unless the file could not be read because it has left the manifest since. Readers take no lock.
 pub(super) fn unless_pruned(place: &dyn Place, file: &str, error: OpsError) -> OpsError {
-    if store_outage(&error).is_some() || current_files(place).is_none_or(|files| files.contains(file)) {
+    if matches!(error, OpsError::StoreOutage(_)) || current_files(place).is_none_or(|files| files.contains(file)) {
         return error;
     }
     let message = format!("{} was pruned while the backup was being read", place.name_of(file));

@@ -30,6 +30,7 @@ use super::{Backup, BackupError, MAX_LISTED, OnProgress};
 use crate::copy::offset_metadata;
 use crate::fetch::batch_error;
 use crate::transfer::schema_ids;
+use logbus_client::shortfall::{Part, Shortfall, facts};
 use logbus_client::{Cluster, LocalBoxFuture};
 use logbus_model::{CollectRows as _, SuggestedCommand};
 use logbus_ops::acls::Acl;
@@ -38,7 +39,6 @@ use logbus_ops::topic_patterns::{REMOTE_LOG_METADATA_TOPIC, Rename, TopicSelecti
 use logbus_ops::{OpsError, Result};
 use logbus_registry::RegistryClient;
 use logbus_registry::backup::Import;
-use logbus_client::shortfall::{Part, Shortfall, facts};
 
 const UNLIMITED_RETENTION: &str = "retention.ms=-1";
 

@@ -17,6 +17,7 @@ use super::transactions;
 use crate::bounded::{Extent, Extents, Leaders, Omission, TRANSACTION_WAIT, hides_committed_records};
 use crate::transfer::preflight::{self, SourceConfigs};
 use crate::transfer::{Position, describe_truncations, find_truncations, hidden};
+use logbus_client::shortfall::{Part, Partial, Shortfall, facts};
 use logbus_client::{At, Cluster, Isolation, Metadata, glob_matches};
 use logbus_model::{CollectRows as _, ErrorCode};
 use logbus_ops::acls::{self, Filter};
@@ -26,7 +27,6 @@ use logbus_ops::topic_patterns::SCHEMAS_TOPIC;
 use logbus_ops::topics::{self, DescribedTopic};
 use logbus_ops::{OpsError, Result};
 use logbus_registry::RegistryClient;
-use logbus_client::shortfall::{Part, Partial, Shortfall, facts};
 
 const PARTITIONS_PER_REQUEST: i32 = 2_000;
 
@@ -217,7 +217,10 @@ impl Snapshot {
             hidden = None;
         }
         let unread = hidden.into_iter().chain(facts(&offsets.shortfalls));
-        Ok(Partial::new(offsets, unread.map(|fact| Shortfall::new(Part::Groups, fact, hint).in_topics(names)).collect()))
+        Ok(Partial::new(
+            offsets,
+            unread.map(|fact| Shortfall::new(Part::Groups, fact, hint).in_topics(names)).collect(),
+        ))
     }
 
     fn add_groups(

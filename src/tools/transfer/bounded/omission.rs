@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::ops::Range;
 
+use logbus_client::shortfall::{Part, Shortfall};
 use logbus_client::{At, READ_HINT, is_unreadable_log};
 use logbus_model::format::grouped;
 use logbus_model::{ErrorCode, SuggestedCommand, plural};
-use logbus_client::shortfall::{Part, Shortfall};
 
 /// Maximum number of partitions that a message lists.
 const MAX_LISTED: usize = 10;

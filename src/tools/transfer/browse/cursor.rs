@@ -60,7 +60,8 @@ pub(super) struct Skipped {
 
 impl Skipped {
     fn to_numbers(self) -> impl Iterator<Item = i64> {
-        let gap = |gap: OffsetCount| [gap.first_partition.into(), gap.partitions.cast_signed(), gap.offsets.cast_signed()];
+        let gap =
+            |gap: OffsetCount| [gap.first_partition.into(), gap.partitions.cast_signed(), gap.offsets.cast_signed()];
         gap(self.held_back).into_iter().chain(gap(self.deleted)).chain([self.has_uncompared.into()])
     }
 

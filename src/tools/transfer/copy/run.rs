@@ -10,10 +10,10 @@ use super::state::Resume;
 use super::translate::Copied;
 use crate::bounded::{Extents, Leaders, Omission, TRANSACTION_WAIT};
 use crate::transfer::{Expiry, TransferError};
+use logbus_client::shortfall::{Part, Shortfall};
 use logbus_client::{At, Isolation, LocalBoxFuture};
 use logbus_model::CollectRows as _;
 use logbus_ops::{OpsError, Result};
-use logbus_client::shortfall::{Part, Shortfall};
 use logbus_wire::compression::Codec;
 
 /// Time between two looks at the end offsets of a source that has no new records.

@@ -223,7 +223,10 @@ pub fn translate_copied<'f>(copies: &'f [Copied], patterns: &'f [String]) -> Loc
         let destination = SourceOffsets::read(&first.destination, &|group| source.groups.contains_key(group)).await?;
         // Without the groups' current offsets, it is unknown what they would skip.
         if !destination.shortfalls.is_empty() {
-            destination.shortfalls.iter().for_each(|each| result.add_shortfall(format!("in the destination, {}", each.fact)));
+            destination
+                .shortfalls
+                .iter()
+                .for_each(|each| result.add_shortfall(format!("in the destination, {}", each.fact)));
             return Ok(result);
         }
         let mut translated: BTreeMap<&String, Vec<TranslatedOffset>> = BTreeMap::new();
@@ -259,7 +262,9 @@ pub fn translate_copied<'f>(copies: &'f [Copied], patterns: &'f [String]) -> Loc
                     let unfinished = || "its redrive is unfinished, and may send records twice".to_owned();
                     if let Some(reason) = reason.or_else(|| is_unfinished.then(unfinished)) {
                         let partition = format!("{topic}-{}", at.1);
-                        result.add_shortfall(format!("cannot translate offset {old} of group {group} in {partition}: {reason}"));
+                        result.add_shortfall(format!(
+                            "cannot translate offset {old} of group {group} in {partition}: {reason}"
+                        ));
                     }
                     offset.into_iter().for_each(|offset| translated.entry(group).or_default().push(offset));
                 }

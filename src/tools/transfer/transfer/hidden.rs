@@ -3,6 +3,7 @@
 //! A broker reports a denial for a name whether or not the resource exists. So this describes one name for each part of
 //! the selection that ACLs can treat differently.
 
+use logbus_client::shortfall::{Part, Shortfall};
 use logbus_client::{ClientError, Cluster, ErrorKind, glob_matches};
 use logbus_model::acl::{PatternType, ResourceType};
 use logbus_model::{ErrorCode, TopicName};
@@ -10,7 +11,6 @@ use logbus_ops::acls::{self, Filter, Pattern};
 use logbus_ops::cluster::Side;
 use logbus_ops::topic_patterns::is_pattern;
 use logbus_ops::{OpsError, Result};
-use logbus_client::shortfall::{Part, Shortfall};
 
 /// The end of a name that has no ACL of its own.
 const PROBE_SUFFIX: &str = "-logbus-access-probe";

@@ -104,13 +104,13 @@ fn is_measured(cluster: &ClusterSnapshot, id: &FindingId) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::parts::{PartData, PollResult, Sizes};
+    use crate::parts::{PartData, Poll, Sizes};
     use crate::samples::{BrokerSample, GroupOffset, GroupSample};
 
     /// Returns the events of the minute after a reported finding has gone.
     fn after(kind: Kind, subject: Subject, full_disk: Option<u8>) -> Vec<(bool, String)> {
         let mut cluster = ClusterSnapshot::default();
-        cluster.take(PollResult { part: Part::Sizes, begun: 0, at: 0, answer: Ok(PartData::Sizes(Sizes::default())) });
+        cluster.apply(Poll::new(Part::Sizes, 0, 0, Ok(PartData::Sizes(Sizes::default()))));
         cluster.snapshot.brokers = vec![BrokerSample { id: 1, log_bytes: Some(1), full_disk, ..Default::default() }];
         let offsets = vec![GroupOffset { committed: Some(1), start: Some(100), ..Default::default() }];
         cluster.snapshot.groups = vec![GroupSample { id: "g".into(), offsets, ..Default::default() }];

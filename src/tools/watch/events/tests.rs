@@ -1,7 +1,7 @@
 //! Events from scripted polls.
 
 use super::*;
-use crate::parts::{Brokers, Groups, Node, PartData, PollResult};
+use crate::parts::{Brokers, Groups, Node, PartData, Poll};
 use crate::samples::{BrokerSample, BrokerStatus, GroupOffset, GroupSample, PartitionSample, Since, Snapshot, Waiting};
 use logbus_findings::{Condition, GroupVerdict};
 use logbus_model::Uuid;
@@ -48,7 +48,7 @@ fn events(states: impl IntoIterator<Item = Option<Snapshot>>) -> Vec<String> {
                 Part::Groups => PartData::Groups(Groups { groups: state.groups, ..Groups::default() }),
                 _ => PartData::Waiting(state.groups.iter().map(waiting).collect()),
             });
-            cluster.take(PollResult { part, begun: at, at, answer });
+            cluster.apply(Poll::new(part, at, at, answer));
         }
     }
     cluster.incidents.into_iter().map(|event| event.text).collect()

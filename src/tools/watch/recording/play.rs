@@ -7,7 +7,7 @@ use serde::de::DeserializeOwned;
 use serde_json::Value;
 
 use super::patch::{apply, apply_to_list};
-use super::{Line, Recording};
+use super::{Line, Recording, version_1};
 use crate::ClusterSnapshot;
 use crate::group_details::GroupDetails;
 use crate::parts::PollStatus;
@@ -95,8 +95,13 @@ impl Player {
         }
         let length = rest.iter().position(|byte| *byte == b'\n').unwrap_or(rest.len());
         self.read = (self.read + length + 1).min(self.lines.len());
-        let line = serde_json::from_slice(&rest[..length]);
-        line.map(Some).map_err(|e| format!("cannot parse a line of the recording: {e}"))
+
+        let mut line: Line = serde_json::from_slice(&rest[..length])
+            .map_err(|e| format!("cannot parse a line of the recording: {e}"))?;
+        if self.recording.chapters[self.chapter].version == 1 {
+            version_1::upgrade(&mut line.change);
+        }
+        Ok(Some(line))
     }
 }
 

@@ -52,6 +52,7 @@ pub struct Recording {
 /// A self-contained section of a recording, at which reading can start.
 #[derive(Debug)]
 pub(super) struct Chapter {
+    pub(super) version: u32,
     pub(super) from: i64,
     pub(super) until: i64,
     pub(super) interval: Duration,
@@ -123,7 +124,10 @@ impl Recording {
                 self.close(started.take(), &text[..at], None);
                 newest = newest.max(head.version);
                 let interval = Duration::from_millis(head.interval_ms);
-                started = Some((at, Chapter { from: head.at, until: head.at, interval, compressed: Vec::new() }));
+                started = Some((
+                    at,
+                    Chapter { version: head.version, from: head.at, until: head.at, interval, compressed: Vec::new() },
+                ));
                 is_intact = true;
             } else if let Some((_, chapter)) = started.as_mut().filter(|_| is_intact) {
                 match serde_json::from_slice::<LineTimes>(line) {

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use super::*;
 use crate::ClusterSnapshot;
-use crate::parts::{Brokers, ByPartition, Groups, Node, PartData, PollResult};
+use crate::parts::{Brokers, ByPartition, Groups, Node, PartData, Poll};
 use crate::rows;
 use crate::samples::{BrokerStatus, GroupOffset, GroupSample, PartitionSample, TopicSample};
 use logbus_lag::Policy;
@@ -68,7 +68,7 @@ impl TestCluster {
     }
 
     /// Returns the poll results at second `t`. From second 100 to 160, broker 3 is fenced and group polls fail.
-    fn at(&self, t: i64) -> Vec<PollResult> {
+    fn at(&self, t: i64) -> Vec<Poll> {
         let at = START + t * 1000;
         let is_out = (100..160).contains(&t);
         let standing = |id| if is_out && id == 3 { BrokerStatus::Fenced } else { BrokerStatus::Serves };
@@ -77,7 +77,7 @@ impl TestCluster {
         let topics = (0..self.topics).map(|i| self.topic(i, is_out)).collect();
         let groups = Groups { groups: (0..self.groups).map(|i| self.group(t, i)).collect(), ..Groups::default() };
         let groups = if is_out { Err("no answer within 30s".to_owned()) } else { Ok(PartData::Groups(groups)) };
-        let polled = |part, response| PollResult { part, begun: at, at, answer: response };
+        let polled = |part, response| Poll::new(part, at, at, response);
         vec![
             polled(Part::Brokers, Ok(PartData::Brokers(brokers))),
             polled(Part::Partitions, Ok(PartData::Partitions(topics))),
@@ -96,8 +96,8 @@ fn recorded(cluster: &TestCluster, seconds: i64) -> (Vec<u8>, Vec<ClusterSnapsho
     let mut seen = Vec::new();
     for t in 0..seconds {
         for polled in cluster.at(t) {
-            bytes.extend(recorder.take(polled.clone()).unwrap());
-            snapshot.take(polled);
+            bytes.extend(recorder.record_poll(polled.clone()).unwrap());
+            snapshot.apply(polled);
         }
         seen.push(snapshot.clone());
     }
@@ -159,7 +159,7 @@ fn every_chapter_replays_with_the_limits_of_the_live_session() {
     let policy = Policy::read(|key| configs.get(key).copied()).unwrap();
     let mut recorder = Recorder::new(Duration::from_secs(1)).unwrap().with_lag_policy(policy.clone());
     let polls = (0..700).flat_map(|t| SMALL.at(t));
-    let mut bytes: Vec<u8> = polls.flat_map(|polled| recorder.take(polled).unwrap()).collect();
+    let mut bytes: Vec<u8> = polls.flat_map(|polled| recorder.record_poll(polled).unwrap()).collect();
     bytes.extend(recorder.finish().unwrap());
     let mut player = Player::new(opened(&bytes).unwrap());
     let mut snapshot = ClusterSnapshot::default();
@@ -221,26 +221,60 @@ fn rejects_other_files_and_newer_versions() {
     }
     let later = br#"{"recording":"logbus top","version":99,"at":1,"interval_ms":1000}"#;
     let refused = opened(&[later, &b"\n"[..]].concat()).unwrap_err().to_string();
-    assert!(refused.contains("has format version 99, but this logbus supports up to 1"), "{refused}");
+    assert!(refused.contains("has format version 99, but this logbus supports up to 2"), "{refused}");
 }
 
 /// `UPDATE_GOLDEN=1` creates the file if it is missing. An existing file was released and is never rewritten.
 #[test]
-fn reads_recordings_of_earlier_versions() {
-    let cluster = TestCluster { topics: 1, groups: 1 };
-    let path =
-        Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../tests/data/fixtures/recordings/version-1.jsonl.zst");
-    if std::env::var_os("UPDATE_GOLDEN").is_some() && !path.exists() {
-        std::fs::create_dir_all(path.parent().unwrap()).unwrap();
-        std::fs::write(&path, recorded(&cluster, 110).0).unwrap();
+fn reads_the_stored_recording_of_every_version() {
+    let fixtures = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../tests/data/fixtures/recordings");
+    let (bytes, seen) = recorded(&TestCluster { topics: 1, groups: 1 }, 110);
+
+    for version in 1..=super::VERSION {
+        let path = fixtures.join(format!("version-{version}.jsonl.zst"));
+        if std::env::var_os("UPDATE_GOLDEN").is_some() && !path.exists() {
+            std::fs::write(&path, &bytes).unwrap();
+        }
+
+        let mut player = Player::new(Recording::open(&path).unwrap());
+        let mut snapshot = ClusterSnapshot::default();
+        for t in [60, 105] {
+            player.seek(&mut snapshot, START + t * 1000).unwrap();
+            assert_same(&snapshot, &seen[t as usize], t);
+        }
     }
-    let (_, seen) = recorded(&cluster, 110);
-    let mut player = Player::new(Recording::open(&path).unwrap());
-    let mut snapshot = ClusterSnapshot::default();
-    for t in [60, 105] {
-        player.seek(&mut snapshot, START + t * 1000).unwrap();
-        assert_same(&snapshot, &seen[t as usize], t);
-    }
+}
+
+#[test]
+fn only_version_1_takes_the_cause_of_an_outage_from_its_text() {
+    use crate::samples::OutageCause::{NotRegistered, StillListed, UnreachableFromHere, ZookeeperDown};
+
+    let lines = r#"{"at":1,"change":{"brokers":{"1":{"id":1,"out":{"why":"refused; the cluster is up, but this address does not work from this machine"}}}}}
+{"at":2,"change":{"brokers":{"1":{"out":{"why":"refused; the cluster still lists it as live"}}}}}
+{"at":3,"change":{"brokers":{"1":{"out":{"at":3}}},"leaderless":{"why":"ZooKeeper does not respond to the brokers"}}}
+{"at":4,"change":{"brokers":{"1":{"out":{"why":"refused"}}},"leaderless":null}}
+{"at":5,"change":{"brokers":{"1":{"out":{"why":"not listed"}}}}}
+"#;
+    let causes = |version: u32| {
+        let header = format!(r#"{{"recording":"logbus top","version":{version},"at":1,"interval_ms":1000}}"#);
+        let mut player = Player::new(opened(format!("{header}\n{lines}").as_bytes()).unwrap());
+        let mut shown = ClusterSnapshot::default();
+        [1, 2, 3, 4, 5].map(|at| {
+            player.seek(&mut shown, at).unwrap();
+            let outages = [&shown.snapshot.brokers[0].out, &shown.snapshot.leaderless];
+            outages.map(|outage| outage.as_ref().and_then(|since| since.cause))
+        })
+    };
+
+    let migrated = [
+        [Some(UnreachableFromHere), None],
+        [Some(StillListed), None],
+        [Some(StillListed), Some(ZookeeperDown)],
+        [None, None],
+        [Some(NotRegistered), None],
+    ];
+    assert_eq!(causes(1), migrated);
+    assert_eq!(causes(2), [[None, None]; 5]);
 }
 
 #[test]
@@ -248,7 +282,7 @@ fn records_offsets_only_as_often_as_the_budget_allows() {
     let cluster = TestCluster { topics: 40, groups: 20 };
     let mut recorder = Recorder::new(Duration::from_secs(1)).unwrap();
     let polls = |recorder: &mut Recorder, t: i64| -> usize {
-        cluster.at(t).into_iter().map(|polled| recorder.take(polled).unwrap().len()).sum()
+        cluster.at(t).into_iter().map(|polled| recorder.record_poll(polled).unwrap().len()).sum()
     };
     polls(&mut recorder, 0);
     // The first poll is always written in full. Later ones omit offsets while the budget is exhausted.

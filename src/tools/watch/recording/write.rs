@@ -124,8 +124,8 @@ impl Recorder {
     }
 
     pub(crate) fn record_poll(&mut self, poll: Poll) -> io::Result<Vec<u8>> {
-        let part = poll.result.part;
-        let succeeded = poll.result.answer.is_ok();
+        let part = poll.part;
+        let succeeded = poll.answer.is_ok();
         if succeeded {
             self.updated_parts.insert(part);
         }

@@ -12,8 +12,8 @@ use axum::{Extension, Json, Router};
 use serde::{Deserialize, Serialize};
 
 use self::tokens::{Owner, Pending, Tokens};
-use crate::access::audit::AuditNote;
 use crate::access::ClientChange;
+use crate::access::audit::AuditNote;
 use crate::actions::request::Request;
 use crate::actions::runner::RunResponse;
 use crate::actions::{ActionContext, Column, Table, input, limits, render};
@@ -82,11 +82,7 @@ async fn serve_preview(
     (Extension(AuditNote::Preview), previewed.await.map(Json)).into_response()
 }
 
-async fn preview(
-    tokens: &Tokens,
-    caller: &ClusterContext,
-    request: &Request,
-) -> ApiResult<PreviewResponse> {
+async fn preview(tokens: &Tokens, caller: &ClusterContext, request: &Request) -> ApiResult<PreviewResponse> {
     limits::check(request).map_err(Problem::bad_request)?;
     let client_change = request.client_change();
     authorize_service(caller, client_change.as_ref()).await?;

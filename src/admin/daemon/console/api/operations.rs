@@ -18,7 +18,7 @@ async fn list(state: &ClusterContext, part: Part, rows: impl FnOnce(&ClusterSnap
     state.data.monitor.refresh(part).await;
     Json(state.data.monitor.read(|snapshot| {
         let is_known = snapshot.is_fresh(part) && snapshot.seen.failing(part).is_none();
-        let is_complete = snapshot.seen.gaps_of(part).is_empty();
+        let is_complete = snapshot.seen.shortfalls_of(part).is_empty();
         json!({"rows": rows(snapshot), "is_known": is_known && is_complete, "missing": part_warnings(snapshot, part)})
     }))
 }

@@ -259,7 +259,7 @@ mod tests {
 
     use super::*;
     use logbus_watch::inventory::survey::{self, SurveyResult};
-    use logbus_watch::parts::{Brokers, Groups, Node, PartData, PollResult, Sizes};
+    use logbus_watch::parts::{Brokers, Groups, Node, PartData, Poll, Sizes};
 
     #[test]
     fn a_cluster_is_healthy_only_with_fresh_data() {
@@ -272,7 +272,7 @@ mod tests {
             (Part::Groups, PartData::Groups(Groups::default())),
             (Part::Sizes, PartData::Sizes(Sizes::default())),
         ] {
-            snapshot.take(PollResult { part, begun: 0, at: 1_000, answer: Ok(data) });
+            snapshot.apply(Poll::new(part, 0, 1_000, Ok(data)));
         }
         assert_eq!(level(&snapshot), Level::NotKnown, "before the first survey");
         survey::apply(&mut snapshot, SurveyResult { expires_ms: i64::MAX, survey: Some(Arc::default()), error: None });

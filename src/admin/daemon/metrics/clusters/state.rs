@@ -4,7 +4,6 @@ use super::Source::{Broker, Cluster, Total};
 use super::view::View;
 use super::{Family, family, gauge, like};
 use crate::metrics::broker_names as names;
-use crate::metrics::node_names::PREFERRED_REPLICA_IMBALANCE;
 use crate::metrics::prometheus::{Samples, flag};
 use logbus_watch::findings::unavailable_offsets_partitions;
 use logbus_watch::parts::Part;
@@ -45,7 +44,7 @@ pub(super) const FAMILIES: &[Family] = &[
         Total(|view| view.problems(view.count(|_, p| p.leader.is_none_or(|id| view.trust.away.contains(&id))))),
     ),
     family(
-        PREFERRED_REPLICA_IMBALANCE,
+        names::PREFERRED_REPLICA_IMBALANCE,
         Total(|view| view.problems(view.count(|_, p| p.leader.as_ref() != p.replicas.first()))),
     ),
     gauge(
@@ -117,7 +116,7 @@ fn completeness(view: &View<'_>, out: &mut Samples<'_>) {
             Part::Settings => view.topics().iter().any(|topic| topic.min_isr.is_none()),
             _ => false,
         };
-        let is_complete = view.is_current(part) && !has_gaps && view.cluster.seen.gaps_of(part).is_empty();
+        let is_complete = view.is_current(part) && !has_gaps && view.cluster.seen.shortfalls_of(part).is_empty();
         out.add(&[("data", part.name())], flag(is_complete));
     }
 }

@@ -4,11 +4,11 @@ use super::*;
 use crate::clusters::probe::Probe;
 use logbus_connect::{Connector, State, Task};
 use logbus_watch::ClusterSnapshot;
-use logbus_watch::parts::{Brokers, Groups, Node, PartData, PollResult};
+use logbus_watch::parts::{Brokers, Groups, Node, PartData, Poll};
 use logbus_watch::samples::{BrokerStatus, Since};
 
 fn apply(cluster: &mut ClusterSnapshot, part: Part, answer: Result<PartData, String>) {
-    cluster.take(PollResult { part, begun: cluster.now + 1, at: cluster.now + 2, answer });
+    cluster.apply(Poll::new(part, cluster.now + 1, cluster.now + 2, answer));
 }
 
 fn brokers(second: BrokerStatus, leaderless: Option<&str>) -> Result<PartData, String> {

@@ -4,7 +4,6 @@ use super::Source::{Partition, Topic};
 use super::view::{View, sum};
 use super::{Family, OWN_LABELS, family, gauge, like};
 use crate::metrics::broker_names as names;
-use crate::metrics::node_names::PARTITION_UNDER_REPLICATED;
 use crate::metrics::prometheus::flag;
 use logbus_ops::tiering::{TierSize, Uploads};
 use logbus_watch::samples::TopicSample;
@@ -79,7 +78,7 @@ pub(super) const PARTITION_FAMILIES: &[Family] = &[
         Partition(OWN_LABELS, |view, _, p| view.if_trusted(view.in_sync(p) as f64)),
     ),
     like(
-        PARTITION_UNDER_REPLICATED,
+        names::PARTITION_UNDER_REPLICATED,
         "1 if a partition is under-replicated, otherwise 0.",
         Partition(OWN_LABELS, |view, _, p| view.problems(view.is_under_replicated(p).into())),
     ),

@@ -158,7 +158,8 @@ async fn check_ranges<T: TestTransport>() {
     let content = pattern(9 << 20);
     let range = file_ranges(&content);
     let bytes = |text: &'static [u8]| Chunk::Bytes(Bytes::from_static(text));
-    let chunks = SmallVec::from([bytes(b"head"), range(5, 8 << 20), bytes(b"between"), range(0, 30_000), bytes(b"end")]);
+    let chunks =
+        SmallVec::from([bytes(b"head"), range(5, 8 << 20), bytes(b"between"), range(0, 30_000), bytes(b"end")]);
     let expected = [b"head", &content[5..5 + (8 << 20)], b"between", &content[..30_000], b"end"].concat();
     let reader = logbus_tasks::spawn(async move {
         let mut got = vec![0; expected.len()];

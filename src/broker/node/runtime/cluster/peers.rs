@@ -163,5 +163,5 @@ fn state_of(channel: &Channel) -> State {
 }
 
 fn unreachable(id: BrokerId, reason: &str) -> ClientError {
-    ClientError::Unreachable { tried: vec![(format!("broker {id}"), reason.to_owned())] }
+    ClientError::unreachable(format!("broker {id}"), reason)
 }

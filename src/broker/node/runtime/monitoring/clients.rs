@@ -40,9 +40,6 @@ pub(crate) struct Clients {
     latencies: Mutex<Latencies>,
 }
 
-// The released `Metrics` is unwind safe. A panic can only leave some counters behind.
-impl std::panic::RefUnwindSafe for Clients {}
-
 impl Clients {
     /// Starts to attribute a meter's counts to a client, including those that it already has.
     pub(crate) fn register(self: &Arc<Clients>, meter: &Arc<Meter>, key: ClientKey) {

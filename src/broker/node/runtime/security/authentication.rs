@@ -48,28 +48,7 @@ pub struct Authenticator {
 /// The rules of each listener, and the config that they were built from.
 struct CachedRules {
     config: Option<Arc<BrokerConfig>>,
-    rules: BTreeMap<String, ListenerRules>,
-}
-
-/// The rules of all mechanisms of a listener. Kerberos is apart because the released [`Rules`] cannot be extended.
-#[derive(Clone)]
-pub(crate) struct ListenerRules {
-    pub(crate) sasl: Arc<Rules>,
-    pub(crate) kerberos: Option<Arc<KerberosRules>>,
-}
-
-impl ListenerRules {
-    fn of(config: &BrokerConfig, listener: &str, checker: Option<&Arc<TokenChecker>>) -> Result<ListenerRules, String> {
-        Ok(ListenerRules {
-            sasl: Arc::new(Rules::of(config, listener, checker)?),
-            kerberos: KerberosRules::of(config, listener)?.map(Arc::new),
-        })
-    }
-
-    /// Returns the names of the enabled mechanisms.
-    pub(crate) fn mechanisms(&self) -> impl Iterator<Item = &'static str> {
-        self.kerberos.iter().map(|_| GSSAPI).chain(self.sasl.mechanisms.iter().map(|mechanism| mechanism.name))
-    }
+    rules: BTreeMap<String, Arc<Rules>>,
 }
 
 impl fmt::Debug for Authenticator {
@@ -124,7 +103,7 @@ impl Authenticator {
         let mut rules = BTreeMap::new();
         for name in sasl_listeners(config) {
             let checker = token_checker(config, name).await?;
-            rules.insert(name.to_owned(), ListenerRules::of(config, name, checker.as_ref())?);
+            rules.insert(name.to_owned(), Arc::new(Rules::of(config, name, checker.as_ref())?));
             checkers.extend(checker.map(|checker| (name.to_owned(), checker)));
         }
         Ok(Authenticator {
@@ -137,33 +116,28 @@ impl Authenticator {
     }
 
     /// Returns the rules of a listener, including dynamic configs, or `None` if it does not use SASL.
-    pub fn of(&self, config: &Arc<BrokerConfig>, listener: &str) -> Option<Arc<Rules>> {
-        self.listener_rules(config, listener).map(|rules| rules.sasl)
-    }
-
-    /// Like [`Authenticator::of`], with the Kerberos rules.
-    pub(crate) fn listener_rules(&self, config: &Arc<BrokerConfig>, listener: &str) -> Option<ListenerRules> {
+    pub fn listener_rules(&self, config: &Arc<BrokerConfig>, listener: &str) -> Option<Arc<Rules>> {
         let cached = self.cached.load();
         let known = cached.rules.get(listener)?;
         if cached.config.as_ref().is_some_and(|from| Arc::ptr_eq(from, config)) {
             return Some(known.clone());
         }
-        let rebuild = |(listener, old): (&String, &ListenerRules)| {
-            let rules = ListenerRules::of(config, listener, self.checkers.get(listener)).unwrap_or_else(|why| {
+        let rebuild = |(listener, old): (&String, &Arc<Rules>)| {
+            let rules = Rules::of(config, listener, self.checkers.get(listener)).map(Arc::new).unwrap_or_else(|why| {
                 let why = config.redact("sasl.", why);
-                if old.sasl.accepts_unsigned_tokens() && unsigned_tokens::check_allowed(config, listener).is_err() {
+                if old.accepts_unsigned_tokens() && unsigned_tokens::check_allowed(config, listener).is_err() {
                     tracing::error!("{why}; OAUTHBEARER is disabled on this listener until then");
-                    return ListenerRules { sasl: Arc::new(old.sasl.without_tokens()), ..old.clone() };
+                    return Arc::new(old.without_tokens());
                 }
                 tracing::warn!("{why}; the previous settings stay in effect");
                 old.clone()
             });
-            if rules.sasl.accepts_unsigned_tokens() && !old.sasl.accepts_unsigned_tokens() {
+            if rules.accepts_unsigned_tokens() && !old.accepts_unsigned_tokens() {
                 tracing::warn!("{}", unsigned_tokens::warning(listener));
             }
             (listener.clone(), rules)
         };
-        let rules: BTreeMap<String, ListenerRules> = cached.rules.iter().map(rebuild).to_map();
+        let rules: BTreeMap<String, Arc<Rules>> = cached.rules.iter().map(rebuild).to_map();
         let found = rules.get(listener).cloned();
         self.cached.store(Arc::new(CachedRules { config: Some(Arc::clone(config)), rules }));
         found

@@ -8,8 +8,8 @@ use crate::output::{Output, print_out};
 use crate::style::Style;
 use crate::table::Table;
 use crate::{display, note};
-use logbus_model::plural;
 use logbus_client::shortfall::{Shortfall, facts};
+use logbus_model::plural;
 use logbus_transfer::backup::{Backup, Manifest, Run, TopicStatus};
 
 /// Show the contents of a backup

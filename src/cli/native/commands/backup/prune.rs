@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use super::{BucketArgs, failure};
+use super::BucketArgs;
 use crate::connection::with_io_thread;
 use crate::error::{CliError, Exit};
 use crate::interrupt::stop_on_interrupt;
@@ -78,8 +78,7 @@ impl Args {
             let stop = runtime.block_on(async { stop_on_interrupt() });
             let bar = PercentBar::new("pruning");
             backup::prune(&location, &options, &stop, &mut |done, total| bar.show(done, total))
-        })?
-        .map_err(failure)?;
+        })??;
         note::warn(&report.warnings);
         let names = || report.topics.iter().map(|topic| topic.topic.clone()).collect();
         self.output.show("backup-prune", &report, names, |_, style| table(&report, style))?;

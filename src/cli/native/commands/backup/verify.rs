@@ -1,13 +1,13 @@
 //! `logbus backup verify`.
 
+use super::Source;
 use super::list::Summary;
-use super::{Source, failure};
 use crate::error::{CliError, Exit};
 use crate::note;
 use crate::output::Output;
 use crate::progress::PercentBar;
 use crate::reporter::Reporter;
-use logbus_transfer::backup::{Backup, store_outage};
+use logbus_transfer::backup::Backup;
 
 /// Check that a backup is intact and complete
 #[derive(Debug, clap::Args)]
@@ -31,8 +31,8 @@ impl Args {
         let backup = self.source.open(Backup::open_unchecked, None)?;
         let bar = PercentBar::new("verifying");
         backup.verify(&mut |done, total| bar.show(done, total)).map_err(|error| {
-            let is_outdated = store_outage(&error).is_none() && backup.was_pruned();
-            if is_outdated { failure(error).with_exit(Exit::Partly) } else { failure(error) }
+            let is_outdated = !matches!(error, logbus_ops::OpsError::StoreOutage(_)) && backup.was_pruned();
+            if is_outdated { CliError::from(error).with_exit(Exit::Partly) } else { CliError::from(error) }
         })?;
         drop(bar);
         let summary = Summary::of(backup.manifest());

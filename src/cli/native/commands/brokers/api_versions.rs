@@ -7,8 +7,8 @@ use crate::error::{CliError, Exit};
 use crate::output::Listing;
 use crate::reporter::Reporter;
 use crate::table::Table;
-use logbus_ops::brokers;
 use logbus_client::shortfall::Part;
+use logbus_ops::brokers;
 use logbus_wire::api::ApiKey;
 
 /// Show the API versions that brokers support

@@ -6,9 +6,9 @@ use crate::error::{CliError, Exit};
 use crate::output::Listing;
 use crate::reporter::Reporter;
 use crate::table::Table;
+use logbus_client::shortfall::Part;
 use logbus_model::{SuggestedCommand, plural};
 use logbus_ops::restart::{self, Blocker, Reason, Verdict};
-use logbus_client::shortfall::Part;
 
 /// Check whether a broker can be restarted safely (exit code 5 if not)
 #[derive(Debug, clap::Args)]

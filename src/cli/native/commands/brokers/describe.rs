@@ -12,9 +12,9 @@ use crate::reporter::Reporter;
 use crate::style::Style;
 use crate::table::Table;
 use logbus_client::{Cluster, ErrorKind};
-use logbus_ops::load::BrokerLoad;
 use logbus_ops::brokers::{self, BrokerSummary};
 use logbus_ops::isr::{self, OutOfSync};
+use logbus_ops::load::BrokerLoad;
 use logbus_ops::log_dirs::{self, LogDirDescription};
 
 /// Show a broker's address, load, log directories and out-of-sync replicas

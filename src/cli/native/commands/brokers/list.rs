@@ -11,12 +11,12 @@ use crate::output::{Format, Listing};
 use crate::reporter::Reporter;
 use crate::style::Style;
 use crate::table::Table;
-use logbus_client::shortfall::Partial;
 use logbus_client::Cluster;
-use logbus_ops::load::BrokerLoads;
+use logbus_client::shortfall::Partial;
 use logbus_model::plural;
 use logbus_ops::brokers::{self, BrokerSummary, ClusterSummary};
 use logbus_ops::evidence::{Evidence, Missing};
+use logbus_ops::load::BrokerLoads;
 use logbus_ops::{OpsError, log_dirs};
 
 /// List brokers with their leader and replica counts

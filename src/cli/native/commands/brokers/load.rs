@@ -9,10 +9,10 @@ use crate::output::Listing;
 use crate::reporter::Reporter;
 use crate::style::Style;
 use crate::table::Table;
-use logbus_client::{Cluster, ErrorKind};
-use logbus_ops::load::{self, BrokerLoad, BrokerLoads, LoadSource};
-use logbus_ops::evidence::Evidence;
 use logbus_client::shortfall::{Partial, Shortfall};
+use logbus_client::{Cluster, ErrorKind};
+use logbus_ops::evidence::Evidence;
+use logbus_ops::load::{self, BrokerLoad, BrokerLoads, LoadSource};
 
 /// Time between the two samples of an estimate, for a command without `--sample`.
 const SHORT_SAMPLE: Duration = Duration::from_secs(1);
@@ -80,7 +80,12 @@ impl Args {
 }
 
 /// Reports the notes and the missing parts of a load. An unreachable broker is named once.
-pub(crate) fn report_missing(reporter: &mut Reporter, notes: &[String], shortfalls: Vec<Shortfall>, evidence: &Evidence) {
+pub(crate) fn report_missing(
+    reporter: &mut Reporter,
+    notes: &[String],
+    shortfalls: Vec<Shortfall>,
+    evidence: &Evidence,
+) {
     for text in notes {
         note!("note: {text}");
     }

@@ -12,9 +12,9 @@ use crate::reporter::Reporter;
 use crate::style::Style;
 use crate::table::Table;
 use logbus_client::Topics;
+use logbus_client::shortfall::{Part, Shortfall};
 use logbus_model::ErrorCode;
 use logbus_ops::log_dirs::{self, LogDirDescription};
-use logbus_client::shortfall::{Part, Shortfall};
 
 /// Show log directories with their disk usage and state
 #[derive(Debug, clap::Args)]

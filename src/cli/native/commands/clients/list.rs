@@ -9,8 +9,8 @@ use crate::error::{CliError, Exit};
 use crate::output::Listing;
 use crate::patterns;
 use crate::reporter::Reporter;
-use logbus_ops::load::{Client, Filter};
 use logbus_model::format::byte_rate;
+use logbus_ops::load::{Client, Filter};
 use logbus_ops::topic_patterns::is_pattern;
 
 /// Number of rows of a table, so that the busiest client stays on the screen.

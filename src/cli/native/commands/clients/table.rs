@@ -3,8 +3,8 @@
 use crate::display;
 use crate::style::Style;
 use crate::table::Table;
-use logbus_ops::load::{Client, Clients, Traffic};
 use logbus_model::{TimestampMs, format, visible_line};
+use logbus_ops::load::{Client, Clients, Traffic};
 
 const MAX_WIDTH: usize = 80;
 const GAP: usize = 2;

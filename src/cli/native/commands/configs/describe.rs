@@ -11,11 +11,11 @@ use crate::reporter::Reporter;
 use crate::style::Style;
 use crate::table::Table;
 use logbus_client::ClientError;
+use logbus_client::shortfall::Part;
 use logbus_model::{ErrorCode, SortRows as _};
 use logbus_ops::OpsError;
 use logbus_ops::cluster::Side;
 use logbus_ops::configs::{self, ConfigEntry, Resource, Source};
-use logbus_client::shortfall::Part;
 use logbus_text::units;
 
 /// Show configs and the source of each value

@@ -8,9 +8,9 @@ use crate::reporter::Reporter;
 use crate::table::Table;
 use logbus_actions::connectors::overall_state;
 use logbus_cli_common::terminal::cell;
+use logbus_client::shortfall::Part;
 use logbus_connect::{ConnectorRef, State};
 use logbus_findings::connectors::health;
-use logbus_client::shortfall::Part;
 
 /// List connectors with their state, and the cause of each failure
 #[derive(Debug, clap::Args)]

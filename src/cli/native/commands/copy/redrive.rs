@@ -9,9 +9,9 @@ use crate::connection::block_on;
 use crate::error::{CliError, Exit};
 use crate::interrupt::stop_on_interrupt;
 use crate::reporter::Reporter;
+use logbus_client::shortfall::{Part, Shortfall};
 use logbus_model::{SuggestedCommand, plural};
 use logbus_records::ORIGIN_HEADERS;
-use logbus_client::shortfall::{Part, Shortfall};
 use logbus_transfer::copy::{self, Job, Options, Outcome, Partitioning, Resume, Route};
 
 const DAY_MS: u64 = 86_400_000;

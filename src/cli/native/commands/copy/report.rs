@@ -13,9 +13,9 @@ use crate::output::Output;
 use crate::reporter::Reporter;
 use crate::style::Style;
 use crate::table::Table;
+use logbus_client::shortfall::facts;
 use logbus_mirror::{Finished, Plan, Preflight};
 use logbus_model::{format, plural};
-use logbus_client::shortfall::facts;
 use logbus_transfer::bounded::Omission;
 use logbus_transfer::copy::{Job, Outcome, Report, Resume, Translation, Until};
 

@@ -14,10 +14,10 @@ use crate::error::{CliError, Exit};
 use crate::style::Style;
 use crate::table::Table;
 use logbus_cli_common::terminal::line_for_err;
-use logbus_offline::comparison::{Comparison, have_same_latest_records};
 use logbus_log::check::{LogDir, Replica, Unverified};
 use logbus_log::files::{META_PROPERTIES_FILE, parse_dir_name, read_partition_metadata};
 use logbus_model::{Offset, plural};
+use logbus_offline::comparison::{Comparison, have_same_latest_records};
 use logbus_offline::dump::DumpError;
 use logbus_record_io::dump_log::problem_json;
 

@@ -17,8 +17,8 @@ use crate::table::Table;
 use crate::wrap::wrapped;
 use logbus_actions::next_with_connection_options;
 use logbus_cli_common::terminal::cell;
-use logbus_findings::explanation::{self, Explanation, LATER_RECORD, Observed, rebalance_table};
 use logbus_client::shortfall::Part;
+use logbus_findings::explanation::{self, Explanation, LATER_RECORD, Observed, rebalance_table};
 use logbus_transfer::browse::View;
 
 /// Show why a group rebalances or does not advance

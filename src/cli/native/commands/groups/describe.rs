@@ -12,11 +12,11 @@ use crate::reporter::Reporter;
 use crate::style::Style;
 use crate::table::Table;
 use logbus_cli_common::terminal::cell;
+use logbus_client::shortfall::Part;
 use logbus_model::plural;
 use logbus_ops::OpsError;
 use logbus_ops::groups::{self, DescribedGroup, PartitionLag};
 use logbus_ops::lag::describe_past_end;
-use logbus_client::shortfall::Part;
 
 /// Show a group's offsets, lag and members
 #[derive(Debug, clap::Args)]

@@ -3,11 +3,11 @@
 use crate::error::CliError;
 use crate::reporter::Reporter;
 use logbus_client::ClientError;
+use logbus_client::shortfall::Part;
 use logbus_findings::declarations::LoadedPolicy;
 use logbus_lag::Policy;
 use logbus_ops::groups::PartitionLag;
 use logbus_ops::offsets::LEADERLESS_HINT;
-use logbus_client::shortfall::Part;
 
 /// Maximum number of partitions to name in one error. The rest are counted.
 const MAX_NAMED_PARTITIONS: usize = 3;

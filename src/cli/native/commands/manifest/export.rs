@@ -9,10 +9,10 @@ use crate::error::{CliError, Exit};
 use crate::output::{Output, escape_controls, print_out};
 use crate::reporter::Reporter;
 use crate::yaml;
+use logbus_client::shortfall::{HEALTH_HINT, Part, Shortfall};
 use logbus_model::SuggestedCommand;
 use logbus_ops::configs::Resource;
 use logbus_ops::manifest::{self, Kinds};
-use logbus_client::shortfall::{HEALTH_HINT, Part, Shortfall};
 
 /// Export the cluster's state as a manifest for `plan` and `apply`
 #[derive(Debug, clap::Args)]

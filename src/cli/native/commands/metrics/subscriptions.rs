@@ -7,8 +7,8 @@ use crate::error::{CliError, Exit};
 use crate::output::Listing;
 use crate::reporter::Reporter;
 use crate::table::Table;
-use logbus_ops::configs::{self, Resource, ResourceType};
 use logbus_client::shortfall::Part;
+use logbus_ops::configs::{self, Resource, ResourceType};
 
 /// List client metrics subscriptions
 #[derive(Debug, clap::Args)]

@@ -88,7 +88,9 @@ impl Args {
             return Err(CliError::usage(format!("invalid --growth {}: expected a factor greater than 0", self.growth)));
         }
         let measured = match (self.rate, self.record_size) {
-            (Some(rate), Some(size)) => Measured { loads: vec![self.hypothetical_load(rate, size)], ..Measured::default() },
+            (Some(rate), Some(size)) => {
+                Measured { loads: vec![self.hypothetical_load(rate, size)], ..Measured::default() }
+            }
             _ => {
                 let names = (!self.topics.is_empty()).then(|| self.topics.clone());
                 let window = self.window;
@@ -137,7 +139,12 @@ fn estimate(measured: Measured, growth: f64) -> CapacityReport {
         total.bytes_out_per_second += needs.bytes_out_per_second;
         topics.push(Row { load, needs, storage, remote_bytes_needed });
     }
-    CapacityReport { topics, total, disk_total_bytes: measured.disk_total_bytes, disk_free_bytes: measured.disk_free_bytes }
+    CapacityReport {
+        topics,
+        total,
+        disk_total_bytes: measured.disk_total_bytes,
+        disk_free_bytes: measured.disk_free_bytes,
+    }
 }
 
 /// Formats a number of bytes, which is NaN if it is unknown.
@@ -221,8 +228,11 @@ fn total_line(report: &CapacityReport) -> String {
     };
     let into = bytes(report.total.bytes_in_per_second, Style::Human);
     let out = bytes(report.total.bytes_out_per_second, Style::Human);
-    let network =
-        if report.total.bytes_in_per_second.is_nan() { "unknown".to_owned() } else { format!("{into}/s in, {out}/s out") };
+    let network = if report.total.bytes_in_per_second.is_nan() {
+        "unknown".to_owned()
+    } else {
+        format!("{into}/s in, {out}/s out")
+    };
     let is_unknown = |row: &Row| row.needs.disk_bytes.is_none() && row.load.disk_bytes.is_none();
     let disk = match needed == 0.0 && report.topics.iter().any(is_unknown) {
         true => "unknown".to_owned(),

@@ -10,9 +10,9 @@ use crate::output::{Listing, print_out};
 use crate::reporter::Reporter;
 use crate::style::Style;
 use crate::table::Table;
+use logbus_client::shortfall::Part;
 use logbus_model::{TimestampMs, plural, shell_quoted};
 use logbus_ops::report::stale::{self, Kind, Stale, StaleReason};
-use logbus_client::shortfall::Part;
 
 const CAVEAT_PREFIX: &str = "; but ";
 

@@ -7,10 +7,10 @@ use crate::error::{CliError, Exit};
 use crate::output::Listing;
 use crate::reporter::Reporter;
 use crate::table::Table;
+use logbus_client::shortfall::Shortfall;
 use logbus_model::SortRows as _;
 use logbus_registry::{Reference, Registered, RegistryClient};
 use logbus_schema::SchemaType;
-use logbus_client::shortfall::Shortfall;
 
 /// List subjects, or the versions of one
 #[derive(Debug, clap::Args)]

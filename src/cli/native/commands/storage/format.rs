@@ -8,6 +8,7 @@ use crate::connection::block_on;
 use crate::error::{CliError, Exit};
 use crate::output::Output;
 use logbus_broker::format::bootstrap_values;
+use logbus_client::node::{other_controllers, refuse_second_quorum, running_controllers};
 use logbus_client::text_file::not_text;
 use logbus_config::{BrokerConfig, Role};
 use logbus_kafka_tools::node::storage_scram;
@@ -15,7 +16,6 @@ use logbus_log::LogError;
 use logbus_log::files::MetaProperties;
 use logbus_log::storage::{FormatError, FormatRequest, VoterEndpoint, format_storage};
 use logbus_model::{Properties, TimestampMs, Uuid};
-use logbus_client::node::{other_controllers, refuse_second_quorum, running_controllers};
 use logbus_wire::records::metadata::MetadataRecord;
 
 /// Format a node's log directories

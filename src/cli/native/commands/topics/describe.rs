@@ -16,6 +16,7 @@ use crate::wrap::wrapped;
 use logbus_actions::topics::readers;
 use logbus_cli_common::terminal::cell;
 use logbus_client::Visibility;
+use logbus_client::shortfall::{Part, Shortfall};
 use logbus_client::{Cluster, Topics};
 use logbus_findings::diagnosis::TopicStorage;
 use logbus_findings::{Finding, is_command, remote_metadata, uploads};
@@ -24,7 +25,6 @@ use logbus_ops::tiering::{PartitionTiers, Poller, TierSize, TieredTopic, Tiers, 
 use logbus_ops::topics::log_size::{LogSize, RemoteTier};
 use logbus_ops::topics::{self, DescribedTopic, PartitionProblem, Problem};
 use logbus_ops::{OpsError, Refusal};
-use logbus_client::shortfall::{Part, Shortfall};
 
 /// The groups and the findings are extras, which must not keep the description waiting.
 const EXTRAS_TIMEOUT: Duration = Duration::from_secs(1);

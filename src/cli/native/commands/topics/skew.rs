@@ -50,7 +50,8 @@ impl Args {
     }
 
     fn report(&self, topic: &str, reporter: &mut Reporter) -> Result<(), CliError> {
-        let measured = self.connect.run(async |cluster| skew(&cluster, topic, self.window, self.sample, self.keys).await)?;
+        let measured =
+            self.connect.run(async |cluster| skew(&cluster, topic, self.window, self.sample, self.keys).await)?;
         let skew = reporter.take(measured);
 
         let names = || skew.partitions.iter().map(|p| format!("{}-{}", skew.topic, p.partition)).collect();

@@ -7,9 +7,9 @@ use crate::output::Listing;
 use crate::reporter::Reporter;
 use crate::style::Style;
 use crate::table::Table;
+use logbus_client::shortfall::Part;
 use logbus_model::TimestampMs;
 use logbus_ops::transactions::{self, Described};
-use logbus_client::shortfall::Part;
 
 /// Show the state and partitions of transactions
 #[derive(Debug, clap::Args)]

@@ -9,9 +9,9 @@ use crate::output::{Listing, print_out};
 use crate::reporter::Reporter;
 use crate::style::Style;
 use crate::table::Table;
+use logbus_client::shortfall::Partial;
 use logbus_model::{SuggestedCommand, TimestampMs, plural};
 use logbus_ops::transactions::{self, Hanging, HeldBack};
-use logbus_client::shortfall::Partial;
 
 /// Find hanging transactions, which no coordinator will complete
 #[derive(Debug, clap::Args)]

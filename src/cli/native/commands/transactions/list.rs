@@ -9,9 +9,9 @@ use crate::nearest::one_of;
 use crate::output::Listing;
 use crate::reporter::Reporter;
 use crate::table::Table;
+use logbus_client::shortfall::{Part, Shortfall};
 use logbus_model::SortRows as _;
 use logbus_ops::transactions::{self, ListFilter};
-use logbus_client::shortfall::{Part, Shortfall};
 
 #[rustfmt::skip]
 const STATES: [&str; 8] = [

@@ -5,9 +5,9 @@ use crate::error::{CliError, Exit};
 use crate::output::Listing;
 use crate::reporter::Reporter;
 use crate::table::Table;
+use logbus_client::shortfall::Part;
 use logbus_model::SortRows as _;
 use logbus_ops::scram;
-use logbus_client::shortfall::Part;
 
 /// List users and their SCRAM credentials
 #[derive(Debug, clap::Args)]

@@ -5,12 +5,12 @@ use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
+use crate::security::aws::{Config, Host, Location, Pending, Provider, Request};
 use crate::security::cache::{Cache, Lease, Shared, Source};
 use crate::security::jaas::LoginModule;
 use crate::security::oauth::Http;
 use crate::security::shell;
 use crate::{BoxFuture, Properties, read_text};
-use crate::security::aws::{Config, Host, Location, Pending, Provider, Request};
 use logbus_config::system_property;
 use logbus_credentials::aws::{AwsKey, CredentialSource, Identity, Profiles, Sources, bearer_token, payload};
 use logbus_credentials::oauth::Renewal;

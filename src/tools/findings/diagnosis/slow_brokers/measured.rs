@@ -4,8 +4,8 @@ use super::SlowBroker;
 use crate::reading::{Outcome, Reading};
 use crate::survey::LatencyLimit;
 use crate::{CheckId, Kind, Options, Severity};
-use logbus_ops::load::Measurements;
 use logbus_ops::health::{Facts, Unit};
+use logbus_ops::load::Measurements;
 use logbus_wire::messages::describe_load::SlowDir;
 
 /// Fewer slow writes, or a shorter series, can be one pause of the process or the disk.

@@ -28,7 +28,8 @@ impl FailedRead {
     /// Returns the gap that the error of a topic or a partition leaves. A deleted one leaves none.
     pub(super) fn of_code(what: &str, code: ErrorCode) -> Option<FailedRead> {
         let kind = ErrorKind::of(code);
-        (kind != ErrorKind::Absent).then(|| FailedRead::new(kind, format!("cannot read {what}: {}", error_text(code, None))))
+        (kind != ErrorKind::Absent)
+            .then(|| FailedRead::new(kind, format!("cannot read {what}: {}", error_text(code, None))))
     }
 
     fn new(kind: ErrorKind, why: String) -> FailedRead {

@@ -7,10 +7,10 @@ use tokio::time::Instant;
 use super::BrokerLoads;
 use crate::load::reports::denied;
 use crate::load::{LoadSource, shortfall};
+use crate::log_dirs;
 use logbus_client::shortfall::Shortfall;
 use logbus_client::{At, ClientError, ErrorKind, Metadata, Topics};
 use logbus_model::ErrorCode;
-use crate::log_dirs;
 use logbus_tasks::JoinSet;
 
 /// The size of each of a broker's logs.
@@ -18,7 +18,11 @@ type Sizes = HashMap<At, i64>;
 
 impl LoadSource {
     /// Sets the byte rates of the given brokers, and reports those that did not respond.
-    pub(super) async fn estimate(&self, brokers: &[i32], loads: &mut BrokerLoads) -> Result<Vec<Shortfall>, ClientError> {
+    pub(super) async fn estimate(
+        &self,
+        brokers: &[i32],
+        loads: &mut BrokerLoads,
+    ) -> Result<Vec<Shortfall>, ClientError> {
         let mut requests = JoinSet::new();
         for &id in brokers {
             let source = self.clone();

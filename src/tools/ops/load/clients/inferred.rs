@@ -5,14 +5,14 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use tokio::time::Instant;
 
 use super::{Client, ClientKind, Clients, Filter, TopicTraffic};
+use crate::groups::{self, DescribedGroup};
 use crate::load::reports::Reports;
 use crate::load::{LoadSource, shortfall};
+use crate::transactions::{Producer, describe_producers};
+use crate::{OpsError, Refusal};
 use logbus_client::shortfall::{Partial, Shortfall};
 use logbus_client::{At, ClientError, ErrorKind, Metadata, Permission, Topics};
 use logbus_model::{SortRows as _, TimestampMs, plural};
-use crate::groups::{self, DescribedGroup};
-use crate::transactions::{Producer, describe_producers};
-use crate::{OpsError, Refusal};
 
 /// A producer is active for this long after its last record. Brokers remember it for a day.
 const ACTIVE_MS: i64 = 300_000;
@@ -50,7 +50,8 @@ impl LoadSource {
     }
 
     async fn members(&self, metadata: &Metadata) -> Result<Partial<Clients>, OpsError> {
-        let (mut listed, mut shortfalls) = self.step("ListGroups", groups::list(&self.cluster, &[], &[])).await?.into_parts();
+        let (mut listed, mut shortfalls) =
+            self.step("ListGroups", groups::list(&self.cluster, &[], &[])).await?.into_parts();
         listed.retain(|group| group.state != "Empty");
         let mut found = Clients::default();
         let mut described = self.step("DescribeGroups", groups::describe_listed(&self.cluster, &listed)).await?;
@@ -70,7 +71,12 @@ impl LoadSource {
         Ok(Partial::new(found, shortfalls))
     }
 
-    async fn producers(&self, metadata: &Metadata, leaders: &[i32], topic: Option<&str>) -> Result<Partial<Clients>, OpsError> {
+    async fn producers(
+        &self,
+        metadata: &Metadata,
+        leaders: &[i32],
+        topic: Option<&str>,
+    ) -> Result<Partial<Clients>, OpsError> {
         let topics = metadata.topics.values();
         let topics = topics.filter(|each| topic.map_or(!each.internal, |wanted| wanted == each.name));
         let mut denied = BTreeSet::new();

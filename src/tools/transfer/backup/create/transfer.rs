@@ -15,10 +15,10 @@ use super::TopicReport;
 use crate::bounded::{Omission, Outage};
 use crate::fetch::Chunk;
 use crate::transfer::{SourceReader, preflight};
+use logbus_client::shortfall::{Part, Shortfall};
 use logbus_client::{At, ClientError, Cluster};
 use logbus_model::{CollectRows as _, TimestampMs};
 use logbus_ops::{OpsError, Result};
-use logbus_client::shortfall::{Part, Shortfall};
 
 /// The part of a run that reads records.
 pub(super) struct Transfer {

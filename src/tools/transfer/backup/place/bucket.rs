@@ -4,7 +4,6 @@ use std::collections::VecDeque;
 use std::fmt;
 use std::io::{self, Read, Write};
 use std::ops::Range;
-use std::panic::AssertUnwindSafe;
 use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
@@ -16,7 +15,6 @@ use super::blocking::{self, wait};
 use super::lease::Lease;
 use super::{Listing, MANIFEST, NewFile, Place};
 use logbus_bucket::{Bucket, BucketError, BucketErrorKind, Upload, Version};
-use logbus_client::ClientError;
 use logbus_model::CollectRows;
 use logbus_ops::{OpsError, Result};
 use logbus_tasks::JoinHandle;
@@ -29,24 +27,15 @@ pub(super) const CLEANUP_TIMEOUT: Duration = Duration::from_secs(3);
 
 #[derive(Debug)]
 pub(in crate::backup) struct BucketPlace {
-    bucket: AssertUnwindSafe<Bucket>,
-    runtime: AssertUnwindSafe<Handle>,
+    bucket: Bucket,
+    runtime: Handle,
     lease_timeout: Duration,
-}
-
-/// Replaces the address in an outage. The released error enums cannot get a variant for stores.
-const STORE: &str = "the object store";
-
-/// Returns the message of an error that is an outage of a bucket, and so says nothing about the backup.
-pub fn store_outage(error: &OpsError) -> Option<&str> {
-    let OpsError::Client(ClientError::Unreachable { tried }) = error else { return None };
-    tried.iter().find(|(address, _)| address == STORE).map(|(_, message)| message.as_str())
 }
 
 /// Classifies the failure of a request, and adds a hint.
 pub(in crate::backup) fn bucket_error(error: &BucketError) -> OpsError {
     if error.is_outage() {
-        return ClientError::Unreachable { tried: vec![(STORE.to_owned(), error.to_string())] }.into();
+        return OpsError::StoreOutage(error.to_string());
     }
     let hint = match error.kind() {
         BucketErrorKind::Denied => "check the credentials in the environment; `logbus backup create --help` lists them",
@@ -59,7 +48,7 @@ pub(in crate::backup) fn bucket_error(error: &BucketError) -> OpsError {
 impl BucketPlace {
     pub(in crate::backup) fn new(bucket: Bucket, lease_timeout: Duration) -> Result<BucketPlace> {
         let runtime = blocking::runtime().map_err(|e| io_error("start the threads for", bucket.url(), &e))?;
-        Ok(BucketPlace { bucket: AssertUnwindSafe(bucket), runtime: AssertUnwindSafe(runtime), lease_timeout })
+        Ok(BucketPlace { bucket, runtime, lease_timeout })
     }
 }
 
@@ -93,8 +82,8 @@ impl Place for BucketPlace {
 
     fn open(&self, file: &str, bytes: u64) -> io::Result<Box<dyn Read>> {
         Ok(Box::new(Download {
-            bucket: self.bucket.0.clone(),
-            runtime: self.runtime.0.clone(),
+            bucket: self.bucket.clone(),
+            runtime: self.runtime.clone(),
             key: file.to_owned(),
             unrequested: 0..bytes,
             in_flight: VecDeque::new(),
@@ -118,7 +107,7 @@ impl Place for BucketPlace {
     }
 
     fn create(&self, file: &str) -> io::Result<Box<dyn NewFile>> {
-        Ok(Box::new(NewObject { runtime: self.runtime.0.clone(), upload: Some(self.bucket.upload(file)) }))
+        Ok(Box::new(NewObject { runtime: self.runtime.clone(), upload: Some(self.bucket.upload(file)) }))
     }
 
     fn truncate(&self, _: &str, _: u64) -> Result<()> {

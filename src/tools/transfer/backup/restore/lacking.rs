@@ -7,9 +7,9 @@ use super::super::name_topics;
 use super::RestoreOptions;
 use super::target::TargetTopic;
 use logbus_client::glob_matches;
+use logbus_client::shortfall::{Part, Shortfall};
 use logbus_model::{format, plural};
 use logbus_ops::topic_patterns::is_pattern;
-use logbus_client::shortfall::{Part, Shortfall};
 use logbus_text::display;
 
 /// Returns what the last runs could not save of the things that the restore selects.

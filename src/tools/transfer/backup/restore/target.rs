@@ -9,12 +9,12 @@ use super::{RestoreOptions, RestoredTopic};
 use crate::fetch;
 use crate::transfer::preflight::{self, Configs, Contents, Hints, Risk, max_message_bytes};
 use crate::transfer::{Expiry, ProducerState, fingerprint};
+use logbus_client::shortfall::{Part, Shortfall};
 use logbus_client::{At, Cluster, OffsetAt};
 use logbus_model::{CollectRows as _, ErrorCode, SuggestedCommand, TimestampMs, format, plural};
 use logbus_ops::configs::{Change, Resource};
 use logbus_ops::topics::{self, DescribedTopic, NewTopic};
 use logbus_ops::{OpsError, Result};
-use logbus_client::shortfall::{Part, Shortfall};
 
 const PARTITIONS_PER_REQUEST: i32 = 2_000;
 const CONFLICT_HINT: &str = "restore it under another name with --rename OLD=NEW, or leave it out with --exclude";

@@ -164,7 +164,9 @@ impl World {
         lines.extend(scram::describe(cluster, &[]).await.ok()?.iter().map(|user| format!("user {}", user.name)));
         lines
             .extend(transactions::describe(cluster, "p").await.map(|t| format!("producer epoch {}", t.producer_epoch)));
-        lines.extend(throttle::limits(cluster).await.ok()?.whole().ok()?.brokers.keys().map(|id| format!("throttle on {id}")));
+        lines.extend(
+            throttle::limits(cluster).await.ok()?.whole().ok()?.brokers.keys().map(|id| format!("throttle on {id}")),
+        );
         lines
             .extend(self.connect.state().connectors.values().map(|connector| format!("connector {}", connector.state)));
         lines.insert(format!("{} undo files", fs::read_dir(self.path("undo")).map_or(0, Iterator::count)));

@@ -138,7 +138,7 @@ fn open_connection(attempt: Option<&Attempt>) -> Option<Connection> {
 }
 
 fn unreachable(address: &str, reason: String) -> ClientError {
-    ClientError::Unreachable { tried: vec![(address.to_owned(), reason)] }
+    ClientError::unreachable(address, reason)
 }
 
 struct ChannelTask {

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::bearer::BearerRules;
-use super::kerberos::GSSAPI;
+use super::kerberos::{GSSAPI, KerberosRules};
 use super::unsigned_tokens;
 use logbus_client::security::{JaasFile, Sasl};
 use logbus_config::{BrokerConfig, java_classes};
@@ -23,6 +23,8 @@ const DEFAULT_MAX_RECEIVE_SIZE: usize = 64 * 1024;
 pub struct Rules {
     /// The enabled mechanisms, in the order of `sasl.enabled.mechanisms`, except GSSAPI, which has its own rules.
     pub mechanisms: Vec<Mechanism>,
+    /// The rules of GSSAPI, if it is enabled.
+    pub(crate) kerberos: Option<Arc<KerberosRules>>,
     /// `sasl.server.max.receive.size`.
     pub most_bytes: usize,
     /// `connection.failed.authentication.delay.ms`, which slows down password guessing.
@@ -72,6 +74,7 @@ impl Rules {
         let delay = number("connection.failed.authentication.delay.ms").and_then(|delay| u64::try_from(delay).ok());
         Ok(Rules {
             mechanisms,
+            kerberos: KerberosRules::of(config, listener)?.map(Arc::new),
             most_bytes: configured_size
                 .and_then(|max_size| usize::try_from(max_size).ok())
                 .unwrap_or(DEFAULT_MAX_RECEIVE_SIZE),
@@ -96,7 +99,16 @@ impl Rules {
             };
             Some(Mechanism { way, ..*mechanism })
         };
-        Rules { mechanisms: self.mechanisms.iter().filter_map(copy).collect(), ..*self }
+        Rules {
+            mechanisms: self.mechanisms.iter().filter_map(copy).collect(),
+            kerberos: self.kerberos.clone(),
+            ..*self
+        }
+    }
+
+    /// Returns the names of the enabled mechanisms.
+    pub(crate) fn mechanism_names(&self) -> impl Iterator<Item = &'static str> {
+        self.kerberos.iter().map(|_| GSSAPI).chain(self.mechanisms.iter().map(|mechanism| mechanism.name))
     }
 
     /// Returns the enabled mechanism with this name.

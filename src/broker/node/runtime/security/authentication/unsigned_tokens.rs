@@ -171,7 +171,7 @@ mod tests {
         let authenticator = Authenticator::from_config(&file).await.unwrap();
         let mechanisms = |dynamic: &[(&str, &str)]| -> Vec<&str> {
             let config = Arc::new(file.with_dynamic([], dynamic.iter().copied()).unwrap());
-            authenticator.listener_rules(&config, "SASL_PLAINTEXT").unwrap().mechanisms().collect()
+            authenticator.listener_rules(&config, "SASL_PLAINTEXT").unwrap().mechanism_names().collect()
         };
         let url = "listener.name.sasl_plaintext.oauthbearer.sasl.oauthbearer.jwks.endpoint.url";
         for stored in [(JAAS, STRIMZI), (url, "https://idp.example/keys")] {

@@ -18,7 +18,9 @@ use logbus_log::producers::{ProducerStates, SnapshotEntry, parse_snapshot, rende
 use logbus_log::{AbortedTxn, LogError};
 use logbus_model::{LeaderEpoch, Offset, SortRows as _, TimestampMs, Uuid};
 use logbus_segment_objects::{IndexKind, Indexes, ObjectError};
-use logbus_tiering::{Event, LostRange, LocalLog, METADATA_TOPIC, RemoteLog, RemotePartition, RemoteSegment, SegmentState};
+use logbus_tiering::{
+    Event, LocalLog, LostRange, METADATA_TOPIC, RemoteLog, RemotePartition, RemoteSegment, SegmentState,
+};
 use logbus_wire::batch::{BatchBuilder, BatchError, BatchHeader, BuilderOptions, compute_crc};
 
 /// The pause while a leader waits for its log to open, or for the catalog.

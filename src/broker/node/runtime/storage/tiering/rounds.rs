@@ -13,7 +13,7 @@ use crate::runtime::broker::Broker;
 use crate::runtime::partitions::partition::{Partition, PlannedLog, run_blocking};
 use crate::runtime::support::log_limit::limited;
 use logbus_model::{Offset, TimestampMs, Uuid};
-use logbus_tiering::{LostRange, LocalSegment, Plan, Rules, plan};
+use logbus_tiering::{LocalSegment, LostRange, Plan, Rules, plan};
 
 /// The least time between two rounds, however often one is requested.
 const MIN_INTERVAL: Duration = Duration::from_millis(50);

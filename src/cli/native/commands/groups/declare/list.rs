@@ -10,12 +10,12 @@ use crate::error::{CliError, Exit};
 use crate::output::Output;
 use crate::reporter::Reporter;
 use crate::table::Table;
+use logbus_client::shortfall::Part;
 use logbus_client::{Cluster, DECLARATIONS_TOPIC, ErrorKind, glob_matches};
 use logbus_lag::{Declaration, DeclaredRole, Origin, Policy, Role, Supervision};
 use logbus_model::SortRows as _;
 use logbus_ops::OpsError;
-use logbus_ops::lag::{self, TopicLag, Measurement, Query, Sample};
-use logbus_client::shortfall::Part;
+use logbus_ops::lag::{self, Measurement, Query, Sample, TopicLag};
 
 /// A group, or a declaration that matches none.
 #[derive(Serialize)]

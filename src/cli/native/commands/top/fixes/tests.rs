@@ -12,7 +12,7 @@ const NOT_FIXES: [&str; 2] = ["logbus runbook ", "logbus storage set-aside "];
 /// Returns the title of a command's action. The cluster has no brokers, so no request can be sent.
 async fn title(command: &str) -> Result<String, CliError> {
     let context = Context::new(Cluster::new(ClientConfig::new(Vec::new())));
-    Ok(action(command, &context, 1_000_000).await?.title())
+    Ok(action(command, &context, 1_000_000).await?.describe())
 }
 
 fn collect_next_steps(value: &Value, steps: &mut Vec<String>) {
