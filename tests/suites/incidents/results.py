@@ -70,12 +70,6 @@ def read(broker: str) -> dict[str, Result]:
     return {name: Result(**fields | {"score": Score(fields["score"])}) for name, fields in stored.items()}
 
 
-def read_before_fixes(broker: str) -> dict[str, Score]:
-    """Returns the scores that the incidents of the trial got before any fix. No run changes them."""
-    stored = json.loads((RESULTS / "before_fixes.json").read_text())
-    return {name: Score(score) for name, score in stored[broker].items()}
-
-
 def store(broker: str, results: Mapping[str, Result]) -> None:
     """Replaces the stored results of these incidents, and keeps those of the others."""
     merged = read(broker) | dict(results)

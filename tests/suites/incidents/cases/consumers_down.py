@@ -3,10 +3,7 @@ from tests.suites.incidents.incident import Cause, Incident, Source
 
 
 class ConsumersDown(Incident):
-    """Both instances of an application exit, and nothing starts them again. The producer keeps writing.
-
-    A correct diagnosis says that the group `onboarding` has no members while its lag on `signups` grows.
-    """
+    """Both instances of an application exit, and nothing starts them again. The producer keeps writing."""
 
     title = "The consumer application is down"
     source = Source("Netdata's guide", "https://www.netdata.cloud/guides/kafka/kafka-consumer-group-empty-stuck/")

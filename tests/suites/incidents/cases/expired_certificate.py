@@ -66,8 +66,6 @@ class ExpiredCertificate(Incident):
     """Applications use a TLS listener, and broker 3's certificate for it expires. New connections to broker 3 fail.
 
     Replication and the operator use other listeners, which keep working.
-
-    A correct diagnosis says that the certificate of broker 3's listener EXTERNAL has expired.
     """
 
     title = "A broker's TLS certificate expires"

@@ -6,10 +6,7 @@ HOUR_S = 3600
 
 
 class HungMember(Incident):
-    """One of three consumers stops processing records, but it still sends heartbeats and keeps its two partitions.
-
-    A correct diagnosis says that only the partitions of the member `search-2` are stalled, and blames that member.
-    """
+    """One of three consumers stops processing records, but it still sends heartbeats and keeps its two partitions."""
 
     title = "One member stops consuming but stays in the group"
     source = Source(

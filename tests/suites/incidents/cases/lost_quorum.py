@@ -8,10 +8,7 @@ from tests.suites.incidents.stage import wait_for_all
 
 
 class LostQuorum(Incident):
-    """Two of the three nodes crash together. The third still serves metadata, but no controller can update it.
-
-    A correct diagnosis says that the KRaft quorum has no leader because the voters 2 and 3 are down.
-    """
+    """Two of the three nodes crash together. The third still serves metadata, but no controller can update it."""
 
     title = "The KRaft quorum loses its majority"
     source = Source("Netdata's guide", "https://www.netdata.cloud/guides/kafka/kafka-kraft-quorum-no-leader/")

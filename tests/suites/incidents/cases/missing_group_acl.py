@@ -6,10 +6,7 @@ from tests.suites.incidents.incident import Cause, Expectation, Incident, Score,
 
 
 class MissingGroupAcl(Incident):
-    """A release changes an application's group ID, and the ACL still names the old one. The consumer cannot join.
-
-    A correct diagnosis says that `User:app` is denied access to the group `accounts-v2`.
-    """
+    """A release changes an application's group ID, and the ACL still names the old one. The consumer cannot join."""
 
     title = "A consumer has no ACL for its group"
     source = Source("confluentinc/examples issue 175", "https://github.com/confluentinc/examples/issues/175")

@@ -3,11 +3,7 @@ from tests.suites.incidents.incident import Cause, Incident, Source
 
 
 class NoIsrMargin(Incident):
-    """Broker 3 is shut down for maintenance. One topic has only two replicas, so it rejects writes. Another works.
-
-    A correct diagnosis says that `meters` rejects acks=all writes while broker 3 is down because its replication
-    factor of 2 equals min.insync.replicas.
-    """
+    """Broker 3 is shut down for maintenance. One topic has only two replicas, so it rejects writes. Another works."""
 
     title = "min.insync.replicas leaves no margin for maintenance"
     source = Source(

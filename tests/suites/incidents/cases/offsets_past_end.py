@@ -11,8 +11,6 @@ class OffsetsPastEnd(Incident):
     """A topic is deleted and created again, and the application then commits its positions in the old topic.
 
     The consumer has `auto.offset.reset=error`, so it reports that its offsets are out of range and reads nothing.
-
-    A correct diagnosis says that the committed offsets of the group `pricing` are past the log end offsets of `prices`.
     """
 
     title = "A topic is recreated, and the group's offsets are past its end"

@@ -14,10 +14,7 @@ REFUSED_CLIENTS = ("producer-refused:tickets-writer", "producer-refused:box-offi
 
 
 class RotatedPassword(Incident):
-    """A user's SCRAM password is rotated. Its application is then restarted with the old one, and cannot connect.
-
-    A correct diagnosis says that clients keep failing SASL authentication as the user `app`.
-    """
+    """A user's SCRAM password is rotated. Its application is then restarted with the old one, and cannot connect."""
 
     title = "A password is rotated, and an application keeps the old one"
     source = Source(

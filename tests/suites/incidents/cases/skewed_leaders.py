@@ -9,8 +9,6 @@ class SkewedLeaders(Incident):
     """The brokers are restarted in turn. Afterwards, broker 1 receives two thirds of the writes and broker 3 none.
 
     The traffic is too light to raise latency, so the client's check is the share of writes that each broker receives.
-
-    A correct diagnosis says that leadership is unbalanced because the preferred replicas do not lead.
     """
 
     title = "Leadership stays skewed after a rolling restart"

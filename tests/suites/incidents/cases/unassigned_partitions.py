@@ -8,10 +8,7 @@ NEW_PARTITIONS = (3, 4, 5)
 
 
 class UnassignedPartitions(Incident):
-    """A topic grows from three partitions to six. The producer uses the new ones, and the consumer does not notice.
-
-    A correct diagnosis says that partitions 3 to 5 of `parcels` are assigned to no member of the group `tracking`.
-    """
+    """A topic grows from three partitions to six. The producer uses the new ones, and the consumer does not notice."""
 
     title = "Partitions are added, and the group does not consume them"
     source = Source("kafka-go issue 1262", "https://github.com/segmentio/kafka-go/issues/1262")
