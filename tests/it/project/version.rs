@@ -35,10 +35,10 @@ fn the_changelog_starts_with_the_version_in_the_manifest() {
 
 #[test]
 fn every_version_has_upgrade_steps() {
-    let page = read("docs/upgrading.md");
+    let pages = read("docs/upgrading.md") + &read("docs/upgrading-older.md");
     for pair in changelog().windows(2) {
         let heading = format!("## From {} to {}", pair[1].0, pair[0].0);
-        assert!(page.lines().any(|line| line == heading), "docs/upgrading.md has no section {heading:?}");
+        assert!(pages.lines().any(|line| line == heading), "docs/upgrading.md has no section {heading:?}");
     }
 }
 
