@@ -1,4 +1,4 @@
-//! The verdict on a partition. docs/tools/lag.md has these rules as tables.
+//! The verdict on a partition. docs/reference/verdicts.md has these rules as tables.
 
 use crate::evidence::{Duty, Evidence, Presence, Trends};
 use crate::partition::Work;

@@ -293,7 +293,7 @@ impl Day {
     fn check_single_run(&self) {
         let World { setup, now, partitions, .. } = &self.world;
         let has_commits = partitions.iter().all(|p| !p.is_needed || p.committed.is_some());
-        // docs/tools/lag.md states that a single run needs the records' timestamps.
+        // docs/reference/verdicts.md states that a single run needs the records' timestamps.
         if !setup.is_service() || !setup.may_read_records || setup.skew != 0 || !has_commits {
             return;
         }
