@@ -74,7 +74,7 @@ def options():
     parser.add_argument("--copies", type=float, default=None, help="records a second that are copied twice, exactly once each (default: as --rate)")
     parser.add_argument("--groups", default="consumer,share,streams", help="workloads of tests/suites/groups/clients.py, or '' for none (default: %(default)s)")
     parser.add_argument("--mib", type=int, default=None, help="size of each of a node's two log disks; a single one is twice as large (default: by the minutes)")
-    parser.add_argument("--only", action="append", help="one kind of fault; may be repeated (README.md has all)")
+    parser.add_argument("--only", action="append", help="one kind of fault; may be repeated (tests/suites/chaos/README.md has all)")
     parser.add_argument("--synced", action="store_true", help="nothing is acknowledged before it is on disk")
     parser.add_argument("--without-java", action="store_true", help="load from librdkafka alone, no --groups, and no hand-back to Apache Kafka")
     parser.add_argument("--keep", metavar="DIR", help="leave logs and histories here; kept anyway when the run is red")
