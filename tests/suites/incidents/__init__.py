@@ -9,7 +9,7 @@
 To add an incident, add a file to `cases` with one subclass of `Incident`. The file's name is the incident's name.
 `cases/too_few_consumers.py` is a model for an application, and `cases/frozen_broker.py` for a broker.
 
-1. Tell the story in the class's docstring, and set `title`, `source` and `fix`. They go into the generated pages.
+1. Tell the story in the class's docstring, and set `title`, `source` and perhaps `fix` for the generated pages.
 2. List the `causes` that `health` must name, by finding ID and evidence. Never match on wording.
 3. Cause the incident in `set_up`. Create topics and clients through `self.stage`, which cleans up, and records what the
    incident has touched. A finding about anything else is misleading. Use names that no other incident has.

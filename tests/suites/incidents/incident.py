@@ -81,8 +81,8 @@ class Incident:
 
     title: ClassVar[str]
     source: ClassVar[Source]
-    # What ends the incident, in a sentence or two for the manual.
-    fix: ClassVar[str]
+    # What ends the incident, in a sentence or two for the manual. Leave it out if the finding's `next` says it all.
+    fix: ClassVar[str] = ""
     # `health` must name all of these.
     causes: ClassVar[Sequence[Cause]]
     # The IDs of other findings that are true. Those about the incident's own resources need not be listed.

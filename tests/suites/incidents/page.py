@@ -40,7 +40,7 @@ INTRODUCTION = f"""\
 # Public incidents, replayed
 
 Each incident on this page comes from a public postmortem, guide or bug report, and a test causes it with real clients. The page shows
-what `logbus health` printed, and what ends the incident. The finding is the same on logbus and on Apache Kafka, unless the page says
+what `logbus health` printed, and adds the fix if the output lacks it. The finding is the same on logbus and on Apache Kafka, unless the page says
 otherwise. The groups have a [limit](../tools/lag.md#when-a-group-fails) of {LAG_LIMIT_S} seconds instead of 15 minutes.
 
 A command after `next:` that changes the cluster only shows a preview. To apply it, remove its `--dry-run`, or add `--execute` if it
@@ -195,11 +195,13 @@ def output(name: str, kind: type[Incident], stored: Stored) -> list[str]:
 
 def incident_section(name: str, kind: type[Incident], stored: Stored) -> list[str]:
     story = inspect.getdoc(kind) or ""
-    fix = f"**Fix:** {kind.fix}"
+    lines = [f"## {kind.title}", "", story, "", *output(name, kind, stored)]
+
+    notes = [f"**Fix:** {kind.fix}"] if kind.fix else []
     replayed = [stored[broker][name] for broker in BROKERS if name in stored[broker]]
     if any(result.commands and not result.is_ended_by_command for result in replayed):
-        fix += " In the test, the suggested command alone did not end the incident."
-    return [f"## {kind.title}", "", story, "", *output(name, kind, stored), fix, ""]
+        notes.append("In the test, the suggested command alone did not end the incident.")
+    return [*lines, " ".join(notes), ""] if notes else lines
 
 
 def render_page(incidents: Incidents, stored: Stored) -> str:

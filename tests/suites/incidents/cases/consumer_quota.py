@@ -7,7 +7,6 @@ class ConsumerQuota(Incident):
 
     title = "A quota slows a consumer"
     source = Source("Netdata's guide to Kafka")
-    fix = "Raise or remove the quota."
     causes = (lag_cause("reporting", "quota"),)
     develops_in_s = 50
     ends_with_command = True

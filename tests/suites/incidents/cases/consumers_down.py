@@ -7,7 +7,6 @@ class ConsumersDown(Incident):
 
     title = "The consumer application is down"
     source = Source("Netdata's guide", "https://www.netdata.cloud/guides/kafka/kafka-consumer-group-empty-stuck/")
-    fix = "Start the application again."
     # Which of the two it gets depends on whether logbus knows that the group is a service.
     causes = (Cause("group-stopped:onboarding", "group-undeclared:onboarding", topic="signups"),)
     true_reasons = ("no-members",)

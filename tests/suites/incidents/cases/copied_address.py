@@ -6,7 +6,6 @@ class CopiedAddress(Incident):
 
     title = "A broker advertises another broker's address"
     source = Source("A variation of Parse.ly's report of 2015")
-    fix = "Correct the broker's `advertised.listeners`, and restart it."
     causes = (Cause("wrong-address:3", responding_broker=1),)
     brokers = (3,)
 

@@ -7,7 +7,6 @@ class DeadAddress(Incident):
 
     title = "A broker advertises a dead address"
     source = Source("Parse.ly's report of 2015")
-    fix = "Correct the broker's `advertised.listeners`, and restart it."
     causes = (Cause("wrong-address:3", responding_broker=None),)
     brokers = (3,)
 

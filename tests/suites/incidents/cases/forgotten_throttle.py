@@ -11,7 +11,6 @@ class ForgottenThrottle(Incident):
 
     title = "A forgotten throttle keeps a broker out of sync"
     source = Source("KIP-73, and guides to reassignments")
-    fix = "Remove the throttle."
     causes = (Cause("replicas-lagging:3", reason="throttled"),)
     brokers = (3,)
     ends_with_command = True

@@ -9,7 +9,6 @@ class FrozenBroker(Incident):
 
     title = "A broker dies or freezes"
     source = Source("Parse.ly's report of 2015")
-    fix = "Start or restart the broker."
     causes = (Cause("broker-down:3"),)
     brokers = (3,)
 

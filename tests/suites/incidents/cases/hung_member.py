@@ -12,7 +12,6 @@ class HungMember(Incident):
     source = Source(
         "confluent-kafka-python issue 1568", "https://github.com/confluentinc/confluent-kafka-python/issues/1568"
     )
-    fix = "Restart that consumer."
     causes = (Cause("group-stalled:search", reason="hung-member", partitions=2, mentions="search-2"),)
     develops_in_s = 35
     is_from_trial = True

@@ -16,7 +16,6 @@ class ProducerPerRequest(Incident):
 
     title = "An application creates a producer for each request"
     source = Source("PagerDuty's postmortem of August 2025")
-    fix = "In the application, create one producer and reuse it. The brokers forget the old IDs after a day."
     causes = (Cause("producer-ids-growing:api-usage"),)
 
     def set_up(self) -> None:

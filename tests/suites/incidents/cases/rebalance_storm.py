@@ -9,7 +9,6 @@ class RebalanceStorm(Incident):
 
     title = "A rebalance storm"
     source = Source("Netdata's guide to Kafka")
-    fix = "In the application, raise `max.poll.interval.ms`, or do less work between two polls."
     causes = (lag_cause("thumbnails", "rebalances"),)
     develops_in_s = 45
 

@@ -13,7 +13,6 @@ class SharedGroupId(Incident):
 
     title = "Two applications share a group ID"
     source = Source("A variation of kafkajs issue 699")
-    fix = "Give each application a group ID of its own."
     causes = (Cause("group-subscriptions-differ:billing"),)
     develops_in_s = 30
 

@@ -13,7 +13,6 @@ class SkewedLeaders(Incident):
 
     title = "Leadership stays skewed after a rolling restart"
     source = Source("Netdata's guide", "https://www.netdata.cloud/guides/kafka/kafka-leadership-imbalance/")
-    fix = "Run a preferred leader election."
     causes = (Cause("leader-imbalance"),)
     brokers = (1, 2, 3)
     broker_configs: ClassVar = {"auto.leader.rebalance.enable": "false"}

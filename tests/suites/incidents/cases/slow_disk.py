@@ -8,7 +8,6 @@ class SlowDisk(Incident):
 
     title = "One slow disk slows every producer"
     source = Source("A report by Allegro, and guides")
-    fix = "Repair or replace the disk. Until then, stop the broker: even as a follower, it delays `acks=all`."
     causes = (Cause("slow-broker:3"),)
     brokers = (3,)
     develops_in_s = 10

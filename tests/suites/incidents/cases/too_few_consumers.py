@@ -6,7 +6,6 @@ class TooFewConsumers(Incident):
 
     title = "A group has too few consumers"
     source = Source("A recurring cause in postmortems")
-    fix = "Start more consumers, up to one for each partition."
     causes = (lag_cause("mailer", "too-few-consumers"),)
     develops_in_s = 45
 

@@ -6,7 +6,6 @@ class TooFewPartitions(Incident):
 
     title = "A group has more consumers than partitions"
     source = Source("confluent-kafka-dotnet issue 975")
-    fix = "Add partitions. Records with the same key may then go to another partition."
     causes = (lag_cause("indexer", "too-few-partitions"),)
     develops_in_s = 55
     ends_with_command = True

@@ -12,7 +12,6 @@ class UnassignedPartitions(Incident):
 
     title = "Partitions are added, and the group does not consume them"
     source = Source("kafka-go issue 1262", "https://github.com/segmentio/kafka-go/issues/1262")
-    fix = "Restart a consumer, which makes the group rebalance."
     causes = (Cause("group-stalled:tracking", reason="unassigned-partition", topic="parcels", partitions=3),)
     develops_in_s = 35
     is_from_trial = True

@@ -7,7 +7,6 @@ class UnreachableLeader(Incident):
 
     title = "Followers cannot reach one leader"
     source = Source("Conduktor's blog")
-    fix = "Repair the path to the broker's replication listener, or stop the broker so that its followers take over."
     causes = (Cause("replication-blocked:1"),)
     brokers = (1,)
 
