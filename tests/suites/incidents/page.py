@@ -40,8 +40,8 @@ INTRODUCTION = f"""\
 # Public incidents, replayed
 
 Each incident on this page comes from a public postmortem, guide or bug report, and a test causes it with real clients. The page shows
-what `logbus health` printed, and adds the fix if the output lacks it. The finding is the same on logbus and on Apache Kafka, unless the page says
-otherwise. The groups have a [limit](../tools/lag.md#when-a-group-fails) of {LAG_LIMIT_S} seconds instead of 15 minutes.
+what `logbus health` printed, without its hints, and adds the fix if the output lacks it. The finding is the same on logbus and on
+Apache Kafka, unless the page says otherwise. The groups have a [limit](../tools/lag.md#when-a-group-fails) of {LAG_LIMIT_S} seconds.
 
 A command after `next:` that changes the cluster only shows a preview. To apply it, remove its `--dry-run`, or add `--execute` if it
 has none.
@@ -99,14 +99,15 @@ typical ones, and its commands lack the connection options.
 
 
 def finding_lines(finding: Finding) -> list[str]:
-    """Returns a finding in the layout of `health`."""
+    """Returns a finding in the layout of `health`, without its hints about declaring a group."""
 
     def wrap(text: str, start: str) -> list[str]:
         wrapper = textwrap.TextWrapper(OUTPUT_WIDTH, start, INDENT, break_long_words=False, break_on_hyphens=False)
         return wrapper.wrap(text)
 
     lines = wrap(finding["cause"], finding["level"].upper().ljust(len(INDENT)))
-    for is_long, effects in groupby(finding["effects"], lambda effect: len(effect) > MAX_SHORT_EFFECT):
+    without_hints = [effect for effect in finding["effects"] if not effect.startswith("hint: ")]
+    for is_long, effects in groupby(without_hints, lambda effect: len(effect) > MAX_SHORT_EFFECT):
         for text in effects if is_long else [", ".join(effects)]:
             lines += wrap(text, INDENT)
 

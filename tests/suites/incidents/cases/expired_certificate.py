@@ -72,7 +72,6 @@ class ExpiredCertificate(Incident):
     source = Source(
         "FixWikiHub's guide", "https://www.fixwikihub.com/articles/message-broker-ssl-certificate-verification-failure"
     )
-    fix = "Install a new certificate on the broker."
     causes = (Cause("certificate-expiring", level="fail", mentions="EXTERNAL"),)
     brokers = (3,)
     # This also gives the incident its own cluster, which it needs because it adds a listener.

@@ -10,7 +10,6 @@ class MissingGroupAcl(Incident):
 
     title = "A consumer has no ACL for its group"
     source = Source("confluentinc/examples issue 175", "https://github.com/confluentinc/examples/issues/175")
-    fix = "Allow the user to read the new group."
     causes = (
         Cause(
             "producer-refused:accounts-reader", error="GROUP_AUTHORIZATION_FAILED", user="app", resource="accounts-v2"

@@ -5,12 +5,12 @@ TOPIC = "__consumer_offsets"
 
 
 class OffsetsTopicUnreplicated(Incident):
-    """A cluster has kept `offsets.topic.replication.factor=1`. If one broker stops, a third of the groups stop too.
-    The test stops none, because the warning must come first."""
+    """A cluster has kept `offsets.topic.replication.factor=1`. If one broker stops, a third of the groups stop too."""
+
+    # The test stops no broker, because the warning must come first.
 
     title = "`__consumer_offsets` has one replica"
     source = Source("librdkafka issue 2136")
-    fix = "Raise the topic's replication factor while all brokers run."
     causes = (Cause(f"internal-topic-at-risk:{TOPIC}"),)
     # The topic also has fewer replicas than the cluster's `min.insync.replicas`.
     symptoms = ("under-min-isr",)

@@ -11,8 +11,9 @@ EARLIER_REQUESTS = 3000
 
 
 class ProducerPerRequest(Incident):
-    """A service creates an idempotent producer for each request. The brokers must remember thousands of IDs.
-    To save time, the test sends the requests of the first 3,000 producers on one connection."""
+    """A service creates an idempotent producer for each request. The brokers must remember thousands of IDs."""
+
+    # To save time, the test sends the requests of the first 3,000 producers on one connection.
 
     title = "An application creates a producer for each request"
     source = Source("PagerDuty's postmortem of August 2025")

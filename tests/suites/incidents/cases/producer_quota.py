@@ -7,7 +7,6 @@ class ProducerQuota(Incident):
 
     title = "A quota stops a producer"
     source = Source("Netdata's guide to Kafka")
-    fix = "Raise or remove the quota."
     causes = (Cause("producer-throttled:telemetry-writer"),)
     develops_in_s = 30
     on_kafka = no_evidence("Apache Kafka shows the quota, but only its JMX metrics show that a producer is delayed.")

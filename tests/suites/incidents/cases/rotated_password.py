@@ -20,7 +20,6 @@ class RotatedPassword(Incident):
     source = Source(
         "confluent-kafka-dotnet issue 2102", "https://github.com/confluentinc/confluent-kafka-dotnet/issues/2102"
     )
-    fix = "Deploy the new password."
     # The two clients share one finding, which is named after the one that failed first.
     causes = (Cause(*REFUSED_CLIENTS, error="SASL_AUTHENTICATION_FAILED", user=APP_USER),)
     broker_configs: ClassVar = {

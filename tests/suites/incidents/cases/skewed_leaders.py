@@ -6,10 +6,9 @@ from tests.suites.incidents.incident import Cause, Incident, Source
 
 
 class SkewedLeaders(Incident):
-    """The brokers are restarted in turn. Afterwards, broker 1 receives two thirds of the writes and broker 3 none.
+    """The brokers are restarted in turn. Afterwards, broker 1 receives two thirds of the writes and broker 3 none."""
 
-    The traffic is too light to raise latency, so the client's check is the share of writes that each broker receives.
-    """
+    # The traffic is too light to raise latency, so the client's check is the share of writes that each broker receives.
 
     title = "Leadership stays skewed after a rolling restart"
     source = Source("Netdata's guide", "https://www.netdata.cloud/guides/kafka/kafka-leadership-imbalance/")
