@@ -2,7 +2,7 @@
 //! moves a few at a time.
 //!
 //! A plan is stored in the cluster while it runs (`store`), so that any machine can see it ([`Plans`]), and can cancel it,
-//! change its throttle or resume it ([`OpenPlan`]). `docs/decisions/0021-plans-live-in-the-cluster.md` has the protocol.
+//! change its throttle or resume it ([`OpenPlan`]). `README.md` in this directory has the protocol.
 
 mod announcement;
 mod completion;
