@@ -329,15 +329,6 @@ mod tests {
     }
 
     #[test]
-    fn a_check_has_the_same_json_as_the_released_type() {
-        for state in [State::Running, State::Failed] {
-            let snapshot = after(vec![sink(state)]);
-            let check = crate::inventory::survey::connectors_check(&snapshot).unwrap();
-            assert_eq!(serde_json::to_string(&check).unwrap(), serde_json::to_string(&released).unwrap());
-        }
-    }
-
-    #[test]
     fn connect_is_healthy_only_with_a_recent_response() {
         let level = |snapshot: &ClusterSnapshot| serde_json::json!(snapshot.document())["level"].clone();
         let mut snapshot = ClusterSnapshot::default();

@@ -3,14 +3,10 @@ from tests.suites.incidents.incident import Cause, Incident, Source
 
 
 class ConsumersDown(Incident):
-    """Both instances of an application exit, and nothing starts them again. The producer keeps writing.
-
-    A correct diagnosis says that the group `onboarding` has no members while its lag on `signups` grows.
-    """
+    """Both instances of an application exit, and nothing starts them again. The producer keeps writing."""
 
     title = "The consumer application is down"
     source = Source("Netdata's guide", "https://www.netdata.cloud/guides/kafka/kafka-consumer-group-empty-stuck/")
-    fix = "Start the application again."
     # Which of the two it gets depends on whether logbus knows that the group is a service.
     causes = (Cause("group-stopped:onboarding", "group-undeclared:onboarding", topic="signups"),)
     true_reasons = ("no-members",)

@@ -66,15 +66,12 @@ class ExpiredCertificate(Incident):
     """Applications use a TLS listener, and broker 3's certificate for it expires. New connections to broker 3 fail.
 
     Replication and the operator use other listeners, which keep working.
-
-    A correct diagnosis says that the certificate of broker 3's listener EXTERNAL has expired.
     """
 
     title = "A broker's TLS certificate expires"
     source = Source(
         "FixWikiHub's guide", "https://www.fixwikihub.com/articles/message-broker-ssl-certificate-verification-failure"
     )
-    fix = "Install a new certificate on the broker."
     causes = (Cause("certificate-expiring", level="fail", mentions="EXTERNAL"),)
     brokers = (3,)
     # This also gives the incident its own cluster, which it needs because it adds a listener.

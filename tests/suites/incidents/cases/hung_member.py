@@ -6,16 +6,12 @@ HOUR_S = 3600
 
 
 class HungMember(Incident):
-    """One of three consumers stops processing records, but it still sends heartbeats and keeps its two partitions.
-
-    A correct diagnosis says that only the partitions of the member `search-2` are stalled, and blames that member.
-    """
+    """One of three consumers stops processing records, but it still sends heartbeats and keeps its two partitions."""
 
     title = "One member stops consuming but stays in the group"
     source = Source(
         "confluent-kafka-python issue 1568", "https://github.com/confluentinc/confluent-kafka-python/issues/1568"
     )
-    fix = "Restart that consumer."
     causes = (Cause("group-stalled:search", reason="hung-member", partitions=2, mentions="search-2"),)
     develops_in_s = 35
     is_from_trial = True

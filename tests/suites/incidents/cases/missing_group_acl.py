@@ -6,14 +6,10 @@ from tests.suites.incidents.incident import Cause, Expectation, Incident, Score,
 
 
 class MissingGroupAcl(Incident):
-    """A release changes an application's group ID, and the ACL still names the old one. The consumer cannot join.
-
-    A correct diagnosis says that `User:app` is denied access to the group `accounts-v2`.
-    """
+    """A release changes an application's group ID, and the ACL still names the old one. The consumer cannot join."""
 
     title = "A consumer has no ACL for its group"
     source = Source("confluentinc/examples issue 175", "https://github.com/confluentinc/examples/issues/175")
-    fix = "Allow the user to read the new group."
     causes = (
         Cause(
             "producer-refused:accounts-reader", error="GROUP_AUTHORIZATION_FAILED", user="app", resource="accounts-v2"

@@ -14,16 +14,12 @@ REFUSED_CLIENTS = ("producer-refused:tickets-writer", "producer-refused:box-offi
 
 
 class RotatedPassword(Incident):
-    """A user's SCRAM password is rotated. Its application is then restarted with the old one, and cannot connect.
-
-    A correct diagnosis says that clients keep failing SASL authentication as the user `app`.
-    """
+    """A user's SCRAM password is rotated. Its application is then restarted with the old one, and cannot connect."""
 
     title = "A password is rotated, and an application keeps the old one"
     source = Source(
         "confluent-kafka-dotnet issue 2102", "https://github.com/confluentinc/confluent-kafka-dotnet/issues/2102"
     )
-    fix = "Deploy the new password."
     # The two clients share one finding, which is named after the one that failed first.
     causes = (Cause(*REFUSED_CLIENTS, error="SASL_AUTHENTICATION_FAILED", user=APP_USER),)
     broker_configs: ClassVar = {

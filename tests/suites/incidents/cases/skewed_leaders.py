@@ -6,16 +6,12 @@ from tests.suites.incidents.incident import Cause, Incident, Source
 
 
 class SkewedLeaders(Incident):
-    """The brokers are restarted in turn. Afterwards, broker 1 receives two thirds of the writes and broker 3 none.
+    """The brokers are restarted in turn. Afterwards, broker 1 receives two thirds of the writes and broker 3 none."""
 
-    The traffic is too light to raise latency, so the client's check is the share of writes that each broker receives.
-
-    A correct diagnosis says that leadership is unbalanced because the preferred replicas do not lead.
-    """
+    # The traffic is too light to raise latency, so the client's check is the share of writes that each broker receives.
 
     title = "Leadership stays skewed after a rolling restart"
     source = Source("Netdata's guide", "https://www.netdata.cloud/guides/kafka/kafka-leadership-imbalance/")
-    fix = "Run a preferred leader election."
     causes = (Cause("leader-imbalance"),)
     brokers = (1, 2, 3)
     broker_configs: ClassVar = {"auto.leader.rebalance.enable": "false"}
