@@ -40,6 +40,8 @@
 //! Format 24 (the commit that added `logbus-mapped-variables`): `orders` has three records, and Bitnami's variables
 //! configured the node. `broker/from_env.rs` opens it. The format also adds the empty files `logbus-other-brokers` and
 //! `logbus-ran-with-zookeeper`.
+//!
+//! Format 25 changed no file of the broker. Its samples are in `fixtures/undo-files` and `fixtures/recordings`.
 
 use std::fs;
 use std::process::Command;
