@@ -16,7 +16,7 @@ const PAGE: usize = 10;
 
 /// The state of the open dialog.
 #[derive(Clone, Debug)]
-pub enum Dialog {
+pub(crate) enum Dialog {
     /// A menu.
     Menu {
         /// The choices, each with its key.
@@ -52,7 +52,7 @@ pub enum Dialog {
 
 /// A line of a menu.
 #[derive(Clone, Debug)]
-pub enum Choice {
+pub(crate) enum Choice {
     /// Previews an operation.
     Preview(Operation),
     /// Asks for the rest of an operation.

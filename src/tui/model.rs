@@ -38,7 +38,7 @@ pub enum Screen {
 
 impl Screen {
     /// The tabs in order. The key of a tab is its position, counted from one.
-    pub const ALL: [Screen; 9] = [
+    pub(crate) const ALL: [Screen; 9] = [
         Screen::Overview,
         Screen::Topics,
         Screen::Partitions,
@@ -51,7 +51,7 @@ impl Screen {
     ];
 
     /// Returns the title of the tab.
-    pub const fn title(self) -> &'static str {
+    pub(crate) const fn title(self) -> &'static str {
         match self {
             Screen::Overview => "Overview",
             Screen::Topics => "Topics",
@@ -66,7 +66,7 @@ impl Screen {
     }
 
     /// Returns a title that is short enough for all tabs to fit in 80 columns.
-    pub const fn short_title(self) -> &'static str {
+    pub(crate) const fn short_title(self) -> &'static str {
         match self {
             Screen::Partitions => "Parts",
             Screen::Transactions => "Txn",
@@ -75,7 +75,7 @@ impl Screen {
     }
 
     /// Returns the part that is polled only while this tab is active.
-    pub const fn needs(self) -> Option<Part> {
+    pub(crate) const fn needs(self) -> Option<Part> {
         match self {
             Screen::Moves => Some(Part::Moves),
             Screen::Quorum => Some(Part::Quorum),
@@ -85,14 +85,14 @@ impl Screen {
     }
 
     /// Returns the position of the tab.
-    pub fn index(self) -> usize {
+    pub(crate) fn index(self) -> usize {
         Screen::ALL.iter().position(|s| *s == self).unwrap_or(0)
     }
 }
 
 /// The sort order of a table.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Sort {
+pub(crate) struct Sort {
     /// Index of the column among the screen's sortable columns.
     pub column: usize,
     /// Whether the column's default direction is reversed.
@@ -101,7 +101,7 @@ pub struct Sort {
 
 /// The selected row. It is tracked by key, so that it survives a re-sort, and by index if the row disappears.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Cursor {
+pub(crate) struct Cursor {
     /// The last known index of the row.
     pub index: usize,
     /// The key of the row. `None` until the cursor first moves.
@@ -110,7 +110,7 @@ pub struct Cursor {
 
 /// A detail view that replaces the table of a tab.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Open {
+pub(crate) enum Open {
     /// The diagnosis and the evidence of a problem.
     Problem(FindingId),
     /// The partitions of a group.
@@ -131,7 +131,7 @@ pub enum Open {
 
 /// The panel of the overview that has the cursor.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Focus {
+pub(crate) enum Focus {
     /// The problems, while there are any. The selected one is tracked like a [`Cursor`].
     Problem {
         /// Its last known index.
@@ -145,7 +145,7 @@ pub enum Focus {
 
 /// The UI state to restore when a detail view is closed.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Place {
+pub(crate) struct Place {
     /// The tab.
     pub screen: Screen,
     /// The detail view that was open.
@@ -162,7 +162,7 @@ pub struct Place {
 
 /// The data of the open detail view.
 #[derive(Clone, Debug)]
-pub struct Details {
+pub(crate) struct Details {
     /// The request.
     pub request: DetailsRequest,
     /// Time of the request, in milliseconds since the epoch.
@@ -173,7 +173,7 @@ pub struct Details {
 
 /// The UI state.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Ui {
+pub(crate) struct Ui {
     /// The active tab.
     pub screen: Screen,
     /// The open detail view.
@@ -228,7 +228,7 @@ impl Ui {
 
 /// The outcome of an operation, shown in the footer.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Notice {
+pub(crate) struct Notice {
     /// Time of the outcome, in milliseconds since the epoch.
     pub at: i64,
     /// A one-line message.
@@ -239,7 +239,7 @@ pub struct Notice {
 
 /// The state of `top --record`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum RecordingState {
+pub(crate) enum RecordingState {
     /// The polls are being written.
     Running,
     /// A write has failed.
@@ -248,7 +248,7 @@ pub enum RecordingState {
 
 /// What the operator can do in the cluster's current state.
 #[derive(Clone, Debug, Default)]
-pub struct Offers {
+pub(crate) struct Offers {
     /// The operation that ends each problem that has one.
     pub fixes: HashMap<FindingId, Operation>,
     /// The incidents of the demo.
@@ -259,7 +259,7 @@ pub struct Offers {
 
 /// All state needed to draw a frame.
 #[derive(Clone, Debug, Default)]
-pub struct Model {
+pub(crate) struct Model {
     /// The cluster state.
     pub cluster: ClusterState,
     /// The values of the charts.

@@ -8,7 +8,7 @@ use logbus_watch::details::{DetailsRequest, Reading};
 
 /// A question that the user answers with one line of text.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Prompt {
+pub(crate) enum Prompt {
     /// The time to reset this group to.
     ResetTime(String),
     /// The limit of a group that is being declared.

@@ -18,7 +18,7 @@ const SKIP_RECENT_MS: i64 = 2_000;
 
 /// The state of a replay.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Replay {
+pub(crate) struct Replay {
     /// Start of the recording, in milliseconds since the epoch.
     pub from: i64,
     /// End of the recording.

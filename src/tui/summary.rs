@@ -33,7 +33,7 @@ impl Summary {
 
 /// The state of the cluster with its summary. Any mutable access discards the summary.
 #[derive(Clone, Debug, Default)]
-pub struct ClusterState {
+pub(crate) struct ClusterState {
     cluster: ClusterSnapshot,
     summary: OnceLock<Arc<Summary>>,
 }

@@ -30,7 +30,7 @@ pub(super) struct Trend {
 
 /// The last five minutes of the cluster and of its parts.
 #[derive(Clone, Debug, Default)]
-pub struct Trends {
+pub(crate) struct Trends {
     pub(super) cluster: Trend,
     pub(super) brokers: HashMap<i32, Trend>,
     pub(super) topics: HashMap<String, Trend>,

@@ -16,7 +16,7 @@ use logbus_watch::polling::Observation;
 
 /// An input to [`update`].
 #[derive(Clone)]
-pub enum Event {
+pub(crate) enum Event {
     /// A key was pressed.
     Key(Key),
     /// A poller delivered a result.
@@ -58,7 +58,7 @@ impl Event {
 
 /// I/O that the model requests. The result arrives as an [`Event`].
 #[derive(Clone, Debug)]
-pub enum Effect {
+pub(crate) enum Effect {
     /// Sends a details request.
     LoadDetails(DetailsRequest),
     /// Reads all configs of a topic.
@@ -120,7 +120,7 @@ const MAX_INTERVAL: Duration = Duration::from_secs(60);
 
 /// Applies `event` and returns the new model.
 #[must_use]
-pub fn update(mut model: Model, event: Event) -> Model {
+pub(crate) fn update(mut model: Model, event: Event) -> Model {
     apply_event(&mut model, event);
     model
 }

@@ -42,7 +42,7 @@ use super::model::{Model, Open, Screen};
 use logbus_settings::Color;
 use logbus_watch::search::Progress;
 
-pub use theme::Theme;
+pub(crate) use theme::Theme;
 
 /// What a live screen shows in addition to the model.
 #[derive(Clone, Copy, Default)]
@@ -58,7 +58,7 @@ pub(super) struct Live<'a> {
 
 /// Draws the whole screen and returns how many rows fit in its main table. Works at any size: content that does not fit
 /// is omitted.
-pub fn draw(model: &Model, theme: &Theme, area: Rect, buf: &mut Buffer) -> usize {
+pub(crate) fn draw(model: &Model, theme: &Theme, area: Rect, buf: &mut Buffer) -> usize {
     draw_live(model, Live::default(), theme, area, buf)
 }
 
@@ -112,7 +112,7 @@ fn draw_screen(model: &Model, live: Live<'_>, theme: &Theme, area: Rect, buf: &m
 }
 
 /// Renders one frame as plain text without trailing spaces, for pipes and tests.
-pub fn frame_as_text(model: &Model, width: u16, height: u16) -> String {
+pub(crate) fn frame_as_text(model: &Model, width: u16, height: u16) -> String {
     let area = Rect::new(0, 0, width, height);
     let mut buf = Buffer::empty(area);
     draw(model, &Theme::plain(), area, &mut buf);

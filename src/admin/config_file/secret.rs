@@ -33,7 +33,7 @@ impl Secret {
     }
 
     /// Checks the secret setting `name`, and returns it in a form that follows changes of its file.
-    pub fn follow(self, name: &str) -> Result<logbus_client::Secret, ActionError> {
+    pub(crate) fn follow(self, name: &str) -> Result<logbus_client::Secret, ActionError> {
         let value = self.clone().read(name)?;
         Ok(if let Secret::File(path) = self {
             logbus_client::Secret::File(path)

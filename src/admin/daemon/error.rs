@@ -53,18 +53,18 @@ impl Problem {
     }
 
     /// Creates a 500 error.
-    pub fn internal(message: impl Into<String>) -> Problem {
+    pub(crate) fn internal(message: impl Into<String>) -> Problem {
         Problem::new(StatusCode::INTERNAL_SERVER_ERROR, 50002, message)
     }
 
     /// Creates a 400 error.
-    pub fn bad_request(message: impl Into<String>) -> Problem {
+    pub(crate) fn bad_request(message: impl Into<String>) -> Problem {
         Problem::new(StatusCode::BAD_REQUEST, 400, message)
     }
 
     /// Replaces the message, and keeps the status and the error code.
     #[must_use]
-    pub fn with_message(self, message: impl Into<String>) -> Problem {
+    pub(crate) fn with_message(self, message: impl Into<String>) -> Problem {
         Problem::new(self.status, self.body.error_code, message)
     }
 
@@ -86,7 +86,7 @@ impl Problem {
     }
 
     /// Returns the HTTP status.
-    pub fn status(&self) -> StatusCode {
+    pub(crate) fn status(&self) -> StatusCode {
         self.status
     }
 }

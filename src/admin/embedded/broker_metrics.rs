@@ -24,7 +24,7 @@ use logbus_broker::runtime::partitions::partition::Traffic;
 use logbus_wire::api::ApiKey;
 
 /// A metrics source for a broker's counters, its partitions and its view of the cluster.
-pub struct BrokerMetrics {
+pub(crate) struct BrokerMetrics {
     broker: Arc<Broker>,
     window: Mutex<Window>,
     elections: Arc<ElectionCounts>,

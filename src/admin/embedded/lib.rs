@@ -23,7 +23,7 @@ use std::time::Duration;
 use axum::Router;
 use tokio::net::TcpListener;
 
-pub use broker_metrics::BrokerMetrics;
+pub(crate) use broker_metrics::BrokerMetrics;
 pub use exposure::check_openness;
 pub use exposure::openness_warnings;
 pub use logbus_admin::metrics::MetricsSource;
@@ -49,7 +49,7 @@ pub struct AdminState(DaemonConfig);
 
 impl AdminState {
     /// Creates the configuration from a cluster client and a metrics source.
-    pub fn new(cluster: Cluster, metrics: impl MetricsSource + 'static) -> AdminState {
+    pub(crate) fn new(cluster: Cluster, metrics: impl MetricsSource + 'static) -> AdminState {
         let clusters = vec![ClusterConfig::new(CLUSTER_NAME, cluster)];
         AdminState(DaemonConfig { clusters, node_metrics: Some(Arc::new(metrics)), ..DaemonConfig::default() })
     }
@@ -115,7 +115,7 @@ fn query_limits(Broker { config, .. }: &Broker) -> QueryLimits {
 }
 
 /// Builds the router with all routes of the daemon.
-pub fn router(state: AdminState) -> Router {
+fn router(state: AdminState) -> Router {
     Daemon::new(state.0).router()
 }
 
@@ -123,7 +123,7 @@ pub fn router(state: AdminState) -> Router {
 ///
 /// # Errors
 /// Returns an error if the listener fails.
-pub async fn serve(
+async fn serve(
     listener: TcpListener,
     state: AdminState,
     shutdown: impl Future<Output = ()> + Send + 'static,

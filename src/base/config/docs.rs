@@ -33,7 +33,7 @@ existing Kafka configs work unchanged. The node and the tools [warn about it](..
 ";
 
 /// Returns the content of `docs/reference/settings.md`. A test checks the committed copy, and `UPDATE_GOLDEN=1` rewrites it.
-pub fn settings_markdown() -> String {
+pub(crate) fn settings_markdown() -> String {
     let mut out = String::from(INTRODUCTION);
     for (scope, heading) in [
         (Scope::Broker, "Node"),

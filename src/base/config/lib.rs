@@ -24,7 +24,7 @@ mod validate;
 mod value;
 
 pub use broker::{BrokerConfig, ConfigError, Role, Warning};
-pub use docs::settings_markdown;
+pub(crate) use docs::settings_markdown;
 pub use group::EffectiveGroupConfig;
 pub use listener::{Listener, ListenerError, SecurityProtocol};
 pub use providers::{Providers, UnresolvedPlaceholder, has_placeholder, is_provider_setting};

@@ -130,7 +130,7 @@ impl Setting {
     }
 
     /// Returns whether Kafka's update mode for this broker setting is read-only.
-    pub const fn is_read_only(&self) -> bool {
+    pub(crate) const fn is_read_only(&self) -> bool {
         matches!(self.update, Update::ReadOnly)
     }
 }

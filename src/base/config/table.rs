@@ -19,10 +19,10 @@ pub(crate) use self::startup_only::STARTUP_ONLY;
 use super::setting::{Scope, Setting};
 
 /// A section of the table: its heading and its settings.
-pub type Theme = (&'static str, &'static [Setting]);
+pub(crate) type Theme = (&'static str, &'static [Setting]);
 
 /// Broker settings, by section.
-pub const BROKER: &[Theme] = &[
+const BROKER: &[Theme] = &[
     ("Node and listeners", node::ROWS),
     ("Partition logs", log::ROWS),
     ("Replication", replication::ROWS),
@@ -35,14 +35,14 @@ pub const BROKER: &[Theme] = &[
     ("Tiered storage", tiered::ROWS),
 ];
 /// Topic settings.
-pub const TOPIC: &[Theme] = &[("Topics", topic::ROWS)];
+const TOPIC: &[Theme] = &[("Topics", topic::ROWS)];
 /// Group settings.
-pub const GROUP: &[Theme] = &[("Groups", group::ROWS)];
+const GROUP: &[Theme] = &[("Groups", group::ROWS)];
 /// The settings of a client metrics subscription.
-pub const CLIENT_METRICS: &[Theme] = &[("Client metrics subscriptions", client_metrics::ROWS)];
+const CLIENT_METRICS: &[Theme] = &[("Client metrics subscriptions", client_metrics::ROWS)];
 
 /// Returns the sections of a scope.
-pub const fn themes(scope: Scope) -> &'static [Theme] {
+pub(crate) const fn themes(scope: Scope) -> &'static [Theme] {
     match scope {
         Scope::Broker => BROKER,
         Scope::Topic => TOPIC,
@@ -75,7 +75,7 @@ pub fn nearest_of<'a>(name: &str, known: impl IntoIterator<Item = &'a str>) -> O
 
 /// Returns the names under which a broker looks up a setting, in order of precedence
 /// (`DynamicBrokerConfig.brokerConfigSynonyms`).
-pub fn broker_synonyms(name: &str) -> Vec<String> {
+pub(crate) fn broker_synonyms(name: &str) -> Vec<String> {
     const CHAINS: [&[&str]; 4] = [
         &["log.roll.ms", "log.roll.hours"],
         &["log.roll.jitter.ms", "log.roll.jitter.hours"],

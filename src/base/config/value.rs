@@ -60,7 +60,7 @@ impl Value {
     ///
     /// # Errors
     /// Returns the problem, with Kafka's message.
-    pub fn parse(setting: &Setting, text: &str) -> Result<Value, ValueError> {
+    pub(crate) fn parse(setting: &Setting, text: &str) -> Result<Value, ValueError> {
         let value = Value::parse_type(setting, text.trim())?;
         check(setting, &value)?;
         Ok(value)

@@ -12,28 +12,28 @@ pub struct Damaged;
 
 /// Universal tags, and the context tags that the formats here use.
 pub mod tag {
-    pub const BOOLEAN: u8 = 0x01;
-    pub const INTEGER: u8 = 0x02;
-    pub const BIT_STRING: u8 = 0x03;
-    pub const OCTETS: u8 = 0x04;
-    pub const OID: u8 = 0x06;
+    pub(crate) const BOOLEAN: u8 = 0x01;
+    pub(crate) const INTEGER: u8 = 0x02;
+    pub(crate) const BIT_STRING: u8 = 0x03;
+    pub(crate) const OCTETS: u8 = 0x04;
+    pub(crate) const OID: u8 = 0x06;
 
-    pub const BMP_STRING: u8 = 0x1e;
-    pub const SEQUENCE: u8 = 0x30;
-    pub const SET: u8 = 0x31;
+    pub(crate) const BMP_STRING: u8 = 0x1e;
+    pub(crate) const SEQUENCE: u8 = 0x30;
+    pub(crate) const SET: u8 = 0x31;
     /// `[0]`, implicit over a primitive type.
-    pub const PRIMITIVE_0: u8 = 0x80;
+    pub(crate) const PRIMITIVE_0: u8 = 0x80;
     /// `[0]`, constructed.
-    pub const CONTEXT_0: u8 = 0xa0;
+    pub(crate) const CONTEXT_0: u8 = 0xa0;
     /// `[1]`, constructed.
-    pub const CONTEXT_1: u8 = 0xa1;
+    pub(crate) const CONTEXT_1: u8 = 0xa1;
     /// `[3]`, constructed.
-    pub const CONTEXT_3: u8 = 0xa3;
+    pub(crate) const CONTEXT_3: u8 = 0xa3;
 }
 
 /// One element.
 #[derive(Clone, Copy, Debug)]
-pub struct Element<'a> {
+pub(crate) struct Element<'a> {
     /// The tag.
     pub tag: u8,
     /// The content, without tag and length.
@@ -42,7 +42,7 @@ pub struct Element<'a> {
 
 /// A reader over a sequence of elements.
 #[derive(Clone, Copy, Debug)]
-pub struct Der<'a>(&'a [u8]);
+pub(crate) struct Der<'a>(&'a [u8]);
 
 impl<'a> Der<'a> {
     /// Creates a reader at the start of `bytes`.
@@ -94,7 +94,7 @@ impl<'a> Der<'a> {
 }
 
 /// Encodes an element whose content is the concatenation of `parts`.
-pub fn element(tag: u8, parts: &[&[u8]]) -> Vec<u8> {
+pub(crate) fn element(tag: u8, parts: &[&[u8]]) -> Vec<u8> {
     let body = parts.concat();
     let mut out = vec![tag];
     // Writing to a `Vec` cannot fail.
@@ -104,7 +104,7 @@ pub fn element(tag: u8, parts: &[&[u8]]) -> Vec<u8> {
 }
 
 /// Decodes the content of an INTEGER.
-pub fn number(body: &[u8]) -> Result<u32, Damaged> {
+pub(crate) fn number(body: &[u8]) -> Result<u32, Damaged> {
     let body = body.strip_prefix(&[0]).unwrap_or(body);
     if body.len() > 4 {
         return Err(Damaged);

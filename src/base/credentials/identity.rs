@@ -2,7 +2,7 @@
 
 /// A private key with its certificate chain.
 #[derive(Clone)]
-pub struct Identity {
+pub(crate) struct Identity {
     /// DER certificates, leaf first.
     pub chain: Vec<Vec<u8>>,
     /// The key in PKCS8, or in the format of its PEM block.
@@ -11,7 +11,7 @@ pub struct Identity {
 
 /// Whether to read the private keys of a store.
 #[derive(Clone, Copy)]
-pub enum Keys<'a> {
+pub(crate) enum Keys<'a> {
     /// Skips the keys. A truststore may hold keys whose password is unknown.
     Skip,
     /// Decrypts the keys with this password, or with the store's if there is none.
@@ -20,7 +20,7 @@ pub enum Keys<'a> {
 
 /// The contents of a store.
 #[derive(Clone, Default)]
-pub struct Store {
+pub(crate) struct Store {
     /// The trusted certificates.
     pub trusted: Vec<Vec<u8>>,
     /// The private keys with their chains.

@@ -8,7 +8,7 @@ use super::identity::{Identity, Keys, Store};
 use super::pbe::PbeError;
 
 /// The first bytes of a store.
-pub const MAGIC: [u8; 4] = [0xfe, 0xed, 0xfe, 0xed];
+pub(crate) const MAGIC: [u8; 4] = [0xfe, 0xed, 0xfe, 0xed];
 /// Length of a SHA-1 digest, in bytes.
 const DIGEST_LEN: usize = 20;
 /// Sun's proprietary key protection algorithm.
@@ -46,7 +46,7 @@ impl<'a> Input<'a> {
 }
 
 /// Reads a store. As in Java, the checksum is not verified if there is no password.
-pub fn read(bytes: &[u8], password: Option<&str>, keys: Keys<'_>) -> Result<Store, PbeError> {
+pub(crate) fn read(bytes: &[u8], password: Option<&str>, keys: Keys<'_>) -> Result<Store, PbeError> {
     let end = bytes.len().checked_sub(DIGEST_LEN).ok_or(Damaged)?;
     let (data, sum) = bytes.split_at(end);
     if let Some(password) = password

@@ -19,7 +19,7 @@ const MAX_ITERATIONS: u32 = 10_000_000;
 
 /// A decryption error.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum PbeError {
+pub(crate) enum PbeError {
     /// The data is malformed.
     #[error(transparent)]
     Damaged(#[from] Damaged),
@@ -34,7 +34,7 @@ pub enum PbeError {
 }
 
 /// Decrypts `data`. `algorithm` reads the contents of its `AlgorithmIdentifier`.
-pub fn decrypt(mut algorithm: Der<'_>, password: &str, data: &[u8]) -> Result<Vec<u8>, PbeError> {
+pub(crate) fn decrypt(mut algorithm: Der<'_>, password: &str, data: &[u8]) -> Result<Vec<u8>, PbeError> {
     match algorithm.take(tag::OID)? {
         PBES2 => pbes2(algorithm, password, data),
         [prefix @ .., scheme] if prefix == PKCS12_SCHEMES => {
@@ -57,7 +57,7 @@ pub fn decrypt(mut algorithm: Der<'_>, password: &str, data: &[u8]) -> Result<Ve
 }
 
 /// Decrypts an `EncryptedPrivateKeyInfo` to the PKCS8 key inside it.
-pub fn decrypt_key(der: &[u8], password: &str) -> Result<Vec<u8>, PbeError> {
+pub(crate) fn decrypt_key(der: &[u8], password: &str) -> Result<Vec<u8>, PbeError> {
     let mut info = Der::new(der).enter(tag::SEQUENCE)?;
     let algorithm = info.enter(tag::SEQUENCE)?;
     let key = decrypt(algorithm, password, info.take(tag::OCTETS)?)?;
@@ -131,7 +131,7 @@ fn rc2_cbc(key: &[u8], iv: &[u8], data: &[u8]) -> Result<Vec<u8>, PbeError> {
 }
 
 /// Verifies the `MacData` of a PKCS12 store against its content.
-pub fn check_mac(mut mac: Der<'_>, password: &str, content: &[u8]) -> Result<(), PbeError> {
+pub(crate) fn check_mac(mut mac: Der<'_>, password: &str, content: &[u8]) -> Result<(), PbeError> {
     let mut info = mac.enter(tag::SEQUENCE)?;
     let (hash, algorithm) = match info.enter(tag::SEQUENCE)?.take(tag::OID)? {
         oid!(raw 1.3.14.3.2.26) => (&digest::SHA1_FOR_LEGACY_USE_ONLY, hmac::HMAC_SHA1_FOR_LEGACY_USE_ONLY),

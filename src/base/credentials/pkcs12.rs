@@ -22,7 +22,7 @@ struct Bags {
 }
 
 /// Reads a store. As in Java, the MAC is not verified if there is no password.
-pub fn read(bytes: &[u8], password: Option<&str>, keys: Keys<'_>) -> Result<Store, PbeError> {
+pub(crate) fn read(bytes: &[u8], password: Option<&str>, keys: Keys<'_>) -> Result<Store, PbeError> {
     let bytes = ber::to_der(bytes)?;
     let mut pfx = Der::new(&bytes).enter(tag::SEQUENCE)?;
     pfx.number()?;

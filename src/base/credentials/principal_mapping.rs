@@ -12,7 +12,7 @@ const RULE: &str = r"(DEFAULT)|RULE:((?:\\.|[^\\/])*)/((?:\\.|[^\\/])*)/([LU]?).
 
 /// An ordered list of rules. The first rule that matches is used.
 #[derive(Clone, Debug)]
-pub struct PrincipalMapping {
+pub(crate) struct PrincipalMapping {
     rules: Vec<Rule>,
 }
 

@@ -54,7 +54,7 @@ pub fn trusted(properties: &Properties) -> Result<Option<Vec<Vec<u8>>>, StoreErr
 ///
 /// # Errors
 /// If the keystore cannot be read or contains no key.
-pub fn identity(properties: &Properties) -> Result<Option<Identity>, StoreError> {
+fn identity(properties: &Properties) -> Result<Option<Identity>, StoreError> {
     Ok(identities(properties)?.into_iter().next())
 }
 

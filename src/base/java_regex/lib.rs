@@ -16,7 +16,7 @@ use fancy_regex::{BytesMode, RegexBuilder};
 pub use self::re2::Re2Regex;
 
 /// The size limit of a pattern that arrives from the network.
-pub const MAX_PATTERN_BYTES: usize = 8 * 1024;
+const MAX_PATTERN_BYTES: usize = 8 * 1024;
 
 fn check_size(pattern: &str) -> Result<(), SyntaxError> {
     if pattern.len() > MAX_PATTERN_BYTES {

@@ -45,7 +45,7 @@ impl<T: Send + 'static> JoinSet<T> {
     }
 
     /// Runs blocking work on the current runtime's pool.
-    pub fn spawn_blocking(&mut self, work: impl FnOnce() -> T + Send + 'static) -> AbortHandle {
+    pub(crate) fn spawn_blocking(&mut self, work: impl FnOnce() -> T + Send + 'static) -> AbortHandle {
         self.tasks.spawn_blocking(Box::new(move || Box::new(work())))
     }
 

@@ -49,7 +49,7 @@ pub fn spawn_blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'stat
 }
 
 /// Like [`Handle::spawn_blocking`].
-pub fn spawn_blocking_on<T: Send + 'static>(
+fn spawn_blocking_on<T: Send + 'static>(
     runtime: &Handle,
     work: impl FnOnce() -> T + Send + 'static,
 ) -> JoinHandle<T> {
@@ -69,7 +69,7 @@ impl<T> JoinHandle<T> {
     }
 
     /// Returns a handle that can cancel the task.
-    pub fn abort_handle(&self) -> AbortHandle {
+    pub(crate) fn abort_handle(&self) -> AbortHandle {
         self.task.abort_handle()
     }
 

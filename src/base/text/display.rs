@@ -21,7 +21,7 @@ pub fn grouped(n: i64) -> String {
 }
 
 /// Formats a rate per second: `0`, `3.2`, `850`, `2.1 k`, or `-` if it is unknown.
-pub fn rate(per_second: f64) -> String {
+pub(crate) fn rate(per_second: f64) -> String {
     if per_second.is_finite() { format::rate(per_second) } else { EMPTY.into() }
 }
 
@@ -43,7 +43,7 @@ pub fn time_millis(ms: i64) -> String {
 }
 
 /// Formats a timestamp relative to `now`: `now`, `4m ago`, `in 3h`. Ignores a few seconds of clock skew.
-pub fn ago(ms: i64, now: i64) -> String {
+pub(crate) fn ago(ms: i64, now: i64) -> String {
     match now.saturating_sub(ms) {
         -10_000..2_000 => "now".into(),
         elapsed @ 2_000.. => format!("{} ago", roughly(elapsed)),
@@ -52,7 +52,7 @@ pub fn ago(ms: i64, now: i64) -> String {
 }
 
 /// Formats the time elapsed since `ms`, or `in 3h` if `ms` is in the future.
-pub fn since(ms: i64, now: i64) -> String {
+pub(crate) fn since(ms: i64, now: i64) -> String {
     match now.saturating_sub(ms) {
         elapsed @ -10_000.. => millis(elapsed),
         left => format!("in {}", roughly(left.saturating_neg())),

@@ -117,7 +117,7 @@ pub fn rfc3339(ms: i64) -> String {
 
 /// Formats a timestamp beyond the year 9999 with a signed year, as ISO 8601 specifies. Such timestamps come from
 /// producers that send microseconds instead of milliseconds.
-pub fn format_expanded_year(ms: i64, separator: char, with_millis: bool) -> String {
+pub(crate) fn format_expanded_year(ms: i64, separator: char, with_millis: bool) -> String {
     const DAY: i64 = 86_400_000;
     // Count years from March, so that the leap day comes last. An era of 400 years has 146,097 days.
     let days = ms.div_euclid(DAY) + 719_468;

@@ -161,7 +161,7 @@ impl ApiKey {
     }
 
     /// Returns whether `version` has compact lengths and tagged fields.
-    pub const fn is_flexible(self, version: i16) -> bool {
+    pub(crate) const fn is_flexible(self, version: i16) -> bool {
         version >= self.flexible_from()
     }
 

@@ -18,4 +18,5 @@ pub use header::{
 };
 pub use records::{Header, Headers, Record, RecordsIter, max_timestamp};
 pub use rewrite::{BatchRewriter, decompressed};
-pub use varint::{read_varint, read_varlong, varint_len, varlong_len, write_varint, write_varlong};
+pub use varint::read_varint;
+pub(crate) use varint::{read_varlong, varint_len, varlong_len, write_varint, write_varlong};

@@ -9,7 +9,7 @@ mod snappy;
 
 use std::io::{Read, Write};
 
-pub use lz4::fix_v0_header as mend_lz4_v0_header;
+pub(crate) use lz4::fix_v0_header as mend_lz4_v0_header;
 
 /// Default limit on the size of a decompressed batch: 64 MiB.
 pub const DEFAULT_DECOMPRESSED_LIMIT: usize = 64 << 20;
@@ -31,7 +31,7 @@ impl Codec {
     pub const ALL: [Codec; 5] = [Codec::None, Codec::Gzip, Codec::Snappy, Codec::Lz4, Codec::Zstd];
 
     /// Returns the id stored in the attribute bits.
-    pub const fn id(self) -> i16 {
+    pub(crate) const fn id(self) -> i16 {
         self as i16
     }
 

@@ -26,7 +26,7 @@ pub struct Versions {
 
 impl Versions {
     /// Every version.
-    pub const ALL: Versions = Versions { from: 0, to: i16::MAX };
+    pub(crate) const ALL: Versions = Versions { from: 0, to: i16::MAX };
     /// No version.
     pub const NEVER: Versions = Versions { from: i16::MAX, to: i16::MIN };
 
@@ -54,7 +54,7 @@ impl Field {
     }
 
     /// Returns whether the field is tagged in this version.
-    pub const fn tagged(&self, version: i16) -> bool {
+    const fn tagged(&self, version: i16) -> bool {
         match self.tag {
             Some((_, versions)) => versions.has(version),
             None => false,

@@ -21,8 +21,8 @@ mod tls;
 mod transport;
 mod unsent_range;
 
-pub use buffers::BufferPool;
-pub use context::{ConnectionLimits, ListenerLimits, NetContext};
+pub(crate) use buffers::BufferPool;
+pub(crate) use context::{ConnectionLimits, ListenerLimits, NetContext};
 pub use in_process::{ClientIdentity, connect as connect_in_process, connect_for, connect_remote_for};
-pub use listener::Listener;
-pub use tls::KernelTls;
+pub(crate) use listener::Listener;
+pub(crate) use tls::KernelTls;

@@ -222,7 +222,7 @@ impl Server {
     }
 
     /// Resolves with the reason when the broker has failed permanently.
-    pub async fn failed(&self) -> String {
+    pub(crate) async fn failed(&self) -> String {
         self.health.failed().await
     }
 

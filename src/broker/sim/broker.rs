@@ -28,12 +28,12 @@ use logbus_state::metadata::{MetadataChanges, MetadataImage, MetadataLoader};
 use logbus_state::partition::{IsrRules, ReplicaEligibility};
 use logbus_state::replication::AlterQueue;
 pub use remote_reads::LeaderLog;
-pub use replica::Replica;
-pub use serve::read_late;
+pub(crate) use replica::Replica;
+pub(crate) use serve::read_late;
 
 /// The broker state that survives a restart.
 #[derive(Debug)]
-pub struct BrokerDisk {
+pub(crate) struct BrokerDisk {
     /// Logs by partition.
     logs: Vec<SimLog>,
     /// The high watermark checkpoint.
@@ -114,7 +114,7 @@ struct DelayedFetch {
     deadline: Micros,
 }
 
-pub struct Broker {
+pub(crate) struct Broker {
     me: Addr,
     index: usize,
     id: BrokerId,

@@ -70,7 +70,7 @@ pub enum Anomaly {
 
 impl Anomaly {
     /// Returns the number of the anomaly, if it is one of A1 to A10.
-    pub const fn number(self) -> Option<u8> {
+    const fn number(self) -> Option<u8> {
         match self {
             Anomaly::InconsistentOffset => Some(1),
             Anomaly::LostWrite => Some(2),
@@ -87,7 +87,7 @@ impl Anomaly {
     }
 
     /// Returns the display name.
-    pub const fn name(self) -> &'static str {
+    const fn name(self) -> &'static str {
         match self {
             Anomaly::InconsistentOffset => "inconsistent offset",
             Anomaly::LostWrite => "lost write",
@@ -161,7 +161,7 @@ impl Report {
     }
 
     /// Returns how often an anomaly was found.
-    pub fn count(&self, anomaly: Anomaly) -> usize {
+    fn count(&self, anomaly: Anomaly) -> usize {
         self.findings.iter().filter(|finding| finding.anomaly == anomaly).count()
     }
 }

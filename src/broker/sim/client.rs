@@ -15,7 +15,7 @@ use logbus_model::LeaderEpoch;
 
 /// A client's cache of partition leaders.
 #[derive(Debug)]
-pub struct LeaderCache {
+pub(crate) struct LeaderCache {
     me: Addr,
     brokers: usize,
     /// Leader and leader epoch, by partition.
@@ -28,29 +28,29 @@ pub struct LeaderCache {
 
 impl LeaderCache {
     /// Creates an empty cache.
-    pub const fn new(me: Addr, brokers: usize) -> LeaderCache {
+    const fn new(me: Addr, brokers: usize) -> LeaderCache {
         LeaderCache { me, brokers, known: Vec::new(), in_flight: None, refresh_at: 0, requests: 0 }
     }
 
     /// Allocates a request id.
-    pub const fn next_request_id(&mut self) -> u64 {
+    const fn next_request_id(&mut self) -> u64 {
         self.requests += 1;
         self.requests
     }
 
     /// Returns the leader of a partition and its leader epoch.
-    pub fn get(&self, part: usize) -> Option<(usize, LeaderEpoch)> {
+    fn get(&self, part: usize) -> Option<(usize, LeaderEpoch)> {
         let (leader, epoch) = *self.known.get(part)?;
         Some((leader?, epoch))
     }
 
     /// Schedules an early refresh, after a response showed that the cache is stale.
-    pub fn refresh(&mut self, now: Micros) {
+    fn refresh(&mut self, now: Micros) {
         self.refresh_at = self.refresh_at.min(now + 50 * MS);
     }
 
     /// Sends a Metadata request to a random broker when one is due.
-    pub fn tick(&mut self, ctx: &mut Ctx<'_>) {
+    fn tick(&mut self, ctx: &mut Ctx<'_>) {
         if self.in_flight.take_if(|(_, until)| *until <= ctx.now).is_some() {
             self.refresh(ctx.now);
         }
@@ -66,7 +66,7 @@ impl LeaderCache {
     }
 
     /// Applies a Metadata response, ignoring entries with an older leader epoch.
-    pub fn update(&mut self, id: u64, leaders: &[(Option<usize>, LeaderEpoch)], now: Micros) {
+    fn update(&mut self, id: u64, leaders: &[(Option<usize>, LeaderEpoch)], now: Micros) {
         if self.in_flight.take_if(|(request_id, _)| *request_id == id).is_none() {
             return;
         }

@@ -33,7 +33,7 @@ pub struct Ctx<'a> {
 
 impl Ctx<'_> {
     /// Sends a message.
-    pub fn send(&mut self, from: Addr, to: Addr, message: Message) {
+    pub(crate) fn send(&mut self, from: Addr, to: Addr, message: Message) {
         self.sent.push((from, to, message));
     }
 }

@@ -30,12 +30,12 @@ use logbus_wire::records::metadata::{
     AbortTransactionRecord, BeginTransactionRecord, ConfigRecord, EndTransactionRecord, MetadataRecord,
 };
 
-pub use self::admin::topic_config;
+pub(crate) use self::admin::topic_config;
 
 /// The only topic of a simulated cluster.
-pub const TOPIC: &str = "orders";
+pub(crate) const TOPIC: &str = "orders";
 /// The topic's id.
-pub const TOPIC_ID: Uuid = Uuid(0x0dd5);
+pub(crate) const TOPIC_ID: Uuid = Uuid(0x0dd5);
 /// The cluster's id.
 const CLUSTER_ID: &str = "simulated-cluster-0001";
 
@@ -89,7 +89,7 @@ pub struct Controller {
 
 impl Controller {
     /// Starts a controller.
-    pub fn new(index: usize, topology: Topology, topic: TopicPlan, raft: Raft) -> Controller {
+    pub(crate) fn new(index: usize, topology: Topology, topic: TopicPlan, raft: Raft) -> Controller {
         Controller {
             me: Addr::Controller(index),
             index,
@@ -106,23 +106,23 @@ impl Controller {
 
     /// Restarts the process.
     #[must_use]
-    pub fn restarted(self, power_lost: bool, now: Micros, rng: &mut Rng) -> Controller {
+    pub(crate) fn restarted(self, power_lost: bool, now: Micros, rng: &mut Rng) -> Controller {
         let raft = self.raft.restarted(power_lost, now, rng);
         Controller::new(self.index, self.topology, self.topic, raft)
     }
 
     /// Returns the latest committed image that this controller has applied.
-    pub fn image(&self) -> &MetadataImage {
+    pub(crate) fn image(&self) -> &MetadataImage {
         self.loader.stable()
     }
 
     /// Returns whether this is the active controller.
-    pub fn is_active(&self) -> bool {
+    pub(crate) fn is_active(&self) -> bool {
         self.active.is_some() && self.raft.is_active()
     }
 
     /// Handles a message.
-    pub fn receive(&mut self, from: Addr, message: Message, ctx: &mut Ctx<'_>) {
+    pub(crate) fn receive(&mut self, from: Addr, message: Message, ctx: &mut Ctx<'_>) {
         match message {
             Message::Raft(message) => {
                 if let Addr::Controller(from) = from {
@@ -185,7 +185,7 @@ impl Controller {
     }
 
     /// Runs periodic work. Call it every [`super::time::CONTROLLER_TICK`].
-    pub fn tick(&mut self, ctx: &mut Ctx<'_>) {
+    pub(crate) fn tick(&mut self, ctx: &mut Ctx<'_>) {
         self.raft.tick(ctx.now, ctx.rng);
         self.process_quorum_state(ctx);
         let now = ctx.now;
@@ -198,12 +198,12 @@ impl Controller {
 
     /// Starts writing changes to disk, unless a write is in progress. If it returns `true`, call
     /// [`Controller::complete_write`] when the write is done.
-    pub fn begin_write(&mut self) -> bool {
+    pub(crate) fn begin_write(&mut self) -> bool {
         self.raft.sync()
     }
 
     /// Handles the completion of a disk write.
-    pub fn complete_write(&mut self, ctx: &mut Ctx<'_>) {
+    pub(crate) fn complete_write(&mut self, ctx: &mut Ctx<'_>) {
         self.raft.synced();
         self.process_quorum_state(ctx);
     }

@@ -101,7 +101,7 @@ impl Default for Setup {
 
 /// A client operation or result. The module documentation describes each event.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Event {
+pub(crate) enum Event {
     /// A record is handed to the producer.
     Send {
         /// The producer.
@@ -202,7 +202,7 @@ pub enum Event {
 
 /// An event and its time.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Entry {
+pub(crate) struct Entry {
     /// Microseconds on the recorder's clock.
     pub at: u64,
     /// The event.
@@ -247,63 +247,63 @@ impl<T: Ord + Clone> Names<T> {
 
 impl History {
     /// Creates an empty history.
-    pub fn new(setup: Setup) -> History {
+    pub(crate) fn new(setup: Setup) -> History {
         History { setup, ..History::default() }
     }
 
     /// Returns the client or consumer with this name, adding it if it is new.
-    pub fn client(&mut self, name: &str) -> Client {
+    pub(crate) fn client(&mut self, name: &str) -> Client {
         Client(self.clients.intern(name.to_owned()))
     }
 
     /// Returns the partition with this name, adding it if it is new.
-    pub fn part(&mut self, topic: &str, partition: i32) -> Part {
+    pub(crate) fn part(&mut self, topic: &str, partition: i32) -> Part {
         Part(self.parts.intern((topic.to_owned(), partition)))
     }
 
     /// Returns a client's name.
-    pub fn name_of(&self, client: Client) -> &str {
+    pub(crate) fn name_of(&self, client: Client) -> &str {
         self.clients.list.get(client.0 as usize).map_or("?", String::as_str)
     }
 
     /// Returns a partition's name, as in `orders-0`.
-    pub fn part_name(&self, part: Part) -> String {
+    pub(crate) fn part_name(&self, part: Part) -> String {
         self.parts.list.get(part.0 as usize).map_or_else(|| "?".to_owned(), |(topic, index)| format!("{topic}-{index}"))
     }
 
     /// Returns all partitions that appear in events.
-    pub fn parts(&self) -> impl Iterator<Item = Part> + use<> {
+    pub(crate) fn parts(&self) -> impl Iterator<Item = Part> + use<> {
         (0..self.parts.list.len() as u32).map(Part)
     }
 
     /// Returns the events in order.
-    pub fn entries(&self) -> &[Entry] {
+    pub(crate) fn entries(&self) -> &[Entry] {
         &self.entries
     }
 
     /// Returns the records of a poll or of the final read.
-    pub fn seen(&self, records: &Range<usize>) -> &[Seen] {
+    pub(crate) fn seen(&self, records: &Range<usize>) -> &[Seen] {
         self.seen.get(records.clone()).unwrap_or_default()
     }
 
     /// Returns the line number of an event in the file. Line 1 is the setup.
-    pub const fn line(entry: usize) -> usize {
+    pub(crate) const fn line(entry: usize) -> usize {
         entry + 2
     }
 
     /// Adds an event without records.
-    pub fn push(&mut self, at: u64, event: Event) {
+    pub(crate) fn push(&mut self, at: u64, event: Event) {
         self.entries.push(Entry { at, event });
     }
 
     /// Adds a poll.
-    pub fn poll(&mut self, at: u64, consumer: Client, part: Part, records: &[Seen], txn: Option<u64>) {
+    pub(crate) fn poll(&mut self, at: u64, consumer: Client, part: Part, records: &[Seen], txn: Option<u64>) {
         let records = self.store_records(records);
         self.push(at, Event::Poll { consumer, part, records, txn });
     }
 
     /// Adds a part of the final read.
-    pub fn read_at_end(&mut self, at: u64, part: Part, start: i64, records: &[Seen]) {
+    pub(crate) fn read_at_end(&mut self, at: u64, part: Part, start: i64, records: &[Seen]) {
         let records = self.store_records(records);
         self.push(at, Event::Final { part, start, records });
     }

@@ -21,7 +21,7 @@ mod watermark;
 
 pub use agreement::Agreement;
 pub(super) use convergence::{converges, heal_all_but_disks, recovers, unhealthy_reason};
-pub use dense::check_log;
+pub(crate) use dense::check_log;
 pub use durability::Durability;
 pub use electable::Electable;
 pub use elections::Elections;
@@ -48,7 +48,7 @@ pub struct Violation {
 }
 
 /// A list of violations.
-pub type Violations = Vec<Violation>;
+pub(crate) type Violations = Vec<Violation>;
 
 /// All invariant checks and their state.
 #[derive(Debug, Default)]
@@ -82,23 +82,23 @@ pub struct Oracle {
 
 impl Oracle {
     /// Reports a violation that has no dedicated check.
-    pub fn report_violation(&mut self, rule: &'static str, what: String) {
+    pub(crate) fn report_violation(&mut self, rule: &'static str, what: String) {
         self.other.push(Violation { rule, what });
     }
 
     /// Checks that an acknowledged record is committed at its offset.
-    pub fn acknowledged(&mut self, part: PartIndex, offset: Offset, value: u64) {
+    pub(crate) fn acknowledged(&mut self, part: PartIndex, offset: Offset, value: u64) {
         self.durability.acknowledged(part, offset, value, &self.ledger);
     }
 
     /// Checks that a consumed record is committed at its offset.
-    pub fn consumed(&mut self, part: PartIndex, offset: i64, value: u64) {
+    pub(crate) fn consumed(&mut self, part: PartIndex, offset: i64, value: u64) {
         self.order.consumed(part, offset, value, &self.ledger);
     }
 
     /// Checks that retention explains an OFFSET_OUT_OF_RANGE error. `start` is the log start offset of the leader that
     /// returned it. Only an unclean election can leave a consumer beyond the log end offset.
-    pub fn check_out_of_range(&mut self, part: PartIndex, offset: Offset, start: Offset) {
+    pub(crate) fn check_out_of_range(&mut self, part: PartIndex, offset: Offset, start: Offset) {
         if offset >= start && self.elections.unclean == 0 {
             let what =
                 format!("consumer position {offset} is out of range in partition {part}, which starts at {start}");
@@ -107,7 +107,7 @@ impl Oracle {
     }
 
     /// Checks a replica that is in sync according to the metadata and could become leader.
-    pub fn check_electable(&mut self, part: PartIndex, index: usize, end: Offset) {
+    pub(crate) fn check_electable(&mut self, part: PartIndex, index: usize, end: Offset) {
         self.electable.check(part, index, end, &self.ledger);
     }
 
@@ -133,12 +133,12 @@ impl Oracle {
     }
 
     /// Returns whether any invariant is violated.
-    pub fn has_violations(&mut self) -> bool {
+    pub(crate) fn has_violations(&mut self) -> bool {
         self.lists().any(|list| !list.is_empty())
     }
 
     /// Returns the violations since the last call.
-    pub fn take(&mut self) -> Violations {
+    pub(crate) fn take(&mut self) -> Violations {
         self.lists().flat_map(std::mem::take).collect()
     }
 }

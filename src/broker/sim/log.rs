@@ -21,12 +21,12 @@ pub struct Batch {
 
 impl Batch {
     /// Returns the number of records.
-    pub const fn count(&self) -> i64 {
+    pub(crate) const fn count(&self) -> i64 {
         self.header.last_offset_delta as i64 + 1
     }
 
     /// Returns the records with their offsets.
-    pub fn records(&self) -> impl Iterator<Item = (i64, u64)> + use<> {
+    pub(crate) fn records(&self) -> impl Iterator<Item = (i64, u64)> + use<> {
         let base = self.header.base_offset.get();
         let value = self.value;
         (0..self.count()).map(move |at| (base + at, value + at as u64))
@@ -35,11 +35,11 @@ impl Batch {
 
 /// Error for a batch that does not start at the log end offset.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct OffsetMismatch;
+pub(crate) struct OffsetMismatch;
 
 /// One replica's log.
 #[derive(Clone, Debug, Default)]
-pub struct SimLog {
+pub(crate) struct SimLog {
     /// The log start offset. It differs from `base` only in a tiered log.
     start: Offset,
     /// The base offset of the first segment, which is also the end offset of an empty log.
@@ -216,7 +216,7 @@ impl SimLog {
     }
 
     /// Returns the number of unsynced batches.
-    pub fn unsynced(&self) -> usize {
+    fn unsynced(&self) -> usize {
         self.batches.len() - self.synced
     }
 

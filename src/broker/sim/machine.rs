@@ -30,7 +30,7 @@ impl MachineState {
     }
 
     /// Returns the duration of a synced write that normally takes `usual`.
-    pub const fn disk_delay(&self, usual: Micros, now: Micros) -> Micros {
+    pub(crate) const fn disk_delay(&self, usual: Micros, now: Micros) -> Micros {
         if now < self.slow_disk_until { usual * 40 } else { usual }
     }
 }

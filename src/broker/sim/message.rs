@@ -40,12 +40,12 @@ pub struct Topology {
 
 impl Topology {
     /// Returns the number of cluster machines. Client machines have higher indexes.
-    pub const fn nodes(&self) -> usize {
+    pub(crate) const fn nodes(&self) -> usize {
         if self.combined { self.brokers } else { self.brokers + self.controllers }
     }
 
     /// Returns the number of machines, including those of clients.
-    pub const fn machines(&self) -> usize {
+    pub(crate) const fn machines(&self) -> usize {
         self.nodes() + self.clients
     }
 
@@ -65,29 +65,29 @@ impl Topology {
     }
 
     /// Returns the index of the broker on a machine.
-    pub fn broker_on(&self, machine: Machine) -> Option<usize> {
+    pub(crate) fn broker_on(&self, machine: Machine) -> Option<usize> {
         (machine < self.brokers).then_some(machine)
     }
 
     /// Returns the index of the controller on a machine.
-    pub fn controller_on(&self, machine: Machine) -> Option<usize> {
+    pub(crate) fn controller_on(&self, machine: Machine) -> Option<usize> {
         let at = if self.combined { Some(machine) } else { machine.checked_sub(self.brokers) };
         at.filter(|at| *at < self.controllers)
     }
 }
 
 /// Returns the id of the broker with this index.
-pub const fn broker_id(at: usize) -> BrokerId {
+pub(crate) const fn broker_id(at: usize) -> BrokerId {
     BrokerId(at as i32 + 1)
 }
 
 /// Returns the index of a broker, if the id is valid.
-pub fn broker_index(id: BrokerId) -> Option<usize> {
+pub(crate) fn broker_index(id: BrokerId) -> Option<usize> {
     usize::try_from(id.get() - 1).ok()
 }
 
 /// Returns the ID of a broker's log directory, after its disk was replaced `generation` times.
-pub const fn directory_id(broker: BrokerId, generation: u32, dir: usize) -> Uuid {
+pub(crate) const fn directory_id(broker: BrokerId, generation: u32, dir: usize) -> Uuid {
     Uuid(800 + 10_000 * generation as u128 + 100 * dir as u128 + broker.get() as u128)
 }
 
@@ -331,7 +331,7 @@ pub enum Message {
 
 impl Message {
     /// Returns the delivery semantics of this message.
-    pub const fn class(&self) -> Delivery {
+    pub(crate) const fn class(&self) -> Delivery {
         match self {
             Message::Raft(_) | Message::Heartbeat { .. } | Message::Alter { .. } => Delivery::Single,
             Message::Produce { .. } => Delivery::Pipelined,
@@ -340,7 +340,7 @@ impl Message {
     }
 
     /// Returns a number for the message type, used in the fingerprint of a run.
-    pub const fn kind(&self) -> u64 {
+    pub(crate) const fn kind(&self) -> u64 {
         match self {
             Message::Raft(RaftMessage::RequestVote { .. }) => 1,
             Message::Raft(RaftMessage::Vote { .. }) => 2,

@@ -9,7 +9,7 @@ pub type Machine = usize;
 
 /// The delivery semantics of a message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Delivery {
+pub(crate) enum Delivery {
     /// Delivered in order and at most once. The sender has one message in flight.
     Connection,
     /// Several in flight on one connection. After one is lost, all later ones are lost until the sender reconnects. A
@@ -21,7 +21,7 @@ pub enum Delivery {
 
 /// One direction between two machines.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Link {
+pub(crate) struct Link {
     /// Whether all messages are dropped.
     pub cut: bool,
     /// Messages lost, in percent.
@@ -58,7 +58,7 @@ pub struct NetworkCounts {
 }
 
 /// The zero, one or two arrival times of a message.
-pub type Arrivals = [Option<Micros>; 2];
+pub(crate) type Arrivals = [Option<Micros>; 2];
 
 /// All links.
 #[derive(Clone, Debug)]
@@ -73,30 +73,30 @@ pub struct Network {
 
 impl Network {
     /// Creates a network without faults.
-    pub fn new(machines: usize, delay: (Micros, Micros)) -> Network {
+    pub(crate) fn new(machines: usize, delay: (Micros, Micros)) -> Network {
         Network { machines, links: vec![Link::default(); machines * machines], delay, counts: NetworkCounts::default() }
     }
 
     /// Returns the link from one machine to another.
-    pub fn link(&mut self, from: Machine, to: Machine) -> &mut Link {
+    pub(crate) fn link(&mut self, from: Machine, to: Machine) -> &mut Link {
         &mut self.links[from * self.machines + to]
     }
 
     /// Ends every fault.
-    pub fn heal(&mut self) {
+    pub(crate) fn heal(&mut self) {
         for link in &mut self.links {
             *link = Link { last: link.last, broken: link.broken, generation: link.generation, ..Link::default() };
         }
     }
 
     /// Reopens the connection for pipelined messages.
-    pub fn reconnect(&mut self, from: Machine, to: Machine) {
+    pub(crate) fn reconnect(&mut self, from: Machine, to: Machine) {
         let link = self.link(from, to);
         (link.broken, link.generation) = (false, None);
     }
 
     /// Sends a message to the given generation of a receiver, and returns its arrival times.
-    pub fn send(
+    pub(crate) fn send(
         &mut self,
         (from, to): (Machine, Machine),
         class: Delivery,

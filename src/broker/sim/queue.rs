@@ -33,7 +33,7 @@ impl<T> Ord for Item<T> {
 }
 
 /// The pending events.
-pub struct Queue<T> {
+pub(crate) struct Queue<T> {
     heap: BinaryHeap<Item<T>>,
     made: u64,
 }

@@ -10,7 +10,8 @@ mod voters;
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-pub use self::voters::{VoterSet, replica_key};
+pub use self::voters::VoterSet;
+pub(crate) use self::voters::replica_key;
 use super::rng::Rng;
 use super::time::{ELECTION_TIMEOUT, Micros, RAFT_HEARTBEAT};
 use logbus_wire::records::metadata::MetadataRecord;
@@ -125,7 +126,7 @@ const BATCH: usize = 200;
 
 impl Raft {
     /// Creates a voter of a new quorum.
-    pub fn new(me: usize, voters: usize, now: Micros, rng: &mut Rng) -> Raft {
+    pub(crate) fn new(me: usize, voters: usize, now: Micros, rng: &mut Rng) -> Raft {
         Raft::from_stored(me, voters, Stored::default(), now, rng)
     }
 
@@ -155,47 +156,47 @@ impl Raft {
 
     /// Restarts the node with all its state, or after a power cut with only the synced state.
     #[must_use]
-    pub fn restarted(self, power_lost: bool, now: Micros, rng: &mut Rng) -> Raft {
+    pub(crate) fn restarted(self, power_lost: bool, now: Micros, rng: &mut Rng) -> Raft {
         let stored = if power_lost { self.stored } else { Stored { term: self.term, vote: self.vote, log: self.log } };
         Raft::from_stored(self.me, self.nodes, stored, now, rng)
     }
 
     /// Returns the current term.
-    pub const fn term(&self) -> u32 {
+    pub(crate) const fn term(&self) -> u32 {
         self.term
     }
 
     /// Returns the leader, if known.
-    pub const fn leader(&self) -> Option<usize> {
+    pub(crate) const fn leader(&self) -> Option<usize> {
         self.leader
     }
 
     /// Returns whether this node is the leader and has committed an entry of its term, which commits all earlier
     /// entries.
-    pub fn is_active(&self) -> bool {
+    pub(crate) fn is_active(&self) -> bool {
         matches!(self.role, Role::Leader { .. })
             && self.commit > 0
             && self.log.get(self.commit - 1).is_some_and(|entry| entry.term == self.term)
     }
 
     /// Returns the number of committed entries.
-    pub const fn commit(&self) -> usize {
+    pub(crate) const fn commit(&self) -> usize {
         self.commit
     }
 
     /// Returns the number of entries.
-    pub fn end(&self) -> usize {
+    pub(crate) fn end(&self) -> usize {
         self.log.len()
     }
 
     /// Returns the existing entries in `from..to`.
-    pub fn entries(&self, from: usize, to: usize) -> &[Entry] {
+    pub(crate) fn entries(&self, from: usize, to: usize) -> &[Entry] {
         let to = to.min(self.log.len());
         &self.log[from.min(to)..to]
     }
 
     /// Appends records if this node is active, and returns whether it did.
-    pub fn propose(&mut self, records: impl IntoIterator<Item = Arc<MetadataRecord>>, now: Micros) -> bool {
+    pub(crate) fn propose(&mut self, records: impl IntoIterator<Item = Arc<MetadataRecord>>, now: Micros) -> bool {
         if !self.is_active() {
             return false;
         }
@@ -208,7 +209,7 @@ impl Raft {
     }
 
     /// Starts elections and sends heartbeats when they are due.
-    pub fn tick(&mut self, now: Micros, rng: &mut Rng) {
+    pub(crate) fn tick(&mut self, now: Micros, rng: &mut Rng) {
         match &self.role {
             Role::Leader { .. } => {
                 if !self.is_majority(|node| self.is_live(node, now)) || !self.may_lead() {
@@ -225,7 +226,7 @@ impl Raft {
     }
 
     /// Handles a message.
-    pub fn receive(&mut self, from: usize, message: RaftMessage, now: Micros, rng: &mut Rng) {
+    pub(crate) fn receive(&mut self, from: usize, message: RaftMessage, now: Micros, rng: &mut Rng) {
         let (RaftMessage::RequestVote { term, .. }
         | RaftMessage::Vote { term, .. }
         | RaftMessage::Append { term, .. }
@@ -293,7 +294,7 @@ impl Raft {
 
     /// Starts writing unsynced state, unless a write is in progress. If it returns `true`, call [`Raft::synced`] when
     /// the write is done.
-    pub fn sync(&mut self) -> bool {
+    pub(crate) fn sync(&mut self) -> bool {
         if self.writing.is_some() || self.durable == self.generation {
             return false;
         }
@@ -305,7 +306,7 @@ impl Raft {
     }
 
     /// Completes the write in progress.
-    pub fn synced(&mut self) {
+    pub(crate) fn synced(&mut self) {
         let Some(done) = self.writing.take() else { return };
         (self.stored.term, self.stored.vote) = (done.term, done.vote);
         self.stored.log.truncate(done.from);
@@ -315,7 +316,7 @@ impl Raft {
     }
 
     /// Returns the next message that can be sent, with its receiver.
-    pub fn next_message(&mut self) -> Option<(usize, RaftMessage)> {
+    pub(crate) fn next_message(&mut self) -> Option<(usize, RaftMessage)> {
         let (generation, ..) = self.outbox.front()?;
         if *generation > self.durable {
             return None;

@@ -13,7 +13,7 @@ use logbus_model::Uuid;
 use logbus_tiering::{Catalog, Event, Limits, RemoteLog, Rules, SegmentState};
 
 /// Draws the topic's rules. Every third seed is tiered. Sizes are in records, because each record counts as one byte.
-pub fn draw_rules(seed: u64, rng: &mut Rng) -> Rules {
+pub(crate) fn draw_rules(seed: u64, rng: &mut Rng) -> Rules {
     if !seed.is_multiple_of(3) {
         return Rules::default();
     }
@@ -42,7 +42,7 @@ pub struct Objects {
 
 /// A request that changes the bucket or the metadata topic.
 #[derive(Debug)]
-pub enum Request {
+pub(crate) enum Request {
     Publish(Event),
     Upload(Uuid, Box<Objects>),
     Delete(Uuid),
@@ -50,7 +50,7 @@ pub enum Request {
 
 /// The result of a request, and the time at which the broker receives it.
 #[derive(Clone, Copy, Debug)]
-pub struct Response {
+pub(crate) struct Response {
     pub at: Micros,
     pub is_ok: bool,
 }
@@ -95,7 +95,7 @@ pub struct Remote {
 
 impl Remote {
     /// Creates an empty bucket and an empty topic.
-    pub fn new(rules: Rules, brokers: usize) -> Remote {
+    pub(crate) fn new(rules: Rules, brokers: usize) -> Remote {
         Remote {
             rules,
             events: Vec::new(),
@@ -109,23 +109,23 @@ impl Remote {
     }
 
     /// Returns the segments of a partition according to the whole metadata topic.
-    pub fn log(&self, part: PartIndex) -> &RemoteLog {
+    pub(crate) fn log(&self, part: PartIndex) -> &RemoteLog {
         self.catalog.log((super::controller::TOPIC_ID, part as i32))
     }
 
     /// Returns whether no request can still take effect.
-    pub fn is_idle(&self) -> bool {
+    pub(crate) fn is_idle(&self) -> bool {
         self.pending.is_empty()
     }
 
     /// Reads a segment's objects. Returns `None` if they are missing or the request fails.
-    pub fn get(&self, broker: usize, id: Uuid, now: Micros) -> Option<&Objects> {
+    pub(crate) fn get(&self, broker: usize, id: Uuid, now: Micros) -> Option<&Objects> {
         let Outages { bucket_fails, bucket_hangs, .. } = self.outages[broker];
         self.bucket.get(&id).filter(|_| now >= bucket_fails.max(bucket_hangs))
     }
 
     /// Sends a broker's request.
-    pub fn send(&mut self, broker: usize, request: Request, now: Micros, rng: &mut Rng) -> Response {
+    pub(crate) fn send(&mut self, broker: usize, request: Request, now: Micros, rng: &mut Rng) -> Response {
         let outages = self.outages[broker];
         let (fails, hangs) = match request {
             Request::Publish(_) => (false, now < outages.writes_hang),
@@ -143,7 +143,7 @@ impl Remote {
     }
 
     /// Applies the requests that are due.
-    pub fn advance(&mut self, now: Micros) {
+    pub(crate) fn advance(&mut self, now: Micros) {
         while self.pending.first().is_some_and(|(at, _)| *at <= now) {
             match self.pending.remove(0).1 {
                 Request::Publish(event) => {

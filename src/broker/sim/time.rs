@@ -4,43 +4,43 @@
 pub type Micros = u64;
 
 /// One millisecond.
-pub const MS: Micros = 1000;
+pub(crate) const MS: Micros = 1000;
 /// One second.
-pub const SECOND: Micros = 1000 * MS;
+pub(crate) const SECOND: Micros = 1000 * MS;
 
 /// Wall clock time at the start of a run, in milliseconds.
-pub const WALL_START_MS: i64 = 1_700_000_000_000;
+pub(crate) const WALL_START_MS: i64 = 1_700_000_000_000;
 
 /// Range of `controller.quorum.election.timeout.ms`.
-pub const ELECTION_TIMEOUT: (Micros, Micros) = (500 * MS, 1000 * MS);
+pub(crate) const ELECTION_TIMEOUT: (Micros, Micros) = (500 * MS, 1000 * MS);
 /// Heartbeat interval of the Raft leader.
-pub const RAFT_HEARTBEAT: Micros = 100 * MS;
+pub(crate) const RAFT_HEARTBEAT: Micros = 100 * MS;
 /// `broker.session.timeout.ms`.
-pub const BROKER_SESSION_MS: i64 = 3000;
+pub(crate) const BROKER_SESSION_MS: i64 = 3000;
 /// `broker.heartbeat.interval.ms`.
-pub const BROKER_HEARTBEAT: Micros = 500 * MS;
+pub(crate) const BROKER_HEARTBEAT: Micros = 500 * MS;
 /// `replica.lag.time.max.ms`.
-pub const LAG_MAX_MS: i64 = 2000;
+pub(crate) const LAG_MAX_MS: i64 = 2000;
 /// `replica.fetch.wait.max.ms`.
-pub const FETCH_WAIT: Micros = 400 * MS;
+pub(crate) const FETCH_WAIT: Micros = 400 * MS;
 /// `replica.fetch.backoff.ms`.
-pub const FETCH_BACKOFF_MS: i64 = 200;
+pub(crate) const FETCH_BACKOFF_MS: i64 = 200;
 /// Timeout of every request.
-pub const REQUEST_TIMEOUT: Micros = 1500 * MS;
+pub(crate) const REQUEST_TIMEOUT: Micros = 1500 * MS;
 /// `delivery.timeout.ms` of producers.
-pub const DELIVERY_TIMEOUT: Micros = 8 * SECOND;
+pub(crate) const DELIVERY_TIMEOUT: Micros = 8 * SECOND;
 /// Tick interval of brokers.
-pub const BROKER_TICK: Micros = 40 * MS;
+pub(crate) const BROKER_TICK: Micros = 40 * MS;
 /// Tick interval of controllers.
-pub const CONTROLLER_TICK: Micros = 50 * MS;
+pub(crate) const CONTROLLER_TICK: Micros = 50 * MS;
 /// Tick interval of clients.
-pub const CLIENT_TICK: Micros = 25 * MS;
+pub(crate) const CLIENT_TICK: Micros = 25 * MS;
 /// Interval between high watermark checkpoints.
-pub const CHECKPOINT: Micros = 2 * SECOND;
+pub(crate) const CHECKPOINT: Micros = 2 * SECOND;
 /// `log.dir.failure.timeout.ms`.
-pub const LOG_DIR_FAILURE_TIMEOUT: Micros = 4 * SECOND;
+pub(crate) const LOG_DIR_FAILURE_TIMEOUT: Micros = 4 * SECOND;
 /// Time in which a healthy partition must be served while a disk is offline. It includes the pauses, restarts and
 /// clock skew that earlier faults have left.
-pub const PROGRESS_TIMEOUT: Micros = 30 * SECOND;
+pub(crate) const PROGRESS_TIMEOUT: Micros = 30 * SECOND;
 /// Time that the cluster has to recover after all faults have ended.
-pub const RECOVERY_TIMEOUT: Micros = 60 * SECOND;
+pub(crate) const RECOVERY_TIMEOUT: Micros = 60 * SECOND;

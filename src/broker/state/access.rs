@@ -7,11 +7,12 @@ mod policy;
 mod rules;
 
 pub use filter::AclFilter;
-pub use hosts::{Hosts, address_text, check_host};
+pub use hosts::address_text;
+pub(crate) use hosts::{Hosts, check_host};
 pub use policy::{AccessPolicy, OPEN_WITHOUT_ENTRIES, STANDARD_AUTHORIZER, SUPER_USERS};
 pub use rules::{AccessRules, ResolvedPrincipal, Verdict};
 
 /// Name of the only cluster resource (`Resource.CLUSTER_NAME`).
 pub const CLUSTER: &str = "kafka-cluster";
 /// Literal resource name that matches every resource.
-pub const WILDCARD: &str = "*";
+const WILDCARD: &str = "*";

@@ -300,7 +300,7 @@ impl<A: Default> FetchSessions<A> {
     ///
     /// # Errors
     /// FETCH_SESSION_ID_NOT_FOUND, INVALID_FETCH_SESSION_EPOCH or FETCH_SESSION_TOPIC_ID_ERROR.
-    pub fn plan(&mut self, request: &SessionRequest<'_>, fresh_id: i32, now: TimestampMs) -> Result<Plan, ErrorCode> {
+    pub(crate) fn plan(&mut self, request: &SessionRequest<'_>, fresh_id: i32, now: TimestampMs) -> Result<Plan, ErrorCode> {
         let scans = self.scans;
         if request.epoch > 0 {
             let session = self.session_mut(request.id).ok_or(ErrorCode::FetchSessionIdNotFound)?;
@@ -323,14 +323,14 @@ impl<A: Default> FetchSessions<A> {
     }
 
     /// Returns the partitions for slots that changed while a fetch was waiting.
-    pub fn plan_changed(&mut self, mode: FetchMode, changed: &[usize]) -> Vec<Planned> {
+    fn plan_changed(&mut self, mode: FetchMode, changed: &[usize]) -> Vec<Planned> {
         self.session_mut(mode.session_id()).map(|session| session.plan_changed(changed)).unwrap_or_default()
     }
 
     /// Returns whether the response must include a partition, and caches the state sent
     /// (`CachedPartition.maybeUpdateResponseData`). `has_data` is set for records, a diverging epoch or a preferred
     /// read replica.
-    pub fn must_respond(
+    fn must_respond(
         &mut self,
         mode: FetchMode,
         planned: (usize, &FetchKey),
@@ -342,13 +342,13 @@ impl<A: Default> FetchSessions<A> {
     }
 
     /// Removes a session whose ID never reached the client.
-    pub fn end(&mut self, id: i32) {
+    fn end(&mut self, id: i32) {
         self.remove(id);
     }
 
     /// Records the read outcomes of a response, in plan order. To prevent starvation, partitions that did not fit are
     /// read first next time, and those that returned data last.
-    pub fn settle(&mut self, mode: FetchMode, outcome: impl IntoIterator<Item = (usize, PartitionReadOutcome)>) {
+    fn settle(&mut self, mode: FetchMode, outcome: impl IntoIterator<Item = (usize, PartitionReadOutcome)>) {
         let (FetchMode::Full(id) | FetchMode::Incremental(id)) = mode else { return };
         if let Some(session) = self.session_mut(id) {
             session.settle(outcome);

@@ -38,15 +38,14 @@ mod properties;
 #[cfg(test)]
 mod specs;
 
-pub use command::{
-    Command, Commit, DeleteOffsets, GroupResponse, Heartbeat, Join, JoinResult, JoinedMember, Leave, LeaveResult,
-    Leaving, Outcome, PartitionCommit, Protocol, Reply, Sync, SyncResult,
-};
+pub use command::{Command, Commit, DeleteOffsets, GroupResponse, Heartbeat, Join, JoinResult, JoinedMember, Leave, LeaveResult, Leaving, Outcome, PartitionCommit, Protocol, Sync, SyncResult};
+pub(crate) use command::Reply;
 pub use config::GroupConfig;
 pub use environment::{Environment, GroupConfigs, ProtocolConfigs};
 pub use events::GroupEvent;
 pub use group::GroupState;
-pub use modern::{GroupError, GroupType, JOIN_EPOCH, LEAVE_EPOCH, STATIC_LEAVE_EPOCH};
+pub use modern::{GroupError, GroupType, JOIN_EPOCH};
+pub(crate) use modern::{LEAVE_EPOCH, STATIC_LEAVE_EPOCH};
 pub use query::{GroupDescription, GroupListing, MemberDescription};
 pub use record::{CommittedOffset, GroupMetadata, MemberMetadata, Record, classic_group_record};
 pub use shard::Shard;

@@ -97,7 +97,7 @@ impl Move {
     }
 
     /// Returns the destination directory.
-    pub const fn to(&self) -> Uuid {
+    pub(crate) const fn to(&self) -> Uuid {
         self.to
     }
 

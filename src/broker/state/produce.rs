@@ -92,7 +92,7 @@ pub struct AcceptedBatch {
 ///
 /// # Errors
 /// Returns the same error codes as Kafka.
-pub fn validate_record_set(
+fn validate_record_set(
     records: Bytes,
     rules: &ProduceRules,
     api_version: i16,

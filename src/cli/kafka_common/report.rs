@@ -25,7 +25,7 @@ pub const INTERRUPTED: u8 = 130;
 /// Exit code of a JVM on SIGTERM.
 pub const TERMINATED: u8 = 143;
 /// The document kind that holds the lines of plain text output.
-pub const TEXT: &str = "text";
+const TEXT: &str = "text";
 
 /// Output format and exit code mode of a tool.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -60,7 +60,7 @@ impl Mode {
     }
 
     /// Returns whether the output or exit code differs from that of Kafka's tool.
-    pub const fn is_extended(self) -> bool {
+    const fn is_extended(self) -> bool {
         self.json || self.strict
     }
 }
@@ -123,7 +123,7 @@ pub fn is_json() -> bool {
 }
 
 /// Returns whether the tool exits with the codes of the native commands.
-pub fn is_strict() -> bool {
+pub(crate) fn is_strict() -> bool {
     with_state(|state| state.mode.strict)
 }
 

@@ -1,9 +1,9 @@
 //! The tools for a whole cluster: its brokers, features, quorum and transactions.
 
 pub mod admin;
-pub mod broker_api_versions;
-pub mod cluster_tool;
-pub mod connect_topics;
+pub(crate) mod broker_api_versions;
+pub(crate) mod cluster_tool;
+pub(crate) mod connect_topics;
 pub mod features;
 pub mod quorum;
 pub mod transactions;

@@ -10,6 +10,6 @@ pub mod share;
 pub(super) mod share_text;
 pub mod streams;
 pub(super) mod streams_actions;
-pub mod streams_reset;
+pub(crate) mod streams_reset;
 pub(super) mod streams_text;
 pub(super) mod streams_topology;

@@ -21,11 +21,11 @@ const TABLE: &[(&str, &str)] = &[
 ];
 
 /// Returns the program names.
-pub fn names() -> impl Iterator<Item = &'static str> {
+pub(crate) fn names() -> impl Iterator<Item = &'static str> {
     TABLE.iter().map(|(name, _)| *name)
 }
 
 /// Returns the reason why a program is not available, or `None` if it is not in the table.
-pub fn reason(name: &str) -> Option<&'static str> {
+pub(crate) fn reason(name: &str) -> Option<&'static str> {
     TABLE.iter().find(|(known, _)| *known == name).map(|(_, reason)| *reason)
 }

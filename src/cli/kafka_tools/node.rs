@@ -1,9 +1,9 @@
 //! Tools that work on the files and processes of a node.
 
 pub mod dump_log;
-pub mod metadata_shell;
-pub mod server_start;
-pub mod server_stop;
+pub(crate) mod metadata_shell;
+pub(crate) mod server_start;
+pub(crate) mod server_stop;
 pub mod storage;
 pub(super) mod storage_format;
 pub mod storage_scram;

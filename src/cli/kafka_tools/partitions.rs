@@ -1,11 +1,11 @@
 //! Tools for topics, partitions and replica placement.
 
 pub mod delete_records;
-pub mod get_offsets;
-pub mod leader_election;
+pub(crate) mod get_offsets;
+pub(crate) mod leader_election;
 pub mod log_dirs;
 pub(crate) mod preferred_election;
 pub mod reassign;
 pub(super) mod reassign_text;
-pub mod replica_verification;
+pub(crate) mod replica_verification;
 pub mod topics;

@@ -3,10 +3,10 @@
 use crate::partitions::preferred_election;
 
 /// The name of the script.
-pub const NAME: &str = "kafka-run-class";
+pub(crate) const NAME: &str = "kafka-run-class";
 
 /// Returns the class name and its arguments. Script and JVM options before the class are ignored.
-pub fn split(args: &[String]) -> Option<(&str, &[String])> {
+pub(crate) fn split(args: &[String]) -> Option<(&str, &[String])> {
     let mut at = 0;
     loop {
         match args.get(at)?.as_str() {
@@ -19,7 +19,7 @@ pub fn split(args: &[String]) -> Option<(&str, &[String])> {
 }
 
 /// Returns the name of the tool for a class.
-pub fn tool_for_class(class: &str) -> Option<&'static str> {
+pub(crate) fn tool_for_class(class: &str) -> Option<&'static str> {
     match class {
         "org.apache.kafka.tools.JmxTool" | "kafka.tools.JmxTool" => Some("kafka-jmx"),
         "kafka.tools.MirrorMaker" => Some("kafka-mirror-maker"),

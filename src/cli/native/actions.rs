@@ -31,7 +31,7 @@ struct Action {
 
 /// Reports each action as it happens, and derives the exit code from all of them.
 #[derive(Debug)]
-pub struct Actions<'a> {
+pub(crate) struct Actions<'a> {
     output: &'a Output,
     /// The verb, such as `delete`.
     action: String,
@@ -180,7 +180,7 @@ impl<'a> Actions<'a> {
 }
 
 /// Like [`preview_or_run`], but an action that has nothing to change also succeeds with a read-only profile.
-pub async fn ensure<A: logbus_actions::Action>(
+pub(crate) async fn ensure<A: logbus_actions::Action>(
     context: &Context,
     action: A,
     dry_run: bool,
@@ -194,7 +194,7 @@ pub async fn ensure<A: logbus_actions::Action>(
 }
 
 /// Prints a report's warnings to stderr.
-pub fn print_warnings(report: &Report) {
+pub(crate) fn print_warnings(report: &Report) {
     let obstacles = report.blocked.iter().chain(&report.denied).filter(|_| report.has_changes);
     for warning in report.warnings.iter().chain(obstacles.map(|error| &error.message)) {
         // Only the indented items of a list start a new line, so that a name cannot forge a message.
@@ -203,14 +203,14 @@ pub fn print_warnings(report: &Report) {
 }
 
 /// Prints the command that applies an undo file, for a script that keeps the file.
-pub fn print_undo_file(undo: &Undo) {
+pub(crate) fn print_undo_file(undo: &Undo) {
     if let Some(command) = undo.command().filter(|_| !std::io::stderr().is_terminal()) {
         note!("{UNDO_FILE_LABEL}{command}");
     }
 }
 
 /// Prints a report's warnings, errors and undo to stderr, and returns its exit code.
-pub fn print_notes(report: &Report) -> Exit {
+pub(crate) fn print_notes(report: &Report) -> Exit {
     print_warnings(report);
     // The items of one request may all have the same error.
     let mut printed = std::collections::BTreeSet::new();
@@ -232,7 +232,7 @@ pub fn print_notes(report: &Report) -> Exit {
 }
 
 /// Prints a report's sentences. In a dry run with changes, `apply_hint` then says how to make them.
-pub fn print_lines(report: &Report, apply_hint: Option<&str>) -> Result<(), CliError> {
+pub(crate) fn print_lines(report: &Report, apply_hint: Option<&str>) -> Result<(), CliError> {
     let hint = apply_hint.filter(|_| report.has_changes).map(|hint| format!("Nothing was changed: {hint}."));
     report.lines.iter().chain(&hint).try_for_each(|line| print_out(&format!("{}\n", cell(line))))
 }

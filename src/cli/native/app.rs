@@ -36,7 +36,7 @@ logbus: a Kafka-compatible broker and the operator's toolbox, in one binary
 #[derive(Debug, Parser)]
 #[command(name = "logbus", version, propagate_version = true, max_term_width = 110)]
 #[command(subcommand_required = false, arg_required_else_help = false)]
-pub struct Cli {
+pub(crate) struct Cli {
     #[command(subcommand)]
     command: Option<Command>,
 }

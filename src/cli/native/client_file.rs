@@ -9,28 +9,28 @@ use logbus_client_files::{Draft, FileError, Problem, Translated};
 use logbus_settings::{Layer, Source};
 
 /// Loads a properties file of the Java client, librdkafka or kcat.
-pub fn load(path: &Path) -> Result<Properties, CliError> {
+pub(crate) fn load(path: &Path) -> Result<Properties, CliError> {
     translate(&path.display().to_string(), draft(path)?)
 }
 
 /// Like [`load`], for an optional source of settings.
-pub fn layer(path: Option<&Path>) -> Result<Option<Layer>, CliError> {
+pub(crate) fn layer(path: Option<&Path>) -> Result<Option<Layer>, CliError> {
     path.map(|path| layer_of(path, draft(path)?)).transpose()
 }
 
 /// Reads a file, without translating it.
-pub fn draft(path: &Path) -> Result<Draft, CliError> {
+pub(crate) fn draft(path: &Path) -> Result<Draft, CliError> {
     logbus_client_files::draft(path).map_err(|error| file_error(path, error))
 }
 
 /// Translates the draft of a file to a source of settings.
-pub fn layer_of(path: &Path, draft: Draft) -> Result<Layer, CliError> {
+pub(crate) fn layer_of(path: &Path, draft: Draft) -> Result<Layer, CliError> {
     let name = path.display().to_string();
     Ok(Layer { properties: translate(&name, draft)?.partly_resolved(), source: Source::File(name) })
 }
 
 /// Translates settings, which may have the names of librdkafka, and warns about those that have no effect.
-pub fn translate(source: &str, draft: Draft) -> Result<Properties, CliError> {
+pub(crate) fn translate(source: &str, draft: Draft) -> Result<Properties, CliError> {
     let Translated { properties, warnings } = draft.translate().map_err(|problem| invalid(source, problem))?;
     note::warn_once(source, &warnings);
     note::warn_about_properties(source, &properties);
@@ -38,7 +38,7 @@ pub fn translate(source: &str, draft: Draft) -> Result<Properties, CliError> {
 }
 
 /// Converts an error from reading the file at `path`.
-pub fn file_error(path: &Path, error: FileError) -> CliError {
+pub(crate) fn file_error(path: &Path, error: FileError) -> CliError {
     match error {
         FileError::Read(error) => CliError::file("read", path, &error),
         FileError::Invalid(problem) => invalid(&path.display().to_string(), problem),
@@ -46,6 +46,6 @@ pub fn file_error(path: &Path, error: FileError) -> CliError {
 }
 
 /// Converts a problem with the content of `source`.
-pub fn invalid(source: &str, problem: Problem) -> CliError {
+pub(crate) fn invalid(source: &str, problem: Problem) -> CliError {
     CliError::failed(format!("{source}: {}", problem.message)).with_hint(problem.hint)
 }

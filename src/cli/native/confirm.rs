@@ -16,7 +16,7 @@ const ACTIVITY: &str = "waiting for the cluster";
 
 /// Runs or previews an action. Unless `yes`, a user at a terminal has to confirm one that is risky or has no undo.
 /// The warnings of one that deletes records are printed before it runs, and are left out of the result.
-pub fn act<A: Action>(context: &Context, action: A, dry_run: bool, yes: bool) -> Result<(Report, A::Output), CliError> {
+pub(crate) fn act<A: Action>(context: &Context, action: A, dry_run: bool, yes: bool) -> Result<(Report, A::Output), CliError> {
     let (report, output) = act_boxed(context, BoxedAction::new(action), dry_run, yes)?;
     Ok((report, output.into_inner()))
 }
@@ -48,19 +48,19 @@ fn act_boxed(context: &Context, action: BoxedAction, dry_run: bool, yes: bool) -
 
 /// The flag of a command that acts at once.
 #[derive(Clone, Copy, Debug, clap::Args)]
-pub struct Confirmation {
+pub(crate) struct Confirmation {
     /// Do not ask before a risky change; logbus asks only on a terminal
     #[arg(short, long, alias = "execute", conflicts_with = "dry_run")]
     pub yes: bool,
 }
 
 /// Whether a user can see a question and answer it.
-pub fn is_interactive() -> bool {
+pub(crate) fn is_interactive() -> bool {
     io::stdin().is_terminal() && io::stderr().is_terminal()
 }
 
 /// Shows what a change is about to do, before the question about it.
-pub fn show(report: &Report) {
+pub(crate) fn show(report: &Report) {
     for line in &report.lines {
         // The words of a preview would suggest that nothing happens without an answer.
         match line.strip_prefix("would ") {
@@ -73,7 +73,7 @@ pub fn show(report: &Report) {
 
 /// Asks a yes-or-no question on the terminal, and fails unless the answer is yes. A script under `ssh -tt` or
 /// `docker run -t` never answers, so a change that deletes no records shows a countdown first, and goes ahead at its end.
-pub fn ask(question: &str, risk: Risk) -> Result<(), CliError> {
+pub(crate) fn ask(question: &str, risk: Risk) -> Result<(), CliError> {
     let mut answer = String::new();
     if risk != Risk::DeletesRecords {
         match countdown::run(question)? {

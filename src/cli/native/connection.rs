@@ -33,7 +33,7 @@ use logbus_settings::{
 
 /// The options of every command that connects to a cluster.
 #[derive(Clone, Debug, Args)]
-pub struct ConnectionArgs {
+pub(crate) struct ConnectionArgs {
     /// Bootstrap servers, separated by commas [env: LOGBUS_BOOTSTRAP_SERVER] [default: 127.0.0.1:9092]
     #[arg(short = 'b', long = "bootstrap-server", value_name = "HOST:PORT,…", help_heading = "Cluster")]
     bootstrap: Option<String>,
@@ -63,7 +63,7 @@ pub struct ConnectionArgs {
 }
 
 /// The default for `--timeout`. An unresponsive broker uses up a second or two of it.
-pub const DEFAULT_TIMEOUT: Duration = Duration::from_secs(30);
+pub(crate) const DEFAULT_TIMEOUT: Duration = Duration::from_secs(30);
 /// Time that the brokers get to report their controllers.
 const CONFIRMATION_TIMEOUT: Duration = Duration::from_secs(3);
 
@@ -453,7 +453,7 @@ pub(crate) fn env_var(name: &str) -> Option<String> {
 
 /// The controller addresses, for commands that can query controllers directly (KIP-919).
 #[derive(Clone, Debug, Args)]
-pub struct Controllers {
+pub(crate) struct Controllers {
     /// Connect to these controllers instead of brokers, separated by commas
     #[arg(long, value_name = "HOST:PORT,…", help_heading = "Cluster")]
     bootstrap_controller: Option<String>,
@@ -503,7 +503,7 @@ impl ConnectionArgs {
 }
 
 /// Calls `run` with a runtime whose worker thread handles the sockets, for commands that process much data.
-pub fn with_io_thread<T>(run: impl FnOnce(&tokio::runtime::Handle) -> T) -> Result<T, CliError> {
+pub(crate) fn with_io_thread<T>(run: impl FnOnce(&tokio::runtime::Handle) -> T) -> Result<T, CliError> {
     let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build()?;
     let result = run(runtime.handle());
     runtime.shutdown_background();
@@ -511,6 +511,6 @@ pub fn with_io_thread<T>(run: impl FnOnce(&tokio::runtime::Handle) -> T) -> Resu
 }
 
 /// Calls [`run_future`] and converts its error for native commands.
-pub fn block_on<F: Future>(future: F) -> Result<F::Output, CliError> {
+pub(crate) fn block_on<F: Future>(future: F) -> Result<F::Output, CliError> {
     Ok(run_future(future)?)
 }

@@ -10,7 +10,7 @@ use logbus_registry::RegistryClient;
 
 /// The `--schema-registry` option.
 #[derive(Clone, Debug, Default, clap::Args)]
-pub struct RegistryUrl {
+pub(crate) struct RegistryUrl {
     /// URLs of the Schema Registry, separated by commas [env: LOGBUS_SCHEMA_REGISTRY] [default: from the profile]
     #[arg(long, value_name = "URL,…", help_heading = "Schemas", value_parser = clap::builder::NonEmptyStringValueParser::new())]
     pub schema_registry: Option<String>,
@@ -25,7 +25,7 @@ impl RegistryUrl {
 
 /// The options that name formats, and take schemas from files.
 #[derive(Clone, Debug, Default, clap::Args)]
-pub struct SchemaFiles {
+pub(crate) struct SchemaFiles {
     /// Schema of the values: an .avsc, .proto or JSON Schema file, or a Protobuf descriptor set (.desc)
     #[arg(long, value_name = "FILE", help_heading = "Schemas")]
     pub schema_file: Option<PathBuf>,
@@ -81,7 +81,7 @@ impl SchemaFiles {
 
 /// The options of every command that shows records.
 #[derive(Clone, Debug, Default, clap::Args)]
-pub struct Decoding {
+pub(crate) struct Decoding {
     #[command(flatten)]
     registry: RegistryUrl,
     #[command(flatten)]
@@ -132,7 +132,7 @@ impl Decoding {
 }
 
 /// Prints the causes of decoding failures that have not been printed yet.
-pub fn print_warnings(decoder: &Decoder) {
+pub(crate) fn print_warnings(decoder: &Decoder) {
     let warnings = decoder.take_warnings();
     warnings.iter().for_each(|warning| note!("warning: {}", line_for_err(warning)));
     if warnings.is_empty() || decoder.registry_error().is_some() {

@@ -25,7 +25,7 @@ pub struct CliError {
 
 impl CliError {
     /// Creates a general failure.
-    pub fn failed(message: impl Into<String>) -> CliError {
+    pub(crate) fn failed(message: impl Into<String>) -> CliError {
         // Kafka's sentence sounds like a wrong broker, but the client has already found the leaders.
         let unknown = ErrorCode::UnknownTopicOrPartition.message();
         let message = message.into().replace(unknown, "there is no such topic or partition");
@@ -33,18 +33,18 @@ impl CliError {
     }
 
     /// Creates a usage error.
-    pub fn usage(message: impl Into<String>) -> CliError {
+    pub(crate) fn usage(message: impl Into<String>) -> CliError {
         CliError { exit: Exit::Usage, ..CliError::failed(message) }
     }
 
     /// Creates an error for a failed file operation.
-    pub fn file(action: &str, path: &Path, error: &io::Error) -> CliError {
+    pub(crate) fn file(action: &str, path: &Path, error: &io::Error) -> CliError {
         ActionError::file(action, path, error).into()
     }
 
     /// Adds a hint about `--help` to a usage error that has no hint yet.
     #[must_use]
-    pub fn or_help_of(self, command: &str) -> CliError {
+    pub(crate) fn or_help_of(self, command: &str) -> CliError {
         if self.exit != Exit::Usage || self.has_hint() {
             return self;
         }
@@ -53,7 +53,7 @@ impl CliError {
 
     /// Sets the hint, which names a command or config that helps.
     #[must_use]
-    pub fn with_hint(mut self, hint: impl Into<String>) -> CliError {
+    pub(crate) fn with_hint(mut self, hint: impl Into<String>) -> CliError {
         self.hint = Some(hint.into());
         self
     }
@@ -71,20 +71,20 @@ impl CliError {
     }
 
     /// Returns whether the error has a hint.
-    pub fn has_hint(&self) -> bool {
+    pub(crate) fn has_hint(&self) -> bool {
         self.hint.is_some()
     }
 
     /// Sets the lines to show between the message and the hint.
     #[must_use]
-    pub fn with_details(mut self, details: Vec<String>) -> CliError {
+    pub(crate) fn with_details(mut self, details: Vec<String>) -> CliError {
         self.details = details;
         self
     }
 
     /// Prefixes the message with `subject`, unless it already contains it.
     #[must_use]
-    pub fn about(mut self, subject: &str) -> CliError {
+    pub(crate) fn about(mut self, subject: &str) -> CliError {
         if !self.message.contains(subject) {
             self.message = format!("{subject}: {}", self.message);
         }
@@ -93,30 +93,30 @@ impl CliError {
 
     /// Sets the exit code.
     #[must_use]
-    pub fn with_exit(mut self, exit: Exit) -> CliError {
+    pub(crate) fn with_exit(mut self, exit: Exit) -> CliError {
         self.exit = exit;
         self
     }
 
     /// Returns the exit code.
-    pub const fn exit(&self) -> Exit {
+    pub(crate) const fn exit(&self) -> Exit {
         self.exit
     }
 
     /// Returns the message, details and hint as separate lines.
-    pub fn lines(&self) -> Vec<String> {
+    pub(crate) fn lines(&self) -> Vec<String> {
         let hint = self.hint.iter().map(|hint| format!("hint: {hint}"));
         std::iter::once(self.message.clone()).chain(self.details.iter().cloned()).chain(hint).collect()
     }
 
     /// Prints the error to stderr and returns the exit code.
-    pub fn report(&self) -> ExitCode {
+    pub(crate) fn report(&self) -> ExitCode {
         self.print();
         self.exit.into()
     }
 
     /// Prints the error to stderr.
-    pub fn print(&self) {
+    pub(crate) fn print(&self) {
         crate::nearest::note_error(&self.message);
         // Escape newlines so that a resource name cannot forge a line of output.
         note!("error: {}", line_for_err(&self.message));

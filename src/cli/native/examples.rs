@@ -2,7 +2,7 @@
 //! test runs every line against a small cluster that has the topics `clicks` and `orders` and the group `billing`.
 
 /// Pairs of a command and its example lines. Three or more spaces separate an example from its remark.
-pub const EXAMPLES: &[(&str, &str)] = &[
+const EXAMPLES: &[(&str, &str)] = &[
     ("cluster describe", "logbus cluster describe\nlogbus cluster describe -o json"),
     (
         "cluster history",
@@ -335,7 +335,7 @@ pub const EXAMPLES: &[(&str, &str)] = &[
 ];
 
 /// Adds the examples from [`EXAMPLES`] to every command that has none of its own.
-pub fn add_to(command: clap::Command) -> clap::Command {
+pub(crate) fn add_to(command: clap::Command) -> clap::Command {
     add_recursively(command, "")
 }
 

@@ -38,7 +38,8 @@ mod wrap;
 use logbus_record_io::yaml;
 use logbus_text::{display, style};
 
-pub use app::{Cli, command, main};
+pub use app::{command, main};
+pub(crate) use app::Cli;
 pub use commands::{docs, dump_log};
 pub use error::{CliError, Exit};
 pub use logbus_kafka_tools as kafka;

@@ -25,14 +25,14 @@ pub fn line(message: Arguments<'_>) {
 }
 
 /// Prints each message as a warning.
-pub fn warn(messages: &[String]) {
+pub(crate) fn warn(messages: &[String]) {
     for message in messages {
         note!("warning: {}", terminal::line_for_err(message));
     }
 }
 
 /// Warns about a typed time in the future. In a preview, also prints how the time was understood.
-pub fn time(ms: i64, is_preview: bool) {
+pub(crate) fn time(ms: i64, is_preview: bool) {
     let now = logbus_model::TimestampMs::now().0;
     match logbus_text::times::future_warning(ms, now) {
         Some(warning) => warn_once("", &[warning]),
@@ -74,7 +74,7 @@ pub(crate) fn with_client_warnings_deferred<T>(view: impl FnOnce() -> T) -> T {
 
 /// Warns about client properties that will not have the intended effect. Each warning is printed once, because a
 /// command may load the same file several times.
-pub fn warn_about_properties(source: &str, properties: &Properties) {
+pub(crate) fn warn_about_properties(source: &str, properties: &Properties) {
     warn_once(source, &properties.remarks());
 }
 

@@ -47,7 +47,7 @@ pub struct Output {
 
 /// The output options of a read-only command, which also include `--watch`.
 #[derive(Clone, Debug, Default, Args)]
-pub struct Listing {
+pub(crate) struct Listing {
     #[command(flatten)]
     output: Output,
     /// Refresh the output at this interval until Ctrl-C [default interval: 2s]
@@ -125,34 +125,34 @@ pub(crate) enum Rendered {
 
 impl Output {
     /// Returns options for JSON output, for a command that has a document and no rows.
-    pub fn json() -> Output {
+    pub(crate) fn json() -> Output {
         Output { format: Format::Json, ..Output::default() }
     }
 
     /// Returns whether the format is `wide`.
-    pub fn is_wide(&self) -> bool {
+    pub(crate) fn is_wide(&self) -> bool {
         self.format == Format::Wide
     }
 
     /// Returns whether full rows are needed, either to print them or to sort names.
-    pub fn needs_rows(&self) -> bool {
+    pub(crate) fn needs_rows(&self) -> bool {
         self.format != Format::Name || self.sort.is_some()
     }
 
     /// Returns whether the output is a human-readable table.
-    pub fn is_table(&self) -> bool {
+    pub(crate) fn is_table(&self) -> bool {
         matches!(self.format, Format::Table | Format::Wide)
     }
 
     /// Returns whether `--sort`, `--columns` or `--no-headers` is set. These need plain rows instead of a detail view.
-    pub fn is_arranged(&self) -> bool {
+    pub(crate) fn is_arranged(&self) -> bool {
         self.sort.is_some() || !self.columns.is_empty() || self.no_headers
     }
 
     /// Checks that `--columns` and `--sort` are valid for the output. Call it before making a change, so that a change
     /// is never applied and then left unreported. `data` has the shape of the document; pass `&()` if that is not a
     /// list.
-    pub fn validate<T: Serialize + ?Sized>(
+    pub(crate) fn validate<T: Serialize + ?Sized>(
         &self,
         data: &T,
         table: impl Fn(bool, Style) -> Table,
@@ -165,7 +165,7 @@ impl Output {
     }
 
     /// Prints `data` in the selected format. `table` builds the rows, with all columns if its first argument is `true`.
-    pub fn show<T: Serialize + ?Sized>(
+    pub(crate) fn show<T: Serialize + ?Sized>(
         &self,
         kind: &'static str,
         data: &T,
@@ -176,7 +176,7 @@ impl Output {
     }
 
     /// Returns the text that [`Output::show`] prints.
-    pub fn render<T: Serialize + ?Sized>(
+    pub(crate) fn render<T: Serialize + ?Sized>(
         &self,
         kind: &'static str,
         data: &T,
@@ -273,7 +273,7 @@ impl Output {
     }
 
     /// Renders one chunk of streamed rows as CSV with the selected columns. `headers` is true for the first chunk.
-    pub fn csv_rows(&self, rows: &Table, headers: bool) -> Result<String, CliError> {
+    pub(crate) fn csv_rows(&self, rows: &Table, headers: bool) -> Result<String, CliError> {
         let headers = headers && !self.no_headers;
         if self.columns.is_empty() {
             return Ok(rows.csv(headers));
@@ -287,7 +287,7 @@ impl Output {
     }
 
     /// Rejects options that do not work with streamed output.
-    pub fn check_stream(&self) -> Result<(), CliError> {
+    pub(crate) fn check_stream(&self) -> Result<(), CliError> {
         if self.sort.is_some() {
             return Err(CliError::usage("--sort is not supported here, because the output is streamed"));
         }
@@ -300,7 +300,7 @@ impl Output {
     }
 
     /// Prints a detail view for people. With `--columns`, `--sort` or CSV output, prints the rows of `table` instead.
-    pub fn show_pages<T: Serialize + ?Sized>(
+    pub(crate) fn show_pages<T: Serialize + ?Sized>(
         &self,
         kind: &'static str,
         data: &T,
@@ -315,7 +315,7 @@ impl Output {
     }
 
     /// Prints a document that has no rows.
-    pub fn document<T: Serialize + ?Sized>(&self, kind: &'static str, data: &T) -> Result<(), CliError> {
+    pub(crate) fn document<T: Serialize + ?Sized>(&self, kind: &'static str, data: &T) -> Result<(), CliError> {
         print_out(&self.document_text(&Document::new(kind, data, &[]))?)
     }
 
@@ -406,7 +406,7 @@ fn serialization_error(error: serde_json::Error) -> CliError {
 }
 
 /// Prints one JSON document.
-pub fn print_json<T: Serialize + ?Sized>(kind: &'static str, data: &T) -> Result<(), CliError> {
+pub(crate) fn print_json<T: Serialize + ?Sized>(kind: &'static str, data: &T) -> Result<(), CliError> {
     print_out(&json_text(&Document::new(kind, data, &[]))?)
 }
 
@@ -417,12 +417,12 @@ fn json_text<T: Serialize + ?Sized>(document: &Document<'_, T>) -> Result<String
 }
 
 /// Writes to stdout. Exits quietly if the reader has closed the pipe, as `head` does.
-pub fn print_out(text: &str) -> Result<(), CliError> {
+pub(crate) fn print_out(text: &str) -> Result<(), CliError> {
     Ok(write_stdout(text)?)
 }
 
 /// Like [`print_out`], with the error of the stream.
-pub fn write_stdout(text: &str) -> std::io::Result<()> {
+pub(crate) fn write_stdout(text: &str) -> std::io::Result<()> {
     let text = terminal::for_out(text);
     if watch::capture_stdout(&text) {
         return Ok(());

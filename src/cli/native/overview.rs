@@ -26,7 +26,7 @@ Run `logbus COMMAND --help` for a command's options and examples.
 Kafka's tools work under their own names, as in `logbus kafka-topics --list`.";
 
 /// Replaces the flat command list in the help of `root`.
-pub fn with_grouped_commands(root: Command) -> Command {
+pub(crate) fn with_grouped_commands(root: Command) -> Command {
     let styles = root.get_styles();
     let header = styles.get_header();
     let literal = styles.get_literal();

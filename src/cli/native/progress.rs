@@ -16,7 +16,7 @@ const SPINNER_DELAY: Duration = Duration::from_millis(300);
 const TICK: Duration = Duration::from_millis(100);
 
 /// Awaits `operation`. If it is slow, shows `activity` and the elapsed time.
-pub fn with_spinner<T>(activity: &str, operation: impl Future<Output = T>) -> impl Future<Output = T> {
+pub(crate) fn with_spinner<T>(activity: &str, operation: impl Future<Output = T>) -> impl Future<Output = T> {
     let mut operation = Box::pin(operation);
     let mut spinner = Spinner::new(activity);
     poll_fn(move |context| {
@@ -60,7 +60,7 @@ async fn spin(activity: &str) {
 }
 
 /// A progress bar with the percentage and the time left. Dropping it clears it.
-pub struct PercentBar(Option<ProgressBar>);
+pub(crate) struct PercentBar(Option<ProgressBar>);
 
 impl PercentBar {
     /// Creates a bar that appears with the first call to [`PercentBar::show`].

@@ -13,7 +13,7 @@ use logbus_cli_common::terminal;
 use logbus_model::TimestampMs;
 
 /// The clap id of the option.
-pub const OPTION: &str = "watch";
+pub(crate) const OPTION: &str = "watch";
 
 /// Minimum interval. With a shorter one, each run would start before the previous one's responses arrive.
 const MIN_INTERVAL: Duration = Duration::from_millis(100);
@@ -27,27 +27,27 @@ struct Frame {
 static FRAME: Mutex<Option<Frame>> = Mutex::new(None);
 
 /// Parses an interval, raising it to the minimum.
-pub fn parse_interval(text: &str) -> Result<Duration, String> {
+fn parse_interval(text: &str) -> Result<Duration, String> {
     display::parse_duration(text).map(|interval| interval.max(MIN_INTERVAL))
 }
 
 /// Returns whether output is being captured into a frame.
-pub fn is_on() -> bool {
+pub(crate) fn is_on() -> bool {
     FRAME.lock().is_some()
 }
 
 /// Appends stdout text to the current frame. Returns `false` if there is no frame.
-pub fn capture_stdout(text: &str) -> bool {
+pub(crate) fn capture_stdout(text: &str) -> bool {
     FRAME.lock().as_mut().map(|frame| frame.out.push_str(text)).is_some()
 }
 
 /// Appends a stderr line to the current frame. Returns `false` if there is no frame.
-pub fn capture_stderr(line: &str) -> bool {
+pub(crate) fn capture_stderr(line: &str) -> bool {
     FRAME.lock().as_mut().map(|frame| frame.err.push_str(line)).is_some()
 }
 
 /// Writes directly to stdout.
-pub fn write_out(text: &str) -> std::io::Result<()> {
+pub(crate) fn write_out(text: &str) -> std::io::Result<()> {
     let mut out = std::io::stdout().lock();
     match out.write_all(text.as_bytes()).and_then(|()| out.flush()) {
         Err(e) if e.kind() == std::io::ErrorKind::BrokenPipe => std::process::exit(0),
@@ -56,7 +56,7 @@ pub fn write_out(text: &str) -> std::io::Result<()> {
 }
 
 /// Runs a command repeatedly until Ctrl-C. An error in the first run is fatal. Later errors are shown and retried.
-pub fn repeat(interval: Duration, title: &str, mut run: impl FnMut() -> Result<Exit, CliError>) -> ExitCode {
+pub(crate) fn repeat(interval: Duration, title: &str, mut run: impl FnMut() -> Result<Exit, CliError>) -> ExitCode {
     exit_on_ctrl_c();
     let screen = terminal::can_draw();
     let mut first = true;

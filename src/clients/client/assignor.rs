@@ -21,10 +21,10 @@ pub enum Assignor {
 
 impl Assignor {
     /// The assignors that this client supports, in order of preference.
-    pub const OFFERED: [Assignor; 2] = [Assignor::Range, Assignor::RoundRobin];
+    pub(crate) const OFFERED: [Assignor; 2] = [Assignor::Range, Assignor::RoundRobin];
 
     /// Returns the assignor's name in the group protocol.
-    pub const fn name(self) -> &'static str {
+    pub(crate) const fn name(self) -> &'static str {
         match self {
             Assignor::Range => "range",
             Assignor::RoundRobin => "roundrobin",
@@ -32,13 +32,13 @@ impl Assignor {
     }
 
     /// Returns the assignor with the given name.
-    pub fn of(name: &str) -> Option<Assignor> {
+    pub(crate) fn of(name: &str) -> Option<Assignor> {
         Assignor::OFFERED.into_iter().find(|a| a.name() == name)
     }
 
     /// Assigns partitions to members. `members` has each member's subscribed topics, and `partitions` has each topic's
     /// partition count.
-    pub fn assign(
+    pub(crate) fn assign(
         self,
         members: &BTreeMap<String, Vec<String>>,
         partitions: &BTreeMap<String, i32>,
@@ -93,7 +93,7 @@ fn round_robin(
 }
 
 /// Encodes a subscription for JoinGroup (`ConsumerProtocolSubscription` version 0).
-pub fn encode_subscription(topics: &[String]) -> Bytes {
+pub(crate) fn encode_subscription(topics: &[String]) -> Bytes {
     let mut out = Writer::new();
     out.put(&0i16.to_be_bytes());
     out.put_array_len(Some(topics.len()), false);
@@ -120,7 +120,7 @@ pub fn decode_subscription(bytes: Bytes) -> Result<Vec<String>, DecodeError> {
 }
 
 /// Encodes a member's assignment (`ConsumerProtocolAssignment` version 0).
-pub fn encode_assignment(partitions: &[At]) -> Bytes {
+pub(crate) fn encode_assignment(partitions: &[At]) -> Bytes {
     let mut by_topic: BTreeMap<&str, Vec<i32>> = BTreeMap::new();
     for (topic, partition) in partitions {
         by_topic.entry(topic).or_default().push(*partition);

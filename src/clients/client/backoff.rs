@@ -30,7 +30,7 @@ impl Backoff {
     }
 
     /// Returns the time left until the deadline.
-    pub fn left(&self) -> Duration {
+    pub(crate) fn left(&self) -> Duration {
         self.deadline.saturating_duration_since(Instant::now())
     }
 

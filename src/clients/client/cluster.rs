@@ -500,7 +500,7 @@ impl Cluster {
     ///
     /// # Errors
     /// [`ClientError`] if no broker responds.
-    pub async fn refresh_or_create(&self, topics: &[String]) -> Result<()> {
+    pub(crate) async fn refresh_or_create(&self, topics: &[String]) -> Result<()> {
         let mut backoff = Backoff::new(&self.inner.config);
         self.fetch_metadata_from_any(Topics::NamedOrCreated(topics), &mut backoff).await.map(drop)
     }

@@ -310,7 +310,7 @@ impl Connection {
     ///
     /// # Errors
     /// [`ClientError`] if the connection is closed.
-    pub async fn send_unanswered<R: Request>(&self, request: &R) -> Result<()> {
+    pub(crate) async fn send_unanswered<R: Request>(&self, request: &R) -> Result<()> {
         let version = self.version_of::<R>()?;
         let (notify, written) = oneshot::channel();
         self.enqueue(request, version, Reply::Written(notify))?;

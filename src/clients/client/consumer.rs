@@ -406,7 +406,7 @@ impl Consumer {
     /// # Errors
     /// [`ClientError`] if the coordinator rejects the commit. A rebalance in progress is not an error: the next poll
     /// rejoins.
-    pub async fn commit(&mut self) -> Result<()> {
+    async fn commit(&mut self) -> Result<()> {
         let known = self.positions.iter().filter(|(_, position)| position.start.is_none());
         let offsets = known.map(|(at, position)| (at.clone(), position.consumed)).collect::<Vec<_>>();
         match self.commit_at(&offsets).await {

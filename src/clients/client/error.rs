@@ -186,7 +186,7 @@ impl ClientError {
     }
 
     /// Returns whether a node is down or does not respond, so that waiting can help.
-    pub fn is_outage(&self) -> bool {
+    pub(crate) fn is_outage(&self) -> bool {
         self.is_unreachable() && !self.is_unreachable_from_here()
     }
 

@@ -9,7 +9,7 @@ use logbus_client::text_file::decoded;
 
 /// The client that a file was written for.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Dialect {
+pub(crate) enum Dialect {
     /// librdkafka's settings for the connection apply where Java's are missing. Nothing else is changed or refused.
     #[default]
     Java,
@@ -31,7 +31,7 @@ const JAVA_ONLY: [&str; 7] = [
 ];
 
 /// Parses a properties file. `text` is its approximate decoding.
-pub fn parse(bytes: &[u8], text: &str) -> Result<Draft, FileError> {
+pub(crate) fn parse(bytes: &[u8], text: &str) -> Result<Draft, FileError> {
     let java = Properties::parse(bytes)?;
     let is_java = java.iter().any(|(key, _)| JAVA_ONLY.iter().any(|start| key.starts_with(start)));
     let Some(plain) = parse_as_kcat(text).filter(|_| !is_java) else { return Ok(Draft::new(java, Dialect::Java)) };

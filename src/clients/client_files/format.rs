@@ -11,12 +11,12 @@ use logbus_config::table::nearest_of;
 use logbus_model::CollectRows;
 
 /// The hint for a file in an unknown format.
-pub const SUPPORTED: &str = "use a file of KEY=VALUE lines for the Java client, librdkafka or kcat; \
+pub(crate) const SUPPORTED: &str = "use a file of KEY=VALUE lines for the Java client, librdkafka or kcat; \
                              `logbus profiles import` also reads the files of rpk, kaf and kafkactl";
 
 /// The syntax of a file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Format {
+pub(crate) enum Format {
     Properties,
     /// Nested YAML, or JSON.
     Yaml,
@@ -33,12 +33,12 @@ struct Line<'a> {
 }
 
 /// Splits at `\n`, `\r\n` and `\r`.
-pub fn natural_lines(text: &str) -> impl Iterator<Item = &str> {
+pub(crate) fn natural_lines(text: &str) -> impl Iterator<Item = &str> {
     text.lines().flat_map(|line| line.split('\r'))
 }
 
 /// Returns whether a text could be the name of a config.
-pub fn is_name(text: &str) -> bool {
+pub(crate) fn is_name(text: &str) -> bool {
     text.starts_with(|c: char| c.is_ascii_alphabetic())
         && text.chars().all(|c| c.is_ascii_alphanumeric() || matches!(c, '.' | '_' | '-'))
 }
@@ -91,7 +91,7 @@ impl Line<'_> {
 ///
 /// # Errors
 /// If it is neither properties nor YAML.
-pub fn detect(text: &str) -> Result<Format, Problem> {
+pub(crate) fn detect(text: &str) -> Result<Format, Problem> {
     let lines = lines(text);
     let is_json = lines.first().is_some_and(|first| first.text.starts_with(['{', '[']) && !first.is_section_header());
     if is_json || lines.iter().enumerate().any(|(at, line)| line.opens_collection(lines.get(at + 1))) {

@@ -6,18 +6,18 @@ mod tuning;
 
 use crate::dialect::Dialect;
 use crate::{BOOTSTRAP, Draft, Problem};
-pub use sasl::jaas_entry;
+pub(crate) use sasl::jaas_entry;
 
 /// librdkafka's other name for `bootstrap.servers`.
-pub const BROKER_LIST: &str = "metadata.broker.list";
+pub(crate) const BROKER_LIST: &str = "metadata.broker.list";
 /// The prefix of the Schema Registry's TLS configs.
-pub const REGISTRY: &str = "schema.registry.";
+pub(crate) const REGISTRY: &str = "schema.registry.";
 
 /// A shell command for librdkafka, and the path of a program for Java.
-pub const KINIT: &str = "sasl.kerberos.kinit.cmd";
+pub(crate) const KINIT: &str = "sasl.kerberos.kinit.cmd";
 
 /// The port of a server that has none.
-pub const DEFAULT_PORT: u16 = 9092;
+pub(crate) const DEFAULT_PORT: u16 = 9092;
 
 /// Returns whether only librdkafka has this config, and it selects the cluster or the credentials.
 fn is_connection_config(key: &str) -> bool {
@@ -27,22 +27,22 @@ fn is_connection_config(key: &str) -> bool {
 }
 
 /// Returns whether a setting selects the cluster or the credentials in a way that only librdkafka understands.
-pub fn is_connection_setting(key: &str, value: &str) -> bool {
+pub(crate) fn is_connection_setting(key: &str, value: &str) -> bool {
     is_connection_config(key) || key == KINIT && value.contains([' ', '%'])
 }
 
 /// Returns whether only librdkafka has this config.
-pub fn is_config(key: &str) -> bool {
+pub(crate) fn is_config(key: &str) -> bool {
     is_connection_config(key) || tuning::is_config(key)
 }
 
 /// Returns whether only librdkafka has this config, or accepts this value for it.
-pub fn is_own_setting(key: &str, value: &str) -> bool {
+pub(crate) fn is_own_setting(key: &str, value: &str) -> bool {
     is_config(key) || tuning::java_value(key, value).is_some()
 }
 
 /// Replaces librdkafka's configs in a draft.
-pub fn translate(draft: &mut Draft) -> Result<(), Problem> {
+pub(crate) fn translate(draft: &mut Draft) -> Result<(), Problem> {
     if draft.dialect != Dialect::Java {
         tuning::translate(draft)?;
     }
@@ -75,7 +75,7 @@ fn rewrite(draft: &mut Draft, key: &str, change: fn(&str) -> String) {
 }
 
 /// Adds a port to the addresses that have none, and drops empty ones.
-pub fn with_ports<'a>(addresses: impl Iterator<Item = &'a str>, port: u16) -> Vec<String> {
+pub(crate) fn with_ports<'a>(addresses: impl Iterator<Item = &'a str>, port: u16) -> Vec<String> {
     let complete = |address: &str| {
         let host = address.split_once("://").map_or(address, |(_, host)| host);
         if host.ends_with(']') || !host.contains(':') { format!("{address}:{port}") } else { address.to_owned() }

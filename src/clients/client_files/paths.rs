@@ -13,7 +13,7 @@ pub fn make_stores_absolute(properties: &mut Properties) {
 }
 
 /// Expands `~/`, and resolves a relative path against the current directory, or against `fallback` if it exists only there.
-pub fn absolute(path: &str, fallback: Option<&Path>) -> String {
+pub(crate) fn absolute(path: &str, fallback: Option<&Path>) -> String {
     if has_placeholder(path) {
         return path.to_owned();
     }

@@ -30,7 +30,7 @@ type Cluster<'a> = (Option<&'a str>, &'a Node);
 static TOOLS: [Tool; 3] = [rpk::TOOL, kaf::TOOL, kafkactl::TOOL];
 
 /// Returns whether a top-level key marks the file of a tool.
-pub fn is_root_key(key: &str) -> bool {
+pub(crate) fn is_root_key(key: &str) -> bool {
     TOOLS.iter().any(|tool| tool.root_keys.contains(&key))
 }
 
@@ -41,12 +41,12 @@ fn tool_of(root: &Node) -> Option<&'static Tool> {
 }
 
 /// Returns the name of the tool that a text is for, if it is valid YAML.
-pub fn name_of_tool(text: &str) -> Option<&'static str> {
+pub(crate) fn name_of_tool(text: &str) -> Option<&'static str> {
     tool_of(&yaml::parse(text).ok()?).map(|tool| tool.name)
 }
 
 /// Reads all clusters of a file in `directory`.
-pub fn entries(text: &str, directory: &Path) -> Result<Vec<Entry>, Problem> {
+pub(crate) fn entries(text: &str, directory: &Path) -> Result<Vec<Entry>, Problem> {
     let root = yaml::parse(text)?;
     let unknown = || Problem::new("this YAML or JSON is not a config file of rpk, kaf or kafkactl", format::SUPPORTED);
     let tool = tool_of(&root).ok_or_else(unknown)?;

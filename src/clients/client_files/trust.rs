@@ -26,7 +26,7 @@ pub struct Privileged {
 }
 
 /// Returns the privileged settings that are set.
-pub fn privileged(properties: &Properties) -> Vec<Privileged> {
+pub(crate) fn privileged(properties: &Properties) -> Vec<Privileged> {
     let classify = |(key, value): (&str, &str)| {
         let effect = match PRIVILEGED.iter().find(|(end, _)| key.ends_with(end)) {
             Some(&(_, effect)) => effect,

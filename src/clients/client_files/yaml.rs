@@ -14,7 +14,7 @@ const MAX_NODES: usize = 200_000;
 
 /// A value. Aliases share their content.
 #[derive(Clone)]
-pub struct Node {
+pub(crate) struct Node {
     line: usize,
     depth: usize,
     value: Value,
@@ -42,7 +42,7 @@ fn invalid(line: usize, what: &str) -> Problem {
 }
 
 /// Parses one YAML or JSON document. Errors quote no value.
-pub fn parse(text: &str) -> Result<Node, Problem> {
+pub(crate) fn parse(text: &str) -> Result<Node, Problem> {
     check_pasted(text)?;
     let (mut open, mut anchors, mut root) = (Vec::<Open>::new(), HashMap::<usize, Node>::new(), None);
     let mut nodes = 0;
@@ -145,7 +145,7 @@ fn map(items: &[Node], nodes: &mut usize) -> Result<Value, Problem> {
 }
 
 /// Quotes a key for a message. In `{password:abc}` the value is a part of the key, so it ends at the first symbol.
-pub fn shown(key: &str) -> String {
+pub(crate) fn shown(key: &str) -> String {
     format!("`{}`", key.split([':', '=', ' ']).next().unwrap_or_default())
 }
 

@@ -53,7 +53,7 @@ impl Grant {
     }
 
     /// Returns whether the grant applies to a resource.
-    pub fn covers(&self, resource: Resource<'_>) -> bool {
+    pub(crate) fn covers(&self, resource: Resource<'_>) -> bool {
         self.resources.as_ref().is_none_or(|patterns| patterns.find(resource).is_some())
     }
 }

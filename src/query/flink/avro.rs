@@ -14,7 +14,7 @@ const MAX_TYPE_BYTES: usize = 1 << 20;
 
 /// An Avro schema that Flink can read.
 #[derive(Clone, Debug)]
-pub struct AvroRecord {
+pub(crate) struct AvroRecord {
     pub schema: String,
     /// The name and type of each field.
     pub columns: Vec<(String, String)>,
@@ -23,7 +23,7 @@ pub struct AvroRecord {
 }
 
 /// Converts a schema without references, or returns the reason why Flink cannot read it correctly.
-pub fn convert(text: String) -> Result<AvroRecord, String> {
+pub(crate) fn convert(text: String) -> Result<AvroRecord, String> {
     let schema: Value = serde_json::from_str(&text).map_err(|error| error.to_string())?;
     if schema["type"] != "record" {
         return Err("the Avro schema is not a record".to_owned());

@@ -7,7 +7,7 @@ use crate::{FlinkError, JobId, Result};
 use logbus_sql::{RowSink, Value};
 
 /// The output of one statement.
-pub struct Output<'a> {
+pub(crate) struct Output<'a> {
     sink: &'a mut dyn RowSink,
     /// Whether each row starts with the kind of its change.
     is_changelog: bool,

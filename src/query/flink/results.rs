@@ -14,7 +14,7 @@ const EXACT_DIGITS: usize = 15;
 /// A response to `fetchResults`.
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub struct Page {
+pub(crate) struct Page {
     pub result_type: PageType,
     #[serde(default)]
     pub is_query_result: bool,
@@ -28,21 +28,21 @@ pub struct Page {
 
 #[derive(Clone, Copy, Deserialize, PartialEq, Eq)]
 #[serde(rename_all = "SCREAMING_SNAKE_CASE")]
-pub enum PageType {
+pub(crate) enum PageType {
     NotReady,
     Payload,
     Eos,
 }
 
 #[derive(Default, Deserialize)]
-pub struct Rows {
+pub(crate) struct Rows {
     pub columns: Vec<Column>,
     pub data: Vec<Row>,
 }
 
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub struct Column {
+pub(crate) struct Column {
     name: String,
     logical_type: LogicalType,
 }
@@ -54,7 +54,7 @@ struct LogicalType {
 }
 
 #[derive(Deserialize)]
-pub struct Row {
+pub(crate) struct Row {
     pub kind: Change,
     /// The values as Flink wrote them, because parsing would round decimals.
     fields: Vec<Box<RawValue>>,
@@ -63,7 +63,7 @@ pub struct Row {
 /// The kind of a row in a changelog.
 #[derive(Clone, Copy, Deserialize, PartialEq, Eq)]
 #[serde(rename_all = "SCREAMING_SNAKE_CASE")]
-pub enum Change {
+pub(crate) enum Change {
     Insert,
     UpdateBefore,
     UpdateAfter,
@@ -151,7 +151,7 @@ impl Column {
 }
 
 /// Returns whether the output of `EXPLAIN CHANGELOG_MODE` shows a result whose rows never change.
-pub fn is_append_only(plan: &str) -> bool {
+pub(crate) fn is_append_only(plan: &str) -> bool {
     let root = plan.lines().skip_while(|line| *line != "== Optimized Physical Plan ==").nth(1);
     // The plan of a batch job has no changelog modes.
     root.is_some_and(|root| root.rsplit_once("changelogMode=").is_none_or(|(_, mode)| mode.starts_with("[I]")))

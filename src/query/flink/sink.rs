@@ -11,7 +11,7 @@ use crate::{Connection, FlinkError, Result};
 type Column = (String, String);
 
 /// The assignment of a query's columns to the parts of a record.
-pub struct Sink {
+pub(crate) struct Sink {
     topic: String,
     key: Option<Column>,
     timestamp: Option<Column>,

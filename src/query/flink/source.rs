@@ -7,9 +7,9 @@ use crate::table::{Table, quote_name};
 use crate::value::{Layout, ValueFormat};
 
 /// The prefix for a column of the record whose name a field has taken. Flink cannot rename fields.
-pub const RECORD_PREFIX: &str = "record_";
-pub const TIMESTAMP_TYPE: &str = "TIMESTAMP_LTZ(3)";
-pub const HEADERS_TYPE: &str = "MAP<STRING, STRING>";
+pub(crate) const RECORD_PREFIX: &str = "record_";
+pub(crate) const TIMESTAMP_TYPE: &str = "TIMESTAMP_LTZ(3)";
+pub(crate) const HEADERS_TYPE: &str = "MAP<STRING, STRING>";
 
 /// The records that a statement reads, and how it treats their time.
 #[derive(Clone, Copy, Debug)]
@@ -25,7 +25,7 @@ pub struct ScanOptions {
 }
 
 /// Returns the name for a column of the record, such as `key`.
-pub fn record_column(name: &str, value: &ValueFormat) -> String {
+pub(crate) fn record_column(name: &str, value: &ValueFormat) -> String {
     let mut name = name.to_owned();
     while value.has_field(&name) {
         name.insert_str(0, RECORD_PREFIX);
@@ -33,7 +33,7 @@ pub fn record_column(name: &str, value: &ValueFormat) -> String {
     name
 }
 
-pub fn define(topic: &str, layout: &Layout, connection: &Connection, scan: &ScanOptions) -> Table {
+pub(crate) fn define(topic: &str, layout: &Layout, connection: &Connection, scan: &ScanOptions) -> Table {
     let mut table = Table::new(topic, "kafka", topic);
     table.options.extend_from_slice(&connection.kafka);
     table.set("properties.isolation.level", "read_committed");

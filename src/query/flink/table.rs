@@ -1,11 +1,11 @@
 //! Writes `CREATE TABLE` in Flink's dialect.
 
 /// The text in place of a secret.
-pub const HIDDEN: &str = "[hidden]";
+pub(crate) const HIDDEN: &str = "[hidden]";
 
 /// An entry of the `WITH` clause.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct TableOption {
+pub(crate) struct TableOption {
     pub key: String,
     pub value: String,
     pub is_secret: bool,
@@ -19,7 +19,7 @@ impl TableOption {
 
 /// A table definition.
 #[derive(Clone, Debug, Default)]
-pub struct Table {
+pub(crate) struct Table {
     pub name: String,
     /// The definitions of the columns, and any watermark or constraint.
     pub elements: Vec<String>,
@@ -62,7 +62,7 @@ impl Table {
 }
 
 /// Quotes the name of a table or column.
-pub fn quote_name(name: &str) -> String {
+pub(crate) fn quote_name(name: &str) -> String {
     format!("`{}`", name.replace('`', "``"))
 }
 

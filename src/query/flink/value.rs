@@ -8,7 +8,7 @@ use logbus_sql::{Format, TopicSchema};
 
 /// The formats of a topic, in Flink's terms.
 #[derive(Clone, Debug)]
-pub struct Layout {
+pub(crate) struct Layout {
     /// Whether the keys have a schema, so that they are not text.
     pub has_binary_keys: bool,
     pub value: ValueFormat,
@@ -16,7 +16,7 @@ pub struct Layout {
 
 /// The way in which Flink reads or writes values. A column is a name and a type.
 #[derive(Clone, Debug)]
-pub enum ValueFormat {
+pub(crate) enum ValueFormat {
     Text,
     /// Undecoded values, with the reason.
     Bytes(String),

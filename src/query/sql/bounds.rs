@@ -29,17 +29,17 @@ pub struct Bounds {
 }
 
 impl Bounds {
-    pub const ALL: Bounds =
+    pub(crate) const ALL: Bounds =
         Bounds { partitions: 0..=i64::MAX, listed: None, offsets: i64::MIN..=i64::MAX, since: i64::MIN };
 
     /// Returns whether a condition on this column can narrow the bounds.
-    pub fn applies_to(column: usize) -> bool {
+    pub(crate) fn applies_to(column: usize) -> bool {
         matches!(column, PARTITION | OFFSET | TIMESTAMP)
     }
 
     /// Applies a condition that holds if the comparison is true for any of `values`. Values that are not numbers
     /// narrow nothing.
-    pub fn narrow(&mut self, column: usize, comparison: Comparison, values: &[Value<'_>]) {
+    pub(crate) fn narrow(&mut self, column: usize, comparison: Comparison, values: &[Value<'_>]) {
         let Some(matching) = values.iter().map(|value| matching(comparison, value)).collect::<Option<Vec<_>>>() else {
             return;
         };
@@ -60,7 +60,7 @@ impl Bounds {
 
     /// Returns bounds that include both.
     #[must_use]
-    pub fn union(self, other: Bounds) -> Bounds {
+    pub(crate) fn union(self, other: Bounds) -> Bounds {
         let hull = |a: RangeInclusive<i64>, b: RangeInclusive<i64>| *a.start().min(b.start())..=*a.end().max(b.end());
         Bounds {
             partitions: hull(self.partitions, other.partitions),
@@ -70,22 +70,22 @@ impl Bounds {
         }
     }
 
-    pub fn has_partition(&self, partition: i64) -> bool {
+    pub(crate) fn has_partition(&self, partition: i64) -> bool {
         self.partitions.contains(&partition) && self.listed.as_ref().is_none_or(|listed| listed.contains(&partition))
     }
 
     /// Returns the timestamp to look up with ListOffsets, where negative ones have other meanings.
-    pub fn since(&self) -> Option<i64> {
+    pub(crate) fn since(&self) -> Option<i64> {
         Some(self.since).filter(|since| *since > 0)
     }
 
     /// Returns whether a condition says where to start, even if that is at the oldest record.
-    pub fn has_start(&self) -> bool {
+    pub(crate) fn has_start(&self) -> bool {
         self.since > i64::MIN || *self.offsets.start() > i64::MIN
     }
 
     /// Returns the part of a partition's offsets that is within the bounds.
-    pub fn clamp(&self, offsets: &Range<i64>) -> Range<i64> {
+    pub(crate) fn clamp(&self, offsets: &Range<i64>) -> Range<i64> {
         let start = offsets.start.max(*self.offsets.start()).min(offsets.end);
         start..offsets.end.min(self.offsets.end().saturating_add(1)).max(start)
     }

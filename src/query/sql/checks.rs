@@ -14,7 +14,7 @@ pub struct Checks {
 }
 
 /// Returns the error for a record that has one of [`Checks::absent_fields`].
-pub fn unexpected_field(field: &str, position: &str) -> SqlError {
+pub(crate) fn unexpected_field(field: &str, position: &str) -> SqlError {
     SqlError::failed(
         format!("{field} selects a column of the outer query, but {position} has a field of that name"),
         format!("write value ->> '{field}' for this field, or put the outer table's name before the column"),

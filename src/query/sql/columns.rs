@@ -7,12 +7,12 @@ use logbus_records::Part;
 use logbus_schema::DataType;
 
 /// The indexes of the columns that can limit a fetch.
-pub const PARTITION: usize = 0;
-pub const OFFSET: usize = 1;
-pub const TIMESTAMP: usize = 2;
+pub(crate) const PARTITION: usize = 0;
+pub(crate) const OFFSET: usize = 1;
+pub(crate) const TIMESTAMP: usize = 2;
 /// The names of the hidden columns that `latest` needs.
-pub const KEY_HASH: &str = "key hash";
-pub const IS_TOMBSTONE: &str = "is tombstone";
+pub(crate) const KEY_HASH: &str = "key hash";
+pub(crate) const IS_TOMBSTONE: &str = "is tombstone";
 
 /// The type of a column. A record can still hold a value of another type.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -118,37 +118,37 @@ pub struct Column {
 }
 
 impl Column {
-    pub fn untyped(name: String, source: Source) -> Column {
+    pub(crate) fn untyped(name: String, source: Source) -> Column {
         Column { name, kind: ColumnType::Any, source, has_times: false }
     }
 
     /// Returns the definition in `CREATE TABLE`.
-    pub fn define(&self, is_hidden: bool) -> String {
+    pub(crate) fn define(&self, is_hidden: bool) -> String {
         let hidden = if is_hidden { " HIDDEN" } else { "" };
         let collation = if self.has_times { format!(" COLLATE {}", time::COLLATION) } else { String::new() };
         format!("{}{hidden}{collation}", self.kind.define(&self.name))
     }
 
     /// Returns the name under which a named query stores the type. Such a name must keep its meaning.
-    pub fn type_name(&self) -> &'static str {
+    pub(crate) fn type_name(&self) -> &'static str {
         self.kind.name()
     }
 
     /// Takes the type with this [`Column::type_name`], and returns whether there is one.
-    pub fn set_type_name(&mut self, name: &str) -> bool {
+    pub(crate) fn set_type_name(&mut self, name: &str) -> bool {
         use ColumnType::{Any, Boolean, Integer, Json, Real, Text, Timestamp};
         let known = [Integer, Real, Text, Boolean, Timestamp, Json, Any].into_iter().find(|kind| kind.name() == name);
         self.kind = known.unwrap_or(self.kind);
         known.is_some()
     }
 
-    pub fn is_hidden(&self) -> bool {
+    pub(crate) fn is_hidden(&self) -> bool {
         matches!(self.source, Source::KeyHash | Source::IsTombstone)
     }
 }
 
 /// Returns the columns of a table. A field whose name is taken, in any case, gets the prefix `value_`.
-pub fn of(schema: &TopicSchema, view: &View) -> Vec<Column> {
+pub(crate) fn of(schema: &TopicSchema, view: &View) -> Vec<Column> {
     let content = |format: &Format, part: Part| match (format, &schema.types.numbers[part as usize]) {
         (_, Some(number)) => ColumnType::of(number),
         (Format::Plain, None) => ColumnType::Text,
@@ -195,12 +195,12 @@ pub fn of(schema: &TopicSchema, view: &View) -> Vec<Column> {
 pub struct ColumnSet(pub u64);
 
 impl ColumnSet {
-    pub fn contains(self, index: usize) -> bool {
+    pub(crate) fn contains(self, index: usize) -> bool {
         self.0 >> index.min(63) & 1 == 1
     }
 
     #[must_use]
-    pub fn with(self, index: usize) -> ColumnSet {
+    pub(crate) fn with(self, index: usize) -> ColumnSet {
         ColumnSet(self.0 | 1 << index.min(63))
     }
 }

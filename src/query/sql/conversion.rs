@@ -97,7 +97,7 @@ pub struct ConversionState {
 
 impl Conversion {
     /// The conversions by their number in SQL.
-    pub const ALL: [Conversion; 27] = {
+    pub(crate) const ALL: [Conversion; 27] = {
         use Conversion::*;
         [
             Number,
@@ -131,7 +131,7 @@ impl Conversion {
     };
 
     /// Converts a value, or returns `None` if it stays unchanged. `label` gives the user's expression, for messages.
-    pub fn apply<'l>(
+    pub(crate) fn apply<'l>(
         self,
         value: &Value<'_>,
         label: &dyn Fn() -> Cow<'l, str>,
@@ -184,7 +184,7 @@ impl Conversion {
 }
 
 /// Fails if the size of a number shows that it is not the milliseconds that `tumble` needs.
-pub fn check_event_time(value: &Value<'_>, column: &str, execution: &Execution) -> Result<()> {
+pub(crate) fn check_event_time(value: &Value<'_>, column: &str, execution: &Execution) -> Result<()> {
     let site = Site { conversion: Conversion::UndeclaredTime, value, label: &|| column.into(), execution };
     site.check_unit(|_| {
         "tumble needs milliseconds or ISO 8601; GROUP BY an expression of {} instead, \

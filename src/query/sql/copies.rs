@@ -30,7 +30,7 @@ use logbus_model::CollectRows as _;
 
 /// A line of `EXPLAIN QUERY PLAN`.
 #[derive(Debug)]
-pub struct PlanNode {
+pub(crate) struct PlanNode {
     id: i64,
     parent: i64,
     detail: String,
@@ -51,7 +51,7 @@ impl PlanNode {
     }
 }
 
-pub fn query_plan(database: &Database, sql: &str) -> Result<Vec<PlanNode>> {
+pub(crate) fn query_plan(database: &Database, sql: &str) -> Result<Vec<PlanNode>> {
     let mut nodes = Vec::new();
     let _ = database.prepare(&format!("EXPLAIN QUERY PLAN {sql}"))?.for_each_row(&mut |row| {
         if let [Value::Integer(id), Value::Integer(parent), _, Value::Text(detail)] = row {
@@ -104,7 +104,7 @@ fn misses_index(table: &TopicTable, plan: &[PlanNode]) -> bool {
 }
 
 /// Returns whether each row of the result comes from a single record, as far as joins and subqueries go.
-pub fn has_only_outer_scans(plan: &[PlanNode]) -> bool {
+pub(crate) fn has_only_outer_scans(plan: &[PlanNode]) -> bool {
     let is_subquery = |id: i64| plan.iter().any(|node| node.id == id && node.detail.contains("SUBQUERY"));
     let is_inner =
         |node: &PlanNode| node.detail.starts_with("RIGHT-JOIN") || node.scan().is_some() && is_subquery(node.parent);
@@ -112,7 +112,7 @@ pub fn has_only_outer_scans(plan: &[PlanNode]) -> bool {
 }
 
 /// Copies tables until the query scans no topic twice, and returns their IDs.
-pub fn copy_tables(database: &Database, sql: &str) -> Result<BTreeSet<usize>> {
+pub(crate) fn copy_tables(database: &Database, sql: &str) -> Result<BTreeSet<usize>> {
     let mut copied: BTreeMap<usize, Copy<'_>> = BTreeMap::new();
     loop {
         let plan = query_plan(database, sql)?;
@@ -148,7 +148,7 @@ pub fn copy_tables(database: &Database, sql: &str) -> Result<BTreeSet<usize>> {
 }
 
 /// Returns bounds that cover all scans of a table in a plan.
-pub fn literal_bounds(table: &TopicTable, id: usize, plan: &[PlanNode]) -> Bounds {
+pub(crate) fn literal_bounds(table: &TopicTable, id: usize, plan: &[PlanNode]) -> Bounds {
     let scans = table.scans.lock();
     let chosen = plan.iter().filter_map(PlanNode::scan).filter(|(table, _)| *table == id);
     chosen.filter_map(|(_, scan)| Some(scans.get(scan)?.bounds.clone())).reduce(Bounds::union).unwrap_or(Bounds::ALL)
@@ -168,12 +168,12 @@ fn index_join_columns(database: &Database, table: &TopicTable) -> Result<()> {
 }
 
 /// Returns the quoted name of the table that holds a copy's rows.
-pub fn rows_table(table: &TopicTable) -> String {
+pub(crate) fn rows_table(table: &TopicTable) -> String {
     quote_name(&format!("rows of {}", table.name))
 }
 
 /// A temporary table with some columns of a topic.
-pub struct Copy<'a> {
+pub(crate) struct Copy<'a> {
     database: &'a Database,
     table: &'a TopicTable,
     used: ColumnSet,

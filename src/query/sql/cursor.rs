@@ -20,7 +20,7 @@ use logbus_transfer::fetch::{Batch, Chunk, batch_error};
 use logbus_wire::batch::{BatchHeader, Record, RecordsIter};
 
 /// A position in the records of a table.
-pub struct Cursor<'a> {
+pub(crate) struct Cursor<'a> {
     table: &'a TopicTable,
     scan: Option<Scan<'a>>,
     /// The fetched batches, each with its partition and its range.

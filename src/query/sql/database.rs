@@ -29,7 +29,7 @@ use logbus_records::Part;
 const CHECK_INSTRUCTIONS: i32 = 1_000;
 
 /// A connection that lets a statement read its tables, and nothing else.
-pub struct Database {
+pub(crate) struct Database {
     connection: Connection,
     pub execution: Arc<Execution>,
     pub tables: Vec<Arc<TopicTable>>,
@@ -244,7 +244,7 @@ fn check_other_spellings(execution: &Execution, sql: &str, topic: &str) -> Resul
 }
 
 /// A prepared query.
-pub struct Prepared<'a> {
+pub(crate) struct Prepared<'a> {
     statement: Statement<'a>,
     execution: &'a Execution,
 }

@@ -147,7 +147,7 @@ pub(crate) struct Tally {
 
 impl Tally {
     /// Notes offsets behind an open transaction. `is_partial` means that committed records are among them.
-    pub fn add_held_back(&mut self, at: At, offsets: Range<i64>, is_partial: bool) {
+    pub(crate) fn add_held_back(&mut self, at: At, offsets: Range<i64>, is_partial: bool) {
         if is_partial {
             let reason = "they are committed, but follow an open transaction";
             self.add_missing(Part::Records, newest_records(&at.0), reason);
@@ -161,11 +161,11 @@ impl Tally {
     }
 
     /// Returns whether an open transaction is known to hide committed records of a topic.
-    pub fn is_cut_short(&self, topic: &str) -> bool {
+    pub(crate) fn is_cut_short(&self, topic: &str) -> bool {
         self.missing.contains_key(&newest_records(topic))
     }
 
-    pub fn warnings(&self) -> Vec<String> {
+    pub(crate) fn warnings(&self) -> Vec<String> {
         let count = |count: u64, noun| plural(format::grouped(count), noun);
         let mut warnings = self.notes.clone();
         if let Some(first) = &self.first_undecodable {
@@ -219,7 +219,7 @@ pub(crate) struct Execution {
 }
 
 impl Execution {
-    pub fn new(engine: &Engine, control: &Arc<Control>) -> Arc<Execution> {
+    pub(crate) fn new(engine: &Engine, control: &Arc<Control>) -> Arc<Execution> {
         let engine = engine.clone();
         let control = Arc::clone(control);
         // An earlier statement of the same shell may have seen an outage.
@@ -239,12 +239,12 @@ impl Execution {
     }
 
     /// Makes snapshots wait for open transactions, for a statement whose result ends at them.
-    pub fn wait_for_transactions(&self) {
+    pub(crate) fn wait_for_transactions(&self) {
         self.waits_for_transactions.store(true, Relaxed);
     }
 
     /// Returns the time that a snapshot may wait for them. Most of a time limit is left for the scan.
-    pub fn transaction_wait(&self) -> Duration {
+    pub(crate) fn transaction_wait(&self) -> Duration {
         match self.engine.limits {
             _ if !self.waits_for_transactions.load(Relaxed) => Duration::ZERO,
             Some(limits) => TRANSACTION_WAIT.min(limits.time.saturating_sub(self.started.elapsed()) / 4),
@@ -253,7 +253,7 @@ impl Execution {
     }
 
     /// Fails if the statement was cancelled, has timed out, or has written too much to temporary files.
-    pub fn check(&self) -> Result<()> {
+    pub(crate) fn check(&self) -> Result<()> {
         if self.control.is_cancelled.load(Relaxed) {
             return Err(SqlError::Cancelled);
         }
@@ -267,7 +267,7 @@ impl Execution {
     }
 
     /// Blocks until a future is ready, or until [`Execution::check`] fails.
-    pub fn wait<T>(&self, future: impl Future<Output = T>) -> Result<T> {
+    pub(crate) fn wait<T>(&self, future: impl Future<Output = T>) -> Result<T> {
         let mut future = pin!(future);
         let mut output = None;
         self.wait_dyn(pin!(async { output = Some(future.as_mut().await) }))?;
@@ -287,7 +287,7 @@ impl Execution {
     }
 
     /// Counts a scanned batch.
-    pub fn add_batch(&self, records: u64, bytes: u64) -> Result<()> {
+    pub(crate) fn add_batch(&self, records: u64, bytes: u64) -> Result<()> {
         self.control.records.fetch_add(records, Relaxed);
         let total = self.control.bytes.fetch_add(bytes, Relaxed) + bytes;
         match self.engine.limits {
@@ -299,12 +299,12 @@ impl Execution {
         }
     }
 
-    pub fn update<T>(&self, change: impl FnOnce(&mut Tally) -> T) -> T {
+    pub(crate) fn update<T>(&self, change: impl FnOnce(&mut Tally) -> T) -> T {
         change(&mut self.tally.lock())
     }
 
     /// Adds a warning, unless the statement already has it.
-    pub fn note(&self, warning: String) {
+    pub(crate) fn note(&self, warning: String) {
         let notes = &mut self.tally.lock().notes;
         if !notes.contains(&warning) {
             notes.push(warning);
@@ -312,12 +312,12 @@ impl Execution {
     }
 
     /// Marks the result as partial because of ACLs. That is no failure, since a retry would give the same rows.
-    pub fn report_hidden(&self, part: Part, what: &str) {
+    pub(crate) fn report_hidden(&self, part: Part, what: &str) {
         self.tally.lock().add_missing(part, format!("some {what}"), "this principal may not describe them all");
     }
 
     /// Marks the result as partial, or fails if that is not allowed.
-    pub fn report_missing(&self, part: Part, subject: &str, reason: &str) -> Result<()> {
+    pub(crate) fn report_missing(&self, part: Part, subject: &str, reason: &str) -> Result<()> {
         if !self.engine.allow_partial {
             return Err(SqlError::Unavailable(format!("cannot read {subject}: {reason}")));
         }
@@ -326,7 +326,7 @@ impl Execution {
     }
 
     /// Returns the value of a read and notes what it lacks, or fails unless a partial result is allowed.
-    pub fn take<T>(&self, read: Partial<T>) -> Result<T> {
+    pub(crate) fn take<T>(&self, read: Partial<T>) -> Result<T> {
         let (value, shortfalls) = read.into_parts();
         for shortfall in shortfalls {
             if !self.engine.allow_partial {
@@ -338,14 +338,14 @@ impl Execution {
     }
 
     /// Stores the error of a callback, and returns one that makes SQLite stop.
-    pub fn abort(&self, error: SqlError) -> rusqlite::Error {
+    pub(crate) fn abort(&self, error: SqlError) -> rusqlite::Error {
         let message = error.to_string();
         self.failure.lock().get_or_insert(error);
         rusqlite::Error::ModuleError(message)
     }
 
     /// Returns the cause of an error from SQLite.
-    pub fn cause(&self, error: rusqlite::Error) -> SqlError {
+    pub(crate) fn cause(&self, error: rusqlite::Error) -> SqlError {
         use rusqlite::ErrorCode::{OutOfMemory, TooBig};
         match (self.failure.lock().take(), self.engine.limits, error.sqlite_error_code()) {
             (Some(failure), ..) => failure,
@@ -360,7 +360,7 @@ impl Execution {
         }
     }
 
-    pub fn summary(&self, rows: u64) -> Summary {
+    pub(crate) fn summary(&self, rows: u64) -> Summary {
         let tally = self.tally.lock();
         Summary {
             rows,

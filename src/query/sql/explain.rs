@@ -9,7 +9,7 @@ use crate::table::Input;
 use crate::{ColumnType, Format, Result, ResultColumn, Value};
 
 /// A result that does not come from SQLite.
-pub struct Listing {
+pub(crate) struct Listing {
     pub columns: Vec<ResultColumn>,
     pub rows: Vec<Vec<Value<'static>>>,
 }
@@ -26,7 +26,7 @@ fn text(text: impl Into<String>) -> Value<'static> {
 }
 
 /// Lists the ranges that a query would fetch. The database must be a dry run.
-pub fn explain(database: &Database) -> Result<Listing> {
+pub(crate) fn explain(database: &Database) -> Result<Listing> {
     use ColumnType::{Integer, Text};
     let sql = &database.sql;
     let copied = copy_tables(database, sql)?;
@@ -62,7 +62,7 @@ pub fn explain(database: &Database) -> Result<Listing> {
 }
 
 /// Lists the columns of a query that selects everything from one table.
-pub fn describe(database: &Database) -> Listing {
+pub(crate) fn describe(database: &Database) -> Listing {
     let mut listing = Listing::new(&["column", "type", "source"].map(|name| (name, ColumnType::Text)));
     for snapshot in database.tables.iter().map(|table| &table.snapshot) {
         if let Some((partition, reason)) = snapshot.unavailable().next() {

@@ -1,6 +1,6 @@
 //! The SQL functions that logbus adds to SQLite, or replaces.
 
-pub mod math;
+pub(crate) mod math;
 mod percentile;
 mod regexp;
 pub mod typed;
@@ -20,7 +20,7 @@ use logbus_ops::times::rfc3339;
 /// The subtype by which SQLite's JSON functions recognize JSON text.
 const JSON_SUBTYPE: u32 = b'J' as u32;
 
-pub fn register(connection: &Connection, execution: &Arc<Execution>) -> rusqlite::Result<()> {
+pub(crate) fn register(connection: &Connection, execution: &Arc<Execution>) -> rusqlite::Result<()> {
     let flags = FunctionFlags::SQLITE_UTF8 | FunctionFlags::SQLITE_DETERMINISTIC;
     // SQLite's own versions fail the query at the first record that is not JSON.
     for name in ["->", "->>", "json_extract"] {

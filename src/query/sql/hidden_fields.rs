@@ -4,7 +4,7 @@ use crate::columns::{Column, ColumnSet, Source};
 use crate::tokens::{Kind, Token, quote_name_if_needed};
 
 /// Returns a warning for each field whose name the statement uses for the column that has taken that name.
-pub fn warnings(topic: &str, columns: &[Column], used: ColumnSet, tokens: &[Token<'_>]) -> Vec<String> {
+pub(crate) fn warnings(topic: &str, columns: &[Column], used: ColumnSet, tokens: &[Token<'_>]) -> Vec<String> {
     let names = column_names(tokens);
     let warning = |renamed: &Column| {
         let Source::Field(field) = &renamed.source else { return None };

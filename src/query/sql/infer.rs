@@ -5,10 +5,10 @@ use serde_json::Value;
 use logbus_schema::{DataType, Field};
 
 /// Maximum number of fields of a record. An object with more has data in its names.
-pub const MAX_FIELDS: usize = 500;
+pub(crate) const MAX_FIELDS: usize = 500;
 
 /// Returns the narrowest type that covers all samples.
-pub fn common_type(samples: &[&Value]) -> DataType {
+pub(crate) fn common_type(samples: &[&Value]) -> DataType {
     let present: Vec<&Value> = samples.iter().copied().filter(|value| !value.is_null()).collect();
     let all = |test: fn(&Value) -> bool| !present.is_empty() && present.iter().all(|value| test(value));
     if all(Value::is_boolean) {

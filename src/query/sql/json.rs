@@ -12,20 +12,20 @@ use crate::{Value, number};
 
 /// The error for text that is not JSON, or not of the expected type.
 #[derive(Debug, PartialEq, Eq)]
-pub struct NotJson;
+pub(crate) struct NotJson;
 
 /// Returns bytes as text, without a byte order mark.
-pub fn text(bytes: &[u8]) -> Result<&str, NotJson> {
+pub(crate) fn text(bytes: &[u8]) -> Result<&str, NotJson> {
     str::from_utf8(logbus_model::text::without_mark(bytes)).map_err(|_| NotJson)
 }
 
 /// Returns whether the text is a JSON object or array.
-pub fn is_container(text: &str) -> bool {
+pub(crate) fn is_container(text: &str) -> bool {
     text.trim_ascii_start().starts_with(['{', '[']) && serde_json::from_str::<IgnoredAny>(text).is_ok()
 }
 
 /// Calls `visit` with the JSON text of each member of an object for whose name `select` returns a key.
-pub fn members<'a, K>(
+pub(crate) fn members<'a, K>(
     object: &'a str,
     select: impl Fn(&str) -> Option<K>,
     mut visit: impl FnMut(K, &'a str),
@@ -96,7 +96,7 @@ impl<K, S: Fn(&str) -> Option<K>> Visitor<'_> for Name<S> {
 }
 
 /// Converts valid JSON to an SQL value. Objects and arrays stay JSON text.
-pub fn to_value(json: &str) -> Value<'_> {
+pub(crate) fn to_value(json: &str) -> Value<'_> {
     match json.as_bytes() {
         [] | [b'n', ..] => Value::Null,
         [b't', ..] => Value::Integer(1),
@@ -112,14 +112,14 @@ pub fn to_value(json: &str) -> Value<'_> {
 
 /// A step of a JSON path.
 #[derive(Debug, PartialEq, Eq)]
-pub enum Step {
+pub(crate) enum Step {
     Member(String),
     /// An index into an array. A negative one counts from the end.
     Item(i64),
 }
 
 /// Parses a path in SQLite's syntax, such as `$.a."b.c"[0][#-1]`. Text without `$` is the name of a member.
-pub fn parse_path(path: &str) -> Option<Vec<Step>> {
+pub(crate) fn parse_path(path: &str) -> Option<Vec<Step>> {
     let mut rest = match path.strip_prefix('$') {
         Some(rest) => rest,
         None if path.starts_with('[') && path.ends_with(']') => path,
@@ -143,17 +143,17 @@ pub fn parse_path(path: &str) -> Option<Vec<Step>> {
 }
 
 /// Parses a path as masks and searches write it, such as `card.number`. Returns `None` if it is only a name.
-pub fn parse_short_path(path: &str) -> Option<Vec<Step>> {
+pub(crate) fn parse_short_path(path: &str) -> Option<Vec<Step>> {
     parse_path(&format!("$.{path}")).filter(|steps| steps.len() > 1 && !path.starts_with('$'))
 }
 
 /// Returns the JSON text at a path. Of members with the same name, the last one counts.
-pub fn extract<'a>(json: &'a str, path: &[Step]) -> Result<Option<&'a str>, NotJson> {
+pub(crate) fn extract<'a>(json: &'a str, path: &[Step]) -> Result<Option<&'a str>, NotJson> {
     extract_through(json, path, &|_| None)
 }
 
 /// Like [`extract`], and looks inside an object that lacks a step if `wrapped` returns its contents.
-pub fn extract_through<'a>(
+pub(crate) fn extract_through<'a>(
     mut json: &'a str,
     mut path: &[Step],
     wrapped: &dyn Fn(&'a str) -> Option<&'a str>,

@@ -16,7 +16,7 @@ const CACHE_KIB: u64 = 32_000;
 const CACHES_PER_HEAP: u64 = 12;
 
 /// Sets the sizes of a connection's buffers, and the limit of the heap.
-pub fn configure(connection: &Connection, limits: Option<Limits>) -> rusqlite::Result<()> {
+pub(crate) fn configure(connection: &Connection, limits: Option<Limits>) -> rusqlite::Result<()> {
     let mut cache_kib = CACHE_KIB;
     if let Some(Limits { memory_bytes, disk_bytes, .. }) = limits {
         let heap = memory_bytes / 2;
@@ -30,7 +30,7 @@ pub fn configure(connection: &Connection, limits: Option<Limits>) -> rusqlite::R
 }
 
 /// Memory that counts against the limit until it is dropped.
-pub struct Reservation {
+pub(crate) struct Reservation {
     max_total: Option<u64>,
     bytes: usize,
 }

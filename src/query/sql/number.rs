@@ -12,7 +12,7 @@ const DOUBLE_DIGITS: usize = 15;
 const MAX_DOUBLE_INTEGER: u64 = 1 << 53;
 
 /// Parses a number. Equal numbers give values that SQLite takes for equal.
-pub fn parse(text: &str) -> Option<Value<'static>> {
+pub(crate) fn parse(text: &str) -> Option<Value<'static>> {
     let text = text.trim_ascii();
     if let Ok(integer) = text.parse() {
         return Some(Value::Integer(integer));
@@ -36,7 +36,7 @@ pub fn parse(text: &str) -> Option<Value<'static>> {
 }
 
 /// Returns an integer for a column of type REAL, in which SQLite would round a large one.
-pub fn in_real_column(integer: i64) -> Value<'static> {
+pub(crate) fn in_real_column(integer: i64) -> Value<'static> {
     if integer.unsigned_abs() <= MAX_DOUBLE_INTEGER {
         Value::Real(integer as f64)
     } else {
@@ -45,7 +45,7 @@ pub fn in_real_column(integer: i64) -> Value<'static> {
 }
 
 /// Returns the digits, if a blob holds a [`Value::Exact`]. Other blobs are not valid UTF-8.
-pub fn exact_digits(blob: &[u8]) -> Option<&str> {
+pub(crate) fn exact_digits(blob: &[u8]) -> Option<&str> {
     let unsigned = blob.strip_prefix(b"-").unwrap_or(blob);
     let mut parts = unsigned.splitn(2, |byte| *byte == b'.');
     let is_number = unsigned.len() > DOUBLE_DIGITS
@@ -55,7 +55,7 @@ pub fn exact_digits(blob: &[u8]) -> Option<&str> {
 }
 
 /// Returns the text of a number. A whole number has no fraction.
-pub fn text(value: &Value<'_>) -> Option<String> {
+pub(crate) fn text(value: &Value<'_>) -> Option<String> {
     match value {
         Value::Integer(integer) => Some(integer.to_string()),
         Value::Real(real) => Some(real.to_string()),
@@ -65,7 +65,7 @@ pub fn text(value: &Value<'_>) -> Option<String> {
 }
 
 /// Appends bytes that sort like the number: its nearest double, and its digits if they differ from that double's.
-pub fn write_sort_key(value: &Value<'_>, out: &mut Vec<u8>) {
+pub(crate) fn write_sort_key(value: &Value<'_>, out: &mut Vec<u8>) {
     let (real, digits) = match value {
         Value::Real(real) => (*real, None),
         Value::Integer(integer) if integer.unsigned_abs() <= MAX_DOUBLE_INTEGER => (*integer as f64, None),

@@ -14,7 +14,7 @@ const MAX_TEXT_CHARS: usize = 1 << 10;
 
 /// Parses the documents of one sample. Once the budget is spent, it keeps only top-level fields.
 #[derive(Default)]
-pub struct Outliner {
+pub(crate) struct Outliner {
     nested_values: usize,
 }
 

@@ -15,7 +15,7 @@ const ATTEMPTS_PER_WARNING: u64 = 10;
 
 /// Handles a failed attempt to decode, counted from 0, and returns whether to try again. A running continuous query
 /// waits at the record, so that it neither skips nor repeats a row.
-pub fn wait_for_retry(execution: &Execution, attempt: u64) -> Result<bool> {
+pub(crate) fn wait_for_retry(execution: &Execution, attempt: u64) -> Result<bool> {
     let Some(error) = execution.engine.decoder.registry_error() else { return Ok(false) };
     let is_permanent = matches!(error, RegistryError::Denied { .. } | RegistryError::Client(_));
     let Some(warn) = execution.warning_sink.get().filter(|_| !is_permanent) else {
@@ -29,7 +29,7 @@ pub fn wait_for_retry(execution: &Execution, attempt: u64) -> Result<bool> {
 }
 
 /// Marks the result as partial, or fails if that is not allowed.
-pub fn report(execution: &Execution, error: RegistryError) -> Result<()> {
+pub(crate) fn report(execution: &Execution, error: RegistryError) -> Result<()> {
     if execution.engine.allow_partial {
         return execution.report_missing(Part::Schemas, "the fields of records with schemas", &error.to_string());
     }
@@ -37,7 +37,7 @@ pub fn report(execution: &Execution, error: RegistryError) -> Result<()> {
 }
 
 /// Returns the error of a statement that cannot do without the registry.
-pub fn failure(execution: &Execution, mut error: RegistryError) -> SqlError {
+pub(crate) fn failure(execution: &Execution, mut error: RegistryError) -> SqlError {
     // The decoder's warning would only repeat the error.
     execution.engine.decoder.retry_registry();
     if let RegistryError::Refused { message, .. } = &mut error {

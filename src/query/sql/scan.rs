@@ -18,7 +18,7 @@ use logbus_wire::batch::{BatchError, BatchHeader, HEADER_LEN, RecordsIter, decom
 use logbus_wire::compression::{Codec, CompressionError, DEFAULT_DECOMPRESSED_LIMIT};
 
 /// The responses for some ranges of a topic.
-pub struct Scan<'a> {
+pub(crate) struct Scan<'a> {
     execution: &'a Execution,
     reader: Reader,
     /// The wanted offsets behind open transactions. They matter only to a scan that reaches its end.
@@ -84,7 +84,7 @@ impl AsRef<[u8]> for Body {
 }
 
 /// Returns the records of a batch from the offset `start` on, and a header that counts only those.
-pub fn open_batch(execution: &Execution, at: &At, batch: &Batch, start: i64) -> Result<(BatchHeader, Bytes)> {
+pub(crate) fn open_batch(execution: &Execution, at: &At, batch: &Batch, start: i64) -> Result<(BatchHeader, Bytes)> {
     let mut header = batch.header;
     let mut body = if matches!(header.codec(), Ok(Codec::None)) {
         batch.bytes.slice(HEADER_LEN..)

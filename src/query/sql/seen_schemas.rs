@@ -18,7 +18,7 @@ pub struct SeenSchemas {
 }
 
 impl SeenSchemas {
-    pub fn add(&self, data_type: &DataType) {
+    pub(crate) fn add(&self, data_type: &DataType) {
         match data_type {
             DataType::Decimal(_) => self.has_decimals.store(true, Relaxed),
             DataType::Array(items) | DataType::Map(_, items) => self.add(items),
@@ -33,16 +33,16 @@ impl SeenSchemas {
     }
 
     /// Returns whether text that spells a number may be a decimal.
-    pub fn has_decimals(&self) -> bool {
+    pub(crate) fn has_decimals(&self) -> bool {
         self.has_decimals.load(Relaxed)
     }
 
-    pub fn is_branch(&self, name: &str) -> bool {
+    pub(crate) fn is_branch(&self, name: &str) -> bool {
         self.branches.read().contains(name)
     }
 
     /// Returns the value inside, if the JSON is the wrapper of a union's branch, such as `{"long":5}`.
-    pub fn wrapped<'a>(&self, json: &'a str) -> Option<&'a str> {
+    pub(crate) fn wrapped<'a>(&self, json: &'a str) -> Option<&'a str> {
         let after_brace = json.strip_prefix("{\"").filter(|_| self.has_unions.load(Relaxed))?;
         after_brace.split_once('"').filter(|(name, _)| self.is_branch(name))?;
         let mut count = 0;
@@ -52,7 +52,7 @@ impl SeenSchemas {
     }
 
     /// Removes the wrapper of a union's branch. A record keeps it, because it tells the branches apart.
-    pub fn unwrap_scalar<'a>(&self, json: &'a str) -> &'a str {
+    pub(crate) fn unwrap_scalar<'a>(&self, json: &'a str) -> &'a str {
         self.wrapped(json).filter(|inner| !inner.starts_with('{')).unwrap_or(json)
     }
 }

@@ -13,7 +13,7 @@ use crate::SqlError;
 use crate::execution::Execution;
 
 /// Maximum product of the sizes of the first two arguments.
-pub const MAX_WORK: usize = 100_000_000;
+pub(crate) const MAX_WORK: usize = 100_000_000;
 /// The functions, with their numbers of arguments.
 const FUNCTIONS: &[(&str, usize)] = &[
     ("glob", 2),
@@ -30,7 +30,7 @@ const FUNCTIONS: &[(&str, usize)] = &[
 ];
 
 /// Replaces each function with one that checks the limits, and then calls the original on another connection.
-pub fn register(connection: &Connection, execution: &Arc<Execution>) -> rusqlite::Result<()> {
+pub(crate) fn register(connection: &Connection, execution: &Arc<Execution>) -> rusqlite::Result<()> {
     let originals = Connection::open_in_memory()?;
     originals.set_limit(Limit::SQLITE_LIMIT_LENGTH, connection.limit(Limit::SQLITE_LIMIT_LENGTH)?)?;
     let originals = Arc::new(Mutex::new(originals));

@@ -13,7 +13,7 @@ use logbus_model::{CollectRows as _, ErrorCode, TimestampMs, Uuid};
 use logbus_transfer::bounded::{Extents, Leaders, Outage};
 
 /// The offset of each partition, or the reason why it is unknown.
-pub type Offsets = BTreeMap<i32, Result<i64, ErrorCode>>;
+pub(crate) type Offsets = BTreeMap<i32, Result<i64, ErrorCode>>;
 
 /// The committed offsets of a topic's partitions.
 #[derive(Debug)]
@@ -24,7 +24,7 @@ pub struct Snapshot {
 }
 
 impl Snapshot {
-    pub fn take(execution: &Execution, topic: &Topic) -> Result<Snapshot> {
+    pub(crate) fn take(execution: &Execution, topic: &Topic) -> Result<Snapshot> {
         let partitions: Vec<At> = topic.partitions.iter().map(|each| (topic.name.clone(), each.index)).collect();
         let leaders = Leaders::All(&execution.engine.cluster);
         let wait = execution.transaction_wait();
@@ -33,28 +33,28 @@ impl Snapshot {
     }
 
     /// Returns the partitions whose offsets are known.
-    pub fn available(&self) -> impl Iterator<Item = (At, Range<i64>)> {
+    pub(crate) fn available(&self) -> impl Iterator<Item = (At, Range<i64>)> {
         self.extents.known().map(|(at, extent)| (at.clone(), extent.readable()))
     }
 
     /// Returns the other partitions, each with the reason.
-    pub fn unavailable(&self) -> impl Iterator<Item = (i32, &'static str)> {
+    pub(crate) fn unavailable(&self) -> impl Iterator<Item = (i32, &'static str)> {
         self.extents.iter().filter_map(|((_, partition), extent)| Some((*partition, unavailable_reason(extent.err()?))))
     }
 
     /// Returns the number of offsets, which estimates the number of records.
-    pub fn size(&self) -> i64 {
+    pub(crate) fn size(&self) -> i64 {
         self.extents.known().map(|(_, extent)| extent.readable()).map(|range| range.end - range.start).sum()
     }
 
     /// Returns the offsets within `bounds` that open transactions hold back.
-    pub fn held_back(&self, bounds: &Bounds) -> Vec<(At, Range<i64>)> {
+    pub(crate) fn held_back(&self, bounds: &Bounds) -> Vec<(At, Range<i64>)> {
         let held = self.extents.held_back().filter(|(at, _)| bounds.has_partition(at.1.into()));
         held.map(|(at, held)| (at.clone(), bounds.clamp(&held))).filter(|(_, held)| !held.is_empty()).collect()
     }
 
     /// Returns the range to fetch from each partition within `bounds`.
-    pub fn ranges(&self, execution: &Execution, bounds: &Bounds) -> Result<Vec<(At, Range<i64>)>> {
+    pub(crate) fn ranges(&self, execution: &Execution, bounds: &Bounds) -> Result<Vec<(At, Range<i64>)>> {
         let mut ranges = BTreeMap::new();
         for ((_, partition), extent) in self.extents.iter().filter(|(at, _)| bounds.has_partition(at.1.into())) {
             match extent {
@@ -94,12 +94,12 @@ impl Snapshot {
 }
 
 /// Describes why the offsets of a partition are unknown.
-pub fn unavailable_reason(code: ErrorCode) -> &'static str {
+pub(crate) fn unavailable_reason(code: ErrorCode) -> &'static str {
     Outage::reason(code)
 }
 
 /// Looks up one kind of offset in some partitions of a topic.
-pub fn list_offsets(
+pub(crate) fn list_offsets(
     execution: &Execution,
     topic: &str,
     partitions: impl Iterator<Item = i32>,
@@ -112,7 +112,7 @@ pub fn list_offsets(
 }
 
 /// Returns the metadata of a topic, or `None` if it does not exist.
-pub fn find_topic(execution: &Execution, name: &str) -> Result<Option<Topic>> {
+pub(crate) fn find_topic(execution: &Execution, name: &str) -> Result<Option<Topic>> {
     let names = [name.to_owned()];
     let mut metadata = execution.wait(execution.engine.cluster.metadata(Topics::Named(&names)))??;
     let Some(topic) = metadata.topics.remove(name) else { return Ok(None) };
@@ -124,7 +124,7 @@ pub fn find_topic(execution: &Execution, name: &str) -> Result<Option<Topic>> {
 }
 
 /// Returns the metadata of a topic that must exist.
-pub fn require_topic(execution: &Execution, name: &str) -> Result<Topic> {
+pub(crate) fn require_topic(execution: &Execution, name: &str) -> Result<Topic> {
     find_topic(execution, name)?.ok_or_else(|| {
         let hint = match name {
             "latest" | "tumble" => format!("the arguments of {name} need single quotes: {name}('orders'…)"),

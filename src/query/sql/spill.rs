@@ -18,7 +18,7 @@ const MIN_INTERVAL: Duration = Duration::from_millis(50);
 const INTERVAL_FACTOR: u32 = 10;
 
 /// Measures the temporary files from time to time.
-pub struct SpillMeter {
+pub(crate) struct SpillMeter {
     due: Mutex<Instant>,
 }
 

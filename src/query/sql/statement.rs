@@ -38,7 +38,7 @@ const AFTER_TABLE: &[&str] = &[
 
 /// A statement.
 #[derive(Debug, PartialEq)]
-pub enum Statement {
+pub(crate) enum Statement {
     Select(Query),
     Explain(Query),
     /// `DESCRIBE`, with a query that selects all columns of the table.
@@ -51,7 +51,7 @@ pub enum Statement {
 
 /// A query in SQLite's dialect.
 #[derive(Debug, Default, PartialEq)]
-pub struct Query {
+pub(crate) struct Query {
     pub sql: String,
     /// Whether the rows become records.
     pub is_insert: bool,
@@ -64,7 +64,7 @@ pub struct Query {
 }
 
 /// The results of calls such as `ago('1h')`, by their text.
-pub type Times = BTreeMap<String, i64>;
+pub(crate) type Times = BTreeMap<String, i64>;
 
 impl Statement {
     /// Parses one statement. `now_ms` is the time that `ago` refers to.

@@ -7,7 +7,7 @@ use logbus_model::CollectRows as _;
 
 /// A column as it was when a query first used it.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct StoredColumn {
+pub(crate) struct StoredColumn {
     pub name: String,
     pub source: Source,
     /// The name of the type, which may come from a later release.
@@ -16,7 +16,7 @@ pub struct StoredColumn {
 
 /// The changes to the sampled columns of a table.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct StoredColumns {
+pub(crate) struct StoredColumns {
     pub columns: Vec<StoredColumn>,
     /// Names in lower case that no other field may take, because the statement may use them as aliases.
     pub reserved: BTreeSet<String>,

@@ -64,7 +64,7 @@ pub enum Input {
 }
 
 impl TopicTable {
-    pub fn new(
+    pub(crate) fn new(
         name: &str,
         view: View,
         (snapshot, schema): (Arc<Snapshot>, Arc<TopicSchema>),
@@ -106,17 +106,17 @@ impl TopicTable {
     }
 
     /// Returns the windows, if the table has them.
-    pub fn tumble(&self) -> Option<&Tumble> {
+    pub(crate) fn tumble(&self) -> Option<&Tumble> {
         if let View::Tumble(tumble) = &self.view { Some(tumble) } else { None }
     }
 
     /// Returns the columns that any scan uses.
-    pub fn used(&self) -> ColumnSet {
+    pub(crate) fn used(&self) -> ColumnSet {
         ColumnSet(self.scans.lock().iter().fold(0, |used, scan| used | scan.used.0))
     }
 
     /// Returns whether any scan decodes the keys or the values.
-    pub fn reads(&self, part: Part) -> bool {
+    pub(crate) fn reads(&self, part: Part) -> bool {
         self.columns_in(self.used()).any(|(_, column)| match part {
             Part::Key => column.source == Source::Key,
             Part::Value => matches!(column.source, Source::Value | Source::Field(_)),
@@ -124,12 +124,12 @@ impl TopicTable {
     }
 
     /// Returns the columns in a set, with their indexes.
-    pub fn columns_in(&self, set: ColumnSet) -> impl Iterator<Item = (usize, &Column)> {
+    pub(crate) fn columns_in(&self, set: ColumnSet) -> impl Iterator<Item = (usize, &Column)> {
         self.columns.iter().enumerate().filter(move |(index, _)| set.contains(*index))
     }
 
     /// Returns the names of the columns that `SELECT *` has, as SQL.
-    pub fn visible_columns(&self) -> String {
+    pub(crate) fn visible_columns(&self) -> String {
         let visible = self.columns.iter().filter(|column| !column.is_hidden());
         visible.map(|column| quote_name(&column.name)).collect::<Vec<_>>().join(", ")
     }

@@ -2,7 +2,7 @@
 
 /// The source of a table's rows.
 #[derive(Clone, Debug, PartialEq)]
-pub enum TableRef {
+pub(crate) enum TableRef {
     Topic(String, View),
     Cluster(ClusterTable),
 }
@@ -31,14 +31,14 @@ pub struct Tumble {
 
 impl Tumble {
     /// Returns the start of the window that contains a time.
-    pub fn window_start(&self, time: i64) -> i64 {
+    pub(crate) fn window_start(&self, time: i64) -> i64 {
         time.saturating_sub(time.rem_euclid(self.size_ms))
     }
 }
 
 /// A table with cluster state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum ClusterTable {
+pub(crate) enum ClusterTable {
     Brokers,
     Topics,
     Partitions,

@@ -7,10 +7,10 @@ use jiff::Timestamp;
 use crate::Value;
 
 /// The name of [`compare`] as a collation. Unlike a conversion, it keeps each value's spelling and can have an index.
-pub const COLLATION: &str = "logbus_time";
+pub(crate) const COLLATION: &str = "logbus_time";
 
 /// Compares times as instants, and other text by its characters.
-pub fn compare(left: &str, right: &str) -> Ordering {
+pub(crate) fn compare(left: &str, right: &str) -> Ordering {
     // A join makes many comparisons for each row, and most need no parsing.
     if let (Some(one), Some(other)) = (utc_minute(left), utc_minute(right))
         && one != other
@@ -39,14 +39,14 @@ fn utc_minute(text: &str) -> Option<&[u8]> {
 }
 
 /// Returns the shortest text of a time in UTC. Such texts sort like the times, also among prefixes such as `2026-11`.
-pub fn canonical(time: Timestamp) -> String {
+pub(crate) fn canonical(time: Timestamp) -> String {
     let mut text = time.to_string();
     text.truncate(text.strip_suffix("T00:00:00Z").map_or(text.len() - 1, str::len));
     text
 }
 
 /// Parses a date, or a date and a time. It is in UTC unless it has an offset.
-pub fn parse(text: &str) -> Option<Timestamp> {
+pub(crate) fn parse(text: &str) -> Option<Timestamp> {
     // Without its dashes, a date could also be a number.
     if !matches!(text.as_bytes(), [b'0'..=b'9', _, _, _, b'-', _, _, b'-', ..]) {
         return None;
@@ -59,12 +59,12 @@ pub fn parse(text: &str) -> Option<Timestamp> {
 }
 
 /// Like [`parse`], and also accepts ISO 8601's forms without separators.
-pub fn parse_any(text: &str) -> Option<Timestamp> {
+pub(crate) fn parse_any(text: &str) -> Option<Timestamp> {
     text.parse().ok().or_else(|| jiff::tz::Offset::UTC.to_timestamp(text.parse().ok()?).ok())
 }
 
 /// Returns another spelling of a time, if SQLite's date functions may not read this one, as with the offset `+0200`.
-pub fn for_sqlite(text: &str) -> Option<String> {
+pub(crate) fn for_sqlite(text: &str) -> Option<String> {
     let is_plain = match text.as_bytes().get("2026-11-22".len()..)? {
         [] => true,
         [b'T' | b' ', _, _, b':', rest @ ..] => {
@@ -76,12 +76,12 @@ pub fn for_sqlite(text: &str) -> Option<String> {
 }
 
 /// Returns whether text starts as a date in ISO 8601 does, as `2026-11` does. Such text sorts correctly among times.
-pub fn is_prefix(text: &str) -> bool {
+pub(crate) fn is_prefix(text: &str) -> bool {
     text.bytes().zip(*b"0000-00-00").all(|(byte, form)| if form == b'-' { byte == form } else { byte.is_ascii_digit() })
 }
 
 /// Returns the milliseconds since the Unix epoch, with a fraction if the time has one.
-pub fn milliseconds(time: Timestamp) -> Value<'static> {
+pub(crate) fn milliseconds(time: Timestamp) -> Value<'static> {
     match time.subsec_nanosecond() % 1_000_000 {
         0 => Value::Integer(time.as_millisecond()),
         nanos => Value::Real(time.as_millisecond() as f64 + f64::from(nanos) / 1e6),

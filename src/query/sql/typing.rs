@@ -41,14 +41,14 @@ const STACK_BYTES: usize = 64 << 20;
 const MAX_SQL_BYTES: usize = 4 << 20;
 
 /// A query with its conversions.
-pub struct TypedQuery {
+pub(crate) struct TypedQuery {
     pub sql: String,
     /// The kind of each result column that comes from a path, if known.
     pub path_kinds: Vec<Option<Kind>>,
 }
 
 /// Rewrites a query, and tells its tables what to check in their records.
-pub fn rewrite(query: &Query, tables: &[Arc<TopicTable>], execution: &Execution) -> Result<TypedQuery> {
+pub(crate) fn rewrite(query: &Query, tables: &[Arc<TopicTable>], execution: &Execution) -> Result<TypedQuery> {
     let run = || {
         let arena = Bump::new();
         let parsed = Parser::new(&arena, query.sql.as_bytes()).next();

@@ -36,7 +36,7 @@ pub enum Kind {
 }
 
 impl Kind {
-    pub fn of_text(text: &str) -> Kind {
+    pub(crate) fn of_text(text: &str) -> Kind {
         match text {
             _ if time::parse(text).is_some() => Kind::IsoText,
             _ if number::parse(text).is_some() => Kind::Digits,
@@ -45,23 +45,23 @@ impl Kind {
     }
 
     /// Returns whether SQLite stores such values as numbers.
-    pub const fn is_numeric(self) -> bool {
+    pub(crate) const fn is_numeric(self) -> bool {
         matches!(self, Kind::Boolean | Kind::Number | Kind::Time)
     }
 
     /// Returns whether such values are text that may mean no more than its characters.
-    pub const fn is_text(self) -> bool {
+    pub(crate) const fn is_text(self) -> bool {
         matches!(self, Kind::IsoText | Kind::SomeTimes | Kind::Digits | Kind::Text | Kind::Json)
     }
 
     /// Returns whether such values include times as text.
-    pub const fn is_time_text(self) -> bool {
+    pub(crate) const fn is_time_text(self) -> bool {
         matches!(self, Kind::Instant | Kind::IsoText | Kind::SomeTimes)
     }
 
     /// Returns the kind that covers both.
     #[must_use]
-    pub fn or(self, other: Kind) -> Kind {
+    pub(crate) fn or(self, other: Kind) -> Kind {
         use Kind::{Any, Boolean, Decimal, Digits, Instant, IsoText, Null, Number, SomeTimes, Text, Time};
         match (self.min(other), self.max(other)) {
             (Null, kind) => kind,
@@ -87,18 +87,18 @@ pub struct ValueType {
 }
 
 impl ValueType {
-    pub fn of(kind: Kind) -> ValueType {
+    pub(crate) fn of(kind: Kind) -> ValueType {
         ValueType { kind, ..ValueType::default() }
     }
 
     /// Returns the type of a map with values of one kind.
-    pub fn map_of(kind: Kind) -> ValueType {
+    pub(crate) fn map_of(kind: Kind) -> ValueType {
         let items = Some(Box::new(ValueType::of(kind)));
         ValueType { kind: Kind::Json, items, ..ValueType::default() }
     }
 
     /// Widens the type to the values of a schema.
-    pub fn add_declared(&mut self, data_type: &DataType) {
+    pub(crate) fn add_declared(&mut self, data_type: &DataType) {
         let kind = match data_type {
             DataType::Boolean => Kind::Boolean,
             DataType::Int | DataType::Long | DataType::Float | DataType::Double => Kind::Number,
@@ -125,7 +125,7 @@ impl ValueType {
     }
 
     /// Widens the type to a sampled value.
-    pub fn add_sample(&mut self, value: &serde_json::Value) {
+    pub(crate) fn add_sample(&mut self, value: &serde_json::Value) {
         use serde_json::Value;
         let kind = match value {
             Value::Null => Kind::Null,
@@ -148,16 +148,16 @@ impl ValueType {
         self.kind = self.kind.or(kind);
     }
 
-    pub fn member(&self, name: &str) -> Option<&ValueType> {
+    pub(crate) fn member(&self, name: &str) -> Option<&ValueType> {
         self.members.get(name).or(self.items())
     }
 
-    pub fn items(&self) -> Option<&ValueType> {
+    pub(crate) fn items(&self) -> Option<&ValueType> {
         self.items.as_deref()
     }
 
     /// Returns the type at a path. A step for which `is_branch` is true may name a branch of a union.
-    pub fn at(&self, path: &[Step], is_branch: &dyn Fn(&str) -> bool) -> Option<&ValueType> {
+    pub(crate) fn at(&self, path: &[Step], is_branch: &dyn Fn(&str) -> bool) -> Option<&ValueType> {
         path.iter().try_fold(self, |parent, step| match step {
             Step::Member(name) => parent.member(name).or(is_branch(name).then_some(parent)),
             Step::Item(_) => parent.items(),

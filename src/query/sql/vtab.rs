@@ -27,19 +27,19 @@ use crate::table::{Scan, TopicTable};
 const SCAN_ROWS: i64 = 100_000_000;
 
 /// Makes a table available under its name. `id` identifies its scans in query plans.
-pub fn register(connection: &Connection, table: &Arc<TopicTable>, id: usize) -> Result<()> {
+pub(crate) fn register(connection: &Connection, table: &Arc<TopicTable>, id: usize) -> Result<()> {
     const MODULE: Module<VirtualTable> = Module::eponymous_only_module();
     connection.create_module(table.name.as_str(), &MODULE, Some(AssertUnwindSafe((Arc::clone(table), id))))
 }
 
 /// Returns the table ID and the scan index that a line of `EXPLAIN QUERY PLAN` refers to.
-pub fn parse_plan_line(line: &str) -> Option<(usize, usize)> {
+pub(crate) fn parse_plan_line(line: &str) -> Option<(usize, usize)> {
     let (scan, rest) = line.rsplit_once("VIRTUAL TABLE INDEX ")?.1.split_once(":topic ")?;
     Some((rest.split(' ').next()?.parse().ok()?, scan.parse().ok()?))
 }
 
 /// Returns the statement that declares a virtual table's columns.
-pub fn declaration(columns: &[Column]) -> String {
+pub(crate) fn declaration(columns: &[Column]) -> String {
     let define = |column: &Column| column.define(column.is_hidden());
     format!("CREATE TABLE x({})", columns.iter().map(define).collect::<Vec<_>>().join(", "))
 }

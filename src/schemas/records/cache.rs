@@ -11,7 +11,7 @@ const UNLOCKED_ENTRIES: usize = 16;
 /// Maximum number of further entries. They are all dropped when it is reached.
 const MAX_ENTRIES: usize = 10_000;
 
-pub struct Cache<K, V> {
+pub(crate) struct Cache<K, V> {
     first: [OnceLock<(K, Arc<V>)>; UNLOCKED_ENTRIES],
     rest: RwLock<HashMap<K, Arc<V>>>,
 }

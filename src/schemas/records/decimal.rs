@@ -45,7 +45,7 @@ impl Decimal {
     }
 
     /// Returns whether a text spells this number.
-    pub fn equals(&self, text: &str) -> bool {
+    pub(crate) fn equals(&self, text: &str) -> bool {
         // Most numbers differ in their digits, which can be checked without allocating.
         let digits = text.bytes().filter(u8::is_ascii_digit).skip_while(|digit| *digit == b'0');
         digits.take(self.digits.len()).eq(self.digits.bytes()) && Decimal::parse(text).as_ref() == Some(self)

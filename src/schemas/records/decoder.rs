@@ -241,7 +241,7 @@ impl Decoder {
     }
 
     /// Like [`Decoder::decode`], and replaces `tags` with those of the result, for a [`crate::TypedValue`].
-    pub fn decode_tagged<'a>(
+    fn decode_tagged<'a>(
         &self,
         topic: &str,
         part: Part,
@@ -255,7 +255,7 @@ impl Decoder {
     }
 
     /// Like [`Decoder::decode`], given the value of the header with the schema ID.
-    pub fn decode_with_header<'a>(
+    pub(crate) fn decode_with_header<'a>(
         &self,
         topic: &str,
         part: Part,

@@ -25,7 +25,7 @@ pub struct Format {
 
 /// A format without a window.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
-pub enum Base {
+pub(crate) enum Base {
     #[default]
     Auto,
     Text,

@@ -6,7 +6,7 @@ use serde::de::{Deserialize, DeserializeSeed, Deserializer, IgnoredAny, MapAcces
 use serde_json::value::RawValue;
 
 /// One level of a JSON value.
-pub enum Level<'a> {
+pub(crate) enum Level<'a> {
     Object(Vec<(Cow<'a, str>, &'a RawValue)>),
     Array(Vec<&'a RawValue>),
     Scalar,
@@ -39,7 +39,7 @@ impl<'de> Visitor<'de> for Members<'de> {
 }
 
 /// Splits an object or an array into its members. Returns `None` if it is invalid.
-pub fn level(text: &str) -> Option<Level<'_>> {
+pub(crate) fn level(text: &str) -> Option<Level<'_>> {
     match text.trim_start().bytes().next() {
         Some(b'{') => serde_json::from_str(text).ok().map(|Members(members)| Level::Object(members)),
         Some(b'[') => serde_json::from_str(text).ok().map(Level::Array),
@@ -49,7 +49,7 @@ pub fn level(text: &str) -> Option<Level<'_>> {
 
 /// Calls `found` with each member of an object for whose name `select` returns something. Unlike [`level`], it allocates
 /// nothing. Returns `None` if the object is invalid, possibly after some calls.
-pub fn find_members<'a, T>(
+pub(crate) fn find_members<'a, T>(
     object: &'a str,
     select: impl Fn(&str) -> Option<T>,
     found: impl FnMut(T, &'a RawValue),
@@ -105,22 +105,22 @@ impl<T, S: Fn(&str) -> T> Visitor<'_> for Selector<S> {
 }
 
 /// Removes a byte order mark and surrounding whitespace.
-pub fn trim(data: &[u8]) -> &[u8] {
+pub(crate) fn trim(data: &[u8]) -> &[u8] {
     logbus_model::text::without_mark(data).trim_ascii()
 }
 
 /// Returns the text, if it starts like JSON that can contain fields.
-pub fn document(data: &[u8]) -> Option<&str> {
+pub(crate) fn document(data: &[u8]) -> Option<&str> {
     str::from_utf8(trim(data)).ok().filter(|text| text.starts_with(['{', '[', '"']))
 }
 
 /// Returns whether an object with a quoted name starts anywhere in the data, even an escaped one.
-pub fn contains_object(data: &[u8]) -> bool {
+pub(crate) fn contains_object(data: &[u8]) -> bool {
     data.split(|byte| *byte == b'{').skip(1).any(|rest| matches!(rest.trim_ascii_start(), [b'"' | b'\'' | b'\\', ..]))
 }
 
 /// Returns the texts in double quotes that a colon follows, as the names in a fragment of JSON are.
-pub fn member_names(data: &[u8]) -> impl Iterator<Item = Cow<'_, str>> {
+pub(crate) fn member_names(data: &[u8]) -> impl Iterator<Item = Cow<'_, str>> {
     let pieces = || data.split(|byte| *byte == b'"');
     let names = pieces().zip(pieces().skip(1)).filter(|(_, after)| after.trim_ascii_start().starts_with(b":"));
     // In JSON that was in a string, backslashes precede the quotes.
@@ -130,7 +130,7 @@ pub fn member_names(data: &[u8]) -> impl Iterator<Item = Cow<'_, str>> {
 }
 
 /// Returns a copy in which each number beyond the range of doubles is the nearest double.
-pub fn clamp_numbers(json: &[u8]) -> Vec<u8> {
+pub(crate) fn clamp_numbers(json: &[u8]) -> Vec<u8> {
     let mut out = Vec::with_capacity(json.len());
     let mut rest = json;
     let mut in_string = false;
@@ -150,6 +150,6 @@ pub fn clamp_numbers(json: &[u8]) -> Vec<u8> {
 }
 
 /// Returns whether data is not text. Binary formats are often valid UTF-8, but have control characters.
-pub fn is_binary(data: &[u8]) -> bool {
+pub(crate) fn is_binary(data: &[u8]) -> bool {
     data.iter().any(|byte| *byte < b' ' && !b"\t\n\r\x1b".contains(byte)) || str::from_utf8(data).is_err()
 }

@@ -32,12 +32,12 @@ pub use info::SchemaInfo;
 pub use literal::Literal;
 pub use logbus_schema::Tags;
 pub use mask::{MASK_CONFIG, Mask};
-pub use path::FieldPath;
+pub(crate) use path::FieldPath;
 pub use query::{FieldCondition, Query, Search};
 pub use replay::{Original, checksum};
 pub use schemas::Ownership;
 pub use source::{ORIGIN_HEADERS, Source};
-pub use value::TypedValue;
+pub(crate) use value::TypedValue;
 
 /// The key or the value of a record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

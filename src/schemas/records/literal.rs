@@ -17,7 +17,7 @@ use crate::value::TypedValue;
 
 /// The result of a comparison. The result for several values is their maximum.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Comparison {
+pub(crate) enum Comparison {
     /// There is no value.
     Absent = 1,
     /// The value is null or an empty array, so its type is unknown.
@@ -62,7 +62,7 @@ impl Literal {
     }
 
     /// Returns the text as it was typed.
-    pub fn text(&self) -> &str {
+    pub(crate) fn text(&self) -> &str {
         &self.text
     }
 

@@ -27,7 +27,7 @@ pub struct Mask {
 
 impl Mask {
     /// The text in place of data that may have a hidden field, but cannot be parsed.
-    pub const WITHHELD: &str = "[hidden, because its fields cannot be masked]";
+    pub(crate) const WITHHELD: &str = "[hidden, because its fields cannot be masked]";
 
     /// Reads [`MASK_CONFIG`]. If it cannot be parsed, every field is hidden.
     pub fn from_properties(properties: &Properties) -> Mask {
@@ -50,7 +50,7 @@ impl Mask {
     }
 
     /// Returns the value of a header, or a placeholder if its name or any part of it is hidden.
-    pub fn header<'a>(&self, name: &[u8], value: &'a [u8]) -> &'a [u8] {
+    pub(crate) fn header<'a>(&self, name: &[u8], value: &'a [u8]) -> &'a [u8] {
         match self.apply_to_header(name, value) {
             Cow::Borrowed(shown) => shown,
             Cow::Owned(_) => HIDDEN.as_bytes(),

@@ -4,7 +4,7 @@ use std::cmp::Ordering;
 
 /// The relation that a field must have to a literal.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Operator {
+pub(crate) enum Operator {
     Equal,
     NotEqual,
     Less,

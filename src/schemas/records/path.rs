@@ -10,12 +10,12 @@ use crate::value::{MAX_EMBEDDING, TypedValue};
 ///
 /// It passes through unions, through JSON in strings, and through arrays for which it has no index.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct FieldPath {
+pub(crate) struct FieldPath {
     pub(crate) steps: Vec<Step>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Step {
+pub(crate) enum Step {
     /// A field or a map key.
     Name { text: String, is_quoted: bool },
     /// An item of an array, or every item.

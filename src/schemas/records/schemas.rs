@@ -26,14 +26,14 @@ const MAX_FAILURES: usize = 200;
 
 /// The schemas of one topic. Topics are kept apart, because they may belong to contexts with different IDs.
 #[derive(Default)]
-pub struct TopicSchemas {
+pub(crate) struct TopicSchemas {
     by_id: Cache<SchemaId, Known>,
     /// The ID of the latest version of the topic's subject, for keys and for values.
     latest: [OnceLock<SchemaId>; 2],
 }
 
 /// A schema, and the evidence that a topic's keys or values use it.
-pub struct Known {
+pub(crate) struct Known {
     pub schema: Arc<Schema>,
     /// Whether it has decoded data that cannot be a long.
     pub is_confirmed: [AtomicBool; 2],
@@ -42,7 +42,7 @@ pub struct Known {
 
 /// The allowance that a failed lookup is charged to, so that one kind of data does not use up the lookups of another.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub enum Budget {
+pub(crate) enum Budget {
     Keys,
     Values,
     /// Data that probably has no schema.
@@ -56,7 +56,7 @@ impl From<Part> for Budget {
 }
 
 /// A registry. A lookup blocks the thread, so that decoding needs no runtime.
-pub struct Schemas {
+pub(crate) struct Schemas {
     registry: RegistryClient,
     /// Locked during a lookup, so that threads that miss the same schema fetch it once.
     failures: Mutex<Failures>,

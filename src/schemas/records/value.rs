@@ -7,11 +7,11 @@ use serde_json::value::RawValue;
 use crate::json::{Level, level};
 
 /// Maximum nesting of JSON documents in strings. Each level copies the text, and can double its escapes.
-pub const MAX_EMBEDDING: usize = 4;
+pub(crate) const MAX_EMBEDDING: usize = 4;
 
 /// A value in a JSON text, with the tags of that text. Numbers stay text, so they keep all their digits.
 #[derive(Clone, Copy, Debug)]
-pub struct TypedValue<'a> {
+pub(crate) struct TypedValue<'a> {
     json: &'a str,
     /// The position of `json` in the whole text.
     position: usize,

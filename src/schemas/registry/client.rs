@@ -271,7 +271,7 @@ impl RegistryClient {
     }
 
     /// Checks a schema against one version, or as registering it would. Returns `None` if the subject does not exist.
-    pub async fn check(&self, subject: &str, definition: &Definition, against: Option<i32>) -> Result<Option<Verdict>> {
+    pub(crate) async fn check(&self, subject: &str, definition: &Definition, against: Option<i32>) -> Result<Option<Verdict>> {
         if against.is_none() && self.version_numbers(subject, false).await?.is_empty() {
             return Ok(None);
         }
@@ -279,7 +279,7 @@ impl RegistryClient {
     }
 
     /// Returns an error if the registry would refuse a schema as the first version of a subject.
-    pub async fn check_first_version(&self, subject: &str, definition: &Definition) -> Result<()> {
+    pub(crate) async fn check_first_version(&self, subject: &str, definition: &Definition) -> Result<()> {
         let schema = self.parse(definition).await?;
         let Some(error) = schema.violation().cloned().or_else(|| schema.validate_defaults().err()) else {
             return Ok(());
@@ -325,7 +325,7 @@ impl RegistryClient {
     }
 
     /// Returns an error if the profile forbids deleting from a subject.
-    pub fn check_may_delete(&self, subject: &str) -> Result<()> {
+    fn check_may_delete(&self, subject: &str) -> Result<()> {
         Ok(check_may_delete(&self.guard, subject)?)
     }
 

@@ -50,7 +50,7 @@ pub async fn compare(registry: &RegistryClient, old: &Definition, new: &Definiti
 }
 
 /// Returns the reasons why a subject would reject a schema if it had this level.
-pub async fn check_at_level(
+pub(crate) async fn check_at_level(
     registry: &RegistryClient,
     subject: &str,
     schema: &Schema,

@@ -20,7 +20,7 @@ pub fn is_credential(key: &str) -> bool {
 }
 
 /// Returns the servers in `url_override`, or else those in the properties.
-pub fn servers(url_override: Option<&str>, properties: &Properties) -> Result<Vec<Server>, ClientError> {
+pub(crate) fn servers(url_override: Option<&str>, properties: &Properties) -> Result<Vec<Server>, ClientError> {
     let configured = parse_urls(properties.get(URL_CONFIG).unwrap_or_default())?;
     let urls = url_override.map_or_else(|| Ok(configured.clone()), parse_urls)?;
     // A file without a URL was named together with the override. A profile may be in use without the user noticing.

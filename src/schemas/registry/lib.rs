@@ -17,4 +17,5 @@ pub use config::{URL_CONFIG, URL_VARIABLE, is_credential};
 pub use error::{RegistryError, Result};
 pub use file::SchemaFile;
 pub use pretty::pretty;
-pub use types::{Compatibility, Definition, Guid, Reference, Registered, SchemaId, Setting, Verdict};
+pub use types::{Compatibility, Definition, Guid, Reference, Registered, SchemaId, Setting};
+pub(crate) use types::Verdict;

@@ -106,7 +106,7 @@ pub struct Registered {
 
 /// The result of a compatibility check.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Verdict {
+pub(crate) struct Verdict {
     /// Whether the registry would accept the schema.
     pub is_compatible: bool,
     /// The reasons why it would not.

@@ -18,7 +18,7 @@ use crate::subject::{context_of, qualify};
 
 /// The outcome of a request. If there are changes, the response is valid only once they are stored.
 #[derive(Debug)]
-pub struct Decision {
+pub(crate) struct Decision {
     pub response: Response,
     pub changes: Vec<Change>,
 }
@@ -37,7 +37,7 @@ impl From<Response> for Decision {
 
 /// One request against one state.
 #[derive(Clone, Copy)]
-pub struct Api<'a> {
+pub(crate) struct Api<'a> {
     pub state: &'a State,
     pub parser: &'a Parser,
     pub call: &'a Call,

@@ -27,11 +27,11 @@ pub struct Content {
 
 /// An MD5 digest of a [`Content`], which identifies it in any context and any registry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct Guid(pub u128);
+pub(crate) struct Guid(pub u128);
 
 impl Content {
     /// Computes the GUID as Confluent's registry does.
-    pub fn guid(&self) -> Guid {
+    pub(crate) fn guid(&self) -> Guid {
         let mut digest = Md5::new_with_prefix(&self.text);
         for reference in &self.references {
             digest.update(&reference.name);
@@ -50,24 +50,24 @@ impl Content {
     }
 
     /// Returns a property of the metadata.
-    pub fn property(&self, name: &str) -> Option<&str> {
+    pub(crate) fn property(&self, name: &str) -> Option<&str> {
         self.metadata.as_ref()?.property(name)
     }
 
     /// Returns whether a request for this content can mean `stored`, if their texts are the same schema. The order of
     /// references does not matter.
-    pub fn matches_apart_from_text(&self, stored: &Content) -> bool {
+    pub(crate) fn matches_apart_from_text(&self, stored: &Content) -> bool {
         self.has_same_references(stored) && self.matches_contract(stored)
     }
 
     /// Returns whether both have the same references, in any order.
-    pub fn has_same_references(&self, other: &Content) -> bool {
+    pub(crate) fn has_same_references(&self, other: &Content) -> bool {
         self.references.len() == other.references.len()
             && self.references.iter().all(|reference| other.references.contains(reference))
     }
 
     /// Returns whether the type, the metadata and the rules match. A request may leave out the version property.
-    pub fn matches_contract(&self, stored: &Content) -> bool {
+    pub(crate) fn matches_contract(&self, stored: &Content) -> bool {
         let contract = |content: &Content| {
             let mut digest = Md5::new();
             content.metadata.iter().for_each(|metadata| metadata.hash(&mut digest, Some(VERSION_PROPERTY)));
@@ -81,7 +81,7 @@ impl Content {
     }
 
     /// Adds the fields to a response or a record.
-    pub fn write(&self, fields: &mut Map<String, Value>) {
+    pub(crate) fn write(&self, fields: &mut Map<String, Value>) {
         if self.kind != SchemaType::Avro {
             fields.insert("schemaType".into(), self.kind.name().into());
         }

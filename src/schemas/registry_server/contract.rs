@@ -9,7 +9,7 @@ use serde_json::{Map, Value};
 use logbus_model::CollectRows as _;
 
 /// The property in which clients keep a schema's version number.
-pub const VERSION_PROPERTY: &str = "confluent:version";
+pub(crate) const VERSION_PROPERTY: &str = "confluent:version";
 
 /// The `metadata` of a schema.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -51,12 +51,12 @@ struct Rule {
 
 impl Metadata {
     /// Returns the value of a property.
-    pub fn property(&self, name: &str) -> Option<&str> {
+    pub(crate) fn property(&self, name: &str) -> Option<&str> {
         self.properties.as_ref()?.get(name).map(String::as_str)
     }
 
     /// Returns this metadata with the entries of `upper` added or replaced.
-    pub fn merge(mut self, upper: Metadata) -> Metadata {
+    pub(crate) fn merge(mut self, upper: Metadata) -> Metadata {
         extend(&mut self.tags, upper.tags);
         extend(&mut self.properties, upper.properties);
         extend(&mut self.sensitive, upper.sensitive);
@@ -65,7 +65,7 @@ impl Metadata {
     }
 
     /// Adds the metadata to a GUID. `skipped` is a property to leave out.
-    pub fn hash(&self, digest: &mut Md5, skipped: Option<&str>) {
+    pub(crate) fn hash(&self, digest: &mut Md5, skipped: Option<&str>) {
         for (path, tags) in self.tags.iter().flatten() {
             digest.update(path);
             tags.iter().for_each(|tag| digest.update(tag));
@@ -80,7 +80,7 @@ impl Metadata {
 
 impl RuleSet {
     /// Returns this rule set with the rules of `upper` appended. They replace rules of the same name.
-    pub fn merge(mut self, upper: RuleSet) -> RuleSet {
+    pub(crate) fn merge(mut self, upper: RuleSet) -> RuleSet {
         for (rules, added) in [
             (&mut self.migration_rules, upper.migration_rules),
             (&mut self.domain_rules, upper.domain_rules),
@@ -95,7 +95,7 @@ impl RuleSet {
     }
 
     /// Adds the rule set to a GUID.
-    pub fn hash(&self, digest: &mut Md5) {
+    pub(crate) fn hash(&self, digest: &mut Md5) {
         let text = |fields: &'_ Map<String, Value>, name: &str, default: &str, digest: &mut Md5| {
             digest.update(fields.get(name).and_then(Value::as_str).unwrap_or(default));
         };

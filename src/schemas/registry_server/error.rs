@@ -5,11 +5,11 @@ use serde_json::json;
 use crate::Response;
 
 /// The result type of this crate.
-pub type Result<T, E = Error> = std::result::Result<T, E>;
+pub(crate) type Result<T, E = Error> = std::result::Result<T, E>;
 
 /// An `error_code`. Its first three digits are the HTTP status.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Code {
+pub(crate) enum Code {
     BadRequest = 400,
     NotFound = 404,
     MethodNotAllowed = 405,
@@ -50,7 +50,7 @@ impl Code {
 
 /// A failed request.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Error {
+pub(crate) struct Error {
     pub code: Code,
     pub message: String,
 }

@@ -13,9 +13,9 @@ use crate::subject::{self, context_of};
 use logbus_schema::{Dependency, Schema, SchemaType};
 
 /// Maximum number of schemas that one schema refers to, directly or indirectly.
-pub const MAX_REFERENCES: usize = 1000;
+pub(crate) const MAX_REFERENCES: usize = 1000;
 /// Maximum length of a chain of references.
-pub const MAX_REFERENCE_DEPTH: usize = 100;
+pub(crate) const MAX_REFERENCE_DEPTH: usize = 100;
 /// Maximum total size of the schemas that one schema refers to.
 const MAX_REFERENCED_BYTES: usize = 16 << 20;
 /// Size of the source texts in each of the cache's two generations.
@@ -27,7 +27,7 @@ type Digest = [u8; 16];
 
 /// Digests of a schema's printed forms, to recognize it however it was stored.
 #[derive(Clone, Copy, Debug)]
-pub struct Fingerprints {
+pub(crate) struct Fingerprints {
     canonical: Digest,
     normalized: Digest,
 }
@@ -55,7 +55,7 @@ impl Fingerprints {
 
 /// A parser whose cache is keyed by the source texts, so that no change of the state invalidates it.
 #[derive(Default)]
-pub struct Parser(Mutex<Cache>);
+pub(crate) struct Parser(Mutex<Cache>);
 
 #[derive(Default)]
 struct Cache {
@@ -169,7 +169,7 @@ impl<'a> Resolver<'a> {
 }
 
 /// Describes a reference whose target does not exist.
-pub fn missing(name: &str, subject: &str, version: i32) -> String {
+pub(crate) fn missing(name: &str, subject: &str, version: i32) -> String {
     format!(
         "reference '{name}' needs version {version} of subject '{subject}', which does not exist; register it first"
     )

@@ -13,19 +13,19 @@ use logbus_schema::SchemaType;
 ///
 /// Other registries parse it as their own no-op, and ignore its value. The space makes it a different key for the log
 /// cleaner, so that their no-ops, which are tombstones, do not remove it.
-pub const CHECKPOINT_KEY: &[u8] = br#"{"keytype":"NOOP", "magic":0}"#;
+pub(crate) const CHECKPOINT_KEY: &[u8] = br#"{"keytype":"NOOP", "magic":0}"#;
 
 /// The value of the checkpoint.
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub struct Checkpoint {
+pub(crate) struct Checkpoint {
     /// The highest id ever assigned, for each context whose schemas might no longer show it.
     pub highest_ids: BTreeMap<String, i32>,
 }
 
 /// A record's key. A string is a scope (see [`crate::subject`]), except for the name of a context.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub enum Key {
+pub(crate) enum Key {
     Schema { subject: String, version: i32 },
     Config(String),
     Mode(String),
@@ -36,14 +36,14 @@ pub enum Key {
 
 /// A record to append. No value means a tombstone.
 #[derive(Clone, Debug)]
-pub struct Change {
+pub(crate) struct Change {
     pub key: Key,
     pub value: Option<Value>,
 }
 
 /// The fields of a key that any registry wrote.
 #[derive(Deserialize)]
-pub struct KeyFields {
+pub(crate) struct KeyFields {
     keytype: String,
     subject: Option<String>,
     version: Option<i32>,
@@ -119,10 +119,10 @@ impl Change {
 }
 
 /// The fields of a JSON object.
-pub type Fields = Map<String, Value>;
+pub(crate) type Fields = Map<String, Value>;
 
 /// The value of a `SCHEMA` record.
-pub struct SchemaValue {
+pub(crate) struct SchemaValue {
     pub id: i32,
     pub deleted: bool,
     pub guid: Guid,
@@ -169,7 +169,7 @@ impl SchemaValue {
 
 /// Finds the id in a value that cannot be decoded, and may not even be JSON. Quotes in the schema's text are escaped,
 /// so its own fields do not match.
-pub fn salvage_id(value: &[u8]) -> Option<i32> {
+pub(crate) fn salvage_id(value: &[u8]) -> Option<i32> {
     let text = String::from_utf8_lossy(value);
     let id_after = |rest: &str| {
         let rest = rest.trim_start().strip_prefix(':')?.trim_start().trim_start_matches('"');

@@ -14,7 +14,7 @@ use logbus_model::{Offset, ProducerEpoch, ProducerId, Sequence, TimestampMs};
 use logbus_wire::batch::{BatchBuilder, BatchError, BatchHeader, BuilderOptions, RecordToWrite, batches};
 
 /// The producer id that all nodes share. Brokers allocate ids upwards from 0, and never get this far.
-pub const PRODUCER_ID: ProducerId = ProducerId(9_000_000_000_000_000);
+const PRODUCER_ID: ProducerId = ProducerId(9_000_000_000_000_000);
 /// Number of recent appends that a writer can recognize its own among.
 const MAX_RECEIPTS: usize = 4096;
 /// Maximum number of skipped records that a replica logs.
@@ -22,11 +22,11 @@ const MAX_WARNINGS: usize = 100;
 
 /// The identity of an append: its place in the sequence, and a hash of its records.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Receipt(Sequence, u64);
+pub(crate) struct Receipt(Sequence, u64);
 
 /// The outcome of applying fetched batches.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Progress {
+pub(crate) enum Progress {
     Advanced,
     /// The data had no complete new batch.
     Stalled,
@@ -36,7 +36,7 @@ pub enum Progress {
 
 /// The result of reading the log up to a position.
 #[derive(Debug)]
-pub struct Replica {
+pub(crate) struct Replica {
     pub state: State,
     /// The offset of the next record.
     pub position: i64,

@@ -50,14 +50,14 @@ pub fn changed_subject(method: &str, path: &str) -> Option<String> {
 
 /// The name of a schema in a path.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum SchemaName {
+pub(crate) enum SchemaName {
     Id(i32),
     Guid(Guid),
 }
 
 /// The information to return about a schema or a version.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum View {
+pub(crate) enum View {
     Whole,
     Text,
     Subjects,
@@ -75,7 +75,7 @@ impl View {
 
 /// An operation. The first string is a qualified subject or a scope, and the second is a version.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Route {
+pub(crate) enum Route {
     ClusterId,
     Types,
     Contexts,
@@ -199,7 +199,7 @@ impl Route {
 
 /// A routed request.
 #[derive(Clone, Debug)]
-pub struct Call {
+pub(crate) struct Call {
     pub route: Route,
     /// The context in a path that starts with `/contexts/NAME`.
     pub context: Option<String>,

@@ -15,7 +15,7 @@ use logbus_model::CollectRows as _;
 
 /// A version of a subject.
 #[derive(Debug)]
-pub struct Version {
+pub(crate) struct Version {
     /// The qualified name.
     pub subject: Arc<str>,
     pub number: i32,
@@ -48,7 +48,7 @@ impl Version {
 }
 
 /// A qualified subject and a version number.
-pub type Address = (Arc<str>, i32);
+pub(crate) type Address = (Arc<str>, i32);
 
 /// A map from a key to any number of versions.
 #[derive(Debug)]
@@ -78,7 +78,7 @@ impl<K: Ord + Clone> Index<K> {
 
 /// Everything that the records of `_schemas` describe.
 #[derive(Debug, Default)]
-pub struct State {
+pub(crate) struct State {
     versions: BTreeMap<Address, Box<Version>>,
     /// The ids of each context that has or had schemas.
     by_id: BTreeMap<String, Index<i32>>,

@@ -33,7 +33,7 @@ const BROKER_TIMEOUT_MS: i32 = 5000;
 
 /// The topic as the metadata describes it. Only its first partition is used.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Location {
+pub(crate) struct Location {
     /// The topic id, which changes when the topic is deleted and created again.
     pub id: Uuid,
     pub leader: i32,
@@ -42,12 +42,12 @@ pub struct Location {
 }
 
 /// Returns whether a retry is likely to succeed soon.
-pub fn is_transient(error: &Error) -> bool {
+pub(crate) fn is_transient(error: &Error) -> bool {
     error.code == Code::NoLeader
 }
 
 /// Returns the cluster id, and the topic if it exists.
-pub async fn locate(cluster: &Cluster) -> Result<(String, Option<Location>)> {
+pub(crate) async fn locate(cluster: &Cluster) -> Result<(String, Option<Location>)> {
     let names = [TOPIC.to_owned()];
     let metadata = within(SHORT_TIMEOUT, "look up", cluster.metadata(Topics::Named(&names))).await;
     // The client has tried every broker, so a retry would only delay the error.
@@ -69,7 +69,7 @@ pub async fn locate(cluster: &Cluster) -> Result<(String, Option<Location>)> {
 
 /// Returns the log start offset or the high watermark. Unlike Fetch, ListOffsets fails while a new leader's high
 /// watermark is behind that of the previous leader (KIP-207).
-pub async fn offset(cluster: &Cluster, location: Location, at: OffsetAt) -> Result<i64> {
+pub(crate) async fn offset(cluster: &Cluster, location: Location, at: OffsetAt) -> Result<i64> {
     let current_leader_epoch = location.leader_epoch;
     let timestamp = at.timestamp();
     let partitions = vec![ListOffsetsPartition { current_leader_epoch, timestamp, ..Default::default() }];
@@ -84,7 +84,7 @@ pub async fn offset(cluster: &Cluster, location: Location, at: OffsetAt) -> Resu
 }
 
 /// Returns the batches from an offset on, or `None` if the log does not contain that offset.
-pub async fn fetch(cluster: &Cluster, location: Location, fetch_offset: i64) -> Result<Option<Bytes>> {
+pub(crate) async fn fetch(cluster: &Cluster, location: Location, fetch_offset: i64) -> Result<Option<Bytes>> {
     let wanted =
         PartitionFetch::new((TOPIC.into(), 0), fetch_offset, FETCH_BYTES).in_leader_epoch(location.leader_epoch);
     let mut request = FetchOptions { max_bytes: FETCH_BYTES, ..Default::default() }.request(&[wanted]);
@@ -104,14 +104,14 @@ pub async fn fetch(cluster: &Cluster, location: Location, fetch_offset: i64) -> 
 }
 
 /// Sends a batch. Success does not mean that it was stored, and a transient error does not mean that it was not.
-pub async fn append(writer: &Cluster, location: Location, batch: Bytes) -> Result<()> {
+pub(crate) async fn append(writer: &Cluster, location: Location, batch: Bytes) -> Result<()> {
     let sent = timed(LONG_TIMEOUT, produce(writer, Target::Broker(location.leader), location.id, batch)).await;
     sent.map_err(|e| write_error(&e))
 }
 
 /// Returns an error if the caller may not write to the topic. A broker checks that before it looks for the topic or at
 /// the records, so a request without records works even before the topic exists.
-pub async fn authorize(writer: &Cluster) -> Result<()> {
+pub(crate) async fn authorize(writer: &Cluster) -> Result<()> {
     match timed(SHORT_TIMEOUT, produce(writer, Target::Any, Uuid::ZERO, Bytes::new())).await {
         Err(e) if e.code().is_none_or(|code| code == ErrorCode::TopicAuthorizationFailed) => Err(write_error(&e)),
         _ => Ok(()),
@@ -146,7 +146,7 @@ fn write_error(error: &ClientError) -> Error {
 }
 
 /// Creates the topic, unless it exists.
-pub async fn create(cluster: &Cluster) -> Result<()> {
+pub(crate) async fn create(cluster: &Cluster) -> Result<()> {
     let created = within(LONG_TIMEOUT, "create", async {
         let replicas = cluster.metadata(Topics::None).await?.brokers.len().clamp(1, 3);
         let configs = [
@@ -178,7 +178,7 @@ pub async fn create(cluster: &Cluster) -> Result<()> {
 
 /// Waits briefly until every broker knows the topic. A node that asks a broker that does not would report an empty
 /// registry, so this must precede the first append.
-pub async fn await_propagation(cluster: &Cluster) {
+pub(crate) async fn await_propagation(cluster: &Cluster) {
     let topics = Some(vec![MetadataRequestTopic { name: Some(TOPIC.into()), ..Default::default() }]);
     let request = MetadataRequest { topics, allow_auto_topic_creation: false, ..Default::default() };
     let unknown = ErrorCode::UnknownTopicOrPartition.code();
@@ -198,7 +198,7 @@ pub async fn await_propagation(cluster: &Cluster) {
 }
 
 /// Returns an error if the topic would lose or reorder schemas.
-pub async fn validate(cluster: &Cluster, location: Location) -> Result<()> {
+pub(crate) async fn validate(cluster: &Cluster, location: Location) -> Result<()> {
     if location.partitions != 1 {
         let found = plural(location.partitions, "partition");
         return Err(Code::Store.error(format!("Topic {TOPIC} has {found}; create it again with 1 partition")));
@@ -223,7 +223,7 @@ pub async fn validate(cluster: &Cluster, location: Location) -> Result<()> {
 }
 
 /// Returns an error if another registry is running on the topic, because its writes are not conditional.
-pub async fn require_no_other_registry(cluster: &Cluster) -> Result<()> {
+pub(crate) async fn require_no_other_registry(cluster: &Cluster) -> Result<()> {
     let action = format!("describe group {ELECTION_GROUP}, which shows whether another registry writes to");
     let members = within(SHORT_TIMEOUT, &action, async {
         // Without the offsets topic there are no groups, and looking for a coordinator would create that topic.

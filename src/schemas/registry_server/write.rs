@@ -13,7 +13,7 @@ use logbus_model::TimestampMs;
 
 /// The next thing to do for a request.
 #[derive(Debug)]
-pub enum Step {
+pub(crate) enum Step {
     Respond(Response),
     /// Append this batch, catch up with the log whatever the outcome, and take the next step.
     Append(Bytes),
@@ -21,7 +21,7 @@ pub enum Step {
 
 /// The appends that a request has tried, each with the response that it would justify.
 #[derive(Debug, Default)]
-pub struct Attempts(Vec<(Receipt, Response)>);
+pub(crate) struct Attempts(Vec<(Receipt, Response)>);
 
 impl Attempts {
     /// Returns the response of an attempt that is in the log. Otherwise decides the request on the replica's state.

@@ -30,7 +30,7 @@ use crate::{DataError, Dependency, Incompatibility, InvalidSchema, JsonStyle, Li
 
 /// An Avro schema, together with the types of its references.
 #[derive(Debug)]
-pub struct Schema {
+pub(crate) struct Schema {
     types: Vec<Type>,
     root: TypeId,
     /// The types before this one come from references.

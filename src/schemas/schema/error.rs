@@ -34,14 +34,14 @@ impl DataError {
 
     /// Prepends a field or a map key to the path.
     #[must_use]
-    pub fn in_field(self, name: &str) -> DataError {
+    pub(crate) fn in_field(self, name: &str) -> DataError {
         let dot = if self.path.is_empty() || self.path.starts_with('[') { "" } else { "." };
         DataError { path: format!("{name}{dot}{}", self.path), ..self }
     }
 
     /// Prepends an array index to the path.
     #[must_use]
-    pub fn in_item(self, index: usize) -> DataError {
+    pub(crate) fn in_item(self, index: usize) -> DataError {
         self.in_field(&format!("[{index}]"))
     }
 }

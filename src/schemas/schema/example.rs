@@ -2,18 +2,18 @@
 
 use serde_json::Value;
 
-pub const TEXT: &str = "text";
+pub(crate) const TEXT: &str = "text";
 /// The base64 of `bytes`.
-pub const BYTES: &str = "Ynl0ZXM=";
-pub const UUID: &str = "123e4567-e89b-42d3-a456-426614174000";
-pub const DATE: &str = "2026-01-31";
-pub const TIME: &str = "12:00:00";
-pub const LOCAL_TIMESTAMP: &str = "2026-01-31T12:00:00";
-pub const TIMESTAMP: &str = "2026-01-31T12:00:00Z";
-pub const MAP_KEY: &str = "key";
+pub(crate) const BYTES: &str = "Ynl0ZXM=";
+pub(crate) const UUID: &str = "123e4567-e89b-42d3-a456-426614174000";
+pub(crate) const DATE: &str = "2026-01-31";
+pub(crate) const TIME: &str = "12:00:00";
+pub(crate) const LOCAL_TIMESTAMP: &str = "2026-01-31T12:00:00";
+pub(crate) const TIMESTAMP: &str = "2026-01-31T12:00:00Z";
+pub(crate) const MAP_KEY: &str = "key";
 
 /// Maximum length of a string, of bytes or of an array that a schema may require.
-pub const MAX_LENGTH: usize = 1024;
+pub(crate) const MAX_LENGTH: usize = 1024;
 /// Beyond this nesting, or this number of steps, an example gets only what its schema requires.
 const OPTIONAL_DEPTH: usize = 8;
 const OPTIONAL_STEPS: usize = 1_000;
@@ -25,7 +25,7 @@ const BYTES_PER_STEP: usize = 64;
 
 /// Bounds the work and the size of one example.
 #[derive(Default)]
-pub struct Bounds {
+pub(crate) struct Bounds {
     path: Vec<usize>,
     steps: usize,
 }

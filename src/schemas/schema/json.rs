@@ -32,7 +32,7 @@ const MAX_DEPENDENCY_BYTES: usize = 4 * MAX_SCHEMA_BYTES;
 
 /// A parsed JSON schema.
 #[derive(Debug)]
-pub struct Schema {
+pub(crate) struct Schema {
     tree: Tree,
     title: Option<String>,
     graph: Graph,

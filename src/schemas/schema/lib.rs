@@ -24,7 +24,7 @@ pub const MAX_SCHEMA_BYTES: usize = 4 << 20;
 /// Maximum nesting of a value.
 pub const MAX_DEPTH: usize = 100;
 /// Maximum size of the JSON that one payload decodes to.
-pub const MAX_JSON_BYTES: usize = 64 << 20;
+const MAX_JSON_BYTES: usize = 64 << 20;
 
 /// A schema language. Serialized as in the registry's `schemaType`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
@@ -285,7 +285,7 @@ impl Schema {
     }
 
     /// Like [`Schema::decode`], and adds the types that JSON cannot express to `tags`.
-    pub fn decode_tagged(
+    fn decode_tagged(
         &self,
         payload: &[u8],
         message: &[u32],
@@ -318,7 +318,7 @@ impl Schema {
     }
 
     /// Appends the encoding of a value to `payload`. After an error, `payload` is unchanged.
-    pub fn encode(
+    fn encode(
         &self,
         value: &Value,
         message: &[u32],

@@ -7,7 +7,7 @@ use serde_json::Value;
 
 /// The numbers of one document as they were written. They are collected on first use, because only decimals need them.
 #[derive(Default)]
-pub struct Literals<'a> {
+pub(crate) struct Literals<'a> {
     document: Option<(&'a [u8], &'a Value)>,
     by_address: OnceCell<HashMap<*const Value, Value>>,
 }

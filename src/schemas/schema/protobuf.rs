@@ -39,7 +39,7 @@ use types::Types;
 
 /// A `.proto` file, linked with its imports.
 #[derive(Debug)]
-pub struct Schema {
+pub(crate) struct Schema {
     file: FileDescriptor,
     /// The file before linking, which has the imports as they were written, and distinguishes `map<K, V>` from an entry.
     written: Box<FileDescriptorProto>,
@@ -51,7 +51,7 @@ pub struct Schema {
 }
 
 /// Returns the import paths of a `.proto` text that are not built in.
-pub fn imports(text: &str) -> Vec<String> {
+pub(crate) fn imports(text: &str) -> Vec<String> {
     scan::imports(text).into_iter().filter(|path| !builtin::exists(path)).collect()
 }
 

@@ -185,7 +185,7 @@ impl Log {
     ///
     /// # Errors
     /// If the write fails. None of the batches is appended then, and the log is fenced.
-    pub fn append_each(
+    pub(crate) fn append_each(
         &mut self,
         batches: &[(BatchToAppend<'_>, AppendOptions)],
         leader_epoch: LeaderEpoch,

@@ -23,7 +23,7 @@ impl FoundLog {
     ///
     /// # Errors
     /// [`LogError`] if the file cannot be read or is malformed.
-    pub fn topic_id(&self) -> Result<Option<Uuid>, LogError> {
+    pub(crate) fn topic_id(&self) -> Result<Option<Uuid>, LogError> {
         read_partition_metadata(&self.path)
     }
 }

@@ -36,7 +36,7 @@ pub struct FlushTicket {
 
 impl FlushTicket {
     /// Returns the offset below which everything is durable once [`FlushTicket::sync`] succeeds.
-    pub const fn up_to(&self) -> Offset {
+    pub(crate) const fn up_to(&self) -> Offset {
         self.up_to
     }
 

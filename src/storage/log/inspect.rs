@@ -8,7 +8,8 @@ mod segment;
 
 use std::path::Path;
 
-pub use indexes::{IndexReader, read_snapshot};
+pub use indexes::IndexReader;
+pub(crate) use indexes::read_snapshot;
 pub use segment::{BatchInfo, LoadedBatch, SegmentReader, SegmentStep};
 
 use super::files::{
@@ -18,7 +19,7 @@ use logbus_model::Offset;
 
 /// The type of a file in a log directory, based on its name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum FileType {
+pub(crate) enum FileType {
     /// A file named after an offset: a segment, index or producer snapshot, possibly with a suffix such as `.deleted`.
     Segment(Offset, FileKind),
     /// A snapshot of the metadata log, `<end offset>-<epoch>.checkpoint`: record batches.
@@ -37,7 +38,7 @@ pub enum FileType {
 
 impl FileType {
     /// Returns the type of a file, or `None` for a name that Kafka does not use.
-    pub fn of(path: &Path) -> Option<FileType> {
+    fn of(path: &Path) -> Option<FileType> {
         let name = path.file_name()?.to_str()?;
         if let Some((offset, kind, _)) = parse_file_name(name) {
             return Some(FileType::Segment(offset, kind));

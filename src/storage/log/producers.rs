@@ -9,7 +9,8 @@ mod snapshot;
 
 use std::collections::{BTreeMap, HashMap};
 
-pub use entry::{BatchMeta, ProducerEntry, WINDOW};
+pub use entry::{BatchMeta, ProducerEntry};
+pub(crate) use entry::WINDOW;
 pub use snapshot::{SnapshotEntry, SnapshotError, parse_snapshot, render_snapshot};
 
 use logbus_model::{Offset, ProducerEpoch, ProducerId, Sequence, TimestampMs};
@@ -120,12 +121,12 @@ pub struct ProducerStates {
 
 impl ProducerStates {
     /// Returns the number of producers.
-    pub fn len(&self) -> usize {
+    fn len(&self) -> usize {
         self.producers.len()
     }
 
     /// Returns whether there are no producers.
-    pub fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.producers.is_empty()
     }
 
@@ -135,7 +136,7 @@ impl ProducerStates {
     }
 
     /// Returns every producer, in no particular order (DescribeProducers).
-    pub fn iter(&self) -> impl Iterator<Item = (ProducerId, &ProducerEntry)> {
+    pub(crate) fn iter(&self) -> impl Iterator<Item = (ProducerId, &ProducerEntry)> {
         self.producers.iter().map(|(id, entry)| (ProducerId(*id), entry))
     }
 
@@ -262,7 +263,7 @@ impl ProducerStates {
 
     /// Returns the last stable offset after a transaction ends: the start of the next open one, or the offset after its
     /// marker. The transaction index stores this value.
-    pub fn stable_offset_after(&self, txn: &CompletedTxn) -> Offset {
+    pub(crate) fn stable_offset_after(&self, txn: &CompletedTxn) -> Offset {
         let other = self.ongoing.iter().find(|&(_, &id)| id != txn.producer_id.0);
         other.map_or(txn.last_offset.next(), |(&first, _)| Offset(first))
     }
@@ -282,19 +283,19 @@ impl ProducerStates {
     }
 
     /// Drops the completed transactions whose markers are below the high watermark.
-    pub fn on_high_watermark(&mut self, high_watermark: Offset) {
+    pub(crate) fn on_high_watermark(&mut self, high_watermark: Offset) {
         if !self.unreplicated.is_empty() {
             self.unreplicated.retain(|_, last| *last >= high_watermark.0);
         }
     }
 
     /// Drops the completed transactions below a new log start offset.
-    pub fn on_log_start(&mut self, log_start: Offset) {
+    pub(crate) fn on_log_start(&mut self, log_start: Offset) {
         self.unreplicated.retain(|_, last| *last >= log_start.0);
     }
 
     /// Removes producers that have no open transaction and were idle for `expiration_ms`. Returns how many.
-    pub fn expire(&mut self, now: TimestampMs, expiration_ms: i64) -> usize {
+    pub(crate) fn expire(&mut self, now: TimestampMs, expiration_ms: i64) -> usize {
         let before = self.producers.len();
         self.producers.retain(|_, entry| !entry.is_expired(now, expiration_ms));
         if self.producers.is_empty() {
@@ -304,7 +305,7 @@ impl ProducerStates {
     }
 
     /// Returns the content of a snapshot file.
-    pub fn snapshot(&self) -> Vec<u8> {
+    pub(crate) fn snapshot(&self) -> Vec<u8> {
         let mut entries: Vec<SnapshotEntry> = self.iter().map(|(id, entry)| SnapshotEntry::new(id, entry)).collect();
         entries.sort_by_key(|entry| entry.producer_id);
         render_snapshot(&entries)

@@ -58,7 +58,7 @@ impl IndexReport {
     ///
     /// # Errors
     /// [`LogError::Corrupt`] if the log is damaged, or [`LogError::Io`].
-    pub fn write(&self) -> Result<(), LogError> {
+    pub(crate) fn write(&self) -> Result<(), LogError> {
         replace_indexes(&[self]).map(drop)
     }
 
@@ -86,7 +86,7 @@ pub struct SegmentIndexes {
 ///
 /// # Errors
 /// [`LogError`] if a file cannot be read.
-pub fn check_indexes(
+pub(crate) fn check_indexes(
     dir: &Path,
     interval: u32,
     progress: &mut dyn FnMut(u64),

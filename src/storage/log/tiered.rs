@@ -38,7 +38,7 @@ impl RemotePart {
 
 impl Log {
     /// Returns whether the log may start below its first segment.
-    pub const fn is_tiered(&self) -> bool {
+    pub(crate) const fn is_tiered(&self) -> bool {
         self.is_tiered
     }
 

@@ -155,7 +155,7 @@ impl Log {
     ///
     /// # Errors
     /// [`LogError`]. The log is then fenced.
-    pub fn truncate_fully_and_start_at(&mut self, offset: Offset, now: TimestampMs) -> Result<(), LogError> {
+    pub(crate) fn truncate_fully_and_start_at(&mut self, offset: Offset, now: TimestampMs) -> Result<(), LogError> {
         self.start_over(offset, DeleteCause::Requested, now)
     }
 

@@ -60,7 +60,7 @@ impl AbortedTxn {
 ///
 /// # Errors
 /// [`LogError`] if it cannot be read, or if its size or an entry is invalid.
-pub fn read_txn_index(path: &Path) -> Result<Vec<AbortedTxn>, LogError> {
+pub(crate) fn read_txn_index(path: &Path) -> Result<Vec<AbortedTxn>, LogError> {
     let bytes = match OPEN_FILES.open_with_retry(|| std::fs::read(path)) {
         Ok(bytes) => bytes,
         Err(e) if e.kind() == std::io::ErrorKind::NotFound => return Ok(Vec::new()),

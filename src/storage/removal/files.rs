@@ -10,7 +10,7 @@ use crate::error::{FileError, IoContext as _, found};
 use crate::reason::DeleteCause;
 
 /// Returns whether a file's name is that of a segment or of a metadata snapshot, with any suffix.
-pub fn holds_records(path: &Path) -> bool {
+pub(crate) fn holds_records(path: &Path) -> bool {
     let name = path.file_name().and_then(|name| name.to_str()).unwrap_or_default();
     name.starts_with(|first: char| first.is_ascii_digit())
         && matches!(name.split('.').nth(1), Some("log" | "checkpoint"))

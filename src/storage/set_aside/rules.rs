@@ -17,7 +17,7 @@ pub fn past_retention(entry: &Entry, retention_ms: i64, now: TimestampMs) -> usi
 }
 
 /// Returns how many leading segments are below `log_start`. `end` returns the offset after the last segment's records.
-pub fn below_log_start(segments: &[Segment], log_start: i64, end: impl FnOnce(&Segment) -> i64) -> usize {
+pub(crate) fn below_log_start(segments: &[Segment], log_start: i64, end: impl FnOnce(&Segment) -> i64) -> usize {
     let closed = segments.windows(2).take_while(|pair| pair[0].base < log_start && pair[1].base <= log_start).count();
     match &segments[closed..] {
         [last] if last.base < log_start && end(last) <= log_start => closed + 1,
@@ -27,7 +27,7 @@ pub fn below_log_start(segments: &[Segment], log_start: i64, end: impl FnOnce(&S
 
 /// Returns the entries that give way to free `bytes`, each with the number of its leading segments. Those with a
 /// routine cause go first, and then the oldest.
-pub fn giving_way<'a>(entries: impl IntoIterator<Item = &'a Entry>, bytes: u64) -> Vec<(&'a Entry, usize)> {
+pub(crate) fn giving_way<'a>(entries: impl IntoIterator<Item = &'a Entry>, bytes: u64) -> Vec<(&'a Entry, usize)> {
     let mut ours: Vec<_> =
         entries.into_iter().filter_map(|entry| Some((entry.manifest.as_ref()?.at_ms, entry))).collect();
     ours.sort_rows_by_key(|(at_ms, entry)| (!entry.is_routine(), *at_ms));

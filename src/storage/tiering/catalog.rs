@@ -47,7 +47,7 @@ impl Catalog {
     }
 
     /// Returns events that rebuild the catalog.
-    pub fn snapshot(&self) -> impl Iterator<Item = Event> {
+    pub(crate) fn snapshot(&self) -> impl Iterator<Item = Event> {
         self.partitions.values().flat_map(|(partition, log)| {
             let end = log.deleted_end();
             let deleted = (end > Offset::ZERO).then(|| RemoteSegment {

@@ -19,7 +19,7 @@ pub struct History<'a> {
 
 impl History<'_> {
     /// Returns the offsets of an epoch.
-    pub fn range_of(&self, epoch: LeaderEpoch) -> Option<Range<Offset>> {
+    pub(crate) fn range_of(&self, epoch: LeaderEpoch) -> Option<Range<Offset>> {
         let at = self.epochs.binary_search_by_key(&epoch, |(epoch, _)| *epoch).ok()?;
         Some(self.epochs[at].1..self.epochs.get(at + 1).map_or(self.end, |(_, next)| *next))
     }
@@ -72,7 +72,7 @@ impl Eq for RemoteLog {}
 
 impl RemoteLog {
     /// Creates a log without segments.
-    pub const fn new() -> RemoteLog {
+    pub(crate) const fn new() -> RemoteLog {
         RemoteLog {
             segments: BTreeMap::new(),
             starts: BTreeMap::new(),

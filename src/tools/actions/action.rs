@@ -103,7 +103,7 @@ pub enum Purpose {
 
 impl Purpose {
     /// Returns whether the plan has everything that a preview shows.
-    pub fn is_detailed(self) -> bool {
+    pub(crate) fn is_detailed(self) -> bool {
         self != Purpose::Run
     }
 }

@@ -89,7 +89,7 @@ impl ActionError {
 
     /// Sets the lines to show between the message and the hint.
     #[must_use]
-    pub fn with_details(self, details: Vec<String>) -> ActionError {
+    pub(crate) fn with_details(self, details: Vec<String>) -> ActionError {
         ActionError { details, ..self }
     }
 

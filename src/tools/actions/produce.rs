@@ -34,7 +34,7 @@ pub struct ProduceRecord {
 
 /// The bytes of a record.
 #[derive(Clone, Default)]
-pub struct Encoded {
+pub(crate) struct Encoded {
     /// The key and the value.
     data: [Option<Vec<u8>>; 2],
     headers: Vec<(Vec<u8>, Option<Vec<u8>>)>,

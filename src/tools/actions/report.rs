@@ -109,7 +109,7 @@ impl Undo {
 
 impl Report {
     /// Creates the report of a change.
-    pub fn new(summary: impl Into<String>) -> Report {
+    pub(crate) fn new(summary: impl Into<String>) -> Report {
         Report { has_changes: true, ..Report::unchanged(summary) }
     }
 
@@ -119,7 +119,7 @@ impl Report {
     }
 
     /// Adds the sentence or the error for one resource.
-    pub fn add(&mut self, name: &str, result: Result<String>) {
+    pub(crate) fn add(&mut self, name: &str, result: Result<String>) {
         self.has_changes |= result.is_ok();
         let error = result.map(|line| self.lines.push(line)).err();
         self.items.push(Item { name: name.to_owned(), error });

@@ -23,13 +23,13 @@ pub struct Resources {
 
 impl Resources {
     /// Returns these topics.
-    pub fn topics<'a>(names: impl IntoIterator<Item = &'a String>) -> Resources {
+    pub(crate) fn topics<'a>(names: impl IntoIterator<Item = &'a String>) -> Resources {
         Resources { topics: BTreeSet::from_iter(names).into_iter().cloned().collect(), ..Resources::default() }
     }
 
     /// Marks the topics as losing data.
     #[must_use]
-    pub fn at_risk(mut self) -> Resources {
+    pub(crate) fn at_risk(mut self) -> Resources {
         self.at_risk.extend(self.topics.iter().map(|topic| ("topic", topic.clone())));
         self
     }

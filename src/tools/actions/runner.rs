@@ -67,7 +67,7 @@ pub fn preview_or_run<A: Action>(
 }
 
 /// Returns the warnings of an action's preview, for a caller that makes the same change in another way.
-pub async fn risks_of(context: &Context, action: BoxedAction) -> Vec<String> {
+pub(crate) async fn risks_of(context: &Context, action: BoxedAction) -> Vec<String> {
     match assess(context, &*action.0).await {
         Ok((_, report)) => report.warnings,
         Err(error) => Vec::from_iter(unknown_risks(&error)),

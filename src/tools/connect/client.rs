@@ -129,7 +129,7 @@ impl ConnectClient {
     ///
     /// # Errors
     /// [`ConnectError::Client`] for an invalid URL or config, or an unusable keystore or truststore.
-    pub fn from_properties(url_override: Option<&str>, properties: &Properties) -> Result<Option<ConnectClient>> {
+    pub(crate) fn from_properties(url_override: Option<&str>, properties: &Properties) -> Result<Option<ConnectClient>> {
         let properties = properties.resolved()?;
         let workers = workers::from_properties(url_override, &properties)?;
         if workers.is_empty() {
@@ -333,7 +333,7 @@ impl ConnectClient {
     }
 
     /// Returns an error if the profile forbids deleting the connector.
-    pub fn check_delete(&self, name: &str) -> Result<()> {
+    fn check_delete(&self, name: &str) -> Result<()> {
         self.shared.guard.check_change("deleting a connector")?;
         Ok(self.shared.guard.check_protected("connector", name)?)
     }

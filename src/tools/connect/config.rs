@@ -47,7 +47,7 @@ impl Definition {
     ///
     /// # Errors
     /// [`ConnectError::Invalid`] if the value is not a connector config.
-    pub fn from_json(value: Value) -> Result<Definition> {
+    fn from_json(value: Value) -> Result<Definition> {
         let Value::Object(mut outer) = value else {
             return Err(ConnectError::Invalid("expected a JSON object with one connector's config".to_owned()));
         };
@@ -101,7 +101,7 @@ pub struct Change {
 }
 
 /// Returns the differences, sorted by key.
-pub fn diff(before: &Config, after: &Config, secrets: &Secrets) -> Vec<Change> {
+pub(crate) fn diff(before: &Config, after: &Config, secrets: &Secrets) -> Vec<Change> {
     let keys: BTreeSet<&String> = before.keys().chain(after.keys()).to_set();
     let change = |key: &String| {
         let shown = |config: &Config| {

@@ -95,7 +95,7 @@ pub struct Task {
 
 /// Whether to keep stack traces and their messages, which can quote records.
 #[derive(Clone, Copy)]
-pub enum Traces {
+pub(crate) enum Traces {
     Drop,
     Keep,
 }
@@ -184,21 +184,21 @@ impl Connector {
 
 /// The response to `GET /connectors/NAME`. Its config is not masked.
 #[derive(Default, Deserialize)]
-pub struct Info {
+pub(crate) struct Info {
     pub config: Config,
     #[serde(rename = "type")]
     kind: Option<String>,
 }
 
 impl Info {
-    pub fn class(&self) -> &str {
+    fn class(&self) -> &str {
         self.config.get(CLASS_KEY).and_then(Option::as_deref).unwrap_or_default()
     }
 }
 
 /// The response to `GET /connectors/NAME/status`.
 #[derive(Default, Deserialize)]
-pub struct Status {
+pub(crate) struct Status {
     connector: Instance,
     tasks: Vec<Instance>,
 }

@@ -48,7 +48,7 @@ pub struct InvalidKey {
 
 /// The response to `PUT /connector-plugins/CLASS/config/validate`.
 #[derive(Deserialize)]
-pub struct Validation {
+pub(crate) struct Validation {
     configs: Vec<Validated>,
 }
 
@@ -81,7 +81,7 @@ fn prefix_of_plugin(key: &str) -> Option<String> {
 
 /// Returns the class of each plugin in a config, with the prefix of its keys: the connector, its converters, and its
 /// transformations and predicates, whether or not they are in use.
-pub fn plugins_of(config: &Config) -> Vec<(String, &str)> {
+pub(crate) fn plugins_of(config: &Config) -> Vec<(String, &str)> {
     let named = config.iter().filter_map(|(key, class)| Some((prefix_of_plugin(key)?, class.as_deref()?.trim())));
     // A transformation may have a key of its own that ends in `.type`, such as TimestampConverter's `target.type`.
     let is_own_key = |prefix: &str| {
@@ -96,7 +96,7 @@ pub fn plugins_of(config: &Config) -> Vec<(String, &str)> {
 }
 
 /// Returns the keys that may belong to the plugin with this prefix.
-pub fn keys_under<'a>(prefix: &'a str, config: &'a Config) -> impl Iterator<Item = &'a String> {
+pub(crate) fn keys_under<'a>(prefix: &'a str, config: &'a Config) -> impl Iterator<Item = &'a String> {
     let prefixes: Vec<String> = plugins_of(config).into_iter().map(|(prefix, _)| prefix).collect();
     config.keys().filter(move |key| {
         let is_of_other = prefixes.iter().any(|other| other.len() > prefix.len() && key.starts_with(other));

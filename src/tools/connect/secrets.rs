@@ -52,7 +52,7 @@ pub fn mask_config(config: &Config) -> Config {
 
 /// The secrets of one connector.
 #[derive(Default)]
-pub struct Secrets {
+pub(crate) struct Secrets {
     /// The keys that a plugin declares with the type PASSWORD, and those of a plugin whose keys are unknown.
     password_keys: BTreeSet<String>,
     values: BTreeSet<String>,

@@ -10,7 +10,7 @@ const MAX_CLASS_LEN: usize = 100;
 ///
 /// Messages can quote records, so no part of one is returned. A message can also have lines that start with
 /// `Caused by:`, so only those count that follow a stack frame and continue with a class name.
-pub fn classes(trace: &str) -> Option<String> {
+pub(crate) fn classes(trace: &str) -> Option<String> {
     let lines: Vec<&str> = trace.lines().skip_while(|line| line.trim().is_empty()).collect();
     let is_frame = |line: &str| line.starts_with('\t') && ["at ", "... "].iter().any(|s| line.trim().starts_with(s));
     let causes = lines.windows(2).filter(|pair| is_frame(pair[0]));
@@ -32,7 +32,7 @@ fn class_name(line: &str) -> Option<&str> {
 }
 
 /// Returns the root cause in one line, without package names: `NoSuchFileException: /data/out.txt`.
-pub fn cause(trace: &str) -> Option<String> {
+pub(crate) fn cause(trace: &str) -> Option<String> {
     // The causes of suppressed exceptions are indented, so they do not match.
     let causes = trace.lines().filter_map(|line| line.strip_prefix("Caused by: "));
     let chain: Vec<&str> = trace.lines().find(|line| !line.trim().is_empty()).into_iter().chain(causes).collect();
@@ -46,7 +46,7 @@ pub fn cause(trace: &str) -> Option<String> {
 }
 
 /// Returns the start of a text, on one line.
-pub fn shortened(text: &str) -> String {
+pub(crate) fn shortened(text: &str) -> String {
     let line = text.split_whitespace().collect::<Vec<_>>().join(" ");
     match line.char_indices().nth(MAX_CAUSE_CHARS) {
         Some((end, _)) => format!("{}…", &line[..end]),

@@ -13,7 +13,7 @@ const FIRST_BACKOFF: Duration = Duration::from_millis(100);
 const MAX_BACKOFF: Duration = Duration::from_secs(2);
 
 /// A worker's response.
-pub struct Response(http::Response);
+pub(crate) struct Response(http::Response);
 
 impl Response {
     /// Parses the body.
@@ -57,7 +57,7 @@ impl From<Failure> for ConnectError {
 }
 
 /// Sends a request, and repeats it while the cluster is rebalancing.
-pub async fn send(workers: &Servers, request: &Request, timeout: Duration) -> Result<Response> {
+pub(crate) async fn send(workers: &Servers, request: &Request, timeout: Duration) -> Result<Response> {
     let deadline = Instant::now() + timeout;
     let mut backoff = FIRST_BACKOFF;
     loop {
@@ -71,7 +71,7 @@ pub async fn send(workers: &Servers, request: &Request, timeout: Duration) -> Re
 }
 
 /// Percent-encodes a name as one path segment.
-pub fn path_segment(name: &str) -> Result<String> {
+pub(crate) fn path_segment(name: &str) -> Result<String> {
     let invalid = || ConnectError::Invalid(format!("`{name}` is not a valid name in Kafka Connect"));
     http::path_segment(name).ok_or_else(invalid)
 }

@@ -9,16 +9,16 @@ use crate::secrets::mask_inline;
 pub const URL_CONFIG: &str = "logbus.connect.url";
 const USERNAME_CONFIG: &str = "logbus.connect.username";
 const PASSWORD_CONFIG: &str = "logbus.connect.password";
-pub const PREFIX: &str = "logbus.connect.";
+pub(crate) const PREFIX: &str = "logbus.connect.";
 
 /// Returns whether a client config identifies the user to Connect.
-pub fn is_credential(key: &str) -> bool {
+pub(crate) fn is_credential(key: &str) -> bool {
     // The prefix covers `ssl.keystore.*` and `ssl.key.password`.
     key == USERNAME_CONFIG || key == PASSWORD_CONFIG || key.starts_with("logbus.connect.ssl.key")
 }
 
 /// Returns the workers in `url_override`, or else those in the properties.
-pub fn from_properties(url_override: Option<&str>, properties: &Properties) -> Result<Vec<Server>, ClientError> {
+pub(crate) fn from_properties(url_override: Option<&str>, properties: &Properties) -> Result<Vec<Server>, ClientError> {
     let configured = parse_urls(properties.get(URL_CONFIG).unwrap_or_default())?;
     let urls = url_override.map_or_else(|| Ok(configured.clone()), parse_urls)?;
     // A file without a URL was named together with the override. A profile may be in use without the user noticing.
@@ -35,7 +35,7 @@ pub fn from_properties(url_override: Option<&str>, properties: &Properties) -> R
     urls.iter().map(worker).collect()
 }
 
-pub fn parse_urls(list: &str) -> Result<Vec<Url>, ClientError> {
+pub(crate) fn parse_urls(list: &str) -> Result<Vec<Url>, ClientError> {
     // Checked before splitting and parsing, whose errors would quote a part of the password.
     if list.contains('@') {
         return Err(ClientError::Config(format!(

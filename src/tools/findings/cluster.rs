@@ -70,7 +70,7 @@ impl Investigation {
 }
 
 /// Returns the finding for a cluster whose last known state is being shown.
-pub fn unreachable(since: &str) -> Finding {
+pub(crate) fn unreachable(since: &str) -> Finding {
     let cause = format!("cluster unreachable {since}");
     let finding = Finding::new(Kind::ClusterUnreachable, Subject::Cluster, Severity::Fail, cause, "logbus doctor");
     Finding { effects: vec!["showing the last known state".to_owned()], ..finding }
@@ -90,7 +90,7 @@ pub fn no_controller(outage: &crate::snapshot::NoController) -> Finding {
 }
 
 /// Returns one finding for each cause of unhealthy brokers and partitions. `disk_limit` is in percent.
-pub fn findings(nodes: &NodeFacts, investigation: &Investigation, disk_limit: f64) -> Vec<Finding> {
+pub(crate) fn findings(nodes: &NodeFacts, investigation: &Investigation, disk_limit: f64) -> Vec<Finding> {
     let stopped = nodes.down.iter().filter(|broker| !broker.is_live()).map(|broker| broker.cause.broker);
     let with_offline_dirs = nodes.storage.iter().filter(|each| each.offline_dirs > 0).map(|each| each.broker);
     let failed = stopped.chain(with_offline_dirs).to_set();

@@ -27,7 +27,7 @@ pub enum Severity {
 
 impl Severity {
     /// Returns the severity of a check that fails or warns.
-    pub const fn of(level: Level) -> Option<Severity> {
+    pub(crate) const fn of(level: Level) -> Option<Severity> {
         match level {
             Level::Fail => Some(Severity::Fail),
             Level::Warn => Some(Severity::Warn),
@@ -79,7 +79,7 @@ impl Finding {
     }
 
     /// Returns the health check that it is listed under.
-    pub const fn check(&self) -> Option<CheckId> {
+    pub(crate) const fn check(&self) -> Option<CheckId> {
         match (self.id.kind, &self.evidence) {
             (_, Evidence::Broker { state: Outage::Unreachable | Outage::UnreachableFromHere, .. }) => {
                 Some(CheckId::UnreachableBrokers)

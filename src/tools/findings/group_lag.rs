@@ -63,7 +63,7 @@ impl TopicVerdict {
 
 /// The limits in records, and the groups that they apply to.
 #[derive(Clone, Copy, Debug)]
-pub struct RecordLimits<'a> {
+pub(crate) struct RecordLimits<'a> {
     /// The thresholds.
     pub limits: &'a Limits,
     /// The lags that they apply to.

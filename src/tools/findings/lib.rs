@@ -28,7 +28,7 @@ mod check;
 pub mod checks;
 pub mod cluster;
 pub mod connectors;
-pub mod corrupt_segments;
+mod corrupt_segments;
 mod coverage;
 pub mod declarations;
 pub mod diagnosis;

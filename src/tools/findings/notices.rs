@@ -134,7 +134,7 @@ pub struct SetAsideRecords {
 }
 
 /// Returns one finding for each partition with a loss, and one for each broker with records that were set aside.
-pub fn evaluate(notices: &Notices) -> Vec<Finding> {
+pub(crate) fn evaluate(notices: &Notices) -> Vec<Finding> {
     let mut by_broker: BTreeMap<i32, Vec<&Notice>> = BTreeMap::new();
     notices.of_kind(SET_ASIDE).for_each(|notice| by_broker.entry(notice.broker).or_default().push(notice));
     let mut findings = losses(notices);

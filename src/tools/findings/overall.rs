@@ -78,7 +78,7 @@ impl Overall {
     /// Returns the level of a single run. It follows the checks, whose limits let the user tolerate some findings.
     ///
     /// With `is_strict`, a warning fails, and a guess or a running group without a verdict is unknown.
-    pub fn of_checks(checks: &[Check], groups: &[GroupVerdict], is_strict: bool) -> Overall {
+    pub(crate) fn of_checks(checks: &[Check], groups: &[GroupVerdict], is_strict: bool) -> Overall {
         let mut unknown =
             Vec::from_iter(checks.iter().filter_map(|check| Unknown::of_check(check.id, &check.completeness)));
         drop_repetitions(&mut unknown);

@@ -8,7 +8,7 @@ use crate::{HORIZON_MS, RetentionPolicy, in_about};
 use logbus_model::format;
 
 /// Minimum time over which offsets must be observed to give rates.
-pub const MIN_OBSERVED_MS: i64 = 30_000;
+const MIN_OBSERVED_MS: i64 = 30_000;
 
 /// The unread records of a group that does not keep up, in one partition.
 #[derive(Clone, Copy, Debug, Default)]

@@ -282,7 +282,7 @@ impl GroupHistory {
     }
 
     /// Returns the rebalance loop that the group is in.
-    pub fn rebalance_loop(&self, now_ms: i64) -> Option<RebalanceLoop> {
+    pub(crate) fn rebalance_loop(&self, now_ms: i64) -> Option<RebalanceLoop> {
         let recent = &self.rejoins_ms[self.rejoins_ms.partition_point(|time| now_ms - time > LONG_LOOP_MS)..];
         let &[.., previous, last] = recent else { return None };
         let cycle_ms = last - recent[recent.len().saturating_sub(3)];

@@ -37,7 +37,7 @@ impl Subscription {
     }
 
     /// Returns whether a member subscribes to the topic.
-    pub const fn is_current(self) -> bool {
+    pub(crate) const fn is_current(self) -> bool {
         matches!(self, Subscription::Shared)
     }
 }

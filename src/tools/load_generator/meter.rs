@@ -40,7 +40,7 @@ pub struct Growth {
 
 impl Growth {
     /// Returns the growth per item in bytes, given `count` items.
-    pub fn bytes_per_item(&self, count: u64) -> f64 {
+    pub(crate) fn bytes_per_item(&self, count: u64) -> f64 {
         self.rss_after_bytes.saturating_sub(self.rss_before_bytes) as f64 / count.max(1) as f64
     }
 }

@@ -12,7 +12,7 @@ use logbus_model::{Properties, SortRows as _};
 use logbus_platform::{Program, process, procfs};
 
 /// The mount point of procfs.
-pub const PROC: &str = procfs::ROOT;
+pub(crate) const PROC: &str = procfs::ROOT;
 /// The file name of the executable.
 const PROGRAM: &str = "logbus";
 /// The subcommand that runs a broker.
@@ -45,7 +45,7 @@ pub struct UnreadableConfig(pub PathBuf);
 ///
 /// # Errors
 /// If `proc` cannot be read, for example on a system without procfs.
-pub fn find(proc: &Path) -> io::Result<Vec<LocalBroker>> {
+fn find(proc: &Path) -> io::Result<Vec<LocalBroker>> {
     procfs::programs(proc, PROGRAM).map(brokers)
 }
 
@@ -131,7 +131,7 @@ pub fn signal(name: &str) -> Option<Signal> {
 ///
 /// # Errors
 /// If the process has exited or belongs to another user.
-pub fn send(proc: &Path, broker: &LocalBroker, signal: Signal) -> io::Result<()> {
+fn send(proc: &Path, broker: &LocalBroker, signal: Signal) -> io::Result<()> {
     send_if_broker(procfs::program(proc, PROGRAM, broker.pid), signal)
 }
 

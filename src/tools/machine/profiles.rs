@@ -57,7 +57,7 @@ impl Profiles {
     }
 
     /// Returns the profiles under a given directory.
-    pub fn in_folder(home: PathBuf) -> Profiles {
+    fn in_folder(home: PathBuf) -> Profiles {
         Profiles { home }
     }
 

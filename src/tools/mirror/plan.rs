@@ -90,7 +90,7 @@ impl Plan {
     ///
     /// # Errors
     /// Fails if there is none.
-    pub async fn topics(&self) -> Result<Vec<(String, String)>> {
+    pub(crate) async fn topics(&self) -> Result<Vec<(String, String)>> {
         let Job { source, destination, .. } = &self.template;
         let names = if self.has_pattern() {
             copy::match_topics(source, destination, &self.from, &self.to).await?

@@ -59,7 +59,7 @@ impl Cause {
     }
 
     /// Returns the command that shows more detail.
-    pub fn next(&self) -> String {
+    pub(crate) fn next(&self) -> String {
         if self.liveness.is_some() {
             return "logbus doctor".to_owned();
         }
@@ -89,7 +89,7 @@ impl fmt::Display for Cause {
 
 /// Returns the unavailable brokers, largest impact first. `readers` holds pairs of a group and a topic that it
 /// consumes.
-pub fn find<'a>(
+pub(crate) fn find<'a>(
     evidence: &Evidence,
     fenced: &BTreeSet<i32>,
     quorum: Option<&Quorum>,

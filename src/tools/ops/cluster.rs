@@ -137,7 +137,7 @@ async fn describe(cluster: &Cluster, side: Side, include_fenced: bool) -> Result
 
 /// Returns the client for admin requests. Brokers forward these requests, so any broker works. Controllers do not, so
 /// for them the client connects only to the active controller.
-pub async fn administrator(cluster: &Cluster, side: Side) -> Result<Cluster> {
+pub(crate) async fn administrator(cluster: &Cluster, side: Side) -> Result<Cluster> {
     if side == Side::Brokers {
         return Ok(cluster.clone());
     }

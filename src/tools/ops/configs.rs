@@ -154,7 +154,7 @@ pub enum Source {
 
 impl Source {
     /// Converts from the protocol ID.
-    pub const fn from_id(id: i8) -> Source {
+    const fn from_id(id: i8) -> Source {
         match id {
             1 => Source::Topic,
             2 => Source::DynamicBroker,

@@ -102,7 +102,7 @@ impl Missing {
     }
 
     /// Returns the command that shows more detail.
-    pub fn next(&self) -> String {
+    fn next(&self) -> String {
         match self {
             Missing::Controller { lacks_zookeeper: true, .. } => "logbus brokers list".to_owned(),
             Missing::Controller { .. } => "logbus quorum describe".to_owned(),
@@ -111,7 +111,7 @@ impl Missing {
     }
 
     /// Returns the evidence that it is a broker which is not down.
-    pub const fn liveness(&self) -> Option<Liveness> {
+    pub(crate) const fn liveness(&self) -> Option<Liveness> {
         match self {
             Missing::Broker { why, .. } => why.liveness,
             Missing::Controller { .. } => None,
@@ -218,7 +218,7 @@ impl Evidence {
     }
 
     /// Returns the brokers that did not respond, and count as down although the metadata lists them.
-    pub fn down(&self) -> impl Iterator<Item = i32> {
+    pub(crate) fn down(&self) -> impl Iterator<Item = i32> {
         self.missing.iter().filter(|missing| missing.liveness().is_none()).filter_map(Missing::broker)
     }
 

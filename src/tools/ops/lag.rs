@@ -22,18 +22,18 @@ pub use crate::groups::position::GroupPosition;
 pub use activity::Activity;
 pub use commit_log::timeline;
 pub use description::{describe_partition, describe_past_end, describe_rewind};
-pub use evidence::activities;
+pub(crate) use evidence::activities;
 pub(crate) use evidence::missing_coordinators;
 pub use logbus_lag::{Commits, RebalanceLoop};
 pub use rows::{PAUSED, PartitionVerdict, TopicLag, gap_hint};
 pub use unread::discount_markers;
 pub(crate) use unread::transactional_partitions;
-pub use waiting::{Next, Unread, first_unread, since as waiting_since};
-pub use {
-    evidence::{Scan, ScannedGroup, scan_activities},
-    held::OpenTransactions,
-    measure::{FEW_GROUPS, Measurement, Query, Sample, measure},
-};
+pub use waiting::{Next, Unread, first_unread};
+pub(crate) use waiting::since as waiting_since;
+pub use evidence::{Scan, ScannedGroup, scan_activities};
+pub use held::OpenTransactions;
+pub use measure::{Measurement, Query, Sample, measure};
+pub(crate) use measure::FEW_GROUPS;
 
 use crate::Result;
 use crate::groups::Deliveries;
@@ -53,6 +53,6 @@ pub async fn current_lag(cluster: &Cluster, groups: &[String]) -> Result<Measure
 }
 
 /// Returns the age at `now` of a record with the timestamp `since`.
-pub fn lag_ms(since: i64, now: i64) -> i64 {
+pub(crate) fn lag_ms(since: i64, now: i64) -> i64 {
     (now - since).max(0)
 }

@@ -130,7 +130,7 @@ impl Logs {
     }
 
     /// Returns the average size of a topic's local records, or `None` if it has none of known size.
-    pub fn local_record_bytes(&self, topic: &str) -> Option<f64> {
+    pub(crate) fn local_record_bytes(&self, topic: &str) -> Option<f64> {
         average(self.of_topic(topic).map(|(_, log)| log))
     }
 }

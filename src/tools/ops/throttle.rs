@@ -13,7 +13,7 @@ use logbus_tasks::JoinSet;
 use logbus_wire::messages::produce::{PartitionProduceData, ProduceRequest, TopicProduceData};
 
 /// The user name of an unauthenticated client.
-pub const ANONYMOUS_USER: &str = "ANONYMOUS";
+const ANONYMOUS_USER: &str = "ANONYMOUS";
 
 /// The topic of the empty produce requests that measure a throttle time. It does not exist.
 pub const PROBE_TOPIC: &str = "logbus.explain.throttle";

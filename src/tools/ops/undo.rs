@@ -17,7 +17,7 @@ pub fn dir() -> PathBuf {
 }
 
 /// Returns the directory for the state of this user's commands.
-pub fn state_dir() -> Option<PathBuf> {
+fn state_dir() -> Option<PathBuf> {
     path_in("XDG_STATE_HOME").map(|state| state.join("logbus")).or_else(|| state_in_home(&path_in("HOME")?))
 }
 
@@ -80,7 +80,7 @@ fn create_in(dir: &Path, what: &str, now: TimestampMs) -> Result<(PathBuf, File)
 }
 
 /// Returns the undo files for one kind of change in the undo directory and the working directory, newest first.
-pub fn files(what: &str) -> Vec<PathBuf> {
+pub(crate) fn files(what: &str) -> Vec<PathBuf> {
     files_in(&[dir(), PathBuf::from(".")], &file_prefix(what))
 }
 

@@ -44,7 +44,7 @@ impl Quantity {
         }
     }
 
-    pub const fn is_count(self) -> bool {
+    const fn is_count(self) -> bool {
         !matches!(self, Quantity::Overflow | Quantity::Disk | Quantity::Input | Quantity::Output)
     }
 }
@@ -85,7 +85,7 @@ pub(crate) struct Measure {
 
 impl Measure {
     /// Returns by how much of its scale a broker is above (positive) or below the tolerance.
-    pub fn excess(&self, broker: usize) -> f64 {
+    pub(crate) fn excess(&self, broker: usize) -> f64 {
         let Gauge { load, low, high, scale, .. } = self.gauges[broker];
         let beyond = |distance: f64| if scale > 0.0 { (distance / scale - self.slack).max(0.0) } else { 0.0 };
         beyond(load - high) - beyond(low - load)
@@ -133,7 +133,7 @@ pub(crate) struct Item {
 }
 
 impl Item {
-    pub fn amount(&self, quantity: Quantity) -> f64 {
+    pub(crate) fn amount(&self, quantity: Quantity) -> f64 {
         match quantity {
             Quantity::Overflow | Quantity::Disk => self.bytes,
             Quantity::Input | Quantity::Output => self.rate,
@@ -154,7 +154,7 @@ pub(crate) struct Balance {
 }
 
 impl Balance {
-    pub fn of_replicas(draft: &Draft<'_>, goal: &Goal) -> Balance {
+    pub(crate) fn of_replicas(draft: &Draft<'_>, goal: &Goal) -> Balance {
         use Quantity::{Disk, Input, Overflow, Replicas, TopicReplicas};
         let (quantities, of_topics, tolerance): (&[Quantity], _, _) = match goal {
             Goal::Onto(_) => (&[Replicas], None, 0.0),
@@ -200,7 +200,7 @@ impl Balance {
         balance
     }
 
-    pub fn of_leaders(draft: &Draft<'_>, tolerance: f64) -> Balance {
+    pub(crate) fn of_leaders(draft: &Draft<'_>, tolerance: f64) -> Balance {
         let rates = draft.snapshot.partitions.iter().zip(&draft.placements).map(|(p, now)| p.output(now.factor));
         let quantities = [Quantity::Output, Quantity::Leaders];
         let mut balance = Balance::new(draft, &quantities, Some(Quantity::TopicLeaders), rates);
@@ -251,15 +251,15 @@ impl Balance {
     }
 
     /// Returns the item of a partition, with the size of one of its replicas.
-    pub fn item(&self, partition: usize, bytes: u64) -> Item {
+    pub(crate) fn item(&self, partition: usize, bytes: u64) -> Item {
         Item { bytes: bytes as f64, ..self.items[partition] }
     }
 
-    pub fn add(&mut self, broker: usize, item: &Item) {
+    pub(crate) fn add(&mut self, broker: usize, item: &Item) {
         self.change(broker, item, 1.0);
     }
 
-    pub fn remove(&mut self, broker: usize, item: &Item) {
+    pub(crate) fn remove(&mut self, broker: usize, item: &Item) {
         self.change(broker, item, -1.0);
     }
 
@@ -273,7 +273,7 @@ impl Balance {
 
     /// Returns by how much the imbalance falls if one item arrives at a broker and another leaves. Either may be the
     /// default, which is nothing. With `is_certain`, the result allows for errors in the figures.
-    pub fn gain(&self, broker: usize, arriving: &Item, leaving: &Item, is_certain: bool) -> f64 {
+    pub(crate) fn gain(&self, broker: usize, arriving: &Item, leaving: &Item, is_certain: bool) -> f64 {
         let gain = |measure: &Measure, arriving: f64, leaving: f64| match is_certain {
             true => measure.certain_gain(broker, arriving, leaving),
             false => measure.gain(broker, arriving - leaving),
@@ -290,17 +290,17 @@ impl Balance {
     }
 
     /// Returns a broker's part of the imbalance.
-    pub fn penalty(&self, broker: usize) -> f64 {
+    pub(crate) fn penalty(&self, broker: usize) -> f64 {
         self.measures.iter().map(|m| m.weight * m.gauges[broker].penalty(m.gauges[broker].load)).sum()
     }
 
     /// Returns the measure that contributes most to a broker's penalty.
-    pub fn worst_measure(&self, broker: usize) -> &Measure {
+    pub(crate) fn worst_measure(&self, broker: usize) -> &Measure {
         let penalty = |m: &Measure| m.weight * m.gauges[broker].penalty(m.gauges[broker].load);
         self.measures.iter().fold(&self.measures[0], |worst, m| if penalty(m) > penalty(worst) { m } else { worst })
     }
 
-    pub fn is_within_tolerance(&self, broker: usize) -> bool {
+    pub(crate) fn is_within_tolerance(&self, broker: usize) -> bool {
         self.measures.iter().all(|measure| measure.excess(broker) == 0.0)
     }
 }

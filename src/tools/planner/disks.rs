@@ -53,7 +53,7 @@ struct Room {
 }
 
 impl Space {
-    pub fn new(snapshot: &Snapshot, limit_percent: f64) -> Space {
+    pub(crate) fn new(snapshot: &Snapshot, limit_percent: f64) -> Space {
         let room = |disk: &Disk| Room { bytes: disk.headroom(limit_percent), is_open: !disk.is_cordoned };
         let rooms = snapshot.brokers.iter().map(|broker| match &broker.disks[..] {
             // The plan warns about this.
@@ -64,25 +64,25 @@ impl Space {
     }
 
     /// Returns the disk that a new replica would go to, and its headroom.
-    pub fn roomiest(&self, broker: usize) -> (usize, f64) {
+    pub(crate) fn roomiest(&self, broker: usize) -> (usize, f64) {
         let open = self.0[broker].iter().enumerate().filter(|(_, room)| room.is_open);
         open.map(|(disk, room)| (disk, room.bytes)).max_by(|a, b| a.1.total_cmp(&b.1)).unwrap_or((0, f64::NEG_INFINITY))
     }
 
-    pub fn on_disk(&self, broker: usize, disk: usize) -> f64 {
+    pub(crate) fn on_disk(&self, broker: usize, disk: usize) -> f64 {
         self.0[broker][disk].bytes
     }
 
     /// Returns the headroom of all disks together.
-    pub fn total(&self, broker: usize) -> f64 {
+    pub(crate) fn total(&self, broker: usize) -> f64 {
         self.0[broker].iter().map(|room| room.bytes).sum()
     }
 
-    pub fn take(&mut self, broker: usize, disk: usize, bytes: u64) {
+    pub(crate) fn take(&mut self, broker: usize, disk: usize, bytes: u64) {
         self.0[broker][disk].bytes -= bytes as f64;
     }
 
-    pub fn release(&mut self, broker: usize, disk: usize, bytes: u64) {
+    pub(crate) fn release(&mut self, broker: usize, disk: usize, bytes: u64) {
         self.0[broker][disk].bytes += bytes as f64;
     }
 }

@@ -38,20 +38,20 @@ pub(crate) struct Placement {
 }
 
 impl Placement {
-    pub fn brokers(&self) -> impl Iterator<Item = usize> + Clone {
+    pub(crate) fn brokers(&self) -> impl Iterator<Item = usize> + Clone {
         self.slots.iter().map(|slot| slot.broker)
     }
 
-    pub fn slot(&self, broker: usize) -> Option<&Slot> {
+    pub(crate) fn slot(&self, broker: usize) -> Option<&Slot> {
         self.slots.iter().find(|slot| slot.broker == broker)
     }
 
-    pub fn original_slot(&self, broker: usize) -> Option<&Slot> {
+    pub(crate) fn original_slot(&self, broker: usize) -> Option<&Slot> {
         self.original.iter().find(|slot| slot.broker == broker)
     }
 
     /// Returns the size of a replica on a broker, which has none now.
-    pub fn bytes_on(&self, broker: usize) -> u64 {
+    pub(crate) fn bytes_on(&self, broker: usize) -> u64 {
         self.original_slot(broker).map_or(self.bytes, |slot| slot.bytes)
     }
 }
@@ -76,7 +76,7 @@ pub(crate) struct Draft<'a> {
 
 impl<'a> Draft<'a> {
     /// Starts from the current assignment, without the replicas that the goal removes.
-    pub fn new(snapshot: &'a Snapshot, goal: &Goal, limits: &Limits, freed: FreedSpace) -> Draft<'a> {
+    pub(crate) fn new(snapshot: &'a Snapshot, goal: &Goal, limits: &Limits, freed: FreedSpace) -> Draft<'a> {
         let may_get = snapshot.brokers.iter().map(|b| limits.check_target(snapshot, b.id).is_ok() && !goal.empties(b));
         let is_target: Vec<bool> = may_get.collect();
         let mut draft = Draft {
@@ -126,13 +126,13 @@ impl<'a> Draft<'a> {
         leaving.into_iter().for_each(|broker| self.remove(index, broker));
     }
 
-    pub fn reuses_space(&self) -> bool {
+    pub(crate) fn reuses_space(&self) -> bool {
         self.freed == FreedSpace::Reused
     }
 
     /// Returns whether a later plan would have choices that this one lacks: to use freed space, or to move a replica to
     /// another disk of a broker by way of a second broker.
-    pub fn waits_for_space(&self) -> bool {
+    pub(crate) fn waits_for_space(&self) -> bool {
         let is_displaced = |(index, placement): (usize, &Placement)| {
             let mut left = placement.original.iter().filter(|old| placement.slot(old.broker).is_none());
             left.any(|old| !self.fits(index, old.broker, 0.0) && self.space.roomiest(old.broker).1 >= old.bytes as f64)
@@ -141,7 +141,7 @@ impl<'a> Draft<'a> {
     }
 
     /// Returns whether a broker has the space for a replica, and `margin` more of all its bytes.
-    pub fn fits(&self, partition: usize, broker: usize, margin: f64) -> bool {
+    pub(crate) fn fits(&self, partition: usize, broker: usize, margin: f64) -> bool {
         let placement = &self.placements[partition];
         match placement.original_slot(broker) {
             // A replica may always stay, unless others have taken its place.
@@ -157,7 +157,7 @@ impl<'a> Draft<'a> {
     }
 
     /// Returns whether a replica may move without being forced to, and the racks are spread no worse for it.
-    pub fn may_move(&self, partition: usize, from: usize, to: usize) -> bool {
+    pub(crate) fn may_move(&self, partition: usize, from: usize, to: usize) -> bool {
         let placement = &self.placements[partition];
         let others = || placement.brokers().filter(|broker| *broker != from);
         self.is_target[from]
@@ -169,7 +169,7 @@ impl<'a> Draft<'a> {
     }
 
     /// Returns whether a replica may take over as the preferred leader.
-    pub fn may_lead(&self, partition: usize, from: usize, to: usize) -> bool {
+    pub(crate) fn may_lead(&self, partition: usize, from: usize, to: usize) -> bool {
         let placement = &self.placements[partition];
         let is_cordoned = |broker: usize| self.snapshot.brokers[broker].status == Status::Cordoned;
         from != to
@@ -181,7 +181,7 @@ impl<'a> Draft<'a> {
             && !placement.brokers().any(is_cordoned)
     }
 
-    pub fn add(&mut self, partition: usize, broker: usize) {
+    pub(crate) fn add(&mut self, partition: usize, broker: usize) {
         let placement = &mut self.placements[partition];
         let disk = self.space.roomiest(broker).0;
         let new = Slot { broker, disk, bytes: placement.bytes, is_in_sync: true, is_new: true };
@@ -196,7 +196,7 @@ impl<'a> Draft<'a> {
         }
     }
 
-    pub fn remove(&mut self, partition: usize, broker: usize) {
+    pub(crate) fn remove(&mut self, partition: usize, broker: usize) {
         let slots = &mut self.placements[partition].slots;
         let Some(position) = slots.iter().position(|slot| slot.broker == broker) else { return };
         let slot = slots.remove(position);
@@ -211,7 +211,7 @@ impl<'a> Draft<'a> {
         }
     }
 
-    pub fn set_leader(&mut self, partition: usize, broker: usize) {
+    pub(crate) fn set_leader(&mut self, partition: usize, broker: usize) {
         let slots = &mut self.placements[partition].slots;
         if let Some(position) = slots.iter().position(|slot| slot.broker == broker) {
             slots.swap(0, position);
@@ -219,7 +219,7 @@ impl<'a> Draft<'a> {
     }
 
     /// Puts the replicas in their old order, with new ones in the gaps.
-    pub fn order_replicas(&mut self) {
+    pub(crate) fn order_replicas(&mut self) {
         for placement in &mut self.placements {
             let mut new = placement.slots.iter().filter(|slot| slot.is_new);
             let filled = placement.original.iter().filter_map(|old| placement.slot(old.broker).or_else(|| new.next()));
@@ -230,7 +230,7 @@ impl<'a> Draft<'a> {
     }
 
     /// Chooses a successor for each preferred leader that is gone: the replica whose broker leads the least.
-    pub fn choose_preferred_leaders(&mut self) {
+    pub(crate) fn choose_preferred_leaders(&mut self) {
         let mut led = Leaderships::default();
         let mut orphans = Vec::new();
         for (index, (placement, partition)) in self.placements.iter().zip(&self.snapshot.partitions).enumerate() {
@@ -256,7 +256,7 @@ impl<'a> Draft<'a> {
         }
     }
 
-    pub fn moves(&self) -> Vec<Move> {
+    pub(crate) fn moves(&self) -> Vec<Move> {
         let changed = self.placements.iter().zip(&self.snapshot.partitions);
         let changed = changed.filter(|(now, _)| !now.brokers().eq(now.original.iter().map(|slot| slot.broker)));
         let id = |broker: usize| self.snapshot.brokers[broker].id;

@@ -101,7 +101,7 @@ impl Load {
 
 impl Plan {
     /// Describes moves without checking them.
-    pub fn of(snapshot: &Snapshot, moves: Vec<Move>) -> Plan {
+    pub(crate) fn of(snapshot: &Snapshot, moves: Vec<Move>) -> Plan {
         let (sizes, mut targets) = (snapshot.copy_sizes(), vec![None; snapshot.partitions.len()]);
         let mut bytes = Vec::new();
         for m in &moves {

@@ -15,7 +15,7 @@ pub(crate) struct Racks {
 }
 
 impl Racks {
-    pub fn new(snapshot: &Snapshot, is_target: &[bool]) -> Racks {
+    pub(crate) fn new(snapshot: &Snapshot, is_target: &[bool]) -> Racks {
         let mut numbers = BTreeMap::new();
         let mut of = Vec::new();
         let mut targets = Vec::<Vec<usize>>::new();
@@ -32,22 +32,22 @@ impl Racks {
     }
 
     /// Returns the brokers in the same rack that may get replicas.
-    pub fn neighbors(&self, broker: usize) -> &[usize] {
+    pub(crate) fn neighbors(&self, broker: usize) -> &[usize] {
         &self.targets[self.of[broker]]
     }
 
     /// Returns how many of `brokers` are in the rack of `broker`.
-    pub fn count(&self, brokers: impl Iterator<Item = usize>, broker: usize) -> usize {
+    pub(crate) fn count(&self, brokers: impl Iterator<Item = usize>, broker: usize) -> usize {
         brokers.filter(|other| self.of[*other] == self.of[broker]).count()
     }
 
     /// Returns the number of pairs of brokers that share a rack. The most even spread has the fewest.
-    pub fn crowding(&self, brokers: &[usize]) -> usize {
+    pub(crate) fn crowding(&self, brokers: &[usize]) -> usize {
         brokers.iter().enumerate().map(|(at, broker)| self.count(brokers[..at].iter().copied(), *broker)).sum()
     }
 
     /// Returns the lowest crowding with `more` further replicas, regardless of free space.
-    pub fn least_crowding(&self, brokers: &[usize], more: usize) -> usize {
+    pub(crate) fn least_crowding(&self, brokers: &[usize], more: usize) -> usize {
         let mut brokers = brokers.to_vec();
         for _ in 0..more {
             let free = self.targets.iter().filter_map(|rack| rack.iter().find(|broker| !brokers.contains(broker)));
@@ -59,7 +59,7 @@ impl Racks {
     }
 
     /// Returns whether moving one replica could improve the spread, regardless of free space.
-    pub fn can_improve(&self, brokers: &[usize]) -> bool {
+    pub(crate) fn can_improve(&self, brokers: &[usize]) -> bool {
         let crowding = self.crowding(brokers);
         let without = |at: usize| [&brokers[..at], &brokers[at + 1..]].concat();
         let improves = |at: usize| self.is_target[brokers[at]] && self.least_crowding(&without(at), 1) < crowding;

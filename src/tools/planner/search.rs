@@ -72,7 +72,7 @@ fn is_small(draft: &Draft<'_>) -> bool {
 }
 
 impl<'s, 'a> Search<'s, 'a> {
-    pub fn new(draft: &'s mut Draft<'a>, balance: &'s mut Balance, steps: Steps) -> Search<'s, 'a> {
+    pub(crate) fn new(draft: &'s mut Draft<'a>, balance: &'s mut Balance, steps: Steps) -> Search<'s, 'a> {
         let replicas: usize = draft.placements.iter().map(|placement| placement.factor).sum();
         let bytes: f64 = draft.placements.iter().map(|p| p.bytes as f64 * p.factor as f64).sum();
         let brokers = draft.targets.len().max(1) as f64;
@@ -86,7 +86,7 @@ impl<'s, 'a> Search<'s, 'a> {
 
     /// Returns whether a broker is outside the tolerance, and a step helps even if the figures are slightly off.
     /// [`Search::run`] goes on while any step helps, so noise does not cause a second plan.
-    pub fn is_worthwhile(&mut self) -> bool {
+    pub(crate) fn is_worthwhile(&mut self) -> bool {
         self.is_certain = true;
         let outside = self.brokers(|search, broker| !search.balance.is_within_tolerance(broker));
         let found = outside.iter().any(|broker| !self.single_steps(*broker).is_empty())
@@ -106,7 +106,7 @@ impl<'s, 'a> Search<'s, 'a> {
     }
 
     /// Takes steps until none helps. Returns whether it has taken any.
-    pub fn run(&mut self) -> bool {
+    pub(crate) fn run(&mut self) -> bool {
         let mut has_moved = false;
         let mut before = self.imbalance();
         while self.sweep(Search::single_steps) || self.sweep(Search::double_steps) {

@@ -147,7 +147,7 @@ impl Snapshot {
     }
 
     /// Checks what the planner relies on, because a snapshot may come from a file.
-    pub fn validate(&self) -> Result<(), PlanError> {
+    pub(crate) fn validate(&self) -> Result<(), PlanError> {
         let invalid = |problem: String| Err(PlanError::InvalidSnapshot(problem));
         if !self.brokers.is_sorted_by(|a, b| a.id < b.id) {
             return invalid("the brokers are not sorted by ID, or one is listed twice".to_owned());

@@ -40,7 +40,7 @@ pub(crate) struct Spread {
 }
 
 impl Spread {
-    pub fn new(topics: &[Topic], parts: Vec<f64>, counts_leaders: bool) -> Spread {
+    pub(crate) fn new(topics: &[Topic], parts: Vec<f64>, counts_leaders: bool) -> Spread {
         let (equal, unequal) = EXTRA_SHARES;
         let shares = |topic: &Topic, error: f64| {
             // Both figures are ratios of two amounts that may be off in opposite directions.
@@ -59,7 +59,7 @@ impl Spread {
     }
 
     /// Returns whether the receiver stays within its share of the topic, or at least has no more than the giver had.
-    pub fn allows(&self, draft: &Draft<'_>, partition: usize, from: usize, to: usize, is_certain: bool) -> bool {
+    pub(crate) fn allows(&self, draft: &Draft<'_>, partition: usize, from: usize, to: usize, is_certain: bool) -> bool {
         let (topic, likely, certain) = &self.topics[self.topics.partition_point(|(topic, ..)| topic.end <= partition)];
         let shares = if is_certain { certain } else { likely };
         let count = |broker: usize| {
@@ -82,7 +82,7 @@ pub(crate) struct Leaderships<'a> {
 }
 
 impl<'a> Leaderships<'a> {
-    pub fn add(&mut self, partition: &'a Partition, broker: i32) {
+    pub(crate) fn add(&mut self, partition: &'a Partition, broker: i32) {
         *self.of_topics.entry((&partition.topic, broker)).or_default() += 1;
         let (output, count) = self.totals.entry(broker).or_default();
         *output += partition.output(partition.replicas.len());
@@ -90,7 +90,7 @@ impl<'a> Leaderships<'a> {
     }
 
     /// Returns a key that is lowest for the broker that should lead one more partition.
-    pub fn rank(&self, partition: &'a Partition, broker: i32) -> (usize, u64, usize) {
+    pub(crate) fn rank(&self, partition: &'a Partition, broker: i32) -> (usize, u64, usize) {
         let (output, count) = self.totals.get(&broker).copied().unwrap_or_default();
         let is_busy = partition.output(partition.replicas.len()) > 0.0;
         let of_topic = self.of_topics.get(&(partition.topic.as_str(), broker)).copied().unwrap_or(0);

@@ -74,12 +74,12 @@ impl Job {
     }
 
     /// Returns the names of the topics.
-    pub fn topics(&self) -> Vec<String> {
+    pub(crate) fn topics(&self) -> Vec<String> {
         topics_of(self.changes())
     }
 
     /// Returns the state of a move.
-    pub fn state(&self, m: &Move, metadata: &Metadata, moving: &BTreeMap<At, Moving>) -> MoveState {
+    pub(crate) fn state(&self, m: &Move, metadata: &Metadata, moving: &BTreeMap<At, Moving>) -> MoveState {
         let topic = metadata.topics.get(&m.topic).filter(|topic| !topic.partitions.is_empty());
         let topic = topic.filter(|topic| self.topic_ids.get(&m.topic).is_none_or(|id| *id == topic.id.to_string()));
         let position =

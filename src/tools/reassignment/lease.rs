@@ -25,12 +25,12 @@ pub(crate) struct Lease {
 
 impl Lease {
     /// Returns the lease of a process that is known to be running, and that stores none itself.
-    pub fn on_behalf_of(holder: &str) -> Lease {
+    pub(crate) fn on_behalf_of(holder: &str) -> Lease {
         Lease { id: String::new(), holder: holder.to_owned(), renewed_ms: TimestampMs::now().0 }
     }
 
     /// A process that was killed on this machine has left its file unlocked, so there is no need to wait for it.
-    pub fn is_live(&self) -> bool {
+    pub(crate) fn is_live(&self) -> bool {
         let is_plain = self.id.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_".contains(&byte));
         let has_died = is_plain && File::open(path(&self.id)).is_ok_and(|file| file.try_lock_shared().is_ok());
         !has_died && !self.is_older_than(TIMEOUT, TimestampMs::now())
@@ -51,19 +51,19 @@ pub(crate) struct Holder {
 }
 
 impl Holder {
-    pub fn new(name: &str) -> Holder {
+    pub(crate) fn new(name: &str) -> Holder {
         let id = Uuid::random().to_string();
         let file = fs::create_dir_all(local_dir()).and_then(|()| File::create_new(path(&id))).ok();
         let name = format!("{name} (process {})", std::process::id());
         Holder { id, name, _locked_file: file.filter(|file| file.lock().is_ok()) }
     }
 
-    pub fn holds(&self, lease: Option<&Lease>) -> bool {
+    pub(crate) fn holds(&self, lease: Option<&Lease>) -> bool {
         lease.is_some_and(|lease| lease.id == self.id)
     }
 
     /// Takes a lease unless another process has it. Returns that process otherwise.
-    pub fn take(&self, lease: &mut Option<Lease>) -> Result<(), String> {
+    pub(crate) fn take(&self, lease: &mut Option<Lease>) -> Result<(), String> {
         match lease {
             Some(held) if held.id == self.id => {}
             Some(held) if held.is_live() => return Err(held.holder.clone()),
@@ -73,7 +73,7 @@ impl Holder {
     }
 
     /// Renews a lease of this holder, if that was due at the given time.
-    pub fn renew(&self, lease: &mut Option<Lease>, at: TimestampMs) {
+    pub(crate) fn renew(&self, lease: &mut Option<Lease>, at: TimestampMs) {
         if let Some(lease) =
             lease.as_mut().filter(|lease| lease.id == self.id && lease.is_older_than(RENEWAL_INTERVAL, at))
         {
@@ -81,7 +81,7 @@ impl Holder {
         }
     }
 
-    pub fn release(&self, lease: &mut Option<Lease>) {
+    pub(crate) fn release(&self, lease: &mut Option<Lease>) {
         lease.take_if(|lease| lease.id == self.id);
     }
 }

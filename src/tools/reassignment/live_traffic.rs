@@ -20,7 +20,7 @@ pub(crate) struct LiveTraffic {
 }
 
 impl LiveTraffic {
-    pub fn update(&mut self, snapshot: &Snapshot) {
+    pub(crate) fn update(&mut self, snapshot: &Snapshot) {
         let elapsed = self.measured.map_or(INTERVAL, |measured| measured.elapsed());
         if elapsed < if self.rates.is_empty() { FIRST_INTERVAL } else { INTERVAL } {
             return;

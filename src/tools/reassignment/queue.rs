@@ -43,7 +43,7 @@ pub(crate) struct Queue {
 
 impl Queue {
     /// The moves that are not pending count as running, until the cluster shows that they have ended.
-    pub fn new(job: Arc<Job>, state: &State) -> Queue {
+    pub(crate) fn new(job: Arc<Job>, state: &State) -> Queue {
         let running: BTreeSet<usize> =
             (0..job.moves.len()).filter(|position| !state.pending.contains(position)).collect();
         Queue {
@@ -61,15 +61,15 @@ impl Queue {
         }
     }
 
-    pub fn len(&self) -> usize {
+    pub(crate) fn len(&self) -> usize {
         self.pending.len() + self.running.len()
     }
 
-    pub fn moves<'a>(&self, positions: impl IntoIterator<Item = &'a usize>) -> Vec<Move> {
+    pub(crate) fn moves<'a>(&self, positions: impl IntoIterator<Item = &'a usize>) -> Vec<Move> {
         positions.into_iter().map(|position| self.job.change(*position).clone()).collect()
     }
 
-    pub fn names<'a>(&self, positions: impl IntoIterator<Item = &'a usize>) -> Vec<String> {
+    pub(crate) fn names<'a>(&self, positions: impl IntoIterator<Item = &'a usize>) -> Vec<String> {
         positions.into_iter().map(|position| self.job.change(*position).name()).collect()
     }
 
@@ -77,54 +77,54 @@ impl Queue {
         self.running.iter().chain(&self.pending).map(|position| self.job.change(*position))
     }
 
-    pub fn topics(&self) -> Vec<String> {
+    pub(crate) fn topics(&self) -> Vec<String> {
         topics_of(self.unfinished())
     }
 
     /// Takes over what other processes have cancelled.
-    pub fn adopt(&mut self, state: &State) {
+    pub(crate) fn adopt(&mut self, state: &State) {
         self.pending.retain(|position| state.pending.contains(position));
         self.cancelled.extend(&state.cancelled);
     }
 
-    pub fn fail(&mut self, error: OpsError) {
+    pub(crate) fn fail(&mut self, error: OpsError) {
         self.failure.get_or_insert(error);
     }
 
     /// Returns whether no move is running, and none will start.
-    pub fn is_over(&self) -> bool {
+    pub(crate) fn is_over(&self) -> bool {
         self.running.is_empty() && (self.pending.is_empty() || self.has_failed())
     }
 
     /// Returns whether the cluster reports a move in an unexpected state, which may only be out of date.
-    pub fn is_unclear(&self) -> bool {
+    pub(crate) fn is_unclear(&self) -> bool {
         !self.unclear_since.is_empty()
     }
 
     /// Returns whether moves remain that were neither made nor cancelled.
-    pub fn has_remainder(&self) -> bool {
+    pub(crate) fn has_remainder(&self) -> bool {
         !self.pending.is_empty() || !self.failed.is_subset(&self.cancelled)
     }
 
-    pub const fn has_failed(&self) -> bool {
+    pub(crate) const fn has_failed(&self) -> bool {
         self.failure.is_some()
     }
 
     /// Returns the reason why moves were not made.
-    pub fn failure(&self) -> Option<OpsError> {
+    pub(crate) fn failure(&self) -> Option<OpsError> {
         let hint = "run the command again to move them";
         let what = "did not move as planned, because a user cancelled or replaced that";
         let cancelled = self.names(self.cancelled.difference(&self.done));
         self.failure.clone().or_else(|| (!cancelled.is_empty()).then(|| self.error(cancelled, what, hint)))
     }
 
-    pub fn error(&self, details: Vec<String>, what: &str, hint: &str) -> OpsError {
+    pub(crate) fn error(&self, details: Vec<String>, what: &str, hint: &str) -> OpsError {
         let message = format!("{} of {} {what}", details.len(), plural(self.job.moves.len(), "partition"));
         OpsError::Blocked { message, details, hint: hint.to_owned() }
     }
 
     /// Removes the moves that have ended. If another client has cancelled or replaced one, nothing more starts.
-    pub fn observe(&mut self, metadata: &Metadata, moving: &BTreeMap<At, Moving>) {
+    pub(crate) fn observe(&mut self, metadata: &Metadata, moving: &BTreeMap<At, Moving>) {
         let running = std::mem::take(&mut self.running);
         let pending = std::mem::take(&mut self.pending);
         let unclear_before = std::mem::take(&mut self.unclear_since);
@@ -161,7 +161,7 @@ impl Queue {
     }
 
     /// Returns the next batch. While a move may have been cancelled, nothing starts.
-    pub fn choose(&mut self, snapshot: &Snapshot, moves_per_broker: Option<u32>) -> Vec<usize> {
+    pub(crate) fn choose(&mut self, snapshot: &Snapshot, moves_per_broker: Option<u32>) -> Vec<usize> {
         if self.is_unclear() || self.pending.is_empty() || self.has_failed() {
             return Vec::new();
         }
@@ -189,7 +189,7 @@ impl Queue {
 
     /// Returns the copies to a disk that has filled up meanwhile, with their broker. Cancelling them is safe, because
     /// an original replica leads.
-    pub fn onto_full_disks(&self, snapshot: &Snapshot) -> BTreeMap<usize, i32> {
+    pub(crate) fn onto_full_disks(&self, snapshot: &Snapshot) -> BTreeMap<usize, i32> {
         let is_full = |disk: &Disk| disk.headroom(self.full_percent()) < 0.0;
         let full_target = |position: &usize| {
             let m = self.job.change(*position);
@@ -205,16 +205,16 @@ impl Queue {
         self.running.iter().filter_map(full_target).to_map()
     }
 
-    pub fn full_percent(&self) -> f64 {
+    pub(crate) fn full_percent(&self) -> f64 {
         self.job.disk_limit.max(FULL_PERCENT.into())
     }
 
-    pub fn bytes_left(&self, snapshot: &Snapshot) -> u64 {
+    pub(crate) fn bytes_left(&self, snapshot: &Snapshot) -> u64 {
         self.unfinished().map(|m| bytes_left(snapshot, m)).sum()
     }
 
     /// Returns the reason why no move can start, or a running one cannot copy.
-    pub fn hindrance(&self, snapshot: &Snapshot) -> Option<String> {
+    pub(crate) fn hindrance(&self, snapshot: &Snapshot) -> Option<String> {
         let stalled = || self.running.iter().find_map(|position| stall(snapshot, self.job.change(*position)));
         self.waiting.as_ref().map(|(reason, _)| reason.to_string()).or_else(stalled)
     }

@@ -34,7 +34,7 @@ enum Position {
 
 impl Store {
     /// Reads the record. `known` saves reading a job again.
-    pub async fn read(&self, cluster: &Cluster, known: Option<&Arc<Job>>) -> Result<Stored> {
+    pub(crate) async fn read(&self, cluster: &Cluster, known: Option<&Arc<Job>>) -> Result<Stored> {
         Ok(match self {
             Store::Topic => {
                 let (record, end) = topic::read(cluster, known).await?;
@@ -50,7 +50,7 @@ impl Store {
 
 impl Stored {
     /// Writes a record, unless there has been another write since this read. Only the next read shows which happened.
-    pub async fn replace(&self, record: &Record) -> Result<()> {
+    pub(crate) async fn replace(&self, record: &Record) -> Result<()> {
         match &self.position {
             Position::Topic(end) => {
                 let has_job = self.record.as_ref().is_some_and(|old| Arc::ptr_eq(&old.job, &record.job));
@@ -61,7 +61,7 @@ impl Stored {
     }
 
     /// Removes the record. Only the holder of its lock may do that.
-    pub async fn remove(&self, cluster: &Cluster) -> Result<()> {
+    pub(crate) async fn remove(&self, cluster: &Cluster) -> Result<()> {
         match &self.position {
             Position::Topic(_) => topic::remove(cluster).await,
             Position::File(found) => file::remove(&local_dir(), found),

@@ -68,25 +68,25 @@ pub(crate) struct Configs {
 }
 
 impl Configs {
-    pub fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.lists.is_empty() && self.rates.is_empty()
     }
 }
 
 impl Throttles {
-    pub fn new(throttle: Throttle) -> Throttles {
+    pub(crate) fn new(throttle: Throttle) -> Throttles {
         Throttles { throttle, set: Configs::default() }
     }
 
     /// Sends everything again next time. While nothing moves, another client may take the throttles for leftovers.
-    pub fn forget(&mut self) {
+    pub(crate) fn forget(&mut self) {
         self.set.rates.clear();
         self.set.lists.values_mut().for_each(|lists| *lists = Default::default());
     }
 
     /// Returns the move by which other processes [recognize](crate::announcement) that the plan is unfinished: the last
     /// of the given ones that needs a replica list.
-    pub fn move_to_announce<'a, 'p>(
+    pub(crate) fn move_to_announce<'a, 'p>(
         &self,
         job: &'a Job,
         pace: Pace,
@@ -101,7 +101,7 @@ impl Throttles {
 
     /// Returns the configs to change, so that exactly these moves are throttled, and the followers of the announced one.
     /// `live` has the bytes per second that producers write to their partitions.
-    pub fn changes(
+    pub(crate) fn changes(
         &self,
         moves: &[Move],
         announced: Option<&Move>,
@@ -130,7 +130,7 @@ impl Throttles {
         Configs { lists, rates }
     }
 
-    pub async fn apply(&mut self, cluster: &Cluster, changes: Configs) -> Result<()> {
+    pub(crate) async fn apply(&mut self, cluster: &Cluster, changes: Configs) -> Result<()> {
         // New lists come first, so that an announcement does not vanish while it changes topics.
         let (ended, listed): (Vec<_>, Vec<_>) =
             changes.lists.into_iter().partition(|(_, lists)| *lists == Default::default());

@@ -23,7 +23,7 @@ pub enum Unread {
 
 impl Unread {
     /// Returns whether there is evidence that further moves may start.
-    pub const fn may_start_moves(&self) -> bool {
+    pub(crate) const fn may_start_moves(&self) -> bool {
         !matches!(self, Unread::Hidden | Unread::Idle)
     }
 

@@ -23,7 +23,7 @@ pub struct Hook {
 
 /// The reason why a hook failed.
 #[derive(Debug, thiserror::Error)]
-pub enum HookError {
+pub(crate) enum HookError {
     /// The shell could not be started or awaited.
     #[error("cannot run the command: {0}")]
     Io(#[from] io::Error),
@@ -45,12 +45,12 @@ impl Hook {
     }
 
     /// Returns the command as the user typed it.
-    pub fn command(&self) -> &str {
+    pub(crate) fn command(&self) -> &str {
         &self.command
     }
 
     /// Returns whether the command mentions `$NAME` or `${NAME}`.
-    pub fn uses(&self, name: &str) -> bool {
+    pub(crate) fn uses(&self, name: &str) -> bool {
         let rests = self.command.split('$').skip(1).filter_map(|rest| rest.trim_start_matches('{').strip_prefix(name));
         rests.into_iter().any(|rest| !rest.starts_with(|c: char| c.is_ascii_alphanumeric() || c == '_'))
     }
@@ -59,7 +59,7 @@ impl Hook {
     /// output goes to stderr, so that stdout stays valid JSON.
     ///
     /// Dropping the future leaves the command running, because half of a restart is worse than all of it.
-    pub async fn run(&self, variables: &[(&str, &str)], timeout: Duration) -> Result<(), HookError> {
+    pub(crate) async fn run(&self, variables: &[(&str, &str)], timeout: Duration) -> Result<(), HookError> {
         let mut command = Command::new("sh");
         command.arg("-c").arg(&self.command).envs(variables.iter().copied());
         command.stdin(Stdio::null()).stdout(io::stderr());

@@ -64,7 +64,7 @@ impl Options {
 }
 
 /// Returns the reasons why a node cannot be restarted now.
-pub async fn blockers(cluster: &Cluster, id: i32) -> Result<Vec<String>, Failure> {
+pub(crate) async fn blockers(cluster: &Cluster, id: i32) -> Result<Vec<String>, Failure> {
     let blockers = Survey::take(cluster).await?.blockers(cluster, id, false).await?;
     Ok(blockers.into_iter().map(|blocker| blocker.text).collect())
 }

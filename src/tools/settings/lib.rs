@@ -19,7 +19,7 @@ pub use source::{ProfileChoice, Source};
 /// The config with the bootstrap servers.
 pub const BOOTSTRAP: &str = "bootstrap.servers";
 /// The bootstrap server to use when none is configured.
-pub const DEFAULT_BOOTSTRAP: &str = "127.0.0.1:9092";
+const DEFAULT_BOOTSTRAP: &str = "127.0.0.1:9092";
 /// The variable with the bootstrap servers.
 pub const BOOTSTRAP_VARIABLE: &str = "LOGBUS_BOOTSTRAP_SERVER";
 /// The variable that names a profile.

@@ -32,7 +32,7 @@ pub enum Source {
 
 impl Source {
     /// Returns whether a reader of the command line can see that it applies.
-    pub const fn is_typed(&self) -> bool {
+    pub(crate) const fn is_typed(&self) -> bool {
         matches!(self, Source::CommandLine | Source::File(_) | Source::Profile(_, ProfileChoice::Typed))
     }
 }

@@ -28,7 +28,8 @@ mod writer;
 
 use std::io;
 
-pub use create::{CreateOptions, CreateReport, Destination, Target, TopicReport, create, create_at};
+pub use create::{CreateOptions, CreateReport, Target, TopicReport, create_at};
+pub(crate) use create::{Destination, create};
 pub use manifest::{Manifest, Partition, Run, Topic};
 pub use place::Location;
 pub use progress::TopicStatus;

@@ -34,7 +34,7 @@ use logbus_wire::messages::fetch::FetchResponse;
 /// The beginning of the warning for a start time that no record has reached.
 pub const START_AFTER_END: &str = "the start time is after the last record of";
 /// Maximum number of partitions that are merged. It keeps the longest possible cursor below 64 KiB, the limit of a URL.
-pub const MAX_PARTITIONS: usize = 4_000;
+const MAX_PARTITIONS: usize = 4_000;
 /// Maximum time for one page.
 const PAGE_TIMEOUT: Duration = Duration::from_secs(5);
 /// Time after which a search returns what it has found, so that the caller can show progress or cancel.

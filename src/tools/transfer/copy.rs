@@ -11,7 +11,7 @@ mod copier;
 mod filter;
 mod foreign;
 mod job;
-pub mod offset_metadata;
+pub(crate) mod offset_metadata;
 mod progress;
 mod route;
 mod run;
@@ -26,11 +26,11 @@ pub use filter::Filter;
 pub use foreign::ForeignRecords;
 pub use job::{CopyProgress, Counts, Job, Options, Report, Until};
 pub use route::{Origin, Partitioning, Route};
-pub use run::{Outcome, run, run_with};
+pub use run::{Outcome, run_with};
+pub(crate) use run::run;
 pub use state::{Resume, check_progress};
-pub use topics::{
-    Prepared, TopicPair, create_destinations, describe_pairs, is_same_cluster, match_topics, pairs_in,
-    prepare_destinations,
-};
-pub use translate::{Copied, Translation, translate_copied, translate_offsets};
+pub use topics::{Prepared, TopicPair, create_destinations, describe_pairs, is_same_cluster, match_topics, pairs_in};
+pub(crate) use topics::prepare_destinations;
+pub use translate::{Copied, Translation, translate_copied};
+pub(crate) use translate::translate_offsets;
 pub use truncated_groups::rewind_truncated;

@@ -68,7 +68,7 @@ pub struct Read {
 ///
 /// # Errors
 /// [`logbus_ops::OpsError`] if the partition does not exist, its leader is unreachable, or the offset is out of range.
-pub async fn read(cluster: &Cluster, at: &At, from: StartAt, bounds: Bounds) -> Result<Read> {
+pub(crate) async fn read(cluster: &Cluster, at: &At, from: StartAt, bounds: Bounds) -> Result<Read> {
     read_records(cluster, at, from, bounds, false).await
 }
 

@@ -55,12 +55,12 @@ impl CommitRhythms {
     }
 
     /// Returns the recent waits of the groups that commit rarely.
-    pub fn export(&self) -> BTreeMap<String, Vec<i64>> {
+    fn export(&self) -> BTreeMap<String, Vec<i64>> {
         self.saved().into_iter().map(|(id, saved)| (id, saved.waits_ms)).filter(|(_, waits)| !waits.is_empty()).to_map()
     }
 
     /// Restores the result of [`CommitRhythms::export`] at time `now`.
-    pub fn import(&mut self, waits: BTreeMap<String, Vec<i64>>, now: i64) {
+    fn import(&mut self, waits: BTreeMap<String, Vec<i64>>, now: i64) {
         let saved = |(id, waits_ms)| (id, SavedGroup { waits_ms, ..SavedGroup::default() });
         self.restore(waits.into_iter().map(saved).to_map(), now);
     }

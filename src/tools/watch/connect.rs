@@ -47,7 +47,7 @@ pub async fn poll(client: &ConnectClient) -> ConnectorsResult {
 }
 
 /// Polls Connect repeatedly, and passes each result with its time to `on_result` until that returns false.
-pub async fn poll_forever(
+pub(crate) async fn poll_forever(
     client: ConnectClient,
     interval: Duration,
     mut on_result: impl FnMut(ConnectorsResult, i64) -> bool,
@@ -63,7 +63,7 @@ pub async fn poll_forever(
 
 impl ClusterSnapshot {
     /// Records that the cluster has a Connect cluster, so that its data counts as missing until the first poll.
-    pub fn expect_connectors(&mut self) {
+    fn expect_connectors(&mut self) {
         self.expect_connect_cluster(None);
     }
 
@@ -111,7 +111,7 @@ impl ClusterSnapshot {
     }
 
     /// Returns the reason why the state of the connectors is not current, if it is not.
-    pub fn connectors_missing(&self) -> Option<String> {
+    pub(crate) fn connectors_missing(&self) -> Option<String> {
         let outages: Vec<String> = self.connect_outages().iter().map(Outage::text).collect();
         (!outages.is_empty()).then(|| outages.join("; "))
     }

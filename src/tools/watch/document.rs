@@ -156,7 +156,7 @@ pub struct Broker {
 /// A topic.
 #[derive(Clone, Debug, Serialize, ToSchema)]
 #[schema(as = PictureTopic)]
-pub struct Topic {
+pub(crate) struct Topic {
     topic_name: String,
     level: Level,
     state: &'static str,
@@ -175,7 +175,7 @@ pub struct Topic {
 /// A partition that is unhealthy or being reassigned.
 #[derive(Clone, Debug, Serialize, ToSchema)]
 #[schema(as = PicturePartition)]
-pub struct Partition {
+pub(crate) struct Partition {
     topic_name: String,
     partition_id: i32,
     level: Level,
@@ -191,7 +191,7 @@ pub struct Partition {
 /// A consumer group.
 #[derive(Clone, Debug, Serialize, ToSchema)]
 #[schema(as = PictureGroup)]
-pub struct Group {
+pub(crate) struct Group {
     consumer_group_id: String,
     level: Level,
     state: String,

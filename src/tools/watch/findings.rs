@@ -22,7 +22,7 @@ use logbus_ops::health::Limits;
 
 /// A problem: its cause and its effects.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Finding {
+pub(crate) struct Finding {
     /// The severity.
     pub health: Health,
     /// The cause, and when it began.
@@ -103,7 +103,7 @@ pub fn unavailable_offsets_partitions(snapshot: &ClusterSnapshot) -> usize {
 }
 
 /// Returns the problems other than those of groups, the most severe first.
-pub fn findings(cluster: &ClusterSnapshot) -> Vec<Finding> {
+pub(crate) fn findings(cluster: &ClusterSnapshot) -> Vec<Finding> {
     let convert = |found: rules::Finding| {
         let health = health_of(found.severity);
         let hides = found.hides_data();

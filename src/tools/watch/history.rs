@@ -173,21 +173,21 @@ impl History {
     }
 
     /// Records the growth of topics from their end offsets.
-    pub fn push_ends(&mut self, topics: &[TopicSample], at: i64) {
+    pub(crate) fn push_ends(&mut self, topics: &[TopicSample], at: i64) {
         // Offsets are comparable across leader changes.
         push(&mut self.records, topics, at, |p| (0, p.end));
     }
 
     /// Records the growth of topics from the sizes of the leader replicas. Retention reduces the growth, but never
     /// below zero.
-    pub fn push_sizes(&mut self, topics: &[TopicSample], at: i64) {
+    pub(crate) fn push_sizes(&mut self, topics: &[TopicSample], at: i64) {
         push(&mut self.bytes, topics, at, |p| {
             (p.leader.unwrap_or(-1), p.size.map(|size| i64::try_from(size).unwrap_or(i64::MAX)))
         });
     }
 
     /// Records the committed offsets of groups.
-    pub fn push_groups(&mut self, groups: &[GroupSample], at: i64) {
+    pub(crate) fn push_groups(&mut self, groups: &[GroupSample], at: i64) {
         self.commit_rhythms.push(groups, &self.lag_policy, at);
         let mut before = std::mem::take(&mut self.groups);
         for group in groups {
@@ -209,7 +209,7 @@ impl History {
     }
 
     /// Records the progress of reassignments.
-    pub fn push_moves(&mut self, moves: &Progress, at: i64) {
+    pub(crate) fn push_moves(&mut self, moves: &Progress, at: i64) {
         self.moves.push_back((at, moves.clone()));
         while self.moves.front().is_some_and(|(then, _)| at - then > COMMIT_WINDOW_MS) {
             self.moves.pop_front();
@@ -224,7 +224,7 @@ impl History {
     }
 
     /// Returns the bytes per second copied by the reassignment of one partition.
-    pub fn moved_of(&self, topic: &str, partition: i32) -> Option<f64> {
+    pub(crate) fn moved_of(&self, topic: &str, partition: i32) -> Option<f64> {
         let done = |moves: &Progress| {
             let found = moves.partitions.iter().find(|p| p.topic == topic && p.partition == partition);
             found.map(|p| p.done_bytes)
@@ -235,12 +235,12 @@ impl History {
     }
 
     /// Discards the last end offsets after a failed poll, so that the gap is not counted as traffic.
-    pub fn lose_ends(&mut self) {
+    pub(crate) fn lose_ends(&mut self) {
         self.records.clear();
     }
 
     /// Discards the positions of groups after a failed poll, for the same reason.
-    pub fn lose_groups(&mut self) {
+    pub(crate) fn lose_groups(&mut self) {
         self.groups.values_mut().for_each(GroupSeries::mark_gap);
     }
 
@@ -255,18 +255,18 @@ impl History {
     }
 
     /// Returns the records per second produced to a topic, or `None` while a partition's offset is unknown.
-    pub fn topic_in(&self, topic: &str) -> Option<f64> {
+    pub(crate) fn topic_in(&self, topic: &str) -> Option<f64> {
         self.records.get(topic)?.rate()
     }
 
     /// Returns the bytes per second by which a topic grows on disk.
-    pub fn topic_bytes_in(&self, topic: &str) -> Option<f64> {
+    pub(crate) fn topic_bytes_in(&self, topic: &str) -> Option<f64> {
         self.bytes.get(topic)?.rate()
     }
 
     /// Returns the records per second that a group commits. Commits occur every few seconds, so the rate is measured
     /// from commit to commit. Without commits it is unknown until enough time has passed.
-    pub fn group_out(&self, group: &str) -> Option<f64> {
+    pub(crate) fn group_out(&self, group: &str) -> Option<f64> {
         let series = self.groups.get(group)?;
         let (now, last) = *series.points.back()?;
         let begin = series.unbroken_since?.max(now - COMMIT_WINDOW_MS);
@@ -290,7 +290,7 @@ impl History {
     }
 
     /// Returns the group's lag over time, oldest first.
-    pub fn group_lags(&self, group: &str) -> Vec<u64> {
+    pub(crate) fn group_lags(&self, group: &str) -> Vec<u64> {
         self.groups.get(group).map(|series| series.points.iter().map(|(_, p)| p.lag).collect()).unwrap_or_default()
     }
 }

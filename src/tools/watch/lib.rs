@@ -6,7 +6,7 @@
 
 mod activity;
 mod caveat;
-pub mod commit_rhythm;
+mod commit_rhythm;
 pub mod connect;
 pub mod details;
 pub mod document;

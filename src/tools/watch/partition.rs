@@ -82,7 +82,7 @@ impl Trust {
     }
 
     /// Returns the state of a partition.
-    pub fn state(&self, p: &PartitionSample, min_isr: Option<usize>) -> State {
+    fn state(&self, p: &PartitionSample, min_isr: Option<usize>) -> State {
         self.state_needing(p, min_isr.map(|min| in_sync::needed(min, p.replicas.len())))
     }
 

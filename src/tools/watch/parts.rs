@@ -48,7 +48,7 @@ impl Part {
     pub const ALL: [Part; 7] =
         [Part::Brokers, Part::Partitions, Part::Ends, Part::Groups, Part::Waiting, Part::Sizes, Part::Settings];
     /// The parts that are polled only while they are on screen.
-    pub const ON_DEMAND: [Part; 3] = [Part::Moves, Part::Quorum, Part::Transactions];
+    pub(crate) const ON_DEMAND: [Part; 3] = [Part::Moves, Part::Quorum, Part::Transactions];
 
     /// Returns the poll interval of this part, given the refresh `interval` that the user chose.
     pub fn every(self, interval: Duration) -> Duration {
@@ -61,7 +61,7 @@ impl Part {
     }
 
     /// Returns the poll timeout. It is generous to slow brokers, and the screen shows the age of the data meanwhile.
-    pub const fn limit(self) -> Duration {
+    pub(crate) const fn limit(self) -> Duration {
         Duration::from_secs(match self {
             Part::Brokers => 10,
             Part::Partitions | Part::Ends | Part::Moves | Part::Quorum => 15,
@@ -131,7 +131,7 @@ impl Poll {
     }
 
     /// Returns whether the result shows an unreachable broker or controller.
-    pub fn reports_unreachable(&self) -> bool {
+    pub(crate) fn reports_unreachable(&self) -> bool {
         match &self.answer {
             Ok(PartData::Brokers(response)) => {
                 response.leaderless.is_some() || response.nodes.iter().any(|node| node.standing == BrokerStatus::Silent)
@@ -308,7 +308,7 @@ impl PollStatus {
     }
 
     /// Returns what the last responses of the parts that are always polled lack.
-    pub fn shortfalls(&self) -> impl Iterator<Item = &Shortfall> {
+    pub(crate) fn shortfalls(&self) -> impl Iterator<Item = &Shortfall> {
         Part::ALL.into_iter().flat_map(|part| self.shortfalls_of(part))
     }
 

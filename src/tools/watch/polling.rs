@@ -55,7 +55,7 @@ fn intervals_between(data: &PartData) -> u32 {
 }
 
 /// Polls a part repeatedly at its own interval, until `on_result` returns false.
-pub async fn poll_forever(
+async fn poll_forever(
     source: Arc<impl Source>,
     part: Part,
     mut pace: watch::Receiver<Duration>,
@@ -82,7 +82,7 @@ pub async fn poll_forever(
 }
 
 /// Polls a part like [`poll_forever`], but only while it is the `wanted` part.
-pub async fn poll_while_wanted(
+async fn poll_while_wanted(
     source: Arc<impl Source>,
     part: Part,
     pace: watch::Receiver<Duration>,

@@ -37,7 +37,7 @@ pub use read::{Recording, RecordingError};
 pub use write::Recorder;
 
 /// The version of the format.
-pub const VERSION: u32 = 2;
+const VERSION: u32 = 2;
 /// The format name in each chapter header.
 const NAME: &str = "logbus top";
 

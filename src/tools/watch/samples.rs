@@ -58,7 +58,7 @@ pub struct Since {
 
 impl Since {
     /// Returns the evidence that an unreachable broker is not down.
-    pub const fn liveness(&self) -> Option<Liveness> {
+    pub(crate) const fn liveness(&self) -> Option<Liveness> {
         match self.cause {
             Some(OutageCause::UnreachableFromHere) => Some(Liveness::Running),
             Some(OutageCause::StillListed) => Some(Liveness::Listed),
@@ -258,7 +258,7 @@ impl Waiting {
     /// Returns the age of the next record for a group whose committed offset is now `committed`. If the group has
     /// advanced since the poll, the age at the poll is the best estimate. If it had consumed everything, any record
     /// arrived after the poll.
-    pub fn ms(&self, committed: Option<i64>, now: i64) -> u64 {
+    pub(crate) fn ms(&self, committed: Option<i64>, now: i64) -> u64 {
         let ms = match self.written {
             None => now - self.looked,
             Some(written) if committed == Some(self.committed) => now - written,

@@ -53,7 +53,7 @@ pub(super) enum Stage {
 
 impl Progress {
     /// Returns the state of a search that could not start.
-    pub fn failed(problem: String) -> Progress {
+    pub(crate) fn failed(problem: String) -> Progress {
         Progress { problem: Some(problem), stage: Stage::Over, ..Progress::default() }
     }
 

@@ -209,7 +209,7 @@ impl ClusterSource {
 
     /// Sets the client for the cluster's Kafka Connect workers.
     #[must_use]
-    pub fn with_connect(self, connect: Option<ConnectClient>) -> ClusterSource {
+    pub(crate) fn with_connect(self, connect: Option<ConnectClient>) -> ClusterSource {
         self.with_connect_clients(Vec::from_iter(connect))
     }
 

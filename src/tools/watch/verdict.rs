@@ -62,7 +62,7 @@ impl Verdict {
     }
 
     /// Describes a group in a sentence, such as `group billing is stalled: has members but no commits`.
-    pub fn sentence(&self, group: &str) -> String {
+    pub(crate) fn sentence(&self, group: &str) -> String {
         // A verdict with a reason starts with an adjective.
         let link = if self.text.contains(": ") { " is" } else { ":" };
         format!("group {group}{link} {}", self.text)

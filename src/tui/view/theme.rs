@@ -7,7 +7,7 @@ use logbus_watch::rows::Health;
 
 /// The styles of a screen.
 #[derive(Clone, Copy, Debug)]
-pub struct Theme {
+pub(crate) struct Theme {
     colour: bool,
     is_ascii: bool,
 }

@@ -13,7 +13,7 @@ use logbus_model::TimestampMs;
 use logbus_model::acl::{Operation, ResourceType};
 
 /// The principal of a caller that did not authenticate, on a cluster with ACLs.
-pub const ANONYMOUS: &str = "User:ANONYMOUS";
+pub(crate) const ANONYMOUS: &str = "User:ANONYMOUS";
 
 /// An authenticated caller.
 #[derive(Clone)]

@@ -6,7 +6,7 @@ use serde_json::Value;
 
 /// A value that the client may send as a string, a number or a boolean.
 #[derive(Clone, Serialize)]
-pub struct Scalar(pub String);
+pub(crate) struct Scalar(pub String);
 
 impl<'de> Deserialize<'de> for Scalar {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Scalar, D::Error> {
@@ -21,7 +21,7 @@ impl<'de> Deserialize<'de> for Scalar {
 /// The type of resource whose configs change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum ConfigResource {
+pub(crate) enum ConfigResource {
     /// A topic.
     Topic,
     /// One broker.
@@ -33,7 +33,7 @@ pub enum ConfigResource {
 /// The target of an offset reset.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum ResetTarget {
+pub(crate) enum ResetTarget {
     /// The log start offset.
     Earliest,
     /// The log end offset.
@@ -49,7 +49,7 @@ pub enum ResetTarget {
 /// An ACL, with the upper-case values of the REST API.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct AclBinding {
+pub(crate) struct AclBinding {
     /// The principal, such as `User:alice`.
     pub principal: String,
     /// The client address, or `*` for all hosts.
@@ -69,7 +69,7 @@ pub struct AclBinding {
 /// A record to produce.
 #[derive(Clone, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct NewRecord {
+pub(crate) struct NewRecord {
     /// The topic.
     pub topic: String,
     /// The partition. Without one, the key selects it.
@@ -90,7 +90,7 @@ pub struct NewRecord {
 /// A header of a record.
 #[derive(Clone, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Header {
+pub(crate) struct Header {
     /// The name.
     pub name: String,
     /// The value.
@@ -100,7 +100,7 @@ pub struct Header {
 /// An operation on a connector.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum ConnectorOperation {
+pub(crate) enum ConnectorOperation {
     /// Suspends the tasks.
     Pause,
     /// Resumes a paused or stopped connector.

@@ -9,7 +9,7 @@ use logbus_client::{BoxFuture, Cluster, Properties};
 
 /// A caller's access to the cluster that an action changes.
 #[derive(Clone)]
-pub struct ActionContext {
+pub(crate) struct ActionContext {
     /// The caller's own client, so that their ACLs and the profile's restrictions apply.
     pub cluster: Cluster,
     /// The caller's role.
@@ -26,7 +26,7 @@ pub struct ActionContext {
 
 /// The effect that an action would have.
 #[derive(Default)]
-pub struct Preview {
+pub(crate) struct Preview {
     /// Sentences about the effect.
     pub lines: Vec<String>,
     /// Sentences about data loss, or about the reason why the action cannot run now.
@@ -45,7 +45,7 @@ pub struct Preview {
 
 /// Rows of text under a header.
 #[derive(Debug, Default)]
-pub struct Table {
+pub(crate) struct Table {
     /// The columns.
     pub columns: Vec<Column>,
     /// The rows, each with one cell per column.
@@ -54,7 +54,7 @@ pub struct Table {
 
 /// A column of a [`Table`].
 #[derive(Debug, Serialize)]
-pub struct Column {
+pub(crate) struct Column {
     /// The header.
     pub name: String,
     /// Whether the cells are numbers.

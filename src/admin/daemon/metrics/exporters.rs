@@ -12,7 +12,7 @@ pub const KMINION: &str = "kminion";
 /// The name of kafka-lag-exporter in configs.
 pub const KAFKA_LAG_EXPORTER: &str = "kafka_lag_exporter";
 /// The name of Grafana's Kafka mixin in configs.
-pub const KAFKA_MIXIN: &str = "kafka_mixin";
+pub(crate) const KAFKA_MIXIN: &str = "kafka_mixin";
 
 metrics! {
     BROKERS Gauge "kafka_brokers" "Number of brokers in the cluster.";

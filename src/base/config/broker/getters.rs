@@ -296,7 +296,7 @@ impl BrokerConfig {
     }
 
     /// `process.roles`.
-    pub fn roles(&self) -> Vec<Role> {
+    pub(crate) fn roles(&self) -> Vec<Role> {
         let role = |name: &String| if name == "controller" { Role::Controller } else { Role::Broker };
         self.list("process.roles").iter().map(role).collect()
     }
@@ -453,17 +453,17 @@ impl BrokerConfig {
     }
 
     /// Age at which segments roll, in milliseconds.
-    pub fn log_roll_ms(&self) -> i64 {
+    pub(crate) fn log_roll_ms(&self) -> i64 {
         self.optional_long("log.roll.ms").unwrap_or_else(|| self.long("log.roll.hours") * 3_600_000)
     }
 
     /// Maximum random time by which a segment rolls early, in milliseconds.
-    pub fn log_roll_jitter_ms(&self) -> i64 {
+    pub(crate) fn log_roll_jitter_ms(&self) -> i64 {
         self.optional_long("log.roll.jitter.ms").unwrap_or_else(|| self.long("log.roll.jitter.hours") * 3_600_000)
     }
 
     /// Maximum time before a record is synced to disk, in milliseconds.
-    pub fn log_flush_interval_ms(&self) -> i64 {
+    pub(crate) fn log_flush_interval_ms(&self) -> i64 {
         self.optional_long("log.flush.interval.ms").unwrap_or_else(|| self.log_flush_scheduler_interval_ms())
     }
 }

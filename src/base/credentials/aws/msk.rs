@@ -47,7 +47,7 @@ pub fn is_acknowledged(response: &[u8]) -> bool {
 }
 
 /// Returns the region in a broker's host name, such as `us-east-1`.
-pub fn region_of(host: &str) -> Option<&str> {
+pub(crate) fn region_of(host: &str) -> Option<&str> {
     // From the right, because the cluster's name comes first and may look like a region.
     host.rsplit('.').find(|label| {
         let parts: Vec<&str> = label.split('-').collect();

@@ -53,19 +53,19 @@ impl Profiles {
     }
 
     /// Returns a profile by name.
-    pub fn get(&self, name: &str) -> Option<&Profile> {
+    pub(crate) fn get(&self, name: &str) -> Option<&Profile> {
         self.0.get(name)
     }
 }
 
 impl Profile {
     /// Returns a setting, unless it is empty.
-    pub fn get(&self, name: &str) -> Option<&str> {
+    pub(crate) fn get(&self, name: &str) -> Option<&str> {
         self.0.get(name).map(String::as_str).filter(|value| !value.is_empty())
     }
 
     /// Returns the profile's static credentials.
-    pub fn key(&self) -> Option<AwsKey> {
+    pub(crate) fn key(&self) -> Option<AwsKey> {
         Some(AwsKey {
             id: self.get("aws_access_key_id")?.to_owned(),
             secret: self.get("aws_secret_access_key")?.to_owned(),
@@ -74,7 +74,7 @@ impl Profile {
     }
 
     /// Returns the setting, if any, that requires a call to AWS to get credentials.
-    pub fn asks_aws(&self) -> Option<&'static str> {
+    pub(crate) fn asks_aws(&self) -> Option<&'static str> {
         ["role_arn", "web_identity_token_file", "sso_session", "sso_start_url", "sso_account_id", "login_session"]
             .into_iter()
             .find(|name| self.get(name).is_some())

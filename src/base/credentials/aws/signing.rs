@@ -29,7 +29,7 @@ impl std::fmt::Debug for AwsKey {
 
 /// The scope of a signature.
 #[derive(Clone, Copy, Debug)]
-pub struct Scope<'a> {
+pub(crate) struct Scope<'a> {
     /// The region.
     pub region: &'a str,
     /// The service.
@@ -41,7 +41,7 @@ pub struct Scope<'a> {
 }
 
 /// Signs `GET https://HOST/?QUERY` and returns the signed query. Both queries are percent-encoded.
-pub fn presigned(key: &AwsKey, scope: Scope<'_>, query: &str, now: TimestampMs) -> Result<String> {
+pub(crate) fn presigned(key: &AwsKey, scope: Scope<'_>, query: &str, now: TimestampMs) -> Result<String> {
     let credential = Credential {
         access_key_id: key.id.clone(),
         secret_access_key: key.secret.clone(),

@@ -66,12 +66,12 @@ impl KeyRefreshSchedule {
     }
 
     /// Returns the time until the next fetch.
-    pub fn wait(&self, now: i64) -> i64 {
+    pub(crate) fn wait(&self, now: i64) -> i64 {
         self.next.saturating_sub(now).max(0)
     }
 
     /// Records that a token was signed with an unknown key. Returns `true` if this moves the next fetch forward.
-    pub fn missing(&mut self, id: &str, now: i64) -> bool {
+    pub(crate) fn missing(&mut self, id: &str, now: i64) -> bool {
         if id.len() > MAX_KEY_ID_LEN {
             return false;
         }
@@ -94,14 +94,14 @@ impl KeyRefreshSchedule {
     }
 
     /// Records a successful fetch.
-    pub fn fetched(&mut self, keys: &KeySet, now: i64) {
+    pub(crate) fn fetched(&mut self, keys: &KeySet, now: i64) {
         self.missing_keys.retain(|(id, _)| keys.ids().all(|own| own != id));
         (self.retries, self.last, self.next) = (None, now, now.saturating_add(self.refresh));
     }
 
     /// Records a failed fetch. It is retried with exponential backoff, and after the last retry at the regular
     /// interval.
-    pub fn failed(&mut self, now: i64) {
+    pub(crate) fn failed(&mut self, now: i64) {
         let retries = self.retries.get_or_insert_with(|| Retries::new(self.backoff, self.backoff_max, now));
         self.last = now;
         match retries.pause(now) {

@@ -25,7 +25,7 @@ impl Default for Renewal {
 
 impl Renewal {
     /// Returns when to refresh a token that was received at `now`. `random` is between 0 and 1.
-    pub fn at(&self, token: &Bearer, now: TimestampMs, random: f64) -> TimestampMs {
+    fn at(&self, token: &Bearer, now: TimestampMs, random: f64) -> TimestampMs {
         self.between(token.issued, token.expires, now, random)
     }
 

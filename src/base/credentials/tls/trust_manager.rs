@@ -49,7 +49,7 @@ impl TrustManager {
     }
 
     /// Returns the subjects of the trusted certificates, which a listener sends in its certificate request.
-    pub fn subjects(&self) -> &[DistinguishedName] {
+    pub(crate) fn subjects(&self) -> &[DistinguishedName] {
         &self.subjects
     }
 

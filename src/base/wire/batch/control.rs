@@ -33,7 +33,7 @@ impl ControlRecordType {
     }
 
     /// Returns the type with this id.
-    pub const fn from_id(id: i16) -> ControlRecordType {
+    const fn from_id(id: i16) -> ControlRecordType {
         match id {
             0 => ControlRecordType::Abort,
             1 => ControlRecordType::Commit,
@@ -109,7 +109,7 @@ impl EndTxnMarker {
     }
 
     /// Returns the record value: version 0 and the coordinator epoch.
-    pub const fn value(self) -> [u8; 6] {
+    const fn value(self) -> [u8; 6] {
         let epoch = self.coordinator_epoch.to_be_bytes();
         [0, 0, epoch[0], epoch[1], epoch[2], epoch[3]]
     }

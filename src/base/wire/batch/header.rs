@@ -97,7 +97,7 @@ impl Attributes {
     }
 
     /// Returns the timestamp type.
-    pub const fn timestamp_type(self) -> TimestampType {
+    const fn timestamp_type(self) -> TimestampType {
         if self.0 & Self::LOG_APPEND_TIME != 0 { TimestampType::LogAppendTime } else { TimestampType::CreateTime }
     }
 
@@ -107,12 +107,12 @@ impl Attributes {
     }
 
     /// Whether the batch contains control records, which applications never see.
-    pub const fn is_control(self) -> bool {
+    const fn is_control(self) -> bool {
         self.0 & Self::CONTROL != 0
     }
 
     /// Whether the base timestamp is a delete horizon, set by compaction (KIP-534).
-    pub const fn has_delete_horizon(self) -> bool {
+    const fn has_delete_horizon(self) -> bool {
         self.0 & Self::DELETE_HORIZON != 0
     }
 

@@ -49,7 +49,7 @@ impl<'a> Headers<'a> {
     }
 
     /// Returns the number of remaining headers.
-    pub const fn len(&self) -> usize {
+    pub(crate) const fn len(&self) -> usize {
         self.count as usize
     }
 }

@@ -53,7 +53,7 @@ impl BatchRewriter {
     }
 
     /// Returns the number of records kept.
-    pub const fn kept(&self) -> i32 {
+    pub(crate) const fn kept(&self) -> i32 {
         self.count
     }
 

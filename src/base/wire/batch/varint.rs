@@ -2,25 +2,25 @@
 
 /// Appends a zig-zag varint of up to five bytes.
 #[inline]
-pub fn write_varint(out: &mut Vec<u8>, value: i32) {
+pub(crate) fn write_varint(out: &mut Vec<u8>, value: i32) {
     write_unsigned(out, u64::from(((value << 1) ^ (value >> 31)) as u32));
 }
 
 /// Appends a zig-zag varlong of up to ten bytes.
 #[inline]
-pub fn write_varlong(out: &mut Vec<u8>, value: i64) {
+pub(crate) fn write_varlong(out: &mut Vec<u8>, value: i64) {
     write_unsigned(out, ((value << 1) ^ (value >> 63)) as u64);
 }
 
 /// Returns the number of bytes that [`write_varint`] writes.
 #[inline]
-pub const fn varint_len(value: i32) -> usize {
+pub(crate) const fn varint_len(value: i32) -> usize {
     unsigned_len(((value << 1) ^ (value >> 31)) as u32 as u64)
 }
 
 /// Returns the number of bytes that [`write_varlong`] writes.
 #[inline]
-pub const fn varlong_len(value: i64) -> usize {
+pub(crate) const fn varlong_len(value: i64) -> usize {
     unsigned_len(((value << 1) ^ (value >> 63)) as u64)
 }
 
@@ -33,7 +33,7 @@ pub fn read_varint(input: &mut &[u8]) -> Option<i32> {
 
 /// Reads a zig-zag varlong and advances `input`. Returns `None` if it is truncated or longer than ten bytes.
 #[inline]
-pub fn read_varlong(input: &mut &[u8]) -> Option<i64> {
+pub(crate) fn read_varlong(input: &mut &[u8]) -> Option<i64> {
     let raw = read_unsigned(input, 10)?;
     Some(((raw >> 1) as i64) ^ -((raw & 1) as i64))
 }

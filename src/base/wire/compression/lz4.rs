@@ -22,7 +22,7 @@ pub(super) fn compress(input: &[u8], out: &mut Vec<u8>) -> Result<(), Compressio
 
 /// Corrects the header checksum of a frame from a magic-0 message. Clients of that time included the magic number in
 /// the checksum (KAFKA-3160), and Kafka ignores the checksum of such frames.
-pub fn fix_v0_header(frame: &[u8]) -> Vec<u8> {
+pub(crate) fn fix_v0_header(frame: &[u8]) -> Vec<u8> {
     let mut frame = frame.to_vec();
     if frame.starts_with(&MAGIC) && frame.len() > 7 {
         let content_size = if frame[4] & 0x08 != 0 { 8 } else { 0 };

@@ -24,7 +24,7 @@ fn no_authorizer() -> Refusal {
 }
 
 /// Handles DescribeAcls.
-pub async fn describe(broker: Arc<Broker>, _: Call, request: DescribeAclsRequest) -> DescribeAclsResponse {
+pub(crate) async fn describe(broker: Arc<Broker>, _: Call, request: DescribeAclsRequest) -> DescribeAclsResponse {
     let filter = AclFilter::from(&request);
     let refusal = if !broker.access.is_on() {
         Some(no_authorizer())
@@ -66,12 +66,12 @@ pub async fn describe(broker: Arc<Broker>, _: Call, request: DescribeAclsRequest
 }
 
 /// Handles CreateAcls.
-pub async fn create(broker: Arc<Broker>, call: Call, request: CreateAclsRequest) -> CreateAclsResponse {
+pub(crate) async fn create(broker: Arc<Broker>, call: Call, request: CreateAclsRequest) -> CreateAclsResponse {
     forward_and_wait(broker, call, request).await
 }
 
 /// Handles DeleteAcls.
-pub async fn delete(broker: Arc<Broker>, call: Call, request: DeleteAclsRequest) -> DeleteAclsResponse {
+pub(crate) async fn delete(broker: Arc<Broker>, call: Call, request: DeleteAclsRequest) -> DeleteAclsResponse {
     forward_and_wait(broker, call, request).await
 }
 

@@ -28,7 +28,7 @@ fn range(key: ApiKey) -> ApiVersion {
 }
 
 /// Builds the response to an unsupported version. It is sent as version 0 and lists only the range of ApiVersions.
-pub fn unsupported() -> ApiVersionsResponse {
+pub(crate) fn unsupported() -> ApiVersionsResponse {
     let api_keys = vec![range(ApiKey::ApiVersions)];
     ApiVersionsResponse { error_code: ErrorCode::UnsupportedVersion.code(), api_keys, ..Default::default() }
 }
@@ -82,7 +82,7 @@ fn validate(
 /// Handles ApiVersions. `served` returns the APIs of a listener role.
 ///
 /// The response does not depend on the client, so it is cached until the features change.
-pub fn serve<K: Iterator<Item = ApiKey>>(
+pub(crate) fn serve<K: Iterator<Item = ApiKey>>(
     service: &mut Service,
     call: Call,
     input: Reader,

@@ -10,7 +10,7 @@ use crate::runtime::security::origin::Origin;
 use logbus_model::{PartitionId, Uuid};
 
 /// Builds the group coordinator's context for a request.
-pub fn context(broker: &Broker, call: &Call) -> RequestContext {
+pub(crate) fn context(broker: &Broker, call: &Call) -> RequestContext {
     let context = RequestContext::new(call.version, call.origin.client_id.as_deref(), call.origin.peer.ip());
     RequestContext { rights: broker.permissions(&call.origin), ..context }
 }
@@ -30,7 +30,7 @@ impl TopicLookup for Broker {
 }
 
 /// The coordinators' internal topics, with leader endpoints for one listener.
-pub struct CoordinatorTopics<'a> {
+pub(crate) struct CoordinatorTopics<'a> {
     /// The broker.
     pub broker: &'a Arc<Broker>,
     /// The origin of the request.

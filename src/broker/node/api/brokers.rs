@@ -9,13 +9,13 @@ use logbus_wire::messages::unregister_broker::{UnregisterBrokerRequest, Unregist
 use logbus_wire::messages::unregister_controller::{UnregisterControllerRequest, UnregisterControllerResponse};
 
 /// Handles UnregisterBroker.
-pub async fn unregister(broker: Arc<Broker>, call: Call, request: UnregisterBrokerRequest) -> UnregisterBrokerResponse {
+pub(crate) async fn unregister(broker: Arc<Broker>, call: Call, request: UnregisterBrokerRequest) -> UnregisterBrokerResponse {
     let done = broker.controller.forward(&call.origin, request.clone()).await;
     done.map_or_else(|refusal| request.refused(&refusal), |done| done.answer)
 }
 
 /// Handles UnregisterController.
-pub async fn unregister_controller(
+pub(crate) async fn unregister_controller(
     broker: Arc<Broker>,
     call: Call,
     request: UnregisterControllerRequest,

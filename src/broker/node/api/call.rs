@@ -62,7 +62,7 @@ pub struct Call {
 
 impl Call {
     /// Returns the response cache key: the parts of the request that the response depends on.
-    pub fn cache_key(&self, body: Bytes) -> CacheKey {
+    pub(crate) fn cache_key(&self, body: Bytes) -> CacheKey {
         CacheKey { api: self.key, version: self.version, listener: Arc::clone(&self.origin.listener), body }
     }
 }
@@ -85,7 +85,7 @@ pub(crate) struct ConnectionState<'a> {
 }
 
 /// Closes the connection.
-pub fn close(reason: String) -> Dispatched {
+pub(crate) fn close(reason: String) -> Dispatched {
     Dispatched::Now(Reply::Close(reason))
 }
 
@@ -98,12 +98,12 @@ pub(super) fn unsupported_version(key: ApiKey, version: i16) -> Dispatched {
 }
 
 /// Responds immediately with a message.
-pub fn now<M: Message>(call: &Call, message: &M) -> Dispatched {
+pub(crate) fn now<M: Message>(call: &Call, message: &M) -> Dispatched {
     Dispatched::Now(Reply::Send(Response::encode(message, call.key, call.version, call.correlation_id)))
 }
 
 /// Decodes the request body and passes it to `serve`. Closes the connection if the body is malformed.
-pub fn decoded<R: Request>(call: &Call, mut input: Reader, serve: impl FnOnce(R) -> Dispatched) -> Dispatched {
+pub(crate) fn decoded<R: Request>(call: &Call, mut input: Reader, serve: impl FnOnce(R) -> Dispatched) -> Dispatched {
     match R::read(&mut input, call.version) {
         Ok(request) => serve(request),
         Err(error) => malformed(call, error),
@@ -129,7 +129,7 @@ where
 }
 
 /// Responds to a decoded request when the handler's future completes.
-pub fn respond_later<R, F, Fut>(service: &Service, call: Call, request: R, handler: F) -> Dispatched
+pub(crate) fn respond_later<R, F, Fut>(service: &Service, call: Call, request: R, handler: F) -> Dispatched
 where
     R: Request + Send + 'static,
     F: FnOnce(Arc<Broker>, Call, R) -> Fut + Send + 'static,

@@ -119,7 +119,7 @@ fn describe_in(image: &MetadataImage, request: &DescribeClientQuotasRequest) -> 
 }
 
 /// Handles DescribeClientQuotas.
-pub async fn describe(
+pub(crate) async fn describe(
     broker: Arc<Broker>,
     _: Call,
     request: DescribeClientQuotasRequest,
@@ -128,7 +128,7 @@ pub async fn describe(
 }
 
 /// Handles AlterClientQuotas.
-pub async fn alter(broker: Arc<Broker>, call: Call, request: AlterClientQuotasRequest) -> AlterClientQuotasResponse {
+pub(crate) async fn alter(broker: Arc<Broker>, call: Call, request: AlterClientQuotasRequest) -> AlterClientQuotasResponse {
     match broker.controller.forward(&call.origin, request.clone()).await {
         Ok(done) => done.answer,
         Err(refusal) => request.refused(&refusal),

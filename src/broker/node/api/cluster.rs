@@ -20,7 +20,7 @@ const BROKERS: i8 = 1;
 const CONTROLLERS: i8 = 2;
 
 /// Handles DescribeCluster.
-pub async fn describe(broker: Arc<Broker>, call: Call, request: DescribeClusterRequest) -> DescribeClusterResponse {
+pub(crate) async fn describe(broker: Arc<Broker>, call: Call, request: DescribeClusterRequest) -> DescribeClusterResponse {
     let refuse = |code: ErrorCode, text: String| DescribeClusterResponse {
         error_code: code.code(),
         error_message: Some(text),
@@ -62,7 +62,7 @@ pub async fn describe(broker: Arc<Broker>, call: Call, request: DescribeClusterR
 }
 
 /// Handles DescribeCluster on a controller listener, where it lists the registered controllers (KIP-919).
-pub async fn describe_controllers(
+pub(crate) async fn describe_controllers(
     broker: Arc<Broker>,
     call: Call,
     request: DescribeClusterRequest,
@@ -111,7 +111,7 @@ fn replica(progress: ReplicaProgress) -> ReplicaState {
 }
 
 /// Handles DescribeQuorum, which supports only the metadata partition.
-pub async fn describe_quorum(broker: Arc<Broker>, _: Call, request: DescribeQuorumRequest) -> DescribeQuorumResponse {
+pub(crate) async fn describe_quorum(broker: Arc<Broker>, _: Call, request: DescribeQuorumRequest) -> DescribeQuorumResponse {
     // Only the leader knows the progress of the other replicas.
     let (error_code, error_message) = match broker.controller.describe_quorum(request.clone()).await {
         Ok(Some(response)) => return response,
@@ -157,7 +157,7 @@ pub async fn describe_quorum(broker: Arc<Broker>, _: Call, request: DescribeQuor
 
 /// Handles InitProducerId. A non-transactional producer always gets a new id with epoch 0, even if it sends its
 /// previous id, because KIP-360 lets clients bump their own epoch.
-pub async fn init_producer_id(
+pub(crate) async fn init_producer_id(
     broker: Arc<Broker>,
     call: Call,
     request: InitProducerIdRequest,

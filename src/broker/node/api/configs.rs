@@ -30,7 +30,7 @@ fn invalid(text: impl Into<String>) -> Refusal {
 }
 
 /// Handles DescribeConfigs. Returns the requested configs of each resource, or all if none are named.
-pub async fn describe(broker: Arc<Broker>, call: Call, request: DescribeConfigsRequest) -> DescribeConfigsResponse {
+pub(crate) async fn describe(broker: Arc<Broker>, call: Call, request: DescribeConfigsRequest) -> DescribeConfigsResponse {
     let image = broker.metadata.image();
     let permissions = broker.access.permissions(&image, &call.origin);
     let results = request.resources.into_iter().map(|resource| {
@@ -312,7 +312,7 @@ fn error_fields(outcome: &Result<(), Refusal>) -> (i16, Option<String>) {
 }
 
 /// Handles IncrementalAlterConfigs.
-pub async fn alter_incrementally(
+pub(crate) async fn alter_incrementally(
     broker: Arc<Broker>,
     call: Call,
     request: incremental_alter_configs::IncrementalAlterConfigsRequest,
@@ -332,7 +332,7 @@ pub async fn alter_incrementally(
 }
 
 /// Handles AlterConfigs, which replaces all overrides of a resource.
-pub async fn alter_all(
+pub(crate) async fn alter_all(
     broker: Arc<Broker>,
     call: Call,
     request: alter_configs::AlterConfigsRequest,
@@ -352,7 +352,7 @@ pub async fn alter_all(
 }
 
 /// Handles ListConfigResources. Version 0 lists only client metrics resources.
-pub async fn list_resources(
+pub(crate) async fn list_resources(
     broker: Arc<Broker>,
     call: Call,
     request: ListConfigResourcesRequest,

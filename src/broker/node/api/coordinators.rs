@@ -18,7 +18,7 @@ const SHARE_VERSION: i16 = 6;
 
 /// Handles FindCoordinator. If the internal topic does not exist yet, requests its creation and returns a retriable
 /// error.
-pub fn find_coordinator(
+pub(crate) fn find_coordinator(
     topics: &dyn InternalTopics,
     cx: &RequestContext,
     request: FindCoordinatorRequest,

@@ -7,7 +7,7 @@ use crate::runtime::security::origin::ListenerRole;
 use logbus_wire::api::ApiKey;
 
 /// Renders `docs/reference/apis.md`. A test checks the committed copy, and `UPDATE_GOLDEN=1` regenerates it.
-pub fn apis_markdown() -> String {
+fn apis_markdown() -> String {
     let mut out = String::from(
         "# APIs\n\n\
          Generated from `src/broker/node/api/table.rs`; do not edit. The versions are those of Apache Kafka 4.4.\n\n\

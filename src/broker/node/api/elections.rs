@@ -8,7 +8,7 @@ use crate::runtime::broker::Broker;
 use logbus_wire::messages::elect_leaders::{ElectLeadersRequest, ElectLeadersResponse};
 
 /// Handles ElectLeaders.
-pub async fn elect(broker: Arc<Broker>, call: Call, request: ElectLeadersRequest) -> ElectLeadersResponse {
+pub(crate) async fn elect(broker: Arc<Broker>, call: Call, request: ElectLeadersRequest) -> ElectLeadersResponse {
     let done = broker.controller.forward(&call.origin, request.clone()).await;
     done.map_or_else(|refusal| request.refused(&refusal), |done| done.answer)
 }

@@ -29,7 +29,7 @@ use logbus_wire::schema::Request;
 type EnvelopeFuture = Pin<Box<dyn Future<Output = EnvelopeResponse> + Send>>;
 
 /// Runs a forwarded request on the controller and wraps the response in an envelope.
-pub type Decide = fn(Controller, Enveloped, ForwardedClient) -> EnvelopeFuture;
+pub(crate) type Decide = fn(Controller, Enveloped, ForwardedClient) -> EnvelopeFuture;
 
 /// The permissions of the original client, as evaluated by this controller.
 pub struct ForwardedClient {
@@ -45,7 +45,7 @@ fn envelope_error(code: ErrorCode) -> EnvelopeResponse {
 ///
 /// If this controller is not active, the error is set on the envelope itself, so that the forwarding broker retries
 /// elsewhere.
-pub async fn serve(
+pub(crate) async fn serve(
     broker: Arc<Broker>,
     call: Call,
     request: EnvelopeRequest,

@@ -8,7 +8,7 @@ use crate::runtime::broker::Broker;
 use logbus_wire::messages::update_features::{UpdateFeaturesRequest, UpdateFeaturesResponse};
 
 /// Handles UpdateFeatures.
-pub async fn update(broker: Arc<Broker>, call: Call, request: UpdateFeaturesRequest) -> UpdateFeaturesResponse {
+pub(crate) async fn update(broker: Arc<Broker>, call: Call, request: UpdateFeaturesRequest) -> UpdateFeaturesResponse {
     let done = broker.controller.forward_in(call.version, &call.origin, request.clone()).await;
     let mut response = done.map_or_else(|refusal| request.refused(&refusal), |done| done.answer);
     // A Kafka 3.9 controller reports errors only per feature, and version 2 has no field for those.

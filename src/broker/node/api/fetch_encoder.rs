@@ -17,7 +17,7 @@ use logbus_wire::schema::Message as _;
 const MAX_INLINE_BYTES: usize = 4096;
 
 /// A Fetch response under construction.
-pub struct FetchEncoder {
+pub(crate) struct FetchEncoder {
     version: i16,
     flexible: bool,
     /// The bytes written since the last file range.

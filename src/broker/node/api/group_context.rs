@@ -8,7 +8,7 @@ use logbus_model::{PartitionId, Uuid};
 
 /// The client and version of a request.
 #[derive(Clone, Debug)]
-pub struct RequestContext {
+pub(crate) struct RequestContext {
     /// The API version.
     pub api_version: i16,
     /// The `client.id`, or empty if the client sent none.

@@ -32,7 +32,7 @@ fn text(text: Arc<str>) -> String {
 }
 
 /// Handles JoinGroup. If the member must wait for a rebalance, resolves when the join phase ends.
-pub async fn join_group(
+pub(crate) async fn join_group(
     coordinator: &GroupCoordinator,
     cx: &RequestContext,
     request: JoinGroupRequest,
@@ -101,7 +101,7 @@ fn detach(part: &Bytes) -> Bytes {
 }
 
 /// Handles SyncGroup. Resolves when the leader's assignment is committed.
-pub async fn sync_group(
+pub(crate) async fn sync_group(
     coordinator: &GroupCoordinator,
     cx: &RequestContext,
     request: SyncGroupRequest,
@@ -135,7 +135,7 @@ pub async fn sync_group(
 }
 
 /// Handles Heartbeat.
-pub async fn heartbeat(
+pub(crate) async fn heartbeat(
     coordinator: &GroupCoordinator,
     cx: &RequestContext,
     request: HeartbeatRequest,
@@ -155,7 +155,7 @@ pub async fn heartbeat(
 }
 
 /// Handles LeaveGroup. Before version 3 a request has one member, whose error becomes the top-level error.
-pub async fn leave_group(
+pub(crate) async fn leave_group(
     coordinator: &GroupCoordinator,
     cx: &RequestContext,
     request: LeaveGroupRequest,
@@ -192,7 +192,7 @@ pub async fn leave_group(
 }
 
 /// Handles DescribeGroups.
-pub fn describe_groups(
+pub(crate) fn describe_groups(
     coordinator: &GroupCoordinator,
     cx: &RequestContext,
     request: DescribeGroupsRequest,
@@ -252,7 +252,7 @@ fn describe_group(coordinator: &GroupCoordinator, version: i16, group_id: String
 
 /// Handles ListGroups, with optional state and type filters (KIP-518, KIP-848). A client without Describe on the
 /// cluster sees only the groups that it is authorized to describe.
-pub fn list_groups(
+pub(crate) fn list_groups(
     coordinator: &GroupCoordinator,
     cx: &RequestContext,
     request: ListGroupsRequest,
@@ -281,7 +281,7 @@ pub fn list_groups(
 }
 
 /// Handles DeleteGroups. Groups are deleted concurrently, so that they can share a write.
-pub async fn delete_groups(
+pub(crate) async fn delete_groups(
     coordinator: &GroupCoordinator,
     cx: &RequestContext,
     request: DeleteGroupsRequest,

@@ -121,7 +121,7 @@ fn topic_error(name: Option<String>, topic_id: Uuid, error: ErrorCode) -> Metada
 }
 
 /// Handles Metadata. Responses are cached for as long as the metadata image is unchanged.
-pub fn serve(service: &mut Service, call: Call, mut input: Reader) -> Dispatched {
+pub(crate) fn serve(service: &mut Service, call: Call, mut input: Reader) -> Dispatched {
     let broker = Arc::clone(&service.broker);
     // Defer the lookup until earlier requests on the connection complete, because one of them may create the topic.
     Dispatched::Later(Box::pin(async move {
@@ -331,7 +331,7 @@ async fn create_missing(
 
 /// Handles DescribeTopicPartitions (KIP-966). Returns topics in name order up to the partition limit, with a cursor for
 /// the next page.
-pub async fn describe_topic_partitions(
+pub(crate) async fn describe_topic_partitions(
     broker: Arc<Broker>,
     call: Call,
     request: DescribeTopicPartitionsRequest,

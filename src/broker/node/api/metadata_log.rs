@@ -43,7 +43,7 @@ fn leader(broker: &Broker) -> LeaderIdAndEpoch {
 }
 
 /// Handles Fetch, waiting up to `max_wait_ms` for new records.
-pub async fn fetch(broker: Arc<Broker>, call: Call, request: FetchRequest) -> FetchResponse {
+pub(crate) async fn fetch(broker: Arc<Broker>, call: Call, request: FetchRequest) -> FetchResponse {
     let refuse = |code: ErrorCode| FetchResponse { error_code: code.code(), ..FetchResponse::default() };
     if request.cluster_id.as_deref().is_some_and(|id| id != broker.cluster_id) {
         return refuse(ErrorCode::InconsistentClusterId);
@@ -164,7 +164,7 @@ fn set_storage_error(data: &mut PartitionData, error: &LogError) {
 }
 
 /// Handles FetchSnapshot, which returns a chunk of a snapshot file.
-pub async fn fetch_snapshot(broker: Arc<Broker>, _: Call, request: FetchSnapshotRequest) -> FetchSnapshotResponse {
+pub(crate) async fn fetch_snapshot(broker: Arc<Broker>, _: Call, request: FetchSnapshotRequest) -> FetchSnapshotResponse {
     let refuse =
         |code: ErrorCode| FetchSnapshotResponse { error_code: code.code(), ..FetchSnapshotResponse::default() };
     if request.cluster_id.as_deref().is_some_and(|id| id != broker.cluster_id) {

@@ -29,7 +29,7 @@ const BATCHED: i16 = 8;
 const TOP_LEVEL_ERROR: i16 = 2;
 
 /// Handles OffsetCommit. An unknown topic or partition fails without affecting the others.
-pub async fn offset_commit(
+pub(crate) async fn offset_commit(
     coordinator: &GroupCoordinator,
     topics: &dyn TopicLookup,
     cx: &RequestContext,
@@ -112,7 +112,7 @@ fn resolve_name(topics: &dyn TopicLookup, name: &str) -> Option<(Arc<str>, Uuid)
 }
 
 /// Handles OffsetFetch. Before version 8 a request has one group, whose result is at the top level.
-pub async fn offset_fetch(
+pub(crate) async fn offset_fetch(
     coordinator: &GroupCoordinator,
     topics: &dyn TopicLookup,
     cx: &RequestContext,
@@ -278,7 +278,7 @@ fn committed_partition(partition_index: PartitionId, committed: &CommittedOffset
 }
 
 /// Handles OffsetDelete. A response with a top-level error has no topics.
-pub async fn offset_delete(
+pub(crate) async fn offset_delete(
     coordinator: &GroupCoordinator,
     topics: &dyn TopicLookup,
     cx: &RequestContext,

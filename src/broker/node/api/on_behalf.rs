@@ -73,7 +73,7 @@ pub(super) async fn handle(broker: Arc<Broker>, call: Call, envelope: EnvelopeRe
 
 /// Dispatches one frame and waits for its reply, for callers that do not pipeline requests. Also returns the throttle
 /// time.
-pub async fn dispatch_and_wait(session: &mut Session, frame: Bytes) -> (Reply, Duration) {
+pub(crate) async fn dispatch_and_wait(session: &mut Session, frame: Bytes) -> (Reply, Duration) {
     let word = |at: usize| frame.get(at..at + 2).map_or(0, |two| i16::from_be_bytes([two[0], two[1]]));
     let key = word(0);
     let version = word(2);
@@ -106,7 +106,7 @@ async fn response_bytes(response: Response) -> io::Result<Bytes> {
 ///
 /// # Errors
 /// Returns an error if a log segment cannot be read.
-pub async fn chunk_bytes(chunk: Chunk) -> io::Result<Bytes> {
+pub(crate) async fn chunk_bytes(chunk: Chunk) -> io::Result<Bytes> {
     match chunk {
         Chunk::Bytes(bytes) => Ok(bytes),
         // The range may not be in the page cache, so keep the read off the async workers.

@@ -86,7 +86,7 @@ impl Broker {
 }
 
 /// Handles ListOffsets. Only the leader serves it, except for the debugging replica id -2.
-pub async fn list_offsets(broker: Arc<Broker>, call: Call, request: ListOffsetsRequest) -> ListOffsetsResponse {
+pub(crate) async fn list_offsets(broker: Arc<Broker>, call: Call, request: ListOffsetsRequest) -> ListOffsetsResponse {
     let isolation = match (request.replica_id, request.isolation_level) {
         (CONSUMER, 1) => Isolation::ReadCommitted,
         (CONSUMER, _) => Isolation::ReadUncommitted,
@@ -227,7 +227,7 @@ fn list_one(
 }
 
 /// Handles DeleteRecords. A partition's result is ready once its low watermark has reached the requested offset.
-pub async fn delete_records(broker: Arc<Broker>, call: Call, request: DeleteRecordsRequest) -> DeleteRecordsResponse {
+pub(crate) async fn delete_records(broker: Arc<Broker>, call: Call, request: DeleteRecordsRequest) -> DeleteRecordsResponse {
     let permissions = broker.permissions(&call.origin);
     let deadline = Instant::now() + Duration::from_millis(u64::try_from(request.timeout_ms).unwrap_or(0));
     let mut deleted = Vec::new();
@@ -286,7 +286,7 @@ async fn wait_for_low_watermark(partition: &Partition, start: Offset, deadline: 
 }
 
 /// Handles OffsetForLeaderEpoch (KIP-101, KIP-320).
-pub async fn offset_for_leader_epoch(
+pub(crate) async fn offset_for_leader_epoch(
     broker: Arc<Broker>,
     call: Call,
     request: OffsetForLeaderEpochRequest,
@@ -322,7 +322,7 @@ pub async fn offset_for_leader_epoch(
 }
 
 /// Handles DescribeProducers (KIP-664) on both leaders and followers.
-pub async fn describe_producers(
+pub(crate) async fn describe_producers(
     broker: Arc<Broker>,
     call: Call,
     request: DescribeProducersRequest,

@@ -10,7 +10,7 @@ use super::response::{Chunk, Response};
 use crate::runtime::broker::Broker;
 
 /// Handles a message from another voter. The response header is only a correlation id.
-pub fn handle(broker: &Arc<Broker>, correlation_id: i32, body: Bytes) -> Dispatched {
+pub(crate) fn handle(broker: &Arc<Broker>, correlation_id: i32, body: Bytes) -> Dispatched {
     let broker = Arc::clone(broker);
     Dispatched::Later(Box::pin(async move {
         let response = broker.controller.quorum().answer_peer(body).await;

@@ -11,7 +11,7 @@ use bytes::Bytes;
 use tokio::time::Instant;
 
 use self::metering::Metering;
-pub use self::throttling::CompletedRequest;
+pub(crate) use self::throttling::CompletedRequest;
 pub(super) use self::throttling::rewrite;
 use super::call::{Call, ConnectionState, Dispatched, Service, close, now, unsupported_version};
 use super::refusals::Refuse;
@@ -55,7 +55,7 @@ impl Session {
     }
 
     /// Creates an in-process session, which skips authentication.
-    pub fn in_process(broker: Arc<Broker>, listener: Arc<str>) -> Session {
+    pub(crate) fn in_process(broker: Arc<Broker>, listener: Arc<str>) -> Session {
         let principal = Principal::anonymous();
         let peer = SocketAddr::from((Ipv4Addr::LOCALHOST, 0));
         Session::with_origin(
@@ -65,7 +65,7 @@ impl Session {
     }
 
     /// Creates a session for a principal that has already authenticated with the admin daemon of this or another node.
-    pub fn authenticated(broker: Arc<Broker>, listener: Arc<str>, peer: SocketAddr, principal: Principal) -> Session {
+    pub(crate) fn authenticated(broker: Arc<Broker>, listener: Arc<str>, peer: SocketAddr, principal: Principal) -> Session {
         let mut session = Session::new(broker, listener, peer, principal);
         session.sasl = None;
         session
@@ -90,7 +90,7 @@ impl Session {
 
     /// Starts the authentication timeout at accept time, so that it includes the TLS handshake.
     #[must_use]
-    pub fn accepted_at(mut self, accepted: Instant) -> Session {
+    pub(crate) fn accepted_at(mut self, accepted: Instant) -> Session {
         if let Some(authenticator) = &mut self.sasl {
             authenticator.started_at = accepted;
         }
@@ -98,12 +98,12 @@ impl Session {
     }
 
     /// Returns the time at which the connection is closed if it has not authenticated.
-    pub fn authentication_deadline(&self) -> Option<Instant> {
+    pub(crate) fn authentication_deadline(&self) -> Option<Instant> {
         self.sasl.as_ref()?.deadline()
     }
 
     /// Returns the maximum frame size while the connection is unauthenticated.
-    pub fn max_frame_bytes(&self) -> Option<usize> {
+    pub(crate) fn max_frame_bytes(&self) -> Option<usize> {
         self.sasl.as_ref()?.max_frame_bytes()
     }
 

@@ -13,7 +13,7 @@ use logbus_wire::schema::{Message as _, Wire as _};
 
 /// A Produce request that shares its frame's bytes.
 #[derive(Clone, Debug, Default)]
-pub struct ProduceView {
+pub(crate) struct ProduceView {
     /// The transactional id, if there is one.
     transactional_id: Option<Bytes>,
     /// `acks` as sent.
@@ -30,7 +30,7 @@ pub struct ProduceView {
 
 /// A topic in a request.
 #[derive(Clone, Debug, Default)]
-pub struct TopicView {
+pub(crate) struct TopicView {
     name: Bytes,
     /// The topic id, in versions that have one.
     pub id: Uuid,
@@ -55,7 +55,7 @@ impl TopicView {
 
 /// A partition in a request.
 #[derive(Clone, Debug, Default)]
-pub struct PartitionView {
+pub(crate) struct PartitionView {
     /// The partition index.
     pub index: i32,
     /// The records, shared with the frame; empty when null.
@@ -127,7 +127,7 @@ fn text(input: &mut Reader, len: usize) -> Result<Bytes, DecodeError> {
 
 /// The result for one partition.
 #[derive(Clone, Debug)]
-pub enum PartitionResult {
+pub(crate) enum PartitionResult {
     /// The batch was appended.
     Accepted {
         /// The partition index.
@@ -162,7 +162,7 @@ impl PartitionResult {
 }
 
 /// Encodes a response. `results` covers the partitions of all topics, in request order.
-pub fn encode_response(
+pub(crate) fn encode_response(
     version: i16,
     correlation_id: i32,
     topics: &[TopicView],

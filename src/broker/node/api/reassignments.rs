@@ -14,7 +14,7 @@ use logbus_wire::messages::list_partition_reassignments::{
 };
 
 /// Handles AlterPartitionReassignments.
-pub async fn alter(
+pub(crate) async fn alter(
     broker: Arc<Broker>,
     call: Call,
     request: AlterPartitionReassignmentsRequest,
@@ -24,7 +24,7 @@ pub async fn alter(
 }
 
 /// Handles ListPartitionReassignments as Kafka defines it.
-pub async fn list(
+pub(crate) async fn list(
     broker: Arc<Broker>,
     call: Call,
     request: ListPartitionReassignmentsRequest,

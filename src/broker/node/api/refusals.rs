@@ -239,7 +239,7 @@ impl Refusable for FetchRequest {
 }
 
 /// A function that rejects a request that the client is not authorized to send.
-pub type Refuse = fn(&Call, Reader) -> Dispatched;
+pub(crate) type Refuse = fn(&Call, Reader) -> Dispatched;
 
 /// Rejects a request with CLUSTER_AUTHORIZATION_FAILED.
 pub fn cluster_authorization_failed<R: Refusable>(call: &Call, input: Reader) -> Dispatched {

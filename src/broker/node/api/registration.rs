@@ -25,7 +25,7 @@ pub(super) fn controller(broker: &Broker) -> Result<&Controller, Refusal> {
 }
 
 /// Handles BrokerRegistration.
-pub async fn register(broker: Arc<Broker>, _: Call, request: BrokerRegistrationRequest) -> BrokerRegistrationResponse {
+pub(crate) async fn register(broker: Arc<Broker>, _: Call, request: BrokerRegistrationRequest) -> BrokerRegistrationResponse {
     let id = request.broker_id;
     let outcome = match controller(&broker) {
         Ok(controller) => controller.register_broker(request).await,
@@ -44,7 +44,7 @@ pub async fn register(broker: Arc<Broker>, _: Call, request: BrokerRegistrationR
 }
 
 /// Handles AlterPartition.
-pub async fn alter_partition(broker: Arc<Broker>, _: Call, request: AlterPartitionRequest) -> AlterPartitionResponse {
+pub(crate) async fn alter_partition(broker: Arc<Broker>, _: Call, request: AlterPartitionRequest) -> AlterPartitionResponse {
     let outcome = match controller(&broker) {
         Ok(controller) => controller.alter_partition(request).await.map(|done| done.answer),
         Err(refusal) => Err(refusal),
@@ -56,7 +56,7 @@ pub async fn alter_partition(broker: Arc<Broker>, _: Call, request: AlterPartiti
 }
 
 /// Handles AssignReplicasToDirs.
-pub async fn assign_replicas_to_dirs(
+pub(crate) async fn assign_replicas_to_dirs(
     broker: Arc<Broker>,
     _: Call,
     request: AssignReplicasToDirsRequest,
@@ -72,7 +72,7 @@ pub async fn assign_replicas_to_dirs(
 }
 
 /// Handles ControllerRegistration.
-pub async fn register_controller(
+pub(crate) async fn register_controller(
     broker: Arc<Broker>,
     _: Call,
     request: ControllerRegistrationRequest,
@@ -92,7 +92,7 @@ pub async fn register_controller(
 }
 
 /// Handles BrokerHeartbeat, and associates the connection with the broker that sent it.
-pub fn serve_heartbeat(service: &mut Service, call: Call, input: Reader) -> Dispatched {
+pub(crate) fn serve_heartbeat(service: &mut Service, call: Call, input: Reader) -> Dispatched {
     decoded::<HeartbeatWithLogInfo>(&call.clone(), input, |request| {
         let id = BrokerId(request.broker_id);
         if service.lifeline.as_ref().is_none_or(|held| held.broker() != id) {
@@ -122,7 +122,7 @@ async fn heartbeat(broker: Arc<Broker>, _: Call, request: HeartbeatWithLogInfo) 
 }
 
 /// Handles AllocateProducerIds.
-pub async fn allocate_producer_ids(
+pub(crate) async fn allocate_producer_ids(
     broker: Arc<Broker>,
     _: Call,
     request: AllocateProducerIdsRequest,

@@ -31,7 +31,7 @@ impl Chunk {
 
     /// Returns whether the chunk is empty.
     #[inline]
-    pub fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.len() == 0
     }
 }
@@ -48,7 +48,7 @@ pub struct Response {
 impl Response {
     /// Encodes a message as the response to request `correlation_id`.
     #[inline]
-    pub fn encode<M: Message>(message: &M, key: ApiKey, version: i16, correlation_id: i32) -> Response {
+    pub(crate) fn encode<M: Message>(message: &M, key: ApiKey, version: i16, correlation_id: i32) -> Response {
         Self::encode_body(message, key, version, correlation_id)
     }
 
@@ -61,13 +61,13 @@ impl Response {
 
     /// Creates a response from an encoded body, which may be shared with other responses.
     #[inline]
-    pub fn of_body(body: Bytes, key: ApiKey, version: i16, correlation_id: i32) -> Response {
+    pub(crate) fn of_body(body: Bytes, key: ApiKey, version: i16, correlation_id: i32) -> Response {
         Self::finish(Self::begin(key, version, correlation_id), std::iter::once(Chunk::Bytes(body)))
     }
 
     /// Starts a response with a zero length prefix and the response header.
     #[inline]
-    pub fn begin(key: ApiKey, version: i16, correlation_id: i32) -> Writer {
+    pub(crate) fn begin(key: ApiKey, version: i16, correlation_id: i32) -> Writer {
         let mut out = Writer::with_capacity(128);
         out.extend_from_slice(&[0; 4]);
         write_response_header(&mut out, key, version, correlation_id);
@@ -76,7 +76,7 @@ impl Response {
 
     /// Sets the length prefix of `head` to cover it and everything after it.
     #[inline]
-    pub fn finish(mut head: Writer, tail: impl Iterator<Item = Chunk>) -> Response {
+    pub(crate) fn finish(mut head: Writer, tail: impl Iterator<Item = Chunk>) -> Response {
         // A placeholder for the head, which is complete only once the total length is known.
         let mut chunks: SmallVec<Chunk, 1> = SmallVec::from([Chunk::Bytes(Bytes::new())]);
         chunks.extend(tail);
@@ -94,13 +94,13 @@ impl Response {
 
     /// Returns the length in bytes, including the prefix.
     #[inline]
-    pub fn len(&self) -> usize {
+    pub(crate) fn len(&self) -> usize {
         self.chunks.iter().map(Chunk::len).sum()
     }
 
     /// Always returns `false`, because a response has at least a header.
     #[inline]
-    pub fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.chunks.is_empty()
     }
 }

@@ -52,7 +52,7 @@ const AUTHENTICATION_TIMEOUT: Duration = Duration::from_secs(10);
 const MIN_REAUTH_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The SASL state of one connection.
-pub struct Authenticator {
+pub(crate) struct Authenticator {
     rules: Arc<Rules>,
     stage: Stage,
     /// Whether SASL messages are wrapped in SaslAuthenticate requests. After a version 0 handshake they are sent raw.
@@ -113,7 +113,7 @@ impl std::fmt::Debug for Authenticator {
 }
 
 /// Creates the authenticator for a new connection, or returns `None` if the listener does not use SASL.
-pub fn begin(broker: &Broker, origin: &Origin) -> Option<Box<Authenticator>> {
+pub(crate) fn begin(broker: &Broker, origin: &Origin) -> Option<Box<Authenticator>> {
     let rules = broker.logins.listener_rules(&broker.in_force.load_full(), &origin.listener)?;
     let stage = Stage::Initial;
     let began = Instant::now();
@@ -121,7 +121,7 @@ pub fn begin(broker: &Broker, origin: &Origin) -> Option<Box<Authenticator>> {
 }
 
 /// Writes a successful or failed certificate authentication to the audit log.
-pub fn audit_certificate_authentication(
+pub(crate) fn audit_certificate_authentication(
     broker: &Broker,
     listener: &Arc<str>,
     peer: SocketAddr,
@@ -479,12 +479,12 @@ fn raw_frame(message: Vec<u8>) -> Response {
 }
 
 /// Handles SaslHandshake on a connection that does not use SASL or is not due to re-authenticate.
-pub async fn no_handshake(_: Arc<Broker>, _: Call, _: SaslHandshakeRequest) -> SaslHandshakeResponse {
+pub(crate) async fn no_handshake(_: Arc<Broker>, _: Call, _: SaslHandshakeRequest) -> SaslHandshakeResponse {
     SaslHandshakeResponse { error_code: ErrorCode::IllegalSaslState.code(), mechanisms: Vec::new() }
 }
 
 /// Handles SaslAuthenticate on a connection that does not use SASL or is already authenticated.
-pub async fn no_authentication(_: Arc<Broker>, _: Call, _: SaslAuthenticateRequest) -> SaslAuthenticateResponse {
+pub(crate) async fn no_authentication(_: Arc<Broker>, _: Call, _: SaslAuthenticateRequest) -> SaslAuthenticateResponse {
     SaslAuthenticateResponse {
         error_code: ErrorCode::IllegalSaslState.code(),
         error_message: Some("SaslAuthenticate request received after successful authentication".to_owned()),

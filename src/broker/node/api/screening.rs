@@ -42,7 +42,7 @@ impl<A> Screening<A> {
     ///
     /// # Errors
     /// Returns the error of `decide`.
-    pub async fn run<F>(self, decide: impl FnOnce() -> F) -> Result<ControllerReply<A>, Refusal>
+    pub(crate) async fn run<F>(self, decide: impl FnOnce() -> F) -> Result<ControllerReply<A>, Refusal>
     where
         F: Future<Output = Result<ControllerReply<A>, Refusal>>,
     {
@@ -71,7 +71,7 @@ pub trait Screened: Forwarded + Send {
 }
 
 /// Screens a request, unless its principal has unrestricted access.
-pub fn screen<R: Screened>(
+pub(crate) fn screen<R: Screened>(
     request: &mut R,
     principal: &Principal,
     permissions: &Permissions,
@@ -85,7 +85,7 @@ pub fn screen<R: Screened>(
 ///
 /// # Errors
 /// Fails like [`crate::runtime::cluster::controller_link::ControllerLink::forward`].
-pub async fn forward<R: Screened>(
+pub(crate) async fn forward<R: Screened>(
     broker: &Broker,
     call: &Call,
     mut request: R,
@@ -97,7 +97,7 @@ pub async fn forward<R: Screened>(
 
 /// Returns the permissions that this node enforces on controller requests. They are unrestricted on a broker that is
 /// not a controller, because the controller authorizes those requests.
-pub fn locally_enforced_permissions(broker: &Broker, origin: &Arc<Origin>) -> Permissions {
+pub(crate) fn locally_enforced_permissions(broker: &Broker, origin: &Arc<Origin>) -> Permissions {
     if broker.controller.local().is_some() { broker.permissions(origin) } else { Permissions::ALL }
 }
 
@@ -244,7 +244,7 @@ impl Screened for CreatePartitionsRequest {
 ///
 /// # Errors
 /// Returns the authorization error for the resource type.
-pub fn may_alter_configs(permissions: &Permissions, kind: ConfigKind, name: &str) -> Result<(), ErrorCode> {
+pub(crate) fn may_alter_configs(permissions: &Permissions, kind: ConfigKind, name: &str) -> Result<(), ErrorCode> {
     may_configure(permissions, Operation::AlterConfigs, kind, name)
 }
 
@@ -252,7 +252,7 @@ pub fn may_alter_configs(permissions: &Permissions, kind: ConfigKind, name: &str
 ///
 /// # Errors
 /// Fails like [`may_alter_configs`].
-pub fn may_describe_configs(permissions: &Permissions, kind: ConfigKind, name: &str) -> Result<(), ErrorCode> {
+pub(crate) fn may_describe_configs(permissions: &Permissions, kind: ConfigKind, name: &str) -> Result<(), ErrorCode> {
     may_configure(permissions, Operation::DescribeConfigs, kind, name)
 }
 

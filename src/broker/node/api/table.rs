@@ -463,13 +463,13 @@ const fn rows(role: ListenerRole) -> &'static Index {
 }
 
 /// Returns the row for an API key on a listener role.
-pub fn find(role: ListenerRole, key: i16) -> Option<&'static Api> {
+pub(crate) fn find(role: ListenerRole, key: i16) -> Option<&'static Api> {
     let advertised = rows(role).get(usize::try_from(key).ok()?).copied().flatten();
     advertised.or_else(|| ON_BEHALF.iter().find(|own| role == ListenerRole::Broker && key == own.key.code()))
 }
 
 /// Returns the APIs advertised on a listener role, in key order.
-pub fn served(role: ListenerRole) -> impl Iterator<Item = ApiKey> {
+fn served(role: ListenerRole) -> impl Iterator<Item = ApiKey> {
     rows(role).iter().flatten().map(|api| api.key)
 }
 

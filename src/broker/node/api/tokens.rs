@@ -142,7 +142,7 @@ impl Screened for ExpireDelegationTokenRequest {
 }
 
 /// Handles CreateDelegationToken.
-pub async fn create(
+pub(crate) async fn create(
     broker: Arc<Broker>,
     call: Call,
     request: CreateDelegationTokenRequest,
@@ -187,7 +187,7 @@ fn not_renewed(error_code: i16, expiry_timestamp_ms: i64) -> RenewDelegationToke
 }
 
 /// Handles RenewDelegationToken.
-pub async fn renew(
+pub(crate) async fn renew(
     broker: Arc<Broker>,
     call: Call,
     request: RenewDelegationTokenRequest,
@@ -208,7 +208,7 @@ fn not_expired(error_code: i16, expiry_timestamp_ms: i64) -> ExpireDelegationTok
 }
 
 /// Handles ExpireDelegationToken.
-pub async fn expire(
+pub(crate) async fn expire(
     broker: Arc<Broker>,
     call: Call,
     request: ExpireDelegationTokenRequest,
@@ -226,7 +226,7 @@ pub async fn expire(
 
 /// Handles DescribeDelegationToken. Returns the tokens that the client owns, requested or may renew, and those that it
 /// is authorized to describe.
-pub async fn describe(
+pub(crate) async fn describe(
     broker: Arc<Broker>,
     call: Call,
     request: DescribeDelegationTokenRequest,

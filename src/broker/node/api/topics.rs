@@ -35,7 +35,7 @@ async fn wait_until_applied(broker: &Broker, offset: Offset, timeout_ms: i32) {
 }
 
 /// Handles CreateTopics. The new partitions accept a Produce request immediately after the response.
-pub async fn create(broker: Arc<Broker>, call: Call, request: CreateTopicsRequest) -> CreateTopicsResponse {
+pub(crate) async fn create(broker: Arc<Broker>, call: Call, request: CreateTopicsRequest) -> CreateTopicsResponse {
     let names: Vec<String> = request.topics.iter().map(|topic| topic.name.clone()).collect();
     let timeout_ms = request.timeout_ms;
 
@@ -57,7 +57,7 @@ pub async fn create(broker: Arc<Broker>, call: Call, request: CreateTopicsReques
 }
 
 /// Handles DeleteTopics.
-pub async fn delete(broker: Arc<Broker>, call: Call, request: DeleteTopicsRequest) -> DeleteTopicsResponse {
+pub(crate) async fn delete(broker: Arc<Broker>, call: Call, request: DeleteTopicsRequest) -> DeleteTopicsResponse {
     let topics: Vec<_> = request
         .topics
         .iter()
@@ -90,7 +90,7 @@ pub async fn delete(broker: Arc<Broker>, call: Call, request: DeleteTopicsReques
 }
 
 /// Handles CreatePartitions.
-pub async fn create_partitions(
+pub(crate) async fn create_partitions(
     broker: Arc<Broker>,
     call: Call,
     request: CreatePartitionsRequest,
@@ -116,7 +116,7 @@ pub async fn create_partitions(
 
 /// Auto-creates topics, using the dedicated configs for internal ones. Returns the errors by topic name. A topic that
 /// another request created concurrently is not an error.
-pub async fn create_on_demand(broker: &Arc<Broker>, call: &Call, names: Vec<String>) -> BTreeMap<String, ErrorCode> {
+pub(crate) async fn create_on_demand(broker: &Arc<Broker>, call: &Call, names: Vec<String>) -> BTreeMap<String, ErrorCode> {
     let ordinary =
         |name| CreatableTopic { name, num_partitions: -1, replication_factor: -1, ..CreatableTopic::default() };
     let topics = names

@@ -48,7 +48,7 @@ fn compatible_error(code: ErrorCode, version: i16, first: i16) -> i16 {
 }
 
 /// Handles InitProducerId for a transactional producer.
-pub async fn init(
+pub(crate) async fn init(
     broker: &Arc<Broker>,
     version: i16,
     id: &str,
@@ -103,7 +103,7 @@ fn flatten_partitions(topics: &[AddPartitionsToTxnTopic]) -> Vec<Partition> {
 }
 
 /// Handles AddPartitionsToTxn from a producer, or from a partition leader on behalf of producers.
-pub async fn add_partitions(
+pub(crate) async fn add_partitions(
     broker: Arc<Broker>,
     call: Call,
     request: AddPartitionsToTxnRequest,
@@ -196,7 +196,7 @@ async fn add_and_sync(broker: &Arc<Broker>, add: AddPartitions) -> ErrorCode {
 }
 
 /// Handles AddOffsetsToTxn, which adds a group's offsets partition to the transaction.
-pub async fn add_offsets(broker: Arc<Broker>, call: Call, request: AddOffsetsToTxnRequest) -> AddOffsetsToTxnResponse {
+pub(crate) async fn add_offsets(broker: Arc<Broker>, call: Call, request: AddOffsetsToTxnRequest) -> AddOffsetsToTxnResponse {
     let permissions = broker.permissions(&call.origin);
     let authorized = permissions
         .check(Operation::Write, ResourceType::TransactionalId, &request.transactional_id)
@@ -216,7 +216,7 @@ pub async fn add_offsets(broker: Arc<Broker>, call: Call, request: AddOffsetsToT
 }
 
 /// Handles EndTxn.
-pub async fn end(broker: Arc<Broker>, call: Call, request: EndTxnRequest) -> EndTxnResponse {
+pub(crate) async fn end(broker: Arc<Broker>, call: Call, request: EndTxnRequest) -> EndTxnResponse {
     let may_write = broker.permissions(&call.origin).check(
         Operation::Write,
         ResourceType::TransactionalId,
@@ -256,7 +256,7 @@ pub async fn end(broker: Arc<Broker>, call: Call, request: EndTxnRequest) -> End
 }
 
 /// Handles WriteTxnMarkers, including a coordinator's request to sync partitions.
-pub fn serve_markers(service: &mut Service, call: Call, input: Reader) -> Dispatched {
+pub(crate) fn serve_markers(service: &mut Service, call: Call, input: Reader) -> Dispatched {
     later(service, call, input, markers)
 }
 
@@ -296,7 +296,7 @@ fn markers_denied(markers: Vec<WritableTxnMarker>) -> WriteTxnMarkersResponse {
 }
 
 /// Handles DescribeTransactions.
-pub async fn describe(
+pub(crate) async fn describe(
     broker: Arc<Broker>,
     call: Call,
     request: DescribeTransactionsRequest,
@@ -346,7 +346,7 @@ fn transaction_state(transactional_id: String, transaction: &Transaction) -> des
 }
 
 /// Handles ListTransactions.
-pub async fn list(broker: Arc<Broker>, call: Call, request: ListTransactionsRequest) -> ListTransactionsResponse {
+pub(crate) async fn list(broker: Arc<Broker>, call: Call, request: ListTransactionsRequest) -> ListTransactionsResponse {
     let permissions = broker.permissions(&call.origin);
     let refuse = |code: ErrorCode| ListTransactionsResponse { error_code: code.code(), ..Default::default() };
     let all = match broker.transactions.list() {

@@ -15,7 +15,7 @@ use logbus_wire::messages::describe_user_scram_credentials::{
 };
 
 /// Handles DescribeUserScramCredentials.
-pub async fn describe(
+pub(crate) async fn describe(
     broker: Arc<Broker>,
     _: Call,
     request: DescribeUserScramCredentialsRequest,
@@ -62,7 +62,7 @@ pub async fn describe(
 }
 
 /// Handles AlterUserScramCredentials.
-pub async fn alter(
+pub(crate) async fn alter(
     broker: Arc<Broker>,
     call: Call,
     request: AlterUserScramCredentialsRequest,

@@ -77,7 +77,7 @@ async fn catch_up_with_candidate(broker: &Broker, candidate: Replica) {
 }
 
 /// Handles Vote.
-pub async fn reject(broker: Arc<Broker>, call: Call, request: VoteRequest) -> VoteResponse {
+pub(crate) async fn reject(broker: Arc<Broker>, call: Call, request: VoteRequest) -> VoteResponse {
     let refuse = |code: ErrorCode| VoteResponse { error_code: code.code(), ..VoteResponse::default() };
     if request.cluster_id.as_deref().is_some_and(|id| id != broker.cluster_id) {
         return refuse(ErrorCode::InconsistentClusterId);

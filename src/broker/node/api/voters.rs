@@ -31,7 +31,7 @@ fn endpoints(listeners: impl Iterator<Item = (String, String, u16)>) -> Result<V
 }
 
 /// Handles AddRaftVoter. Responds once the new voter set is committed, regardless of `ack_when_committed`.
-pub async fn add(broker: Arc<Broker>, _: Call, request: AddRaftVoterRequest) -> AddRaftVoterResponse {
+pub(crate) async fn add(broker: Arc<Broker>, _: Call, request: AddRaftVoterRequest) -> AddRaftVoterResponse {
     let refused = |refusal: Refusal| AddRaftVoterResponse {
         error_code: refusal.code.code(),
         error_message: Some(refusal.text()),
@@ -58,7 +58,7 @@ pub async fn add(broker: Arc<Broker>, _: Call, request: AddRaftVoterRequest) -> 
 }
 
 /// Handles RemoveRaftVoter.
-pub async fn remove(broker: Arc<Broker>, _: Call, request: RemoveRaftVoterRequest) -> RemoveRaftVoterResponse {
+pub(crate) async fn remove(broker: Arc<Broker>, _: Call, request: RemoveRaftVoterRequest) -> RemoveRaftVoterResponse {
     let refused = |refusal: Refusal| RemoveRaftVoterResponse {
         error_code: refusal.code.code(),
         error_message: Some(refusal.text()),
@@ -77,7 +77,7 @@ pub async fn remove(broker: Arc<Broker>, _: Call, request: RemoveRaftVoterReques
 }
 
 /// Handles UpdateRaftVoter, with which a voter announces new endpoints.
-pub async fn update(broker: Arc<Broker>, _: Call, request: UpdateRaftVoterRequest) -> UpdateRaftVoterResponse {
+pub(crate) async fn update(broker: Arc<Broker>, _: Call, request: UpdateRaftVoterRequest) -> UpdateRaftVoterResponse {
     let refused = |refusal: Refusal| UpdateRaftVoterResponse {
         error_code: refusal.code.code(),
         ..UpdateRaftVoterResponse::default()

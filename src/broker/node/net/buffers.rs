@@ -26,7 +26,7 @@ struct Stripe {
 /// Each thread has its own stripe of idle buffers. It takes one from another stripe before it allocates, so the number
 /// of buffers follows the load and not the number of threads.
 #[derive(Debug)]
-pub struct BufferPool {
+pub(crate) struct BufferPool {
     stripes: Box<[Stripe]>,
     max_idle_per_stripe: usize,
     /// Limits the number of buffers.

@@ -27,7 +27,7 @@ const MAX_DELAYED_REJECTIONS: usize = 64;
 
 /// Broker-wide connection limits.
 #[derive(Clone, Debug)]
-pub struct ConnectionLimits {
+pub(crate) struct ConnectionLimits {
     /// `socket.request.max.bytes`.
     pub max_frame_bytes: i32,
     /// `max.connections`, over all listeners.
@@ -48,7 +48,7 @@ pub struct ConnectionLimits {
 
 /// Connection limits of one listener.
 #[derive(Clone, Debug)]
-pub struct ListenerLimits {
+pub(crate) struct ListenerLimits {
     /// The listener name.
     pub name: String,
     /// The listener's `max.connections`.
@@ -62,7 +62,7 @@ pub struct ListenerLimits {
 
 /// State shared by all connections.
 #[derive(Debug)]
-pub struct NetContext {
+pub(crate) struct NetContext {
     pub(super) limits: ConnectionLimits,
     pub(super) buffers: BufferPool,
     for_clients: Resources,

@@ -33,7 +33,7 @@ const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A bound socket that accepts connections.
 #[derive(Debug)]
-pub struct Listener {
+pub(crate) struct Listener {
     name: String,
     socket: TcpListener,
     tls: Option<Arc<ArcSwap<ListenerTls>>>,

@@ -20,7 +20,7 @@ use tokio::net::TcpStream;
 
 use self::incoming::{Decrypt, Incoming, MAX_RECORD, Step};
 pub(super) use self::kernel::KernelStream;
-pub use self::kernel::KernelTls;
+pub(crate) use self::kernel::KernelTls;
 use super::outbox::{Outbox, Progress, WRITE_QUANTUM};
 use super::transport::Transport;
 use logbus_credentials::tls::describe_error;

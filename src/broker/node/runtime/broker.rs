@@ -60,7 +60,7 @@ pub struct Settings {
 }
 
 /// The only supported replica selector, which directs consumers to a replica in their rack.
-pub const RACK_AWARE_SELECTOR: &str = logbus_config::effect::RACK_AWARE_SELECTOR;
+pub(crate) const RACK_AWARE_SELECTOR: &str = logbus_config::effect::RACK_AWARE_SELECTOR;
 
 /// The shared state of a broker.
 #[derive(Debug)]
@@ -117,7 +117,7 @@ pub struct Broker {
 
 impl Broker {
     /// Returns the latest metadata image and the cache stamp for responses built from it.
-    pub fn stamped_image(&self) -> (Arc<MetadataImage>, Stamp) {
+    pub(crate) fn stamped_image(&self) -> (Arc<MetadataImage>, Stamp) {
         let controller = self.controller.quorum().leadership().borrow().leader;
         let image = self.metadata.image();
         let stamp = Stamp { image: image.position(), controller };
@@ -126,12 +126,12 @@ impl Broker {
 
     /// Returns NOT_LEADER_OR_FOLLOWER if the partition exists in the metadata. Used for partitions that this broker
     /// does not host.
-    pub fn leader_elsewhere(&self, topic: &str, topic_id: Uuid, partition: i32) -> Option<ErrorCode> {
+    pub(crate) fn leader_elsewhere(&self, topic: &str, topic_id: Uuid, partition: i32) -> Option<ErrorCode> {
         self.leader_of(topic, topic_id, partition).map(|_| ErrorCode::NotLeaderOrFollower)
     }
 
     /// Returns the leader and leader epoch of a partition, looked up by topic name or id.
-    pub fn leader_of(&self, topic: &str, topic_id: Uuid, partition: i32) -> Option<(BrokerId, LeaderEpoch)> {
+    pub(crate) fn leader_of(&self, topic: &str, topic_id: Uuid, partition: i32) -> Option<(BrokerId, LeaderEpoch)> {
         let image = self.metadata.peek();
         let topic = if topic_id.is_zero() { image.topic(topic) } else { image.topic_by_id(topic_id) }?;
         topic.partition(partition).map(|partition| (partition.leader, partition.leader_epoch))
@@ -140,12 +140,12 @@ impl Broker {
     /// Returns the current leader to include in a response to a client that contacted the wrong broker (KIP-951).
     /// Returns `None` for a partition without a leader, because librdkafka up to 2.16 crashes if one of several
     /// partitions has leader -1.
-    pub fn leader_hint(&self, topic: &str, topic_id: Uuid, partition: i32) -> Option<(BrokerId, LeaderEpoch)> {
+    pub(crate) fn leader_hint(&self, topic: &str, topic_id: Uuid, partition: i32) -> Option<(BrokerId, LeaderEpoch)> {
         self.leader_of(topic, topic_id, partition).filter(|(leader, _)| *leader != BrokerId::NONE)
     }
 
     /// Returns the context for the task that sends ISR changes to the controller (`replication::isr::run`).
-    pub fn isr_context(&self) -> IsrContext {
+    pub(crate) fn isr_context(&self) -> IsrContext {
         IsrContext {
             me: self.id,
             replicas: Arc::clone(&self.replicas),
@@ -155,7 +155,7 @@ impl Broker {
     }
 
     /// Returns a broker's epoch and whether it is active, according to the current metadata.
-    pub fn replica_eligibility(&self, id: BrokerId) -> ReplicaEligibility {
+    pub(crate) fn replica_eligibility(&self, id: BrokerId) -> ReplicaEligibility {
         ReplicaEligibility::of_broker(&self.metadata.peek(), id)
     }
 
@@ -168,7 +168,7 @@ impl Broker {
     }
 
     /// Adds the supported and finalized features. Clients before version 4 reject a minimum level of zero (KIP-584).
-    pub fn describe_features(image: &MetadataImage, version: i16, response: &mut ApiVersionsResponse) {
+    pub(crate) fn describe_features(image: &MetadataImage, version: i16, response: &mut ApiVersionsResponse) {
         response.supported_features = logbus_state::metadata::SUPPORTED_FEATURES
             .iter()
             .filter(|feature| version >= 4 || feature.min > 0)
@@ -193,7 +193,7 @@ impl Broker {
     }
 
     /// Returns the effective config of a topic.
-    pub fn topic_config(&self, image: &MetadataImage, topic: &str) -> TopicConfig {
+    pub(crate) fn topic_config(&self, image: &MetadataImage, topic: &str) -> TopicConfig {
         let overrides = image.config(&ConfigResource::topic(topic));
         let pairs = overrides.iter().flat_map(|map| map.iter().map(|(name, value)| (name.as_str(), value.as_str())));
         let mut config = TopicConfig::new(&self.in_force.load(), pairs);
@@ -263,7 +263,7 @@ impl Broker {
     /// Handles a replica whose log is corrupt. Once the ISR can spare it, it is reported to the controller as lost, which
     /// removes it from the ISR and from leadership. It then fetches the corrupt part again. Returns whether another replica
     /// can serve the partition.
-    pub fn handle_corrupt_replica(&self, partition: &Arc<Partition>) -> bool {
+    pub(crate) fn handle_corrupt_replica(&self, partition: &Arc<Partition>) -> bool {
         let (topic_id, index) = partition.key();
         let image = self.metadata.image();
         let Some(state) = image.topic_by_id(topic_id).and_then(|topic| topic.partition(index)) else { return false };
@@ -301,7 +301,7 @@ impl Broker {
     /// Asks the controller to remove a replica that is out of disk space from the ISR and from leadership, if another
     /// in-sync replica is active. Afterwards the replica's directory is reported again, and it rejoins the ISR once it
     /// has space and has caught up.
-    pub fn hand_over(&self, (topic_id, index): ReplicaKey) {
+    pub(crate) fn hand_over(&self, (topic_id, index): ReplicaKey) {
         let image = self.metadata.image();
         let Some(state) = image.topic_by_id(topic_id).and_then(|topic| topic.partition(index)) else { return };
         if state.isr.contains(&self.id) && state.isr.iter().any(|id| *id != self.id && image.is_active(*id)) {
@@ -348,7 +348,7 @@ impl Broker {
     }
 
     /// Applies a metadata update to this broker's partitions.
-    pub fn apply(&self, update: &MetadataUpdate) {
+    pub(crate) fn apply(&self, update: &MetadataUpdate) {
         fetch_sessions::metadata_changed(&self.fetch_sessions, TimestampMs::steady());
         let has_new_defaults = self.apply_to_node(update);
         if let Some(tiering) = self.replicas.tiering() {
@@ -581,7 +581,7 @@ impl Broker {
     }
 
     /// Applies the log directory configs, set either for this broker or as cluster-wide defaults.
-    pub fn configure_directories(&self, image: &MetadataImage) {
+    pub(crate) fn configure_directories(&self, image: &MetadataImage) {
         let lookup = |resource, name: &str| image.config(&resource).and_then(|all| all.get(name).cloned());
         let dynamic = |name: &str| {
             lookup(ConfigResource::broker(self.id), name).or_else(|| lookup(ConfigResource::all_brokers(), name))

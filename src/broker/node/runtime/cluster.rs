@@ -1,6 +1,6 @@
 //! The metadata quorum, the controller, and this broker's links to it and to other brokers.
 
-pub mod config_rules;
+pub(crate) mod config_rules;
 pub(crate) mod config_warnings;
 pub mod controller;
 pub mod controller_link;

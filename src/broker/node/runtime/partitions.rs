@@ -5,5 +5,5 @@ pub(super) mod isr_proposals;
 pub mod partition;
 pub mod replicas;
 pub mod replication;
-pub mod session_changes;
-pub mod waiters;
+pub(crate) mod session_changes;
+pub(crate) mod waiters;

@@ -6,5 +6,5 @@ pub(crate) mod log_rate_limiter;
 pub(crate) mod memory;
 pub(crate) mod memory_pool;
 pub(crate) mod request_timer;
-pub mod response_cache;
+pub(crate) mod response_cache;
 pub mod workers;

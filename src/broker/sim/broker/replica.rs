@@ -25,7 +25,7 @@ struct PendingProduce {
 
 /// One partition on one broker.
 #[derive(Debug)]
-pub struct Replica {
+pub(crate) struct Replica {
     pub(super) part: PartIndex,
     pub(super) log: SimLog,
     /// `None` until the metadata assigns the partition to this broker.

@@ -170,7 +170,7 @@ impl Broker {
 
 /// Rereads the records of a fetch response at delivery time. A real response refers to a range of the leader's file,
 /// which can contain other records if the broker has since lost leadership and truncated its log.
-pub fn read_late(leader: &Broker, got: &mut [FetchedPartition]) {
+pub(crate) fn read_late(leader: &Broker, got: &mut [FetchedPartition]) {
     for FetchedPartition { part, batches, .. } in got {
         let Some(first) = batches.first().map(|batch| batch.header.base_offset) else { continue };
         let log = &leader.replicas[*part].log;

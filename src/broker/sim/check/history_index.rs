@@ -67,7 +67,7 @@ pub(super) struct FinalRead {
 
 impl FinalRead {
     /// Returns the highest offset read.
-    pub fn highest(&self) -> Option<i64> {
+    pub(crate) fn highest(&self) -> Option<i64> {
         self.records.iter().map(|(seen, _)| seen.offset).max()
     }
 }
@@ -104,7 +104,7 @@ pub(super) struct HistoryIndex<'a> {
 }
 
 impl<'a> HistoryIndex<'a> {
-    pub fn read(history: &'a History) -> Result<HistoryIndex<'a>, HistoryError> {
+    pub(crate) fn read(history: &'a History) -> Result<HistoryIndex<'a>, HistoryError> {
         let mut book = HistoryIndex {
             history,
             sends: Vec::new(),
@@ -222,7 +222,7 @@ impl<'a> HistoryIndex<'a> {
     }
 
     /// Sorts the observations. Call it after every change to them.
-    pub fn sort(&mut self) {
+    pub(crate) fn sort(&mut self) {
         self.observations.sort_unstable();
         let sightings = &self.observations;
         self.observations_by_value = (0..sightings.len() as u32).collect();
@@ -254,7 +254,7 @@ impl<'a> HistoryIndex<'a> {
     }
 
     /// Returns every read of a value, as indexes into `observations`, sorted by partition and offset.
-    pub fn observations_of(&self, value: u64) -> &[u32] {
+    pub(crate) fn observations_of(&self, value: u64) -> &[u32] {
         let key = |at: &u32| self.observations[*at as usize].seen.value;
         let from = self.observations_by_value.partition_point(|at| key(at) < value);
         let to = self.observations_by_value.partition_point(|at| key(at) <= value);
@@ -262,19 +262,19 @@ impl<'a> HistoryIndex<'a> {
     }
 
     /// Returns the observations of one partition, sorted by offset.
-    pub fn observations_in(&self, part: Part) -> &[Observation] {
+    pub(crate) fn observations_in(&self, part: Part) -> &[Observation] {
         let from = self.observations.partition_point(|s| s.part < part);
         let to = self.observations.partition_point(|s| s.part <= part);
         &self.observations[from..to]
     }
 
     /// Returns the highest offset that was read from a partition.
-    pub fn highest_read(&self, part: Part) -> Option<i64> {
+    pub(crate) fn highest_read(&self, part: Part) -> Option<i64> {
         self.observations_in(part).last().map(|s| s.seen.offset)
     }
 
     /// Returns the display name of an observation's reader.
-    pub fn reader(&self, observation: &Observation) -> &str {
+    pub(crate) fn reader(&self, observation: &Observation) -> &str {
         match &self.history.entries()[observation.entry].event {
             Event::Poll { consumer, .. } => self.history.name_of(*consumer),
             _ => "the final read",
@@ -282,17 +282,17 @@ impl<'a> HistoryIndex<'a> {
     }
 
     /// Returns the display name of a send.
-    pub fn name(&self, sent: &Sent) -> String {
+    pub(crate) fn name(&self, sent: &Sent) -> String {
         format!("value {} (send {} of {})", sent.value, sent.seq, self.history.name_of(sent.client))
     }
 
     /// Creates a finding for one partition.
-    pub fn finding(&self, anomaly: Anomaly, part: Part, what: String, entries: &[usize]) -> Finding {
+    pub(crate) fn finding(&self, anomaly: Anomaly, part: Part, what: String, entries: &[usize]) -> Finding {
         let lines = entries.iter().map(|entry| History::line(*entry)).collect();
         Finding { anomaly, partition: self.history.part_name(part), what, lines }
     }
 
-    pub fn counts(&self) -> Report {
+    pub(crate) fn counts(&self) -> Report {
         let fates = |fate| self.sends.iter().filter(|sent| sent.status == fate).count();
         Report {
             sends: self.sends.len(),

@@ -15,30 +15,30 @@ const P: &str = "p1";
 pub(super) const C: &str = "c1";
 
 impl Script {
-    pub fn new() -> Script {
+    pub(crate) fn new() -> Script {
         Script { history: History::new(Setup::default()), next_value: 100 }
     }
 
-    pub fn with(setup: Setup) -> Script {
+    pub(crate) fn with(setup: Setup) -> Script {
         Script { history: History::new(setup), next_value: 100 }
     }
 
-    pub fn part(&mut self) -> Part {
+    pub(crate) fn part(&mut self) -> Part {
         self.history.part("t", 0)
     }
 
-    pub fn push(&mut self, event: Event) {
+    pub(crate) fn push(&mut self, event: Event) {
         self.history.push(self.history.entries().len() as u64, event);
     }
 
     /// Adds a send without an outcome and returns its value.
-    pub fn send(&mut self, seq: u64, txn: Option<u64>) -> u64 {
+    pub(crate) fn send(&mut self, seq: u64, txn: Option<u64>) -> u64 {
         let part = self.part();
         self.send_to(part, seq, txn, None)
     }
 
     /// Adds a send that copies a record to another topic.
-    pub fn copy(&mut self, seq: u64, txn: u64, of: u64) -> u64 {
+    pub(crate) fn copy(&mut self, seq: u64, txn: u64, of: u64) -> u64 {
         let part = self.copies();
         self.send_to(part, seq, Some(txn), Some(of))
     }
@@ -56,23 +56,23 @@ impl Script {
         self.history.part("copies", 0)
     }
 
-    pub fn copies_at_end(&mut self, records: &[(i64, u64)]) {
+    pub(crate) fn copies_at_end(&mut self, records: &[(i64, u64)]) {
         let part = self.copies();
         let at = self.history.entries().len() as u64;
         self.history.read_at_end(at, part, 0, &seen(records));
     }
 
-    pub fn acked(&mut self, seq: u64, offset: i64) {
+    pub(crate) fn acked(&mut self, seq: u64, offset: i64) {
         let client = self.history.client(P);
         self.push(Event::Acked { client, seq, offset: Some(offset) });
     }
 
-    pub fn acked_somewhere(&mut self, seq: u64) {
+    pub(crate) fn acked_somewhere(&mut self, seq: u64) {
         let client = self.history.client(P);
         self.push(Event::Acked { client, seq, offset: None });
     }
 
-    pub fn failed_send(&mut self, seq: u64) -> u64 {
+    pub(crate) fn failed_send(&mut self, seq: u64) -> u64 {
         let value = self.send(seq, None);
         let client = self.history.client(P);
         self.push(Event::Failed { client, seq });
@@ -80,7 +80,7 @@ impl Script {
     }
 
     /// Adds sends that are acknowledged at offsets 0, 1, 2… and returns their values.
-    pub fn log(&mut self, n: u64) -> Vec<u64> {
+    pub(crate) fn log(&mut self, n: u64) -> Vec<u64> {
         let put = |seq: u64| {
             let value = self.send(seq, None);
             self.acked(seq, seq as i64);
@@ -89,52 +89,52 @@ impl Script {
         (0..n).map(put).collect()
     }
 
-    pub fn poll(&mut self, consumer: &str, records: &[(i64, u64)]) {
+    pub(crate) fn poll(&mut self, consumer: &str, records: &[(i64, u64)]) {
         self.poll_in(consumer, records, None);
     }
 
-    pub fn poll_in(&mut self, consumer: &str, records: &[(i64, u64)], txn: Option<u64>) {
+    pub(crate) fn poll_in(&mut self, consumer: &str, records: &[(i64, u64)], txn: Option<u64>) {
         let consumer = self.history.client(consumer);
         let part = self.part();
         let at = self.history.entries().len() as u64;
         self.history.poll(at, consumer, part, &seen(records), txn);
     }
 
-    pub fn assigned(&mut self, consumer: &str) {
+    pub(crate) fn assigned(&mut self, consumer: &str) {
         let consumer = self.history.client(consumer);
         let part = self.part();
         self.push(Event::Assigned { consumer, part });
     }
 
-    pub fn power_cut(&mut self) {
+    pub(crate) fn power_cut(&mut self) {
         self.push(Event::PowerCut);
     }
 
-    pub fn read_at_end(&mut self, start: i64, records: &[(i64, u64)]) {
+    pub(crate) fn read_at_end(&mut self, start: i64, records: &[(i64, u64)]) {
         let part = self.part();
         let at = self.history.entries().len() as u64;
         self.history.read_at_end(at, part, start, &seen(records));
     }
 
-    pub fn end(&mut self, txn: u64, commit: bool) {
+    pub(crate) fn end(&mut self, txn: u64, commit: bool) {
         let client = self.history.client(P);
         self.push(Event::End { client, txn, commit });
     }
 
-    pub fn ended(&mut self, txn: u64, committed: bool) {
+    pub(crate) fn ended(&mut self, txn: u64, committed: bool) {
         let client = self.history.client(P);
         self.push(Event::Ended { client, txn, committed });
     }
 
     /// Asserts that the checker finds exactly these anomalies, each with valid line numbers.
     #[track_caller]
-    pub fn assert_anomalies(self, expected: &[Anomaly]) -> Report {
+    pub(crate) fn assert_anomalies(self, expected: &[Anomaly]) -> Report {
         self.assert_result(check(&self.history), expected)
     }
 
     /// Like `assert_anomalies`, for an existing result.
     #[track_caller]
-    pub fn assert_result(&self, result: Result<Report, HistoryError>, expected: &[Anomaly]) -> Report {
+    pub(crate) fn assert_result(&self, result: Result<Report, HistoryError>, expected: &[Anomaly]) -> Report {
         let report = result.unwrap();
         let found: Vec<Anomaly> = report.findings.iter().map(|finding| finding.anomaly).collect();
         assert_eq!(found, expected, "{:#?}", report.findings);

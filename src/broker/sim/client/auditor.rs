@@ -26,7 +26,7 @@ pub struct Auditor {
 
 impl Auditor {
     /// Creates the auditor as client `n`.
-    pub fn new(n: usize, parts: Vec<Part>, brokers: usize) -> Auditor {
+    pub(crate) fn new(n: usize, parts: Vec<Part>, brokers: usize) -> Auditor {
         Auditor {
             me: Addr::Client(n),
             leaders: LeaderCache::new(Addr::Client(n), brokers),
@@ -39,17 +39,17 @@ impl Auditor {
     }
 
     /// Starts reading.
-    pub const fn begin(&mut self) {
+    pub(crate) const fn begin(&mut self) {
         self.reads = true;
     }
 
     /// Returns the position in a partition.
-    pub fn position(&self, part: usize) -> i64 {
+    pub(crate) fn position(&self, part: usize) -> i64 {
         self.positions[part].unwrap_or(-1)
     }
 
     /// Runs periodic work.
-    pub fn tick(&mut self, ctx: &mut Ctx<'_>) {
+    pub(crate) fn tick(&mut self, ctx: &mut Ctx<'_>) {
         self.leaders.tick(ctx);
         for part in 0..self.parts.len() {
             if self.reads && self.in_flight[part].is_none_or(|(_, until)| until <= ctx.now) {
@@ -70,7 +70,7 @@ impl Auditor {
     }
 
     /// Handles a message.
-    pub fn receive(&mut self, message: Message, ctx: &mut Ctx<'_>) {
+    pub(crate) fn receive(&mut self, message: Message, ctx: &mut Ctx<'_>) {
         match message {
             Message::MetadataResponse { id, leaders } => self.leaders.update(id, &leaders, ctx.now),
             Message::ListOffsetsResponse { id, part, result, .. } => {

@@ -33,7 +33,7 @@ pub struct Consumer {
 
 impl Consumer {
     /// Creates a consumer as client `n`.
-    pub fn new(n: usize, client: Client, parts: Vec<Part>, brokers: usize) -> Consumer {
+    pub(crate) fn new(n: usize, client: Client, parts: Vec<Part>, brokers: usize) -> Consumer {
         Consumer {
             me: Addr::Client(n),
             client,
@@ -50,17 +50,17 @@ impl Consumer {
     }
 
     /// Returns the next offset that the consumer reads in a partition.
-    pub fn position(&self, part: PartIndex) -> i64 {
+    pub(crate) fn position(&self, part: PartIndex) -> i64 {
         self.positions[part].get()
     }
 
     /// Returns whether the consumer has reached these end offsets.
-    pub fn has_read(&self, end: impl Fn(PartIndex) -> usize) -> bool {
+    pub(crate) fn has_read(&self, end: impl Fn(PartIndex) -> usize) -> bool {
         self.positions.iter().enumerate().all(|(part, position)| position.get() >= end(part) as i64)
     }
 
     /// Runs periodic work.
-    pub fn tick(&mut self, ctx: &mut Ctx<'_>) {
+    pub(crate) fn tick(&mut self, ctx: &mut Ctx<'_>) {
         self.leaders.tick(ctx);
         if ctx.rng.below(400) == 0 {
             let part = ctx.rng.index(self.parts.len());
@@ -101,7 +101,7 @@ impl Consumer {
     }
 
     /// Handles a message.
-    pub fn receive(&mut self, message: Message, ctx: &mut Ctx<'_>) {
+    pub(crate) fn receive(&mut self, message: Message, ctx: &mut Ctx<'_>) {
         match message {
             Message::MetadataResponse { id, leaders } => self.leaders.update(id, &leaders, ctx.now),
             Message::Fetched { id, part, result } => self.fetched(id, part, result, ctx),

@@ -74,7 +74,7 @@ pub struct Producer {
 
 impl Producer {
     /// Creates a producer as client `n`.
-    pub fn new(n: usize, client: Client, parts: Vec<Part>, brokers: usize, busy: u32) -> Producer {
+    pub(crate) fn new(n: usize, client: Client, parts: Vec<Part>, brokers: usize, busy: u32) -> Producer {
         let partition = |part: usize| PartitionQueue {
             id: ProducerId((n * 1000 + part + 1) as i64),
             epoch: ProducerEpoch(0),
@@ -98,47 +98,47 @@ impl Producer {
     }
 
     /// Returns whether two record values come from the same producer.
-    pub const fn is_same(value: u64, other: u64) -> bool {
+    pub(crate) const fn is_same(value: u64, other: u64) -> bool {
         value >> COUNTER_BITS == other >> COUNTER_BITS
     }
 
     /// Stops creating batches for a partition until the given time.
-    pub fn pause(&mut self, part: PartIndex, until: Micros) {
+    pub(crate) fn pause(&mut self, part: PartIndex, until: Micros) {
         self.paused_until[part] = until;
     }
 
     /// Sets the partition that gets no writes until the next call.
-    pub const fn set_quiet(&mut self, part: Option<PartIndex>) {
+    pub(crate) const fn set_quiet(&mut self, part: Option<PartIndex>) {
         self.quiet = part;
     }
 
     /// Returns whether a partition has no queued or in-flight batches.
-    pub fn is_idle(&self, part: PartIndex) -> bool {
+    pub(crate) fn is_idle(&self, part: PartIndex) -> bool {
         self.partitions[part].queue.is_empty()
     }
 
     /// Stops creating batches.
-    pub const fn stop(&mut self) {
+    pub(crate) const fn stop(&mut self) {
         self.producing = false;
     }
 
     /// Returns whether every batch has an outcome.
-    pub fn is_drained(&self) -> bool {
+    pub(crate) fn is_drained(&self) -> bool {
         self.partitions.iter().all(|partition| partition.queue.is_empty())
     }
 
     /// Returns whether every partition has acknowledged a batch created at or after `since`.
-    pub fn made_progress_since(&self, since: Micros) -> bool {
+    pub(crate) fn made_progress_since(&self, since: Micros) -> bool {
         (0..self.partitions.len()).all(|part| self.has_written_since(part, since))
     }
 
     /// Returns whether a partition has acknowledged a batch created at or after `since`.
-    pub fn has_written_since(&self, part: PartIndex, since: Micros) -> bool {
+    pub(crate) fn has_written_since(&self, part: PartIndex, since: Micros) -> bool {
         self.partitions[part].last_acked_created_at.is_some_and(|born| born >= since)
     }
 
     /// Runs periodic work.
-    pub fn tick(&mut self, ctx: &mut Ctx<'_>) {
+    pub(crate) fn tick(&mut self, ctx: &mut Ctx<'_>) {
         self.leaders.tick(ctx);
         if self.producing && ctx.rng.chance(self.busy) {
             let part = ctx.rng.index(self.partitions.len());
@@ -239,7 +239,7 @@ impl Producer {
     }
 
     /// Handles a message.
-    pub fn receive(&mut self, message: Message, ctx: &mut Ctx<'_>) {
+    pub(crate) fn receive(&mut self, message: Message, ctx: &mut Ctx<'_>) {
         match message {
             Message::MetadataResponse { id, leaders } => self.leaders.update(id, &leaders, ctx.now),
             Message::Produced { id, part, result } => self.produced(id, part, result, ctx),

@@ -14,14 +14,14 @@ use logbus_wire::messages::alter_partition_reassignments::{
 use logbus_wire::records::metadata::MetadataRecord;
 
 /// Returns a config of the topic: its override, or else the cluster default.
-pub fn topic_config<T: std::str::FromStr>(image: &MetadataImage, name: &str) -> Option<T> {
+pub(crate) fn topic_config<T: std::str::FromStr>(image: &MetadataImage, name: &str) -> Option<T> {
     let of = |resource| image.config(&resource)?.get(name)?.parse().ok();
     of(ConfigResource::topic(TOPIC)).or_else(|| of(ConfigResource::all_brokers()))
 }
 
 impl Controller {
     /// Handles AlterPartitionReassignments for one partition.
-    pub fn move_replicas(&mut self, part: usize, replicas: &[BrokerId], ctx: &mut Ctx<'_>) -> bool {
+    pub(crate) fn move_replicas(&mut self, part: usize, replicas: &[BrokerId], ctx: &mut Ctx<'_>) -> bool {
         let replicas = Some(replicas.iter().map(|id| id.get()).collect());
         let partition = ReassignablePartition { partition_index: part as i32, replicas };
         let topic = ReassignableTopic { name: TOPIC.to_owned(), partitions: vec![partition] };
@@ -30,7 +30,7 @@ impl Controller {
     }
 
     /// Handles UnregisterBroker.
-    pub fn unregister(&mut self, id: BrokerId, ctx: &mut Ctx<'_>) -> bool {
+    pub(crate) fn unregister(&mut self, id: BrokerId, ctx: &mut Ctx<'_>) -> bool {
         let proposed =
             self.submit(ctx, |context| unregister_broker(context, id).map(|d| d.records).unwrap_or_default());
         if let Some(active) = self.active.as_mut().filter(|_| proposed) {
@@ -40,7 +40,7 @@ impl Controller {
     }
 
     /// Handles IncrementalAlterConfigs for one config. No value deletes it.
-    pub fn set_config(
+    pub(crate) fn set_config(
         &mut self,
         resource: ConfigResource,
         name: &str,
@@ -54,7 +54,7 @@ impl Controller {
     }
 
     /// Handles AddRaftVoter or RemoveRaftVoter.
-    pub fn change_voters(&mut self, change: VoterSetChange, ctx: &mut Ctx<'_>) -> bool {
+    pub(crate) fn change_voters(&mut self, change: VoterSetChange, ctx: &mut Ctx<'_>) -> bool {
         let Some(active) = &mut self.active else { return false };
         if !self.raft.change_voters(change, ctx.now) {
             return false;

@@ -18,22 +18,22 @@ pub struct Agreement {
 
 impl Agreement {
     /// Returns the number of committed records in a partition.
-    pub fn len(&self, part: PartIndex) -> usize {
+    pub(crate) fn len(&self, part: PartIndex) -> usize {
         self.parts.get(part).map_or(0, Vec::len)
     }
 
     /// Returns the number of committed records in all partitions.
-    pub fn total(&self) -> usize {
+    pub(crate) fn total(&self) -> usize {
         self.parts.iter().map(Vec::len).sum()
     }
 
     /// Returns the value of a committed record.
-    pub fn value(&self, part: PartIndex, offset: i64) -> Option<u64> {
+    pub(crate) fn value(&self, part: PartIndex, offset: i64) -> Option<u64> {
         self.parts.get(part)?.get(usize::try_from(offset).ok()?).map(|(value, _)| *value)
     }
 
     /// Checks and stores the records that a leader's high watermark has passed.
-    pub fn committed(
+    pub(crate) fn committed(
         &mut self,
         part: PartIndex,
         broker: usize,
@@ -50,12 +50,12 @@ impl Agreement {
     }
 
     /// Checks the records that a follower's high watermark has passed.
-    pub fn followed(&mut self, part: PartIndex, broker: usize, from: Offset, to: Offset, log: &SimLog) {
+    pub(crate) fn followed(&mut self, part: PartIndex, broker: usize, from: Offset, to: Offset, log: &SimLog) {
         self.compare(part, from, to, log, || format!("follower {broker}"), false);
     }
 
     /// Compares a whole log, up to `to`.
-    pub fn check_log(&mut self, part: PartIndex, broker: usize, to: Offset, log: &SimLog) {
+    pub(crate) fn check_log(&mut self, part: PartIndex, broker: usize, to: Offset, log: &SimLog) {
         self.compare(part, Offset::ZERO, to, log, || format!("replica {broker}"), false);
     }
 

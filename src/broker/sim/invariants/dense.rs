@@ -9,7 +9,7 @@ use super::{Violation, Violations};
 use logbus_model::Sequence;
 
 /// Checks one log.
-pub fn check_log(part: PartIndex, broker: usize, log: &SimLog, found: &mut Violations) {
+pub(crate) fn check_log(part: PartIndex, broker: usize, log: &SimLog, found: &mut Violations) {
     let mut wrong = |rule, what: String| {
         found.push(Violation { rule, what: format!("broker {broker}, partition {part}: {what}") });
     };

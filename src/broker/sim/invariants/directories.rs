@@ -13,7 +13,7 @@ pub(super) fn is_offline(image: &MetadataImage, partition: &PartitionImage, id: 
 
 impl Oracle {
     /// Checks the image that results from a controller's decision.
-    pub fn check_directories(&mut self, image: &MetadataImage) {
+    pub(crate) fn check_directories(&mut self, image: &MetadataImage) {
         let Some(topic) = image.topic(TOPIC) else { return };
         for (part, partition) in topic.iter() {
             if let Some(id) = partition.isr.iter().find(|id| is_offline(image, partition, **id)) {

@@ -27,12 +27,12 @@ impl Durability {
     }
 
     /// Returns the number of acknowledged records.
-    pub const fn count(&self) -> u64 {
+    pub(crate) const fn count(&self) -> u64 {
         self.acknowledged
     }
 
     /// Checks at the end of a run that a replica has every committed record.
-    pub fn survives(&mut self, part: PartIndex, broker: usize, end: Offset, ledger: &Agreement) {
+    pub(crate) fn survives(&mut self, part: PartIndex, broker: usize, end: Offset, ledger: &Agreement) {
         let committed = ledger.len(part) as i64;
         if end.get() < committed {
             let what = format!(

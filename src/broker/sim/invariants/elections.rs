@@ -17,7 +17,7 @@ pub struct Elections {
 
 impl Elections {
     /// Checks one decision, given the images before and after it.
-    pub fn decided(&mut self, before: &MetadataImage, after: &MetadataImage) {
+    pub(crate) fn decided(&mut self, before: &MetadataImage, after: &MetadataImage) {
         let (Some(old), Some(new)) = (before.topic(TOPIC), after.topic(TOPIC)) else { return };
         for ((part, old), (_, new)) in old.iter().zip(new.iter()) {
             let leader = new.leader;

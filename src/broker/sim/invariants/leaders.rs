@@ -24,21 +24,21 @@ impl<T: Ord + Copy + Debug> Leaders<T> {
     }
 
     /// Returns the number of epochs seen.
-    pub fn terms(&self) -> usize {
+    pub(crate) fn terms(&self) -> usize {
         self.terms.len()
     }
 }
 
 impl Leaders<(PartIndex, LeaderEpoch)> {
     /// Records that a broker became the leader of a partition.
-    pub fn record_leader(&mut self, part: PartIndex, epoch: LeaderEpoch, index: usize) {
+    pub(crate) fn record_leader(&mut self, part: PartIndex, epoch: LeaderEpoch, index: usize) {
         self.record((part, epoch), index);
     }
 }
 
 impl Leaders<u32> {
     /// Records that a controller became active.
-    pub fn record_active(&mut self, term: u32, index: usize) {
+    pub(crate) fn record_active(&mut self, term: u32, index: usize) {
         self.record(term, index);
     }
 }

@@ -12,7 +12,7 @@ pub struct Metadata {
 
 impl Metadata {
     /// Checks an entry that a controller considers committed.
-    pub fn committed(&mut self, at: usize, entry: &Entry) {
+    pub(crate) fn committed(&mut self, at: usize, entry: &Entry) {
         let same = |known: &Entry| {
             let same_record = match (&known.record, &entry.record) {
                 (Some(one), Some(two)) => std::sync::Arc::ptr_eq(one, two) || one == two,

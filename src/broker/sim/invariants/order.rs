@@ -25,7 +25,7 @@ impl Order {
     }
 
     /// Returns the number of consumed records.
-    pub const fn count(&self) -> u64 {
+    pub(crate) const fn count(&self) -> u64 {
         self.consumed
     }
 }

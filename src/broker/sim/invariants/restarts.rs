@@ -16,12 +16,12 @@ pub struct Restarts {
 
 impl Restarts {
     /// Records the offsets of a log on the disk of a stopped broker.
-    pub fn ended(&mut self, part: PartIndex, broker: usize, start: Offset, end: Offset) {
+    pub(crate) fn ended(&mut self, part: PartIndex, broker: usize, start: Offset, end: Offset) {
         self.left.insert((part, broker), (start, end));
     }
 
     /// Checks the offsets of a log when its broker restarts.
-    pub fn started(&mut self, part: PartIndex, broker: usize, start: Offset, end: Offset) {
+    pub(crate) fn started(&mut self, part: PartIndex, broker: usize, start: Offset, end: Offset) {
         let Some((before, until)) = self.left.remove(&(part, broker)) else { return };
         if start < before || end < until {
             let what = format!(

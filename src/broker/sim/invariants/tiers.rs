@@ -25,7 +25,7 @@ pub struct Expired(BTreeMap<(PartIndex, LeaderEpoch), Offset>);
 
 impl Expired {
     /// Records that the leader of `epoch` has deleted the records below `start`.
-    pub fn record(&mut self, part: PartIndex, epoch: LeaderEpoch, start: Offset) {
+    pub(crate) fn record(&mut self, part: PartIndex, epoch: LeaderEpoch, start: Offset) {
         let highest = self.0.entry((part, epoch)).or_insert(start);
         *highest = start.max(*highest);
     }
@@ -43,7 +43,7 @@ impl Expired {
 
 impl Oracle {
     /// Checks a replica that is about to raise its log start offset to `to`. `leads` is its epoch if it is the leader.
-    pub fn check_log_start(
+    pub(crate) fn check_log_start(
         &mut self,
         part: PartIndex,
         leads: Option<LeaderEpoch>,
@@ -76,7 +76,7 @@ impl Oracle {
     }
 
     /// Checks a leader that is about to delete a finished copy above its log start offset.
-    pub fn check_discarded(
+    pub(crate) fn check_discarded(
         &mut self,
         part: PartIndex,
         log: &SimLog,
@@ -94,7 +94,7 @@ impl Oracle {
     }
 
     /// Checks a fetch for which the leader found no remote segment.
-    pub fn check_hole(&mut self, part: PartIndex, log: &SimLog, offset: Offset) {
+    pub(crate) fn check_hole(&mut self, part: PartIndex, log: &SimLog, offset: Offset) {
         let batch = log.whole().find(|batch| batch.header.last_offset() >= offset);
         if !batch.is_some_and(|batch| self.expired.contains(part, batch)) {
             self.report_violation(READS_LOG, format!("partition {part} has no remote segment for offset {offset}"));
@@ -102,7 +102,7 @@ impl Oracle {
     }
 
     /// Checks the batches that a leader has read from the bucket.
-    pub fn check_remote_read(&mut self, part: PartIndex, log: &SimLog, offset: Offset, batches: &[Batch]) {
+    pub(crate) fn check_remote_read(&mut self, part: PartIndex, log: &SimLog, offset: Offset, batches: &[Batch]) {
         let expected = log.whole().skip_while(|batch| batch.header.last_offset() < offset);
         if !expected.take(batches.len()).eq(batches) {
             self.report_violation(

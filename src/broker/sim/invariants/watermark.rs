@@ -18,7 +18,7 @@ pub struct Watermarks {
 
 impl Watermarks {
     /// Checks a leader's new high watermark.
-    pub fn leader(&mut self, part: PartIndex, epoch: LeaderEpoch, broker: usize, at: Offset) {
+    pub(crate) fn leader(&mut self, part: PartIndex, epoch: LeaderEpoch, broker: usize, at: Offset) {
         let highest = self.terms.entry((part, epoch)).or_insert(at);
         if at < *highest {
             let what = format!(
@@ -31,7 +31,7 @@ impl Watermarks {
     }
 
     /// Checks an end offset reported to a client. The request must have been sent after the previous response arrived.
-    pub fn check_end_offset(&mut self, part: PartIndex, client: Client, end: Offset) {
+    pub(crate) fn check_end_offset(&mut self, part: PartIndex, client: Client, end: Offset) {
         let highest = self.reported.entry((part, client)).or_insert(end);
         if end < *highest {
             let what =

@@ -11,18 +11,18 @@ use logbus_state::voters::{QuorumView, ReplicaKey, VoterSetChange, validate_vote
 pub type VoterSet = Arc<[ReplicaKey]>;
 
 /// Returns the node id and directory id of a controller.
-pub const fn replica_key(node: usize) -> ReplicaKey {
+pub(crate) const fn replica_key(node: usize) -> ReplicaKey {
     ReplicaKey { id: BrokerId(100 + node as i32), directory_id: Uuid(500 + node as u128) }
 }
 
 impl Raft {
     /// Returns the newest voter set, which may not be committed yet.
-    pub fn voters(&self) -> &[ReplicaKey] {
+    pub(crate) fn voters(&self) -> &[ReplicaKey] {
         self.voter_sets.last().map_or(&[], |(_, voters)| voters)
     }
 
     /// Validates a change as the real quorum does, and appends it. Returns whether it was accepted.
-    pub fn change_voters(&mut self, change: VoterSetChange, now: Micros) -> bool {
+    pub(crate) fn change_voters(&mut self, change: VoterSetChange, now: Micros) -> bool {
         let Role::Leader { matched, .. } = &self.role else { return false };
         if !self.is_active() || self.is_changing_voters() || !self.is_voter(self.me) {
             return false;

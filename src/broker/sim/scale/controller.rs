@@ -43,7 +43,7 @@ pub(super) struct Controller {
 }
 
 impl Controller {
-    pub fn new(clock: Clock) -> Controller {
+    pub(crate) fn new(clock: Clock) -> Controller {
         let sessions = BrokerSessions::new(SESSION_TIMEOUT_MS);
         Controller {
             loader: MetadataLoader::default(),
@@ -54,20 +54,20 @@ impl Controller {
         }
     }
 
-    pub fn image(&self) -> &MetadataImage {
+    pub(crate) fn image(&self) -> &MetadataImage {
         &self.published
     }
 
-    pub fn take_cost(&mut self) -> Cost {
+    pub(crate) fn take_cost(&mut self) -> Cost {
         std::mem::take(&mut self.cost)
     }
 
-    pub fn bootstrap(&mut self) -> Result<(), String> {
+    pub(crate) fn bootstrap(&mut self) -> Result<(), String> {
         self.execute(&mut |_, _, _| Ok(Decision { records: bootstrap_records(), answer: () }))
     }
 
     /// Handles a request, and commits its records.
-    pub fn execute<A>(&mut self, decide: Decide<'_, A>) -> Result<A, String> {
+    pub(crate) fn execute<A>(&mut self, decide: Decide<'_, A>) -> Result<A, String> {
         let started = (self.clock)();
         let defaults = Defaults { num_partitions: 1, replication_factor: 3 };
         let ctx = Context { image: &self.published, rules: &Rules { min_insync: 2 }, defaults };
@@ -97,7 +97,7 @@ impl Controller {
     }
 
     /// Replaces the controller with one that starts from a snapshot.
-    pub fn fail_over(&mut self) -> Result<(), String> {
+    pub(crate) fn fail_over(&mut self) -> Result<(), String> {
         let started = (self.clock)();
         let mut image = MetadataImage::default();
         let mut count = 0;

@@ -6,7 +6,7 @@ use super::WILDCARD;
 
 /// The addresses that an ACL's host field matches.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Hosts {
+pub(crate) enum Hosts {
     /// Every address.
     All,
     /// A single address.
@@ -80,7 +80,7 @@ fn parse_cidr(text: &str) -> Option<(IpAddr, u32)> {
 ///
 /// # Errors
 /// Returns a message that describes the problem.
-pub fn check_host(text: &str) -> Result<(), String> {
+pub(crate) fn check_host(text: &str) -> Result<(), String> {
     if text.is_empty() {
         return Err("Host pattern cannot be null or empty".to_owned());
     }

@@ -9,7 +9,7 @@ use logbus_wire::records::metadata::MetadataRecord;
 
 /// Maximum number of records for one user request (`QuorumController.MAX_RECORDS_PER_USER_OP`), so that a single
 /// request cannot exhaust memory.
-pub const MAX_RECORDS: usize = 10_000;
+pub(crate) const MAX_RECORDS: usize = 10_000;
 
 /// An expected error returned to the client, like Kafka's `ApiError`.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -33,7 +33,7 @@ impl Refusal {
     }
 
     /// Creates the error for a request that needs more than [`MAX_RECORDS`] records.
-    pub fn too_large() -> Refusal {
+    pub(crate) fn too_large() -> Refusal {
         Refusal::new(ErrorCode::PolicyViolation, "Unable to perform excessively large batch operation.")
     }
 
@@ -75,7 +75,7 @@ impl<A> Decision<A> {
 
     /// Drops the records if the request is validate-only.
     #[must_use]
-    pub fn dry(mut self, validate_only: bool) -> Decision<A> {
+    pub(crate) fn dry(mut self, validate_only: bool) -> Decision<A> {
         if validate_only {
             self.records.clear();
         }
@@ -129,7 +129,7 @@ pub struct Context<'a> {
 impl Context<'_> {
     /// Returns a topic's effective config value: the topic override, the cluster-wide default, the static config or the
     /// built-in default. Per-broker overrides are ignored, because all replicas must agree.
-    pub fn topic_setting(&self, topic: &str, name: &str) -> Option<String> {
+    pub(crate) fn topic_setting(&self, topic: &str, name: &str) -> Option<String> {
         let set_on = |resource: &ConfigResource| self.image.config(resource)?.get(name).cloned();
         set_on(&ConfigResource::topic(topic))
             .or_else(|| set_on(&ConfigResource::all_brokers()))

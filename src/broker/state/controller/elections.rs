@@ -8,7 +8,7 @@ use logbus_wire::records::metadata::PartitionChangeRecord;
 
 /// Type of leader election.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
-pub enum Election {
+pub(crate) enum Election {
     /// Keeps the current leader if possible, otherwise elects from the ISR or the ELR (KIP-966).
     #[default]
     Online,
@@ -19,11 +19,11 @@ pub enum Election {
 }
 
 /// Predicate for whether a broker may lead a partition.
-pub type Acceptable<'a> = dyn Fn(&PartitionImage, BrokerId) -> bool + 'a;
+pub(crate) type Acceptable<'a> = dyn Fn(&PartitionImage, BrokerId) -> bool + 'a;
 
 /// Desired state of a partition, before leader election and reassignment completion are applied.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Target {
+pub(crate) struct Target {
     /// In-sync replicas.
     pub isr: Replicas,
     /// All replicas, including those being removed.
@@ -75,7 +75,7 @@ impl Target {
 }
 
 /// Builder for a change to one partition (`PartitionChangeBuilder`).
-pub struct PartitionEdit<'a> {
+pub(crate) struct PartitionEdit<'a> {
     /// Topic ID.
     pub topic: Uuid,
     /// Partition index.

@@ -17,7 +17,7 @@ use logbus_wire::records::metadata::{MetadataRecord, PartitionChangeRecord};
 
 /// Maximum number of elections per balance check (`QuorumController.MAX_ELECTIONS_PER_IMBALANCE`). If more are needed,
 /// the next check runs immediately.
-pub const MAX_ELECTIONS: usize = 1_000;
+const MAX_ELECTIONS: usize = 1_000;
 
 fn has_preferred_leader(partition: &PartitionImage) -> bool {
     partition.replicas.first() == Some(&partition.leader)
@@ -29,7 +29,7 @@ fn has_preferred_leader(partition: &PartitionImage) -> bool {
 /// # Errors
 /// `INVALID_REQUEST` for an unknown election type, and `POLICY_VIOLATION` if the request needs too many records. All
 /// other errors are per partition.
-pub fn elect_leaders(
+pub(crate) fn elect_leaders(
     ctx: &Context<'_>,
     request: &ElectLeadersRequest,
 ) -> Result<Decision<ElectLeadersResponse>, Refusal> {
@@ -201,7 +201,7 @@ impl ElectionScan {
 
     /// Runs Kafka's unclean elections for leaderless partitions whose topic has `unclean.leader.election.enable`. The
     /// result is `true` if the scan has another batch. The controller uses unclean recovery instead, which compares logs.
-    pub fn unclean(&mut self, ctx: &Context<'_>) -> Decision<bool> {
+    fn unclean(&mut self, ctx: &Context<'_>) -> Decision<bool> {
         self.next_batch(
             ctx,
             Election::Unclean,
@@ -246,12 +246,12 @@ impl ElectionScan {
 }
 
 /// Runs the first batch of [`ElectionScan::preferred`].
-pub fn balance_leaders(ctx: &Context<'_>) -> Decision<bool> {
+pub(crate) fn balance_leaders(ctx: &Context<'_>) -> Decision<bool> {
     ElectionScan::default().preferred(ctx)
 }
 
 /// Runs the first batch of [`ElectionScan::unclean`].
-pub fn elect_unclean_leaders(ctx: &Context<'_>) -> Decision<bool> {
+pub(crate) fn elect_unclean_leaders(ctx: &Context<'_>) -> Decision<bool> {
     ElectionScan::default().unclean(ctx)
 }
 

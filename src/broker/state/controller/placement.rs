@@ -9,7 +9,7 @@ use logbus_model::{BrokerId, ErrorCode, SortRows as _};
 
 /// A broker that replicas may be placed on.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct UsableBroker {
+pub(crate) struct UsableBroker {
     /// Broker ID.
     pub id: BrokerId,
     /// Rack, if configured.
@@ -82,7 +82,7 @@ struct Rack {
 
 /// Places the partitions of one topic.
 #[derive(Clone, Debug)]
-pub struct Placer {
+pub(crate) struct Placer {
     rng: Rng,
     racks: Vec<Rack>,
     total: usize,

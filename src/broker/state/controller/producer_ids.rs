@@ -5,7 +5,7 @@ use logbus_model::{BrokerId, ErrorCode};
 use logbus_wire::records::metadata::{MetadataRecord, ProducerIdsRecord};
 
 /// Number of IDs in a block (`ProducerIdsBlock.PRODUCER_ID_BLOCK_SIZE`).
-pub const PRODUCER_ID_BLOCK: i32 = 1000;
+pub(crate) const PRODUCER_ID_BLOCK: i32 = 1000;
 
 /// A range of producer IDs reserved for one broker.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

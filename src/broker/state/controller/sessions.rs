@@ -68,7 +68,7 @@ impl BrokerSessions {
     }
 
     /// Returns whether a broker has made contact within the session timeout.
-    pub fn is_live(&self, id: BrokerId, now: TimestampMs) -> bool {
+    pub(crate) fn is_live(&self, id: BrokerId, now: TimestampMs) -> bool {
         self.sessions.get(&id).is_some_and(|s| s.contacted && now - s.last_contact < self.timeout_ms)
     }
 
@@ -78,14 +78,14 @@ impl BrokerSessions {
     }
 
     /// Records the log end offset at the start of a controlled shutdown. Later calls are ignored.
-    pub fn begin_shutdown(&mut self, id: BrokerId, log_end: Offset) {
+    pub(crate) fn begin_shutdown(&mut self, id: BrokerId, log_end: Offset) {
         if let Some(session) = self.sessions.get_mut(&id) {
             session.shutdown_offset.get_or_insert(log_end);
         }
     }
 
     /// Returns whether every active broker has replayed the records that moved leadership away from `id`.
-    pub fn may_shut_down(&self, id: BrokerId) -> bool {
+    pub(crate) fn may_shut_down(&self, id: BrokerId) -> bool {
         let Some(until) = self.sessions.get(&id).and_then(|s| s.shutdown_offset) else { return true };
         let others = self.sessions.iter().filter(|(other, s)| **other != id && !s.fenced);
         others.map(|(_, s)| s.metadata_offset).min().is_none_or(|lowest| lowest >= until)

@@ -26,17 +26,17 @@ pub struct EncodedRecord {
 
 impl EncodedRecord {
     /// Encodes a record with a value of version 0.
-    pub fn new(key_type: i16, key: &impl Message, value: &impl Message) -> EncodedRecord {
+    pub(crate) fn new(key_type: i16, key: &impl Message, value: &impl Message) -> EncodedRecord {
         EncodedRecord::versioned(key_type, key, value, 0)
     }
 
     /// Encodes a record with a value of the given version.
-    pub fn versioned(key_type: i16, key: &impl Message, value: &impl Message, version: i16) -> EncodedRecord {
+    pub(crate) fn versioned(key_type: i16, key: &impl Message, value: &impl Message, version: i16) -> EncodedRecord {
         EncodedRecord { key: prefixed(key_type, key, 0), value: Some(prefixed(version, value, version)) }
     }
 
     /// Encodes a tombstone.
-    pub fn tombstone(key_type: i16, key: &impl Message) -> EncodedRecord {
+    pub(crate) fn tombstone(key_type: i16, key: &impl Message) -> EncodedRecord {
         EncodedRecord { key: prefixed(key_type, key, 0), value: None }
     }
 
@@ -77,7 +77,7 @@ pub struct Journal<M: Machine> {
 impl<M: Machine> Journal<M> {
     /// Starts a new batch, so that the next records are appended atomically if they fit into one. Returns the index of
     /// the next record.
-    pub fn start_batch(&mut self) -> usize {
+    pub(crate) fn start_batch(&mut self) -> usize {
         self.batch_starts.push(self.records.len());
         self.records.len()
     }

@@ -38,12 +38,12 @@ impl<R, A> Default for Outcome<R, A> {
 
 impl<R, A> Outcome<R, A> {
     /// Adds a reply.
-    pub fn reply(&mut self, to: Token, response: A) {
+    pub(crate) fn reply(&mut self, to: Token, response: A) {
         self.replies.push(Reply { to, answer: response });
     }
 
     /// Returns whether there are no records and no replies.
-    pub fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.records.is_empty() && self.replies.is_empty()
     }
 }

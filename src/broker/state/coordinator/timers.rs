@@ -20,7 +20,7 @@ pub struct Now {
 
 impl Now {
     /// Returns the monotonic time `ms` from now. A negative delay counts as zero.
-    pub fn after(self, ms: i64) -> Millis {
+    pub(crate) fn after(self, ms: i64) -> Millis {
         self.monotonic.saturating_add(u64::try_from(ms).unwrap_or(0))
     }
 }
@@ -30,7 +30,7 @@ impl Now {
 /// Entries are never removed early. The owner of a deadline remembers when its entry is due ([`Lease`]), and an entry
 /// that no longer matches is stale.
 #[derive(Debug)]
-pub struct Timers<T> {
+pub(crate) struct Timers<T> {
     heap: BinaryHeap<Reverse<(Millis, u64, T)>>,
     pushed: u64,
 }
@@ -65,14 +65,14 @@ impl<T: Ord> Timers<T> {
 /// A deadline that is extended often and rarely reached. Extending it writes one integer, and it is requeued only when
 /// the old entry fires.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Lease {
+pub(crate) struct Lease {
     deadline: Millis,
     queued: Option<Millis>,
 }
 
 /// Status of a [`Lease`] when one of its queue entries fires.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Due {
+pub(crate) enum Due {
     /// The entry was superseded.
     Stale,
     /// The lease was extended. Requeue it for this time.

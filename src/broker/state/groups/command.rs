@@ -178,7 +178,7 @@ pub struct DeleteOffsets {
 pub type Outcome = coordinator::Outcome<Record, GroupResponse>;
 
 /// The response to one waiting request.
-pub type Reply = coordinator::Reply<GroupResponse>;
+pub(crate) type Reply = coordinator::Reply<GroupResponse>;
 
 /// A response, by request type.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -204,7 +204,7 @@ pub enum GroupResponse {
 impl GroupResponse {
     /// Converts the response into an error after its records could not be written. `error` is the append error.
     #[must_use]
-    pub fn failed(self, error: ErrorCode) -> GroupResponse {
+    pub(crate) fn failed(self, error: ErrorCode) -> GroupResponse {
         let code = write_error(error);
         let fail = |codes: Vec<ErrorCode>, code: ErrorCode| {
             codes.into_iter().map(|c| if c == ErrorCode::None { code } else { c }).collect()

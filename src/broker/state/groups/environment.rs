@@ -28,7 +28,7 @@ pub struct GroupConfigs {
 
 impl GroupConfigs {
     /// Returns the configs of a group.
-    pub fn of(&self, group: &str) -> &ProtocolConfigs {
+    pub(crate) fn of(&self, group: &str) -> &ProtocolConfigs {
         self.overridden.get(group).unwrap_or(&self.defaults)
     }
 }

@@ -23,9 +23,9 @@ use logbus_wire::codec::DecodeError;
 /// The member epoch of a heartbeat that joins a group.
 pub const JOIN_EPOCH: i32 = 0;
 /// The member epoch of a heartbeat that leaves a group.
-pub const LEAVE_EPOCH: i32 = -1;
+pub(crate) const LEAVE_EPOCH: i32 = -1;
 /// The member epoch of a static member that leaves and intends to return.
-pub const STATIC_LEAVE_EPOCH: i32 = -2;
+pub(crate) const STATIC_LEAVE_EPOCH: i32 = -2;
 
 /// The type of a modern group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -40,7 +40,7 @@ pub enum GroupType {
 
 impl GroupType {
     /// Returns the name that ListGroups uses for both the group type and the protocol type.
-    pub const fn name(self) -> &'static str {
+    pub(crate) const fn name(self) -> &'static str {
         match self {
             GroupType::Consumer => "consumer",
             GroupType::Share => "share",

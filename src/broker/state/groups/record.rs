@@ -33,7 +33,7 @@ pub enum Record {
 
 impl Record {
     /// Returns the record's group ID.
-    pub fn group(&self) -> &Arc<str> {
+    pub(crate) fn group(&self) -> &Arc<str> {
         match self {
             Record::Offset { group, .. } | Record::Group { group, .. } => group,
         }

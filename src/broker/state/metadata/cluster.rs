@@ -20,7 +20,7 @@ pub struct Endpoint {
 }
 
 /// Returns `SecurityProtocol.name` for a protocol ID.
-pub const fn security_protocol_name(id: i16) -> &'static str {
+pub(crate) const fn security_protocol_name(id: i16) -> &'static str {
     match id {
         0 => "PLAINTEXT",
         1 => "SSL",
@@ -67,7 +67,7 @@ impl BrokerRegistration {
     }
 
     /// Returns whether all of the broker's log directories are cordoned (KIP-1066).
-    pub fn is_cordoned(&self) -> bool {
+    pub(crate) fn is_cordoned(&self) -> bool {
         let cordoned = self.cordoned_log_dirs.as_deref().unwrap_or_default();
         !self.log_dirs.is_empty() && self.log_dirs.iter().all(|dir| cordoned.contains(dir))
     }
@@ -111,7 +111,7 @@ impl BrokerRegistration {
     }
 
     /// Returns the record that recreates this registration.
-    pub fn to_record(&self) -> RegisterBrokerRecord {
+    pub(crate) fn to_record(&self) -> RegisterBrokerRecord {
         RegisterBrokerRecord {
             broker_id: self.id.get(),
             is_migrating_zk_broker: false,

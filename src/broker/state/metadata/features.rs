@@ -3,7 +3,7 @@
 use logbus_wire::records::metadata::{FeatureLevelRecord, MetadataRecord};
 
 /// `metadata.version`, the feature that determines the versions of metadata records.
-pub const METADATA_VERSION_FEATURE: &str = "metadata.version";
+pub(crate) const METADATA_VERSION_FEATURE: &str = "metadata.version";
 /// Dynamic quorum (KIP-853). Its level is stored in control records, not with the finalized features.
 pub const KRAFT_FEATURE: &str = "kraft.version";
 /// The transaction protocol (KIP-890).

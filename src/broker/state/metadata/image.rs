@@ -281,7 +281,7 @@ impl MetadataImage {
     }
 
     /// Returns the quotas of one entity.
-    pub fn quotas_of(&self, entity: &QuotaEntity) -> Option<&BTreeMap<String, f64>> {
+    pub(crate) fn quotas_of(&self, entity: &QuotaEntity) -> Option<&BTreeMap<String, f64>> {
         self.quotas.get(entity)
     }
 

@@ -16,7 +16,7 @@ type Level<T> = Arc<[Arc<T>; FANOUT]>;
 /// A hash map split into 256 reference-counted shards. A clone shares all of them. Modifying a shared map copies one
 /// shard and the two arrays above it, and modifying an unshared map copies nothing.
 #[derive(Clone, Debug)]
-pub struct Shards<K, V> {
+pub(crate) struct Shards<K, V> {
     groups: Level<[Arc<Shard<K, V>>; FANOUT]>,
     len: usize,
 }

@@ -49,7 +49,7 @@ impl RecoveryState {
     }
 
     /// Returns the state for a code. Any value other than 1 is `Recovered`.
-    pub const fn from_code(code: i8) -> RecoveryState {
+    const fn from_code(code: i8) -> RecoveryState {
         if code == 1 { RecoveryState::Recovering } else { RecoveryState::Recovered }
     }
 }
@@ -114,7 +114,7 @@ pub struct ExtraReplicaLists {
 
 impl ExtraReplicaLists {
     /// Boxes the lists, or returns `None` if all are empty.
-    pub fn boxed(self) -> Option<Box<ExtraReplicaLists>> {
+    pub(crate) fn boxed(self) -> Option<Box<ExtraReplicaLists>> {
         (self != ExtraReplicaLists::default()).then(|| Box::new(self))
     }
 }
@@ -129,7 +129,7 @@ pub(super) fn raw(ids: &[BrokerId]) -> Vec<i32> {
 
 impl PartitionImage {
     /// The "leader does not change" value of `PartitionChangeRecord`.
-    pub const NO_LEADER_CHANGE: i32 = -2;
+    pub(crate) const NO_LEADER_CHANGE: i32 = -2;
 
     /// Returns whether `broker` is a replica.
     pub fn has_replica(&self, broker: BrokerId) -> bool {
@@ -195,7 +195,7 @@ impl PartitionImage {
     }
 
     /// Returns the replicas being removed by a reassignment.
-    pub fn removing(&self) -> &[BrokerId] {
+    pub(crate) fn removing(&self) -> &[BrokerId] {
         self.extra_list(|e| &e.removing)
     }
 
@@ -249,7 +249,7 @@ impl PartitionImage {
     ///
     /// # Errors
     /// Fails if the numbers of directories and replicas differ.
-    pub fn merged(&self, record: &PartitionChangeRecord) -> Result<PartitionImage, ApplyError> {
+    pub(crate) fn merged(&self, record: &PartitionChangeRecord) -> Result<PartitionImage, ApplyError> {
         let mut next = self.clone();
         let mut exceptions = next.exceptions.take().map_or_else(ExtraReplicaLists::default, |exceptions| *exceptions);
         let set = |slot: &mut Replicas, ids: &Option<Vec<i32>>| {
@@ -286,7 +286,7 @@ impl PartitionImage {
     }
 
     /// Returns the record that recreates this partition.
-    pub fn to_record(&self, topic: Uuid, partition: PartitionId) -> PartitionRecord {
+    pub(crate) fn to_record(&self, topic: Uuid, partition: PartitionId) -> PartitionRecord {
         let nullable = |ids: &[BrokerId]| (!ids.is_empty()).then(|| raw(ids));
         PartitionRecord {
             partition_id: partition,

@@ -106,7 +106,7 @@ impl Follower {
     }
 
     /// Returns whether the broker is neither fenced nor shutting down, according to the latest metadata.
-    pub const fn is_active(&self) -> bool {
+    pub(crate) const fn is_active(&self) -> bool {
         self.eligibility.active
     }
 

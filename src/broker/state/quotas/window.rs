@@ -23,7 +23,7 @@ impl Span {
     }
 
     /// Returns the window length in milliseconds.
-    pub const fn ms(self) -> i64 {
+    pub(crate) const fn ms(self) -> i64 {
         self.samples as i64 * self.sample_ms
     }
 
@@ -81,7 +81,7 @@ impl Window {
     }
 
     /// Returns the usage per second.
-    pub fn rate(&mut self, span: Span, now: TimestampMs) -> f64 {
+    pub(crate) fn rate(&mut self, span: Span, now: TimestampMs) -> f64 {
         let ms = self.window_ms(span, now);
         self.samples.iter().map(|sample| sample.used).sum::<f64>() * 1e3 / ms as f64
     }

@@ -37,7 +37,7 @@ impl Throttle {
     }
 
     /// Returns whether the throttle is exceeded.
-    pub fn is_exceeded(&mut self, now: TimestampMs) -> bool {
+    fn is_exceeded(&mut self, now: TimestampMs) -> bool {
         if self.rate == UNBOUNDED {
             return false;
         }

@@ -28,7 +28,7 @@ pub struct LeaderLease {
 
 impl LeaderLease {
     /// Creates the lease for a request that was sent at this time, and that the share coordinator accepted.
-    pub fn confirmed_at(request_sent_at: TimestampMs) -> LeaderLease {
+    fn confirmed_at(request_sent_at: TimestampMs) -> LeaderLease {
         LeaderLease { expires_at: Some(request_sent_at + LEASE_MS), ..LeaderLease::default() }
     }
 

@@ -28,7 +28,7 @@ pub struct Level(pub i16);
 impl Level {
     /// Returns whether every EndTxn bumps the producer epoch (KIP-890), so that late requests cannot affect the next
     /// transaction.
-    pub const fn ends_epochs(self) -> bool {
+    pub(crate) const fn ends_epochs(self) -> bool {
         self.0 >= 2
     }
 }

@@ -102,7 +102,7 @@ impl Commands {
     }
 
     /// Returns the tool's help text.
-    pub fn help(&self) -> String {
+    fn help(&self) -> String {
         let names: Vec<&str> = self.commands.iter().map(|command| command.name).collect();
         // If the tool has its own placeholder for subcommands, it also heads the list.
         let mut list = match self.parser.after.first() {

@@ -54,7 +54,7 @@ pub enum Type {
 
 impl Type {
     /// Returns the class name shown in the option table.
-    pub const fn name(self) -> &'static str {
+    pub(crate) const fn name(self) -> &'static str {
         match self {
             Type::String => "String",
             Type::Integer => "Integer",
@@ -255,7 +255,7 @@ impl Options {
     }
 
     /// Returns the option table used for parsing.
-    pub const fn table(&self) -> &'static [Opt] {
+    pub(crate) const fn table(&self) -> &'static [Opt] {
         self.table
     }
 

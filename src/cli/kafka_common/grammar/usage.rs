@@ -165,7 +165,7 @@ pub fn key_values(words: &[&str]) -> Vec<(String, String)> {
 
 /// Prints the option table like jopt-simple's default formatter: two columns in 80 characters, with a hanging indent of
 /// two.
-pub fn print_table(table: &[Opt], out: &mut dyn Write) -> io::Result<()> {
+fn print_table(table: &[Opt], out: &mut dyn Write) -> io::Result<()> {
     const WIDTH: usize = 80;
     const GAP: usize = 2;
     let mut rows =

@@ -17,7 +17,7 @@ const SERIALIZATION: &str = "org.apache.kafka.common.serialization.";
 
 /// The record fields to print, and their separators.
 #[derive(Clone, Debug)]
-pub struct Formatter {
+pub(crate) struct Formatter {
     format: Format,
     timestamp: bool,
     partition: bool,

@@ -8,11 +8,11 @@ use logbus_kafka_common::grammar::jopt::Options;
 use logbus_kafka_common::grammar::usage::{Stop, key_values};
 
 /// A header key and its optional value.
-pub type LineHeader<'a> = (&'a [u8], Option<&'a [u8]>);
+pub(crate) type LineHeader<'a> = (&'a [u8], Option<&'a [u8]>);
 
 /// A parsed input line.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct ParsedLine<'a> {
+pub(crate) struct ParsedLine<'a> {
     pub key: Option<&'a [u8]>,
     pub value: Option<&'a [u8]>,
     /// The headers, in order.
@@ -21,7 +21,7 @@ pub struct ParsedLine<'a> {
 
 /// The fields to parse from a line, and their separators.
 #[derive(Clone, Debug)]
-pub struct LineReader {
+pub(crate) struct LineReader {
     parse_key: bool,
     parse_headers: bool,
     ignore_error: bool,

@@ -13,7 +13,7 @@ const KIND: &str = "consumer-perf";
 const MIB: f64 = 1024.0 * 1024.0;
 
 /// Returns the header line.
-pub fn header(detailed: bool) -> String {
+pub(crate) fn header(detailed: bool) -> String {
     let first = if detailed { "time, threadId" } else { "start.time, end.time" };
     format!(
         "{first}, data.consumed.in.MB, MB.sec, data.consumed.in.nMsg, nMsg.sec, rebalance.time.ms, fetch.time.ms, fetch.MB.sec, fetch.nMsg.sec"
@@ -22,7 +22,7 @@ pub fn header(detailed: bool) -> String {
 
 /// The counters of a run, and their values at the last row.
 #[derive(Debug)]
-pub struct Report<'a> {
+pub(crate) struct Report<'a> {
     dates: &'a DateFormat,
     detailed: bool,
     interval: i64,

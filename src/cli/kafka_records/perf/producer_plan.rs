@@ -16,7 +16,7 @@ const DEFAULT_TRANSACTION_MS: i64 = 3_000;
 
 /// The parameters of a run.
 #[derive(Debug)]
-pub struct Plan {
+pub(crate) struct Plan {
     pub topic: String,
     /// Total number of records.
     pub records: i64,
@@ -152,7 +152,7 @@ fn properties(options: &Namespace, pairs: &str, file: &str) -> Result<Properties
 
 /// The keys to send, which are integers below a bound.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Keys {
+pub(crate) enum Keys {
     /// Null keys.
     Null,
     /// Round-robin keys.
@@ -182,7 +182,7 @@ impl Keys {
 
 /// The values to send. Random values are identical to those of Kafka's tool.
 #[derive(Debug)]
-pub enum Payload {
+pub(crate) enum Payload {
     /// Random capital letters.
     Random(Vec<u8>),
     /// A random entry of the payload file.

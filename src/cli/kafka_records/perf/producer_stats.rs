@@ -13,7 +13,7 @@ const MIB: f64 = 1024.0 * 1024.0;
 
 /// Counters for the whole run and for the current interval.
 #[derive(Clone, Debug)]
-pub struct Stats {
+pub(crate) struct Stats {
     start: i64,
     window_start: i64,
     interval: i64,

@@ -9,7 +9,7 @@ use logbus_ops::OpsError;
 use logbus_ops::cluster::Side;
 
 /// `--bootstrap-server`, mutually exclusive with [`CONTROLLER`].
-pub const SERVER: Argument = Argument::one(
+pub(crate) const SERVER: Argument = Argument::one(
     &["--bootstrap-server"],
     Type::String,
     "BOOTSTRAP_SERVER",
@@ -18,7 +18,7 @@ pub const SERVER: Argument = Argument::one(
 .exclusive();
 
 /// `--bootstrap-controller`, mutually exclusive with [`SERVER`].
-pub const CONTROLLER: Argument = Argument::one(
+pub(crate) const CONTROLLER: Argument = Argument::one(
     &["--bootstrap-controller"],
     Type::String,
     "BOOTSTRAP_CONTROLLER",
@@ -28,7 +28,7 @@ pub const CONTROLLER: Argument = Argument::one(
 
 /// A cluster handle and the kind of endpoint that it bootstraps from.
 #[derive(Debug)]
-pub struct AdminTarget {
+pub(crate) struct AdminTarget {
     /// The cluster handle, which is not connected yet.
     pub cluster: Cluster,
     /// Whether the bootstrap addresses are brokers or controllers.
@@ -41,7 +41,7 @@ pub struct AdminTarget {
 ///
 /// # Errors
 /// Fails like the Java client if the address or the file is invalid.
-pub fn connect_admin(line: &Line) -> Result<AdminTarget, Failure> {
+pub(crate) fn connect_admin(line: &Line) -> Result<AdminTarget, Failure> {
     connect_admin_with(&line.before, line.before.value("--command-config"))
 }
 
@@ -49,7 +49,7 @@ pub fn connect_admin(line: &Line) -> Result<AdminTarget, Failure> {
 ///
 /// # Errors
 /// See [`connect_admin`].
-pub fn connect_admin_with(
+pub(crate) fn connect_admin_with(
     options: &logbus_kafka_common::grammar::argparse::Namespace,
     file: Option<&str>,
 ) -> Result<AdminTarget, Failure> {
@@ -67,12 +67,12 @@ pub fn connect_admin_with(
 
 /// Formats a failed admin request as the class and message of its cause, like a tool that lets the future's exception
 /// reach `main`.
-pub fn admin_error(error: &OpsError, call: &str) -> Stop {
+pub(crate) fn admin_error(error: &OpsError, call: &str) -> Stop {
     Stop::Failure(Failure::from_ops_error(error, call).to_string())
 }
 
 /// Formats a table like `prettyPrintTable`: each cell is padded to the column width and followed by a tab.
-pub fn tabbed(rows: &[Vec<String>]) -> String {
+pub(crate) fn tabbed(rows: &[Vec<String>]) -> String {
     let columns = rows.iter().map(Vec::len).max().unwrap_or(0);
     let width = |at: usize| rows.iter().filter_map(|row| row.get(at)).map(|cell| cell.chars().count()).max();
     let widths: Vec<usize> = (0..columns).map(|at| width(at).unwrap_or(0)).collect();

@@ -33,7 +33,7 @@ const DEPRECATED: &str =
     "hint: kafka-broker-api-versions is deprecated: use `kafka-cluster api-versions`, which also supports controllers";
 
 /// The options, in the order of the help table.
-pub const OPTIONS: &[Opt] = &[
+const OPTIONS: &[Opt] = &[
     Opt::required(
         "bootstrap-server",
         Type::String,
@@ -46,7 +46,7 @@ pub const OPTIONS: &[Opt] = &[
 ];
 
 /// Runs the tool.
-pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
+fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
     let about = "This tool helps to retrieve broker version information.";
     let options = parse(OPTIONS, args).map_err(|error| Stop::Failure(error.to_string()))?;
     help_or_version(&options, args.is_empty(), about, streams)?;
@@ -96,7 +96,7 @@ fn connect(list: &str, options: &Options) -> Result<Cluster, Failure> {
 }
 
 /// Prints the API versions of each node. Also used by `kafka-cluster api-versions`.
-pub fn print(nodes: &[BrokerApis], out: &mut dyn Write) -> io::Result<()> {
+pub(crate) fn print(nodes: &[BrokerApis], out: &mut dyn Write) -> io::Result<()> {
     report::set_kind("api-versions");
     for node in nodes {
         for (key, name, min, max) in node.ranges() {

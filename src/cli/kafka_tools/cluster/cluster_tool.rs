@@ -133,7 +133,7 @@ pub(crate) const COMMANDS: Commands = Commands {
 };
 
 /// Runs the tool.
-pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
+fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
     let line = match COMMANDS.parse(args) {
         Ok(line) => line,
         Err(declined) => return declined.stop(1, streams),

@@ -59,7 +59,7 @@ pub(crate) const COMMANDS: Commands = Commands {
 const TOPICS: [(&str, i32); 3] = [("offset.storage", 25), ("config.storage", 1), ("status.storage", 5)];
 
 /// Runs the tool.
-pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
+fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
     let line = match COMMANDS.parse(args) {
         Ok(line) => line,
         Err(declined) => return declined.stop(1, streams),

@@ -125,7 +125,7 @@ const COMMAND: Parser =
     Parser { prog: PROG, description: "", arguments: &[], group: Group::None, before: &[], after: &[] };
 
 /// Runs the tool.
-pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
+fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
     let line = match COMMANDS.parse(args) {
         Ok(line) => line,
         Err(declined) => return declined.stop(0, streams),

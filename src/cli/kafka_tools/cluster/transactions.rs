@@ -30,7 +30,7 @@ pub(crate) const TOOL: Tool = Tool {
 };
 
 /// Runs the tool.
-pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
+fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
     if COMMANDS.parser.scan(args, true).is_ok_and(|(before, ..)| before.has("-v")) {
         writeln!(streams.out, "{KAFKA_VERSION} (Commit:{KAFKA_COMMIT})")?;
         return Ok(());

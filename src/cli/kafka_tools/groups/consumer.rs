@@ -40,7 +40,7 @@ pub(crate) const TOOL: Tool = Tool {
 };
 
 /// The options, in the order of the help table.
-pub const OPTIONS: &[Opt] = &[
+const OPTIONS: &[Opt] = &[
     Opt::flag("all-groups", "Select all consumer groups."),
     Opt::flag("all-topics", "With --reset-offsets: select all topics for which the group has committed offsets."),
     Opt::required(
@@ -115,7 +115,7 @@ const NOT_EXECUTED: &str = "WARN: No action will be performed as the --execute o
 pub(crate) const DESCRIBED: &str = "described-groups";
 
 /// Runs the tool.
-pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
+fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
     let options = parse(OPTIONS, args).map_err(Stop::uncaught_option)?;
     validate_options(&options, args.is_empty(), streams)?;
     if options.has("validate-regex") {

@@ -23,7 +23,7 @@ pub(crate) const TOOL: Tool = Tool {
 };
 
 /// The options, in the order of the help table.
-pub const OPTIONS: &[Opt] = &[
+const OPTIONS: &[Opt] = &[
     options::BOOTSTRAP_SERVER,
     options::COMMAND_CONFIG,
     Opt::flag("consumer", "List only consumer groups, including classic groups and groups that only store offsets."),
@@ -45,7 +45,7 @@ const TYPES: [&str; 4] = ["Classic", "Consumer", "Share", "Streams"];
 const ABOUT: &str = "This tool helps to list groups of all types.";
 
 /// Runs the tool.
-pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
+fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
     let options = parse(OPTIONS, args).map_err(Stop::usage_option)?;
     if !options.has("bootstrap-server") && !options.has("help") && !options.has("version") {
         return Err(Stop::Usage("Missing required option(s) [bootstrap-server]".to_owned()));

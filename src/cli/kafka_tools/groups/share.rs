@@ -37,7 +37,7 @@ pub(crate) const TOOL: Tool = Tool {
 };
 
 /// The options, in the order of the help table.
-pub const OPTIONS: &[Opt] = &[
+const OPTIONS: &[Opt] = &[
     Opt::flag("all-groups", "Select all share groups."),
     Opt::flag("all-topics", "With --reset-offsets: select all topics that the group reads."),
     options::BOOTSTRAP_SERVER,
@@ -95,7 +95,7 @@ const SCOPES: [&str; 3] = ["topic", "all-topics", "from-file"];
 const TARGETS: [&str; 6] = ["to-offset", "to-datetime", "to-earliest", "to-latest", "to-current", "from-file"];
 
 /// Runs the tool.
-pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
+fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
     let options = parse(OPTIONS, args).map_err(Stop::uncaught_option)?;
     validate_options(&options, args.is_empty(), streams)?;
     let done = block_on(async {

@@ -24,7 +24,7 @@ pub(crate) const TOOL: Tool = Tool {
 };
 
 /// The options, in the order of the help table.
-pub const OPTIONS: &[Opt] = &[
+const OPTIONS: &[Opt] = &[
     Opt::flag("all-groups", "Select all streams groups."),
     Opt::flag(
         "all-input-topics",
@@ -91,7 +91,7 @@ const ABOUT: &str = "This tool helps to list, describe, delete and manage the of
 const ACTIONS: [&str; 5] = ["list", "describe", "reset-offsets", "delete", "delete-offsets"];
 
 /// Runs the tool.
-pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
+fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
     // Kafka's tool has no option table to print if parsing fails.
     let options = parse(OPTIONS, args).map_err(|error| Stop::Failure(error.to_string()))?;
     help_or_version(&options, args.is_empty(), ABOUT, streams)?;

@@ -31,7 +31,7 @@ pub(crate) const TOOL: Tool = Tool {
 };
 
 /// The options, in the order of the help table.
-pub const OPTIONS: &[Opt] = &[
+const OPTIONS: &[Opt] = &[
     Opt::required("application-id", Type::String, "id", "REQUIRED: The `application.id`."),
     Opt::required(
         "bootstrap-server",
@@ -88,7 +88,7 @@ const NULL_OFFSET_MESSAGE: &str =
     "Cannot invoke \"java.lang.Long.longValue()\" because the return value of \"java.util.Map.get(Object)\" is null";
 
 /// Runs the tool.
-pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
+fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
     let options = parse(OPTIONS, args).map_err(Stop::usage_option)?;
     if !["application-id", "help", "version"].into_iter().any(|name| options.has(name)) {
         return Err(Stop::Usage("Missing required option(s) [application-id]".to_owned()));

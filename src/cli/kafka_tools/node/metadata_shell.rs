@@ -48,7 +48,7 @@ pub(crate) const PARSER: Parser = Parser {
 };
 
 /// Runs the tool.
-pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
+fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
     let (file, command) = match parse(args) {
         Ok(parsed) => parsed,
         Err(ParseError::Help) => {

@@ -24,7 +24,7 @@ pub(crate) const TOOL: Tool = Tool {
 };
 
 /// The options, in the order of the help table.
-pub const OPTIONS: &[Opt] = &[
+const OPTIONS: &[Opt] = &[
     Opt::required(
         "override",
         Type::String,
@@ -38,7 +38,7 @@ pub const OPTIONS: &[Opt] = &[
 const SCRIPT: &str = "kafka-server-start";
 
 /// Runs the tool. Replaces this process with the broker, or starts the broker in the background.
-pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
+fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
     match args.split_first() {
         None => {
             let called = std::env::args().next().filter(|word| word.contains(SCRIPT));

@@ -17,7 +17,7 @@ pub(crate) const TOOL: Tool = Tool {
 };
 
 /// Runs the tool.
-pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
+fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
     let name = std::env::var("SIGNAL").ok().filter(|name| !name.is_empty()).unwrap_or_else(|| "TERM".to_owned());
     let filter = BrokerFilter::parse(args);
     if filter.node_id.is_some() && filter.process_role.is_some() {

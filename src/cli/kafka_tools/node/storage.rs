@@ -150,7 +150,7 @@ pub(crate) const COMMANDS: Commands = Commands {
 };
 
 /// Runs the tool.
-pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
+pub(crate) fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
     let line = match COMMANDS.parse(&expand_arg_files(args)?) {
         Ok(line) => line,
         Err(declined) => return declined.stop(0, streams),

@@ -42,7 +42,7 @@ const PAGE_SIZE: i32 = 2_000;
 const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Runs the tool.
-pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
+fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
     let Some((address, command)) = address_and_command(args) else {
         let usage = "USAGE: zookeeper-shell.sh zookeeper_host:port[/path] [-zk-tls-config-file file] [args...]";
         return Err(Stop::Failure(usage.to_owned()));

@@ -25,7 +25,7 @@ pub(crate) const TOOL: Tool = Tool {
 };
 
 /// The options, in the order of the help table.
-pub const OPTIONS: &[Opt] = &[
+const OPTIONS: &[Opt] = &[
     Opt::required(
         "bootstrap-server",
         Type::String,
@@ -49,7 +49,7 @@ pub const OPTIONS: &[Opt] = &[
 ];
 
 /// Runs the tool.
-pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
+fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
     let about = "This tool helps to delete records of the given partitions down to the specified offset.";
     let options = parse(OPTIONS, args).map_err(|error| Stop::Failure(error.to_string()))?;
     help_or_version(&options, args.is_empty(), about, streams)?;

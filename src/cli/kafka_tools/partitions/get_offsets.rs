@@ -27,7 +27,7 @@ pub(crate) const TOOL: Tool = Tool {
 const ABOUT: &str = "An interactive shell for getting topic-partition offsets.";
 
 /// The options, in the order of the help table.
-pub const OPTIONS: &[Opt] = &[
+const OPTIONS: &[Opt] = &[
     Opt::required(
         "bootstrap-server",
         Type::String,
@@ -57,7 +57,7 @@ pub const OPTIONS: &[Opt] = &[
 ];
 
 /// Runs the tool.
-pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
+fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
     if args.is_empty() {
         return Err(Stop::Usage(ABOUT.to_owned()));
     }

@@ -26,7 +26,7 @@ pub(crate) const TOOL: Tool = Tool {
 const TIMEOUT: std::time::Duration = std::time::Duration::from_secs(30);
 
 /// The options, in the order of the help table.
-pub const OPTIONS: &[Opt] = &[
+const OPTIONS: &[Opt] = &[
     Opt::required("admin.config", Type::String, "config file", "The old name of --command-config."),
     Opt::flag("all-topic-partitions", "Run the election for every partition that is eligible for this election type."),
     Opt::required("bootstrap-server", Type::String, "host:port", "REQUIRED: HOST:PORT of one or more brokers."),
@@ -51,7 +51,7 @@ pub const OPTIONS: &[Opt] = &[
 ];
 
 /// Runs the tool.
-pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
+fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
     let about = "This tool triggers a preferred or unclean leader election for partitions.";
     let option_error = |error: OptionError| Stop::Failure(error.to_string());
     let options = parse(OPTIONS, args).map_err(option_error)?;

@@ -25,7 +25,7 @@ pub(crate) const TOOL: Tool = Tool {
 };
 
 /// The options, in the order of the help table.
-pub const OPTIONS: &[Opt] = &[
+const OPTIONS: &[Opt] = &[
     Opt::required(
         "bootstrap-server",
         Type::String,
@@ -58,7 +58,7 @@ pub const OPTIONS: &[Opt] = &[
 ];
 
 /// Runs the tool.
-pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
+fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
     let about = "This tool helps to query log directory usage on the specified brokers.";
     let options = parse(OPTIONS, args).map_err(Stop::usage_option)?;
     help_or_version(&options, args.is_empty(), about, streams)?;

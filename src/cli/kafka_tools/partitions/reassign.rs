@@ -38,7 +38,7 @@ pub(crate) const TOOL: Tool = Tool {
 };
 
 /// The options, in the order of the help table.
-pub const OPTIONS: &[Opt] = &[
+const OPTIONS: &[Opt] = &[
     Opt::flag(
         "additional",
         "With --execute: proceed even if other reassignments are in progress. Can also change their throttle.",
@@ -157,7 +157,7 @@ fn wrap_in_execution(cause: Failure) -> ReassignError {
 }
 
 /// Runs the tool.
-pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
+fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
     let options = parse(OPTIONS, args).map_err(Stop::uncaught_option)?;
     help_or_version(&options, args.is_empty(), ABOUT, streams)?;
     let action = validate_options(&options)?;

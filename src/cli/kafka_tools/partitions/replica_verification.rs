@@ -29,7 +29,7 @@ const ABOUT: &str = "Validate that all replicas for a set of topics have the sam
 const CLASS: &str = "org.apache.kafka.tools.ReplicaVerificationTool";
 
 /// The options, in the order of the help table.
-pub const OPTIONS: &[Opt] = &[
+const OPTIONS: &[Opt] = &[
     Opt::required(
         "broker-list",
         Type::String,
@@ -59,7 +59,7 @@ pub const OPTIONS: &[Opt] = &[
 ];
 
 /// Runs the tool until it is killed or finds replicas with different offsets.
-pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
+fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
     let notice = format!("This tool is deprecated and may be removed in a future major release. ({CLASS})");
     log4j("WARN", notice, streams.err)?;
     let options = parse(OPTIONS, args).map_err(option_error)?;

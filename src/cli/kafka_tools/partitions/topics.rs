@@ -39,7 +39,7 @@ pub(crate) const TOOL: Tool = Tool {
 const ALTER_CONFIGS_ELSEWHERE: &str = " (To alter topic configurations, the kafka-configs tool can be used.)";
 
 /// The options, in the order of the help table.
-pub const OPTIONS: &[Opt] = &[
+const OPTIONS: &[Opt] = &[
     Opt::flag("alter", "Add partitions to a topic. To change its configs, use kafka-configs."),
     Opt::flag(
         "at-min-isr-partitions",
@@ -118,7 +118,7 @@ const PROBLEM_FILTERS: [(&str, PartitionProblem); 5] = [
 ];
 
 /// Runs the tool.
-pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
+fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
     let option_error = |error: OptionError| Stop::Failure(error.to_string());
     let options = parse(OPTIONS, args).map_err(option_error)?;
     if args.is_empty() {

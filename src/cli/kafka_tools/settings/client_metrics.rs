@@ -28,7 +28,7 @@ pub(crate) const TOOL: Tool = Tool {
 };
 
 /// The options, in the order of the help table.
-pub const OPTIONS: &[Opt] = &[
+const OPTIONS: &[Opt] = &[
     Opt::flag("alter", "Create a subscription, or change one."),
     options::BOOTSTRAP_SERVER,
     options::COMMAND_CONFIG,
@@ -62,7 +62,7 @@ pub const OPTIONS: &[Opt] = &[
 ];
 
 /// Runs the tool.
-pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
+fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
     let about = "This tool helps to manipulate and describe client metrics configurations.";
     let options = parse(OPTIONS, args).map_err(Stop::usage_option)?;
     help_or_version(&options, args.is_empty(), about, streams)?;

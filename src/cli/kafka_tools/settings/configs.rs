@@ -25,7 +25,7 @@ pub(crate) const TOOL: Tool = Tool {
 };
 
 /// The options, in the order of the help table.
-pub const OPTIONS: &[Opt] = &[
+const OPTIONS: &[Opt] = &[
     Opt::required(
         "add-config",
         Type::String,
@@ -120,7 +120,7 @@ pub(crate) struct Changes {
 }
 
 /// Runs the tool.
-pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
+fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
     let about = "This tool helps to manipulate and describe entity config for a topic, client, user, broker, ip, client-metrics or group";
     let options = parse(OPTIONS, args).map_err(option_error)?;
     help_or_version(&options, args.is_empty(), about, streams)?;

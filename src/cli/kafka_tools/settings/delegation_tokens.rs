@@ -27,7 +27,7 @@ pub(crate) const TOOL: Tool = Tool {
 };
 
 /// The options, in the order of the help table.
-pub const OPTIONS: &[Opt] = &[
+const OPTIONS: &[Opt] = &[
     Opt::required("bootstrap-server", Type::String, "", "REQUIRED: HOST:PORT of one or more brokers."),
     Opt::required(
         "command-config",
@@ -73,7 +73,7 @@ const ABOUT: &str = "This tool helps to create, renew, expire, or describe deleg
 const ACTIONS: &str = "Command must include exactly one action: --create, --renew, --expire or --describe";
 
 /// Runs the tool.
-pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
+fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
     let options = parse(OPTIONS, args).map_err(option_error)?;
     help_or_version(&options, args.is_empty(), ABOUT, streams)?;
     if ["create", "renew", "expire", "describe"].iter().filter(|action| options.has(action)).count() != 1 {

@@ -19,7 +19,7 @@ use logbus_ops::cluster::Side;
 
 /// Subcommands of `logbus acls`.
 #[derive(Debug, Subcommand)]
-pub enum Verb {
+pub(crate) enum Verb {
     /// List ACLs
     List(list::Args),
     /// Add ACLs that allow or deny operations

@@ -38,7 +38,7 @@ Examples:
   logbus admin --config admin.yaml    with OIDC and roles; see docs/admin/access.md
   logbus admin --listen :8082 --password-file users.htpasswd   read-only for a team"
 )]
-pub struct Args {
+pub(crate) struct Args {
     #[command(subcommand)]
     command: Option<Command>,
     /// YAML file with clusters, authentication and roles; options override it

@@ -22,7 +22,7 @@ use logbus_transfer::backup::{Backup, BackupError, Location};
 
 /// The `backup` subcommands.
 #[derive(Debug, Subcommand)]
-pub enum Verb {
+pub(crate) enum Verb {
     /// Back up topics with their configs, group offsets, ACLs and schemas
     Create(create::Args),
     /// Show the contents of a backup

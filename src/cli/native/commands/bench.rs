@@ -26,7 +26,7 @@ use logbus_wire::compression::{Codec, Compression};
 
 /// Subcommands of `logbus bench`.
 #[derive(Debug, Subcommand)]
-pub enum Verb {
+pub(crate) enum Verb {
     /// Measure produce throughput
     Produce(produce::Args),
     /// Measure consume throughput

@@ -43,7 +43,7 @@ const ADMIN_STOP_TIMEOUT: Duration = Duration::from_secs(2);
 
 Ctrl-C starts a controlled shutdown. `kill -9` is safe at any time: the broker recovers its logs
 on the next start.")]
-pub struct Broker {
+pub(crate) struct Broker {
     /// Kafka `server.properties` file to read; its log directories must be formatted
     #[arg(long, value_name = "FILE")]
     config: Option<PathBuf>,
@@ -87,7 +87,7 @@ pub struct Broker {
 
 /// Format of the broker's log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub enum LogFormat {
+pub(crate) enum LogFormat {
     /// One human-readable line per event
     Text,
     /// One JSON object per event

@@ -20,7 +20,7 @@ use crate::error::{CliError, Exit};
 
 /// Subcommands of `logbus brokers`.
 #[derive(Debug, Subcommand)]
-pub enum Verb {
+pub(crate) enum Verb {
     /// List brokers with their leader and replica counts
     List(list::Args),
     /// Show the API versions that brokers support

@@ -9,7 +9,7 @@ use crate::error::{CliError, Exit};
 
 /// Subcommands of `logbus clients`.
 #[derive(Debug, Subcommand)]
-pub enum Verb {
+pub(crate) enum Verb {
     /// List clients with their traffic, busiest first
     ///
     /// logbus brokers report each client's user, address, software, topics, bytes, requests, errors and throttling.

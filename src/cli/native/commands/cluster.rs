@@ -18,7 +18,7 @@ use logbus_model::shell_word;
 
 /// Subcommands of `logbus cluster`.
 #[derive(Debug, Subcommand)]
-pub enum Verb {
+pub(crate) enum Verb {
     /// Show the ID, controller and brokers of a cluster
     Describe(describe::DescribeArgs),
     /// Print the cluster ID

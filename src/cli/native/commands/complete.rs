@@ -7,7 +7,7 @@
 mod argparse;
 mod line;
 mod live;
-pub mod scripts;
+pub(crate) mod scripts;
 mod tools;
 
 use std::ffi::OsString;
@@ -18,7 +18,7 @@ use line::{CompletionContext, Values};
 use logbus_kafka_tools::{self as kafka, Grammar};
 
 /// The name of the hidden command.
-pub const NAME: &str = "complete";
+pub(crate) const NAME: &str = "complete";
 /// Output that makes the shell complete file names instead.
 const FILES: &str = ":files";
 
@@ -38,7 +38,7 @@ impl Candidate {
 
 /// Runs `logbus complete SHELL WORD…`. The words are the command line up to the cursor, and the last one is partial.
 /// Bash instead passes the whole line as one argument, followed by its word-break characters.
-pub fn run(args: &[OsString]) -> ExitCode {
+pub(crate) fn run(args: &[OsString]) -> ExitCode {
     let mut args = args.iter().map(|arg| arg.to_string_lossy().into_owned());
     let shell = args.next().unwrap_or_default();
     let rest: Vec<String> = args.collect();

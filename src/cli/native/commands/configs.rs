@@ -11,7 +11,7 @@ use logbus_ops::configs::Resource;
 
 /// Subcommands of `logbus configs`.
 #[derive(Debug, Subcommand)]
-pub enum Verb {
+pub(crate) enum Verb {
     /// Show configs and the source of each value
     Describe(describe::Args),
     /// Set configs
@@ -34,7 +34,7 @@ impl Verb {
 /// Flags that select the config resource.
 #[derive(Clone, Debug, Args)]
 #[group(required = true, multiple = false)]
-pub struct ConfigResourceArgs {
+pub(crate) struct ConfigResourceArgs {
     /// Configs of a topic
     #[arg(long, value_name = "NAME")]
     topic: Option<String>,
@@ -73,7 +73,7 @@ fn only_for_loggers(option: Arg) -> Arg {
 }
 
 /// Parses `name=value`. The value may be empty or contain `=`.
-pub fn parse_pair(text: &str) -> Result<(String, String), String> {
+pub(crate) fn parse_pair(text: &str) -> Result<(String, String), String> {
     match text.split_once('=') {
         Some((name, value)) if !name.trim().is_empty() => Ok((name.trim().to_owned(), value.to_owned())),
         _ => Err(format!("expected NAME=VALUE, got `{text}`")),

@@ -14,12 +14,12 @@ use clap::Subcommand;
 use crate::error::{CliError, Exit};
 use logbus_connect::Transition;
 
-pub use options::ConnectUrl;
+pub(crate) use options::ConnectUrl;
 pub(crate) use options::{one_client, require_url};
 
 /// The `connect` subcommands.
 #[derive(Debug, Subcommand)]
-pub enum Verb {
+pub(crate) enum Verb {
     /// List connectors with their state, and the cause of each failure
     List(list::Args),
     /// Show a connector's tasks and config, with secrets hidden

@@ -41,7 +41,7 @@ const FROM_HINT: &str = "use --from-beginning to read existing records";
 
 /// Consume records from topics
 #[derive(Debug, clap::Args)]
-pub struct Args {
+pub(crate) struct Args {
     /// Topics to read, by name or by a pattern with * and ?. A pattern selects the topics that exist at the start
     #[arg(required = true, value_name = "TOPIC")]
     topics: Vec<String>,

@@ -19,10 +19,10 @@ use std::time::Duration;
 use self::bar::Bar;
 pub(crate) use self::common::parse_time;
 use self::common::{Common, TRANSFER, is_same_cluster};
-pub use self::failback::FailbackArgs;
-pub use self::failover::FailoverArgs;
-pub use self::recover::RecoverArgs;
-pub use self::redrive::RedriveArgs;
+pub(crate) use self::failback::FailbackArgs;
+pub(crate) use self::failover::FailoverArgs;
+pub(crate) use self::recover::RecoverArgs;
+pub(crate) use self::redrive::RedriveArgs;
 use crate::connection::block_on;
 use crate::error::{CliError, Exit};
 use crate::interrupt::stop_on_interrupt;
@@ -48,7 +48,7 @@ sends no record twice.
 
 With a pattern, --state names a directory, and --limit and the rates apply to
 each topic.")]
-pub struct CopyArgs {
+pub(crate) struct CopyArgs {
     /// Source topic, or a pattern such as 'prod.*'
     #[arg(value_name = "FROM")]
     from: String,

@@ -29,7 +29,7 @@ Examples:
   logbus demo | cat    play an incident, and print each command with its output
 
 The brokers listen on free ports of 127.0.0.1. They and their files are removed at the end.")]
-pub struct Args {
+pub(crate) struct Args {
     /// Run the applications and top in the current directory, for the demo with this process ID
     #[arg(long, hide = true, value_name = "PID")]
     session: Option<i32>,

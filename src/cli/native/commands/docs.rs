@@ -14,14 +14,14 @@ use crate::output::print_out;
 
 /// Print a shell completion script
 #[derive(Debug, clap::Args)]
-pub struct CompletionsArgs {
+pub(crate) struct CompletionsArgs {
     /// Shell to generate the script for
     shell: Shell,
 }
 
 /// Print or write man pages
 #[derive(Debug, clap::Args)]
-pub struct ManArgs {
+pub(crate) struct ManArgs {
     /// Command to document, such as `topics create` [default: the overview page]
     #[arg(value_name = "COMMAND")]
     words: Vec<String>,
@@ -64,7 +64,7 @@ impl ManArgs {
 }
 
 /// Returns the file name and text of every man page, one per subcommand.
-pub fn pages() -> Result<Vec<(String, String)>, CliError> {
+fn pages() -> Result<Vec<(String, String)>, CliError> {
     let mut root = command().disable_help_subcommand(true);
     root.build();
     let mut pages = Vec::new();

@@ -19,7 +19,7 @@ const STEP_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Diagnose connection and configuration problems
 #[derive(Debug, clap::Args)]
-pub struct Args {
+pub(crate) struct Args {
     /// Also try to read a record from this topic
     #[arg(long, value_name = "TOPIC")]
     topic: Option<String>,

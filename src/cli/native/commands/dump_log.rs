@@ -39,7 +39,7 @@ use logbus_record_io::dump_log::progress::Progress;
 
 /// Arguments of `logbus dump-log`.
 #[derive(Args, Clone, Debug)]
-pub struct DumpLog {
+pub(crate) struct DumpLog {
     /// Files, partition directories or log directories; quoted globs (*, ? and []) are expanded. For tiered topics, the
     /// URL of an object or a directory in the bucket (s3://, gs://, az:// or file://)
     #[arg(required = true, value_name = "PATH")]

@@ -10,7 +10,7 @@ use crate::error::{CliError, Exit};
 
 /// Subcommands of `logbus explain`.
 #[derive(Debug, Subcommand)]
-pub enum Verb {
+pub(crate) enum Verb {
     /// Show why a group rebalances or does not advance
     Group(group::Args),
     /// Show the open transactions that block read_committed consumers

@@ -9,7 +9,7 @@ use crate::error::{CliError, Exit};
 
 /// Subcommands of `logbus features`.
 #[derive(Debug, Subcommand)]
-pub enum Verb {
+pub(crate) enum Verb {
     /// Show supported and finalized feature versions
     Describe(describe::Args),
     /// Upgrade features, individually or to a Kafka release

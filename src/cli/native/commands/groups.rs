@@ -17,7 +17,7 @@ use logbus_model::SuggestedCommand;
 
 /// The `groups` subcommands.
 #[derive(Debug, Subcommand)]
-pub enum Verb {
+pub(crate) enum Verb {
     /// List groups with their state, coordinator and lag
     List(list::Args),
     /// Show a group's offsets, lag and members

@@ -38,7 +38,7 @@ The exit code is 5 if a check fails, 4 if an error leaves one unanswered, and ot
 Request latency is measured from this machine, without the shortest round trip. Network usage is estimated
 from log growth, and is checked only if --network is given. Connectors are checked if --connect-url or the
 profile names Kafka Connect.")]
-pub struct Args {
+pub(crate) struct Args {
     /// Fail if more than this many partitions have no leader
     #[arg(long, value_name = "N", default_value_t = Limits::default().offline, help_heading = "Limits")]
     offline: u64,

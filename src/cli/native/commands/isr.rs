@@ -30,7 +30,7 @@ const MAX_TOPICS: usize = 5;
 
 /// Show out-of-sync replicas, their lag and the cause
 #[derive(Debug, clap::Args)]
-pub struct Args {
+pub(crate) struct Args {
     /// Topics to check, by name or by a pattern with * and ? [default: all]
     #[arg(value_name = "TOPIC")]
     topics: Vec<String>,

@@ -29,7 +29,7 @@ use logbus_ops::topic_patterns::is_pattern;
 
 /// Show consumer lag and the estimated time to catch up
 #[derive(Debug, clap::Args)]
-pub struct Args {
+pub(crate) struct Args {
     /// Groups to show, by name or by a pattern with * and ? [default: all]
     #[arg(value_name = "GROUP")]
     groups: Vec<String>,

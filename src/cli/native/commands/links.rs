@@ -15,7 +15,7 @@ use logbus_model::plural;
 
 /// The `links` subcommands.
 #[derive(Debug, Subcommand)]
-pub enum Verb {
+pub(crate) enum Verb {
     /// Create a symlink to logbus for each Kafka tool name, with and without .sh
     Install(ChangeArgs),
     /// Show which Kafka tool names link to logbus
@@ -26,7 +26,7 @@ pub enum Verb {
 
 /// The arguments of `install` and `remove`.
 #[derive(Debug, clap::Args)]
-pub struct ChangeArgs {
+pub(crate) struct ChangeArgs {
     /// Directory that holds the symlinks
     #[arg(value_name = "DIR")]
     folder: PathBuf,
@@ -39,7 +39,7 @@ pub struct ChangeArgs {
 
 /// Show which Kafka tool names link to logbus
 #[derive(Debug, clap::Args)]
-pub struct ListArgs {
+pub(crate) struct ListArgs {
     /// Directory that holds the symlinks
     #[arg(value_name = "DIR")]
     folder: PathBuf,

@@ -6,5 +6,5 @@ mod pruning;
 mod report;
 mod subjects;
 
-pub use change::{ApplyArgs, PlanArgs};
-pub use export::Args as ExportArgs;
+pub(crate) use change::{ApplyArgs, PlanArgs};
+pub(crate) use export::Args as ExportArgs;

@@ -13,7 +13,7 @@ use logbus_admin::{Daemon, DaemonConfig, McpTools, serve_mcp_on_stdio};
 Examples:
   logbus mcp             the command that an MCP client starts; see docs/admin/mcp.md
   logbus mcp --records   also let the assistant read records and run SQL")]
-pub struct Args {
+pub(crate) struct Args {
     /// Also offer the tools that read records and run SQL; their results go to the model's provider
     #[arg(long)]
     records: bool,

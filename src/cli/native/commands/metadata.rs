@@ -8,7 +8,7 @@ use crate::error::{CliError, Exit};
 
 /// Subcommands of `logbus metadata`.
 #[derive(Debug, Subcommand)]
-pub enum Verb {
+pub(crate) enum Verb {
     /// Browse a metadata log or snapshot offline
     Shell(shell::Args),
 }

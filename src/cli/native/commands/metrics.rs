@@ -18,7 +18,7 @@ use logbus_ops::metrics::{self, Family, MetricsError, Sample};
 
 /// Subcommands of `logbus metrics`.
 #[derive(Debug, Subcommand)]
-pub enum Verb {
+pub(crate) enum Verb {
     /// List a broker's metrics with their descriptions
     List(list::Args),
     /// Show the current values of metrics

@@ -26,7 +26,7 @@ use logbus_ops::{OpsError, quorum};
 
 /// Subcommands of `logbus migrate`.
 #[derive(Debug, Subcommand)]
-pub enum Verb {
+pub(crate) enum Verb {
     /// Check whether the cluster can be migrated (exit code 5 if not)
     #[command(after_help = "Examples:
   logbus migrate check logbus-cluster/node-*/server.properties
@@ -57,7 +57,7 @@ impl Verb {
 
 /// The cluster and its nodes' files.
 #[derive(Debug, clap::Args)]
-pub struct Nodes {
+pub(crate) struct Nodes {
     /// The server.properties of each node; dedicated controllers are reached with their credentials
     #[arg(value_name = "FILE")]
     files: Vec<PathBuf>,
@@ -69,7 +69,7 @@ pub struct Nodes {
 
 /// The arguments of `check` and `plan`.
 #[derive(Debug, clap::Args)]
-pub struct Args {
+pub(crate) struct Args {
     /// The software to migrate to
     #[arg(long, value_name = "SOFTWARE", default_value = "logbus")]
     to: Destination,

@@ -15,14 +15,14 @@ use logbus_ops::offsets;
 
 /// The `offsets` subcommands.
 #[derive(Debug, Subcommand)]
-pub enum Verb {
+pub(crate) enum Verb {
     /// Look up the earliest or latest offsets, or offsets by time
     Get(GetArgs),
 }
 
 /// Look up the earliest or latest offsets, or offsets by time
 #[derive(Debug, clap::Args)]
-pub struct GetArgs {
+pub(crate) struct GetArgs {
     /// Topics to query, by name or by a pattern with * and ? [default: all except internal topics]
     #[arg(value_name = "TOPIC")]
     topics: Vec<String>,

@@ -14,7 +14,7 @@ use crate::error::{CliError, Exit};
 
 /// Subcommands of `logbus partitions`.
 #[derive(Debug, Subcommand)]
-pub enum Verb {
+pub(crate) enum Verb {
     /// Run a preferred or unclean leader election
     Elect(elect::Args),
     /// Move replicas to another log directory on the same broker

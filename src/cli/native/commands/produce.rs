@@ -25,7 +25,7 @@ const TRANSACTIONAL_ID: &str = "transactional.id";
 
 /// Produce records from the lines of stdin or a file
 #[derive(Debug, clap::Args)]
-pub struct Args {
+pub(crate) struct Args {
     /// Topic to write to
     topic: String,
     /// Read this file instead of stdin; lines may end with LF, CR or CRLF

@@ -16,14 +16,14 @@ use logbus_ops::transactions::{self, Producer};
 
 /// Subcommands of `logbus producers`.
 #[derive(Debug, Subcommand)]
-pub enum Verb {
+pub(crate) enum Verb {
     /// List the active producers of a topic's partitions
     List(Args),
 }
 
 /// List the active producers of a topic's partitions
 #[derive(Debug, clap::Args)]
-pub struct Args {
+pub(crate) struct Args {
     /// Topic, by name or by a pattern with * and ?
     topic: String,
     /// Only show these partitions

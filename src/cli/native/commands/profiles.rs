@@ -17,7 +17,7 @@ use logbus_settings::{BOOTSTRAP_VARIABLE, PROFILE_VARIABLE};
 
 /// Subcommands of `logbus profiles`.
 #[derive(Debug, Subcommand)]
-pub enum Verb {
+pub(crate) enum Verb {
     /// Create a connection profile
     Create(create::Args),
     /// Change some settings of a profile, and keep the others
@@ -36,7 +36,7 @@ pub enum Verb {
 
 /// Set the default profile
 #[derive(Debug, clap::Args)]
-pub struct UseArgs {
+pub(crate) struct UseArgs {
     /// Profile to use when a command does not specify a cluster
     #[arg(value_name = "NAME", required_unless_present = "none")]
     name: Option<String>,
@@ -47,7 +47,7 @@ pub struct UseArgs {
 
 /// Delete profiles
 #[derive(Debug, clap::Args)]
-pub struct DeleteArgs {
+pub(crate) struct DeleteArgs {
     /// Profiles to delete
     #[arg(value_name = "NAME", required = true)]
     names: Vec<String>,

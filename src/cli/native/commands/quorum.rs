@@ -9,7 +9,7 @@ use crate::error::{CliError, Exit};
 
 /// Subcommands of `logbus quorum`.
 #[derive(Debug, Subcommand)]
-pub enum Verb {
+pub(crate) enum Verb {
     /// Show the metadata quorum's leader, voters, observers and lag
     Describe(describe::Args),
     /// Add a controller to the quorum as a voter

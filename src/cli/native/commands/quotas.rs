@@ -11,7 +11,7 @@ use logbus_ops::quotas::{EntityType, Filter, Part};
 
 /// Subcommands of `logbus quotas`.
 #[derive(Debug, Subcommand)]
-pub enum Verb {
+pub(crate) enum Verb {
     /// List client quotas
     List(show::ListArgs),
     /// Show the quotas of a user, client ID or IP address
@@ -37,7 +37,7 @@ impl Verb {
 /// Flags that select a quota entity: a user, a client ID, both, or an IP address.
 #[derive(Clone, Debug, Args)]
 #[group(required = true, multiple = true)]
-pub struct Entity {
+pub(crate) struct Entity {
     /// User name
     #[arg(long, value_name = "NAME", conflicts_with_all = ["default_user", "ip", "default_ip"])]
     user: Option<String>,

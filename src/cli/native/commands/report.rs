@@ -10,7 +10,7 @@ use crate::error::{CliError, Exit};
 
 /// Subcommands of `logbus report`.
 #[derive(Debug, Subcommand)]
-pub enum Verb {
+pub(crate) enum Verb {
     /// Find topics and groups that appear to be unused
     Stale(stale::Args),
     /// Estimate the disk space and network bandwidth that topics need

@@ -39,7 +39,7 @@ Exit codes: 0 healthy or fixed, 1 a step failed, 4 not fixed by the changes,
 
 Examples:
   logbus runbook")]
-pub struct Args {
+pub(crate) struct Args {
     #[command(subcommand)]
     runbook: Option<Verb>,
     #[command(flatten)]

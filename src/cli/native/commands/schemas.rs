@@ -16,7 +16,7 @@ use logbus_registry::Setting;
 
 /// The `schemas` subcommands.
 #[derive(Debug, Subcommand)]
-pub enum Verb {
+pub(crate) enum Verb {
     /// List subjects, or the versions of one
     List(list::Args),
     /// Print a schema

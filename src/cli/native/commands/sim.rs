@@ -41,7 +41,7 @@ enum Verb {
 /// Exits with 5 if an invariant is violated.
 #[derive(Debug, clap::Args)]
 #[command(args_conflicts_with_subcommands = true)]
-pub struct Args {
+pub(crate) struct Args {
     #[command(subcommand)]
     verb: Option<Verb>,
     /// First seed

@@ -37,7 +37,7 @@ The dialect is SQLite's. A topic is a table with the columns partition, offset,
 timestamp, key, value and headers, and one for each field of its values.
 latest('topic') has the last value of each key, and tumble('topic', '1m') adds
 window_start and window_end. See docs/tools/sql.md.")]
-pub struct Args {
+pub(crate) struct Args {
     /// Statements, separated by semicolons [default: open a shell, or read stdin]
     #[arg(value_name = "SQL")]
     sql: Option<String>,

@@ -12,7 +12,7 @@ use logbus_model::Uuid;
 
 /// Subcommands of `logbus storage`.
 #[derive(Debug, Subcommand)]
-pub enum Verb {
+pub(crate) enum Verb {
     /// Generate a random cluster ID
     RandomUuid,
     /// Format a node's log directories

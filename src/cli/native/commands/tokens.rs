@@ -12,7 +12,7 @@ use logbus_ops::tokens::{Principal, Token};
 
 /// Subcommands of `logbus tokens`.
 #[derive(Debug, Subcommand)]
-pub enum Verb {
+pub(crate) enum Verb {
     /// List the delegation tokens that you are authorized to see
     List(list::Args),
     /// Create a delegation token

@@ -50,7 +50,7 @@ use logbus_watch::{ClusterSnapshot, ClusterSource, Document};
 /// The dashboard shows topics, partitions at risk, and consumer groups with their lag. Press `c` for the busiest
 /// clients, `m` for the records of a topic, `t` to follow it, and `a` for actions on the selected row.
 #[derive(Debug, clap::Args)]
-pub struct Args {
+pub(crate) struct Args {
     #[command(flatten)]
     connect: ConnectionArgs,
     #[command(flatten)]

@@ -14,7 +14,7 @@ use crate::error::{CliError, Exit};
 
 /// The `topics` subcommands.
 #[derive(Debug, Subcommand)]
-pub enum Verb {
+pub(crate) enum Verb {
     /// List topics with their size and state
     List(list::Args),
     /// Show a topic's partitions, configs and problems

@@ -11,7 +11,7 @@ use crate::error::{CliError, Exit};
 
 /// Subcommands of `logbus transactions`.
 #[derive(Debug, Subcommand)]
-pub enum Verb {
+pub(crate) enum Verb {
     /// List transactional IDs and their states
     List(list::Args),
     /// Show the state and partitions of transactions

@@ -31,7 +31,7 @@ Examples:
   logbus undo                  list the recent changes
   logbus undo last             preview the undo of the newest one
   logbus undo 7 --execute      revert change 7")]
-pub struct Args {
+pub(crate) struct Args {
     /// Number of the change to revert, or `last`
     #[arg(value_name = "CHANGE", value_parser = parse_change)]
     change: Option<Selected>,

@@ -10,7 +10,7 @@ use logbus_model::ScramMechanism;
 
 /// Subcommands of `logbus users`.
 #[derive(Debug, Subcommand)]
-pub enum Verb {
+pub(crate) enum Verb {
     /// List users and their SCRAM credentials
     List(list::Args),
     /// Create or update a user's SCRAM credential
@@ -39,7 +39,7 @@ pub(super) fn warn_about_principal(user: &str) {
 
 /// A SCRAM mechanism on the command line.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub enum Mechanism {
+pub(crate) enum Mechanism {
     /// SCRAM-SHA-256
     #[value(name = "sha-256", alias = "SCRAM-SHA-256")]
     Sha256,

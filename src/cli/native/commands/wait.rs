@@ -46,7 +46,7 @@ Examples:
   logbus wait --until healthy --cluster-only           does not wait for consumer groups
   logbus wait --until in-sync clicks --timeout 10m
   logbus wait --until lag-below=1000 billing && echo caught up")]
-pub struct Args {
+pub(crate) struct Args {
     /// Condition to wait for; see the list below
     #[arg(long, value_name = "CONDITION")]
     until: String,

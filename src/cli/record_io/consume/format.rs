@@ -50,7 +50,7 @@ pub enum Field {
 
 /// The reason why an output format is invalid.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
-pub enum FormatError {
+pub(crate) enum FormatError {
     /// The text is neither the name of a format nor a template.
     #[error("unknown format `{0}`: expected value, json, or a template with fields such as {{key}}")]
     UnknownFormat(String),
@@ -60,14 +60,14 @@ pub enum FormatError {
 }
 
 /// A buffer for decoding, which is reused from record to record.
-pub type Scratch = Vec<u8>;
+pub(crate) type Scratch = Vec<u8>;
 
 impl Formatter {
     /// Parses `value`, `json` or a template. Appends a newline to a template that does not end with one.
     ///
     /// # Errors
     /// Fails if the template has no fields or an unknown field.
-    pub fn parse(text: &str) -> Result<Formatter, FormatError> {
+    fn parse(text: &str) -> Result<Formatter, FormatError> {
         match text {
             "value" => Ok(Formatter::Value),
             "json" => Ok(Formatter::Json),

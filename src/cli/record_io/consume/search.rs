@@ -9,7 +9,7 @@ use logbus_records::{Decoder, Query};
 const MIN_PARALLEL_BYTES: usize = 256 << 10;
 
 /// The result of searching the fetched records of one partition.
-pub struct Matches {
+pub(crate) struct Matches {
     /// The matching records.
     pub found: Vec<Match>,
     /// The number of records that were searched.
@@ -19,7 +19,7 @@ pub struct Matches {
 }
 
 /// A matching record.
-pub struct Match {
+pub(crate) struct Match {
     /// Its offset.
     pub offset: i64,
     /// The number of records up to and including it.
@@ -27,7 +27,7 @@ pub struct Match {
 }
 
 /// Searches the records of a poll, with one partition at a time on each core. `end_of` returns the offset to stop before.
-pub fn search(
+pub(crate) fn search(
     query: &Query,
     decoder: &Decoder,
     polled: &[PartitionRecords],

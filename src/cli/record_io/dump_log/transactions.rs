@@ -133,7 +133,7 @@ impl Outcomes {
     }
 
     /// Returns the outcome of a transactional batch: `committed`, `aborted`, `open` or `unknown`.
-    pub fn of(&self, batch: &ValidBatch) -> &'static str {
+    pub(crate) fn of(&self, batch: &ValidBatch) -> &'static str {
         if !batch.is_placed {
             return UNKNOWN;
         }

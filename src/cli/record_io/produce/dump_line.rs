@@ -7,7 +7,7 @@ use serde_json::{Map, Value, json};
 
 /// What to do with a line of a dump.
 #[derive(Debug, PartialEq, Eq)]
-pub enum DumpLine {
+pub(crate) enum DumpLine {
     /// A record in the form of `consume -f json`, without a partition, the name of the directory that it was in, and its offset.
     Record(Value, String, Option<i64>),
     /// It describes a batch or a marker, or damage that cost no record.
@@ -30,7 +30,7 @@ enum Kind {
 }
 
 /// Returns `None` if the line is not from a dump.
-pub fn parse(line: &[u8]) -> Option<Result<DumpLine, String>> {
+pub(crate) fn parse(line: &[u8]) -> Option<Result<DumpLine, String>> {
     let fields: Map<String, Value> = serde_json::from_slice(line).ok()?;
     let kind = Kind::deserialize(fields.get("kind")?).ok()?;
     let dir = fields.get("partition")?.as_str()?;
@@ -48,7 +48,7 @@ pub fn parse(line: &[u8]) -> Option<Result<DumpLine, String>> {
 
 /// The offsets that were sent from one directory, as ascending runs.
 #[derive(Debug, Default)]
-pub struct SentOffsets(Vec<RangeInclusive<i64>>);
+pub(crate) struct SentOffsets(Vec<RangeInclusive<i64>>);
 
 impl SentOffsets {
     /// Adds an offset. Returns `false` if it is within those that were sent, as in a dump of two replicas.
@@ -65,7 +65,7 @@ impl SentOffsets {
 }
 
 /// Returns the partition of `topic` that a replica's directory is named after. A copy may have any name, such as `node-1`.
-pub fn partition_of(dir: &str, topic: &str) -> Result<i32, String> {
+pub(crate) fn partition_of(dir: &str, topic: &str) -> Result<i32, String> {
     let name = logbus_log::files::parse_dir_name(dir).map(|(name, _)| name).filter(|name| name.topic.as_str() == topic);
     name.map(|name| name.partition)
         .ok_or(format!("the dump's directory, {dir}, does not identify a partition of {topic}"))

@@ -10,7 +10,7 @@ use serde_json::value::RawValue;
 /// A record. Unknown fields are errors, so that a line of plain data is not sent as a record without a value.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct JsonLine<'a> {
+pub(crate) struct JsonLine<'a> {
     pub partition: Option<i32>,
     timestamp: Option<i64>,
     time: Option<String>,
@@ -51,7 +51,7 @@ enum Base64 {
 
 /// The schema and the format that a key or value was decoded with.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Deserialize)]
-pub struct LineSchema {
+pub(crate) struct LineSchema {
     id: Option<i32>,
     guid: Option<String>,
     /// Present only if the data was decoded with a schema.
@@ -83,7 +83,7 @@ struct LineHeader {
 }
 
 /// A key or a value.
-pub enum Data<'a> {
+pub(crate) enum Data<'a> {
     Null,
     /// Bytes that are sent as they are.
     Bytes(Vec<u8>),
@@ -95,7 +95,7 @@ pub enum Data<'a> {
 }
 
 /// The JSON of a decoded key or value, and what the line says about its bytes.
-pub struct Decoded<'a> {
+pub(crate) struct Decoded<'a> {
     pub json: &'a str,
     pub schema: &'a LineSchema,
     /// The checksum of the bytes.
@@ -105,7 +105,7 @@ pub struct Decoded<'a> {
 }
 
 /// A header's name and value.
-pub type Header = (Vec<u8>, Option<Vec<u8>>);
+pub(crate) type Header = (Vec<u8>, Option<Vec<u8>>);
 
 fn from_hex(field: &str, text: &str) -> Result<Vec<u8>, String> {
     parse_hex(text).ok_or(format!("{field}_hex is not hexadecimal"))

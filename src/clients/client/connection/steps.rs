@@ -61,7 +61,7 @@ impl SetupSteps {
     }
 
     /// Returns the time of all steps together.
-    pub fn total_time(&self) -> Duration {
+    pub(crate) fn total_time(&self) -> Duration {
         self.times.iter().map(|(_, time)| *time).sum()
     }
 

@@ -34,17 +34,17 @@ const GLOBAL_SIGNING_REGION: &str = "us-east-1";
 const AGENTS: [&str; 3] = ["169.254.170.2", "169.254.170.23", "fd00:ec2::23"];
 
 /// A boxed future that fails with a message.
-pub type Pending<'a, T> = Pin<Box<dyn Future<Output = Result<T, String>> + Send + 'a>>;
+pub(crate) type Pending<'a, T> = Pin<Box<dyn Future<Output = Result<T, String>> + Send + 'a>>;
 
 /// A request to AWS.
-pub type Request = http::Request<Bytes>;
+pub(crate) type Request = http::Request<Bytes>;
 
 /// A key and its expiry time, if it has one.
-pub type Expiring = (AwsKey, Option<TimestampMs>);
+pub(crate) type Expiring = (AwsKey, Option<TimestampMs>);
 
 /// The place where a service runs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Location {
+pub(crate) enum Location {
     /// On the network, possibly behind a proxy.
     Remote,
     /// On this machine or its hypervisor. A proxy would return the credentials of another machine.
@@ -52,7 +52,7 @@ pub enum Location {
 }
 
 /// Access to the network and to processes.
-pub trait Host: Send + Sync {
+pub(crate) trait Host: Send + Sync {
     /// Sends a request without following redirects, and returns the status and the body.
     fn send(&self, request: Request, location: Location) -> Pending<'_, (u16, Vec<u8>)>;
     /// Runs a shell command and returns its output.
@@ -61,7 +61,7 @@ pub trait Host: Send + Sync {
 
 /// An identity, and the settings that select the endpoints for it.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Config {
+pub(crate) struct Config {
     /// The identity.
     pub identity: Identity,
     /// The profile whose `endpoint_url` and `services` apply.
@@ -75,7 +75,7 @@ pub struct Config {
 }
 
 /// Gets the credentials of one identity.
-pub struct Provider {
+pub(crate) struct Provider {
     config: Config,
     host: Arc<dyn Host>,
     /// Holds the SSO token after a refresh, which is not written back to the cache of the AWS CLI.

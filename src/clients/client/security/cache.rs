@@ -18,7 +18,7 @@ const MAX_MARGIN_MS: i64 = 10_000;
 const MAX_SHARED: usize = 32;
 
 /// Credentials with their schedule.
-pub struct Lease<T> {
+pub(crate) struct Lease<T> {
     value: T,
     renew: TimestampMs,
     usable_until: TimestampMs,
@@ -38,7 +38,7 @@ impl<T> Lease<T> {
 }
 
 /// A source of credentials.
-pub trait Source<T>: Send + Sync {
+pub(crate) trait Source<T>: Send + Sync {
     /// Gets new credentials. A source that retries puts its first error in `first`, for a caller that stops waiting.
     fn fetch<'a>(&'a self, first: &'a mut Option<String>) -> BoxFuture<'a, Result<Lease<T>, String>>;
 
@@ -52,7 +52,7 @@ struct Failure {
 }
 
 /// A source and its current credentials.
-pub struct Cache<T> {
+pub(crate) struct Cache<T> {
     source: Box<dyn Source<T>>,
     current: tokio::sync::Mutex<Option<Result<Lease<T>, Failure>>>,
     /// Held during a background refresh.
@@ -107,7 +107,7 @@ impl<T: Clone + Send + 'static> Cache<T> {
 }
 
 /// The caches of a process, so that clients with the same config share their credentials.
-pub struct Shared<K, T>(parking_lot::Mutex<Vec<(K, Arc<Cache<T>>)>>);
+pub(crate) struct Shared<K, T>(parking_lot::Mutex<Vec<(K, Arc<Cache<T>>)>>);
 
 impl<K: PartialEq + Clone, T> Shared<K, T> {
     /// Creates an empty set.

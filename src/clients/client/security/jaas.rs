@@ -33,7 +33,7 @@ impl JaasFile {
     }
 
     /// Returns the path of the file.
-    pub fn path(&self) -> &str {
+    pub(crate) fn path(&self) -> &str {
         &self.path
     }
 

@@ -28,7 +28,7 @@ use endpoint::Endpoint;
 pub use http::Http;
 use logbus_credentials::oauth::Bearer;
 use logbus_model::TimestampMs;
-pub use provider_keys::create_validator;
+pub(crate) use provider_keys::create_validator;
 use settings::{Settings, TOKEN_URL, check_url};
 use token::Token;
 
@@ -88,7 +88,7 @@ impl TokenProvider {
     ///
     /// # Errors
     /// [`ClientError::Security`] for an unsupported source.
-    pub fn from_properties(properties: &Properties) -> Result<TokenProvider> {
+    pub(crate) fn from_properties(properties: &Properties) -> Result<TokenProvider> {
         let Some(tokens) = command::tokens(properties) else {
             return TokenProvider::from_handler(properties, login_module(properties)?);
         };
@@ -127,7 +127,7 @@ impl TokenProvider {
     }
 
     /// Returns the client's first message. Waits at most `timeout` for an identity provider, including retries.
-    pub async fn message(&self, timeout: Duration) -> std::result::Result<Vec<u8>, String> {
+    pub(crate) async fn message(&self, timeout: Duration) -> std::result::Result<Vec<u8>, String> {
         let token = self.current(timeout).await?;
         let mut message = format!("n,,\u{1}auth=Bearer {}\u{1}", token.text);
         let configured = self.extensions.iter().filter(|(key, _)| token.extensions.iter().all(|(own, _)| own != key));
@@ -144,7 +144,7 @@ impl TokenProvider {
     }
 
     /// Returns the claims of the current token, if the client can parse it.
-    pub async fn bearer(&self) -> Option<Bearer> {
+    pub(crate) async fn bearer(&self) -> Option<Bearer> {
         let mut token = self.token().await.ok()?;
         if token.ends_with('.') {
             // The token is unsigned. The parser requires a signature but does not verify it.
@@ -157,7 +157,7 @@ impl TokenProvider {
     ///
     /// # Errors
     /// A message if no token is available.
-    pub async fn token(&self) -> std::result::Result<String, String> {
+    pub(crate) async fn token(&self) -> std::result::Result<String, String> {
         self.token_within(Duration::MAX).await
     }
 

@@ -21,7 +21,7 @@ pub struct PeerInfo {
 impl PeerInfo {
     /// Reads the details from an established connection. Unparsable certificates are skipped, since the handshake has
     /// already validated the chain.
-    pub fn on(stream: &TlsStream<TcpStream>) -> PeerInfo {
+    pub(crate) fn on(stream: &TlsStream<TcpStream>) -> PeerInfo {
         PeerInfo::of(stream.get_ref().1)
     }
 

@@ -10,7 +10,7 @@ use logbus_route::Route;
 const API_VERSIONS: [u8; 14] = [0, 0, 0, 10, 0, 18, 0, 0, 0, 0, 0, 42, 0xff, 0xff];
 
 /// Returns whether a listener responds to requests without TLS.
-pub async fn speaks_plain(address: &str, timeout: Duration) -> bool {
+pub(crate) async fn speaks_plain(address: &str, timeout: Duration) -> bool {
     speaks_plain_over(&Route::default(), address, timeout).await
 }
 
@@ -26,6 +26,6 @@ pub(crate) async fn speaks_plain_over(route: &Route, address: &str, timeout: Dur
 }
 
 /// Returns whether the first bytes of a response are those of a TLS alert or handshake record.
-pub fn is_tls_record(start: [u8; 4]) -> bool {
+pub(crate) fn is_tls_record(start: [u8; 4]) -> bool {
     matches!(start, [0x15 | 0x16, 3, 0..=4, 0])
 }

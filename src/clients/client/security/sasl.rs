@@ -52,7 +52,7 @@ pub enum SaslFailure {
 
 impl SaslFailure {
     /// Returns a hint on what the operator can do.
-    pub fn hint(&self) -> String {
+    pub(crate) fn hint(&self) -> String {
         match self {
             SaslFailure::Mechanism(_) => "set sasl.mechanism to one that the listener supports".into(),
             SaslFailure::NotSasl => {
@@ -75,7 +75,7 @@ impl SaslFailure {
 }
 
 /// A transport for SASL messages to a broker.
-pub trait Carrier: Sync {
+pub(crate) trait Carrier: Sync {
     /// Returns the broker's `host:port`.
     fn address(&self) -> &str;
     /// Sends a request and waits for its response.
@@ -250,7 +250,7 @@ impl Sasl {
     }
 
     /// Authenticates to a broker and returns the session lifetime, if it is limited (KIP-368).
-    pub async fn authenticate(&self, broker: &impl Carrier) -> Result<Option<Duration>> {
+    pub(crate) async fn authenticate(&self, broker: &impl Carrier) -> Result<Option<Duration>> {
         self.authenticate_within(broker, Duration::MAX).await
     }
 

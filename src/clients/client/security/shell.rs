@@ -72,7 +72,7 @@ impl Drop for Running {
 ///
 /// # Errors
 /// A message with the start of the command's standard error. The command and its output may hold secrets.
-pub async fn output(command: &str) -> Result<Vec<u8>, String> {
+pub(crate) async fn output(command: &str) -> Result<Vec<u8>, String> {
     let mut running = Running::start(command).map_err(|error| format!("cannot start sh: {error}"))?;
     let finished = tokio::time::timeout(MAX_TIME, finish(&mut running.child)).await;
     let (status, stdout, stderr) = finished.map_err(|_| "it did not exit within 5 minutes")??;

@@ -260,7 +260,7 @@ impl TlsFailure {
     }
 
     /// Returns a hint on what the operator can do.
-    pub fn hint(&self) -> String {
+    pub(crate) fn hint(&self) -> String {
         match self {
             TlsFailure::NotTls => {
                 "check the port, or set security.protocol=PLAINTEXT or SASL_PLAINTEXT for this listener".into()

@@ -7,7 +7,7 @@ use logbus_config::system_property;
 
 /// The SASL configs that only librdkafka has.
 #[rustfmt::skip]
-pub const CONFIGS: [&str; 17] = [
+pub(crate) const CONFIGS: [&str; 17] = [
     "enable.sasl.oauthbearer.unsecure.jwt", "https.ca.location", "https.ca.pem", "sasl.kerberos.keytab",
     "sasl.kerberos.principal", "sasl.mechanisms", "sasl.oauthbearer.assertion.jwt.template.file",
     "sasl.oauthbearer.assertion.private.key.pem", "sasl.oauthbearer.client.id", "sasl.oauthbearer.client.secret",
@@ -23,7 +23,7 @@ const TOKEN_COMMAND: &str = "logbus.oauth.token.command";
 type Module = (String, Vec<(String, String)>);
 
 /// Replaces librdkafka's SASL configs with `sasl.jaas.config`, unless that is set.
-pub fn translate(draft: &mut Draft) -> Result<(), Problem> {
+pub(crate) fn translate(draft: &mut Draft) -> Result<(), Problem> {
     let is_librdkafka = draft.dialect == Dialect::Librdkafka;
     if is_librdkafka && draft.take(KINIT).is_some() {
         draft.ignore(KINIT, "logbus does not run it; set sasl.kerberos.keytab, or run kinit first");
@@ -202,7 +202,7 @@ fn unsecured(config: &str) -> Result<Vec<(String, String)>, Problem> {
 }
 
 /// Formats a value of `sasl.jaas.config`. Unless `has_placeholders`, no value is mistaken for a placeholder.
-pub fn jaas_entry(class: &str, options: &[(String, String)], has_placeholders: bool) -> String {
+pub(crate) fn jaas_entry(class: &str, options: &[(String, String)], has_placeholders: bool) -> String {
     let mut entry = format!("{class} required");
     for (name, value) in options {
         let escaped = value.replace('\\', "\\\\").replace('"', "\\\"").replace('\n', "\\n").replace('\r', "\\r");

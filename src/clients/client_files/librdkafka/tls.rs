@@ -6,7 +6,7 @@ use crate::{Draft, Problem, paths};
 
 /// The TLS configs that only librdkafka has.
 #[rustfmt::skip]
-pub const CONFIGS: [&str; 14] = [
+pub(crate) const CONFIGS: [&str; 14] = [
     "enable.ssl.certificate.verification", "ssl.ca.certificate.stores", "ssl.ca.location", "ssl.ca.pem",
     "ssl.certificate.location", "ssl.certificate.pem", "ssl.crl.location", "ssl.curves.list", "ssl.engine.id",
     "ssl.engine.location", "ssl.key.location", "ssl.key.pem", "ssl.providers", "ssl.sigalgs.list",
@@ -28,7 +28,7 @@ enum Pem {
 }
 
 /// Translates the TLS configs that start with `prefix`.
-pub fn translate(draft: &mut Draft, prefix: &str) -> Result<(), Problem> {
+pub(crate) fn translate(draft: &mut Draft, prefix: &str) -> Result<(), Problem> {
     let name = |key: &str| format!("{prefix}{key}");
     trust(draft, prefix)?;
     identity(draft, prefix)?;
@@ -153,6 +153,6 @@ fn placeholder(draft: &mut Draft, path: &str) -> Result<String, Problem> {
 }
 
 /// Returns whether the user declared a config provider, so that placeholders are meant as such.
-pub fn has_own_providers(draft: &Draft) -> bool {
+pub(crate) fn has_own_providers(draft: &Draft) -> bool {
     draft.get("config.providers").is_some_and(|list| list != PROVIDER)
 }

@@ -68,12 +68,12 @@ fn without_prefix(key: &str) -> &str {
 }
 
 /// Returns whether only librdkafka has this config.
-pub fn is_config(key: &str) -> bool {
+pub(crate) fn is_config(key: &str) -> bool {
     is_listed(without_prefix(key))
 }
 
 /// Returns Java's spelling of a value that only librdkafka accepts.
-pub fn java_value(key: &str, value: &str) -> Option<&'static str> {
+pub(crate) fn java_value(key: &str, value: &str) -> Option<&'static str> {
     match (key, value) {
         ("auto.offset.reset", "smallest" | "beginning") => Some("earliest"),
         ("auto.offset.reset", "largest" | "end") => Some("latest"),
@@ -83,7 +83,7 @@ pub fn java_value(key: &str, value: &str) -> Option<&'static str> {
 }
 
 /// Renames the configs that Java has too, and drops the others.
-pub fn translate(draft: &mut Draft) -> Result<(), Problem> {
+pub(crate) fn translate(draft: &mut Draft) -> Result<(), Problem> {
     for key in OLD_JAVA_NAMES {
         if draft.dialect == Dialect::Either && draft.take(key).is_some() {
             draft.ignore(key, "the Java client ignores it too; use Java's name for it");

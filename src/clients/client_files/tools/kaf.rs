@@ -8,7 +8,7 @@ use crate::librdkafka::jaas_entry;
 use crate::yaml::Node;
 use crate::{Draft, Problem};
 
-pub const TOOL: Tool = Tool { name: "kaf", root_keys: &["clusters"], clusters, read };
+pub(crate) const TOOL: Tool = Tool { name: "kaf", root_keys: &["clusters"], clusters, read };
 
 #[rustfmt::skip]
 const KEYS: [&str; 8] = [

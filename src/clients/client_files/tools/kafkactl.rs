@@ -11,7 +11,7 @@ use crate::yaml::{Node, shown};
 use crate::{Draft, Problem, paths};
 use logbus_model::shell_word;
 
-pub const TOOL: Tool = Tool { name: "kafkactl", root_keys: &["contexts"], clusters, read };
+pub(crate) const TOOL: Tool = Tool { name: "kafkactl", root_keys: &["contexts"], clusters, read };
 
 #[rustfmt::skip]
 const KEYS: [&str; 11] = [

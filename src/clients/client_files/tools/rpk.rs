@@ -8,7 +8,7 @@ use crate::librdkafka::{REGISTRY, with_ports};
 use crate::yaml::Node;
 use crate::{Draft, Problem};
 
-pub const TOOL: Tool = Tool { name: "rpk", root_keys: &["profiles", "rpk", "kafka_api"], clusters, read };
+pub(crate) const TOOL: Tool = Tool { name: "rpk", root_keys: &["profiles", "rpk", "kafka_api"], clusters, read };
 
 const REGISTRY_PORT: u16 = 8081;
 

@@ -5,7 +5,7 @@ use crate::{Draft, Problem};
 
 /// A YAML map.
 #[derive(Clone, Copy)]
-pub struct Section<'a>(&'a Node);
+pub(crate) struct Section<'a>(&'a Node);
 
 fn wrong_type(node: &Node, name: &str, expected: &str) -> Problem {
     Problem::new(format!("line {}: {name} must be {expected}", node.line()), "correct the file")

@@ -13,11 +13,11 @@ use logbus_transfer::transfer::Position;
 const DEFINITION_COPIES: usize = 8;
 
 /// The change that stops a query whose target has another topic ID.
-pub const RECREATED_TARGET: &str = "wrote its results to a target that has since been deleted and created again";
+pub(crate) const RECREATED_TARGET: &str = "wrote its results to a target that has since been deleted and created again";
 
 /// The state from which a query can resume.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Checkpoint {
+pub(crate) struct Checkpoint {
     pub positions: BTreeMap<i32, Progress>,
     /// The time before which all windows are closed and written.
     pub closed_until: Option<i64>,
@@ -25,7 +25,7 @@ pub struct Checkpoint {
 
 /// The progress in one partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Progress {
+pub(crate) struct Progress {
     /// The first offset whose result is not written yet.
     pub resume_at: i64,
     /// The offset after the last record that was read.
@@ -36,7 +36,7 @@ pub struct Progress {
 
 /// The properties of a query that must not change while it keeps its name.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Identity {
+pub(crate) struct Identity {
     /// Empty in an offset that a copy or a restore has translated.
     pub topic_id: String,
     pub target: String,
@@ -68,7 +68,7 @@ struct Metadata {
 }
 
 /// Returns the newest definition in committed offsets, which is empty if they have none.
-pub fn stored_definition(offsets: &[(i32, CommittedOffset)]) -> Result<Definition, &'static str> {
+pub(crate) fn stored_definition(offsets: &[(i32, CommittedOffset)]) -> Result<Definition, &'static str> {
     let stored =
         offsets.iter().filter_map(|(_, offset)| serde_json::from_str::<Metadata>(&offset.metadata).ok()?.definition);
     let definitions: Result<Vec<Definition>, _> = stored.map(serde_json::from_value).collect();

@@ -22,7 +22,7 @@ const HASH_DIGITS: usize = 6;
 /// The stored meaning of a statement.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
-pub struct Definition {
+pub(crate) struct Definition {
     /// A number that grows with each change. A partition that the statement no longer reads keeps an older one.
     pub revision: u64,
     /// The hash of the statement, unless its columns did not fit.

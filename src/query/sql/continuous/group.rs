@@ -10,7 +10,7 @@ use logbus_model::{ErrorCode, shell_word};
 
 /// The group of a named query. Its ID is also the transactional ID.
 #[derive(Clone)]
-pub struct Group {
+pub(crate) struct Group {
     pub id: String,
 }
 

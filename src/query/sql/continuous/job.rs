@@ -43,7 +43,7 @@ enum Phase {
     Committing,
 }
 
-pub struct Job<'a> {
+pub(crate) struct Job<'a> {
     table: &'a TopicTable,
     group: Group,
     identity: Identity,
@@ -65,7 +65,7 @@ pub struct Job<'a> {
 }
 
 /// Returns whether a new epoch can fix an error. If another instance caused it, getting that epoch fails.
-pub fn is_recoverable(error: &OpsError) -> bool {
+pub(crate) fn is_recoverable(error: &OpsError) -> bool {
     use ErrorCode::{
         BrokerNotAvailable, InvalidProducerEpoch, InvalidProducerIdMapping, InvalidTxnState, OutOfOrderSequenceNumber,
         ProducerFenced, TransactionAbortable, UnknownProducerId,
@@ -87,7 +87,7 @@ pub fn is_recoverable(error: &OpsError) -> bool {
 }
 
 /// Returns the topic for the results, which must exist.
-pub fn require_target(execution: &Execution, target: &str) -> Result<Topic> {
+pub(crate) fn require_target(execution: &Execution, target: &str) -> Result<Topic> {
     let missing =
         || SqlError::invalid(format!("topic {target} does not exist"), format!("logbus topics create {target}"));
     find_topic(execution, target)?.ok_or_else(missing)

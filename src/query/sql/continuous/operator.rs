@@ -19,9 +19,9 @@ use logbus_transfer::fetch::Chunk;
 /// The time by which an event time may be ahead of the clock without a warning: an hour.
 const WARN_AHEAD_MS: i64 = 3_600_000;
 
-pub type Emit<'a> = &'a mut dyn FnMut(&[Value<'_>]) -> Result<ControlFlow<()>>;
+pub(crate) type Emit<'a> = &'a mut dyn FnMut(&[Value<'_>]) -> Result<ControlFlow<()>>;
 
-pub struct Operator<'a> {
+pub(crate) struct Operator<'a> {
     database: &'a Database,
     table: &'a TopicTable,
     statement: Prepared<'a>,

@@ -18,7 +18,7 @@ const WINDOWS: i64 = 4;
 const TIME_MS: i64 = 1_700_000_000_000;
 
 /// Returns whether a query is shown to combine windows. One that fails on the made-up records is not.
-pub fn combines_windows(database: &Database, table: &TopicTable, sql: &str) -> bool {
+pub(crate) fn combines_windows(database: &Database, table: &TopicTable, sql: &str) -> bool {
     let Some(tumble) = table.tumble() else { return false };
     let count = |windows| {
         let mut rows = 0;

@@ -24,7 +24,7 @@ const TRUNCATION_HINT: &str = "the results may include records that no longer ex
 /// The high watermark of each partition with its leader epoch, or the reason why it is unknown.
 type HighWatermarks = BTreeMap<At, Result<FoundOffset, ErrorCode>>;
 
-pub struct Poller<'a> {
+pub(crate) struct Poller<'a> {
     table: &'a TopicTable,
     bounds: Bounds,
     idle_timeout: Duration,

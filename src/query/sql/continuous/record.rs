@@ -14,7 +14,7 @@ use logbus_schema::{DataType, Field};
 
 /// A record to produce.
 #[derive(Debug, Default, PartialEq)]
-pub struct OutputRecord {
+pub(crate) struct OutputRecord {
     pub timestamp: Option<i64>,
     pub key: Option<Vec<u8>>,
     pub value: Option<Vec<u8>>,
@@ -24,7 +24,7 @@ pub struct OutputRecord {
 }
 
 /// Assigns the columns of a result to the parts of a record.
-pub struct RecordMapper {
+pub(crate) struct RecordMapper {
     columns: Vec<ResultColumn>,
     timestamp: Option<usize>,
     key: Option<usize>,

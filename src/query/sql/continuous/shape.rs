@@ -18,7 +18,7 @@ const USE_WINDOWS: &str =
 const USE_LONGER: &str = "give tumble the size that you want, and GROUP BY window_start itself in each SELECT";
 
 /// Removes a final `LIMIT n` from a query without `ORDER BY`, and returns the number.
-pub fn take_limit(sql: &mut String) -> Option<u64> {
+pub(crate) fn take_limit(sql: &mut String) -> Option<u64> {
     let tokens = tokenize(sql);
     let [before @ .., limit, count] = &tokens[..] else { return None };
     let count =
@@ -29,7 +29,7 @@ pub fn take_limit(sql: &mut String) -> Option<u64> {
 }
 
 /// Returns the table of a query that can run continuously.
-pub fn check<'a>(database: &'a Database, query: &Query) -> Result<&'a TopicTable> {
+pub(crate) fn check<'a>(database: &'a Database, query: &Query) -> Result<&'a TopicTable> {
     let plan = query_plan(database, &query.sql)?;
     let refuse = |what: &str, hint| Err(SqlError::invalid(format!("a continuous query cannot {what}"), hint));
     if query.tables.iter().any(|(_, table)| matches!(table, TableRef::Cluster(_) | TableRef::Topic(_, View::Latest))) {

@@ -18,7 +18,7 @@ use logbus_records::{Format, Part};
 use logbus_registry::RegistryError;
 
 /// An `INSERT` with a name.
-pub struct NamedQuery<'a> {
+pub(crate) struct NamedQuery<'a> {
     pub statement: &'a str,
     pub group: Group,
     pub target: String,

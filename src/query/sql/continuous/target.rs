@@ -7,7 +7,7 @@ use logbus_schema::DataType;
 
 /// The encoding of the target's keys or values. By default they are text.
 #[derive(Default)]
-pub struct TargetEncoding {
+pub(crate) struct TargetEncoding {
     format: Format,
     encoder: Option<Encoder>,
     /// The type of the schema.

@@ -6,7 +6,7 @@ use crate::table_ref::Tumble;
 
 /// The open windows of a query.
 #[derive(Debug)]
-pub struct Windows {
+pub(crate) struct Windows {
     tumble: Tumble,
     /// All windows that start before this time are closed.
     closed_until: i64,

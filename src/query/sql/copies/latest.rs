@@ -26,7 +26,7 @@ const LIMIT_DIVISOR: u64 = 32;
 /// need fewer requests.
 const GROUP_OFFSETS: i64 = 250_000;
 
-pub fn copy_latest<'a>(database: &'a Database, table: &'a TopicTable) -> Result<Copy<'a>> {
+pub(crate) fn copy_latest<'a>(database: &'a Database, table: &'a TopicTable) -> Result<Copy<'a>> {
     let hidden = table.columns.iter().enumerate().filter(|(_, column)| column.is_hidden()).map(|(index, _)| index);
     let used = hidden.chain([columns::PARTITION, columns::TIMESTAMP]).fold(table.used(), ColumnSet::with);
     let copy = Copy::create(database, table, used, &format!("NOT {}", quote_name(IS_TOMBSTONE)))?;

@@ -12,10 +12,10 @@ use crate::tokens::quote_name;
 use crate::{ColumnType, Value, time};
 
 /// The name of [`lookup_key`] in SQL.
-pub const LOOKUP_KEY: &str = "logbus_lookup_key";
+pub(crate) const LOOKUP_KEY: &str = "logbus_lookup_key";
 
 /// Returns a key that two values share if they can be equal, whether SQLite compares them as text, numbers or times.
-pub fn lookup_key(value: ValueRef<'_>) -> SqliteValue {
+pub(crate) fn lookup_key(value: ValueRef<'_>) -> SqliteValue {
     match number(value) {
         // Longer IDs would share a rounded key with thousands of others.
         SqliteValue::Real(real) if real.abs() < i64::MAX as f64 => SqliteValue::Real(real),
@@ -28,7 +28,7 @@ pub fn lookup_key(value: ValueRef<'_>) -> SqliteValue {
 }
 
 /// Returns whether SQLite may convert a value when it stores it in a column of this type.
-pub fn is_converted(value: &Value<'_>, kind: ColumnType) -> bool {
+pub(crate) fn is_converted(value: &Value<'_>, kind: ColumnType) -> bool {
     match (value, kind) {
         (Value::Null | Value::Blob(_) | Value::Exact(_), _)
         | (_, ColumnType::Any)
@@ -40,7 +40,7 @@ pub fn is_converted(value: &Value<'_>, kind: ColumnType) -> bool {
 }
 
 /// A column to look up, with its operator: `=`, or `IS` if NULL also matches.
-pub type Key = (usize, &'static str);
+pub(crate) type Key = (usize, &'static str);
 
 /// The temporary table of a copy.
 pub struct Layout {
@@ -55,7 +55,7 @@ pub struct Layout {
 
 impl Layout {
     /// Adds the original of a converted value to the row that was inserted last.
-    pub fn keep_original(&self, connection: &Connection, column: usize, value: &Value<'_>) -> rusqlite::Result<()> {
+    pub(crate) fn keep_original(&self, connection: &Connection, column: usize, value: &Value<'_>) -> rusqlite::Result<()> {
         let rows = &self.rows;
         let original = self.original(column);
         if self.with_originals.lock().insert(column) {
@@ -67,7 +67,7 @@ impl Layout {
 
     /// Returns a query for the `used` columns and the row ID. Its parameters are a lookup key for each of the `keys`,
     /// and the row ID after which to start.
-    pub fn select(&self, used: ColumnSet, keys: &[Key]) -> String {
+    pub(crate) fn select(&self, used: ColumnSet, keys: &[Key]) -> String {
         let value = |column| if used.contains(column) { self.value(column) } else { "NULL".to_owned() };
         let values: Vec<String> = (0..self.columns.len()).map(value).collect();
         let lookups: String =
@@ -77,13 +77,13 @@ impl Layout {
     }
 
     /// Returns the statement that creates the index for [`Layout::select`].
-    pub fn create_index(&self, keys: &[Key]) -> String {
+    pub(crate) fn create_index(&self, keys: &[Key]) -> String {
         let name = quote_name(&format!("{} by {keys:?}", self.rows));
         let keys: Vec<String> = keys.iter().map(|(column, _)| self.key(*column)).collect();
         format!("CREATE INDEX IF NOT EXISTS {name} ON {} ({})", self.rows, keys.join(", "))
     }
 
-    pub fn row_id(&self) -> String {
+    pub(crate) fn row_id(&self) -> String {
         self.unused_name("row id".to_owned())
     }
 

@@ -7,13 +7,13 @@ use foldhash::HashMap;
 use logbus_wire::batch::BatchHeader;
 
 /// The hash that stands for a key.
-pub type KeyHash = [u8; 16];
+pub(crate) type KeyHash = [u8; 16];
 
 /// The memory that a key takes besides its record, including the spare capacity of the map and the list.
 const KEY_BYTES: usize = 2 * (size_of::<(KeyHash, i32, usize)>() + size_of::<RawRecord>());
 
 /// A record as it is in its batch.
-pub struct RawRecord {
+pub(crate) struct RawRecord {
     /// The position in the order of reading.
     sequence: u64,
     pub partition: i32,
@@ -23,7 +23,7 @@ pub struct RawRecord {
 
 /// The last record that was added for each key and partition.
 #[derive(Default)]
-pub struct Newest {
+pub(crate) struct Newest {
     indexes: HashMap<(KeyHash, i32), usize>,
     records: Vec<RawRecord>,
     added: u64,

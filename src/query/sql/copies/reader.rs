@@ -36,18 +36,18 @@ pub struct Reader {
 }
 
 impl Reader {
-    pub fn new(layout: Layout) -> Arc<Reader> {
+    pub(crate) fn new(layout: Layout) -> Arc<Reader> {
         Arc::new(Reader { layout, scans: Mutex::default() })
     }
 
     /// Replaces the virtual table of this name.
-    pub fn register(self: &Arc<Reader>, connection: &Connection, name: &str) -> Result<()> {
+    pub(crate) fn register(self: &Arc<Reader>, connection: &Connection, name: &str) -> Result<()> {
         const MODULE: Module<VirtualTable> = Module::eponymous_only_module();
         connection.create_module(name, &MODULE, Some(AssertUnwindSafe(Arc::clone(self))))
     }
 
     /// Returns the statement that creates the index for a line of `EXPLAIN QUERY PLAN`, if that is a lookup in this copy.
-    pub fn index_for(&self, line: &str) -> Option<String> {
+    pub(crate) fn index_for(&self, line: &str) -> Option<String> {
         let (scan, rest) = line.rsplit_once("VIRTUAL TABLE INDEX ")?.1.split_once(':')?;
         let (_, keys) = self.scans.lock().get(scan.parse::<usize>().ok()?)?.clone();
         (rest.starts_with(&self.layout.rows) && !keys.is_empty()).then(|| self.layout.create_index(&keys))

@@ -16,7 +16,7 @@ use logbus_wire::batch::{Headers, Record};
 const MAX_KNOWN_SCHEMAS: usize = 64;
 
 /// The decoded contents of the current record.
-pub struct Contents<'a> {
+pub(crate) struct Contents<'a> {
     table: &'a TopicTable,
     checks: Checks,
     /// The slot in `fields` of each field that the scan uses.
@@ -256,7 +256,7 @@ impl Decoded {
 }
 
 /// Writes headers as a JSON object, in order and with any duplicates.
-pub fn headers_json(headers: Headers<'_>, mask: &Mask, out: &mut Vec<u8>) {
+pub(crate) fn headers_json(headers: Headers<'_>, mask: &Mask, out: &mut Vec<u8>) {
     out.clear();
     out.push(b'{');
     for (index, header) in headers.enumerate() {

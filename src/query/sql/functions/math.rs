@@ -8,9 +8,9 @@ type Unary = fn(f64) -> f64;
 type Binary = fn(f64, f64) -> f64;
 
 /// The functions that leave an integer unchanged.
-pub const ROUNDING: &[(&str, Unary)] =
+pub(crate) const ROUNDING: &[(&str, Unary)] =
     &[("ceil", f64::ceil), ("ceiling", f64::ceil), ("floor", f64::floor), ("trunc", f64::trunc)];
-pub const UNARY: &[(&str, Unary)] = &[
+pub(crate) const UNARY: &[(&str, Unary)] = &[
     ("acos", f64::acos),
     ("acosh", f64::acosh),
     ("asin", f64::asin),
@@ -32,7 +32,7 @@ pub const UNARY: &[(&str, Unary)] = &[
     ("log10", |x| positive(x).log10()),
     ("log2", |x| positive(x).log2()),
 ];
-pub const BINARY: &[(&str, Binary)] = &[
+pub(crate) const BINARY: &[(&str, Binary)] = &[
     ("atan2", f64::atan2),
     ("log", |base, x| if base == 1.0 { f64::NAN } else { positive(x).log(positive(base)) }),
     ("mod", |x, y| x % y),
@@ -40,7 +40,7 @@ pub const BINARY: &[(&str, Binary)] = &[
     ("power", f64::powf),
 ];
 
-pub fn register(connection: &Connection, flags: FunctionFlags) -> rusqlite::Result<()> {
+pub(crate) fn register(connection: &Connection, flags: FunctionFlags) -> rusqlite::Result<()> {
     for &(name, round) in ROUNDING {
         connection.create_scalar_function(name, 1, flags, move |context| {
             Ok(match number(context.get_raw(0)) {
@@ -66,7 +66,7 @@ fn positive(x: f64) -> f64 {
 }
 
 /// Returns a number, the number that a text spells, or NULL.
-pub fn number(value: ValueRef<'_>) -> Value {
+pub(crate) fn number(value: ValueRef<'_>) -> Value {
     match value {
         ValueRef::Integer(x) => Value::Integer(x),
         ValueRef::Real(x) => Value::Real(x),
@@ -80,7 +80,7 @@ pub fn number(value: ValueRef<'_>) -> Value {
 }
 
 /// Like [`number`], in floating point.
-pub fn real(value: ValueRef<'_>) -> Option<f64> {
+pub(crate) fn real(value: ValueRef<'_>) -> Option<f64> {
     match number(value) {
         Value::Integer(x) => Some(x as f64),
         Value::Real(x) => Some(x),

@@ -11,9 +11,9 @@ use crate::memory::Reservation;
 use crate::{Limits, SqlError};
 
 /// Turns an error into one that makes SQLite stop.
-pub type Abort = Arc<dyn Fn(SqlError) -> rusqlite::Error + Send + Sync>;
+pub(crate) type Abort = Arc<dyn Fn(SqlError) -> rusqlite::Error + Send + Sync>;
 
-pub fn register(connection: &Connection, flags: FunctionFlags, limits: Option<Limits>, abort: &Abort) -> Result<()> {
+pub(crate) fn register(connection: &Connection, flags: FunctionFlags, limits: Option<Limits>, abort: &Abort) -> Result<()> {
     for (name, scale, interpolates) in [
         ("median", None, true),
         ("percentile", Some(100.0), true),

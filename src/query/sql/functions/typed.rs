@@ -13,15 +13,15 @@ use crate::execution::Execution;
 use crate::{Value, number};
 
 /// Returns the converted value.
-pub const CONVERT: &str = "logbus_convert";
+pub(crate) const CONVERT: &str = "logbus_convert";
 /// Returns a blob that sorts like the converted value.
-pub const SORT_KEY: &str = "logbus_sort_key";
+pub(crate) const SORT_KEY: &str = "logbus_sort_key";
 /// Returns that blob followed by the value itself, for `min` and `max`.
-pub const WITH_SORT_KEY: &str = "logbus_with_sort_key";
+pub(crate) const WITH_SORT_KEY: &str = "logbus_with_sort_key";
 /// Returns the value from a result of [`WITH_SORT_KEY`].
-pub const WITHOUT_SORT_KEY: &str = "logbus_without_sort_key";
+pub(crate) const WITHOUT_SORT_KEY: &str = "logbus_without_sort_key";
 /// Returns its argument, but a [`Value::Exact`] as JSON.
-pub const JSON_ARGUMENT: &str = "logbus_json_argument";
+pub(crate) const JSON_ARGUMENT: &str = "logbus_json_argument";
 
 /// The result of a function that usually returns its argument, which needs no copy.
 enum Output {
@@ -38,7 +38,7 @@ impl ToSql for Output {
     }
 }
 
-pub fn register(connection: &Connection, flags: FunctionFlags, execution: &Arc<Execution>) -> rusqlite::Result<()> {
+pub(crate) fn register(connection: &Connection, flags: FunctionFlags, execution: &Arc<Execution>) -> rusqlite::Result<()> {
     let shared = Arc::clone(execution);
     connection.create_scalar_function(CONVERT, 3, flags, move |context| {
         let converted = convert(context, &Value::from(context.get_raw(0)), &shared)?;

@@ -5,7 +5,7 @@ use serde::de::IgnoredAny;
 
 /// Calls `visit` with the name and the JSON text of each member. Returns `None` if the text needs a full parser, which
 /// includes all invalid JSON. Some members may have been visited by then.
-pub fn members<'a>(object: &'a str, mut visit: impl FnMut(&str, &'a str)) -> Option<()> {
+pub(crate) fn members<'a>(object: &'a str, mut visit: impl FnMut(&str, &'a str)) -> Option<()> {
     let bytes = object.as_bytes();
     let mut at = after(bytes, 0, b'{')?;
     loop {

@@ -8,7 +8,7 @@ use crate::{Result, SqlError, Value, time};
 
 /// What a comparison needs to know.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub enum Test {
+pub(crate) enum Test {
     Equality,
     Order,
 }
@@ -62,7 +62,7 @@ fn domain(operands: &[&Operand<'_>], test: Test) -> Domain {
 }
 
 /// Returns whether times in seconds or Julian days meet times in another unit.
-pub fn has_mixed_units(operands: &[&Operand<'_>]) -> bool {
+pub(crate) fn has_mixed_units(operands: &[&Operand<'_>]) -> bool {
     let Some(unit) = operands.iter().find_map(|operand| operand.typing.unit) else { return false };
     operands.iter().any(|operand| match operand.typing.unit {
         Some(other) => other != unit,
@@ -71,7 +71,7 @@ pub fn has_mixed_units(operands: &[&Operand<'_>]) -> bool {
 }
 
 /// Returns the conversion of one of several operands that are used as times.
-pub fn to_time(operand: &Operand<'_>, all: &[&Operand<'_>]) -> Conversion {
+pub(crate) fn to_time(operand: &Operand<'_>, all: &[&Operand<'_>]) -> Conversion {
     let is_declared = operand.kind() == Kind::Time && operand.typing.doubt.is_none();
     if is_declared || all.iter().any(|other| other.typing.doubt == Some(Doubt::Duration)) {
         Conversion::Time
@@ -81,7 +81,7 @@ pub fn to_time(operand: &Operand<'_>, all: &[&Operand<'_>]) -> Conversion {
 }
 
 /// Returns the conversion to a number that the arguments of `min` or `max` need, if one is a number and another is not.
-pub fn to_numbers(operands: &[&Operand<'_>]) -> Option<(Conversion, Kind)> {
+pub(crate) fn to_numbers(operands: &[&Operand<'_>]) -> Option<(Conversion, Kind)> {
     match domain(operands, Test::Order) {
         Domain::Number => Some((Conversion::Number, Kind::Number)),
         Domain::Time => Some((Conversion::Time, Kind::Time)),
@@ -90,7 +90,7 @@ pub fn to_numbers(operands: &[&Operand<'_>]) -> Option<(Conversion, Kind)> {
 }
 
 /// Returns the conversion after which sort keys order an operand, or `None` if SQLite orders it correctly.
-pub fn ordering(typing: &Typing<'_>) -> Option<Conversion> {
+pub(crate) fn ordering(typing: &Typing<'_>) -> Option<Conversion> {
     match typing.kind {
         _ if typing.is_collated || typing.is_number() => None,
         Kind::Null => None,

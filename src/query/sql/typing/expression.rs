@@ -332,7 +332,7 @@ fn require_text(operand: &Operand<'_>) -> Result<()> {
     ))
 }
 
-pub fn numbered_column(index: usize) -> String {
+pub(crate) fn numbered_column(index: usize) -> String {
     format!("\"subquery column {}\"", index + 1)
 }
 
@@ -347,7 +347,7 @@ fn columns_of<'a>(operand: &Operand<'a>) -> Vec<Operand<'a>> {
     }
 }
 
-pub fn row_sql(items: impl Iterator<Item = String>) -> String {
+pub(crate) fn row_sql(items: impl Iterator<Item = String>) -> String {
     format!("({})", items.collect::<Vec<_>>().join(", "))
 }
 

@@ -15,7 +15,7 @@ const MAX_LABEL_CHARS: usize = 80;
 
 /// The place where the values of a column are computed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Origin {
+pub(crate) enum Origin {
     /// A column of a topic's table.
     Column { table: usize, column: usize },
     /// A result column of a subquery, by the address of its expression.
@@ -24,14 +24,14 @@ pub enum Origin {
 
 /// The unit of a number that is a time, if it is not milliseconds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Unit {
+pub(crate) enum Unit {
     Seconds,
     JulianDays,
 }
 
 /// The reason why a value of [`Kind::Time`] may not be a time in milliseconds. A later one includes the earlier.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Doubt {
+pub(crate) enum Doubt {
     /// Some values are plain numbers, as in `coalesce(created, timestamp)`.
     Unit,
     /// It is a time minus a number, which is a duration if that number is a time too.
@@ -40,7 +40,7 @@ pub enum Doubt {
 
 /// What is known about the values of an expression.
 #[derive(Clone, Debug)]
-pub struct Typing<'a> {
+pub(crate) struct Typing<'a> {
     pub kind: Kind,
     /// Whether every value has that kind, and SQLite compares such values correctly. A field is never certain, because
     /// a record outside the sample may hold anything.
@@ -117,7 +117,7 @@ impl<'a> Typing<'a> {
 
 /// The syntactic form of an operand, where it matters.
 #[derive(Clone, Debug)]
-pub enum Form<'a> {
+pub(crate) enum Form<'a> {
     Literal(Value<'static>),
     /// A column, with the ID of its table in the `FROM` clause.
     Column(usize),
@@ -130,7 +130,7 @@ pub enum Form<'a> {
 
 /// An expression.
 #[derive(Clone, Debug)]
-pub struct Operand<'a> {
+pub(crate) struct Operand<'a> {
     pub sql: String,
     pub typing: Typing<'a>,
     pub form: Form<'a>,

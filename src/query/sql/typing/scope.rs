@@ -9,14 +9,14 @@ use crate::value_type::Kind;
 
 /// A column of a table or of a subquery.
 #[derive(Clone)]
-pub struct NamedColumn<'a> {
+pub(crate) struct NamedColumn<'a> {
     pub name: String,
     pub typing: Typing<'a>,
 }
 
 /// The columns of a table or of a subquery.
 #[derive(Clone, Default)]
-pub struct Relation<'a> {
+pub(crate) struct Relation<'a> {
     pub columns: Vec<NamedColumn<'a>>,
     /// The topic tables whose other fields would be columns too, if the sample had them.
     pub sampled: Vec<usize>,
@@ -90,7 +90,7 @@ fn topic_typing<'a>(table: &'a TopicTable, column: &Column) -> Typing<'a> {
 }
 
 /// A table in a `FROM` clause.
-pub struct TableInScope<'a> {
+pub(crate) struct TableInScope<'a> {
     pub id: usize,
     pub name: String,
     pub relation: Relation<'a>,
@@ -100,7 +100,7 @@ pub struct TableInScope<'a> {
 
 /// The names of one select.
 #[derive(Default)]
-pub struct Scope<'a> {
+pub(crate) struct Scope<'a> {
     pub tables: Vec<TableInScope<'a>>,
     /// The result columns that have an alias.
     pub aliases: Vec<NamedColumn<'a>>,

@@ -15,7 +15,7 @@ use crate::value_type::Kind;
 use crate::{ColumnType, Result, Value};
 
 /// A column of a select's result.
-pub struct Output<'a> {
+pub(crate) struct Output<'a> {
     pub name: String,
     /// Whether `ORDER BY` prefers it to a column of a table with the same name.
     has_alias: bool,
@@ -24,7 +24,7 @@ pub struct Output<'a> {
 
 /// A select without compound operators, `ORDER BY` and `LIMIT`.
 #[derive(Default)]
-pub struct Core<'a> {
+pub(crate) struct Core<'a> {
     pub sql: String,
     pub outputs: Vec<Output<'a>>,
     pub sampled: Vec<usize>,
@@ -326,14 +326,14 @@ impl<'a> Typer<'a> {
     }
 }
 
-pub fn merge_outputs<'a>(outputs: &mut [Output<'a>], others: &[Output<'a>]) {
+pub(crate) fn merge_outputs<'a>(outputs: &mut [Output<'a>], others: &[Output<'a>]) {
     for (output, other) in outputs.iter_mut().zip(others) {
         (output.operand.typing, output.operand.form) = (output.operand.typing.or(&other.operand.typing), Form::Other);
     }
 }
 
 /// Gives the columns the names that a common table expression lists.
-pub fn renamed<'a>(mut relation: Relation<'a>, table: &CommonTableExpr<'_>) -> Relation<'a> {
+pub(crate) fn renamed<'a>(mut relation: Relation<'a>, table: &CommonTableExpr<'_>) -> Relation<'a> {
     let Some(names) = table.columns else { return relation };
     if relation.is_incomplete {
         return Relation::unknown();
@@ -342,21 +342,21 @@ pub fn renamed<'a>(mut relation: Relation<'a>, table: &CommonTableExpr<'_>) -> R
     Relation { sampled: Vec::new(), ..relation }
 }
 
-pub fn at_position<'o, 'a>(term: &Expr<'_>, outputs: &'o [Output<'a>]) -> Option<&'o Output<'a>> {
+pub(crate) fn at_position<'o, 'a>(term: &Expr<'_>, outputs: &'o [Output<'a>]) -> Option<&'o Output<'a>> {
     outputs.get(usize::try_from(term.is_integer()?).ok()?.checked_sub(1)?)
 }
 
-pub fn by_name<'o, 'a>(term: &Expr<'_>, outputs: &'o [Output<'a>]) -> Option<&'o Output<'a>> {
+pub(crate) fn by_name<'o, 'a>(term: &Expr<'_>, outputs: &'o [Output<'a>]) -> Option<&'o Output<'a>> {
     let Expr::Id(name) = term else { return None };
     let name = unquote(name.0);
     let named = || outputs.iter().filter(|output| output.name.eq_ignore_ascii_case(&name));
     named().find(|output| output.has_alias).or_else(|| named().next())
 }
 
-pub fn direction(term: &SortedColumn<'_>) -> String {
+pub(crate) fn direction(term: &SortedColumn<'_>) -> String {
     optional(term.order.as_ref()) + &optional(term.nulls.as_ref())
 }
 
-pub fn order_clause(terms: &[String]) -> String {
+pub(crate) fn order_clause(terms: &[String]) -> String {
     if terms.is_empty() { String::new() } else { format!(" ORDER BY {}", terms.join(", ")) }
 }

@@ -22,7 +22,7 @@ const FRAMED: u8 = 2;
 const CHOOSE_LONG: &str = "name the format: long or confluent";
 
 /// Returns whether data has the magic byte of Confluent's, Apicurio's or Glue's framing.
-pub const fn starts_like_frame(data: &[u8]) -> bool {
+pub(crate) const fn starts_like_frame(data: &[u8]) -> bool {
     matches!(data, [0 | 3, ..])
 }
 

@@ -18,11 +18,11 @@ use crate::json::is_binary;
 use crate::schemas::{Budget, Known};
 use crate::{Format, Part, Source};
 
-pub const NO_REGISTRY: &str = "it looks registry-encoded, but no Schema Registry is configured";
+pub(crate) const NO_REGISTRY: &str = "it looks registry-encoded, but no Schema Registry is configured";
 const UNINSPECTABLE: &str = "fields are masked, and this format would show data that the mask cannot inspect";
 
 /// Data that was decoded to JSON.
-pub struct Parsed {
+pub(crate) struct Parsed {
     pub id: Option<SchemaId>,
     pub kind: SchemaType,
     pub message: Option<String>,
@@ -31,7 +31,7 @@ pub struct Parsed {
 }
 
 /// Data that could not be decoded.
-pub struct Failure {
+pub(crate) struct Failure {
     pub id: Option<SchemaId>,
     pub format: Option<Format>,
     pub reason: String,
@@ -41,22 +41,22 @@ pub struct Failure {
     pub is_mismatch: bool,
 }
 
-pub type Attempt<T = Parsed> = Result<T, Box<Failure>>;
+pub(crate) type Attempt<T = Parsed> = Result<T, Box<Failure>>;
 
 /// The result of reading. `None` means that the bytes are shown as they are.
-pub type Outcome = Attempt<Option<Parsed>>;
+pub(crate) type Outcome = Attempt<Option<Parsed>>;
 
-pub fn failure(id: Option<SchemaId>, reason: impl Into<String>) -> Box<Failure> {
+pub(crate) fn failure(id: Option<SchemaId>, reason: impl Into<String>) -> Box<Failure> {
     Box::new(Failure { id, format: None, reason: reason.into(), cause: None, is_mismatch: false })
 }
 
 /// A failure whose reason differs from record to record.
-pub fn failure_of(cause: impl Into<Cow<'static, str>>, id: Option<SchemaId>, reason: String) -> Box<Failure> {
+pub(crate) fn failure_of(cause: impl Into<Cow<'static, str>>, id: Option<SchemaId>, reason: String) -> Box<Failure> {
     Box::new(Failure { cause: Some(cause.into()), ..*failure(id, reason) })
 }
 
 /// Records the format that was used.
-pub fn labeled(format: Format, attempt: Attempt) -> Attempt {
+pub(crate) fn labeled(format: Format, attempt: Attempt) -> Attempt {
     match attempt {
         Ok(parsed) => Ok(Parsed { format: Some(format), ..parsed }),
         Err(failure) => Err(Box::new(Failure { format: Some(format), ..*failure })),
@@ -64,7 +64,7 @@ pub fn labeled(format: Format, attempt: Attempt) -> Attempt {
 }
 
 /// Appends the JSON of one key or value to a buffer.
-pub struct Reader<'a> {
+pub(crate) struct Reader<'a> {
     pub decoder: &'a Decoder,
     pub topic: &'a Topic,
     pub json: &'a mut Vec<u8>,

@@ -8,7 +8,7 @@ use crate::Part;
 const MAX_WARNINGS: usize = 10;
 
 #[derive(Default)]
-pub struct Warnings {
+pub(crate) struct Warnings {
     causes: HashSet<String>,
     /// The warnings that have not been taken, each with its part and its cause.
     unread: Vec<(Part, String, String)>,

@@ -8,13 +8,13 @@ const OFFSET_COMMIT: i16 = 1;
 /// A bound on the record types of all coordinators.
 const MAX_TYPE: i16 = 64;
 
-pub fn key(topic: CoordinatorTopic, data: &[u8]) -> Result<Value, String> {
+pub(crate) fn key(topic: CoordinatorTopic, data: &[u8]) -> Result<Value, String> {
     let record = CoordinatorRecord::read(topic, data, None, true).map_err(reason)?;
     Ok(json!({"type": record.ty, "data": record.key}))
 }
 
 /// Decodes a value. Its type is in the key; without one, the value must fit a single type.
-pub fn value(topic: CoordinatorTopic, key: Option<&[u8]>, data: &[u8]) -> Result<Value, String> {
+pub(crate) fn value(topic: CoordinatorTopic, key: Option<&[u8]>, data: &[u8]) -> Result<Value, String> {
     let read = |ty| CoordinatorRecord::read_value(topic, ty, data, true);
     let (version, fields, _) = match key {
         Some(key) => {

@@ -13,12 +13,12 @@ const TRUNCATED: &str = "it ends in the middle of a value";
 const TIMESTAMP: i8 = -1;
 
 /// Returns whether the data starts like a map with names. Text, as in Avro, can pass for a map of small integers.
-pub fn is_map(mut data: &[u8]) -> bool {
+pub(crate) fn is_map(mut data: &[u8]) -> bool {
     decode::read_map_len(&mut data).is_ok() && decode::read_str_len(&mut data).is_ok()
 }
 
 /// Appends the data as JSON. It stops early, without an error, when `json` is longer than `max_length`.
-pub fn to_json(data: &[u8], max_length: usize, json: &mut Vec<u8>, tags: &mut Tags) -> Result<(), &'static str> {
+pub(crate) fn to_json(data: &[u8], max_length: usize, json: &mut Vec<u8>, tags: &mut Tags) -> Result<(), &'static str> {
     let mut reader = Reader { rest: data, max_length, json, tags };
     match reader.value(0) {
         _ if reader.json.len() > max_length => Ok(()),
@@ -146,7 +146,7 @@ fn timestamp(data: &[u8]) -> Option<Timestamp> {
 }
 
 /// Encodes JSON with the shortest form of each value.
-pub fn from_json(json: &[u8]) -> Result<Vec<u8>, String> {
+pub(crate) fn from_json(json: &[u8]) -> Result<Vec<u8>, String> {
     let value = serde_json::from_slice(json).map_err(|error| format!("invalid JSON: {error}"))?;
     let mut data = Vec::new();
     write(&value, &mut data).map(|()| data).ok_or_else(|| "the value is too large".to_owned())

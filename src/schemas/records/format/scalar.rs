@@ -7,7 +7,7 @@ use serde::Serialize;
 use uuid::Uuid;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub enum Scalar {
+pub(crate) enum Scalar {
     Hex,
     Short,
     Integer,
@@ -69,12 +69,12 @@ fn sized<const N: usize>(data: &[u8]) -> Result<[u8; N], String> {
 }
 
 /// Appends a value whose serialization cannot fail.
-pub fn write_json(value: &(impl Serialize + ?Sized), json: &mut Vec<u8>) {
+pub(crate) fn write_json(value: &(impl Serialize + ?Sized), json: &mut Vec<u8>) {
     let _ = serde_json::to_writer(json, value);
 }
 
 /// Appends a number, or a string if JSON has no number for it.
-pub fn write_float(number: impl Serialize + Into<f64> + Copy, json: &mut Vec<u8>) {
+pub(crate) fn write_float(number: impl Serialize + Into<f64> + Copy, json: &mut Vec<u8>) {
     match number.into() {
         f64::INFINITY => write_json("Infinity", json),
         f64::NEG_INFINITY => write_json("-Infinity", json),

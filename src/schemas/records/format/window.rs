@@ -8,12 +8,12 @@ use serde::Deserialize;
 use serde_json::value::RawValue;
 
 /// The JSON before the inner key.
-pub const OPENING: &str = r#"{"key":"#;
+pub(crate) const OPENING: &str = r#"{"key":"#;
 /// The year 2109. Bytes with a later time are not guessed to be a window.
 const MAX_PLAUSIBLE_MS: i64 = 1 << 42;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub enum Window {
+pub(crate) enum Window {
     /// The start follows the key (`TimeWindowedSerializer`).
     Time,
     /// The end and then the start follow the key (`SessionWindowedSerializer`).
@@ -22,7 +22,7 @@ pub enum Window {
 
 /// The times of a window.
 #[derive(Clone, Copy)]
-pub struct Bounds {
+pub(crate) struct Bounds {
     start: Timestamp,
     end: Option<Timestamp>,
 }

@@ -8,7 +8,7 @@ use crate::{Part, Source};
 /// The tag of the field `name` in the message `Ref`, which precedes a Protobuf payload.
 const NAME_TAG: u8 = 0x0a;
 
-pub struct ApicurioFrame<'a> {
+pub(crate) struct ApicurioFrame<'a> {
     pub id: i32,
     rest: &'a [u8],
     /// The Java class of a Protobuf message, if the ID is in a header.
@@ -41,7 +41,7 @@ impl<'a> ApicurioFrame<'a> {
 }
 
 /// Returns the end of a header's name, such as `.globalId`, if it is one of Apicurio's for this part.
-pub fn header_suffix(part: Part, name: &[u8]) -> Option<&[u8]> {
+pub(crate) fn header_suffix(part: Part, name: &[u8]) -> Option<&[u8]> {
     name.strip_prefix(b"apicurio.")?.strip_prefix(part.name().as_bytes())
 }
 
@@ -53,7 +53,7 @@ fn split_name(mut data: &[u8]) -> Option<(&[u8], &[u8])> {
 }
 
 /// Returns the bytes that precede a payload. `message` is the full name of its Protobuf message.
-pub fn prefix(id: i32, message: Option<&str>) -> Vec<u8> {
+pub(crate) fn prefix(id: i32, message: Option<&str>) -> Vec<u8> {
     let mut bytes = [&[0], &i64::from(id).to_be_bytes()[..]].concat();
     if let Some(name) = message.and_then(|name| name.rsplit('.').next()) {
         let mut reference = vec![NAME_TAG];

@@ -13,7 +13,7 @@ const VERSION: u8 = 3;
 const UNCOMPRESSED: u8 = 0;
 const ZLIB: u8 = 5;
 
-pub struct GlueFrame<'a> {
+pub(crate) struct GlueFrame<'a> {
     pub id: SchemaId,
     is_compressed: bool,
     rest: &'a [u8],
@@ -38,7 +38,7 @@ impl<'a> GlueFrame<'a> {
 }
 
 /// Returns the payload in the body of a frame, and the path to its Protobuf message.
-pub fn payload<'a, 'f>(mut body: &'a [u8], file: &'f LocalSchema) -> Result<(&'a [u8], &'f [u32]), &'static str> {
+pub(crate) fn payload<'a, 'f>(mut body: &'a [u8], file: &'f LocalSchema) -> Result<(&'a [u8], &'f [u32]), &'static str> {
     if file.schema.kind() != SchemaType::Protobuf {
         return Ok((body, &[]));
     }

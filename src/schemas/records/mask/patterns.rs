@@ -6,10 +6,10 @@ use crate::path::{FieldPath, Step};
 
 /// Patterns that match the end of a path, in any case. Array indexes are ignored, so every item is hidden.
 #[derive(Clone, Debug, Default)]
-pub struct Patterns(Vec<Vec<WildMatch>>);
+pub(crate) struct Patterns(Vec<Vec<WildMatch>>);
 
 /// The patterns that have matched in part: the index of each, and of the glob that must match next.
-pub type Progress = Vec<(usize, usize)>;
+pub(crate) type Progress = Vec<(usize, usize)>;
 
 impl Patterns {
     /// Parses patterns that are separated by commas.

@@ -15,7 +15,7 @@ use crate::{
 };
 
 /// 2023-11-14T22:13:20Z, and a minute later.
-pub const START: &str = "0000018bcfe56800";
+pub(crate) const START: &str = "0000018bcfe56800";
 const END: &str = "0000018bcfe65260";
 const FORMATS: [&str; 16] = [
     "auto",
@@ -36,16 +36,16 @@ const FORMATS: [&str; 16] = [
     "session-windowed:hex",
 ];
 
-pub fn hex(text: &str) -> Vec<u8> {
+pub(crate) fn hex(text: &str) -> Vec<u8> {
     parse_hex(&text.replace(' ', "")).unwrap()
 }
 
-pub fn named(decoder: Decoder, format: &str) -> Decoder {
+pub(crate) fn named(decoder: Decoder, format: &str) -> Decoder {
     decoder.with_formats([format.parse().unwrap(), format.parse().unwrap()])
 }
 
 /// Returns the JSON, `plain`, or the reason why the data was not decoded.
-pub fn read_source(decoder: &Decoder, source: &Source<'_>) -> Result<String, String> {
+pub(crate) fn read_source(decoder: &Decoder, source: &Source<'_>) -> Result<String, String> {
     let mut buffer = Vec::new();
     let content = decoder.show(source, &mut buffer);
     match content.encoding {
@@ -55,11 +55,11 @@ pub fn read_source(decoder: &Decoder, source: &Source<'_>) -> Result<String, Str
     }
 }
 
-pub fn read(decoder: &Decoder, part: Part, data: &[u8]) -> Result<String, String> {
+pub(crate) fn read(decoder: &Decoder, part: Part, data: &[u8]) -> Result<String, String> {
     read_source(decoder, &Source::new("t", part, data, None))
 }
 
-pub fn finds(decoder: &Decoder, key: &[u8], search: &str) -> bool {
+pub(crate) fn finds(decoder: &Decoder, key: &[u8], search: &str) -> bool {
     let record = Record {
         offset: Offset(0),
         timestamp: TimestampMs(0),

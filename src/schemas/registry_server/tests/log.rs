@@ -6,7 +6,7 @@ use logbus_model::{Offset, ProducerId, Sequence};
 use logbus_wire::batch::{BatchBuilder, BatchHeader, BuilderOptions, RecordToWrite, RecordsIter};
 
 /// An offset, a key and a value.
-pub type Record = (i64, Vec<u8>, Option<Vec<u8>>);
+pub(crate) type Record = (i64, Vec<u8>, Option<Vec<u8>>);
 
 struct Batch {
     header: BatchHeader,
@@ -14,7 +14,7 @@ struct Batch {
 }
 
 #[derive(Default)]
-pub struct Log {
+pub(crate) struct Log {
     batches: Vec<Batch>,
     pub end: i64,
     /// The sequence that the shared producer must send next. Without producer state, a broker accepts any.

@@ -18,7 +18,7 @@ const MAX_PATH_SEGMENTS: usize = 32;
 /// The reader's type and the writer's.
 type Pair = (TypeId, TypeId);
 
-pub fn check(reader: &Schema, writer: &Schema) -> Vec<Incompatibility> {
+pub(crate) fn check(reader: &Schema, writer: &Schema) -> Vec<Incompatibility> {
     let mut checker = Checker {
         reader: &reader.types,
         writer: &writer.types,

@@ -7,7 +7,7 @@ use super::types::{Kind, TypeId};
 use crate::data_type::{DataType, Expansion, Field};
 
 impl Schema {
-    pub fn data_type(&self, keeps_unions: bool) -> DataType {
+    pub(crate) fn data_type(&self, keeps_unions: bool) -> DataType {
         let mut expansion = Expansion::default();
         expansion.keeps_unions = keeps_unions;
         self.convert(self.root, &mut expansion)

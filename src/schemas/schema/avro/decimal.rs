@@ -6,12 +6,12 @@ use serde_json::Value;
 use super::text::{describe, expected};
 
 /// Maximum size of an unscaled integer. Converting it takes quadratic time.
-pub const MAX_BYTES: usize = 1024;
+pub(crate) const MAX_BYTES: usize = 1024;
 /// The number of digits that [`MAX_BYTES`] can have.
-pub const MAX_DIGITS: usize = 2466;
+pub(crate) const MAX_DIGITS: usize = 2466;
 
 /// Appends a decimal as a JSON string.
-pub fn write(unscaled: &[u8], scale: i64, out: &mut Vec<u8>) -> Result<(), String> {
+pub(crate) fn write(unscaled: &[u8], scale: i64, out: &mut Vec<u8>) -> Result<(), String> {
     if unscaled.len() > MAX_BYTES {
         return Err(too_large());
     }
@@ -46,7 +46,7 @@ fn large_digits(unscaled: &[u8]) -> String {
     BigInt::from_signed_bytes_be(unscaled).to_string()
 }
 
-pub fn is_negative(unscaled: &[u8]) -> bool {
+pub(crate) fn is_negative(unscaled: &[u8]) -> bool {
     unscaled.first().is_some_and(|&byte| byte >= 0x80)
 }
 
@@ -55,7 +55,7 @@ fn too_large() -> String {
 }
 
 /// A decimal from JSON.
-pub struct Decimal {
+pub(crate) struct Decimal {
     is_negative: bool,
     /// The digits without leading zeros. Zero has none.
     digits: String,

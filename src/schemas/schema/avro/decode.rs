@@ -14,7 +14,7 @@ const MAX_EMPTY_ITEMS: u64 = 1_000_000;
 /// The error is boxed to keep the results of the hot path in registers.
 type Decoded<T = ()> = Result<T, Box<DataError>>;
 
-pub fn decode(
+pub(crate) fn decode(
     schema: &Schema,
     root: TypeId,
     payload: &[u8],

@@ -9,10 +9,10 @@ use crate::{InvalidSchema, MAX_DEPTH};
 
 /// Maximum number of values that defaults expand to. A record's default takes the defaults of the fields that it omits,
 /// so a small schema can describe a huge value.
-pub const MAX_DEFAULT_VALUES: usize = 1_000_000;
+pub(crate) const MAX_DEFAULT_VALUES: usize = 1_000_000;
 
 /// Checks every default like Java's `Schema.isValidDefault`, except those in references.
-pub fn validate(schema: &Schema) -> Result<(), InvalidSchema> {
+pub(crate) fn validate(schema: &Schema) -> Result<(), InvalidSchema> {
     let mut validator = Validator { types: &schema.types, values: 0 };
     for owner in &schema.types[schema.first_own_type..] {
         let Kind::Record(record) = &owner.kind else { continue };
@@ -71,7 +71,7 @@ impl Validator<'_> {
 }
 
 /// Returns a default with `1.0` in place of `1` wherever the type is a float or a double.
-pub fn normalize(types: &[Type], id: TypeId, value: &Value) -> Value {
+pub(crate) fn normalize(types: &[Type], id: TypeId, value: &Value) -> Value {
     match (&types[id].kind, value) {
         (Kind::Float | Kind::Double, Value::Number(number)) => number.as_f64().into(),
         (Kind::Union(branches), _) if !branches.is_empty() => normalize(types, branches[0].type_id, value),

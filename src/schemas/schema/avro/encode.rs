@@ -14,7 +14,7 @@ use crate::{DataError, JsonStyle, Literals, MAX_DEPTH, MAX_JSON_BYTES};
 
 /// The ways in which JSON can represent a value.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub enum Notation {
+pub(crate) enum Notation {
     Readable,
     Standard,
     /// The default of a field: like `Standard`, but a union's value is bare, and a record may omit fields.
@@ -23,7 +23,7 @@ pub enum Notation {
 
 type Encoded = Result<(), DataError>;
 
-pub fn encode(
+pub(crate) fn encode(
     schema: &Schema,
     value: &Value,
     literals: &Literals<'_>,
@@ -40,7 +40,7 @@ pub fn encode(
 
 /// Encodes defaults, which share one limit.
 #[derive(Default)]
-pub struct Defaults {
+pub(crate) struct Defaults {
     values: usize,
     bytes: usize,
 }
@@ -211,7 +211,7 @@ impl Encoder<'_> {
 }
 
 /// Encodes a value of a type that contains no other types. For any other type, returns the error that it does not fit.
-pub fn scalar(this: &Type, value: &Value, notation: Notation, out: &mut Vec<u8>) -> Result<(), String> {
+pub(crate) fn scalar(this: &Type, value: &Value, notation: Notation, out: &mut Vec<u8>) -> Result<(), String> {
     let logical = this.logical.filter(|_| notation == Notation::Readable);
     match (&this.kind, value) {
         (Kind::Null, Value::Null) => {}
@@ -308,7 +308,7 @@ fn bytes(value: &Value, logical: Option<Logical>, notation: Notation) -> Result<
     bytes.ok_or_else(|| expected(what, value))
 }
 
-pub fn write_long(number: i64, out: &mut Vec<u8>) {
+pub(crate) fn write_long(number: i64, out: &mut Vec<u8>) {
     let mut zigzag = ((number << 1) ^ (number >> 63)) as u64;
     while zigzag >= 0x80 {
         out.push(zigzag as u8 | 0x80);
@@ -317,7 +317,7 @@ pub fn write_long(number: i64, out: &mut Vec<u8>) {
     out.push(zigzag as u8);
 }
 
-pub fn write_bytes(bytes: &[u8], out: &mut Vec<u8>) {
+pub(crate) fn write_bytes(bytes: &[u8], out: &mut Vec<u8>) {
     write_long(bytes.len() as i64, out);
     out.extend_from_slice(bytes);
 }

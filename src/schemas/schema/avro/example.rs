@@ -11,7 +11,7 @@ use super::unions::{self, Choice};
 use crate::example::{self, Bounds};
 
 impl Schema {
-    pub fn example(&self) -> Option<Value> {
+    pub(crate) fn example(&self) -> Option<Value> {
         self.example_of(self.root, &mut Bounds::default())
     }
 

@@ -5,7 +5,7 @@ use super::{Schema, decode, encode};
 use crate::{Fallback, Output, Tags};
 
 impl Schema {
-    pub fn fallbacks(&self) -> Vec<Fallback> {
+    pub(crate) fn fallbacks(&self) -> Vec<Fallback> {
         let Kind::Record(record) = &self.types[self.root].kind else { return Vec::new() };
         let mut defaults = encode::Defaults::default();
         let fields = record.fields.iter().filter(|field| field.default.is_some() || !field.aliases.is_empty());

@@ -7,7 +7,7 @@ use super::time::{Temporal, Unit};
 use super::types::{Kind, Properties};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Logical {
+pub(crate) enum Logical {
     Decimal {
         precision: usize,
         scale: usize,

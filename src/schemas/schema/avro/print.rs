@@ -9,7 +9,7 @@ use super::{Schema, defaults};
 use logbus_model::SortRows as _;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub enum Form {
+pub(crate) enum Form {
     /// The types of references appear by name.
     Canonical,
     /// Like `Canonical`, with sorted properties and aliases, and one spelling for each default.
@@ -20,12 +20,12 @@ pub enum Form {
     ResolvedNormalized,
 }
 
-pub fn print(schema: &Schema, form: Form) -> String {
+pub(crate) fn print(schema: &Schema, form: Form) -> String {
     String::from_utf8_lossy(&Printer::run(schema, form).out).into_owned()
 }
 
 /// Returns whether the printed schema would be nested too deeply to be parsed again.
-pub fn is_too_deep(schema: &Schema) -> bool {
+pub(crate) fn is_too_deep(schema: &Schema) -> bool {
     Printer::run(schema, Form::Resolved).is_too_deep
 }
 

@@ -8,10 +8,10 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 /// Maximum nesting of a schema's JSON. An optional record within a record takes four levels.
-pub const MAX_NESTING: usize = 4 * crate::MAX_DEPTH;
+pub(crate) const MAX_NESTING: usize = 4 * crate::MAX_DEPTH;
 
 /// Parses JSON that may have comments.
-pub fn read_json(text: &str) -> Result<Value, String> {
+pub(crate) fn read_json(text: &str) -> Result<Value, String> {
     let text = prepare(text.as_bytes())?;
     let mut deserializer = serde_json::Deserializer::from_slice(&text);
     deserializer.disable_recursion_limit();
@@ -59,14 +59,14 @@ fn prepare(text: &[u8]) -> Result<Cow<'_, [u8]>, String> {
 }
 
 /// Appends a JSON string.
-pub fn write_string(text: &str, out: &mut Vec<u8>) {
+pub(crate) fn write_string(text: &str, out: &mut Vec<u8>) {
     out.push(b'"');
     write_escaped(text, out);
     out.push(b'"');
 }
 
 /// Appends a JSON string like Java's `JsonEncoder`, which also escapes characters that take two UTF-16 units.
-pub fn write_java_string(text: &str, out: &mut Vec<u8>) {
+pub(crate) fn write_java_string(text: &str, out: &mut Vec<u8>) {
     out.push(b'"');
     let mut rest = text;
     while let Some(at) = rest.bytes().position(|byte| byte >= 0xf0) {
@@ -101,17 +101,17 @@ fn write_unit(unit: u16, out: &mut Vec<u8>) {
     out.extend([12, 8, 4, 0].map(|shift| b"0123456789ABCDEF"[usize::from(unit >> shift & 15)]));
 }
 
-pub fn write_integer(number: i64, out: &mut Vec<u8>) {
+pub(crate) fn write_integer(number: i64, out: &mut Vec<u8>) {
     out.extend_from_slice(itoa::Buffer::new().format(number).as_bytes());
 }
 
 /// `f32` or `f64`.
-pub trait Float: Copy + PartialEq + Into<f64> + FromStr + Debug + UpperExp + Serialize {}
+pub(crate) trait Float: Copy + PartialEq + Into<f64> + FromStr + Debug + UpperExp + Serialize {}
 impl Float for f32 {}
 impl Float for f64 {}
 
 /// Formats a finite number like Java's `Float.toString` or `Double.toString`.
-pub fn java_float<F: Float>(number: F) -> String {
+pub(crate) fn java_float<F: Float>(number: F) -> String {
     let size = number.into().abs();
     let is_plain = size == 0.0 || (1e-3..1e7).contains(&size);
     let shortest = if is_plain { format!("{number:?}") } else { format!("{number:E}") };
@@ -123,7 +123,7 @@ pub fn java_float<F: Float>(number: F) -> String {
 }
 
 /// Parses the strings that represent the numbers that JSON lacks.
-pub fn non_finite(text: &str) -> Option<f64> {
+pub(crate) fn non_finite(text: &str) -> Option<f64> {
     match text {
         "NaN" => Some(f64::NAN),
         "Infinity" => Some(f64::INFINITY),
@@ -133,18 +133,18 @@ pub fn non_finite(text: &str) -> Option<f64> {
 }
 
 /// Returns as much of a text as an error message should show.
-pub fn shorten(text: &str) -> &str {
+pub(crate) fn shorten(text: &str) -> &str {
     &text[..text.floor_char_boundary(100)]
 }
 
 /// Quotes the start of a text for an error message.
-pub fn quote(text: &str) -> String {
+pub(crate) fn quote(text: &str) -> String {
     let shown = shorten(text);
     format!("{shown:?}{}", if shown.len() < text.len() { "..." } else { "" })
 }
 
 /// Describes a value for an error message.
-pub fn describe(value: &Value) -> String {
+pub(crate) fn describe(value: &Value) -> String {
     match value {
         Value::Null | Value::Bool(_) | Value::Number(_) => value.to_string(),
         Value::String(text) => quote(text),
@@ -154,7 +154,7 @@ pub fn describe(value: &Value) -> String {
 }
 
 /// Joins the first few items for an error message.
-pub fn list<'a>(mut items: impl Iterator<Item = &'a str>) -> String {
+pub(crate) fn list<'a>(mut items: impl Iterator<Item = &'a str>) -> String {
     let shown = items.by_ref().take(10).collect::<Vec<_>>().join(", ");
     match items.count() {
         0 => shown,
@@ -163,6 +163,6 @@ pub fn list<'a>(mut items: impl Iterator<Item = &'a str>) -> String {
 }
 
 /// Returns the error for a value of the wrong type.
-pub fn expected(what: &str, found: &Value) -> String {
+pub(crate) fn expected(what: &str, found: &Value) -> String {
     format!("expected {what}, found {}", describe(found))
 }

@@ -11,7 +11,7 @@ const EPOCH: Date = Date::constant(1970, 1, 1);
 const SECONDS_PER_DAY: i64 = 86_400;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Unit {
+pub(crate) enum Unit {
     Millis,
     Micros,
     Nanos,
@@ -37,7 +37,7 @@ impl Unit {
 
 /// A logical type that counts days or fractions of a second.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Temporal {
+pub(crate) enum Temporal {
     Date,
     Time(Unit),
     Timestamp(Unit),
@@ -144,12 +144,12 @@ fn write_part(separator: u8, mut number: i64, width: usize, out: &mut Vec<u8>) {
 }
 
 /// Formats Avro's months, days and milliseconds.
-pub fn format_duration([months, days, millis]: [u32; 3]) -> String {
+pub(crate) fn format_duration([months, days, millis]: [u32; 3]) -> String {
     format!("P{months}M{days}DT{}.{:03}S", millis / 1000, millis % 1000)
 }
 
 /// Parses a duration into months, days and milliseconds. jiff's `Span` is too small for Avro's range.
-pub fn parse_duration(text: &str) -> Option<[u32; 3]> {
+pub(crate) fn parse_duration(text: &str) -> Option<[u32; 3]> {
     let body = text.strip_prefix('P').filter(|body| !body.is_empty() && !body.ends_with('T'))?;
     let (mut date, mut time) = body.split_once('T').unwrap_or((body, ""));
     let months = take(&mut date, 'Y', 12)? + take(&mut date, 'M', 1)?;

@@ -7,13 +7,13 @@ use serde_json::{Map, Value};
 use super::logical::Logical;
 
 /// An index into the types of a schema.
-pub type TypeId = usize;
+pub(crate) type TypeId = usize;
 
 /// The attributes that Avro itself does not define, in their original order.
-pub type Properties = Map<String, Value>;
+pub(crate) type Properties = Map<String, Value>;
 
 #[derive(Debug)]
-pub struct Type {
+pub(crate) struct Type {
     pub kind: Kind,
     /// The name of a record, an enum or a fixed.
     pub name: Option<Box<Name>>,
@@ -41,7 +41,7 @@ impl Type {
 }
 
 #[derive(Debug)]
-pub enum Kind {
+pub(crate) enum Kind {
     Null,
     Boolean,
     Int,
@@ -95,7 +95,7 @@ impl Kind {
 
 /// The name of a type, with the attributes that only named types have.
 #[derive(Debug)]
-pub struct Name {
+pub(crate) struct Name {
     pub full: String,
     /// Full names.
     pub aliases: Vec<String>,
@@ -113,12 +113,12 @@ impl Name {
 }
 
 /// Splits a full name into its namespace, which may be empty, and its simple name.
-pub fn split_name(full: &str) -> (&str, &str) {
+pub(crate) fn split_name(full: &str) -> (&str, &str) {
     full.rsplit_once('.').unwrap_or(("", full))
 }
 
 #[derive(Debug)]
-pub struct Record {
+pub(crate) struct Record {
     pub fields: Vec<Field>,
     /// The index of each field, by name.
     pub positions: HashMap<String, usize>,
@@ -135,7 +135,7 @@ impl Record {
 }
 
 #[derive(Debug)]
-pub struct Field {
+pub(crate) struct Field {
     pub name: String,
     pub type_id: TypeId,
     pub doc: Option<String>,
@@ -147,7 +147,7 @@ pub struct Field {
 }
 
 #[derive(Debug)]
-pub struct Enum {
+pub(crate) struct Enum {
     pub symbols: Vec<String>,
     /// The index of each symbol.
     pub positions: HashMap<String, usize>,
@@ -155,14 +155,14 @@ pub struct Enum {
 }
 
 #[derive(Debug)]
-pub struct Branch {
+pub(crate) struct Branch {
     pub type_id: TypeId,
     pub wrap: Wrap,
 }
 
 /// The cases in which readable JSON has `{"branch": value}` instead of the bare value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Wrap {
+pub(crate) enum Wrap {
     Never,
     /// The bare value would be encoded as another branch, which depends on the value.
     IfAmbiguous,

@@ -16,14 +16,14 @@ use logbus_model::SortRows as _;
 const MAX_CHECKED_BRANCHES: usize = 64;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Choice {
+pub(crate) enum Choice {
     Bare(usize),
     /// The value is an object whose only key names this branch.
     Wrapped(usize),
 }
 
 /// Chooses a branch. If the value fits none, returns the closest one, whose error is the most helpful.
-pub fn choose(types: &[Type], branches: &[Branch], value: &Value) -> Option<Choice> {
+pub(crate) fn choose(types: &[Type], branches: &[Branch], value: &Value) -> Option<Choice> {
     if let Value::Object(object) = value {
         return choose_by_keys(types, branches, &object.keys().map(String::as_str).collect::<Vec<_>>());
     }
@@ -38,7 +38,7 @@ pub fn choose(types: &[Type], branches: &[Branch], value: &Value) -> Option<Choi
 }
 
 /// Chooses a branch for an object with these distinct keys.
-pub fn choose_by_keys(types: &[Type], branches: &[Branch], keys: &[&str]) -> Option<Choice> {
+pub(crate) fn choose_by_keys(types: &[Type], branches: &[Branch], keys: &[&str]) -> Option<Choice> {
     if let [key] = keys
         && let Some(index) = find_by_name(types, branches, key)
     {
@@ -65,7 +65,7 @@ pub fn choose_by_keys(types: &[Type], branches: &[Branch], keys: &[&str]) -> Opt
     ranked.min_by_key(|&(rank, _)| rank).map(|(_, choice)| choice)
 }
 
-pub fn find_by_name(types: &[Type], branches: &[Branch], name: &str) -> Option<usize> {
+pub(crate) fn find_by_name(types: &[Type], branches: &[Branch], name: &str) -> Option<usize> {
     branches.iter().position(|branch| types[branch.type_id].branch_name() == name)
 }
 
@@ -96,7 +96,7 @@ fn is_exact_as_float(number: f64) -> bool {
 }
 
 /// Sets [`Branch::wrap`] in every union.
-pub fn plan_wrapping(types: &mut [Type]) {
+pub(crate) fn plan_wrapping(types: &mut [Type]) {
     let shapes = shapes(types);
     for id in 0..types.len() {
         let Kind::Union(branches) = &types[id].kind else { continue };

@@ -3,13 +3,13 @@
 use std::collections::HashSet;
 
 /// The steps that remain. A step is about as much work as applying one keyword to one value.
-pub struct Budget {
+pub(crate) struct Budget {
     steps: usize,
     paid: HashSet<usize>,
 }
 
 /// The error of an operation that ran out of steps.
-pub struct Exhausted;
+pub(crate) struct Exhausted;
 
 impl Budget {
     pub fn new(steps: usize) -> Budget {

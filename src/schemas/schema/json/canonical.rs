@@ -12,7 +12,7 @@ const MAX_SCHEMA_DEPTH: usize = 256;
 
 /// A JSON document. Unlike [`Value`], it keeps every digit of a number.
 #[derive(Debug)]
-pub enum Tree {
+pub(crate) enum Tree {
     /// A number, `true`, `false` or `null`, as it is printed.
     Literal(String),
     String(String),
@@ -22,7 +22,7 @@ pub enum Tree {
 
 /// The order in which the keys of an object are printed.
 #[derive(Clone, Copy, PartialEq)]
-pub enum KeyOrder {
+pub(crate) enum KeyOrder {
     Original,
     /// By UTF-16 code units, as in Java.
     Sorted,

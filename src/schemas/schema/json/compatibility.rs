@@ -31,7 +31,7 @@ const MAX_FINDINGS: usize = 100;
 const MAX_PATH_BYTES: usize = 400;
 
 /// Returns the reasons why `reader` cannot read what `writer` wrote.
-pub fn check(writer: &Graph, reader: &Graph) -> Vec<Incompatibility> {
+pub(crate) fn check(writer: &Graph, reader: &Graph) -> Vec<Incompatibility> {
     let mut comparison = Comparison {
         budget: Budget::new(MAX_STEPS),
         ids: HashMap::new(),

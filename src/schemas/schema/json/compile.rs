@@ -28,7 +28,7 @@ const MAX_DEDUPLICATED: usize = 64;
 type Compiled<T> = Result<T, InvalidSchema>;
 
 /// Compiles the first document, and the parts of the others that it refers to.
-pub fn compile(documents: &[Document]) -> Compiled<Graph> {
+pub(crate) fn compile(documents: &[Document]) -> Compiled<Graph> {
     let index = Index::new(documents)?;
     let root = Located { value: &documents[0].root, resource: 0 };
     let mut compiler =

@@ -5,7 +5,7 @@ use super::graph::{Combinator, NodeId, ObjectRules, ROOT, Rule, Type};
 use crate::data_type::{DataType, Expansion, Field};
 
 impl Schema {
-    pub fn data_type(&self) -> DataType {
+    pub(crate) fn data_type(&self) -> DataType {
         self.convert(ROOT, &mut Expansion::default())
     }
 

@@ -12,7 +12,7 @@ use super::graph::{ArrayRules, Combinator, Graph, NodeId, ObjectRules, ROOT, Rul
 use super::validate::accepts;
 use crate::example::{self, Bounds};
 
-pub use scalars::format_example;
+pub(crate) use scalars::format_example;
 
 /// The budget for validating all proposals.
 const VALIDATION_STEPS: usize = 5_000_000;
@@ -20,7 +20,7 @@ const VALIDATION_STEPS: usize = 5_000_000;
 const MAX_CHOICES: usize = 8;
 
 impl Schema {
-    pub fn example(&self) -> Option<Value> {
+    pub(crate) fn example(&self) -> Option<Value> {
         let budget = Budget::new(VALIDATION_STEPS);
         Generator { graph: &self.graph, bounds: Bounds::default(), budget }.value(&[ROOT], 0)
     }

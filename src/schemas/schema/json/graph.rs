@@ -9,16 +9,16 @@ use super::pattern::Pattern;
 use super::values;
 
 /// The index of a subschema in [`Graph::nodes`].
-pub type NodeId = usize;
+pub(crate) type NodeId = usize;
 /// The index of a schema resource: a document, or a subschema with its own `$id`.
-pub type ResourceId = usize;
+pub(crate) type ResourceId = usize;
 
 /// The node of the schema itself.
-pub const ROOT: NodeId = 0;
+pub(crate) const ROOT: NodeId = 0;
 
 /// All subschemas that can be reached from the root. References can form cycles.
 #[derive(Debug, PartialEq)]
-pub struct Graph {
+pub(crate) struct Graph {
     pub nodes: Vec<Node>,
     /// The dynamic anchors of each resource. A `$recursiveAnchor` has the empty name.
     pub dynamic_anchors: Vec<BTreeMap<String, NodeId>>,
@@ -26,7 +26,7 @@ pub struct Graph {
 
 /// A subschema. A value is valid if it satisfies all rules.
 #[derive(Debug, Default, PartialEq)]
-pub struct Node {
+pub(crate) struct Node {
     /// The rules. Those for arrays and objects come last, because the `unevaluated` keywords depend on the others.
     pub rules: Vec<Rule>,
     pub resource: ResourceId,
@@ -38,7 +38,7 @@ pub struct Node {
 
 /// A string in the subschema's `format`. A format is only an annotation, so it does not make two graphs differ.
 #[derive(Debug, Default)]
-pub struct FormatExample(pub Option<&'static str>);
+pub(crate) struct FormatExample(pub Option<&'static str>);
 
 impl PartialEq for FormatExample {
     fn eq(&self, _: &FormatExample) -> bool {
@@ -48,7 +48,7 @@ impl PartialEq for FormatExample {
 
 /// A keyword, or a group of keywords that apply to one type.
 #[derive(Debug, PartialEq)]
-pub enum Rule {
+pub(crate) enum Rule {
     /// The schema `false`.
     Never,
     Types(Vec<Type>),
@@ -73,7 +73,7 @@ pub enum Rule {
 
 /// An `allOf`, `anyOf` or `oneOf`.
 #[derive(Debug, PartialEq)]
-pub struct Combined {
+pub(crate) struct Combined {
     pub combinator: Combinator,
     pub members: Vec<NodeId>,
     /// The members without repetitions, for the compatibility check.
@@ -81,7 +81,7 @@ pub struct Combined {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub enum Combinator {
+pub(crate) enum Combinator {
     All,
     Any,
     One,
@@ -98,7 +98,7 @@ impl Combinator {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub enum Type {
+pub(crate) enum Type {
     Null,
     Boolean,
     Integer,
@@ -153,26 +153,26 @@ impl Type {
 
 /// A lower and an upper limit.
 #[derive(Debug, Default, PartialEq)]
-pub struct Limits {
+pub(crate) struct Limits {
     pub min: Option<Number>,
     pub max: Option<Number>,
 }
 
 #[derive(Debug, Default, PartialEq)]
-pub struct NumberRules {
+pub(crate) struct NumberRules {
     pub inclusive: Limits,
     pub exclusive: Limits,
     pub multiple_of: Option<Number>,
 }
 
 #[derive(Debug, Default, PartialEq)]
-pub struct StringRules {
+pub(crate) struct StringRules {
     pub length: Limits,
     pub pattern: Option<Arc<Pattern>>,
 }
 
 #[derive(Debug, Default, PartialEq)]
-pub struct ArrayRules {
+pub(crate) struct ArrayRules {
     pub length: Limits,
     pub unique: bool,
     /// The schema of every item, if the array is not a tuple.
@@ -188,7 +188,7 @@ pub struct ArrayRules {
 }
 
 #[derive(Debug, Default, PartialEq)]
-pub struct ObjectRules {
+pub(crate) struct ObjectRules {
     pub size: Limits,
     pub properties: BTreeMap<String, NodeId>,
     pub patterns: Vec<(Arc<Pattern>, NodeId)>,

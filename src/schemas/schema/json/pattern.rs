@@ -23,7 +23,7 @@ const NO_CHARACTER: &str = r"[^\x00-\x{10FFFF}]";
 
 /// A pattern. It is compiled at its first use, because most schemas are only stored or used for decoding.
 #[derive(Debug)]
-pub struct Pattern {
+pub(crate) struct Pattern {
     pub source: String,
     parse_steps: usize,
     compiled: [[OnceLock<Result<Box<Engine>, String>>; BACKTRACKS.len()]; PROGRAM_BYTES.len()],
@@ -39,7 +39,7 @@ enum Engine {
 }
 
 /// The reason why a pattern could not be matched.
-pub enum MatchError {
+pub(crate) enum MatchError {
     Exhausted,
     Unusable(String),
 }

@@ -16,13 +16,13 @@ const MAX_URI_BYTES: usize = 2048;
 const MAX_RESOURCES: usize = 20_000;
 
 /// The schema, whose name is empty, or one of its dependencies.
-pub struct Document<'a> {
+pub(crate) struct Document<'a> {
     pub name: &'a str,
     pub root: Value,
 }
 
 #[derive(Clone, Copy, PartialEq, PartialOrd)]
-pub enum Draft {
+pub(crate) enum Draft {
     V4,
     V6,
     V7,
@@ -57,7 +57,7 @@ fn meta_schema_path(uri: &str) -> Option<&str> {
 }
 
 /// A document, or a subschema with its own `$id`.
-pub struct Resource<'a> {
+pub(crate) struct Resource<'a> {
     pub draft: Draft,
     pub dynamic_anchors: BTreeMap<&'a str, &'a Value>,
     anchors: HashMap<&'a str, &'a Value>,
@@ -69,13 +69,13 @@ pub struct Resource<'a> {
 
 /// A subschema, with the resource that it belongs to.
 #[derive(Clone, Copy)]
-pub struct Located<'a> {
+pub(crate) struct Located<'a> {
     pub value: &'a Value,
     pub resource: ResourceId,
 }
 
 /// The target of a reference.
-pub enum Target<'a> {
+pub(crate) enum Target<'a> {
     Subschema(Located<'a>),
     /// A meta-schema of the specification, or a part of one.
     MetaSchema {
@@ -84,7 +84,7 @@ pub enum Target<'a> {
 }
 
 /// The identifiers in a schema and its dependencies.
-pub struct Index<'a> {
+pub(crate) struct Index<'a> {
     /// The documents in their order, and then the embedded resources.
     pub resources: Vec<Resource<'a>>,
     documents: &'a [Document<'a>],

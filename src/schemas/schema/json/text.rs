@@ -3,7 +3,7 @@
 use serde_json::value::RawValue;
 
 /// Appends `text` without whitespace between tokens. The error is a predicate, such as "is not valid JSON".
-pub fn compact(text: &[u8], max_depth: usize, out: &mut Vec<u8>) -> Result<(), String> {
+pub(crate) fn compact(text: &[u8], max_depth: usize, out: &mut Vec<u8>) -> Result<(), String> {
     let text = logbus_model::text::without_mark(text);
     // This pass comes first, because the syntax check allocates for each level of nesting.
     let mut at = 0;
@@ -28,7 +28,7 @@ pub fn compact(text: &[u8], max_depth: usize, out: &mut Vec<u8>) -> Result<(), S
 }
 
 /// Returns the length, with both quotes, of the string that `text` starts with. An unclosed string takes all of `text`.
-pub fn string_length(text: &[u8]) -> usize {
+pub(crate) fn string_length(text: &[u8]) -> usize {
     let mut at = 1;
     while let Some(byte) = text.get(at) {
         match byte {
@@ -41,7 +41,7 @@ pub fn string_length(text: &[u8]) -> usize {
 }
 
 /// Truncates a name or a value for use in a message.
-pub fn excerpt(text: &str) -> String {
+pub(crate) fn excerpt(text: &str) -> String {
     const MAX_CHARS: usize = 120;
     match text.char_indices().nth(MAX_CHARS) {
         Some((end, _)) => format!("{}…", &text[..end]),
@@ -50,7 +50,7 @@ pub fn excerpt(text: &str) -> String {
 }
 
 /// Joins the first few items with commas, for use in a message.
-pub fn list<'a>(mut items: impl Iterator<Item = &'a String>) -> String {
+pub(crate) fn list<'a>(mut items: impl Iterator<Item = &'a String>) -> String {
     let shown = items.by_ref().take(8).map(|item| excerpt(item)).collect::<Vec<_>>().join(", ");
     // Counting is linear, so it is only done if the length is unknown.
     let more = match items.size_hint() {

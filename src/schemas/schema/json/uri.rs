@@ -1,12 +1,12 @@
 //! Resolution of URI references (RFC 3986, section 5). Unlike in the `url` crate, the base may be relative or empty.
 
 /// Splits a reference into the part before `#` and the fragment.
-pub fn split_fragment(reference: &str) -> (&str, &str) {
+pub(crate) fn split_fragment(reference: &str) -> (&str, &str) {
     reference.split_once('#').unwrap_or((reference, ""))
 }
 
 /// Resolves a reference against a base. Neither has a fragment.
-pub fn resolve(base: &str, reference: &str) -> String {
+pub(crate) fn resolve(base: &str, reference: &str) -> String {
     if reference.is_empty() {
         return base.to_owned();
     }

@@ -20,7 +20,7 @@ const BASE_STEPS: usize = 1_000_000;
 const STEPS_PER_VALUE: usize = 500;
 
 /// Returns the first reason why the value is not valid.
-pub fn validate(graph: &Graph, value: &Value) -> Result<(), DataError> {
+pub(crate) fn validate(graph: &Graph, value: &Value) -> Result<(), DataError> {
     let too_deep = || DataError::new(format!("the value is nested more than {MAX_DEPTH} levels deep"));
     let steps = BASE_STEPS + steps_for(value, MAX_DEPTH).ok_or_else(too_deep)?;
     let run = |explain| {
@@ -32,7 +32,7 @@ pub fn validate(graph: &Graph, value: &Value) -> Result<(), DataError> {
 }
 
 /// Returns whether a subschema accepts a value, and charges the work to `budget`.
-pub fn accepts(graph: &Graph, node: NodeId, value: &Value, budget: &mut Budget) -> bool {
+pub(crate) fn accepts(graph: &Graph, node: NodeId, value: &Value, budget: &mut Budget) -> bool {
     let lent = std::mem::replace(budget, Budget::new(0));
     let mut validator = Validator { graph, explain: false, budget: lent, scope: Vec::new() };
     let is_valid = validator.check(node, value, &mut Evaluated(None)).is_ok();

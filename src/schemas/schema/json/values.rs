@@ -5,7 +5,7 @@ use std::cmp::Ordering;
 use serde_json::{Number, Value};
 
 /// Returns JSON text that is the same for two values exactly if JSON Schema considers them equal.
-pub fn identity(value: &Value) -> String {
+pub(crate) fn identity(value: &Value) -> String {
     let mut out = String::new();
     write_identity(value, &mut out);
     out
@@ -48,12 +48,12 @@ fn integer(number: &Number) -> Option<i128> {
 }
 
 /// Returns whether the number has no fractional part.
-pub fn is_integer(number: &Number) -> bool {
+pub(crate) fn is_integer(number: &Number) -> bool {
     float(number).fract() == 0.0
 }
 
 /// Compares two numbers, without rounding 64-bit integers.
-pub fn compare(a: &Number, b: &Number) -> Ordering {
+pub(crate) fn compare(a: &Number, b: &Number) -> Ordering {
     match (integer(a), integer(b)) {
         (Some(a), Some(b)) => a.cmp(&b),
         _ => float(a).total_cmp(&float(b)),
@@ -61,7 +61,7 @@ pub fn compare(a: &Number, b: &Number) -> Ordering {
 }
 
 /// Returns whether `number` is a multiple of `factor` in decimal arithmetic, where 19.99 is a multiple of 0.01.
-pub fn is_multiple(number: &Number, factor: &Number) -> bool {
+pub(crate) fn is_multiple(number: &Number, factor: &Number) -> bool {
     let ((digits, exponent), (factor, factor_exponent)) = (decimal(number), decimal(factor));
     if digits == 0 || factor == 0 || exponent < factor_exponent {
         return digits == 0;

@@ -5,27 +5,27 @@ use prost_reflect::DescriptorPool;
 use super::source::Source;
 
 /// The file that defines Confluent's options.
-pub const META: &str = "confluent/meta.proto";
+pub(crate) const META: &str = "confluent/meta.proto";
 /// The encoded tag of those options, which all have the number 1088.
-pub const META_OPTION_TAG: [u8; 2] = [0x82, 0x44];
+pub(crate) const META_OPTION_TAG: [u8; 2] = [0x82, 0x44];
 
-pub fn is_meta_option(full_name: &str) -> bool {
+pub(crate) fn is_meta_option(full_name: &str) -> bool {
     let name = full_name.strip_prefix("confluent.");
     matches!(name, Some("file_meta" | "message_meta" | "field_meta" | "enum_meta" | "enum_value_meta"))
 }
 
-pub fn exists(path: &str) -> bool {
+pub(crate) fn exists(path: &str) -> bool {
     DescriptorPool::global().get_file_by_name(path).is_some() || declarations(path).is_some()
 }
 
 /// Opens a file in `google/protobuf/`.
-pub fn open_google_protobuf(path: &str) -> Option<Result<Source, String>> {
+pub(crate) fn open_google_protobuf(path: &str) -> Option<Result<Source, String>> {
     let file = DescriptorPool::global().get_file_by_name(path)?;
     Some(Source::from_descriptor(&file.encode_to_vec(), "not a FileDescriptorProto"))
 }
 
 /// Opens a file in `google/type/` or `confluent/`.
-pub fn open_common_type(path: &str) -> Option<Result<Source, String>> {
+pub(crate) fn open_common_type(path: &str) -> Option<Result<Source, String>> {
     let package = path.rsplit_once('/')?.0.replace('/', ".");
     Some(Source::from_text(path, &format!("syntax = 'proto3'; package {package}; {}", declarations(path)?)))
 }

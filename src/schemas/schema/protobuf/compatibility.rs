@@ -8,7 +8,7 @@ use super::lenient::written_name;
 use crate::Incompatibility;
 use logbus_model::CollectRows as _;
 
-pub fn compare(reader: &FileDescriptor, writer: &FileDescriptor) -> Vec<Incompatibility> {
+pub(crate) fn compare(reader: &FileDescriptor, writer: &FileDescriptor) -> Vec<Incompatibility> {
     let mut comparison = Comparison { reader, writer, imported: Vec::new(), seen: HashSet::new(), found: Vec::new() };
     if reader.package_name() != writer.package_name() {
         let reader = reader.package_name();

@@ -5,7 +5,7 @@ use super::types::{self, Message, Shape, Type, Types, WellKnown};
 use crate::data_type::{DataType, Expansion, Field};
 
 impl Schema {
-    pub fn data_type(&self, message: &[u32]) -> DataType {
+    pub(crate) fn data_type(&self, message: &[u32]) -> DataType {
         let types = self.types();
         let found = self.messages_at(message).next();
         let index = found.and_then(|found| types.messages.iter().position(|message| message.name == found.full_name()));

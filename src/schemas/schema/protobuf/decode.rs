@@ -16,12 +16,12 @@ const MAX_FIELDS: usize = 4_000_000;
 
 /// Whether a payload has only fields that its message declares.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Fit {
+pub(crate) enum Fit {
     Exact,
     SkippedUnknownFields,
 }
 
-pub fn decode(
+pub(crate) fn decode(
     types: &Types,
     message: &Message,
     payload: &[u8],

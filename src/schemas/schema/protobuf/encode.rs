@@ -1,6 +1,6 @@
 //! Converts JSON in either style to a payload.
 
-pub mod well_known;
+pub(crate) mod well_known;
 
 use std::collections::{HashMap, HashSet};
 
@@ -11,7 +11,7 @@ use super::types::{Enum, Field, Integer, Message, Shape, Type, Types, WellKnown}
 use super::wire;
 use crate::{DataError, Literals, MAX_DEPTH};
 
-pub fn encode(
+pub(crate) fn encode(
     types: &Types,
     message: &Message,
     value: &Value,

@@ -9,7 +9,7 @@ use super::types::{Field, Message, Shape, Type, Types, WellKnown};
 use crate::example::{self, Bounds};
 
 impl Schema {
-    pub fn example(&self, message: &[u32]) -> Option<Value> {
+    pub(crate) fn example(&self, message: &[u32]) -> Option<Value> {
         let types = self.types();
         let found = self.messages_at(message).next()?;
         let index = types.messages.iter().position(|message| message.name == found.full_name())?;

@@ -26,7 +26,7 @@ enum Counting {
 }
 
 /// Returns the positions of a scope's messages, with those that maps and groups declare implicitly at the end.
-pub fn served_order<'a>(
+pub(crate) fn served_order<'a>(
     messages: &[DescriptorProto],
     fields: impl Iterator<Item = &'a FieldDescriptorProto>,
 ) -> Vec<usize> {
@@ -85,7 +85,7 @@ impl Schema {
 
     /// Finds a message by its full name or by the end of it. If several match, the schema's own file is preferred, and
     /// then the least nested message. A tie finds nothing.
-    pub fn find_message(&self, name: &str) -> Option<Vec<u32>> {
+    pub(crate) fn find_message(&self, name: &str) -> Option<Vec<u32>> {
         let full_name = name.strip_prefix('.').unwrap_or(name);
         let suffix = format!(".{name}");
         let mut matches: Vec<_> = (self.file.parent_pool().all_messages().zip(0..))
@@ -118,6 +118,6 @@ impl Schema {
     }
 }
 
-pub fn nested_order(message: &DescriptorProto) -> Vec<usize> {
+pub(crate) fn nested_order(message: &DescriptorProto) -> Vec<usize> {
     served_order(&message.nested_type, message.field.iter().chain(&message.extension))
 }

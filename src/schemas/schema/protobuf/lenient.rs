@@ -16,7 +16,7 @@ const ESSENTIAL_OPTIONS: [&str; 4] = ["packed", "map_entry", "allow_alias", "mes
 const SUFFIX_START: &str = "\0renamed field ";
 
 /// Adds a file to the pool, and returns a comment line for each option that had to be left out.
-pub fn add(pool: &mut DescriptorPool, mut file: FileDescriptorProto) -> Result<Vec<String>, DescriptorError> {
+pub(crate) fn add(pool: &mut DescriptorPool, mut file: FileDescriptorProto) -> Result<Vec<String>, DescriptorError> {
     if pool.add_file_descriptor_proto(file.clone()).is_ok() {
         return Ok(Vec::new());
     }
@@ -104,7 +104,7 @@ macro_rules! visit_each {
 }
 
 /// Calls `visit` with the path and the options of each declaration of a parsed file.
-pub fn visit_options(file: &mut FileDescriptorProto, visit: &mut Visitor<'_>) {
+pub(crate) fn visit_options(file: &mut FileDescriptorProto, visit: &mut Visitor<'_>) {
     let root: &[&str] = &[];
     file.options.iter_mut().for_each(|options| visit(&["the file"], &mut options.uninterpreted_option));
     visit_each!(file.extension, root, visit);

@@ -18,14 +18,14 @@ const MAX_FILES: usize = 1000;
 const MAX_SET_BYTES: usize = 64 << 20;
 
 /// A linked file, and the file as it was written.
-pub struct Linked {
+pub(crate) struct Linked {
     pub file: FileDescriptor,
     pub written: FileDescriptorProto,
     pub ignored_options: Vec<String>,
 }
 
 #[derive(Default)]
-pub struct Linker<'a> {
+pub(crate) struct Linker<'a> {
     pool: DescriptorPool,
     /// The references, which are parsed when a file imports them.
     texts: HashMap<&'a str, &'a str>,

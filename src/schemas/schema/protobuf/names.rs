@@ -11,7 +11,7 @@ use prost_reflect::{DescriptorPool, FileDescriptor};
 const KEYWORDS: &str = "bool bytes double enum extend extensions fixed32 fixed64 float group int32 int64 map message \
     oneof option optional repeated required reserved sfixed32 sfixed64 sint32 sint64 stream string uint32 uint64";
 
-pub struct Names {
+pub(crate) struct Names {
     /// The full names of everything that can hide a type or a package of an outer scope.
     symbols: HashSet<String>,
     package: String,

@@ -10,7 +10,7 @@ use super::names::Names;
 use super::{builtin, wire};
 use logbus_model::SortRows as _;
 
-pub struct OptionPrinter {
+pub(crate) struct OptionPrinter {
     /// The encoded options of extension ranges, by the path of their message. `prost-reflect` has no accessor for them.
     range_options: HashMap<Vec<i32>, Vec<Vec<u8>>>,
     normalize: bool,
@@ -74,7 +74,7 @@ fn collect_range_options(parent: &[u8], number: u32, path: &[i32], found: &mut H
 }
 
 /// Prints a value as in the text format.
-pub fn constant(value: &Value, kind: &Kind) -> String {
+pub(crate) fn constant(value: &Value, kind: &Kind) -> String {
     match value {
         Value::Bool(value) => value.to_string(),
         Value::I32(value) => value.to_string(),
@@ -124,7 +124,7 @@ fn items(value: &Value, kind: &Kind) -> Option<Vec<String>> {
 }
 
 /// Puts each item on its own line, between brackets.
-pub fn block(open: char, items: &[String], close: char) -> String {
+pub(crate) fn block(open: char, items: &[String], close: char) -> String {
     match items {
         [] => format!("{open}{close}"),
         _ => format!("{open}\n  {}\n{close}", items.join(",\n").replace('\n', "\n  ")),
@@ -135,7 +135,7 @@ fn float(text: String) -> String {
     text.strip_suffix(".0").filter(|&whole| whole != "-0").unwrap_or(&text).to_ascii_lowercase()
 }
 
-pub fn quoted(bytes: &[u8]) -> String {
+pub(crate) fn quoted(bytes: &[u8]) -> String {
     let mut text = String::from('"');
     for chunk in bytes.utf8_chunks() {
         for character in chunk.valid().chars() {

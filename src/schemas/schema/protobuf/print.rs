@@ -17,7 +17,7 @@ use crate::MAX_SCHEMA_BYTES;
 use logbus_model::SortRows as _;
 
 /// Prints a file. The text is incomplete if it is longer than [`MAX_SCHEMA_BYTES`].
-pub fn print(file: &FileDescriptor, written: &FileDescriptorProto, normalize: bool) -> String {
+pub(crate) fn print(file: &FileDescriptor, written: &FileDescriptorProto, normalize: bool) -> String {
     let mut printer = Printer {
         out: String::new(),
         depth: 0,
@@ -47,7 +47,7 @@ fn custom_json_name(field: &FieldDescriptorProto) -> Option<&str> {
 }
 
 /// Removes underscores, and capitalizes the letters after them.
-pub fn camel_case(name: &str, mut capitalize: bool) -> String {
+pub(crate) fn camel_case(name: &str, mut capitalize: bool) -> String {
     let mut result = String::with_capacity(name.len());
     for character in name.chars() {
         if character != '_' {

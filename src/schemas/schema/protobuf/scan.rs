@@ -1,17 +1,17 @@
 //! A quick pass over `.proto` text, which enforces the limits that the parser lacks and lists the imports.
 
 /// Maximum number of declarations, options and list items in a file.
-pub const MAX_ELEMENTS: usize = 200_000;
+pub(crate) const MAX_ELEMENTS: usize = 200_000;
 /// Maximum nesting of brackets.
-pub const MAX_NESTING: usize = 64;
+pub(crate) const MAX_NESTING: usize = 64;
 /// Maximum number of parts in a dotted name. In an option, each part is one more level of nesting.
 const MAX_NAME_PARTS: usize = 32;
 
-pub const NO_EDITIONS: &str =
+pub(crate) const NO_EDITIONS: &str =
     "Protobuf editions are not supported; use syntax = \"proto3\" or syntax = \"proto2\" instead";
 
 /// Returns the offset and the reason if the text uses editions or exceeds a limit.
-pub fn check(text: &str) -> Result<(), (usize, String)> {
+pub(crate) fn check(text: &str) -> Result<(), (usize, String)> {
     if let Some((offset, "edition")) = tokens(text).next() {
         return Err((offset, NO_EDITIONS.into()));
     }
@@ -52,12 +52,12 @@ pub fn check(text: &str) -> Result<(), (usize, String)> {
     Ok(())
 }
 
-pub fn too_many_elements() -> String {
+pub(crate) fn too_many_elements() -> String {
     format!("the schema has more than {MAX_ELEMENTS} declarations and options")
 }
 
 /// Returns the import paths, also of a text with errors, so that the caller gets as far as the parser's message.
-pub fn imports(text: &str) -> Vec<String> {
+pub(crate) fn imports(text: &str) -> Vec<String> {
     let mut statement = String::new();
     let text = logbus_model::text::decode_lossy(text.as_bytes());
     let mut tokens = tokens(&text).map(|(_, token)| token);

@@ -9,11 +9,11 @@ use super::{scan, validate, wire};
 use crate::MAX_SCHEMA_BYTES;
 
 /// The fields of `FileDescriptorProto` that hold the name, the imports and the comments.
-pub const HEADER_FIELDS: [u32; 5] = [1, 3, SOURCE_CODE_INFO, 10, 11];
+pub(crate) const HEADER_FIELDS: [u32; 5] = [1, 3, SOURCE_CODE_INFO, 10, 11];
 const SOURCE_CODE_INFO: u32 = 9;
 
 /// A file that has been validated, but whose names are not resolved yet.
-pub struct Source {
+pub(crate) struct Source {
     /// Only the entry messages that the parser made for `map<K, V>` fields have `options.map_entry` set here.
     pub proto: FileDescriptorProto,
     /// The binary descriptor without [`HEADER_FIELDS`]. Unlike `proto`, it has the custom options.

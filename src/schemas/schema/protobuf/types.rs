@@ -9,14 +9,14 @@ use super::wire;
 use logbus_model::SortRows as _;
 
 #[derive(Debug)]
-pub struct Types {
+pub(crate) struct Types {
     pub messages: Vec<Message>,
     pub enums: Vec<Enum>,
     message_indexes: HashMap<String, usize>,
 }
 
 #[derive(Debug)]
-pub struct Message {
+pub(crate) struct Message {
     pub name: String,
     /// The fields and extensions, in the order of their numbers.
     pub fields: Vec<Field>,
@@ -29,7 +29,7 @@ pub struct Message {
 }
 
 #[derive(Debug)]
-pub struct Field {
+pub(crate) struct Field {
     pub name: String,
     /// The name as a JSON key, with quotes and colon.
     pub readable_key: String,
@@ -42,7 +42,7 @@ pub struct Field {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Shape {
+pub(crate) enum Shape {
     /// A single value whose default cannot be distinguished from its absence.
     Implicit,
     Optional,
@@ -55,7 +55,7 @@ pub enum Shape {
 
 /// A field's type. The indexes refer to [`Types`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Type {
+pub(crate) enum Type {
     Double,
     Float,
     Integer(Integer),
@@ -68,7 +68,7 @@ pub enum Type {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Integer {
+pub(crate) enum Integer {
     Int32,
     Int64,
     Uint32,
@@ -82,7 +82,7 @@ pub enum Integer {
 }
 
 #[derive(Debug)]
-pub struct Enum {
+pub(crate) struct Enum {
     pub name: String,
     /// The first name of each number.
     pub names: HashMap<i32, String>,
@@ -95,7 +95,7 @@ pub struct Enum {
 
 /// A message that has its own form in JSON.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum WellKnown {
+pub(crate) enum WellKnown {
     Any,
     Timestamp,
     Duration,

@@ -16,7 +16,7 @@ const MAX_RANGES: usize = 1000;
 /// The path to an element, as in `SourceCodeInfo`, and what is wrong with it.
 type Problem = (Vec<i32>, String);
 
-pub fn file(file: &FileDescriptorProto) -> Result<(), Problem> {
+pub(crate) fn file(file: &FileDescriptorProto) -> Result<(), Problem> {
     match file.syntax.as_deref() {
         None | Some("proto2" | "proto3") => {}
         Some("editions") => return fail(NO_EDITIONS.into()),
@@ -99,7 +99,7 @@ fn ranges(name: &str, mut ranges: Vec<(i64, i64)>) -> Result<(), Problem> {
 }
 
 /// Returns the simple name of a group field's message.
-pub fn group_name(field: &FieldDescriptorProto) -> Option<&str> {
+pub(crate) fn group_name(field: &FieldDescriptorProto) -> Option<&str> {
     field.type_name().rsplit('.').next().filter(|_| field.r#type() == Type::Group)
 }
 

@@ -2,18 +2,18 @@
 
 use crate::DataError;
 
-pub const VARINT: u8 = 0;
-pub const FIXED64: u8 = 1;
-pub const LENGTH_DELIMITED: u8 = 2;
-pub const START_GROUP: u8 = 3;
-pub const END_GROUP: u8 = 4;
-pub const FIXED32: u8 = 5;
+pub(crate) const VARINT: u8 = 0;
+pub(crate) const FIXED64: u8 = 1;
+pub(crate) const LENGTH_DELIMITED: u8 = 2;
+pub(crate) const START_GROUP: u8 = 3;
+pub(crate) const END_GROUP: u8 = 4;
+pub(crate) const FIXED32: u8 = 5;
 
-pub const MAX_FIELD_NUMBER: i32 = (1 << 29) - 1;
+pub(crate) const MAX_FIELD_NUMBER: i32 = (1 << 29) - 1;
 
 /// A field's value, before its type is applied.
 #[derive(Clone, Copy, Debug)]
-pub struct Raw<'a> {
+pub(crate) struct Raw<'a> {
     pub wire_type: u8,
     /// The value of a varint or of a fixed-width number.
     pub bits: u64,
@@ -27,7 +27,7 @@ impl Raw<'_> {
 }
 
 /// The unread part of a message.
-pub struct Reader<'a>(pub &'a [u8]);
+pub(crate) struct Reader<'a>(pub &'a [u8]);
 
 impl<'a> Reader<'a> {
     /// Reads the number and the value of the next field.
@@ -103,7 +103,7 @@ impl<'a> Reader<'a> {
     }
 }
 
-pub fn put_varint(out: &mut Vec<u8>, mut value: u64) {
+pub(crate) fn put_varint(out: &mut Vec<u8>, mut value: u64) {
     while value >= 0x80 {
         out.push(value as u8 | 0x80);
         value >>= 7;
@@ -111,17 +111,17 @@ pub fn put_varint(out: &mut Vec<u8>, mut value: u64) {
     out.push(value as u8);
 }
 
-pub fn put_tag(out: &mut Vec<u8>, number: u32, wire_type: u8) {
+pub(crate) fn put_tag(out: &mut Vec<u8>, number: u32, wire_type: u8) {
     put_varint(out, u64::from(number) << 3 | u64::from(wire_type));
 }
 
-pub fn put_bytes(out: &mut Vec<u8>, bytes: &[u8]) {
+pub(crate) fn put_bytes(out: &mut Vec<u8>, bytes: &[u8]) {
     put_varint(out, bytes.len() as u64);
     out.extend_from_slice(bytes);
 }
 
 /// Inserts the length of `out[start..]` before it.
-pub fn insert_length(out: &mut Vec<u8>, start: usize) {
+pub(crate) fn insert_length(out: &mut Vec<u8>, start: usize) {
     let end = out.len();
     put_varint(out, (end - start) as u64);
     let length_bytes = out.len() - end;
@@ -129,7 +129,7 @@ pub fn insert_length(out: &mut Vec<u8>, start: usize) {
 }
 
 /// Iterates over a message that is known to be valid: each field's number, its content, and its whole encoding.
-pub fn fields(message: &[u8]) -> impl Iterator<Item = (u32, &[u8], &[u8])> {
+pub(crate) fn fields(message: &[u8]) -> impl Iterator<Item = (u32, &[u8], &[u8])> {
     let mut reader = Reader(message);
     std::iter::from_fn(move || {
         let before = reader.0;

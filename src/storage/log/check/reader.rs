@@ -102,7 +102,7 @@ pub struct SegmentCheck {
 
 impl SegmentCheck {
     /// Returns the result for a segment that could not be read to its end.
-    pub fn unreadable(segment: &SegmentFile, error: &LogError) -> SegmentCheck {
+    pub(crate) fn unreadable(segment: &SegmentFile, error: &LogError) -> SegmentCheck {
         let problem = Problem::from_error(ProblemKind::Unreadable, &segment.path, segment.base, error);
         let problems = vec![Problem { lost: LostOffsets::between(segment.base, segment.next_base), ..problem }];
         SegmentCheck { problems, ends_in_damage: true, ..SegmentCheck::default() }

@@ -35,7 +35,7 @@ impl SegmentFile {
     }
 
     /// Returns the path of the segment's file of another kind.
-    pub fn sibling(&self, kind: FileKind) -> PathBuf {
+    pub(crate) fn sibling(&self, kind: FileKind) -> PathBuf {
         self.path.with_extension(kind.extension())
     }
 }

@@ -48,12 +48,12 @@ impl KeyOffsets {
     }
 
     /// Returns the number of keys.
-    pub fn len(&self) -> usize {
+    pub(crate) fn len(&self) -> usize {
         self.shards.iter().map(HashMap::len).sum()
     }
 
     /// Returns whether the map is empty.
-    pub fn is_empty(&self) -> bool {
+    fn is_empty(&self) -> bool {
         self.len() == 0
     }
 
@@ -98,7 +98,7 @@ impl KeyOffsets {
     }
 
     /// Returns the first offset that has not been scanned.
-    pub const fn end(&self) -> Offset {
+    pub(crate) const fn end(&self) -> Offset {
         self.end
     }
 

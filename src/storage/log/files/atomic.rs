@@ -77,7 +77,7 @@ pub fn write_over(path: &Path, content: &[u8]) -> Result<(), LogError> {
 ///
 /// # Errors
 /// [`LogError::Io`]. The old content is kept.
-pub fn replace_unsynced(path: &Path, content: &[u8]) -> Result<(), LogError> {
+pub(crate) fn replace_unsynced(path: &Path, content: &[u8]) -> Result<(), LogError> {
     write_and_rename(&path.with_added_extension("tmp"), path, content, FileClass::Cache)
 }
 
@@ -86,7 +86,7 @@ pub fn replace_unsynced(path: &Path, content: &[u8]) -> Result<(), LogError> {
 ///
 /// # Errors
 /// [`LogError::Io`], also if the file does not exist.
-pub fn write_over_unsynced(path: &Path, content: &[u8]) -> Result<(), LogError> {
+pub(crate) fn write_over_unsynced(path: &Path, content: &[u8]) -> Result<(), LogError> {
     let file = OPEN_FILES.open_with_retry(|| OpenOptions::new().write(true).open(path)).at("open", path)?;
     file.write_all_at(content, 0).at("write to", path)?;
     Ok(resize_derived(&file, path, content.len() as u64)?)

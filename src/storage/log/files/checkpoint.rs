@@ -65,7 +65,7 @@ pub fn parse_offsets(text: &str) -> Result<BTreeMap<TopicPartition, Offset>, Str
 }
 
 /// Renders an offset checkpoint.
-pub fn render_offsets<'a>(offsets: impl ExactSizeIterator<Item = (&'a TopicPartition, Offset)>) -> String {
+pub(crate) fn render_offsets<'a>(offsets: impl ExactSizeIterator<Item = (&'a TopicPartition, Offset)>) -> String {
     let mut text = format!("0\n{}\n", offsets.len());
     for (partition, offset) in offsets {
         let _ = writeln!(text, "{} {} {offset}", partition.topic, partition.partition);

@@ -55,7 +55,7 @@ impl MetaProperties {
     }
 
     /// Parses the text of a file.
-    pub fn parse(text: &str) -> Result<MetaProperties, String> {
+    fn parse(text: &str) -> Result<MetaProperties, String> {
         let mut version = None;
         let mut cluster_id = None;
         let mut node_id = None;
@@ -88,7 +88,7 @@ impl MetaProperties {
     }
 
     /// Renders the file, with sorted keys.
-    pub fn render(&self) -> String {
+    fn render(&self) -> String {
         let mut pairs = vec![("cluster.id".to_owned(), self.cluster_id.clone())];
         if self.is_version_0() {
             pairs.push(("broker.id".to_owned(), self.node_id.to_string()));

@@ -81,7 +81,7 @@ iterate!(TimeEntry);
 ///
 /// # Errors
 /// [`LogError`] if it cannot be read or is corrupt.
-pub fn read_snapshot(path: &Path) -> Result<Vec<SnapshotEntry>, LogError> {
+pub(crate) fn read_snapshot(path: &Path) -> Result<Vec<SnapshotEntry>, LogError> {
     let bytes = std::fs::read(path).at("read", path)?;
     parse_snapshot(&bytes).map_err(|e| LogError::corrupt(path, e.to_string()))
 }

@@ -93,12 +93,12 @@ impl SegmentReader {
     }
 
     /// Returns the size of the file when it was opened.
-    pub const fn size(&self) -> u64 {
+    pub(crate) const fn size(&self) -> u64 {
         self.size
     }
 
     /// Returns the number of bytes read so far, for a progress bar.
-    pub const fn position(&self) -> u64 {
+    pub(crate) const fn position(&self) -> u64 {
         self.state.position
     }
 
@@ -163,7 +163,7 @@ fn load_records(header: BatchHeader, mut bytes: Vec<u8>, limit: usize) -> Result
 
 impl BatchInfo {
     /// Returns the largest timestamp, if the batch has one.
-    pub fn max_timestamp(&self) -> Option<TimestampMs> {
+    pub(crate) fn max_timestamp(&self) -> Option<TimestampMs> {
         (self.entry.max_timestamp != TimestampMs::NONE).then_some(self.entry.max_timestamp)
     }
 }

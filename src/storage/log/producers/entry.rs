@@ -3,7 +3,7 @@
 use logbus_model::{Offset, ProducerEpoch, Sequence, TimestampMs};
 
 /// Number of batches retained for each producer, which is also the most that a client may have in flight.
-pub const WINDOW: usize = 5;
+pub(crate) const WINDOW: usize = 5;
 
 /// Metadata of an appended batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
@@ -20,7 +20,7 @@ pub struct BatchMeta {
 
 impl BatchMeta {
     /// Returns the sequence of the first record, wrapping below 0 like `DefaultRecordBatch.decrementSequence`.
-    pub const fn first_sequence(&self) -> Sequence {
+    const fn first_sequence(&self) -> Sequence {
         let last = self.last_sequence.0;
         let delta = self.offset_delta;
         if last < delta { Sequence(i32::MAX - (delta - last) + 1) } else { Sequence(last - delta) }
@@ -62,12 +62,12 @@ impl Default for ProducerEntry {
 
 impl ProducerEntry {
     /// Returns the retained batches of the current epoch, oldest first.
-    pub fn batches(&self) -> &[BatchMeta] {
+    pub(crate) fn batches(&self) -> &[BatchMeta] {
         &self.batches[..usize::from(self.len)]
     }
 
     /// Returns the last batch.
-    pub fn last(&self) -> Option<&BatchMeta> {
+    pub(crate) fn last(&self) -> Option<&BatchMeta> {
         self.batches().last()
     }
 

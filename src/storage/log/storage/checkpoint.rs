@@ -36,7 +36,7 @@ impl CheckpointName {
     }
 
     /// Parses a snapshot's file name. Returns `None` for any other name.
-    pub fn parse(name: &str) -> Option<CheckpointName> {
+    fn parse(name: &str) -> Option<CheckpointName> {
         let (end, epoch) = name.strip_suffix(".checkpoint")?.split_once('-')?;
         let digits = |text: &str, len| text.len() == len && text.bytes().all(|b| b.is_ascii_digit());
         if !digits(end, 20) || !digits(epoch, 10) {

@@ -207,7 +207,7 @@ fn format_metadata(
 ///
 /// # Errors
 /// [`FormatError::Foreign`] if a directory belongs to another node, or if two directories have different cluster IDs.
-pub fn storage_ids(node_id: BrokerId, dirs: &[PathBuf]) -> Result<(Option<String>, Vec<Option<Uuid>>), FormatError> {
+pub(crate) fn storage_ids(node_id: BrokerId, dirs: &[PathBuf]) -> Result<(Option<String>, Vec<Option<Uuid>>), FormatError> {
     let mut cluster: Option<String> = None;
     let mut ids = Vec::with_capacity(dirs.len());
     for dir in dirs {

@@ -76,7 +76,7 @@ pub enum Control {
 
 impl Decoder {
     /// UTF-8 keys and values.
-    pub const TEXT: Decoder = Decoder::Plain { key: Plain::Text, value: Plain::Text };
+    const TEXT: Decoder = Decoder::Plain { key: Plain::Text, value: Plain::Text };
 
     /// Decodes a record to text.
     ///

@@ -53,7 +53,7 @@ impl Entries {
     }
 
     /// Returns whether the window is empty.
-    pub const fn is_empty(&self) -> bool {
+    pub(crate) const fn is_empty(&self) -> bool {
         self.len() == 0
     }
 

@@ -53,30 +53,30 @@ pub(crate) struct Image {
 impl Image {
     /// Replays a record. A reference to an unknown resource is ignored, because a segment may start in the middle of
     /// the log.
-    pub fn replay(&mut self, record: MetadataRecord) {
+    pub(crate) fn replay(&mut self, record: MetadataRecord) {
         for ((), record) in self.transaction.push((), record) {
             self.apply(record);
         }
     }
 
-    pub fn brokers(&self) -> &HashMap<i32, RegisterBrokerRecord> {
+    pub(crate) fn brokers(&self) -> &HashMap<i32, RegisterBrokerRecord> {
         &self.brokers
     }
 
-    pub fn topic_name(&self, id: Uuid) -> Option<&str> {
+    pub(crate) fn topic_name(&self, id: Uuid) -> Option<&str> {
         self.topics.get(&id).map(|topic| topic.name.as_str())
     }
 
-    pub fn partition(&self, topic: Uuid, partition: i32) -> Option<&PartitionRecord> {
+    pub(crate) fn partition(&self, topic: Uuid, partition: i32) -> Option<&PartitionRecord> {
         self.topics.get(&topic)?.partitions.get(&partition)
     }
 
-    pub fn topic_config(&self, topic: &str, name: &str) -> Option<&str> {
+    pub(crate) fn topic_config(&self, topic: &str, name: &str) -> Option<&str> {
         self.configs.get(&format!("TOPIC:{topic}"))?.get(name).map(String::as_str)
     }
 
     /// Applies a record that is not held back by a transaction.
-    pub fn apply(&mut self, record: MetadataRecord) {
+    pub(crate) fn apply(&mut self, record: MetadataRecord) {
         match record {
             MetadataRecord::RegisterBrokerRecord(r) => drop(self.brokers.insert(r.broker_id, r)),
             MetadataRecord::UnregisterBrokerRecord(r) => drop(self.brokers.remove(&r.broker_id)),
@@ -199,7 +199,7 @@ impl Image {
     }
 
     /// Returns the tree under `/image`.
-    pub fn tree(&self) -> Node {
+    pub(crate) fn tree(&self) -> Node {
         let mut root = Node::directory();
         let file = |text: String| Node::File(text);
         let Provenance { offset, epoch, time } =

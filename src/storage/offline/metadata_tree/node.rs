@@ -13,12 +13,12 @@ pub enum Node {
 
 impl Node {
     /// Creates an empty directory.
-    pub const fn directory() -> Node {
+    pub(crate) const fn directory() -> Node {
         Node::Directory(BTreeMap::new())
     }
 
     /// Inserts `node` at `path` below this node, creating intermediate directories.
-    pub fn put(&mut self, path: &[&str], node: Node) {
+    pub(crate) fn put(&mut self, path: &[&str], node: Node) {
         let Some((name, rest)) = path.split_first() else {
             *self = node;
             return;
@@ -32,7 +32,7 @@ impl Node {
     }
 
     /// Returns the child with the given name.
-    pub fn child(&self, name: &str) -> Option<&Node> {
+    pub(crate) fn child(&self, name: &str) -> Option<&Node> {
         match self {
             Node::Directory(children) => children.get(name),
             Node::File(_) => None,
@@ -49,7 +49,7 @@ impl Node {
     }
 
     /// Returns whether the node is a directory.
-    pub const fn is_directory(&self) -> bool {
+    pub(crate) const fn is_directory(&self) -> bool {
         matches!(self, Node::Directory(_))
     }
 

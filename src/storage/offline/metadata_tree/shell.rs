@@ -55,7 +55,7 @@ impl Shell {
     }
 
     /// Returns the root of the tree.
-    pub const fn root(&self) -> &Node {
+    pub(crate) const fn root(&self) -> &Node {
         &self.root
     }
 

@@ -18,7 +18,7 @@ pub fn value_line(change: &ValueChange) -> String {
 }
 
 /// Formats the values before and after a change, with secrets masked.
-pub fn old_and_new(change: &ValueChange) -> [String; 2] {
+pub(crate) fn old_and_new(change: &ValueChange) -> [String; 2] {
     [&change.old, &change.new].map(|value| match value {
         _ if change.sensitive => SECRET.to_owned(),
         Some(value) => value_text(change, value),

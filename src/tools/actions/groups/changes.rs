@@ -34,7 +34,7 @@ impl OffsetChange {
     }
 
     /// Returns whether an offset is known to be outside the log.
-    pub fn is_outside(&self, offset: Option<i64>) -> bool {
+    pub(crate) fn is_outside(&self, offset: Option<i64>) -> bool {
         self.log.as_ref().zip(offset).is_some_and(|(log, offset)| !log.contains(&offset))
     }
 

@@ -33,7 +33,7 @@ fn pattern(text: &str) -> Regex {
 }
 
 /// A config provider reference (KIP-297), which names a secret without revealing it.
-pub static REFERENCE: LazyLock<Regex> = LazyLock::new(|| pattern(r"^\s*(\$\{[^}:]+:[^}]*\})+\s*$"));
+pub(crate) static REFERENCE: LazyLock<Regex> = LazyLock::new(|| pattern(r"^\s*(\$\{[^}:]+:[^}]*\})+\s*$"));
 /// Such a reference inside a text.
 static INNER_REFERENCE: LazyLock<Regex> = LazyLock::new(|| pattern(r"\$\{[^}:]+:[^}]*\}"));
 /// The password in `scheme://user:password@host`.
@@ -75,7 +75,7 @@ static LEADING_SCHEME: LazyLock<Regex> = LazyLock::new(|| pattern("^(?:Bearer|Ba
 static OBJECT: LazyLock<Regex> = LazyLock::new(|| pattern(&format!(r#"\{{(?:{QUOTED}|[^{{}}"'])*\}}"#)));
 
 /// Returns whether a key's name suggests that its value is secret.
-pub fn is_secret_name(key: &str) -> bool {
+pub(crate) fn is_secret_name(key: &str) -> bool {
     let key = key.to_ascii_lowercase();
     let letters: String = key.chars().filter(char::is_ascii_alphanumeric).collect();
     let last = key.rsplit(['.', '_', '-']).next().unwrap_or_default();
@@ -87,7 +87,7 @@ pub fn is_secret_name(key: &str) -> bool {
 }
 
 /// Returns the positions of the secrets inside a text. They may overlap.
-pub fn inline_secrets(text: &str) -> Vec<Range<usize>> {
+pub(crate) fn inline_secrets(text: &str) -> Vec<Range<usize>> {
     let group = |index| move |captures: Captures<'_>| captures.get(index).map(|secret| secret.range());
     let mut found: Vec<Range<usize>> = URL_PASSWORD.captures_iter(text).filter_map(group(1)).collect();
     // In `//host:1433;user=ann@example.com`, the colon starts a port.

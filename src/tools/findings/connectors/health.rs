@@ -68,7 +68,7 @@ pub struct Outage {
 
 impl Outage {
     /// Creates the outage that a failed request shows.
-    pub fn of(client: &ConnectClient, error: &ConnectError) -> Outage {
+    pub(crate) fn of(client: &ConnectClient, error: &ConnectError) -> Outage {
         Outage { connect_cluster: client.cluster().map(str::to_owned), why: error.to_string() }
     }
 

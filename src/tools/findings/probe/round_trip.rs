@@ -18,7 +18,7 @@ use logbus_wire::messages::produce::{PartitionProduceData, ProduceRequest, Topic
 /// The time that the leader waits for its followers.
 const REPLICATION_TIMEOUT_MS: i32 = 5_000;
 /// The time that the probe waits for a response.
-pub const REQUEST_TIMEOUT: Duration = Duration::from_secs(6);
+pub(crate) const REQUEST_TIMEOUT: Duration = Duration::from_secs(6);
 const FETCH_WAIT: Duration = Duration::from_millis(500);
 const FETCH_BYTES: i32 = 1 << 10;
 const RETRY_DELAY: Duration = Duration::from_millis(200);

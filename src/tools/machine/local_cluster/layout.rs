@@ -79,12 +79,12 @@ impl Node {
     }
 
     /// Returns the path of its config file.
-    pub fn properties(&self) -> PathBuf {
+    pub(crate) fn properties(&self) -> PathBuf {
         self.dir.join(PROPERTIES)
     }
 
     /// Returns the path of its log file.
-    pub fn log(&self) -> PathBuf {
+    pub(crate) fn log(&self) -> PathBuf {
         self.dir.join("broker.log")
     }
 

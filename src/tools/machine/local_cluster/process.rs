@@ -37,7 +37,7 @@ pub struct Process {
 
 impl Process {
     /// Returns how long the process has been running.
-    pub fn age(&self) -> Option<Duration> {
+    pub(crate) fn age(&self) -> Option<Duration> {
         process::age(self.start)
     }
 }
@@ -183,7 +183,7 @@ fn timeout_error(node: &Node, what: &'static str, timeout: Duration) -> LocalErr
 }
 
 /// Returns the last lines of a node's log, or no lines if it cannot be read.
-pub fn tail_of_log(node: &Node) -> Vec<String> {
+pub(crate) fn tail_of_log(node: &Node) -> Vec<String> {
     let read = || -> io::Result<String> {
         let mut file = File::open(node.log())?;
         let length = file.metadata()?.len();

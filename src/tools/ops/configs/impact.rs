@@ -83,7 +83,7 @@ pub struct MinIsrExcess {
 
 impl MinIsrExcess {
     /// Returns the excess, if there is one.
-    pub fn check(topic: &str, min_insync_replicas: usize, replication_factor: usize) -> Option<MinIsrExcess> {
+    pub(crate) fn check(topic: &str, min_insync_replicas: usize, replication_factor: usize) -> Option<MinIsrExcess> {
         let excess = || MinIsrExcess { topic: topic.to_owned(), min_insync_replicas, replication_factor };
         (replication_factor > 0 && min_insync_replicas > replication_factor).then(excess)
     }

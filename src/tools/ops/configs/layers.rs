@@ -21,7 +21,7 @@ const PRECEDENCE: [Source; 8] = [
 pub(super) struct Edits<'a>(BTreeMap<ResourceType, BTreeMap<&'a str, &'a [(String, Change)]>>);
 
 impl<'a> Edits<'a> {
-    pub fn new(proposed: &'a [(Resource, Vec<(String, Change)>)]) -> Edits<'a> {
+    pub(crate) fn new(proposed: &'a [(Resource, Vec<(String, Change)>)]) -> Edits<'a> {
         let mut edits = Edits::default();
         for (resource, changes) in proposed {
             edits.0.entry(resource.kind).or_default().insert(&resource.name, changes);
@@ -53,7 +53,7 @@ pub(super) struct Layers(Vec<(Source, String)>);
 
 impl Layers {
     /// Collects the levels of `key`. Synonyms in other units, such as `log.retention.hours`, are left out.
-    pub fn from_entries(entries: &[ConfigEntry], key: &str) -> Layers {
+    pub(crate) fn from_entries(entries: &[ConfigEntry], key: &str) -> Layers {
         let Some(entry) = entries.iter().find(|entry| entry.name == key) else { return Layers::default() };
         let has_same_unit = |s: &&Synonym| s.name.rsplit('.').next() == key.rsplit('.').next();
         let synonyms = entry.synonyms.iter().filter(has_same_unit).map(|s| (s.source, &s.value));
@@ -67,12 +67,12 @@ impl Layers {
     }
 
     /// Returns the value in effect and its source.
-    pub fn effective(&self) -> Option<(Source, &str)> {
+    pub(crate) fn effective(&self) -> Option<(Source, &str)> {
         PRECEDENCE.into_iter().find_map(|source| Some((source, self.at(source)?)))
     }
 
     /// Applies a change at one level.
-    pub fn with(mut self, source: Source, change: Option<&Change>) -> Layers {
+    pub(crate) fn with(mut self, source: Source, change: Option<&Change>) -> Layers {
         let Some(change) = change else { return self };
         // Without an override, Kafka appends to the built-in default and not to the inherited value.
         let mut list: Vec<&str> = items(self.at(source).or(self.at(Source::Default)).unwrap_or_default()).collect();
@@ -129,7 +129,7 @@ pub(super) struct ReplicaConfigs<'a> {
 
 impl ReplicaConfigs<'_> {
     /// Returns the value of a topic config after `edits`, or `None` if the cluster does not reveal it.
-    pub fn value(&self, key: &str, edits: &Edits<'_>) -> Option<(Source, String)> {
+    pub(crate) fn value(&self, key: &str, edits: &Edits<'_>) -> Option<(Source, String)> {
         let change = edits.get(ResourceType::Topic, self.topic, key);
         if change == Some(&Change::Unset) && TOPIC_ONLY_FLAGS.contains(&key) {
             return Some((Source::Default, "false".to_owned()));

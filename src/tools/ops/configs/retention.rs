@@ -35,7 +35,7 @@ pub enum Cause {
 
 impl Retention {
     /// Reads the topic configs through `value`. Returns the name of the first one that is unknown or not a number.
-    pub fn read(value: impl Fn(&'static str) -> Option<String>) -> Result<Retention, &'static str> {
+    pub(crate) fn read(value: impl Fn(&'static str) -> Option<String>) -> Result<Retention, &'static str> {
         let policy = value("cleanup.policy").ok_or("cleanup.policy")?;
         let delete = items(&policy).any(|p| p == "delete");
         let compact = items(&policy).any(|p| p == "compact");
@@ -54,12 +54,12 @@ impl Retention {
     }
 
     /// Returns whether the latest record of a key was kept for ever `before`, and now expires.
-    pub const fn expires_keys_of(&self, before: &Retention) -> bool {
+    pub(crate) const fn expires_keys_of(&self, before: &Retention) -> bool {
         before.compact && before.ms < 0 && before.bytes < 0 && (self.ms >= 0 || self.bytes >= 0)
     }
 
     /// Returns the ways in which `self` removes more than `before`.
-    pub fn stricter_than(&self, before: &Retention) -> Vec<Cause> {
+    pub(crate) fn stricter_than(&self, before: &Retention) -> Vec<Cause> {
         let is_lower = |new: i64, old: i64| new >= 0 && (old < 0 || new < old);
         let stays_compacted = self.compact && before.compact;
         let causes = [

@@ -16,7 +16,7 @@ const MAX_ATTEMPTS: usize = 5;
 ///
 /// # Errors
 /// Returns [`OpsError::Client`] if the coordinator rejects the request.
-pub async fn evict(cluster: &Cluster, group: &str) -> Result<Vec<String>> {
+pub(crate) async fn evict(cluster: &Cluster, group: &str) -> Result<Vec<String>> {
     let described = match describe_one(cluster, group).await {
         Ok(described) => described,
         Err(error) if error.code() == Some(ErrorCode::GroupIdNotFound) => return Ok(Vec::new()),
@@ -56,7 +56,7 @@ fn identity(member: &Member) -> MemberIdentity {
 ///
 /// # Errors
 /// See [`evict`] and [`execute`].
-pub async fn execute_evicting(cluster: &Cluster, plan: &ResetPlan) -> Result<Vec<String>> {
+pub(crate) async fn execute_evicting(cluster: &Cluster, plan: &ResetPlan) -> Result<Vec<String>> {
     let mut evicted = Vec::new();
     for attempt in 1.. {
         evicted.extend(evict(cluster, &plan.group).await?);

@@ -71,7 +71,7 @@ pub struct OffsetReset {
 
 impl OffsetReset {
     /// Returns the number of records skipped or, if negative, replayed. Returns `None` if no offset is committed.
-    pub fn change(&self) -> Option<i64> {
+    pub(crate) fn change(&self) -> Option<i64> {
         self.committed.map(|committed| self.new - committed)
     }
 
@@ -242,7 +242,7 @@ async fn read_group(cluster: &Cluster, group: &str) -> Result<CurrentGroup> {
 ///
 /// # Errors
 /// See [`plan`].
-pub async fn plan_after_elections(cluster: &Cluster, group: &str, scope: &Scope, to: &ResetTo) -> Result<ResetPlan> {
+pub(crate) async fn plan_after_elections(cluster: &Cluster, group: &str, scope: &Scope, to: &ResetTo) -> Result<ResetPlan> {
     Ok(plan_with_retries(cluster, group, scope, to).await?.plan)
 }
 

@@ -83,7 +83,7 @@ impl SavedOffsets {
     }
 
     /// Serializes the snapshot as the contents of a file.
-    pub fn to_json(&self) -> String {
+    pub(crate) fn to_json(&self) -> String {
         let text = serde_json::to_string_pretty(self).unwrap_or_default();
         format!("{text}\n")
     }
@@ -211,7 +211,7 @@ pub async fn diff(cluster: &Cluster, saved: &SavedOffsets) -> Result<Vec<Restore
 /// # Errors
 /// Returns [`OpsError::Blocked`] with the members of an active group, or [`OpsError::Client`] if the coordinator
 /// rejects the request.
-pub async fn restore(cluster: &Cluster, saved: &SavedOffsets) -> Result<()> {
+pub(crate) async fn restore(cluster: &Cluster, saved: &SavedOffsets) -> Result<()> {
     let rows = diff(cluster, saved).await?;
     check_inactive(cluster, &saved.group).await?;
     let to_commit = saved.offsets.iter().filter_map(|s| {

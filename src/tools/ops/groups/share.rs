@@ -181,7 +181,7 @@ pub async fn delete_offsets(cluster: &Cluster, group: &str, topics: &[String]) -
 ///
 /// # Errors
 /// Returns [`OpsError::Blocked`] if the plan's group is a share group.
-pub async fn reject_share_group(cluster: &Cluster, plan: &ResetPlan) -> Result<()> {
+pub(crate) async fn reject_share_group(cluster: &Cluster, plan: &ResetPlan) -> Result<()> {
     let group = &plan.group;
     if plan.state != "Dead" || describe(cluster, group).await.is_err() {
         return Ok(());

@@ -204,7 +204,7 @@ impl StreamsGroup {
     ///
     /// # Errors
     /// Returns [`OpsError::Invalid`] if a task refers to an unknown subtopology.
-    pub fn partitions_of(&self, tasks: &[TaskIds]) -> Result<BTreeSet<At>> {
+    fn partitions_of(&self, tasks: &[TaskIds]) -> Result<BTreeSet<At>> {
         let mut found = BTreeSet::new();
         for task in tasks {
             let part = self.subtopologies.iter().find(|part| part.id == task.subtopology).ok_or_else(|| {
@@ -218,7 +218,7 @@ impl StreamsGroup {
     }
 
     /// Returns the application's input topics.
-    pub fn source_topics(&self) -> BTreeSet<&str> {
+    fn source_topics(&self) -> BTreeSet<&str> {
         self.subtopologies.iter().flat_map(|part| &part.source_topics).map(String::as_str).to_set()
     }
 

@@ -34,7 +34,7 @@ pub fn was_undone_since(reset: &SavedOffsets, origin: &Origin) -> bool {
 /// # Errors
 /// Returns [`OpsError::Blocked`] if a file that may be the latest is unreadable. Falling back to an older one would
 /// undo too much.
-pub async fn last(cluster: &Cluster, group: &str) -> Result<Option<SavedOffsets>> {
+pub(crate) async fn last(cluster: &Cluster, group: &str) -> Result<Option<SavedOffsets>> {
     Ok(last_file(cluster, group).await?.map(|(_, saved)| saved))
 }
 

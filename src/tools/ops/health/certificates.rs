@@ -10,7 +10,7 @@ use logbus_model::{SortRows as _, TimestampMs};
 use logbus_tasks::JoinSet;
 
 /// Default time before expiry at which a certificate causes a warning.
-pub const SOON: Duration = Duration::from_secs(14 * DAY as u64);
+pub(crate) const SOON: Duration = Duration::from_secs(14 * DAY as u64);
 /// A certificate that expires within a day fails the check, because operators may not renew it in time.
 const DAY: i64 = 24 * 3600;
 /// Short-lived certificates are renewed late, so they warn only in the last quarter of their lifetime and fail in the
@@ -84,7 +84,7 @@ pub(super) async fn fetch_all(cluster: &Cluster, brokers: impl Iterator<Item = B
 }
 
 /// Returns the current time in seconds since the Unix epoch.
-pub fn now() -> i64 {
+pub(crate) fn now() -> i64 {
     TimestampMs::now().0.div_euclid(1000)
 }
 

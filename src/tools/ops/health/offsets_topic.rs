@@ -27,7 +27,7 @@ impl MissingOffsetsTopic {
     ///
     /// # Errors
     /// [`ClientError`] if the request fails for another reason.
-    pub async fn find(
+    pub(crate) async fn find(
         cluster: &Cluster,
         metadata: &Metadata,
         broker: i32,

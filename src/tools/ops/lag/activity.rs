@@ -42,7 +42,7 @@ pub struct Activity {
 impl Activity {
     /// Returns the same evidence, updated with the group's current state and members.
     #[must_use]
-    pub fn in_state_of(self, group: &DescribedGroup) -> Activity {
+    fn in_state_of(self, group: &DescribedGroup) -> Activity {
         let is_empty = group.members.is_empty();
         let is_standalone = is_empty && group.protocol_type.is_empty();
         // Only members can consume for a share group.

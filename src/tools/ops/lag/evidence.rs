@@ -22,7 +22,7 @@ fn needs_history(rows: &[PartitionLag]) -> bool {
 }
 
 /// Returns the evidence about each group on each of its partitions, given the offsets that were fetched before.
-pub async fn activities(
+pub(crate) async fn activities(
     cluster: &Cluster,
     groups: &[DescribedGroup],
     rows: &[Vec<PartitionLag>],

@@ -23,7 +23,7 @@ const MAX_PAUSE: Duration = Duration::from_secs(1);
 /// A pause is at least this many times as long as a poll takes.
 const IDLE_FACTOR: u32 = 2;
 /// Up to this many groups are described at every poll, and have their history read even if they keep up.
-pub const FEW_GROUPS: usize = 10;
+pub(crate) const FEW_GROUPS: usize = 10;
 /// After a longer sample, the history is read again.
 const MAX_HISTORY_AGE: Duration = Duration::from_secs(2);
 

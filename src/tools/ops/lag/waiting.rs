@@ -51,7 +51,7 @@ pub struct Unread {
 }
 
 /// Returns, for each group, the next item of every partition in which it has a lag. Best effort.
-pub async fn since(cluster: &Cluster, groups: &[Vec<PartitionLag>]) -> Vec<BTreeMap<At, Next>> {
+pub(crate) async fn since(cluster: &Cluster, groups: &[Vec<PartitionLag>]) -> Vec<BTreeMap<At, Next>> {
     let known = |(at, unread): (At, Unread)| Some((at, unread.next?));
     first_unread(cluster, groups).await.into_iter().map(|group| group.into_iter().filter_map(known).collect()).collect()
 }

@@ -172,7 +172,7 @@ impl Client {
     }
 
     /// Returns the measured bytes per second in both directions.
-    pub fn bytes_per_second(&self) -> Option<f64> {
+    fn bytes_per_second(&self) -> Option<f64> {
         self.traffic.as_ref().map(|traffic| traffic.bytes_in_per_second + traffic.bytes_out_per_second)
     }
 

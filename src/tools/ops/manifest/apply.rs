@@ -36,12 +36,12 @@ impl From<Refusal> for Failure {
 pub(super) struct Results<'a>(Vec<(&'a Change, Result<(), Failure>)>);
 
 impl<'a> Results<'a> {
-    pub fn new() -> Results<'a> {
+    pub(crate) fn new() -> Results<'a> {
         Results(Vec::new())
     }
 
     /// Matches the outcomes of a request to the changes with the same names.
-    pub fn add_outcomes<T>(&mut self, changes: &[&'a Change], outcomes: Vec<Outcome<T>>) {
+    pub(crate) fn add_outcomes<T>(&mut self, changes: &[&'a Change], outcomes: Vec<Outcome<T>>) {
         let by_name: HashMap<&str, &'a Change> = changes.iter().map(|change| (change.name.as_str(), *change)).collect();
         for outcome in outcomes {
             if let Some(change) = by_name.get(outcome.name.as_str()) {

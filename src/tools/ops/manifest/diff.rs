@@ -114,7 +114,7 @@ pub struct Comparison {
 
 /// Compares a manifest with the cluster. With `prune`, also deletes what its sections omit, but configs only of the
 /// resources that it names. If it has `owns`, nothing outside those prefixes is deleted. Otherwise no topic is.
-pub fn diff(wanted: &Declared, read: &Read, prune: bool) -> Vec<Change> {
+pub(crate) fn diff(wanted: &Declared, read: &Read, prune: bool) -> Vec<Change> {
     compare(wanted, read, prune).changes
 }
 

@@ -156,7 +156,7 @@ impl Declared {
     ///
     /// # Errors
     /// [`OpsError::Invalid`] with the position of a syntax error, or the name of an invalid entry.
-    pub fn parse(text: &str) -> Result<Declared> {
+    pub(crate) fn parse(text: &str) -> Result<Declared> {
         let mut declared: Declared = yaml::parse(text).map_err(OpsError::Invalid)?;
         declared.remove_units();
         declared.check()?;

@@ -13,7 +13,7 @@ use logbus_client::At;
 use logbus_model::CollectRows;
 
 /// The log directory name that lets the broker choose.
-pub const ANY_LOG_DIR: &str = "any";
+const ANY_LOG_DIR: &str = "any";
 
 /// One partition of a plan.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
@@ -198,7 +198,7 @@ pub fn format(replicas: &BTreeMap<At, Vec<i32>>, log_dirs: &LogDirs) -> String {
 
 /// Writes and syncs the undo file, including the throttles from before a throttled reassignment. Never overwrites a
 /// file, because it may be the only undo file of an earlier reassignment.
-pub fn save(path: &Path, replicas: &BTreeMap<At, Vec<i32>>, prior: Option<&PriorThrottles>) -> std::io::Result<()> {
+fn save(path: &Path, replicas: &BTreeMap<At, Vec<i32>>, prior: Option<&PriorThrottles>) -> std::io::Result<()> {
     save_with_ids(path, replicas, prior, &BTreeMap::new())
 }
 

@@ -32,7 +32,7 @@ fn can_lead(layout: &Layout, placed: Option<&Placed>, id: i32) -> bool {
 
 /// Returns the partitions that need a preferred leader election after `plan`, each with its new leader. Reordering
 /// replicas alone does not change any leader.
-pub fn elections_after(layout: &Layout, plan: &Plan) -> BTreeMap<At, i32> {
+fn elections_after(layout: &Layout, plan: &Plan) -> BTreeMap<At, i32> {
     let target = plan.target();
     let needed = layout.partitions.iter().filter_map(|(at, placed)| {
         let preferred = *target.get(at).unwrap_or(&placed.replicas).first()?;
@@ -42,7 +42,7 @@ pub fn elections_after(layout: &Layout, plan: &Plan) -> BTreeMap<At, i32> {
 }
 
 /// Counts the partitions that each live broker leads after `elections`.
-pub fn leader_counts(layout: &Layout, elections: &BTreeMap<At, i32>) -> BTreeMap<i32, usize> {
+fn leader_counts(layout: &Layout, elections: &BTreeMap<At, i32>) -> BTreeMap<i32, usize> {
     let mut counts: BTreeMap<i32, usize> = layout.brokers.keys().map(|id| (*id, 0)).to_map();
     for (at, placed) in &layout.partitions {
         if let Some(count) = elections.get(at).copied().or(placed.leader).and_then(|id| counts.get_mut(&id)) {

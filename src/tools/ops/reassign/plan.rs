@@ -29,12 +29,12 @@ pub struct Move {
 
 impl Move {
     /// Returns the topic and partition.
-    pub fn at(&self) -> At {
+    pub(crate) fn at(&self) -> At {
         (self.topic.clone(), self.partition)
     }
 
     /// Returns the replicas that are added.
-    pub fn adding(&self) -> impl Iterator<Item = i32> {
+    pub(crate) fn adding(&self) -> impl Iterator<Item = i32> {
         self.to.iter().copied().filter(|id| !self.from.contains(id))
     }
 }
@@ -48,7 +48,7 @@ pub struct Plan {
 
 impl Plan {
     /// Returns the plan that takes `layout` to the `wanted` assignment.
-    pub fn between(layout: &Layout, wanted: &BTreeMap<At, Vec<i32>>) -> Plan {
+    pub(crate) fn between(layout: &Layout, wanted: &BTreeMap<At, Vec<i32>>) -> Plan {
         let changed = |(at, to): (&At, &Vec<i32>)| {
             let placed = layout.partitions.get(at)?;
             let new = to.iter().filter(|id| !placed.replicas.contains(id)).count() as u64;
@@ -78,12 +78,12 @@ impl Plan {
     }
 
     /// Returns the total number of bytes to copy.
-    pub fn bytes(&self) -> u64 {
+    pub(crate) fn bytes(&self) -> u64 {
         self.moves.iter().map(|m| m.bytes).sum()
     }
 
     /// Returns the number of replicas to copy.
-    pub fn replicas(&self) -> usize {
+    pub(crate) fn replicas(&self) -> usize {
         self.moves.iter().map(|m| m.adding().count()).sum()
     }
 
@@ -93,7 +93,7 @@ impl Plan {
     }
 
     /// Returns the original assignment, for the undo file.
-    pub fn undo(&self) -> BTreeMap<At, Vec<i32>> {
+    pub(crate) fn undo(&self) -> BTreeMap<At, Vec<i32>> {
         self.moves.iter().map(|m| (m.at(), m.from.clone())).to_map()
     }
 }
@@ -130,7 +130,7 @@ impl From<PlanError> for OpsError {
 }
 
 /// Plans a change of every partition's replication factor to `factor`.
-pub fn replication_factor(layout: &Layout, factor: usize) -> Result<Plan, PlanError> {
+fn replication_factor(layout: &Layout, factor: usize) -> Result<Plan, PlanError> {
     Plan::toward(layout, &Goal::ReplicationFactor(factor))
 }
 
@@ -138,7 +138,7 @@ pub fn replication_factor(layout: &Layout, factor: usize) -> Result<Plan, PlanEr
 ///
 /// # Errors
 /// [`PlanError::TooFewBrokers`] if the other brokers cannot host every replica.
-pub fn drain(layout: &Layout, broker: i32) -> Result<Plan, PlanError> {
+fn drain(layout: &Layout, broker: i32) -> Result<Plan, PlanError> {
     Plan::toward(layout, &Goal::Drain([broker].into()))
 }
 
@@ -146,7 +146,7 @@ pub fn drain(layout: &Layout, broker: i32) -> Result<Plan, PlanError> {
 ///
 /// # Errors
 /// [`PlanError::NoSuchBroker`] if the new broker is not live.
-pub fn replace(layout: &Layout, old: i32, new: i32) -> Result<Plan, PlanError> {
+fn replace(layout: &Layout, old: i32, new: i32) -> Result<Plan, PlanError> {
     Plan::toward(layout, &Goal::Replace { old, new })
 }
 

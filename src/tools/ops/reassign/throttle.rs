@@ -230,7 +230,7 @@ async fn read_limits(cluster: &Cluster) -> Result<(Limits, FailedBrokers)> {
 
 /// Removes the throttles that reassignments left behind, and returns them. Call it only when no reassignment is in
 /// progress. Throttles on whole topics were set manually and stay.
-pub async fn clear_leftovers(cluster: &Cluster) -> Result<Limits> {
+pub(crate) async fn clear_leftovers(cluster: &Cluster) -> Result<Limits> {
     let mut left = limits(cluster).await?.whole()?;
     if left.moved_topics.is_empty() {
         return Ok(Limits::default());

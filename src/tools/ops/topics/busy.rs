@@ -123,7 +123,7 @@ async fn auto_creates_topics(cluster: &Cluster, metadata: &Metadata) -> Option<b
 }
 
 /// Waits briefly, and returns the deleted topics that were recreated.
-pub async fn come_back(cluster: &Cluster, deleted: &[BusyTopic]) -> Vec<RecreatedTopic> {
+pub(crate) async fn come_back(cluster: &Cluster, deleted: &[BusyTopic]) -> Vec<RecreatedTopic> {
     let started = Instant::now();
     let candidates: Vec<&BusyTopic> = deleted.iter().filter(|topic| topic.is_made_anew != Some(false)).collect();
     let names: Vec<String> = candidates.iter().map(|topic| topic.topic.clone()).collect();

@@ -180,7 +180,7 @@ fn last_record_ms(log: &PartitionLog, local_ms: i64) -> Option<i64> {
 }
 
 /// Returns the local size of each replica, by topic, partition and broker. Brokers that do not respond are omitted.
-pub async fn sizes(cluster: &Cluster, metadata: &Metadata) -> BTreeMap<(String, i32, i32), i64> {
+pub(crate) async fn sizes(cluster: &Cluster, metadata: &Metadata) -> BTreeMap<(String, i32, i32), i64> {
     let brokers: Vec<i32> = metadata.brokers.keys().copied().collect();
     let mut sizes = BTreeMap::new();
     for (broker, directories) in log_dirs::describe(cluster, &brokers).await {

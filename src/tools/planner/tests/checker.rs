@@ -129,7 +129,7 @@ fn check_move(case: &Case, before: &Partition, m: &Move, count: Count<'_>) -> Re
 }
 
 /// Runs the moves one at a time, and returns the resulting cluster.
-pub fn replay(case: &Case, plan: &Plan, count: Count<'_>) -> Result<Snapshot, String> {
+pub(crate) fn replay(case: &Case, plan: &Plan, count: Count<'_>) -> Result<Snapshot, String> {
     let mut cluster = case.snapshot.clone();
     for (m, _) in &plan.moves {
         check_move(case, &cluster.partitions[position(&cluster, m)], m, count)?;
@@ -192,7 +192,7 @@ fn check_spread(case: &Case, after: &Snapshot, count: Count<'_>) -> Result<(), S
 }
 
 /// Runs the moves in the batches that an execution would start, and lets them finish in a random order.
-pub fn run_in_batches(case: &Case, plan: &Plan, random: &mut Random, count: Count<'_>) -> Result<(), String> {
+pub(crate) fn run_in_batches(case: &Case, plan: &Plan, random: &mut Random, count: Count<'_>) -> Result<(), String> {
     let mut cluster = case.snapshot.clone();
     let mut running = Vec::<Move>::new();
     let mut pending: Vec<Move> = plan.moves.iter().map(|(m, _)| m.clone()).collect();
@@ -220,7 +220,7 @@ pub fn run_in_batches(case: &Case, plan: &Plan, random: &mut Random, count: Coun
 }
 
 /// Checks that a refusal has some basis. The exact solver checks the small cases fully.
-pub fn check_refusal(case: &Case, error: &PlanError) -> Result<(), String> {
+pub(crate) fn check_refusal(case: &Case, error: &PlanError) -> Result<(), String> {
     let eligible = || case.snapshot.brokers.iter().filter(|broker| is_eligible(case, broker.id));
     let is_plausible = match error {
         _ if matches!(case.goal, Goal::Balance { .. }) => false,

@@ -2,11 +2,11 @@
 
 use crate::{Broker, Disk, Goal, Limits, Partition, Replica, Snapshot, Status};
 
-pub struct Random(pub u64);
+pub(crate) struct Random(pub u64);
 
 impl Random {
     /// SplitMix64, in `0..1`.
-    pub fn unit(&mut self) -> f64 {
+    fn unit(&mut self) -> f64 {
         self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
         let z = (self.0 ^ self.0 >> 30).wrapping_mul(0xbf58_476d_1ce4_e5b9);
         let z = (z ^ z >> 27).wrapping_mul(0x94d0_49bb_1331_11eb);
@@ -31,14 +31,14 @@ impl Random {
     }
 }
 
-pub struct Case {
+pub(crate) struct Case {
     pub snapshot: Snapshot,
     pub goal: Goal,
     pub limits: Limits,
 }
 
 /// A small case has one disk per broker and only known figures, which is what the exact solver models.
-pub fn case(random: &mut Random, is_small: bool) -> Case {
+pub(crate) fn case(random: &mut Random, is_small: bool) -> Case {
     let more_brokers = random.pick(&[4, 4, 9, 9, 30]);
     let per_broker = random.pick(&[2, 5, 12]);
     let count = 3 + random.below(if is_small { 4 } else { more_brokers });
@@ -76,7 +76,7 @@ pub fn case(random: &mut Random, is_small: bool) -> Case {
 }
 
 /// Returns a cluster in three racks whose last tenth of the brokers is new.
-pub fn large(random: &mut Random, brokers: usize, replicas: usize) -> Snapshot {
+pub(crate) fn large(random: &mut Random, brokers: usize, replicas: usize) -> Snapshot {
     let mut snapshot = populated(random, brokers, brokers * 9 / 10, 3, replicas / 3, &[3]);
     add_disks(random, &mut snapshot, 0.5, &[1.0, 1.0, 1.0, 2.0], &[1]);
     snapshot
@@ -189,7 +189,7 @@ fn add_trouble(random: &mut Random, snapshot: &mut Snapshot) {
 }
 
 /// Changes each partition's size and rate by up to 5%.
-pub fn with_noise(snapshot: &Snapshot, random: &mut Random) -> Snapshot {
+pub(crate) fn with_noise(snapshot: &Snapshot, random: &mut Random) -> Snapshot {
     let mut noisy = snapshot.clone();
     for partition in &mut noisy.partitions {
         let [size, rate] = [(); 2].map(|()| 0.95 + random.unit() / 10.0);

@@ -18,7 +18,7 @@ pub(super) struct Node {
 }
 
 impl Node {
-    pub fn address(&self) -> Option<String> {
+    pub(crate) fn address(&self) -> Option<String> {
         (!self.host.is_empty()).then(|| logbus_model::address(&self.host, self.port))
     }
 }

@@ -23,7 +23,7 @@ pub(super) struct Progress {
 }
 
 impl Progress {
-    pub fn new(options: &Options, steps: Vec<Step>) -> Progress {
+    pub(crate) fn new(options: &Options, steps: Vec<Step>) -> Progress {
         Progress { requested: options.brokers.iter().copied().collect(), steps, awaited: None }
     }
 
@@ -42,14 +42,14 @@ impl Progress {
 pub(super) struct ProgressFile(Option<PathBuf>);
 
 impl ProgressFile {
-    pub fn of(dir: Option<&Path>, cluster: &Cluster, metadata: &Metadata) -> ProgressFile {
+    pub(crate) fn of(dir: Option<&Path>, cluster: &Cluster, metadata: &Metadata) -> ProgressFile {
         let id = metadata.cluster_id.clone().unwrap_or_else(|| cluster.config().bootstrap.join("_"));
         let id: String = id.chars().map(|c| if c.is_ascii_alphanumeric() { c } else { '_' }).take(100).collect();
         ProgressFile(dir.map(|dir| dir.join(format!("logbus-restart-{id}.json"))))
     }
 
     /// Takes the lock, which lasts until the result is dropped.
-    pub fn lock(&self) -> Result<Option<File>, Failure> {
+    pub(crate) fn lock(&self) -> Result<Option<File>, Failure> {
         let Some(path) = self.0.as_ref().map(|path| path.with_extension("lock")) else { return Ok(None) };
         let created = path.parent().map_or(Ok(()), fs::create_dir_all).and_then(|()| File::create(&path));
         let file = created.map_err(|error| unwritable(&path, &error))?;
@@ -63,7 +63,7 @@ impl ProgressFile {
     }
 
     /// Returns the run to continue, or `None` to begin a new one.
-    pub fn load(&self, options: &Options) -> Result<Option<Progress>, Failure> {
+    pub(crate) fn load(&self, options: &Options) -> Result<Option<Progress>, Failure> {
         let refuse = |message, hint| Failure::new(Cause::Progress, message, hint);
         let saved = if options.start == Start::Over { None } else { self.read()? };
         match (saved, options.start) {
@@ -95,13 +95,13 @@ impl ProgressFile {
     }
 
     /// Replaces the file atomically.
-    pub fn save(&self, progress: &Progress) -> Result<(), Failure> {
+    pub(crate) fn save(&self, progress: &Progress) -> Result<(), Failure> {
         let Some(path) = &self.0 else { return Ok(()) };
         let write = || replace_file(path, &serde_json::to_vec_pretty(progress)?, FileClass::Durable);
         write().map_err(|error| unwritable(path, &error))
     }
 
-    pub fn remove(&self) -> Result<(), Failure> {
+    pub(crate) fn remove(&self) -> Result<(), Failure> {
         self.0.as_ref().map_or(Ok(()), |path| fs::remove_file(path).map_err(|error| unwritable(path, &error)))
     }
 }

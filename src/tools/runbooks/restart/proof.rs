@@ -84,7 +84,7 @@ pub(super) struct Signs {
 
 impl Signs {
     /// Evaluates a probe. Returns `None` if the baseline has become useless, so that a new one is needed.
-    pub fn evaluate(&mut self, baseline: Baseline, probe: Probe, was_leader: bool) -> Option<Status> {
+    pub(crate) fn evaluate(&mut self, baseline: Baseline, probe: Probe, was_leader: bool) -> Option<Status> {
         let proof = match (probe, baseline) {
             (Probe::Refused | Probe::NoResponse, _) => {
                 self.disconnected = true;

@@ -33,7 +33,7 @@ pub(super) struct Roll<'a> {
 }
 
 impl<'a> Roll<'a> {
-    pub fn new(
+    pub(crate) fn new(
         cluster: &'a Cluster,
         options: &'a Options,
         file: &'a ProgressFile,
@@ -44,7 +44,7 @@ impl<'a> Roll<'a> {
         Roll { cluster, options, file, progress, warnings, on_event, last_event: None, others: Vec::new() }
     }
 
-    pub async fn run(&mut self) -> Result<(), Failure> {
+    pub(crate) async fn run(&mut self) -> Result<(), Failure> {
         while let Some(at) = self.progress.steps.iter().position(|step| step.state != State::Restarted) {
             let result = self.restart(at).await;
             for other in std::mem::take(&mut self.others) {

@@ -22,7 +22,7 @@ pub(super) struct Survey {
 }
 
 impl Survey {
-    pub async fn take(cluster: &Cluster) -> Result<Survey, Failure> {
+    pub(crate) async fn take(cluster: &Cluster) -> Result<Survey, Failure> {
         let evidence = Evidence::gather(cluster).await?;
         let has_controller = evidence.has_controller();
         let metadata = cluster.metadata(Topics::All).await?;
@@ -55,7 +55,7 @@ impl Survey {
     }
 
     /// Returns the reasons of `can-restart`, and the other brokers that are down.
-    pub async fn blockers(&self, cluster: &Cluster, id: i32, allow_downtime: bool) -> Result<Vec<Blocker>, Failure> {
+    pub(crate) async fn blockers(&self, cluster: &Cluster, id: i32, allow_downtime: bool) -> Result<Vec<Blocker>, Failure> {
         let node = plan::find(&self.nodes, id)?;
         let mut blockers = Vec::new();
         if node.is_down && !node.is_dedicated_controller {
@@ -71,7 +71,7 @@ impl Survey {
     }
 
     /// Fails for a dedicated controller whose restart could not be proven from this machine.
-    pub async fn check_observable(&self, cluster: &Cluster, id: i32) -> Result<(), Failure> {
+    pub(crate) async fn check_observable(&self, cluster: &Cluster, id: i32) -> Result<(), Failure> {
         let node = plan::find(&self.nodes, id)?;
         let why = match node.address() {
             _ if !node.is_dedicated_controller => return Ok(()),

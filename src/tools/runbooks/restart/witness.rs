@@ -100,7 +100,7 @@ impl Witness {
     }
 
     /// Frees the fetch session's slot in the broker's cache.
-    pub async fn close(self) {
+    pub(crate) async fn close(self) {
         if let (Some(Link::Broker(connection)), Baseline::Session(session_id)) = (&self.link, self.seen.baseline) {
             // After a failure, the broker evicts the session when it needs the slot.
             let _ = connection.send(&FetchRequest { session_id, session_epoch: -1, ..Default::default() }).await;

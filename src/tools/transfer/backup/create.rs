@@ -29,7 +29,7 @@ use logbus_registry::RegistryClient;
 
 /// The place to write a backup to.
 #[derive(Debug)]
-pub enum Destination {
+pub(crate) enum Destination {
     /// A directory. If it already holds a backup, the run adds to it.
     Directory(PathBuf),
     /// A stream, which always gets a full backup.
@@ -98,7 +98,7 @@ pub struct TopicReport {
 ///
 /// # Errors
 /// Fails if the cluster, the registry or the destination fails. A directory keeps what was written until then.
-pub async fn create(
+pub(crate) async fn create(
     cluster: &Cluster,
     destination: Destination,
     options: &CreateOptions,

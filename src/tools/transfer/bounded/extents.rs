@@ -35,7 +35,7 @@ impl Extent {
     }
 
     /// Returns the offsets that an open transaction holds back.
-    pub fn held_back(&self) -> Range<i64> {
+    fn held_back(&self) -> Range<i64> {
         self.end..self.high_watermark.max(self.end)
     }
 

@@ -25,7 +25,7 @@ pub struct OffsetCount {
 
 impl OffsetCount {
     /// Adds offsets of another partition.
-    pub fn add(&mut self, partition: i32, offsets: u64) {
+    pub(crate) fn add(&mut self, partition: i32, offsets: u64) {
         if offsets > 0 {
             self.first_partition = if self.partitions == 0 { partition } else { self.first_partition };
             self.partitions = self.partitions.saturating_add(1);

@@ -172,7 +172,7 @@ impl Copier {
     }
 
     /// Returns the job.
-    pub fn job(&self) -> &Job {
+    pub(crate) fn job(&self) -> &Job {
         &self.job
     }
 
@@ -182,12 +182,12 @@ impl Copier {
     }
 
     /// Returns the number of records that a redrive has sent to each topic.
-    pub const fn redriven(&self) -> &BTreeMap<String, u64> {
+    pub(crate) const fn redriven(&self) -> &BTreeMap<String, u64> {
         &self.redriven
     }
 
     /// Returns whether the copy continues an earlier run.
-    pub fn is_resumed(&self) -> bool {
+    pub(crate) fn is_resumed(&self) -> bool {
         self.is_resumed == Some(true)
     }
 
@@ -197,7 +197,7 @@ impl Copier {
     }
 
     /// Returns the offset from which a later run resumes in each source partition.
-    pub fn resume_offsets(&self) -> BTreeMap<i32, i64> {
+    pub(crate) fn resume_offsets(&self) -> BTreeMap<i32, i64> {
         self.partitions.iter().map(|(index, partition)| (*index, partition.tracker.done().next)).to_map()
     }
 

@@ -27,7 +27,7 @@ fn parse(metadata: &str) -> Option<Progress> {
 }
 
 /// Returns the further offsets that [`translate`] looks up.
-pub fn offsets(offset: i64, metadata: &str) -> Vec<i64> {
+pub(crate) fn offsets(offset: i64, metadata: &str) -> Vec<i64> {
     match parse(metadata) {
         Some(Progress::Copy(note)) => CompletedOffsets::from_run_lengths(offset, &note.beyond)
             .ranges
@@ -40,7 +40,7 @@ pub fn offsets(offset: i64, metadata: &str) -> Vec<i64> {
 }
 
 /// Returns the metadata for the offset `new`. Where `look_up` has no new offset, records are repeated and not skipped.
-pub fn translate(offset: i64, metadata: &str, new: i64, look_up: &dyn Fn(i64) -> Option<i64>) -> String {
+pub(crate) fn translate(offset: i64, metadata: &str, new: i64, look_up: &dyn Fn(i64) -> Option<i64>) -> String {
     match parse(metadata) {
         Some(Progress::Copy(note)) => {
             let ranges = CompletedOffsets::from_run_lengths(offset, &note.beyond).ranges.into_iter();
@@ -60,7 +60,7 @@ pub fn translate(offset: i64, metadata: &str, new: i64, look_up: &dyn Fn(i64) ->
 }
 
 /// Returns whether the metadata is a result of [`translate`], which no run in its cluster has replaced since.
-pub fn is_translated(metadata: &str) -> bool {
+pub(crate) fn is_translated(metadata: &str) -> bool {
     parse(metadata).is_some_and(|progress| match progress {
         Progress::Copy(note) => note.translated,
         Progress::Query(json, _) => json["query"]["topic_id"] == "",

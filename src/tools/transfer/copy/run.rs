@@ -44,7 +44,7 @@ pub struct Outcome {
 /// # Errors
 /// Returns [`OpsError`] if a topic does not exist or has too few partitions, if a cluster does not respond, or if the
 /// saved progress no longer applies. The next run resumes from the last checkpoint.
-pub async fn run(job: &Job, stop: &AtomicBool, on_progress: impl FnMut(CopyProgress)) -> Result<Report> {
+pub(crate) async fn run(job: &Job, stop: &AtomicBool, on_progress: impl FnMut(CopyProgress)) -> Result<Report> {
     let options = Options { keeps_codec: job.producer.compression.codec == Codec::None, ..Options::default() };
     match copy_all(job, &options, stop, on_progress).await {
         Ok(outcome) => Ok(outcome.report),

@@ -152,7 +152,7 @@ async fn describe(cluster: &Cluster, names: &[String]) -> Result<BTreeMap<String
 ///
 /// # Errors
 /// Fails if a topic is missing and `create` is not set, or if it cannot be created.
-pub async fn prepare_destinations(job: &Job, pairs: &[(String, String)], create: bool) -> Result<Vec<String>> {
+pub(crate) async fn prepare_destinations(job: &Job, pairs: &[(String, String)], create: bool) -> Result<Vec<String>> {
     let mut described = describe_pairs(job, pairs).await?;
     if let Some((from, _)) = pairs.iter().find(|(from, _)| described.iter().all(|pair| pair.from != *from)) {
         job.source.topic(from, true).await?;
@@ -241,7 +241,7 @@ fn partitions_of(topic: &str, count: usize) -> impl Iterator<Item = At> {
 
 impl TopicPair {
     /// Returns the overrides for the destination of a topic, and the names that its cluster does not know.
-    pub fn wanted_configs(source: &SourceConfigs, defaults: &Configs) -> (Configs, Vec<String>) {
+    fn wanted_configs(source: &SourceConfigs, defaults: &Configs) -> (Configs, Vec<String>) {
         let (mut configs, unknown) = source.for_destination(defaults);
         // The topic gets the destination's default replication factor, so the source's minimum may not fit.
         configs.remove("min.insync.replicas");
@@ -249,7 +249,7 @@ impl TopicPair {
     }
 
     /// Returns whether the destination exists, but has too few partitions for the job.
-    pub fn needs_partitions(&self, job: &Job) -> bool {
+    fn needs_partitions(&self, job: &Job) -> bool {
         let needed = job.partitions.iter().flatten().max().map_or(self.partitions, |highest| *highest as usize + 1);
         job.partitioning == Partitioning::Keep
             && self.destination_partitions.is_some_and(|count| count < needed.min(self.partitions))

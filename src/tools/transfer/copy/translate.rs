@@ -194,7 +194,7 @@ impl Job {
 ///
 /// # Errors
 /// Fails if a cluster does not respond, or if a copy did not keep the partitions of its records.
-pub async fn translate_offsets(copies: &[(Job, Report)], patterns: &[String]) -> Result<Translation> {
+pub(crate) async fn translate_offsets(copies: &[(Job, Report)], patterns: &[String]) -> Result<Translation> {
     let copied = |(job, report): &(Job, Report)| Copied {
         is_whole: false,
         job: Arc::new(job.clone()),

@@ -46,13 +46,13 @@ pub struct OffsetMap {
 
 impl OffsetMap {
     /// Creates a map that knows nothing below the source offset `next`. `end` follows the last copied record.
-    pub fn resumed(next: i64, end: Option<i64>) -> OffsetMap {
+    pub(crate) fn resumed(next: i64, end: Option<i64>) -> OffsetMap {
         let anchor = end.map(|destination| Run { known_from: next, source: next, destination, len: 0 });
         OffsetMap { origin: next, runs: anchor.into_iter().collect() }
     }
 
     /// Adds the next `len` copied records.
-    pub fn push(&mut self, source: i64, destination: i64, len: i64) {
+    pub(crate) fn push(&mut self, source: i64, destination: i64, len: i64) {
         match self.runs.last_mut() {
             Some(last) if last.len == 0 => *last = Run { known_from: last.known_from, source, destination, len },
             Some(last) if (last.source_end(), last.destination_end()) == (source, destination) => last.len += len,
@@ -64,7 +64,7 @@ impl OffsetMap {
     }
 
     /// Looks up a source offset.
-    pub fn translate(&self, offset: i64) -> Translated {
+    pub(crate) fn translate(&self, offset: i64) -> Translated {
         let index = self.runs.partition_point(|run| run.source_end() <= offset);
         let floor = index.checked_sub(1).map(|previous| self.runs[previous].destination_end());
         match (self.runs.get(index), floor) {
@@ -78,7 +78,7 @@ impl OffsetMap {
     }
 
     /// Forgets the records from this new offset on, which the destination has lost.
-    pub fn truncate_destination(&mut self, end: i64) {
+    pub(crate) fn truncate_destination(&mut self, end: i64) {
         let first_lost = self.runs.partition_point(|run| run.destination_end() <= end);
         self.runs.truncate(first_lost + 1);
         if let Some(run) = self.runs.get_mut(first_lost) {
@@ -87,7 +87,7 @@ impl OffsetMap {
     }
 
     /// Drops entries until at most `limit` remain. Recent ones stay, because most groups are near the end.
-    pub fn thin(&mut self, limit: usize) {
+    pub(crate) fn thin(&mut self, limit: usize) {
         while self.runs.len() > limit.max(4) {
             let older = self.runs.len() - limit.max(4) / 2;
             let mut index = 0;

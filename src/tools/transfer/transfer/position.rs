@@ -47,7 +47,7 @@ impl TopicIdentity {
     }
 
     /// Returns whether the two are known to be in different clusters.
-    pub fn is_in_other_cluster(&self, other: &TopicIdentity) -> bool {
+    pub(crate) fn is_in_other_cluster(&self, other: &TopicIdentity) -> bool {
         differ(&self.cluster, &other.cluster)
     }
 

@@ -46,7 +46,7 @@ pub struct SourceConfigs {
 
 impl SourceConfigs {
     /// Returns the configs of a described topic.
-    pub fn of(topic: &DescribedTopic) -> SourceConfigs {
+    pub(crate) fn of(topic: &DescribedTopic) -> SourceConfigs {
         let overrides = topic.portable_overrides();
         let inherited = RECORD_CONFIGS.iter().filter(|name| !overrides.contains_key(**name));
         let inherited =
@@ -61,7 +61,7 @@ impl SourceConfigs {
 
     /// Returns the overrides with which a topic keeps the same records on a cluster with these defaults, and the names
     /// that the cluster does not know. Without defaults, it returns the source's overrides.
-    pub fn for_destination(&self, defaults: &Configs) -> (Configs, Vec<String>) {
+    pub(crate) fn for_destination(&self, defaults: &Configs) -> (Configs, Vec<String>) {
         let source = self.effective();
         let mut configs = self.overrides.clone();
         let unknown = configs.extract_if(.., |name, _| !defaults.is_empty() && !defaults.contains_key(name));
@@ -304,7 +304,7 @@ pub(crate) async fn validate(
 ///
 /// # Errors
 /// Fails if the cluster does not respond.
-pub async fn defaults(cluster: &Cluster, name: &str, replication_factor: Option<i16>) -> Result<Configs> {
+pub(crate) async fn defaults(cluster: &Cluster, name: &str, replication_factor: Option<i16>) -> Result<Configs> {
     // The topic itself may exist. A longer name is still covered by ACLs on a prefix.
     for name in [name.to_owned(), format!("{name:.MAX_PROBE_PREFIX$}-logbus-defaults")] {
         let topic = NewTopic { name, partitions: Some(1), replication_factor, ..NewTopic::default() };

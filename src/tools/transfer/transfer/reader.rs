@@ -39,7 +39,7 @@ impl SourceReader {
 
     /// See [`Reader::with_whole_batches`].
     #[must_use]
-    pub fn with_whole_batches(self) -> SourceReader {
+    pub(crate) fn with_whole_batches(self) -> SourceReader {
         SourceReader { reader: self.reader.with_whole_batches(), ..self }
     }
 

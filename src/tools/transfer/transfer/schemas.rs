@@ -163,7 +163,7 @@ impl SchemaTransfer {
     }
 
     /// Returns whether records may get other IDs.
-    pub fn rewrites_ids(&self) -> bool {
+    pub(crate) fn rewrites_ids(&self) -> bool {
         self.on_conflict == IdConflict::Rewrite
     }
 

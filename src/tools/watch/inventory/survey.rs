@@ -106,7 +106,7 @@ impl SurveyPoller {
     }
 
     /// Passes each result to `on_result`, until that returns false.
-    pub async fn poll_forever(mut self, mut on_result: impl FnMut(SurveyResult) -> bool) {
+    pub(crate) async fn poll_forever(mut self, mut on_result: impl FnMut(SurveyResult) -> bool) {
         while on_result(self.poll().await) {
             let has_failed = self.previous.is_none();
             self.pause(|| has_failed).await;

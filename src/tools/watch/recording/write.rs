@@ -134,7 +134,7 @@ impl Recorder {
     }
 
     /// Records the result of a Connect poll, without configs and traces.
-    pub fn take_connectors(&mut self, result: ConnectorsResult, at: i64) -> io::Result<Vec<u8>> {
+    pub(crate) fn take_connectors(&mut self, result: ConnectorsResult, at: i64) -> io::Result<Vec<u8>> {
         self.take_connectors_of(None, result, at)
     }
 

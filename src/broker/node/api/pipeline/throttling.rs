@@ -19,7 +19,7 @@ use logbus_wire::schema::Message;
 
 /// A completed request, for quota accounting.
 #[derive(Clone, Copy, Debug)]
-pub struct CompletedRequest {
+pub(crate) struct CompletedRequest {
     /// The API key.
     pub key: i16,
     /// The API version.
@@ -34,13 +34,13 @@ type ReplyFuture = Pin<Box<dyn Future<Output = Reply> + Send>>;
 impl Session {
     /// Returns whether any quota is configured.
     #[inline]
-    pub fn has_quotas(&self) -> bool {
+    pub(crate) fn has_quotas(&self) -> bool {
         self.service.broker.quotas.hold_anybody()
     }
 
     /// Records a request against the quotas, writes the throttle time into its response, and returns that time in
     /// milliseconds. If several quotas are exceeded, the longest throttle time applies.
-    pub fn apply_quotas(&self, request: CompletedRequest, reply: &mut Reply) -> u32 {
+    pub(crate) fn apply_quotas(&self, request: CompletedRequest, reply: &mut Reply) -> u32 {
         let throttle_ms = self.throttle(request, reply);
         if throttle_ms > 0 {
             self.metering.meter.count_throttle(throttle_ms);
@@ -92,7 +92,7 @@ impl Session {
 
     /// Records processing time that belongs to no response. Any throttling is reported with the next one.
     #[inline]
-    pub fn count(&self, time: Duration) {
+    pub(crate) fn count(&self, time: Duration) {
         let quotas = &self.service.broker.quotas;
         if quotas.hold(Resource::Request) {
             quotas.worked_on(&self.origin, time);
@@ -100,7 +100,7 @@ impl Session {
     }
 
     /// Wraps a pending reply so that the time spent polling it counts against the request quota, if there is one.
-    pub fn counted(&self, mut future: ReplyFuture) -> ReplyFuture {
+    pub(crate) fn counted(&self, mut future: ReplyFuture) -> ReplyFuture {
         if !self.service.broker.quotas.hold(Resource::Request) {
             return future;
         }

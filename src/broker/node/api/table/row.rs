@@ -37,7 +37,7 @@ pub struct Api {
 
 impl Api {
     /// Returns the operation on the cluster that every request needs, if there is one. It is checked before the handler runs.
-    pub const fn required_cluster_operation(&self) -> Option<Operation> {
+    pub(crate) const fn required_cluster_operation(&self) -> Option<Operation> {
         match self.authorization {
             Authorization::Cluster(operation, _) => Some(operation),
             Authorization::Open | Authorization::InHandler | Authorization::Token(_) => None,
@@ -45,7 +45,7 @@ impl Api {
     }
 
     /// Returns whether a principal with these ACLs is authorized for the [`Api::required_cluster_operation`].
-    pub fn is_authorized(&self, permissions: &Permissions) -> bool {
+    pub(crate) fn is_authorized(&self, permissions: &Permissions) -> bool {
         self.cluster_denial(permissions).is_none()
     }
 

@@ -32,7 +32,7 @@ const KEY_UPDATE: (u8, &[u8]) = (22, &[24, 0, 0, 1, 0]);
 
 /// The kTLS capabilities of the running kernel.
 #[derive(Clone, Copy, Debug)]
-pub struct KernelTls {
+pub(crate) struct KernelTls {
     /// Whether key updates are supported.
     may_rekey: bool,
     has_chacha: bool,

@@ -23,7 +23,7 @@ use logbus_wire::messages::create_topics::CreatableTopicConfigs;
 
 /// Validation rules from the config table. Dynamic configs are layered over this node's properties file.
 #[derive(Debug)]
-pub struct TableRules {
+pub(crate) struct TableRules {
     config: BrokerConfig,
     node_id: BrokerId,
     accepts_tiered_topics: bool,

@@ -42,7 +42,7 @@ use logbus_wire::records::metadata::{
 
 /// The controller's configuration.
 #[derive(Clone, Debug, PartialEq)]
-pub struct ControllerSettings {
+pub(crate) struct ControllerSettings {
     /// The cluster's id.
     pub cluster_id: String,
     /// The directory that may contain `bootstrap.checkpoint` (`metadata.log.dir`).
@@ -100,7 +100,7 @@ impl std::fmt::Debug for Controller {
 
 impl Controller {
     /// Starts the controller task. It is active whenever this node is the quorum leader.
-    pub fn start(
+    pub(crate) fn start(
         settings: ControllerSettings,
         rules: Arc<dyn ConfigRules>,
         quorum: Arc<dyn Quorum>,
@@ -133,12 +133,12 @@ impl Controller {
     }
 
     /// Returns the id of the node that this controller runs on.
-    pub const fn node_id(&self) -> BrokerId {
+    pub(crate) const fn node_id(&self) -> BrokerId {
         self.node_id
     }
 
     /// Returns the metadata quorum.
-    pub fn quorum(&self) -> &Arc<dyn Quorum> {
+    fn quorum(&self) -> &Arc<dyn Quorum> {
         &self.quorum
     }
 
@@ -183,7 +183,7 @@ impl Controller {
     ///
     /// # Errors
     /// `NOT_CONTROLLER` if this node is not the active controller. Other errors are in the response.
-    pub async fn alter_configs(
+    pub(crate) async fn alter_configs(
         &self,
         changes: Vec<AlterConfigs>,
         validate_only: bool,
@@ -195,7 +195,7 @@ impl Controller {
     ///
     /// # Errors
     /// `NOT_CONTROLLER`, `STALE_BROKER_EPOCH`, `BROKER_ID_NOT_REGISTERED`.
-    pub async fn allocate_producer_ids(&self, broker: BrokerId, epoch: i64) -> Result<ProducerIdBlock, Refusal> {
+    pub(crate) async fn allocate_producer_ids(&self, broker: BrokerId, epoch: i64) -> Result<ProducerIdBlock, Refusal> {
         let reply = self.execute(move |active, _| allocate_producer_ids(&active.ctx(), broker, epoch)).await?;
         Ok(reply.answer)
     }
@@ -204,7 +204,7 @@ impl Controller {
     ///
     /// # Errors
     /// `NOT_CONTROLLER`, or the reason that the registration was rejected.
-    pub async fn register_broker(&self, request: BrokerRegistrationRequest) -> Result<i64, Refusal> {
+    pub(crate) async fn register_broker(&self, request: BrokerRegistrationRequest) -> Result<i64, Refusal> {
         let pending = self.execute(move |active, now| {
             let id = BrokerId(request.broker_id);
             let next = active.tip.offset().next();
@@ -222,7 +222,7 @@ impl Controller {
     ///
     /// # Errors
     /// `NOT_CONTROLLER`, `STALE_BROKER_EPOCH`, `BROKER_ID_NOT_REGISTERED`.
-    pub async fn heartbeat(&self, request: BrokerHeartbeatRequest) -> Result<HeartbeatReply, Refusal> {
+    pub(crate) async fn heartbeat(&self, request: BrokerHeartbeatRequest) -> Result<HeartbeatReply, Refusal> {
         self.heartbeat_with_log_info(HeartbeatWithLogInfo::new(request, None)).await
     }
 
@@ -262,7 +262,7 @@ impl Controller {
     ///
     /// # Errors
     /// `NOT_CONTROLLER`, `BROKER_ID_NOT_REGISTERED`.
-    pub async fn unregister_broker(&self, id: BrokerId) -> Result<ControllerReply<()>, Refusal> {
+    async fn unregister_broker(&self, id: BrokerId) -> Result<ControllerReply<()>, Refusal> {
         self.execute(move |active, _| {
             let decision = unregister_broker(&active.ctx(), id)?;
             active.sessions.remove(id);

@@ -34,10 +34,11 @@ use logbus_state::controller::{Absence, Refusal};
 use logbus_wire::messages::envelope::{EnvelopeRequest, EnvelopeResponse};
 use logbus_wire::schema::Request;
 
-pub use envelope::{EnvelopeError, Enveloped, enclose, sender};
+pub use envelope::{Enveloped, enclose};
+pub(crate) use envelope::{EnvelopeError, sender};
 pub use forwarded::Forwarded;
-pub use own_vote::OwnVote;
-pub use registration::record_of;
+pub(crate) use own_vote::OwnVote;
+pub(crate) use registration::record_of;
 
 /// Timeout for a client request forwarded to the controller.
 const FORWARD_TIMEOUT: Duration = Duration::from_secs(30);
@@ -106,7 +107,7 @@ fn malformed_response(address: &str, why: &EnvelopeError) -> Refusal {
 impl ControllerLink {
     /// Creates a link. `local` is the controller of this process, if it has that role. `timeout` applies to each
     /// request.
-    pub fn open(
+    pub(crate) fn open(
         local: Option<Controller>,
         quorum: Arc<dyn Quorum>,
         outbound: &Outbound,
@@ -149,7 +150,7 @@ impl ControllerLink {
     }
 
     /// Subscribes to changes of quorum leadership.
-    pub fn leadership(&self) -> watch::Receiver<Leadership> {
+    pub(crate) fn leadership(&self) -> watch::Receiver<Leadership> {
         self.inner.quorum.leadership()
     }
 

@@ -32,7 +32,7 @@ enum Next {
 
 /// The lifecycle state of a broker.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum BrokerState {
+pub(crate) enum BrokerState {
     /// Not registered yet, or fenced. The broker serves no partitions.
     Starting,
     /// Unfenced. The broker can lead partitions and serve clients.
@@ -43,7 +43,7 @@ pub enum BrokerState {
 
 /// Config for registration and heartbeats.
 #[derive(Clone, Debug)]
-pub struct LifecycleSettings {
+pub(crate) struct LifecycleSettings {
     /// `broker.heartbeat.interval.ms`.
     pub heartbeat_interval: Duration,
     /// The registration request.
@@ -52,7 +52,7 @@ pub struct LifecycleSettings {
 
 /// This broker's registration with the controller, maintained by a background task.
 #[derive(Debug)]
-pub struct Lifecycle {
+pub(crate) struct Lifecycle {
     id: BrokerId,
     epoch: AtomicI64,
     state: watch::Sender<BrokerState>,

@@ -24,7 +24,7 @@ pub struct MetadataCache {
 
 impl MetadataCache {
     /// Creates a cache with an initial image, which is empty until the first records arrive.
-    pub fn new(cluster_id: impl Into<String>, image: MetadataImage) -> Arc<MetadataCache> {
+    pub(crate) fn new(cluster_id: impl Into<String>, image: MetadataImage) -> Arc<MetadataCache> {
         let offset = image.offset();
         Arc::new(MetadataCache {
             cluster_id: cluster_id.into(),
@@ -36,12 +36,12 @@ impl MetadataCache {
     }
 
     /// Returns the cluster id.
-    pub fn cluster_id(&self) -> &str {
+    pub(crate) fn cluster_id(&self) -> &str {
         &self.cluster_id
     }
 
     /// Returns the latest image.
-    pub fn image(&self) -> Arc<MetadataImage> {
+    pub(crate) fn image(&self) -> Arc<MetadataImage> {
         self.image.load_full()
     }
 
@@ -52,7 +52,7 @@ impl MetadataCache {
 
     /// Returns the cell that holds the latest image, for callers that keep a handle to it. Only
     /// [`MetadataCache::publish`] may store into it.
-    pub fn cell(&self) -> Arc<ArcSwap<MetadataImage>> {
+    pub(crate) fn cell(&self) -> Arc<ArcSwap<MetadataImage>> {
         Arc::clone(&self.image)
     }
 
@@ -67,7 +67,7 @@ impl MetadataCache {
 
     /// Publishes the next update in log order. An update that does not advance the image is ignored, because a
     /// snapshot's image may arrive after the first records that follow it.
-    pub fn publish(&self, mut update: MetadataUpdate) {
+    pub(crate) fn publish(&self, mut update: MetadataUpdate) {
         let offset = update.new.offset();
         {
             let mut subscribers = self.subscribers.lock();
@@ -88,7 +88,7 @@ impl MetadataCache {
 
     /// Sets the image that the node started from, before anything subscribes. Does nothing if a newer update has
     /// already arrived.
-    pub fn seed(&self, image: MetadataImage) {
+    pub(crate) fn seed(&self, image: MetadataImage) {
         let offset = image.offset();
         let _subscribers = self.subscribers.lock();
         if self.image.load().offset() < offset {
@@ -98,13 +98,13 @@ impl MetadataCache {
     }
 
     /// Waits until the image has reached `offset`.
-    pub async fn wait_published(&self, offset: Offset) {
+    pub(crate) async fn wait_published(&self, offset: Offset) {
         let _ = self.published.subscribe().wait_for(|at| *at >= offset).await;
     }
 
     /// Records that this node has applied the image at `offset`, so that the logs of its partitions are open. Called by
     /// the task that applies updates.
-    pub fn served_up_to(&self, offset: Offset) {
+    pub(crate) fn served_up_to(&self, offset: Offset) {
         self.served.send_if_modified(|at| {
             let advanced = *at < offset;
             *at = offset.max(*at);
@@ -113,7 +113,7 @@ impl MetadataCache {
     }
 
     /// Waits until this node has applied the image at `offset`.
-    pub async fn wait_served(&self, offset: Offset) {
+    pub(crate) async fn wait_served(&self, offset: Offset) {
         let _ = self.served.subscribe().wait_for(|at| *at >= offset).await;
     }
 

@@ -32,7 +32,7 @@ use logbus_wire::api::ApiKey;
 use logbus_wire::schema::Request;
 
 /// The TLS state of this node's listeners, by name. An entry is replaced when its certificate is reloaded.
-pub type ListenersTls = Vec<(String, Arc<ArcSwap<ListenerTls>>)>;
+pub(crate) type ListenersTls = Vec<(String, Arc<ArcSwap<ListenerTls>>)>;
 
 /// Connections to other brokers.
 #[derive(Debug)]
@@ -48,7 +48,7 @@ pub struct Peers {
 
 impl Peers {
     /// Creates an instance without any connections.
-    pub fn with_security(config: &BrokerConfig, security: Security, metadata: Arc<MetadataCache>) -> Peers {
+    pub(crate) fn with_security(config: &BrokerConfig, security: Security, metadata: Arc<MetadataCache>) -> Peers {
         let outbound = Outbound { listener: config.inter_broker_listener_name(), security };
         let mut connector = Connector::new(PeerKind::Brokers, &outbound, config);
         connector.client.client_id = format!("broker-{}", config.node_id());
@@ -68,7 +68,7 @@ impl Peers {
     }
 
     /// Sets the TLS state of this node's listeners. Only the first call takes effect.
-    pub fn set_listener_tls(&self, listeners: ListenersTls) {
+    pub(crate) fn set_listener_tls(&self, listeners: ListenersTls) {
         let _ = self.listener_tls.set(listeners);
     }
 
@@ -97,7 +97,7 @@ impl Peers {
     ///
     /// # Errors
     /// Fails if the broker is unreachable or does not respond.
-    pub async fn send<R: Request>(&self, id: BrokerId, request: &R) -> Result<R::Response, ClientError> {
+    pub(crate) async fn send<R: Request>(&self, id: BrokerId, request: &R) -> Result<R::Response, ClientError> {
         self.send_keyed(id, (), request).await
     }
 

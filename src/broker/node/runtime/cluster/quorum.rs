@@ -43,14 +43,14 @@ use bytes::Bytes;
 use tokio::sync::watch;
 
 pub(crate) use adaptive::start_controller_with;
-pub use adaptive::{AdaptiveQuorum, start_controller};
+pub(crate) use adaptive::{AdaptiveQuorum, start_controller};
 pub(crate) use disk::MetadataDisk;
 pub(crate) use identity::is_voter;
 pub(crate) use kafka_voters::{OnKafkaVoters, refuse_kafka_voters};
 pub(crate) use machine::newest_snapshot_image;
 pub(crate) use observer::start_observer_with;
-pub use observer::{ObserverQuorum, start_observer};
-pub use raft::{RaftQuorum, start_voter};
+pub(crate) use observer::{ObserverQuorum, start_observer};
+pub(crate) use raft::{RaftQuorum, start_voter};
 pub use rpc::PEER_API_KEY;
 pub(crate) use stats::QuorumStats;
 pub use types::Voter;
@@ -65,7 +65,7 @@ const METADATA_TOPIC: &str = "__cluster_metadata";
 
 /// The config that a node needs to join the quorum.
 #[derive(Clone, Debug)]
-pub struct QuorumSettings {
+pub(crate) struct QuorumSettings {
     /// The cluster id. Requests from voters of another cluster are rejected.
     pub cluster_id: String,
     /// This node's id.

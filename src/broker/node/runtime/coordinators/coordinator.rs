@@ -23,11 +23,12 @@ use logbus_state::coordinator::Machine;
 use logbus_state::metadata::MetadataUpdate;
 use logbus_wire::codec::DecodeError;
 
-pub use engine::{Engine, EngineSettings};
-pub use live_shard::LiveShard;
-pub use log::{CoordinatorLog, LogFuture};
-pub use pack::Transaction;
-pub use partition_log::PartitionLog;
+pub use engine::Engine;
+pub(crate) use engine::EngineSettings;
+pub(crate) use live_shard::LiveShard;
+pub(crate) use log::{CoordinatorLog, LogFuture};
+pub(crate) use pack::Transaction;
+pub(crate) use partition_log::PartitionLog;
 
 #[cfg(test)]
 pub(crate) use memory::MemoryLog;

@@ -19,4 +19,5 @@ mod journal_tests;
 mod tests;
 
 pub(crate) use coordinator::MAX_STRING_BYTES;
-pub use coordinator::{CoordinatorSettings, FetchedOffset, GroupCoordinator};
+pub use coordinator::GroupCoordinator;
+pub(crate) use coordinator::{CoordinatorSettings, FetchedOffset};

@@ -18,7 +18,7 @@ use logbus_wire::messages::create_topics::{CreatableTopic, CreatableTopicConfig,
 const CREATE_TIMEOUT_MS: i32 = 30_000;
 
 /// Returns the definition used to create the internal topic `name`, or `None` if the node has none for that name.
-pub fn spec(name: &str, config: &BrokerConfig) -> Option<CreatableTopic> {
+pub(crate) fn spec(name: &str, config: &BrokerConfig) -> Option<CreatableTopic> {
     let set = |name: &str, value: &str| CreatableTopicConfig { name: name.to_owned(), value: Some(value.to_owned()) };
     let topic = |partitions: i32, replicas: i32, configs: Vec<CreatableTopicConfig>| CreatableTopic {
         name: name.to_owned(),

@@ -17,7 +17,7 @@ pub struct ProducerIdManager {
 
 impl ProducerIdManager {
     /// Creates a manager without any ids. The first request for an id fetches a block.
-    pub fn new(broker: BrokerId) -> ProducerIdManager {
+    pub(crate) fn new(broker: BrokerId) -> ProducerIdManager {
         let remaining = Mutex::new(ProducerIdBlock { first: 0, count: 0 });
         ProducerIdManager { broker, remaining, refill: tokio::sync::Mutex::new(()) }
     }
@@ -37,7 +37,7 @@ impl ProducerIdManager {
     /// # Errors
     /// COORDINATOR_LOAD_IN_PROGRESS while no id is available. The client retries, and succeeds after a controller
     /// failover or once this broker has registered again.
-    pub async fn next(&self, controller: &ControllerLink, metadata: &MetadataCache) -> Result<ProducerId, ErrorCode> {
+    pub(crate) async fn next(&self, controller: &ControllerLink, metadata: &MetadataCache) -> Result<ProducerId, ErrorCode> {
         let registration = metadata.peek().broker(self.broker).map(|registration| registration.epoch);
         let epoch = registration.ok_or(ErrorCode::CoordinatorLoadInProgress)?;
         self.next_with_epoch(controller, epoch).await.map_err(|refusal| {

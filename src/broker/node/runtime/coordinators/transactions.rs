@@ -19,8 +19,8 @@ mod markers;
 mod syncs;
 mod verification;
 
-pub use completion::end_decided;
+pub(crate) use completion::end_decided;
 pub use coordinator::TransactionCoordinator;
-pub use markers::write_markers;
+pub(crate) use markers::write_markers;
 pub(crate) use syncs::{request_transaction_sync, sync_for_peer, sync_if_ongoing, sync_replicas};
-pub use verification::{TransactionalProducer, verify_transaction};
+pub(crate) use verification::{TransactionalProducer, verify_transaction};

@@ -139,14 +139,14 @@ impl Metrics {
     }
 
     /// Counts a request.
-    pub fn request(&self, key: ApiKey) {
+    pub(crate) fn request(&self, key: ApiKey) {
         if let Some(counter) = self.stripe().requests.get(key.code() as usize) {
             counter.fetch_add(1, Ordering::Relaxed);
         }
     }
 
     /// Records the times of a completed request.
-    pub fn record_response(&self, api: i16, time: RequestTime) {
+    pub(crate) fn record_response(&self, api: i16, time: RequestTime) {
         self.stripe().times.add(api, time);
     }
 
@@ -165,7 +165,7 @@ impl Metrics {
     }
 
     /// Counts the errors in a response.
-    pub fn errors(&self, api: i16, codes: impl IntoIterator<Item = ErrorCode>) {
+    pub(crate) fn errors(&self, api: i16, codes: impl IntoIterator<Item = ErrorCode>) {
         let mut errors = self.errors.lock();
         for code in codes {
             *errors.entry((api, code)).or_default() += 1;
@@ -173,30 +173,30 @@ impl Metrics {
     }
 
     /// Counts bytes received.
-    pub fn network_bytes_in(&self, n: u64) {
+    pub(crate) fn network_bytes_in(&self, n: u64) {
         self.stripe().network_in.fetch_add(n, Ordering::Relaxed);
     }
 
     /// Counts bytes queued for sending.
-    pub fn network_bytes_out(&self, n: u64) {
+    pub(crate) fn network_bytes_out(&self, n: u64) {
         self.stripe().network_out.fetch_add(n, Ordering::Relaxed);
     }
 
     /// Counts an append.
-    pub fn produced(&self, bytes: u64, records: u64) {
+    pub(crate) fn produced(&self, bytes: u64, records: u64) {
         let stripe = self.stripe();
         stripe.bytes_in.fetch_add(bytes, Ordering::Relaxed);
         stripe.records_in.fetch_add(records, Ordering::Relaxed);
     }
 
     /// Counts a failed partition in a produce request.
-    pub fn produce_failed(&self, code: ErrorCode) {
+    pub(crate) fn produce_failed(&self, code: ErrorCode) {
         self.stripe().failed_produce.fetch_add(1, Ordering::Relaxed);
         self.errors(ApiKey::Produce.code(), [code]);
     }
 
     /// Updates the failure counts of a topic that has a partition on this broker.
-    pub fn refused_of(&self, topic: &TopicName, update: impl FnOnce(&mut FailedRequests)) {
+    pub(crate) fn refused_of(&self, topic: &TopicName, update: impl FnOnce(&mut FailedRequests)) {
         update(self.refused.lock().entry(topic.clone()).or_default());
     }
 
@@ -211,7 +211,7 @@ impl Metrics {
     }
 
     /// Counts the record bytes of a fetch response.
-    pub fn fetched(&self, bytes: u64) {
+    pub(crate) fn fetched(&self, bytes: u64) {
         self.stripe().bytes_out.fetch_add(bytes, Ordering::Relaxed);
     }
 
@@ -225,19 +225,19 @@ impl Metrics {
     }
 
     /// Counts a failed partition in a fetch request.
-    pub fn fetch_failed(&self, code: ErrorCode) {
+    pub(crate) fn fetch_failed(&self, code: ErrorCode) {
         self.stripe().failed_fetch.fetch_add(1, Ordering::Relaxed);
         self.errors(ApiKey::Fetch.code(), [code]);
     }
 
     /// Counts a new connection.
-    pub fn connection_opened(&self, listener: &Arc<str>) {
+    pub(crate) fn connection_opened(&self, listener: &Arc<str>) {
         self.stripe().connections_total.fetch_add(1, Ordering::Relaxed);
         *self.connections.lock().entry(Arc::clone(listener)).or_default() += 1;
     }
 
     /// Counts a closed connection.
-    pub fn connection_closed(&self, listener: &str) {
+    pub(crate) fn connection_closed(&self, listener: &str) {
         if let Some(open) = self.connections.lock().get_mut(listener) {
             *open = open.saturating_sub(1);
         }

@@ -7,7 +7,7 @@ use super::durations::{Durations, DurationsSnapshot};
 
 /// The phases of a request, from the arrival of its last byte until its response is sent.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct RequestTime {
+pub(crate) struct RequestTime {
     /// Time spent waiting to be dispatched.
     pub queue: Duration,
     /// Time spent processing, until the response was ready or the request began to wait.

@@ -22,13 +22,13 @@ pub struct IsrProposals {
 
 impl IsrProposals {
     /// Adds a proposal. Callers may hold a partition's lock.
-    pub fn submit(&self, key: ReplicaKey, proposal: IsrProposal) {
+    pub(crate) fn submit(&self, key: ReplicaKey, proposal: IsrProposal) {
         self.queue.lock().submit(key, proposal);
         self.wake.notify_one();
     }
 
     /// Counts an ISR shrink or expansion.
-    pub fn changed(&self, before: usize, after: usize) {
+    pub(crate) fn changed(&self, before: usize, after: usize) {
         let counter = match after.cmp(&before) {
             Ordering::Less => &self.shrunk,
             Ordering::Greater => &self.expanded,

@@ -14,13 +14,13 @@ use self::combine::Combiner;
 use self::condition::{AtomicCondition, Condition, Event};
 pub use self::config::PartitionConfig;
 use self::flusher::Flusher;
-pub use self::following::{FollowerOutcome, LeaderResponse};
+pub(crate) use self::following::{FollowerOutcome, LeaderResponse};
 use self::lock::PartitionLock;
 pub use self::log::PartitionLog;
 pub(crate) use self::loss::set_replica_aside;
-pub use self::moving::{COPIED_AT_ONCE, CopyError, MoveProgress, Swapped};
+pub(crate) use self::moving::{COPIED_AT_ONCE, CopyError, MoveProgress, Swapped};
 pub(crate) use self::opening::run_blocking;
-pub use self::read::{FetchWait, FollowerRead, ReadRequest, ReadResult};
+pub(crate) use self::read::{FetchWait, FollowerRead, ReadRequest, ReadResult};
 pub(crate) use self::resumed::Restart;
 pub(crate) use self::tiered::{PlannedLog, RemoteRange};
 use self::timestamps::TimestampTrust;
@@ -69,7 +69,7 @@ mod tests;
 
 /// The result of an accepted produce batch.
 #[derive(Debug)]
-pub enum Produced {
+pub(crate) enum Produced {
     /// The batch was appended.
     Now(Appended),
     /// Another task appends the batch together with its own. Resolves when that is done.
@@ -78,11 +78,11 @@ pub enum Produced {
 
 /// The pending result of a batch that another task appends. The batch is appended even if the receiver is dropped. The
 /// channel closes without a result only when the runtime shuts down or because of a bug.
-pub type Appending = oneshot::Receiver<Result<Appended, ProduceRefusal>>;
+pub(crate) type Appending = oneshot::Receiver<Result<Appended, ProduceRefusal>>;
 
 /// A completed append.
 #[derive(Debug)]
-pub struct Appended {
+pub(crate) struct Appended {
     /// Offset of the first record.
     pub base_offset: Offset,
     /// The broker's timestamp if the topic uses `LogAppendTime`, otherwise -1.
@@ -99,11 +99,11 @@ pub struct Appended {
 
 /// Number of bytes after which a log requests a new written-offset checkpoint. This bounds how much recovery scans
 /// after the process is killed.
-pub const MARK_EVERY: u64 = 64 << 20;
+pub(crate) const MARK_EVERY: u64 = 64 << 20;
 
 /// Parameters for opening an existing log on first use.
 #[derive(Clone, Copy, Debug)]
-pub struct Unopened {
+pub(crate) struct Unopened {
     /// Recovery parameters from the checkpoints.
     pub spec: RecoverySpec,
     /// The checkpointed high watermark.
@@ -112,7 +112,7 @@ pub struct Unopened {
 
 /// Whether a partition's log exists when the partition is created.
 #[derive(Clone, Copy, Debug)]
-pub enum LogPresence {
+pub(crate) enum LogPresence {
     /// There is no log yet.
     New,
     /// The log is on disk and is opened on first use.
@@ -121,7 +121,7 @@ pub enum LogPresence {
 
 /// The log directory of a partition and its services, shared by all partitions in that directory.
 #[derive(Debug)]
-pub struct LogDirContext {
+pub(crate) struct LogDirContext {
     /// The log directory (`log.dirs` entry).
     pub log_dir: Arc<Path>,
     /// Syncs appends that must be durable.
@@ -136,7 +136,7 @@ pub struct LogDirContext {
 
 /// Background services shared by all partitions.
 #[derive(Debug)]
-pub struct Background {
+pub(crate) struct Background {
     /// Receives maintenance requests.
     pub maintenance: Arc<PendingMaintenance>,
     /// The page cache limit, if there is one.
@@ -220,7 +220,7 @@ pub struct Partition {
 
 impl Partition {
     /// Creates a partition.
-    pub fn new(
+    pub(crate) fn new(
         name: TopicPartition,
         topic_id: Uuid,
         presence: LogPresence,
@@ -287,30 +287,30 @@ impl Partition {
     }
 
     /// Returns the topic id.
-    pub const fn topic_id(&self) -> Uuid {
+    pub(crate) const fn topic_id(&self) -> Uuid {
         self.topic_id
     }
 
     /// Returns the log directory (`log.dirs` entry) that currently holds the log.
-    pub fn log_dir(&self) -> Arc<Path> {
+    pub(crate) fn log_dir(&self) -> Arc<Path> {
         Arc::clone(&self.home.load().log_dir)
     }
 
     /// Returns the key that identifies the partition for maintenance.
-    pub const fn key(&self) -> PartitionKey {
+    pub(crate) const fn key(&self) -> PartitionKey {
         (self.topic_id, self.name.partition)
     }
 
     /// Returns the log end offset without opening the log. For an unopened log, returns the checkpointed high
     /// watermark.
-    pub fn last_end(&self) -> Offset {
+    pub(crate) fn last_end(&self) -> Offset {
         let inner = self.inner.lock_for_read();
         inner.unopened.as_deref().map_or_else(|| inner.log.end_offset(), |unopened| unopened.high_watermark)
     }
 
     /// Locks the log and its state, for operations that have no method here. Opens the log if needed. Hold the lock
     /// only briefly.
-    pub fn lock(&self) -> MutexGuard<'_, Inner> {
+    pub(crate) fn lock(&self) -> MutexGuard<'_, Inner> {
         self.lock_opened(PartitionLock::lock)
     }
 
@@ -350,41 +350,41 @@ impl Partition {
     }
 
     /// Returns the parameters for opening the log, unless it is already open.
-    pub fn unopened(&self) -> Option<Unopened> {
+    pub(crate) fn unopened(&self) -> Option<Unopened> {
         self.inner.lock_for_read().unopened.as_deref().copied()
     }
 
     /// Returns whether the files on disk could not be opened as a log.
-    pub fn is_broken(&self) -> bool {
+    pub(crate) fn is_broken(&self) -> bool {
         self.condition.get() == Condition::Broken
     }
 
     /// Returns whether the partition is offline.
     #[inline]
-    pub fn is_offline(&self) -> bool {
+    pub(crate) fn is_offline(&self) -> bool {
         self.condition.get().is_offline()
     }
 
     /// Returns whether the partition is offline because it was deleted or reassigned, and not because of a disk
     /// failure.
-    pub fn is_gone(&self) -> bool {
+    pub(crate) fn is_gone(&self) -> bool {
         self.condition.get() == Condition::Gone
     }
 
     /// Takes the partition offline after a disk failure. All waiters fail with KAFKA_STORAGE_ERROR.
-    pub fn go_offline(&self) {
+    pub(crate) fn go_offline(&self) {
         self.go_offline_with(ErrorCode::KafkaStorageError);
     }
 
     /// Marks the partition as removed, so that its log is no longer opened. Returns whether the log is being opened
     /// right now, which can take long for a large log. [`Partition::go_offline_with`] waits for that to finish.
-    pub fn begin_to_go(&self) -> bool {
+    pub(crate) fn begin_to_go(&self) -> bool {
         self.condition.apply(Event::Removed);
         self.opening.try_lock().is_none()
     }
 
     /// Takes the partition offline, for example because it was deleted or reassigned. All waiters fail with `error`.
-    pub fn go_offline_with(&self, error: ErrorCode) {
+    pub(crate) fn go_offline_with(&self, error: ErrorCode) {
         let is_removed = error != ErrorCode::KafkaStorageError;
         let before = self.condition.apply(if is_removed { Event::Removed } else { Event::DiskFailed });
 
@@ -407,7 +407,7 @@ impl Partition {
     /// KAFKA_STORAGE_ERROR after a disk failure, NOT_LEADER_OR_FOLLOWER if the log could not be opened, and
     /// UNKNOWN_TOPIC_OR_PARTITION if the partition was removed.
     #[inline]
-    pub fn check_online(&self) -> Result<(), ErrorCode> {
+    pub(crate) fn check_online(&self) -> Result<(), ErrorCode> {
         loop {
             return match self.condition.get() {
                 Condition::Online => Ok(()),
@@ -427,7 +427,7 @@ impl Partition {
     ///
     /// # Errors
     /// Fails if the leader epoch cannot be written to disk.
-    pub fn assign(&self, assignment: Assignment) -> Result<(), LogError> {
+    pub(crate) fn assign(&self, assignment: Assignment) -> Result<(), LogError> {
         let now = TimestampMs::steady();
         let mut inner = self.lock_to_assign(&assignment);
         let epoch = assignment.leader_epoch;
@@ -479,7 +479,7 @@ impl Partition {
     }
 
     /// Applies a new topic config. A lower `min.insync.replicas` can commit records that were waiting for replicas.
-    pub fn configure(&self, config: Arc<PartitionConfig>) {
+    pub(crate) fn configure(&self, config: Arc<PartitionConfig>) {
         let mut inner = self.inner.lock();
         inner.log.set_config(Arc::clone(&config.log));
         inner.log.set_compacted(config.compaction.is_some());
@@ -498,7 +498,7 @@ impl Partition {
     }
 
     /// Returns the leader and leader epoch from the latest assignment.
-    pub fn leader(&self) -> (BrokerId, LeaderEpoch) {
+    pub(crate) fn leader(&self) -> (BrokerId, LeaderEpoch) {
         let inner = self.inner.lock_for_read();
         let assignment = inner.state.assignment();
         (assignment.leader, assignment.leader_epoch)

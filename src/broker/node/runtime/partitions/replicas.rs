@@ -26,7 +26,7 @@ use parking_lot::{Mutex, RwLock};
 use tokio::sync::{Notify, watch};
 use tracing::{error, warn};
 
-pub use self::moving::log_start_line;
+pub(crate) use self::moving::log_start_line;
 pub(crate) use self::removal::Removal;
 use super::isr_proposals::IsrProposals;
 use super::partition::flusher::{Flusher, SYNCS_AT_ONCE};
@@ -46,7 +46,7 @@ use logbus_state::partition::{Assignment, PartitionState};
 use logbus_state::transactions::{SyncedProducers, SyncedTopics};
 
 /// The partitions of one topic, by index. `None` where this broker has no replica.
-pub type TopicSlots = Vec<Option<Arc<Partition>>>;
+pub(crate) type TopicSlots = Vec<Option<Arc<Partition>>>;
 
 #[derive(Debug, Default)]
 struct Index {
@@ -93,7 +93,7 @@ pub struct Replicas {
 
 /// The metadata of a partition that has a replica on this broker.
 #[derive(Clone, Debug)]
-pub struct Placement {
+pub(crate) struct Placement {
     /// The partition.
     pub name: TopicPartition,
     /// Its topic's id.
@@ -110,7 +110,7 @@ pub struct Placement {
 
 impl Replicas {
     /// Creates an empty set of replicas. `page_cache` limits how much of their logs stays cached.
-    pub fn new(broker_id: BrokerId, dirs: LogDirs, page_cache: Option<Arc<PageCacheBound>>) -> Arc<Replicas> {
+    pub(crate) fn new(broker_id: BrokerId, dirs: LogDirs, page_cache: Option<Arc<PageCacheBound>>) -> Arc<Replicas> {
         Replicas::with_writeback(broker_id, dirs, page_cache, true)
     }
 
@@ -193,12 +193,12 @@ impl Replicas {
     }
 
     /// Returns the queue of pending maintenance.
-    pub const fn maintenance(&self) -> &Arc<PendingMaintenance> {
+    pub(crate) const fn maintenance(&self) -> &Arc<PendingMaintenance> {
         &self.maintenance
     }
 
     /// Returns the page cache limit, if there is one.
-    pub const fn page_cache(&self) -> Option<&Arc<PageCacheBound>> {
+    pub(crate) const fn page_cache(&self) -> Option<&Arc<PageCacheBound>> {
         self.page_cache.as_ref()
     }
 
@@ -208,7 +208,7 @@ impl Replicas {
     }
 
     /// Returns the future replicas.
-    pub const fn futures(&self) -> &FutureReplicas {
+    pub(crate) const fn futures(&self) -> &FutureReplicas {
         &self.futures
     }
 
@@ -221,7 +221,7 @@ impl Replicas {
     ///
     /// # Errors
     /// UNKNOWN_TOPIC_OR_PARTITION.
-    pub fn by_name(&self, topic: &str, partition: PartitionId) -> Result<Arc<Partition>, ErrorCode> {
+    pub(crate) fn by_name(&self, topic: &str, partition: PartitionId) -> Result<Arc<Partition>, ErrorCode> {
         let index = self.index.read();
         let (_, slots) = index.by_name.get(topic).ok_or(ErrorCode::UnknownTopicOrPartition)?;
         slot(slots, partition).ok_or(ErrorCode::UnknownTopicOrPartition)
@@ -231,7 +231,7 @@ impl Replicas {
     ///
     /// # Errors
     /// UNKNOWN_TOPIC_ID, or UNKNOWN_TOPIC_OR_PARTITION if the topic has no such partition.
-    pub fn by_id(&self, topic: Uuid, partition: PartitionId) -> Result<Arc<Partition>, ErrorCode> {
+    pub(crate) fn by_id(&self, topic: Uuid, partition: PartitionId) -> Result<Arc<Partition>, ErrorCode> {
         let index = self.index.read();
         let name = index.names.get(&topic).ok_or(ErrorCode::UnknownTopicId)?;
         let (_, slots) = index.by_name.get(name).ok_or(ErrorCode::UnknownTopicId)?;
@@ -245,7 +245,7 @@ impl Replicas {
     }
 
     /// Returns all partitions of a topic.
-    pub fn of_topic(&self, topic: &str) -> Vec<Arc<Partition>> {
+    pub(crate) fn of_topic(&self, topic: &str) -> Vec<Arc<Partition>> {
         let index = self.index.read();
         index.by_name.get(topic).map(|(_, slots)| slots.iter().flatten().cloned().collect()).unwrap_or_default()
     }
@@ -279,7 +279,7 @@ impl Replicas {
     }
 
     /// Creates or updates a partition from its metadata.
-    pub fn place(&self, placement: Placement) {
+    pub(crate) fn place(&self, placement: Placement) {
         let Placement { name, topic_id, assignment, directory, is_given_up, config } = placement;
         let mut lost_end = Offset::ZERO;
         if let Ok(existing) = self.by_id(topic_id, name.partition) {
@@ -382,14 +382,14 @@ impl Replicas {
     }
 
     /// Queues a log for the recovery threads. This may be a log that they failed to open before.
-    pub fn open_later(&self, partition: Arc<Partition>) {
+    pub(crate) fn open_later(&self, partition: Arc<Partition>) {
         self.unopened.lock().push(partition);
         self.has_unopened.store(true, Ordering::Release);
     }
 
     /// Opens queued logs until none is left or `stop` returns `true`, and calls `on_broken` for each corrupt one.
     /// Several threads may call this concurrently.
-    pub fn open_waiting(&self, stop: impl Fn() -> bool, on_broken: impl Fn(&Arc<Partition>)) {
+    pub(crate) fn open_waiting(&self, stop: impl Fn() -> bool, on_broken: impl Fn(&Arc<Partition>)) {
         while !stop() {
             let Some(partition) = self.unopened.lock().pop() else { return };
             self.ensure_open(&partition);
@@ -400,18 +400,18 @@ impl Replicas {
     }
 
     /// Opens a partition's log now. A disk failure takes its directory offline.
-    pub fn ensure_open(&self, partition: &Partition) {
+    fn ensure_open(&self, partition: &Partition) {
         let _ = partition.check_online();
     }
 
     /// Returns whether logs were queued for opening since the last call.
-    pub fn take_has_unopened(&self) -> bool {
+    pub(crate) fn take_has_unopened(&self) -> bool {
         self.has_unopened.swap(false, Ordering::AcqRel)
     }
 
     /// Marks the end of startup, when all of this broker's partitions are known. Removes the checkpoint entries of
     /// other partitions. From now on, removing a partition also removes its entries.
-    pub fn started(&self) {
+    pub(crate) fn started(&self) {
         self.has_started.store(true, Ordering::Release);
         for dir in self.dirs.iter() {
             // The entries of an offline replica are still needed when its log returns.
@@ -425,7 +425,7 @@ impl Replicas {
     }
 
     /// Returns whether [`Replicas::started`] was called.
-    pub fn has_started(&self) -> bool {
+    pub(crate) fn has_started(&self) -> bool {
         self.has_started.load(Ordering::Acquire)
     }
 
@@ -457,14 +457,14 @@ impl Replicas {
     }
 
     /// Applies a new config to all partitions of a topic.
-    pub fn configure(&self, topic: &str, config: &Arc<PartitionConfig>) {
+    pub(crate) fn configure(&self, topic: &str, config: &Arc<PartitionConfig>) {
         for partition in self.of_topic(topic) {
             partition.configure(Arc::clone(config));
         }
     }
 
     /// Returns the ids of the cordoned directories, which heartbeats also report (KIP-1066).
-    pub fn cordoned_dirs(&self) -> Vec<Uuid> {
+    pub(crate) fn cordoned_dirs(&self) -> Vec<Uuid> {
         self.dirs.cordoned()
     }
 

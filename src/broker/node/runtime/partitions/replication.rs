@@ -40,7 +40,8 @@ use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 
 use self::fetcher::{Command, Fetcher};
-pub use self::isr::{AlterPartitions, AlterReply, IsrContext, IsrProposals};
+pub use self::isr::IsrProposals;
+pub(crate) use self::isr::{AlterPartitions, AlterReply, IsrContext};
 use self::stats::FetcherStats;
 use super::partition::Partition;
 use super::replicas::Replicas;
@@ -61,7 +62,7 @@ const MAX_DEFAULT_FETCHERS: usize = 4;
 
 /// The config of the replica fetchers.
 #[derive(Clone, Debug)]
-pub struct ReplicationSettings {
+pub(crate) struct ReplicationSettings {
     /// The id of this broker.
     pub me: BrokerId,
     /// The inter-broker listener name.
@@ -151,7 +152,7 @@ pub struct Replication {
 
 /// Replication throttles, which apply to replicas outside the ISR (KIP-73).
 #[derive(Debug, Default)]
-pub struct Throttles {
+pub(crate) struct Throttles {
     /// `leader.replication.throttled.rate`.
     pub leader: Mutex<Throttle>,
     /// `follower.replication.throttled.rate`.
@@ -160,7 +161,7 @@ pub struct Throttles {
 
 impl Replication {
     /// Creates a manager that follows no partitions yet.
-    pub fn with_security(
+    pub(crate) fn with_security(
         settings: ReplicationSettings,
         security: Security,
         replicas: Arc<Replicas>,
@@ -196,7 +197,7 @@ impl Replication {
     }
 
     /// Changes the number of fetchers per leader and redistributes the partitions.
-    pub fn set_fetchers(&self, fetchers: usize) {
+    pub(crate) fn set_fetchers(&self, fetchers: usize) {
         let mut registry = self.registry.lock();
         if fetchers == 0 || fetchers == registry.fetchers_per_leader {
             return;
@@ -214,7 +215,7 @@ impl Replication {
     }
 
     /// Follows `leader` in `epoch`, from the local log end offset. Does nothing if it already does.
-    pub fn follow(&self, partition: &Arc<Partition>, leader: BrokerId, epoch: LeaderEpoch) {
+    pub(crate) fn follow(&self, partition: &Arc<Partition>, leader: BrokerId, epoch: LeaderEpoch) {
         let key = partition.replica_key();
         let mut registry = self.registry.lock();
         if registry.stopped {
@@ -249,7 +250,7 @@ impl Replication {
     }
 
     /// Stops following a partition, because this broker leads it, it has no leader, or it was removed.
-    pub fn leave(&self, key: ReplicaKey) {
+    pub(crate) fn leave(&self, key: ReplicaKey) {
         let mut registry = self.registry.lock();
         if let Some(before) = registry.followed.remove(&key) {
             self.send_command(&mut registry, before.leader, &before.partition, None);
@@ -260,7 +261,7 @@ impl Replication {
     ///
     /// Call it only after this broker has registered. Leaders identify followers by their broker epoch, and an earlier
     /// incarnation of this broker may have had a longer log (KIP-903).
-    pub fn start(&self) {
+    pub(crate) fn start(&self) {
         let mut registry = self.registry.lock();
         registry.started = true;
         let all: Vec<_> = registry.followed.values().map(|f| (f.leader, f.epoch, Arc::clone(&f.partition))).collect();
@@ -270,7 +271,7 @@ impl Replication {
     }
 
     /// Stops the fetchers and waits until they no longer append.
-    pub async fn shutdown(&self) {
+    pub(crate) async fn shutdown(&self) {
         let fetchers = {
             let mut registry = self.registry.lock();
             registry.stopped = true;
@@ -285,12 +286,12 @@ impl Replication {
     }
 
     /// Returns the replication throttles.
-    pub const fn throttles(&self) -> &Arc<Throttles> {
+    pub(crate) const fn throttles(&self) -> &Arc<Throttles> {
         &self.throttles
     }
 
     /// Applies the throttle rates from the metadata image: this broker's config, or else the cluster-wide default.
-    pub fn configure(&self, image: &MetadataImage) {
+    pub(crate) fn configure(&self, image: &MetadataImage) {
         let now = TimestampMs::steady();
         for (name, throttle) in [
             ("leader.replication.throttled.rate", &self.throttles.leader),
@@ -304,7 +305,7 @@ impl Replication {
     }
 
     /// Returns the number of partitions that this broker follows.
-    pub fn followed(&self) -> usize {
+    fn followed(&self) -> usize {
         self.registry.lock().followed.len()
     }
 

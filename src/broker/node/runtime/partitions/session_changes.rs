@@ -35,7 +35,7 @@ impl SessionChanges {
     }
 
     /// Marks a slot as changed and wakes the waiting fetch.
-    pub fn put(&self, slot: usize) {
+    pub(crate) fn put(&self, slot: usize) {
         self.record(slot, true);
     }
 
@@ -76,7 +76,7 @@ impl SessionChanges {
     }
 
     /// Takes the changed slots, without duplicates.
-    pub fn take(&self) -> Vec<usize> {
+    pub(crate) fn take(&self) -> Vec<usize> {
         let mut changed = self.changed.lock();
         let slots = std::mem::take(&mut changed.slots);
         changed.has_woken = false;
@@ -87,7 +87,7 @@ impl SessionChanges {
     }
 
     /// Resolves after a change. It may also resolve for a change that was already taken.
-    pub async fn wait(&self) {
+    pub(crate) async fn wait(&self) {
         self.woken.notified().await;
     }
 }

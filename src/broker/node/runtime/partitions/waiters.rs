@@ -22,7 +22,7 @@ pub struct FetchWaiter {
 
 impl FetchWaiter {
     /// Creates a waiter that needs `missing` more bytes.
-    pub fn new(missing: i64) -> Arc<FetchWaiter> {
+    pub(crate) fn new(missing: i64) -> Arc<FetchWaiter> {
         Arc::new(FetchWaiter {
             missing: AtomicI64::new(missing.max(1)),
             done: AtomicBool::new(false),
@@ -33,33 +33,33 @@ impl FetchWaiter {
     }
 
     /// Counts new readable bytes, and wakes the fetch when there are enough.
-    pub fn arrived(&self, bytes: i64) {
+    fn arrived(&self, bytes: i64) {
         if self.missing.fetch_sub(bytes, Ordering::AcqRel) <= bytes {
             self.wake();
         }
     }
 
     /// Wakes the fetch regardless of its bytes, because its partition changed, failed or has a new leader.
-    pub fn wake(&self) {
+    pub(crate) fn wake(&self) {
         if !self.done.swap(true, Ordering::AcqRel) {
             self.woken.notify_one();
         }
     }
 
     /// Resolves when woken.
-    pub async fn wait(&self) {
+    pub(crate) async fn wait(&self) {
         self.woken.notified().await;
     }
 
     /// Notifies a follower's fetch of a new high watermark.
-    pub fn notify_high_watermark(&self) {
+    pub(crate) fn notify_high_watermark(&self) {
         if !self.has_new_high_watermark.swap(true, Ordering::AcqRel) {
             self.high_watermark_changed.notify_one();
         }
     }
 
     /// Resolves when there is a new high watermark.
-    pub async fn wait_for_news(&self) {
+    pub(crate) async fn wait_for_news(&self) {
         self.high_watermark_changed.notified().await;
     }
 
@@ -71,7 +71,7 @@ impl FetchWaiter {
 /// The fetch's handle to its waiter. When it is dropped, for example on a client disconnect, partitions discard the
 /// waiter.
 #[derive(Debug)]
-pub struct WaitingFetch(Arc<FetchWaiter>);
+pub(crate) struct WaitingFetch(Arc<FetchWaiter>);
 
 impl WaitingFetch {
     /// Creates a waiter that needs `missing` more bytes.
@@ -96,7 +96,7 @@ impl Drop for WaitingFetch {
 
 /// The waiters of one partition. The lists are allocated for the first waiter.
 #[derive(Debug, Default)]
-pub struct Waiters(Option<Box<Lists>>);
+pub(crate) struct Waiters(Option<Box<Lists>>);
 
 #[derive(Debug, Default)]
 struct Lists {
@@ -116,12 +116,12 @@ struct Lists {
 type OffsetWaiter = (Offset, oneshot::Sender<Result<(), ErrorCode>>);
 
 /// Resolves when an append is committed or durable.
-pub type Settled = oneshot::Receiver<Result<(), ErrorCode>>;
+pub(crate) type Settled = oneshot::Receiver<Result<(), ErrorCode>>;
 
 /// Appends that have become durable. Completing them wakes tasks, so it is done outside the partition lock.
 #[derive(Debug, Default)]
 #[must_use]
-pub struct Durable(Vec<OffsetWaiter>);
+pub(crate) struct Durable(Vec<OffsetWaiter>);
 
 impl Durable {
     /// Completes the appends.

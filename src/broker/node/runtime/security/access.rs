@@ -52,7 +52,7 @@ fn has_same_acls(one: &MetadataImage, other: &MetadataImage) -> bool {
 
 impl Access {
     /// Creates the authorizer from the broker config. Invalid values have already been reported at startup.
-    pub fn new(config: &BrokerConfig, audit: Arc<Audit>) -> Access {
+    pub(crate) fn new(config: &BrokerConfig, audit: Arc<Audit>) -> Access {
         let is_on = config.authorizer_class_name().is_some_and(|class| !class.is_empty());
         let policy =
             || AccessPolicy::parse(config.raw(SUPER_USERS), config.raw(OPEN_WITHOUT_ENTRIES)).unwrap_or_default();
@@ -67,7 +67,7 @@ impl Access {
 
     /// Returns the permissions of a client under the ACLs of an image. This is cheap unless the ACLs changed since the
     /// last call.
-    pub fn permissions(&self, image: &Arc<MetadataImage>, origin: &Arc<Origin>) -> Permissions {
+    pub(crate) fn permissions(&self, image: &Arc<MetadataImage>, origin: &Arc<Origin>) -> Permissions {
         let Some(policy) = self.policy.as_ref().filter(|_| !origin.is_own) else { return Permissions::ALL };
         let is_super_user = policy.is_super_user(&origin.principal);
         if is_super_user && !self.observers.audit.wants(audit::Kind::Allowed) {
@@ -159,7 +159,7 @@ impl PrincipalAcls {
 
 impl Permissions {
     /// Permissions that allow every operation.
-    pub const ALL: Permissions = Permissions(None);
+    pub(crate) const ALL: Permissions = Permissions(None);
 
     /// Returns whether any operation may be denied.
     pub const fn are_bounded(&self) -> bool {
@@ -168,7 +168,7 @@ impl Permissions {
 
     /// Returns whether `operation` is allowed on the named resource, without auditing (Kafka's `logIfDenied=false`).
     /// Use it to filter a response, or when the operation is one of several that would suffice.
-    pub fn allow(&self, operation: Operation, kind: ResourceType, name: &str) -> bool {
+    pub(crate) fn allow(&self, operation: Operation, kind: ResourceType, name: &str) -> bool {
         self.0.as_ref().is_none_or(|acls| acls.allow(operation, kind, name))
     }
 
@@ -184,7 +184,7 @@ impl Permissions {
     }
 
     /// Authorizes an operation on the cluster, and records the result in the audit log.
-    pub fn grant_cluster(&self, operation: Operation) -> bool {
+    pub(crate) fn grant_cluster(&self, operation: Operation) -> bool {
         self.grant(operation, ResourceType::Cluster, CLUSTER)
     }
 
@@ -194,7 +194,7 @@ impl Permissions {
     }
 
     /// Returns whether `operation` may be allowed on at least one resource of this type.
-    pub fn allow_somewhere(&self, operation: Operation, kind: ResourceType) -> bool {
+    pub(crate) fn allow_somewhere(&self, operation: Operation, kind: ResourceType) -> bool {
         let allows = |acls: &PrincipalAcls| {
             acls.is_super_user || acls.rules.allows_somewhere(acls.subject, operation, kind, acls.is_open)
         };
@@ -205,7 +205,7 @@ impl Permissions {
     ///
     /// # Errors
     /// The authorization error of the resource type.
-    pub fn check(&self, operation: Operation, kind: ResourceType, name: &str) -> Result<(), ErrorCode> {
+    pub(crate) fn check(&self, operation: Operation, kind: ResourceType, name: &str) -> Result<(), ErrorCode> {
         if self.grant(operation, kind, name) { Ok(()) } else { Err(authorization_error(kind)) }
     }
 
@@ -226,7 +226,7 @@ impl Permissions {
     }
 
     /// Returns the operations allowed on a resource as a bit field (`AuthHelper.authorizedOperations`).
-    pub fn operations(&self, kind: ResourceType, name: &str) -> i32 {
+    pub(crate) fn operations(&self, kind: ResourceType, name: &str) -> i32 {
         let allowed = kind.operations().iter().filter(|operation| self.allow(**operation, kind, name));
         allowed.fold(0, |bits, operation| bits | 1 << operation.code())
     }
@@ -255,7 +255,7 @@ impl Broker {
     }
 
     /// Authorizes `operation` on the named resource for the client that sent a request.
-    pub fn allows(&self, origin: &Arc<Origin>, operation: Operation, kind: ResourceType, name: &str) -> bool {
+    pub(crate) fn allows(&self, origin: &Arc<Origin>, operation: Operation, kind: ResourceType, name: &str) -> bool {
         self.permissions(origin).grant(operation, kind, name)
     }
 }

@@ -17,7 +17,8 @@ use foldhash::fast::RandomState;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-pub use self::event::{Access, Change, Event, EventDetails, Kind, Login, entry_json, is_denial};
+pub use self::event::{Change, Kind};
+pub(crate) use self::event::{Access, Event, EventDetails, Login, entry_json, is_denial};
 use self::writer::{Target, Writer};
 use super::origin::Origin;
 use crate::runtime::support::log_rate_limiter::{LogRateLimiter, RefusalLogLimiter};
@@ -119,7 +120,7 @@ impl Audit {
     ///
     /// # Errors
     /// Returns a message that explains why the audit file cannot be written.
-    pub fn begin(config: &BrokerConfig) -> Result<Arc<Audit>, String> {
+    pub(crate) fn begin(config: &BrokerConfig) -> Result<Arc<Audit>, String> {
         let name = config.audit_file();
         if name.is_empty() {
             return Ok(Arc::new(Audit::without_file()));
@@ -158,7 +159,7 @@ impl Audit {
     }
 
     /// Records an authorization result without delaying the response.
-    pub fn access(&self, origin: &Arc<Origin>, access: Access) {
+    pub(crate) fn access(&self, origin: &Arc<Origin>, access: Access) {
         if access.is_allowed && !self.recent.lock().is_new(origin, &access, Instant::now()) {
             return;
         }
@@ -176,7 +177,7 @@ impl Audit {
     }
 
     /// Records an authentication attempt.
-    pub fn login(&self, origin: &Arc<Origin>, login: Login) {
+    pub(crate) fn login(&self, origin: &Arc<Origin>, login: Login) {
         if let Some(trail) = self.trail.as_ref().filter(|_| self.wants(Kind::Logins)) {
             trail.enqueue(Event { origin: Arc::clone(origin), what: EventDetails::Login(login) });
         }
@@ -201,7 +202,7 @@ impl Audit {
     }
 
     /// Flushes the remaining lines. Blocks until they are written or a timeout expires.
-    pub fn stop(&self) {
+    pub(crate) fn stop(&self) {
         let Some(thread) = self.writer.lock().take() else { return };
         if let Some(trail) = &self.trail {
             trail.0.lock().queue = None;

@@ -82,7 +82,7 @@ impl Authenticator {
     ///
     /// # Errors
     /// Returns a message that describes the invalid config or the provider's failure.
-    pub async fn begin(config: &BrokerConfig) -> Result<Authenticator, String> {
+    pub(crate) async fn begin(config: &BrokerConfig) -> Result<Authenticator, String> {
         let authenticator = Authenticator::from_config(config).await?;
         for (listener, rules) in authenticator.kerberos_listeners() {
             let checked = rules.check_keytab().await;
@@ -144,18 +144,18 @@ impl Authenticator {
     }
 
     /// Returns whether delegation tokens are enabled.
-    pub const fn has_tokens(&self) -> bool {
+    pub(crate) const fn has_tokens(&self) -> bool {
         self.token_secret.is_some()
     }
 
     /// Returns the HMAC of a delegation token, which its owner and renewers use to identify it. Returns `None` if no
     /// secret key is set.
-    pub fn token_hmac(&self, id: &str) -> Option<Vec<u8>> {
+    pub(crate) fn token_hmac(&self, id: &str) -> Option<Vec<u8>> {
         Some(self.token_secret.as_ref()?.hmac(id))
     }
 
     /// Returns the SCRAM credential of a delegation token. Its password is the base64 text of its HMAC.
-    pub fn token_credential(&self, mechanism: ScramMechanism, id: &str) -> Option<ScramCredential> {
+    pub(crate) fn token_credential(&self, mechanism: ScramMechanism, id: &str) -> Option<ScramCredential> {
         let key = (id.to_owned(), mechanism.code());
         if let Some(known) = self.token_credentials.lock().get(&key) {
             return Some(known.clone());
@@ -172,7 +172,7 @@ impl Authenticator {
     }
 
     /// Returns a decoy credential for a user that does not exist. It is the same on all nodes and across restarts.
-    pub fn decoy_credential(
+    pub(crate) fn decoy_credential(
         &self,
         cluster_id: &str,
         mechanism: ScramMechanism,

@@ -61,7 +61,7 @@ pub struct Origin {
 
 impl Origin {
     /// Sets the API of the current request. Requests already in flight keep their value.
-    pub fn set_api(this: &mut Arc<Origin>, api: ApiKey) {
+    pub(crate) fn set_api(this: &mut Arc<Origin>, api: ApiKey) {
         if this.api != Some(api) {
             Arc::make_mut(this).api = Some(api);
         }
@@ -71,7 +71,7 @@ impl Origin {
 impl Origin {
     /// Returns whether client quotas apply. They do not apply on a controller listener, where throttling could get a
     /// node fenced.
-    pub fn is_client(&self) -> bool {
+    pub(crate) fn is_client(&self) -> bool {
         !self.is_own && self.face == ListenerRole::Broker
     }
 

@@ -17,7 +17,7 @@ use std::time::Duration;
 use arc_swap::ArcSwap;
 use parking_lot::Mutex;
 
-pub use self::addresses::{Addresses, address_of};
+pub(crate) use self::addresses::{Addresses, address_of};
 use super::origin::Origin;
 use logbus_config::BrokerConfig;
 use logbus_model::TimestampMs;
@@ -45,7 +45,7 @@ pub struct Quotas {
 
 /// Whether a fetch may return its records, and the throttle time in milliseconds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Share {
+pub(crate) enum Share {
     /// The records are returned. A batch that exceeds the quota on its own is returned too if the client has been idle,
     /// because it could never be fetched otherwise.
     Whole(u32),
@@ -54,13 +54,13 @@ pub enum Share {
 }
 
 /// Returns the configured window over which client usage is measured.
-pub fn span(config: &BrokerConfig) -> Span {
+pub(crate) fn span(config: &BrokerConfig) -> Span {
     Span::new(config.quota_window_num(), config.quota_window_size_seconds())
 }
 
 impl Quotas {
     /// Creates an instance without quotas. No client is throttled until metadata is loaded.
-    pub fn new(config: &BrokerConfig) -> Quotas {
+    pub(crate) fn new(config: &BrokerConfig) -> Quotas {
         let span = span(config);
         let accounts = || Mutex::new(Accounts::new(span, MAX_ACCOUNTS_PER_SHARD));
         Quotas {
@@ -74,12 +74,12 @@ impl Quotas {
     }
 
     /// Returns the connection rate quotas of IP addresses.
-    pub const fn addresses(&self) -> &Arc<Addresses> {
+    pub(crate) const fn addresses(&self) -> &Arc<Addresses> {
         &self.addresses
     }
 
     /// Applies the quotas of an image.
-    pub fn update(&self, image: &MetadataImage) {
+    pub(crate) fn update(&self, image: &MetadataImage) {
         let limits = Resource::ALL.map(|resource| Limits::new(resource, image.quotas()));
         let mut enabled = 0;
         for (resource, limits) in Resource::ALL.into_iter().zip(&limits) {
@@ -97,13 +97,13 @@ impl Quotas {
 
     /// Returns whether any quota is configured.
     #[inline]
-    pub fn hold_anybody(&self) -> bool {
+    pub(crate) fn hold_anybody(&self) -> bool {
         self.enabled.load(Ordering::Relaxed) != 0
     }
 
     /// Returns whether any quota is configured for a resource.
     #[inline]
-    pub fn hold(&self, resource: Resource) -> bool {
+    pub(crate) fn hold(&self, resource: Resource) -> bool {
         self.enabled.load(Ordering::Relaxed) & (1 << resource as u8) != 0
     }
 
@@ -147,13 +147,13 @@ impl Quotas {
 
     /// Records a produce request of `bytes` bytes, and returns the throttle time in milliseconds.
     #[inline]
-    pub fn produced(&self, origin: &Origin, bytes: usize) -> u32 {
+    pub(crate) fn produced(&self, origin: &Origin, bytes: usize) -> u32 {
         if self.hold(Resource::Produce) { self.charge(Resource::Produce, origin, bytes as f64) } else { 0 }
     }
 
     /// Records a fetch of `bytes` bytes, and returns whether the client may receive them now.
     #[inline]
-    pub fn fetched(&self, origin: &Origin, bytes: impl FnOnce() -> usize) -> Share {
+    pub(crate) fn fetched(&self, origin: &Origin, bytes: impl FnOnce() -> usize) -> Share {
         if self.hold_anybody() { self.charge_fetch(origin, bytes() as f64) } else { Share::Whole(0) }
     }
 
@@ -187,7 +187,7 @@ impl Quotas {
     /// Returns the maximum bytes of records in one fetch response. A larger response could never be within the client's
     /// quota.
     #[inline]
-    pub fn fetch_at_most(&self, origin: &Origin) -> usize {
+    pub(crate) fn fetch_at_most(&self, origin: &Origin) -> usize {
         if !self.hold(Resource::Fetch) {
             return usize::MAX;
         }
@@ -198,12 +198,12 @@ impl Quotas {
     }
 
     /// Records time spent on a client's requests, and returns the throttle time in milliseconds.
-    pub fn worked(&self, origin: &Origin, time: Duration) -> u32 {
+    pub(crate) fn worked(&self, origin: &Origin, time: Duration) -> u32 {
         self.charge(Resource::Request, origin, time.as_secs_f64() * 100.0)
     }
 
     /// Records time spent on a client's requests that have no response yet.
-    pub fn worked_on(&self, origin: &Origin, time: Duration) {
+    pub(crate) fn worked_on(&self, origin: &Origin, time: Duration) {
         let percent = time.as_secs_f64() * 100.0;
         self.with_account(Resource::Request, origin, |accounts, hash, holder, limit, now| {
             accounts.charge(hash, holder, limit, percent, now);
@@ -211,7 +211,7 @@ impl Quotas {
     }
 
     /// Records a throttle time that the controller imposed on a client.
-    pub fn paused_by_controller(&self, origin: &Origin, ms: u32) {
+    pub(crate) fn paused_by_controller(&self, origin: &Origin, ms: u32) {
         self.with_account(Resource::Mutations, origin, |accounts, hash, holder, limit, now| {
             accounts.paused(hash, holder, limit, i64::from(ms), now);
         });

@@ -77,7 +77,7 @@ impl Cleaner {
     }
 
     /// Stops the threads after their current read or write.
-    pub fn stop(&self) {
+    pub(crate) fn stop(&self) {
         self.throttler.stop();
     }
 }

@@ -32,13 +32,13 @@ pub struct DirectoryReports {
 
 impl DirectoryReports {
     /// Queues the assignment of a replica to a directory.
-    pub fn submit(&self, replica: ReplicaKey, directory: Uuid) {
+    pub(crate) fn submit(&self, replica: ReplicaKey, directory: Uuid) {
         self.pending.lock().insert(replica, directory);
         self.wake.notify_one();
     }
 
     /// Drops the pending assignment of a removed replica.
-    pub fn forget(&self, replica: ReplicaKey) {
+    pub(crate) fn forget(&self, replica: ReplicaKey) {
         self.pending.lock().remove(&replica);
     }
 
@@ -69,7 +69,7 @@ impl DirectoryReports {
 }
 
 /// Sends pending assignments to the controller until the task is cancelled.
-pub async fn run(
+pub(crate) async fn run(
     reports: Arc<DirectoryReports>,
     broker_id: BrokerId,
     metadata: Arc<MetadataCache>,

@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 use tokio::runtime::Handle;
 use tracing::{info, warn};
 
-pub use self::shutdown::close;
+pub(crate) use self::shutdown::close;
 #[cfg(test)]
 pub(in crate::runtime) use self::shutdown::close_logs;
 use super::disk_usage::enforce_disk_usage_limit;
@@ -74,7 +74,7 @@ type ActivePartitions = HashMap<PartitionKey, (Arc<Partition>, Option<Offset>)>;
 
 /// Maintains the logs until the broker shuts down. Meanwhile, recovery threads open the logs that no request has opened
 /// yet. Tasks on `runtime` take over the logs that turn out to be corrupt.
-pub fn run(broker: &Broker, runtime: &Handle) {
+pub(crate) fn run(broker: &Broker, runtime: &Handle) {
     let disks = &Disk::all(broker.replicas.dirs(), broker.config.metadata_log_dir());
     std::thread::scope(|scope| {
         let _stop = StopOnDrop(disks);

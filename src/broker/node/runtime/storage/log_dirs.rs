@@ -54,7 +54,7 @@ pub enum LogDirError {
 
 /// Tracks whether the disk of a log directory is full.
 #[derive(Debug, Default)]
-pub struct DiskSpace {
+pub(crate) struct DiskSpace {
     is_full: AtomicBool,
     is_reserve_low: AtomicBool,
     /// Time of the last "disk is full" warning, and whether it was logged for the current occurrence.
@@ -202,7 +202,7 @@ impl LogDir {
     }
 
     /// Returns the path as an `Arc` that all of its partitions share.
-    pub fn shared_path(&self) -> Arc<Path> {
+    pub(crate) fn shared_path(&self) -> Arc<Path> {
         Arc::clone(&self.path)
     }
 
@@ -212,12 +212,12 @@ impl LogDir {
     }
 
     /// Returns the directory id from `meta.properties`.
-    pub const fn id(&self) -> Uuid {
+    pub(crate) const fn id(&self) -> Uuid {
         self.id
     }
 
     /// Returns whether the last shutdown was clean.
-    pub const fn was_clean(&self) -> bool {
+    const fn was_clean(&self) -> bool {
         self.clean_epoch.is_some()
     }
 
@@ -232,7 +232,7 @@ impl LogDir {
     }
 
     /// Takes the directory offline. Returns `true` if it was online.
-    pub fn fail(&self) -> bool {
+    pub(crate) fn fail(&self) -> bool {
         self.fail_with(&"an I/O error")
     }
 
@@ -273,17 +273,17 @@ impl LogDir {
     }
 
     /// Returns the free space status of its disk.
-    pub const fn disk_space(&self) -> &Arc<DiskSpace> {
+    pub(crate) const fn disk_space(&self) -> &Arc<DiskSpace> {
         &self.disk_space
     }
 
     /// Returns the offset checkpoints of its partitions.
-    pub const fn checkpoints(&self) -> &Mutex<OffsetCheckpoints> {
+    pub(crate) const fn checkpoints(&self) -> &Mutex<OffsetCheckpoints> {
         &self.checkpoints
     }
 
     /// Returns a partition's recovery parameters and high watermark from the checkpoints.
-    pub fn checkpointed(&self, name: &TopicPartition) -> (RecoverySpec, Offset) {
+    pub(crate) fn checkpointed(&self, name: &TopicPartition) -> (RecoverySpec, Offset) {
         let checkpoints = self.checkpoints.lock();
         let high_watermark = checkpoints.high_watermarks.get(name);
         let spec = RecoverySpec {
@@ -309,7 +309,7 @@ impl LogDir {
     }
 
     /// Returns the directories of deleted partitions that the previous run did not remove.
-    pub fn leftovers(&self) -> &[PathBuf] {
+    pub(crate) fn leftovers(&self) -> &[PathBuf] {
         &self.leftovers
     }
 
@@ -328,7 +328,7 @@ impl LogDir {
     }
 
     /// Claims a partition's directory for a local replica. Returns whether the directory exists.
-    pub fn claim(&self, name: &TopicPartition) -> bool {
+    pub(crate) fn claim(&self, name: &TopicPartition) -> bool {
         self.missing.lock().remove(name);
         self.unclaimed.lock().remove(name)
     }
@@ -339,19 +339,19 @@ impl LogDir {
     }
 
     /// Releases a partition. Its directory, if it has one, stays on disk.
-    pub fn release(&self, name: &TopicPartition) {
+    pub(crate) fn release(&self, name: &TopicPartition) {
         if self.partition_path(name).is_dir() {
             self.unclaimed.lock().insert(name.clone());
         }
     }
 
     /// Returns the path of a partition's unclaimed future log in this directory.
-    pub fn future(&self, name: &TopicPartition) -> Option<PathBuf> {
+    pub(crate) fn future(&self, name: &TopicPartition) -> Option<PathBuf> {
         self.futures.lock().get(name)?.last().cloned()
     }
 
     /// Claims a partition's future log and returns its path.
-    pub fn claim_future(&self, name: &TopicPartition) -> Option<PathBuf> {
+    pub(crate) fn claim_future(&self, name: &TopicPartition) -> Option<PathBuf> {
         let mut futures = self.futures.lock();
         let path = futures.get_mut(name)?.pop();
         futures.retain(|_, paths| !paths.is_empty());
@@ -359,17 +359,17 @@ impl LogDir {
     }
 
     /// Returns the partitions whose future logs are unclaimed.
-    pub fn unclaimed_futures(&self) -> Vec<TopicPartition> {
+    pub(crate) fn unclaimed_futures(&self) -> Vec<TopicPartition> {
         self.futures.lock().keys().cloned().collect()
     }
 
     /// Returns whether the directory is cordoned and accepts no new partitions.
-    pub fn is_cordoned(&self) -> bool {
+    pub(crate) fn is_cordoned(&self) -> bool {
         self.cordoned.load(Ordering::Relaxed)
     }
 
     /// Adjusts the partition count by `change`.
-    pub fn count(&self, change: isize) {
+    pub(crate) fn count(&self, change: isize) {
         if change >= 0 {
             self.partitions.fetch_add(change.unsigned_abs(), Ordering::Relaxed);
         } else {
@@ -378,12 +378,12 @@ impl LogDir {
     }
 
     /// Returns the number of partitions in the directory.
-    pub fn partition_count(&self) -> usize {
+    fn partition_count(&self) -> usize {
         self.partitions.load(Ordering::Relaxed)
     }
 
     /// Returns the path of a partition's directory.
-    pub fn partition_path(&self, name: &TopicPartition) -> PathBuf {
+    pub(crate) fn partition_path(&self, name: &TopicPartition) -> PathBuf {
         self.path.join(name.to_string())
     }
 }
@@ -406,7 +406,7 @@ impl LogDirs {
     ///
     /// # Errors
     /// Fails if a directory belongs to another cluster or node, or if none is usable.
-    pub fn open(
+    pub(crate) fn open(
         paths: &[PathBuf],
         metadata_dir: &Path,
         node: BrokerId,
@@ -521,18 +521,18 @@ impl LogDirs {
     }
 
     /// Returns the directory at `path`.
-    pub fn at(&self, path: &Path) -> Option<&LogDir> {
+    pub(crate) fn at(&self, path: &Path) -> Option<&LogDir> {
         self.dirs.iter().find(|dir| &*dir.path == path)
     }
 
     /// Returns the directory with this id.
-    pub fn by_id(&self, id: Uuid) -> Option<&LogDir> {
+    pub(crate) fn by_id(&self, id: Uuid) -> Option<&LogDir> {
         self.dirs.iter().find(|dir| dir.id == id)
     }
 
     /// Chooses the directory for a new partition: the one assigned by the controller, or else the one with the fewest
     /// partitions. Cordoned directories are used only if there is no other.
-    pub fn place(&self, wanted: Option<Uuid>) -> Option<&LogDir> {
+    pub(crate) fn place(&self, wanted: Option<Uuid>) -> Option<&LogDir> {
         let online = || self.dirs.iter().filter(|dir| !dir.is_offline());
         wanted.and_then(|id| online().find(|dir| dir.id == id)).or_else(|| {
             online().min_by_key(|dir| (dir.is_cordoned(), dir.disk_space().is_full(), dir.partition_count()))
@@ -541,7 +541,7 @@ impl LogDirs {
 
     /// Returns the directory that holds a partition's unclaimed log. If there are several, the one known to the
     /// controller is preferred.
-    pub fn holding(&self, name: &TopicPartition, known: Option<Uuid>) -> Option<&LogDir> {
+    pub(crate) fn holding(&self, name: &TopicPartition, known: Option<Uuid>) -> Option<&LogDir> {
         self.copies_of(name).min_by_key(|dir| known != Some(dir.id))
     }
 
@@ -557,13 +557,13 @@ impl LogDirs {
 
     /// Returns the directory that holds a partition's unclaimed future log. If there are several, the one known to the
     /// controller is preferred.
-    pub fn holding_future(&self, name: &TopicPartition, known: Option<Uuid>) -> Option<&LogDir> {
+    pub(crate) fn holding_future(&self, name: &TopicPartition, known: Option<Uuid>) -> Option<&LogDir> {
         let holds = |dir: &&LogDir| !dir.is_offline() && dir.futures.lock().contains_key(name);
         self.dirs.iter().filter(holds).min_by_key(|dir| known != Some(dir.id))
     }
 
     /// Cordons the directories at `paths` and uncordons the others. `*` matches all directories (KIP-1066).
-    pub fn cordon(&self, paths: &[String]) {
+    pub(crate) fn cordon(&self, paths: &[String]) {
         let has_changed = |dir: &&LogDir| {
             let named = paths.iter().any(|path| path == "*" || Path::new(path) == &*dir.path);
             dir.cordoned.swap(named, Ordering::Relaxed) != named
@@ -588,19 +588,19 @@ impl LogDirs {
     }
 
     /// Returns whether all configured directories are online.
-    pub fn all_online(&self) -> bool {
+    pub(crate) fn all_online(&self) -> bool {
         self.left_out.is_empty() && !self.dirs.iter().any(LogDir::is_offline)
     }
 
     /// Returns whether the directory with this id is online.
-    pub fn is_online(&self, id: Uuid) -> bool {
+    pub(crate) fn is_online(&self, id: Uuid) -> bool {
         self.by_id(id).is_some_and(|dir| !dir.is_offline())
     }
 
     /// Returns the broker epoch of the last clean shutdown, or -1 unless all directories agree on it and have their logs
     /// (`LogManager.readBrokerEpochFromCleanShutdownFiles`). The broker sends it when it registers, to prove that it
     /// lost no in-sync data (KIP-966).
-    pub fn clean_epoch(&self) -> i64 {
+    pub(crate) fn clean_epoch(&self) -> i64 {
         let is_complete = self.left_out.is_empty() && self.dirs.iter().all(|dir| dir.missing.lock().is_empty());
         let mut epochs = self.dirs.iter().map(|dir| dir.clean_epoch.unwrap_or(-1));
         match epochs.next() {

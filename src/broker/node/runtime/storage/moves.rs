@@ -8,7 +8,7 @@
 //! renames both directories and replaces the current log.
 
 mod alter;
-pub mod mover;
+pub(crate) mod mover;
 #[cfg(test)]
 mod tests;
 
@@ -28,7 +28,7 @@ use logbus_state::replication::{ReplicaKey, Throttle};
 
 /// A copy of a replica in another log directory that will replace it. Kafka calls this a future replica.
 #[derive(Debug)]
-pub struct FutureReplica {
+pub(crate) struct FutureReplica {
     partition: Arc<Partition>,
     home: Arc<LogDirContext>,
     to: Uuid,
@@ -92,7 +92,7 @@ impl FutureReplica {
     }
 
     /// Returns whether the move has completed or was cancelled.
-    pub fn is_over(&self) -> bool {
+    fn is_over(&self) -> bool {
         self.finished.load(Ordering::Acquire)
     }
 
@@ -124,7 +124,7 @@ struct MoveQueue {
 
 /// The future replicas of this broker.
 #[derive(Debug, Default)]
-pub struct FutureReplicas {
+pub(crate) struct FutureReplicas {
     moves: Mutex<MoveQueue>,
     due: Condvar,
     /// `replica.alter.log.dirs.io.max.bytes.per.second`.
@@ -135,7 +135,7 @@ pub struct FutureReplicas {
 
 impl FutureReplicas {
     /// Takes the lock that must be held to start or cancel a move.
-    pub fn change(&self) -> MutexGuard<'_, ()> {
+    fn change(&self) -> MutexGuard<'_, ()> {
         self.changes.lock()
     }
 
@@ -177,7 +177,7 @@ impl FutureReplicas {
     }
 
     /// Records the preferred directory for a replica that may be created later.
-    pub fn prefer(&self, name: TopicPartition, dir: Uuid) {
+    fn prefer(&self, name: TopicPartition, dir: Uuid) {
         self.moves.lock().preferred.insert(name, dir);
     }
 

@@ -73,7 +73,7 @@ impl CheckpointFile {
 
 /// The entries of one checkpoint file. As in Kafka, a missing entry means offset 0, so empty partitions have none.
 #[derive(Debug, Default)]
-pub struct CheckpointedOffsets {
+pub(crate) struct CheckpointedOffsets {
     offsets: Entries,
     /// Number of changes to `offsets`.
     version: u64,
@@ -142,7 +142,7 @@ impl CheckpointedOffsets {
 
 /// The checkpoint files of one directory.
 #[derive(Debug, Default)]
-pub struct OffsetCheckpoints {
+pub(crate) struct OffsetCheckpoints {
     /// Recovery points: the offsets up to which the logs are synced.
     pub recovery_points: CheckpointedOffsets,
     /// High watermarks.

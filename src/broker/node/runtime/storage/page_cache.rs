@@ -30,7 +30,7 @@ const BALLOON: &str = "0x0005";
 const REPORTS_FREE_PAGES: usize = 5;
 
 /// Returns the limit for a value of `log.cache.bytes`. With -1, there is a limit only if the host reclaims free memory.
-pub fn bound(setting: i64, host_reclaims: bool, memory: u64) -> Option<u64> {
+pub(crate) fn bound(setting: i64, host_reclaims: bool, memory: u64) -> Option<u64> {
     match u64::try_from(setting) {
         Ok(0) => None,
         Ok(bytes) => Some(bytes),
@@ -39,12 +39,12 @@ pub fn bound(setting: i64, host_reclaims: bool, memory: u64) -> Option<u64> {
 }
 
 /// Returns the machine's total memory in bytes, or `u64::MAX` if it is unknown, so that no default shrinks.
-pub fn machine_memory() -> u64 {
+pub(crate) fn machine_memory() -> u64 {
     logbus_platform::system::total_memory().unwrap_or(u64::MAX)
 }
 
 /// Returns whether this is a virtual machine with free page reporting, according to `/sys/bus/virtio/devices`.
-pub fn host_takes_back_free_memory(devices: &Path) -> bool {
+pub(crate) fn host_takes_back_free_memory(devices: &Path) -> bool {
     let Ok(entries) = std::fs::read_dir(devices) else { return false };
     entries.filter_map(Result::ok).any(|device| {
         let read = |name: &str| std::fs::read_to_string(device.path().join(name)).unwrap_or_default();
@@ -54,13 +54,13 @@ pub fn host_takes_back_free_memory(devices: &Path) -> bool {
 
 /// Number of bytes that a partition appends before it reports them to the page cache limit. This keeps calls rare and
 /// disk writes large.
-pub const REPORT_BYTES: u64 = 4 << 20;
+pub(crate) const REPORT_BYTES: u64 = 4 << 20;
 /// Minimum number of appended bytes that periodic maintenance reports for a slow partition.
-pub const MIN_REPORT_BYTES: u64 = 64 << 10;
+pub(crate) const MIN_REPORT_BYTES: u64 = 64 << 10;
 
 /// Tracks cached ranges in FIFO order and evicts the oldest ones.
 #[derive(Debug)]
-pub struct PageCacheBound {
+pub(crate) struct PageCacheBound {
     worker: Workers<CacheEvent>,
 }
 

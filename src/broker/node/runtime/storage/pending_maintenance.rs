@@ -13,11 +13,11 @@ use logbus_model::{Offset, PartitionId, TopicPartition, Uuid};
 use logbus_state::transactions::{SyncedProducers, SyncedTopics};
 
 /// A partition's topic id and index.
-pub type PartitionKey = (Uuid, PartitionId);
+pub(crate) type PartitionKey = (Uuid, PartitionId);
 
 /// The maintenance requests since the last [`PendingMaintenance::take`].
 #[derive(Debug, Default, PartialEq, Eq)]
-pub struct Due {
+pub(crate) struct Due {
     /// Partitions that were written or read for the first time since they became idle.
     pub stirred: Vec<PartitionKey>,
     /// Partitions that have written enough to need a new written-offset checkpoint.
@@ -65,7 +65,7 @@ pub(in crate::runtime) trait LogDirOwner: Debug + Send + Sync {
 
 /// The queue from partitions to the maintenance thread.
 #[derive(Debug, Default)]
-pub struct PendingMaintenance {
+pub(crate) struct PendingMaintenance {
     state: Mutex<State>,
     wake: Condvar,
     rejected: Condvar,

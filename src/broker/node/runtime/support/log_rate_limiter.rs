@@ -8,7 +8,7 @@ use tokio::time::Instant;
 
 /// Allows a fixed number of log lines per period, and counts the suppressed events.
 #[derive(Debug)]
-pub struct LogRateLimiter {
+pub(crate) struct LogRateLimiter {
     max_lines: u32,
     period: Duration,
     period_start: Option<Instant>,

@@ -20,7 +20,7 @@ const MAX_BYTES: usize = 16 << 20;
 
 /// The metadata that a response was built from. A new image or a new quorum leader invalidates the response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
-pub struct Stamp {
+pub(crate) struct Stamp {
     /// The position of the metadata image.
     pub image: LogPosition,
     /// The quorum leader, which is not part of the image.
@@ -29,7 +29,7 @@ pub struct Stamp {
 
 /// The parts of a request that determine its response.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub struct CacheKey {
+pub(crate) struct CacheKey {
     /// The API.
     pub api: ApiKey,
     /// The API version.
@@ -55,14 +55,14 @@ pub struct ResponseCache {
 
 impl ResponseCache {
     /// Returns the cached response body for this request and stamp, if there is one.
-    pub fn get(&self, stamp: Stamp, key: &CacheKey) -> Option<Bytes> {
+    pub(crate) fn get(&self, stamp: Stamp, key: &CacheKey) -> Option<Bytes> {
         let entries = self.entries.lock();
         if entries.stamp == stamp { entries.responses.get(key).cloned() } else { None }
     }
 
     /// Caches a response that was built from `stamp`. A new stamp clears the cache. A response from an older image is
     /// not cached.
-    pub fn put(&self, stamp: Stamp, key: &CacheKey, response: Bytes) {
+    pub(crate) fn put(&self, stamp: Stamp, key: &CacheKey, response: Bytes) {
         let size = key.body.len() + response.len();
         let mut entries = self.entries.lock();
         if entries.stamp != stamp {

@@ -7,7 +7,7 @@ use parking_lot::{Condvar, Mutex};
 use tracing::error;
 
 /// Threads that run jobs in FIFO order. They start on demand and end when the pool is dropped.
-pub struct Workers<J> {
+pub(crate) struct Workers<J> {
     threads: usize,
     shared: Arc<Shared<J>>,
 }

@@ -35,7 +35,7 @@ impl Assignor {
     }
 
     /// Returns the name that clients use in `group.remote.assignor`.
-    pub const fn name(self) -> &'static str {
+    pub(crate) const fn name(self) -> &'static str {
         match self {
             Assignor::Uniform => "uniform",
             Assignor::Range => "range",

@@ -48,7 +48,7 @@ impl Argument {
 
 impl Parser {
     /// Returns the usage text.
-    pub fn usage(&self) -> String {
+    fn usage(&self) -> String {
         let mut syntaxes: Vec<String> =
             self.arguments.iter().filter(|a| !a.exclusive).map(Argument::short_syntax).collect();
         let group: Vec<String> = self.arguments.iter().filter(|a| a.exclusive).map(Argument::bare_syntax).collect();

@@ -11,7 +11,7 @@ use logbus_ops::acls::{self, Acl, Entry, Operation, PatternType, Permission};
 
 /// Add ACLs that allow or deny operations
 #[derive(Debug, clap::Args)]
-pub struct Args {
+pub(crate) struct Args {
     #[command(flatten)]
     resources: Resources,
     /// Treat the resource names as prefixes

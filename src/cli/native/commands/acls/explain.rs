@@ -27,7 +27,7 @@ Examples:
 Reads the cluster's ACLs and evaluates them as a logbus or Apache Kafka broker does. The result
 also depends on super.users and allow.everyone.if.no.acl.found. If the brokers do not report
 these configs, the output says so.")]
-pub struct Args {
+pub(crate) struct Args {
     /// Principal to check, as User:NAME
     #[arg(long, value_name = "PRINCIPAL", value_parser = parse_principal)]
     principal: String,

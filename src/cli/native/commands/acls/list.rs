@@ -10,7 +10,7 @@ use logbus_ops::acls::{self, Acl, Filter, PatternType};
 
 /// List ACLs
 #[derive(Debug, clap::Args)]
-pub struct Args {
+pub(crate) struct Args {
     #[command(flatten)]
     resources: Resources,
     /// Only show ACLs for this principal, as User:NAME; may be repeated

@@ -8,7 +8,7 @@ use logbus_ops::acls::{Filter, Operation, PatternType, Permission};
 
 /// Remove ACLs (dry run without --execute)
 #[derive(Debug, clap::Args)]
-pub struct Args {
+pub(crate) struct Args {
     #[command(flatten)]
     resources: Resources,
     /// Match prefixed ACLs instead of literal ones

@@ -22,7 +22,7 @@ Examples:
 
 Evaluates the grants in the file, and contacts no cluster. A profile's restrictions and
 Kafka's ACLs can still deny what a grant allows.")]
-pub struct Args {
+pub(crate) struct Args {
     /// YAML file of the daemon
     #[arg(long, value_name = "FILE")]
     config: PathBuf,

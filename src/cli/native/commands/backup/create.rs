@@ -37,7 +37,7 @@ the machine's role. Set AWS_REGION, and AWS_ENDPOINT_URL for another S3 store.
 gs://BUCKET/PATH: GOOGLE_APPLICATION_CREDENTIALS, or the machine's account.
 az://CONTAINER/PATH: AZURE_STORAGE_ACCOUNT_NAME, and AZURE_STORAGE_ACCOUNT_KEY
 or the machine's identity.")]
-pub struct Args {
+pub(crate) struct Args {
     /// Backup directory, URL such as s3://BUCKET/PATH, or `-` for a stream on stdout
     #[arg(value_name = "DIR")]
     path: PathBuf,

@@ -18,7 +18,7 @@ use logbus_transfer::backup::{Backup, Manifest, Run, TopicStatus};
 Examples:
   logbus backup list nightly
   logbus backup list nightly --runs")]
-pub struct Args {
+pub(crate) struct Args {
     #[command(flatten)]
     source: Source,
     /// List the runs that wrote the backup instead of its topics

@@ -26,7 +26,7 @@ Examples:
 Records expire by their timestamps, from the start of each partition. The backup
 also keeps what a topic's own retention.ms kept at its last finished run, and all
 records of a compacted topic. Later runs do not add removed records again.")]
-pub struct Args {
+pub(crate) struct Args {
     /// Backup directory, or URL such as s3://BUCKET/PATH
     #[arg(value_name = "DIR")]
     path: PathBuf,

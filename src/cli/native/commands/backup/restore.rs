@@ -34,7 +34,7 @@ Examples:
 The whole backup is verified before anything is changed. Group offsets are
 translated, so that consumers resume at the same record. Run the same command
 again to resume an interrupted restore.")]
-pub struct Args {
+pub(crate) struct Args {
     #[command(flatten)]
     source: Source,
     #[command(flatten)]

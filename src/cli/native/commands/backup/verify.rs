@@ -19,7 +19,7 @@ Examples:
 The exit code is 1 if the backup is damaged, 3 if its store is unreachable,
 4 if it lacks something or was pruned meanwhile, and 5 if its last run or the
 backup of a topic did not finish.")]
-pub struct Args {
+pub(crate) struct Args {
     #[command(flatten)]
     source: Source,
     #[command(flatten)]

@@ -13,7 +13,7 @@ use logbus_load_generator::ConnectionsBench;
 
 /// Measure the broker's memory and CPU usage with idle connections
 #[derive(Debug, clap::Args)]
-pub struct Args {
+pub(crate) struct Args {
     /// Number of connections to open
     #[arg(value_name = "N", default_value = "1000")]
     connections: usize,

@@ -11,7 +11,7 @@ use logbus_load_generator::ConsumeBench;
 
 /// Measure consume throughput
 #[derive(Debug, clap::Args)]
-pub struct Args {
+pub(crate) struct Args {
     /// Topic to consume from the beginning
     topic: String,
     /// Stop after this many records [default: stop at the current log end offset]

@@ -12,7 +12,7 @@ use logbus_load_generator::FloorBench;
 
 /// Measure the kernel's own cost of receiving, storing and sending data
 #[derive(Debug, clap::Args)]
-pub struct Args {
+pub(crate) struct Args {
     /// Amount of data to transfer in each direction
     #[arg(long, value_name = "SIZE", default_value = "2GiB", value_parser = display::parse_size)]
     bytes: u64,

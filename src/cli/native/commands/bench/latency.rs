@@ -13,7 +13,7 @@ use logbus_load_generator::LatencyBench;
 
 /// Measure acknowledgment and end-to-end latency at a fixed rate
 #[derive(Debug, clap::Args)]
-pub struct Args {
+pub(crate) struct Args {
     /// Topic to use; records go to its first partition, which must have no other producers
     topic: String,
     /// Records per second

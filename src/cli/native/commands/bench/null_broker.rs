@@ -6,7 +6,7 @@ use logbus_load_generator::NullBroker;
 
 /// Run a broker that responds immediately and stores nothing, to benchmark clients
 #[derive(Debug, clap::Args)]
-pub struct Args {
+pub(crate) struct Args {
     /// Address to listen on and to advertise to clients
     #[arg(long, value_name = "HOST:PORT", default_value = "127.0.0.1:9092")]
     listener: String,

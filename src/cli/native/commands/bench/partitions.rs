@@ -14,7 +14,7 @@ use logbus_load_generator::{Growth, PartitionsBench};
 
 /// Measure the broker's memory and CPU usage with idle partitions
 #[derive(Debug, clap::Args)]
-pub struct Args {
+pub(crate) struct Args {
     /// Total number of partitions to create
     #[arg(value_name = "N", default_value = "1000")]
     partitions: u64,

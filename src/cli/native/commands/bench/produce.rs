@@ -17,7 +17,7 @@ use logbus_wire::compression::Compression;
 
 /// Measure produce throughput
 #[derive(Debug, clap::Args)]
-pub struct Args {
+pub(crate) struct Args {
     /// Topic to produce to; batches go to its partitions round-robin
     topic: String,
     /// Total number of records

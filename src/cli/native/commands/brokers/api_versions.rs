@@ -13,7 +13,7 @@ use logbus_wire::api::ApiKey;
 
 /// Show the API versions that brokers support
 #[derive(Debug, clap::Args)]
-pub struct Args {
+pub(crate) struct Args {
     /// Broker ID [default: all brokers]
     #[arg(value_name = "ID")]
     broker: Option<i32>,

@@ -12,7 +12,7 @@ use logbus_ops::restart::{self, Blocker, Reason, Verdict};
 
 /// Check whether a broker can be restarted safely (exit code 5 if not)
 #[derive(Debug, clap::Args)]
-pub struct Args {
+pub(crate) struct Args {
     /// Broker ID
     #[arg(value_name = "ID")]
     broker: i32,

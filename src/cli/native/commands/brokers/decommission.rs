@@ -21,7 +21,7 @@ const CORDON_CONFIG: &str = "cordoned.log.dirs";
 
 /// Cordon, drain and unregister brokers (exit code 5 if they are empty, but still running)
 #[derive(Debug, clap::Args)]
-pub struct Args {
+pub(crate) struct Args {
     /// Broker IDs; the brokers may already be down
     #[arg(value_name = "ID", required = true)]
     brokers: Vec<i32>,

@@ -11,7 +11,7 @@ use logbus_actions::partitions::Goal;
 
 /// Move all leaders off brokers, without copying data
 #[derive(Debug, clap::Args)]
-pub struct Args {
+pub(crate) struct Args {
     /// Broker IDs
     #[arg(value_name = "ID", required = true)]
     brokers: Vec<i32>,

@@ -19,7 +19,7 @@ use logbus_ops::log_dirs::{self, LogDirDescription};
 
 /// Show a broker's address, load, log directories and out-of-sync replicas
 #[derive(Debug, clap::Args)]
-pub struct Args {
+pub(crate) struct Args {
     /// Broker ID
     #[arg(value_name = "ID")]
     broker: i32,

@@ -9,7 +9,7 @@ use logbus_actions::partitions::{BALANCE_TOLERANCE_PERCENT, Goal, Reassign};
 
 /// Move all replicas off brokers
 #[derive(Debug, clap::Args)]
-pub struct DrainArgs {
+pub(crate) struct DrainArgs {
     /// Broker IDs; the brokers may already be down
     #[arg(value_name = "ID", required = true)]
     brokers: Vec<i32>,
@@ -21,7 +21,7 @@ pub struct DrainArgs {
 ///
 /// The plan copies as little data as it can.
 #[derive(Debug, clap::Args)]
-pub struct RebalanceArgs {
+pub(crate) struct RebalanceArgs {
     /// Allowed deviation of a broker's disk usage and traffic from the mean, in percent
     #[arg(long, value_name = "PERCENT", default_value_t = BALANCE_TOLERANCE_PERCENT)]
     #[arg(value_parser = clap::value_parser!(u8).range(0..=100))]

@@ -21,7 +21,7 @@ use logbus_ops::{OpsError, log_dirs};
 
 /// List brokers with their leader and replica counts
 #[derive(Debug, clap::Args)]
-pub struct Args {
+pub(crate) struct Args {
     #[command(flatten)]
     connect: ConnectionArgs,
     #[command(flatten)]

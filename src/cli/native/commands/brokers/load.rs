@@ -24,7 +24,7 @@ pub(super) const COLUMNS: [&str; 4] = [">IN", ">OUT", ">TO FOLLOWERS", ">LATENCY
 
 /// Show the traffic and request latency of brokers
 #[derive(Debug, clap::Args)]
-pub struct Args {
+pub(crate) struct Args {
     /// Broker ID [default: all brokers]
     #[arg(value_name = "ID")]
     broker: Option<i32>,

@@ -18,7 +18,7 @@ use logbus_ops::log_dirs::{self, LogDirDescription};
 
 /// Show log directories with their disk usage and state
 #[derive(Debug, clap::Args)]
-pub struct Args {
+pub(crate) struct Args {
     /// Broker IDs [default: all brokers]
     #[arg(value_name = "ID")]
     brokers: Vec<i32>,

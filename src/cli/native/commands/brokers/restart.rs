@@ -15,7 +15,7 @@ use logbus_runbooks::restart::{self, Cause, Event, Failure, Options, Report, Sta
 
 /// Restart brokers safely, one at a time
 #[derive(Debug, clap::Args)]
-pub struct Args {
+pub(crate) struct Args {
     /// IDs of brokers or dedicated controllers
     #[arg(value_name = "ID", required_unless_present = "all", conflicts_with = "all")]
     brokers: Vec<i32>,

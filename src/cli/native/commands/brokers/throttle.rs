@@ -22,7 +22,7 @@ use logbus_reassignment::{PlanProgress, Plans};
 /// To slow down a reassignment plan, use `logbus partitions reassign throttle`. While a plan is running, --rate alone
 /// does the same, but a moment later it would throttle all topics.
 #[derive(Debug, clap::Args)]
-pub struct Args {
+pub(crate) struct Args {
     /// Maximum bytes per second that each broker sends and receives, such as 50MB
     #[arg(long, value_name = "RATE", value_parser = parse_rate)]
     rate: Option<u64>,

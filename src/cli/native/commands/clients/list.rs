@@ -18,7 +18,7 @@ const DEFAULT_LIMIT: usize = 20;
 
 /// List clients with their traffic, busiest first
 #[derive(Debug, clap::Args)]
-pub struct Args {
+pub(crate) struct Args {
     /// Only show clients of this topic, or of a pattern with * and ?, ordered by their traffic on it
     #[arg(long, short)]
     topic: Option<String>,

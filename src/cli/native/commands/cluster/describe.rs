@@ -12,7 +12,7 @@ use logbus_ops::cluster::{Nodes, Side, listed_brokers, nodes};
 
 /// Show the ID, controller and brokers of a cluster
 #[derive(Debug, clap::Args)]
-pub struct DescribeArgs {
+pub(crate) struct DescribeArgs {
     #[command(flatten)]
     connect: ConnectionArgs,
     #[command(flatten)]
@@ -21,7 +21,7 @@ pub struct DescribeArgs {
 
 /// Print the cluster ID
 #[derive(Debug, clap::Args)]
-pub struct IdArgs {
+pub(crate) struct IdArgs {
     #[command(flatten)]
     connect: ConnectionArgs,
     #[command(flatten)]

@@ -16,7 +16,7 @@ use logbus_offline::history::{Broker, Change, ChangeFilter, History, HistoryErro
 
 /// Show leader, ISR and config changes from a metadata log (offline)
 #[derive(Debug, clap::Args)]
-pub struct Args {
+pub(crate) struct Args {
     /// A logbus or Apache Kafka metadata.log.dir, its __cluster_metadata-0, or one segment or snapshot
     #[arg(long, value_name = "DIR")]
     metadata_dir: PathBuf,

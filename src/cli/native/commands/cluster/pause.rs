@@ -8,7 +8,7 @@ use logbus_machine::local_cluster::{LocalError, Node, Signal, lock, process_of, 
 
 /// Pause local nodes (SIGSTOP) to simulate a stalled machine
 #[derive(Debug, clap::Args)]
-pub struct PauseArgs {
+pub(crate) struct PauseArgs {
     /// Nodes to pause
     #[arg(required = true, value_name = "NODE")]
     ids: Vec<i32>,
@@ -20,7 +20,7 @@ pub struct PauseArgs {
 
 /// Resume paused local nodes (SIGCONT)
 #[derive(Debug, clap::Args)]
-pub struct ResumeArgs {
+pub(crate) struct ResumeArgs {
     /// Nodes to resume [default: all paused nodes]
     #[arg(value_name = "NODE")]
     ids: Vec<i32>,

@@ -30,7 +30,7 @@ Examples:
 
 Each node is a separate `logbus broker` process with its own directory, config, log and ports.
 If you delete a node's data, the node is formatted again with the same cluster ID.")]
-pub struct Args {
+pub(crate) struct Args {
     /// Nodes to start [default: all nodes]
     #[arg(value_name = "NODE")]
     ids: Vec<i32>,

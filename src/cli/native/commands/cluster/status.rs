@@ -13,7 +13,7 @@ use logbus_machine::local_cluster::{Node, NodeState, NodeStatus, QuorumRole, sta
 
 /// Show the state, address and role of each local node
 #[derive(Debug, clap::Args)]
-pub struct Args {
+pub(crate) struct Args {
     #[command(flatten)]
     home: ClusterDir,
     #[command(flatten)]

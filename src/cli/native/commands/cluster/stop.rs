@@ -14,7 +14,7 @@ const KILL_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Stop local nodes with a controlled shutdown
 #[derive(Debug, clap::Args)]
-pub struct StopArgs {
+pub(crate) struct StopArgs {
     /// Nodes to stop [default: all nodes]
     #[arg(value_name = "NODE")]
     ids: Vec<i32>,
@@ -29,7 +29,7 @@ pub struct StopArgs {
 
 /// Kill local nodes (SIGKILL) to simulate a crash
 #[derive(Debug, clap::Args)]
-pub struct KillArgs {
+pub(crate) struct KillArgs {
     /// Nodes to kill
     #[arg(required = true, value_name = "NODE")]
     ids: Vec<i32>,

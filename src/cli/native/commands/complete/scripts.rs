@@ -4,7 +4,7 @@ use clap::ValueEnum;
 
 /// A supported shell.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub enum Shell {
+pub(crate) enum Shell {
     /// Bash, 4.0 or newer
     Bash,
     /// Zsh
@@ -80,7 +80,7 @@ end
 ";
 
 /// Returns the completion script for a shell.
-pub fn script(shell: Shell) -> String {
+pub(crate) fn script(shell: Shell) -> String {
     let tools: Vec<&str> = logbus_kafka_tools::names().collect();
     let scripts: Vec<String> = tools.iter().map(|tool| format!("{tool}.sh")).collect();
     let text = match shell {

@@ -21,7 +21,7 @@ use logbus_text::units;
 /// Show configs and the source of each value
 #[derive(Debug, clap::Args)]
 #[command(mut_arg("bootstrap_controller", |option| option.conflicts_with_all(["name", "topic", "group"])))]
-pub struct Args {
+pub(crate) struct Args {
     /// Topic, as with --topic; here, both that and --group also take a pattern with * and ?
     #[arg(value_name = "TOPIC", group = "ConfigResourceArgs")]
     name: Option<String>,

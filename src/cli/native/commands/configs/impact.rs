@@ -6,7 +6,7 @@ use logbus_actions::configs::impact::{min_isr_warning, removal_warning};
 use logbus_ops::configs::impact::Impact;
 
 /// Prints the warnings of an impact. In a table preview, the records at risk are part of the result and go to stdout.
-pub fn warn(impact: &Impact, output: &Output, is_preview: bool) -> Result<(), CliError> {
+pub(crate) fn warn(impact: &Impact, output: &Output, is_preview: bool) -> Result<(), CliError> {
     match removal_warning(impact).map(|text| format!("warning: {text}")) {
         Some(text) if is_preview && output.is_table() && !output.is_arranged() => print_out(&format!("{text}\n"))?,
         Some(text) => note!("{text}"),
@@ -20,7 +20,7 @@ pub fn warn(impact: &Impact, output: &Output, is_preview: bool) -> Result<(), Cl
 }
 
 /// Returns the texts that [`warn`] prints.
-pub fn warnings(impact: &Impact) -> Vec<String> {
+pub(crate) fn warnings(impact: &Impact) -> Vec<String> {
     let warnings = [removal_warning(impact), min_isr_warning(&impact.min_isr)].into_iter().flatten();
     warnings.chain(impact.no_effect.iter().chain(&impact.notes).cloned()).collect()
 }

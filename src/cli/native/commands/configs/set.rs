@@ -18,7 +18,7 @@ use logbus_text::units::without_unit;
 /// Set configs
 #[derive(Debug, clap::Args)]
 #[command(mut_arg("bootstrap_controller", only_for_loggers))]
-pub struct SetArgs {
+pub(crate) struct SetArgs {
     #[command(flatten)]
     subject: ConfigResourceArgs,
     /// Configs to set; NAME+=VALUE appends to a list, NAME-=VALUE removes from it
@@ -37,7 +37,7 @@ pub struct SetArgs {
 /// Remove config overrides, restoring the inherited values
 #[derive(Debug, clap::Args)]
 #[command(mut_arg("bootstrap_controller", only_for_loggers))]
-pub struct UnsetArgs {
+pub(crate) struct UnsetArgs {
     #[command(flatten)]
     subject: ConfigResourceArgs,
     /// Configs to remove
@@ -54,7 +54,7 @@ pub struct UnsetArgs {
 }
 
 #[derive(Clone, Copy, Debug, clap::Args)]
-pub struct Mode {
+pub(crate) struct Mode {
     /// Validate the change and show the old values and records at risk, without applying it
     #[arg(long)]
     pub dry_run: bool,
@@ -88,7 +88,7 @@ impl UnsetArgs {
 }
 
 /// Parses the operation: `+=` appends to a list, `-=` subtracts from it, and `=` sets the value.
-pub fn parse_change((name, value): (String, String)) -> (String, Change) {
+pub(crate) fn parse_change((name, value): (String, String)) -> (String, Change) {
     match (name.strip_suffix('+'), name.strip_suffix('-')) {
         (Some(name), _) => (name.to_owned(), Change::Append(value)),
         (_, Some(name)) => (name.to_owned(), Change::Subtract(value)),
@@ -97,7 +97,7 @@ pub fn parse_change((name, value): (String, String)) -> (String, Change) {
 }
 
 /// Returns the action that changes configs, and whose preview counts the records at risk.
-pub const fn action(resource: Resource, changes: Vec<(String, Change)>) -> AlterConfigs {
+pub(crate) const fn action(resource: Resource, changes: Vec<(String, Change)>) -> AlterConfigs {
     AlterConfigs { resource, changes, measures_impact: true, side: Side::Brokers }
 }
 
@@ -117,7 +117,7 @@ fn apply(
 }
 
 /// Changes the configs of a resource, and adds the result to `actions`.
-pub fn change(
+pub(crate) fn change(
     context: &Context,
     output: &Output,
     actions: &mut Actions<'_>,

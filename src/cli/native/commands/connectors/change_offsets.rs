@@ -21,7 +21,7 @@ use logbus_model::plural;
 /// The options that change offsets.
 #[derive(Debug, clap::Args)]
 #[command(group = ArgGroup::new("change").conflicts_with(watch::OPTION))]
-pub struct Options {
+pub(crate) struct Options {
     /// Remove all offsets, so that the connector starts as if it were new
     #[arg(long, group = "change")]
     reset: bool,
@@ -126,13 +126,13 @@ impl Options {
 }
 
 /// Formats a sink's partition as `topic-0`, and a source's as JSON.
-pub fn partition_text(entry: &PartitionOffset) -> String {
+pub(crate) fn partition_text(entry: &PartitionOffset) -> String {
     let sink = entry.topic_partition().map(|(topic, partition)| format!("{topic}-{partition}"));
     sink.unwrap_or_else(|| json!(entry.partition).to_string())
 }
 
 /// Formats a sink's offset as a number, and a source's as JSON.
-pub fn offset_text(entry: &PartitionOffset, style: Style) -> String {
+pub(crate) fn offset_text(entry: &PartitionOffset, style: Style) -> String {
     let source = || entry.offset.as_ref().map(|offset| json!(offset).to_string());
     entry.kafka_offset().map(|offset| style.grouped(offset)).or_else(source).unwrap_or_default()
 }

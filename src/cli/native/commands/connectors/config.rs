@@ -29,7 +29,7 @@ struct Input {
 
 /// Validate a config and create a connector
 #[derive(Debug, clap::Args)]
-pub struct CreateArgs {
+pub(crate) struct CreateArgs {
     #[command(flatten)]
     input: Input,
     /// Only validate the config
@@ -43,7 +43,7 @@ pub struct CreateArgs {
 
 /// Change a connector's config; shows the diff unless --execute is given
 #[derive(Debug, clap::Args)]
-pub struct UpdateArgs {
+pub(crate) struct UpdateArgs {
     #[command(flatten)]
     input: Input,
     /// Remove a config key; may be repeated
@@ -63,7 +63,7 @@ pub struct UpdateArgs {
 
 /// Validate a connector config without changing anything
 #[derive(Debug, clap::Args)]
-pub struct ValidateArgs {
+pub(crate) struct ValidateArgs {
     #[command(flatten)]
     input: Input,
     #[command(flatten)]

@@ -13,7 +13,7 @@ use logbus_records::MASK_CONFIG;
 
 /// Show a connector's tasks and config, with secrets hidden
 #[derive(Debug, clap::Args)]
-pub struct Args {
+pub(crate) struct Args {
     /// Connector to describe
     #[arg(value_name = "CONNECTOR")]
     name: String,

@@ -22,7 +22,7 @@ struct Targets {
 
 /// Change the state of connectors, and wait until the workers have applied it
 #[derive(Debug, clap::Args)]
-pub struct TransitionArgs {
+pub(crate) struct TransitionArgs {
     /// Only show the change
     #[arg(long)]
     dry_run: bool,
@@ -32,7 +32,7 @@ pub struct TransitionArgs {
 
 /// Restart connectors and their tasks
 #[derive(Debug, clap::Args)]
-pub struct RestartArgs {
+pub(crate) struct RestartArgs {
     /// Restart only what has failed
     #[arg(long)]
     failed: bool,
@@ -48,7 +48,7 @@ pub struct RestartArgs {
 
 /// Delete connectors; shows them unless --execute is given
 #[derive(Debug, clap::Args)]
-pub struct DeleteArgs {
+pub(crate) struct DeleteArgs {
     /// Apply the change; without this flag, only show it
     #[arg(short = 'y', long, alias = "yes")]
     execute: bool,

@@ -14,7 +14,7 @@ use logbus_findings::connectors::health;
 
 /// List connectors with their state, and the cause of each failure
 #[derive(Debug, clap::Args)]
-pub struct Args {
+pub(crate) struct Args {
     /// List only the connectors that have failed or have a failed task
     #[arg(long)]
     failed: bool,

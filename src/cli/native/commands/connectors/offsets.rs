@@ -13,7 +13,7 @@ use logbus_connect::PartitionOffset;
 /// A change is only shown unless --execute is given. It needs a stopped connector, and first saves the current offsets
 /// in an undo file, which --alter restores.
 #[derive(Debug, clap::Args)]
-pub struct Args {
+pub(crate) struct Args {
     /// Connector name
     #[arg(value_name = "CONNECTOR")]
     name: String,

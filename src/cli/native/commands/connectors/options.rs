@@ -22,7 +22,7 @@ const MAX_FILE_BYTES: u64 = 16 << 20;
 
 /// The options `--connect-url` and `--connect-cluster`.
 #[derive(Clone, Debug, clap::Args)]
-pub struct ConnectUrl {
+pub(crate) struct ConnectUrl {
     /// URLs of Kafka Connect workers, separated by commas [env: LOGBUS_CONNECT_URL] [default: from the profile]
     #[arg(long, value_name = "URL,…", help_heading = "Cluster", value_parser = clap::builder::NonEmptyStringValueParser::new())]
     connect_url: Option<String>,
@@ -39,7 +39,7 @@ impl ConnectUrl {
 }
 
 /// Returns the clusters, or the error for a missing URL.
-pub fn require_url(clusters: Option<ConnectClusters>) -> Result<ConnectClusters, CliError> {
+pub(crate) fn require_url(clusters: Option<ConnectClusters>) -> Result<ConnectClusters, CliError> {
     clusters.ok_or_else(|| {
         CliError::usage("no Kafka Connect URL is configured").with_hint(
             "pass --connect-url http://HOST:8083, set LOGBUS_CONNECT_URL, or set logbus.connect.url in the profile",
@@ -48,13 +48,13 @@ pub fn require_url(clusters: Option<ConnectClusters>) -> Result<ConnectClusters,
 }
 
 /// Returns the client for a command that works on one Connect cluster.
-pub fn one_client(clusters: &ConnectClusters) -> Result<ConnectClient, CliError> {
+pub(crate) fn one_client(clusters: &ConnectClusters) -> Result<ConnectClient, CliError> {
     clusters.only_or_default().cloned().map_err(|error| CliError::from(error).with_hint("add --connect-cluster NAME"))
 }
 
 /// The options of every `connect` command.
 #[derive(Clone, Debug, clap::Args)]
-pub struct Workers {
+pub(crate) struct Workers {
     #[command(flatten)]
     url: ConnectUrl,
     /// Connection profile to use; see `logbus profiles` [env: LOGBUS_PROFILE]
@@ -115,7 +115,7 @@ impl Workers {
 }
 
 /// Runs requests to completion on this thread, with a spinner if they are slow.
-pub fn wait_for<T, E>(requests: impl Future<Output = Result<T, E>>) -> Result<T, CliError>
+pub(crate) fn wait_for<T, E>(requests: impl Future<Output = Result<T, E>>) -> Result<T, CliError>
 where
     CliError: From<E>,
 {
@@ -123,7 +123,7 @@ where
 }
 
 /// Reads a file, or stdin for `-`.
-pub fn read_input(path: &Path) -> Result<Vec<u8>, CliError> {
+pub(crate) fn read_input(path: &Path) -> Result<Vec<u8>, CliError> {
     let unreadable = |error: io::Error| CliError::file("read", path, &error);
     let input: Box<dyn Read> =
         if path == Path::new("-") { Box::new(io::stdin()) } else { Box::new(File::open(path).map_err(unreadable)?) };

@@ -8,7 +8,7 @@ use logbus_connect::{ConnectError, Plugin, PluginKey};
 
 /// List the installed plugins, or the config keys of one
 #[derive(Debug, clap::Args)]
-pub struct Args {
+pub(crate) struct Args {
     /// Plugin whose config keys to list; the package may be omitted
     #[arg(value_name = "CLASS")]
     class: Option<String>,

@@ -11,13 +11,13 @@ use logbus_ops::groups::saved::{self, SavedOffsets};
 use logbus_ops::groups::undo_file;
 
 /// A group's offsets from before a search.
-pub struct Before {
+pub(crate) struct Before {
     group: String,
     file: PathBuf,
 }
 
 /// Checks the profile, warns, and saves the group's offsets. Returns `None` if they cannot be stored on this machine.
-pub async fn prepare(cluster: &Cluster, group: &str, partitions: &[At]) -> Result<Option<Before>, CliError> {
+pub(crate) async fn prepare(cluster: &Cluster, group: &str, partitions: &[At]) -> Result<Option<Before>, CliError> {
     for (topic, _) in partitions {
         cluster.config().guard.check_commit(group, topic)?;
     }

@@ -13,7 +13,7 @@ use logbus_transfer::bounded::{Extents, Leaders, Omission, Outage, TRANSACTION_W
 
 /// The ends of a read.
 #[derive(Default)]
-pub struct Ends {
+pub(crate) struct Ends {
     /// The offset to stop before in each partition. Empty without `--until`.
     pub offsets: BTreeMap<At, i64>,
     /// The offsets that an open transaction keeps out of the read.
@@ -86,7 +86,7 @@ impl Ends {
 }
 
 /// Converts the error of a fetch or an offset lookup. An offline partition is unreachable, and not a refusal.
-pub fn read_error(error: ClientError) -> CliError {
+pub(crate) fn read_error(error: ClientError) -> CliError {
     match error {
         ClientError::Refused {
             subject,
@@ -100,7 +100,7 @@ pub fn read_error(error: ClientError) -> CliError {
 }
 
 /// Prints an omission as a warning with a hint.
-pub fn warn(omission: &Omission) {
+fn warn(omission: &Omission) {
     note::warn(&[omission.fact()]);
     note!("hint: {}", omission.hint());
 }

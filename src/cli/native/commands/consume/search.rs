@@ -8,7 +8,7 @@ use logbus_records::{FieldCondition, Literal, Query};
 
 /// The conditions of a search.
 #[derive(Debug, clap::Args)]
-pub struct Conditions {
+pub(crate) struct Conditions {
     /// Only records with this key. A search starts at the earliest offset and stops at the end, unless
     /// --from latest, --idle or --group makes it wait for new records
     #[arg(long, value_name = "KEY", allow_hyphen_values = true, help_heading = "Search")]
@@ -36,7 +36,7 @@ impl Conditions {
 }
 
 /// Returns a progress bar for this many offsets, which is hidden unless stderr is a terminal.
-pub fn progress_bar(offsets: u64) -> ProgressBar {
+pub(crate) fn progress_bar(offsets: u64) -> ProgressBar {
     if offsets == 0 || !terminal::supports_progress_bar() {
         return ProgressBar::hidden();
     }

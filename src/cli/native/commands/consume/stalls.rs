@@ -11,7 +11,7 @@ use logbus_client::Stall;
 const WARN_AFTER: Duration = Duration::from_secs(2);
 
 /// Decides after each poll what a stall means.
-pub struct Stalls {
+pub(crate) struct Stalls {
     /// How long a bounded read waits. `None` for a read without an end.
     timeout: Option<Duration>,
     /// The error that was last reported.

@@ -27,7 +27,7 @@ topics of that copy. It reads them in both clusters, and refuses if the other
 one lacks a record or will soon delete it. Then it deletes the topics, and
 creates them again with their replicas and configs. Afterwards, `logbus copy`
 brings the records and the groups back.")]
-pub struct FailbackArgs {
+pub(crate) struct FailbackArgs {
     /// Source topic or pattern of the copy [default: all topics whose copy `logbus failover` has fenced]
     #[arg(value_name = "FROM", value_parser = clap::builder::NonEmptyStringValueParser::new())]
     from: Option<String>,

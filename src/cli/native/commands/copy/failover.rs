@@ -22,7 +22,7 @@ Examples:
 Run it against the standby's destination. It does not need the source. A fenced
 standby stops, and never starts again. The exit code is 4 if it lacks more than
 the latest records.")]
-pub struct FailoverArgs {
+pub(crate) struct FailoverArgs {
     /// Topics or patterns in this cluster, such as the standby's TO [default: all that a standby has written, if they have one source cluster]
     #[arg(value_name = "TOPIC", value_parser = clap::builder::NonEmptyStringValueParser::new())]
     topics: Vec<String>,

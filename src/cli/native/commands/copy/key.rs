@@ -7,7 +7,7 @@ use logbus_records::{Format, FormatRules, Part};
 use logbus_transfer::copy::Filter;
 
 /// Returns the filter with its key in the named format, or else in the one that the properties have for the topic.
-pub fn serialized(
+pub(crate) fn serialized(
     filter: Filter,
     named: Option<Format>,
     topic: &str,

@@ -21,7 +21,7 @@ Examples:
 Run it against the old cluster when that has returned, with the topics, the
 destination and the --state of the standby. It changes no group, no config and
 no compatibility level. The exit code is 4 if it leaves out a compacted topic.")]
-pub struct RecoverArgs {
+pub(crate) struct RecoverArgs {
     /// Source topic or pattern of the standby
     #[arg(value_name = "FROM", default_value = "*")]
     from: String,

@@ -27,7 +27,7 @@ Examples:
 Progress is committed as the group logbus-redrive-TOPIC, so no record is sent twice or lost. Records that a
 filter excludes, or whose origin is unknown or missing, remain for a later run. Use --group to choose another
 group, or --state to save progress in a file.")]
-pub struct RedriveArgs {
+pub(crate) struct RedriveArgs {
     /// Dead-letter topic
     #[arg(value_name = "FROM")]
     from: String,

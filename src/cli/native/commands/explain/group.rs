@@ -25,7 +25,7 @@ use logbus_transfer::browse::View;
 ///
 /// The history covers the last hour, and needs the Read ACL on __consumer_offsets.
 #[derive(Debug, clap::Args)]
-pub struct Args {
+pub(crate) struct Args {
     /// Group of any type, by name or by a pattern with * and ?
     group: String,
     /// How long to watch the group's offsets

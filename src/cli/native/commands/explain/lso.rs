@@ -18,7 +18,7 @@ use logbus_ops::transactions::{self, Described, HeldBack};
 /// Consumers with isolation.level=read_committed read only up to the last stable offset (LSO), which is the first
 /// offset of the partition's oldest open transaction.
 #[derive(Debug, clap::Args)]
-pub struct Args {
+pub(crate) struct Args {
     /// Topics, patterns with * and ?, or partitions as TOPIC:PARTITION [default: all topics]
     #[arg(value_name = "TOPIC[:P]")]
     targets: Vec<String>,

@@ -18,7 +18,7 @@ use logbus_ops::throttle::{self, Decided, Kind, Limit, Shared};
 /// client ID takes precedence, then one for the user, then one for the client ID. At each level, a named entity takes
 /// precedence over the default.
 #[derive(Debug, clap::Args)]
-pub struct Args {
+pub(crate) struct Args {
     /// The client's client.id
     #[arg(value_name = "CLIENT")]
     client: String,

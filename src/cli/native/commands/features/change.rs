@@ -39,14 +39,14 @@ struct UpdateArgs {
 
 /// Upgrade features, individually or to a Kafka release
 #[derive(Debug, clap::Args)]
-pub struct UpgradeArgs {
+pub(crate) struct UpgradeArgs {
     #[command(flatten)]
     change: UpdateArgs,
 }
 
 /// Downgrade features, individually or to a Kafka release
 #[derive(Debug, clap::Args)]
-pub struct DowngradeArgs {
+pub(crate) struct DowngradeArgs {
     /// Allow a downgrade that loses metadata
     #[arg(long = "unsafe")]
     unsafe_: bool,

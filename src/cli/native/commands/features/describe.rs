@@ -9,7 +9,7 @@ use logbus_ops::features::{self, Features, level_text};
 
 /// Show supported and finalized feature versions
 #[derive(Debug, clap::Args)]
-pub struct Args {
+pub(crate) struct Args {
     #[command(flatten)]
     connect: ConnectionArgs,
     #[command(flatten)]

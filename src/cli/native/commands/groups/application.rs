@@ -9,7 +9,7 @@ use logbus_ops::groups::{DescribedGroup, PartitionLag};
 /// The framework that a group belongs to.
 #[derive(Debug, PartialEq, Eq, Serialize)]
 #[serde(tag = "type", rename_all = "kebab-case")]
-pub enum Application {
+pub(crate) enum Application {
     /// The workers of a Connect cluster.
     ConnectWorkers,
     /// The tasks of a sink connector.

@@ -17,7 +17,7 @@ use logbus_lag::{Declaration, DeclaredRole};
 #[derive(Debug, clap::Args)]
 #[command(group = ArgGroup::new("role").args(["service", "job", "ignore", "remove"]).requires("group"))]
 #[expect(clippy::struct_excessive_bools, reason = "they are the command's flags")]
-pub struct Args {
+pub(crate) struct Args {
     /// Group, or a pattern with * and ?; the most specific declaration applies
     #[arg(value_name = "GROUP", requires = "role")]
     group: Option<String>,

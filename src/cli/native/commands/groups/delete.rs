@@ -9,7 +9,7 @@ use logbus_actions::preview_or_run;
 
 /// Delete groups that have no members
 #[derive(Debug, clap::Args)]
-pub struct Args {
+pub(crate) struct Args {
     /// Groups to delete
     #[arg(required = true, value_name = "GROUP")]
     groups: Vec<String>,
@@ -27,7 +27,7 @@ pub struct Args {
 
 /// Delete a group's committed offsets for some topics
 #[derive(Debug, clap::Args)]
-pub struct OffsetsArgs {
+pub(crate) struct OffsetsArgs {
     /// Consumer group
     group: String,
     /// Topic whose offsets to delete, as TOPIC or TOPIC:0,1,2; may be repeated

@@ -20,7 +20,7 @@ use logbus_ops::lag::describe_past_end;
 
 /// Show a group's offsets, lag and members
 #[derive(Debug, clap::Args)]
-pub struct Args {
+pub(crate) struct Args {
     /// Groups to describe, by name or by a pattern with * and ?
     #[arg(required = true, value_name = "GROUP")]
     groups: Vec<String>,

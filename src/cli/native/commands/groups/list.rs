@@ -26,7 +26,7 @@ const LAG_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// List groups with their state, coordinator and lag
 #[derive(Debug, clap::Args)]
-pub struct Args {
+pub(crate) struct Args {
     /// Only the groups that match one of these patterns, with * and ?
     #[arg(value_name = "PATTERN", value_parser = crate::patterns::parse)]
     patterns: Vec<String>,

@@ -32,7 +32,7 @@ Examples:
   logbus groups reset-offsets billing --topic orders --to-latest --evict --yes
 
 `logbus undo` reverts a reset.")]
-pub struct Args {
+pub(crate) struct Args {
     /// Consumer group
     group: String,
     /// Topic to reset, as TOPIC or TOPIC:0,1,2; may be repeated [default: the group's only topic]

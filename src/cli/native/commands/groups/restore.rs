@@ -16,7 +16,7 @@ use logbus_actions::groups::{OffsetChanges, OffsetsSource, RestoreOffsets};
 Examples:
   logbus groups undo-reset billing
   logbus groups undo-reset logbus-undo-reset-billing-1790000000000.json --execute")]
-pub struct UndoArgs {
+pub(crate) struct UndoArgs {
     /// Group whose last reset from this machine to undo, or the undo file that a reset wrote
     #[arg(id = "group", value_name = "GROUP|FILE")]
     what: PathBuf,
@@ -30,7 +30,7 @@ pub struct UndoArgs {
 Examples:
   logbus groups clone billing billing-v2
   logbus groups clone billing billing-v2 --topic orders --execute")]
-pub struct CloneArgs {
+pub(crate) struct CloneArgs {
     /// Source group
     #[arg(id = "group", value_name = "FROM")]
     from: String,

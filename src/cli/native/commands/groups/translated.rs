@@ -14,7 +14,7 @@ use logbus_model::plural;
 use logbus_ops::groups::translated::{GroupTranslation, TranslationState};
 
 /// Returns a table after an empty line, with a row for each group or, if `wide` is set, for each offset.
-pub fn render(groups: &[GroupTranslation], wide: bool) -> String {
+pub(crate) fn render(groups: &[GroupTranslation], wide: bool) -> String {
     let per_offset = ["GROUP", "STATE", "TOPIC", ">P", ">SOURCE OFFSET", ">NEW OFFSET"];
     let mut table = Table::new(if wide { &per_offset } else { &["GROUP", "STATE", ">PARTITIONS"] });
     for group in groups {
@@ -39,7 +39,7 @@ pub fn render(groups: &[GroupTranslation], wide: bool) -> String {
 
 /// Records the commits for `logbus undo`, and reports the groups that were not moved. Returns [`Exit::Partly`] if a
 /// group was skipped.
-pub fn report_problems(destination: &Cluster, groups: &[GroupTranslation]) -> Result<Exit, CliError> {
+pub(crate) fn report_problems(destination: &Cluster, groups: &[GroupTranslation]) -> Result<Exit, CliError> {
     let files = Vec::from_iter(groups.iter().filter_map(|group| group.undo_file.clone()));
     let context = Context { journal: Journal::of_user(), ..Context::new(destination.clone()) };
     let mut report = Report { has_changes: !files.is_empty(), ..Report::default() };

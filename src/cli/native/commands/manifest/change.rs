@@ -69,7 +69,7 @@ Limits: 64 MiB, and 3,000,000 keys and values with aliases expanded
 Examples:
   logbus plan -f cluster.yaml
   logbus plan -f cluster.yaml -o json; test $? -eq 5 && echo drift")]
-pub struct PlanArgs {
+pub(crate) struct PlanArgs {
     #[command(flatten)]
     file: ManifestArgs,
     #[command(flatten)]
@@ -90,7 +90,7 @@ Examples:
   logbus apply -f cluster.yaml
   logbus apply -f cluster.yaml --prune          preview the deletions without changing anything
   logbus apply -f cluster.yaml --prune --execute")]
-pub struct ApplyArgs {
+pub(crate) struct ApplyArgs {
     #[command(flatten)]
     file: ManifestArgs,
     /// Validate and show the changes, without applying them

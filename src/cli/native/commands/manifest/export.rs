@@ -24,7 +24,7 @@ Examples:
 
 Sensitive values, such as passwords, are not exported. Topics and sections that ACLs hide are left out
 with a note. To fail instead, name them with --topic or --only.")]
-pub struct Args {
+pub(crate) struct Args {
     /// Only export these sections [default: all that the cluster supports]
     #[arg(long, value_enum, value_name = "SECTION,…", value_delimiter = ',')]
     only: Vec<Section>,

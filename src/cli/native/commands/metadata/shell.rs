@@ -14,7 +14,7 @@ use logbus_offline::metadata_tree::{Node, Reply, Shell, components};
 
 /// Browse a metadata log or snapshot offline
 #[derive(Debug, clap::Args)]
-pub struct Args {
+pub(crate) struct Args {
     /// The directory __cluster_metadata-0, its parent, or a .log or .checkpoint file in it, written by logbus or Apache
     /// Kafka
     #[arg(short, long, value_name = "PATH")]

@@ -7,7 +7,7 @@ use crate::table::Table;
 
 /// Show the current values of metrics
 #[derive(Debug, clap::Args)]
-pub struct Args {
+pub(crate) struct Args {
     #[command(flatten)]
     wanted: MetricFilter,
     #[command(flatten)]

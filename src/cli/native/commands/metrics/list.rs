@@ -9,7 +9,7 @@ use crate::table::Table;
 
 /// List a broker's metrics with their descriptions
 #[derive(Debug, clap::Args)]
-pub struct Args {
+pub(crate) struct Args {
     #[command(flatten)]
     admin: AdminOptions,
     #[command(flatten)]

@@ -12,7 +12,7 @@ use logbus_ops::configs::{self, Resource, ResourceType};
 
 /// List client metrics subscriptions
 #[derive(Debug, clap::Args)]
-pub struct Args {
+pub(crate) struct Args {
     #[command(flatten)]
     connect: ConnectionArgs,
     #[command(flatten)]

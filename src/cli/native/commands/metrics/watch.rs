@@ -13,7 +13,7 @@ use logbus_model::TimestampMs;
 
 /// Poll metrics and show their rate of change
 #[derive(Debug, clap::Args)]
-pub struct Args {
+pub(crate) struct Args {
     #[command(flatten)]
     wanted: MetricFilter,
     /// Poll interval

@@ -10,7 +10,7 @@ use logbus_ops::elections::ElectionType;
 
 /// Run a preferred or unclean leader election
 #[derive(Debug, clap::Args)]
-pub struct Args {
+pub(crate) struct Args {
     /// Topics, or partitions as TOPIC:PARTITION
     #[arg(value_name = "TOPIC[:PARTITION]", required_unless_present = "all", conflicts_with = "all")]
     partitions: Vec<String>,

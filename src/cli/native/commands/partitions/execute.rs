@@ -27,7 +27,7 @@ const MAX_DRAIN_ROUNDS: u32 = 4;
 
 /// Flags that control how a reassignment is executed.
 #[derive(Clone, Debug, clap::Args)]
-pub struct ExecuteArgs {
+pub(crate) struct ExecuteArgs {
     /// Bytes per second that a broker may copy, on top of live traffic; lowered while other replicas lag [default: 50MB,
     /// and none with --no-wait]
     #[arg(long, value_name = "RATE", value_parser = parse_rate, help_heading = "Reassignment")]
@@ -53,7 +53,7 @@ pub struct ExecuteArgs {
 }
 
 /// The result of a run or its preview.
-pub struct Ran {
+pub(crate) struct Ran {
     /// The exit code.
     pub exit: Exit,
     /// The moves.

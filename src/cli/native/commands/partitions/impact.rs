@@ -41,7 +41,7 @@ impl<'a> MoveOutput<'a> {
 }
 
 /// Prints a plan. The moves come first, so that the summary stays on the screen.
-pub fn show(plan: &Plan, throttle: Option<u64>, output: &Output) -> Result<(), CliError> {
+pub(crate) fn show(plan: &Plan, throttle: Option<u64>, output: &Output) -> Result<(), CliError> {
     let (rate, Plan { brokers, notes, left_out, .. }) = (throttle.unwrap_or(DEFAULT_THROTTLE), plan);
     let time = plan.duration(rate);
     let bytes = plan.bytes();

@@ -6,7 +6,7 @@ use logbus_planner::{DEFAULT_DISK_LIMIT, Limits};
 
 /// The limits of a plan.
 #[derive(Clone, Debug, clap::Args)]
-pub struct LimitArgs {
+pub(crate) struct LimitArgs {
     /// Fill no disk beyond this usage, in percent
     #[arg(long, value_name = "PERCENT", default_value_t = DEFAULT_DISK_LIMIT as u8, help_heading = "Limits")]
     #[arg(value_parser = clap::value_parser!(u8).range(1..=100))]

@@ -18,7 +18,7 @@ use logbus_ops::reassign::requests::LogDirs;
 /// The broker keeps serving the partition while it copies the log, and switches to the copy once it has caught up. To
 /// cancel a move, move the replica back to its current directory.
 #[derive(Debug, clap::Args)]
-pub struct Args {
+pub(crate) struct Args {
     /// Partitions to move
     #[arg(value_name = "TOPIC:PARTITION", required = true)]
     partitions: Vec<String>,

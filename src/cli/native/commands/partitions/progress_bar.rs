@@ -20,7 +20,7 @@ pub(super) struct Bar {
 }
 
 impl Bar {
-    pub fn new(total: u64) -> Bar {
+    pub(crate) fn new(total: u64) -> Bar {
         let style = ProgressStyle::with_template("{bar:40} {bytes}/{total_bytes}\n{msg}");
         let bar = if terminal::supports_progress_bar() { ProgressBar::new(total) } else { ProgressBar::hidden() };
         Bar {
@@ -30,7 +30,7 @@ impl Bar {
         }
     }
 
-    pub fn update(&mut self, update: &Update) {
+    pub(crate) fn update(&mut self, update: &Update) {
         self.bar.set_position(self.bar.length().unwrap_or(0).saturating_sub(update.bytes_left));
         let (since, left_then) = *self.first.get_or_insert((Instant::now(), update.bytes_left));
         let rate = left_then.saturating_sub(update.bytes_left) as f64 / since.elapsed().as_secs_f64().max(1.0);

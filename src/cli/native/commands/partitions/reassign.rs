@@ -14,7 +14,7 @@ use crate::error::{CliError, Exit};
 
 /// Subcommands of `logbus partitions reassign`.
 #[derive(Debug, Subcommand)]
-pub enum Verb {
+pub(crate) enum Verb {
     /// Generate a reassignment plan (exit code 5 if replicas need to move)
     Plan(plan::Args),
     /// Execute a reassignment plan

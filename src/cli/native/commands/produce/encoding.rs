@@ -16,7 +16,7 @@ const WARNING_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The schema options of `produce`.
 #[derive(Debug, clap::Args)]
-pub struct Options {
+pub(crate) struct Options {
     #[command(flatten)]
     registry: RegistryUrl,
     /// Encode values with the schema of this subject [default: TOPIC-value if it exists, with --schema-registry]
@@ -34,7 +34,7 @@ pub struct Options {
 
 /// The contents of the input lines.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub enum Lines {
+pub(crate) enum Lines {
     Values,
     KeysAndValues,
     Records,

@@ -9,7 +9,7 @@ use logbus_client_files::Draft;
 
 /// Create a connection profile
 #[derive(Debug, clap::Args)]
-pub struct Args {
+pub(crate) struct Args {
     /// Profile name
     #[arg(value_name = "NAME")]
     name: String,

@@ -10,7 +10,7 @@ use logbus_model::shell_word;
 
 /// Create profiles from a file of the Java client, librdkafka, kcat, rpk, kaf or kafkactl
 #[derive(Debug, clap::Args)]
-pub struct Args {
+pub(crate) struct Args {
     /// File to import; each of its profiles, clusters or contexts becomes a profile
     #[arg(value_name = "FILE")]
     file: PathBuf,

@@ -15,7 +15,7 @@ use logbus_settings::{Color, add_guards};
 
 /// The options of `create` and `import`.
 #[derive(Debug, clap::Args)]
-pub struct SaveOptions {
+pub(crate) struct SaveOptions {
     #[command(flatten)]
     fields: Fields,
     /// Replace an existing profile with the same name; its guards are kept
@@ -28,7 +28,7 @@ pub struct SaveOptions {
 
 /// The options for a profile's settings: client configs, the URLs of services, and restrictions.
 #[derive(Debug, clap::Args)]
-pub struct Fields {
+pub(crate) struct Fields {
     /// Set a client config; may be repeated
     #[arg(long = "set", value_name = "KEY=VALUE")]
     settings: Vec<String>,

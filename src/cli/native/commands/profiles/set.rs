@@ -13,7 +13,7 @@ use logbus_settings::add_guards;
 Examples:
   logbus profiles set prod --set sasl.password=NEW-PASSWORD
   logbus profiles set prod --schema-registry https://registry:8081 --read-only")]
-pub struct Args {
+pub(crate) struct Args {
     /// Profile to change
     #[arg(value_name = "NAME")]
     name: String,

@@ -13,7 +13,7 @@ use logbus_route::PROXY_CONFIG;
 
 /// Show a profile's configuration, with secrets hidden
 #[derive(Debug, clap::Args)]
-pub struct Args {
+pub(crate) struct Args {
     /// Profile to show [default: the profile in use]
     #[arg(value_name = "NAME")]
     name: Option<String>,

@@ -16,7 +16,7 @@ use logbus_ops::quorum;
 ///
 /// The controller must already be running as an observer.
 #[derive(Debug, clap::Args)]
-pub struct AddArgs {
+pub(crate) struct AddArgs {
     /// The new controller's server.properties; run this on the machine with its data directories
     #[arg(short, long, value_name = "FILE")]
     config: PathBuf,
@@ -51,7 +51,7 @@ impl AddArgs {
 
 /// Remove a voter from the quorum
 #[derive(Debug, clap::Args)]
-pub struct RemoveArgs {
+pub(crate) struct RemoveArgs {
     /// The controller's node.id
     #[arg(value_name = "ID")]
     id: i32,

@@ -13,7 +13,7 @@ use logbus_ops::quorum::{self, Quorum, Replica};
 
 /// Show the metadata quorum's leader, voters, observers and lag
 #[derive(Debug, clap::Args)]
-pub struct Args {
+pub(crate) struct Args {
     #[command(flatten)]
     connect: ConnectionArgs,
     #[command(flatten)]

@@ -9,7 +9,7 @@ use logbus_actions::quotas::{AlterQuotas, parse_value};
 
 /// Set quotas
 #[derive(Debug, clap::Args)]
-pub struct SetArgs {
+pub(crate) struct SetArgs {
     #[command(flatten)]
     entity: Entity,
     /// Quotas to set: producer_byte_rate, consumer_byte_rate, request_percentage, controller_mutation_rate or, for IP
@@ -27,7 +27,7 @@ pub struct SetArgs {
 
 /// Remove quotas
 #[derive(Debug, clap::Args)]
-pub struct UnsetArgs {
+pub(crate) struct UnsetArgs {
     #[command(flatten)]
     entity: Entity,
     /// Quotas to remove

@@ -11,7 +11,7 @@ use logbus_ops::quotas::{self, EntityType, Filter, Part, Quotas};
 
 /// List client quotas
 #[derive(Debug, clap::Args)]
-pub struct ListArgs {
+pub(crate) struct ListArgs {
     #[command(flatten)]
     connect: ConnectionArgs,
     #[command(flatten)]
@@ -20,7 +20,7 @@ pub struct ListArgs {
 
 /// Show the quotas of a user, client ID or IP address
 #[derive(Debug, clap::Args)]
-pub struct DescribeArgs {
+pub(crate) struct DescribeArgs {
     #[command(flatten)]
     entity: Entity,
     #[command(flatten)]

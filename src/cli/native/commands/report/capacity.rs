@@ -26,7 +26,7 @@ Examples:
   logbus report capacity
   logbus report capacity orders --window 24h --growth 2
   logbus report capacity --rate 50000 --record-size 1kB --retention 7d --replication-factor 3 --readers 4")]
-pub struct Args {
+pub(crate) struct Args {
     /// Topics to include, by name or by a pattern with * and ? [default: all]
     #[arg(value_name = "TOPIC", conflicts_with = "rate")]
     topics: Vec<String>,

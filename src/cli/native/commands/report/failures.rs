@@ -29,7 +29,7 @@ recreate the lost replicas: the bytes, the time at 50 MB/s per broker, and the f
 Examples:
   logbus report failures
   logbus report failures -o wide      also the busiest broker's input afterwards, and the partitions")]
-pub struct Args {
+pub(crate) struct Args {
     #[command(flatten)]
     limits: LimitArgs,
     #[command(flatten)]

@@ -34,7 +34,7 @@ Examples:
   logbus report stale --older-than 90d
   logbus report stale --script delete.sh         write a deletion script to review and run"
 )]
-pub struct Args {
+pub(crate) struct Args {
     /// Report topics that received no records for this long
     #[arg(long, value_name = "TIME", default_value = "30d", value_parser = display::parse_duration)]
     older_than: Duration,

@@ -18,7 +18,7 @@ const MAX_FILE_BYTES: u64 = 1 << 30;
 
 /// Write subjects with all versions and IDs to a file
 #[derive(Debug, clap::Args)]
-pub struct ExportArgs {
+pub(crate) struct ExportArgs {
     /// Subjects to export, with those that they refer to [default: all]
     #[arg(value_name = "SUBJECT")]
     subjects: Vec<String>,
@@ -31,7 +31,7 @@ pub struct ExportArgs {
 
 /// Import an export with its IDs; shows it unless --execute is given
 #[derive(Debug, clap::Args)]
-pub struct ImportArgs {
+pub(crate) struct ImportArgs {
     /// File that `logbus schemas export` wrote, or `-` for stdin
     #[arg(short, long, value_name = "FILE")]
     file: PathBuf,

@@ -10,7 +10,7 @@ use logbus_actions::schemas::DeleteSchemas;
 /// Delete a subject or a version; shows it unless --execute is given
 #[derive(Debug, clap::Args)]
 #[command(disable_version_flag = true)]
-pub struct Args {
+pub(crate) struct Args {
     /// Subject
     subject: String,
     /// Delete only this version

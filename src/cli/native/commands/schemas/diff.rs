@@ -14,7 +14,7 @@ use logbus_registry::{Definition, RegistryClient};
 
 /// Show the changes between two versions, or to a file
 #[derive(Debug, clap::Args)]
-pub struct Args {
+pub(crate) struct Args {
     /// Subject
     subject: String,
     /// Old version [default: the one before the new version, or the latest with --file]

@@ -11,7 +11,7 @@ use logbus_registry::{SchemaId, pretty};
 /// Print a schema
 #[derive(Debug, clap::Args)]
 #[command(disable_version_flag = true)]
-pub struct Args {
+pub(crate) struct Args {
     /// Subject
     #[arg(required_unless_present = "id")]
     subject: Option<String>,

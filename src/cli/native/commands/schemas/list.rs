@@ -14,7 +14,7 @@ use logbus_schema::SchemaType;
 
 /// List subjects, or the versions of one
 #[derive(Debug, clap::Args)]
-pub struct Args {
+pub(crate) struct Args {
     /// List the versions of this subject
     subject: Option<String>,
     /// Include what is soft-deleted

@@ -20,7 +20,7 @@ const DEFAULT_URL: &str = "http://127.0.0.1:8082";
 
 /// The options of every `schemas` command.
 #[derive(Clone, Debug, clap::Args)]
-pub struct Registry {
+pub(crate) struct Registry {
     #[command(flatten)]
     url: RegistryUrl,
     /// Connection profile to use; see `logbus profiles` [env: LOGBUS_PROFILE]
@@ -72,7 +72,7 @@ impl Registry {
 
 /// The options that describe a schema file.
 #[derive(Clone, Debug, clap::Args)]
-pub struct FileOptions {
+pub(crate) struct FileOptions {
     /// Schema type: avro, protobuf or json [default: by the file's extension or text]
     #[arg(long = "type", value_name = "TYPE", value_parser = parse_type)]
     kind: Option<SchemaType>,
@@ -108,7 +108,7 @@ impl FileOptions {
 
 /// A version number, or the latest version.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Version(pub Option<i32>);
+pub(crate) struct Version(pub Option<i32>);
 
 impl std::str::FromStr for Version {
     type Err = &'static str;
@@ -123,7 +123,7 @@ impl std::str::FromStr for Version {
 }
 
 /// Runs requests to completion on this thread, with a spinner if they are slow.
-pub fn wait_for<T, E>(requests: impl Future<Output = Result<T, E>>) -> Result<T, CliError>
+pub(crate) fn wait_for<T, E>(requests: impl Future<Output = Result<T, E>>) -> Result<T, CliError>
 where
     CliError: From<E>,
 {
@@ -131,6 +131,6 @@ where
 }
 
 /// Returns the error for a subject that does not exist.
-pub fn unknown_subject(subject: &str) -> CliError {
+pub(crate) fn unknown_subject(subject: &str) -> CliError {
     CliError::failed(format!("subject {subject} does not exist")).with_hint("`logbus schemas list` shows the subjects")
 }

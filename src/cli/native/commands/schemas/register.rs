@@ -32,7 +32,7 @@ struct Candidate {
 
 /// Register a schema as a subject's next version
 #[derive(Debug, clap::Args)]
-pub struct RegisterArgs {
+pub(crate) struct RegisterArgs {
     /// Normalize the schema first, so that the order of its properties makes no new version
     #[arg(long)]
     normalize: bool,
@@ -46,7 +46,7 @@ pub struct RegisterArgs {
 /// Check that a schema is compatible (exit code 5 if it is not)
 #[derive(Debug, clap::Args)]
 #[command(disable_version_flag = true)]
-pub struct CheckArgs {
+pub(crate) struct CheckArgs {
     /// Check against only this version [default: those that the compatibility level requires]
     #[arg(long, value_name = "VERSION")]
     version: Option<Version>,

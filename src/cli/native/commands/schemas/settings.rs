@@ -16,7 +16,7 @@ const MODES: [&str; 4] = ["READWRITE", "READONLY", "READONLY_OVERRIDE", "IMPORT"
 
 /// Show or set the compatibility level
 #[derive(Debug, clap::Args)]
-pub struct CompatibilityArgs {
+pub(crate) struct CompatibilityArgs {
     /// Set this level
     #[arg(long, value_name = "LEVEL", ignore_case = true, conflicts_with = "unset", value_parser = PossibleValuesParser::new(Compatibility::NAMES))]
     pub(super) set: Option<String>,
@@ -26,7 +26,7 @@ pub struct CompatibilityArgs {
 
 /// Show or set the mode, such as READONLY
 #[derive(Debug, clap::Args)]
-pub struct ModeArgs {
+pub(crate) struct ModeArgs {
     /// Set this mode
     #[arg(long, value_name = "MODE", ignore_case = true, conflicts_with = "unset", value_parser = MODES)]
     pub(super) set: Option<String>,

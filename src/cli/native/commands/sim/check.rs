@@ -18,7 +18,7 @@ use logbus_sim::history::{History, HistoryError};
 ///
 /// Exits with 5 if the history contains an anomaly. The file format is documented in the `sim::history` module.
 #[derive(Debug, clap::Args)]
-pub struct Args {
+pub(crate) struct Args {
     /// History file in JSON Lines format, or - for standard input
     #[arg(value_name = "FILE")]
     file: PathBuf,

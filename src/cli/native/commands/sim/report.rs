@@ -42,7 +42,7 @@ pub(super) struct Totals {
 }
 
 impl Totals {
-    pub fn add(&mut self, report: &SeedReport) {
+    pub(crate) fn add(&mut self, report: &SeedReport) {
         self.seeds += 1;
         self.seeds_failed += u64::from(!report.holds());
         self.steps += report.steps;
@@ -65,7 +65,7 @@ impl Totals {
     }
 
     /// Returns the kinds of fault that never occurred.
-    pub fn missed(&self) -> Vec<&'static str> {
+    pub(crate) fn missed(&self) -> Vec<&'static str> {
         let kinds = self.faults.iter().filter(|(_, count)| **count == 0).map(|(kind, _)| *kind);
         let hits = [
             ("a lost message", self.messages_lost),
@@ -76,7 +76,7 @@ impl Totals {
         kinds.chain(hits.into_iter().filter(|(_, count)| *count == 0).map(|(what, _)| what)).collect()
     }
 
-    pub fn to_text(&self) -> String {
+    pub(crate) fn to_text(&self) -> String {
         let count = |n: u64| display::count(n as i64);
         let mut text = format!(
             "{}, {}, {} in {} of simulated time\n",

@@ -20,7 +20,7 @@ const TOLERANCE: f64 = 0.1;
 ///
 /// Exits with 5 if the cluster does not recover from a phase.
 #[derive(Debug, clap::Args)]
-pub struct Args {
+pub(crate) struct Args {
     /// Number of brokers, in three racks
     #[arg(long, value_name = "COUNT", default_value_t = 100, value_parser = clap::value_parser!(i32).range(3..=10_000))]
     brokers: i32,

@@ -21,7 +21,7 @@ use logbus_sql::Engine;
 #[derive(Debug, clap::Args)]
 #[command(next_help_heading = "Flink")]
 #[command(group = clap::ArgGroup::new("on_flink").conflicts_with_all(["name", "allow_partial"]).multiple(true))]
-pub struct FlinkOptions {
+pub(crate) struct FlinkOptions {
     /// Run the statements, in Flink's dialect, on this Flink SQL Gateway
     #[arg(long = "flink", value_name = "URL", group = "on_flink")]
     url: Option<String>,
@@ -57,7 +57,7 @@ impl FlinkOptions {
     }
 }
 
-pub fn run(args: &Args, runtime: &Handle) -> Result<Exit, CliError> {
+pub(crate) fn run(args: &Args, runtime: &Handle) -> Result<Exit, CliError> {
     let options = &args.flink;
     let engine = args.engine(runtime)?;
     let Some(url) = options.url.as_ref().filter(|_| !options.ddl) else { return print_ddl(args, &engine) };

@@ -6,7 +6,7 @@ use logbus_record_io::rows::Printer;
 
 /// The output options of SQL. The statement itself selects and sorts.
 #[derive(Clone, Debug, clap::Args)]
-pub struct RowFormat {
+pub(crate) struct RowFormat {
     /// Output format; json prints one object per row, and name the first column
     #[arg(
         id = "row_format",

@@ -22,7 +22,7 @@ use logbus_wire::records::metadata::MetadataRecord;
 ///
 /// `logbus broker` does this automatically when it runs without --config.
 #[derive(Debug, clap::Args)]
-pub struct Args {
+pub(crate) struct Args {
     /// Kafka server.properties file to read log.dirs, metadata.log.dir and node.id from
     #[arg(short, long, value_name = "FILE")]
     config: Option<PathBuf>,

@@ -10,7 +10,7 @@ use logbus_offline::storage;
 
 /// Show the cluster, node and size of log directories
 #[derive(Debug, clap::Args)]
-pub struct Args {
+pub(crate) struct Args {
     /// Log directories to inspect
     #[arg(value_name = "DIR", default_value = "./logbus-data")]
     dirs: Vec<PathBuf>,

@@ -20,7 +20,7 @@ use logbus_set_aside::{Entry, Error, Restored, list, preview_restore, restore};
 /// was reassigned, is set aside for `logbus.log.set.aside.retention.ms`. A loss of committed records is listed too.
 #[derive(Debug, clap::Args)]
 #[command(group = clap::ArgGroup::new("change"))]
-pub struct Args {
+pub(crate) struct Args {
     /// Log directories; with --restore, give all directories of the node
     #[arg(value_name = "DIR", default_value = "./logbus-data")]
     dirs: Vec<PathBuf>,

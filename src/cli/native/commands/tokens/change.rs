@@ -14,7 +14,7 @@ use logbus_ops::tokens::Principal;
 
 /// Create a delegation token
 #[derive(Debug, clap::Args)]
-pub struct CreateArgs {
+pub(crate) struct CreateArgs {
     /// Token owner, as User:name [default: the authenticated user]
     #[arg(long, value_name = "PRINCIPAL", value_parser = parse_principal)]
     owner: Option<Principal>,
@@ -35,7 +35,7 @@ pub struct CreateArgs {
 
 /// Renew a delegation token
 #[derive(Debug, clap::Args)]
-pub struct RenewArgs {
+pub(crate) struct RenewArgs {
     /// HMAC of the token, in base64
     #[arg(value_parser = parse_hmac)]
     hmac: Hmac,
@@ -53,7 +53,7 @@ pub struct RenewArgs {
 
 /// Expire a delegation token, immediately or after a delay
 #[derive(Debug, clap::Args)]
-pub struct ExpireArgs {
+pub(crate) struct ExpireArgs {
     /// HMAC of the token, in base64
     #[arg(value_parser = parse_hmac)]
     hmac: Hmac,

@@ -9,7 +9,7 @@ use logbus_ops::tokens::{self, Principal};
 
 /// List the delegation tokens that you are authorized to see
 #[derive(Debug, clap::Args)]
-pub struct Args {
+pub(crate) struct Args {
     /// Only list tokens of this owner, as User:name; may be repeated
     #[arg(long = "owner", value_name = "PRINCIPAL", value_parser = parse_principal)]
     owners: Vec<Principal>,

@@ -18,7 +18,7 @@ use logbus_ops::configs::{Change, Resource};
 /// Change a topic's partition count, replication factor or configs
 #[derive(Debug, clap::Args)]
 #[command(group = clap::ArgGroup::new("what").required(true).multiple(true))]
-pub struct Args {
+pub(crate) struct Args {
     /// Topic to change
     topic: String,
     /// New total number of partitions

@@ -14,7 +14,7 @@ use logbus_text::units::without_unit;
 
 /// Create topics
 #[derive(Debug, clap::Args)]
-pub struct Args {
+pub(crate) struct Args {
     /// Topics to create
     #[arg(required = true, value_name = "TOPIC")]
     names: Vec<String>,

@@ -12,7 +12,7 @@ use logbus_ops::topic_patterns::is_pattern;
 
 /// Delete topics and their records
 #[derive(Debug, clap::Args)]
-pub struct Args {
+pub(crate) struct Args {
     /// Topics to delete, by name or by a pattern with * and ?. A pattern never matches an internal topic, or a name
     /// that starts with _
     #[arg(required = true, value_name = "TOPIC")]

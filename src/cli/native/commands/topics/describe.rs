@@ -31,7 +31,7 @@ const EXTRAS_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Show a topic's partitions, configs and problems
 #[derive(Debug, clap::Args)]
-pub struct Args {
+pub(crate) struct Args {
     /// Topics to describe, by name or by a pattern with * and ? [default: all]
     #[arg(value_name = "TOPIC")]
     names: Vec<String>,

@@ -13,7 +13,7 @@ use logbus_ops::topics::{self, Figures, ListedTopic};
 
 /// List topics with their size and state
 #[derive(Debug, clap::Args)]
-pub struct Args {
+pub(crate) struct Args {
     /// Only the topics that match one of these patterns, with * and ?
     #[arg(value_name = "PATTERN", value_parser = crate::patterns::parse)]
     patterns: Vec<String>,

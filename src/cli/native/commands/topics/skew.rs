@@ -20,7 +20,7 @@ Examples:
   logbus topics skew orders
   logbus topics skew orders --sample 100000 --keys 20
   logbus topics skew orders --max 2               exit code 5 if a partition exceeds twice the mean")]
-pub struct Args {
+pub(crate) struct Args {
     /// Topic to analyze, by name or by a pattern with * and ?
     topic: String,
     /// Time window for measuring rates

@@ -12,7 +12,7 @@ use logbus_text::times::parse_cutoff_time;
 /// Delete a topic's oldest records, up to an offset or a time
 #[derive(Debug, clap::Args)]
 #[command(group = clap::ArgGroup::new("to").required(true))]
-pub struct Args {
+pub(crate) struct Args {
     /// Topic to trim
     topic: String,
     /// Only these partitions

@@ -11,7 +11,7 @@ use logbus_actions::transactions::AbortTransaction;
 /// Identify a hanging transaction by its partition and start offset. Identify a transaction that its coordinator tracks
 /// by its transactional ID: it ends as if a new producer had started with that ID, and the current producer is fenced.
 #[derive(Debug, clap::Args)]
-pub struct Args {
+pub(crate) struct Args {
     /// Transactional ID, or TOPIC:PARTITION with --start-offset
     #[arg(
         value_name = "ID|TOPIC:PARTITION",

@@ -13,7 +13,7 @@ use logbus_ops::transactions::{self, Described};
 
 /// Show the state and partitions of transactions
 #[derive(Debug, clap::Args)]
-pub struct Args {
+pub(crate) struct Args {
     /// Transactional IDs
     #[arg(required = true, value_name = "ID")]
     ids: Vec<String>,

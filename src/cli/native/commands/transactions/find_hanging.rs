@@ -15,7 +15,7 @@ use logbus_ops::transactions::{self, Hanging, HeldBack};
 
 /// Find hanging transactions, which no coordinator will complete
 #[derive(Debug, clap::Args)]
-pub struct Args {
+pub(crate) struct Args {
     /// Only search this topic, or those that match a pattern with * and ?; may be repeated [default: all topics]
     #[arg(long = "topic", value_name = "TOPIC")]
     topics: Vec<String>,

@@ -20,7 +20,7 @@ const STATES: [&str; 8] = [
 
 /// List transactional IDs and their states
 #[derive(Debug, clap::Args)]
-pub struct Args {
+pub(crate) struct Args {
     /// Only show these states, such as Ongoing, PrepareCommit or CompleteAbort
     #[arg(long = "state", value_name = "STATE", value_delimiter = ',', value_parser = |text: &str| one_of(&STATES, text))]
     states: Vec<String>,

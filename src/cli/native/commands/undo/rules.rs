@@ -6,29 +6,29 @@ use logbus_actions::undo::Reversal;
 use logbus_actions::{ActionError, AnyAction, Context, Dialog};
 
 /// Returns the journal in which a context records its changes.
-pub fn journal(context: &Context) -> Result<Journal, CliError> {
+pub(crate) fn journal(context: &Context) -> Result<Journal, CliError> {
     context.journal.clone().ok_or_else(|| {
         CliError::failed("changes are not recorded without a home directory").with_hint("set HOME or XDG_STATE_HOME")
     })
 }
 
 /// Returns the number and the title of a change, as the subject of a sentence.
-pub fn subject(entry: &Entry) -> String {
+pub(crate) fn subject(entry: &Entry) -> String {
     format!("change {} ({})", entry.id, entry.title)
 }
 
 /// Returns the error for a change that the journal does not have.
-pub fn unknown_change() -> CliError {
+pub(crate) fn unknown_change() -> CliError {
     CliError::failed("there is no such change on this cluster").with_hint("`logbus undo` lists the changes")
 }
 
 /// Returns the error for a change of which no part can be reverted.
-pub fn irreversible(entry: &Entry) -> CliError {
+pub(crate) fn irreversible(entry: &Entry) -> CliError {
     CliError::failed(format!("{} cannot be undone", subject(entry))).with_hint("`logbus undo` lists those that can")
 }
 
 /// Returns the warnings about the later changes that an undo overwrites.
-pub fn warnings(reversal: &Reversal) -> Vec<String> {
+pub(crate) fn warnings(reversal: &Reversal) -> Vec<String> {
     let mut warnings = reversal.overwritten.clone();
     if reversal.is_unchecked {
         warnings.push("an earlier release made this change, so later ones are overwritten".to_owned());
@@ -37,7 +37,7 @@ pub fn warnings(reversal: &Reversal) -> Vec<String> {
 }
 
 /// Previews actions. If they `will_run`, it fails unless each one can, so that an obstacle does not stop the undo halfway.
-pub async fn preview(
+pub(crate) async fn preview(
     context: &Context,
     actions: Vec<Box<dyn AnyAction>>,
     will_run: bool,
@@ -54,7 +54,7 @@ pub async fn preview(
 }
 
 /// Returns the reason why an action cannot run, unless it has nothing to do.
-pub fn obstacle(dialog: &Dialog) -> Option<ActionError> {
+pub(crate) fn obstacle(dialog: &Dialog) -> Option<ActionError> {
     let is_needed = dialog.report.has_changes || dialog.report.blocked.is_some();
     if is_needed { dialog.obstacles().next().cloned() } else { None }
 }

@@ -17,7 +17,7 @@ use logbus_ops::scram::Change;
 
 /// Create or update a user's SCRAM credential
 #[derive(Debug, clap::Args)]
-pub struct SetArgs {
+pub(crate) struct SetArgs {
     /// User name
     user: String,
     /// SCRAM mechanism [default: sha-512, and any other that the user has]
@@ -47,7 +47,7 @@ pub struct SetArgs {
 
 /// Delete a user's SCRAM credential
 #[derive(Debug, clap::Args)]
-pub struct DeleteArgs {
+pub(crate) struct DeleteArgs {
     /// User name
     user: String,
     /// SCRAM mechanism of the credential to delete [default: all that the user has]

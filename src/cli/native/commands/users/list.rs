@@ -11,7 +11,7 @@ use logbus_ops::scram;
 
 /// List users and their SCRAM credentials
 #[derive(Debug, clap::Args)]
-pub struct Args {
+pub(crate) struct Args {
     /// Users to list [default: all]
     #[arg(value_name = "USER")]
     users: Vec<String>,

@@ -12,7 +12,7 @@ use crate::security::aws::{Config, Host, Location, Request};
 
 /// Sends the requests of one call to a provider, and keeps the cause of the last failure.
 #[derive(Clone)]
-pub struct Transport {
+pub(crate) struct Transport {
     host: Arc<dyn Host>,
     location: Location,
     config: Config,

@@ -18,7 +18,7 @@ static COMMANDS: Shared<String, Token> = Shared::new();
 struct TokenCommand(String);
 
 /// Returns the tokens of the configured command, if there is one.
-pub fn tokens(properties: &Properties) -> Option<Arc<Cache<Token>>> {
+pub(crate) fn tokens(properties: &Properties) -> Option<Arc<Cache<Token>>> {
     let command = properties.get(TOKEN_COMMAND).filter(|command| !command.is_empty())?.to_owned();
     let create = || Ok::<_, Infallible>(Cache::new(TokenCommand(command.clone())));
     let Ok(cache) = COMMANDS.get_or_create(&command, create);

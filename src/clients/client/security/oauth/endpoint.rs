@@ -18,7 +18,7 @@ use super::token::Token;
 static ENDPOINTS: Shared<(Properties, LoginModule), Token> = Shared::new();
 
 /// A token endpoint.
-pub struct Endpoint {
+pub(crate) struct Endpoint {
     http: Http,
     grant: Grant,
     format: TokenFormat,
@@ -28,7 +28,7 @@ pub struct Endpoint {
 }
 
 /// The tokens that a client accepts from its provider.
-pub enum TokenFormat {
+pub(crate) enum TokenFormat {
     /// A JWT with the claims that Kafka's client requires.
     Kafka { scope_claim: String, subject_claim: String },
     /// Any token, which is used for at most `max_seconds`.
@@ -36,7 +36,7 @@ pub enum TokenFormat {
 }
 
 /// Returns the configs that affect requests to an identity provider.
-pub fn login_configs(properties: &Properties) -> Properties {
+pub(crate) fn login_configs(properties: &Properties) -> Properties {
     let prefixes = ["sasl.", "ssl.", "oauthbearer."];
     let own = properties.iter().filter(|(name, _)| prefixes.iter().any(|prefix| name.starts_with(prefix)));
     own.map(|(name, value)| (name.to_owned(), value.to_owned())).collect()

@@ -12,7 +12,7 @@ use super::settings::Settings;
 use super::strimzi;
 
 /// The credentials and scope of a token request.
-pub enum Grant {
+pub(crate) enum Grant {
     /// A request that never changes, such as client credentials with a secret.
     Fixed(Form),
     /// Client credentials, with an assertion instead of the secret.
@@ -23,7 +23,7 @@ pub enum Grant {
     Strimzi(strimzi::Request),
 }
 
-pub enum AssertionSource {
+pub(crate) enum AssertionSource {
     /// An assertion that is read from a file.
     File(String),
     /// An assertion that is signed for each request with the key in a file. The template can add headers and claims.

@@ -23,7 +23,7 @@ const REQUIRES_KEYS: &str = "The OAuth validator for the broker requires \"sasl.
     OAuth/OIDC provider's JWKS endpoint URL for this listener.";
 
 /// Creates a listener's token validator, and refreshes its keys until it is dropped.
-pub async fn create_validator(
+pub(crate) async fn create_validator(
     get: impl Fn(&str) -> Option<String>,
     options: &BTreeMap<String, String>,
     log: impl Fn(&str) + Send + 'static,

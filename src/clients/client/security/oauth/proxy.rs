@@ -12,7 +12,7 @@ const LOOPBACK: &str = "localhost|127.*|[::1]";
 
 /// The proxy settings of this process.
 #[derive(Clone)]
-pub struct Proxies {
+pub(crate) struct Proxies {
     http: Option<Url>,
     https: Option<Url>,
     non_proxy_hosts: String,

@@ -4,14 +4,14 @@ use crate::security::sasl::java_property;
 use crate::{ClientError, Properties, Result};
 
 /// The URL of the token provider.
-pub const TOKEN_URL: &str = "sasl.oauthbearer.token.endpoint.url";
+pub(crate) const TOKEN_URL: &str = "sasl.oauthbearer.token.endpoint.url";
 
 const ALLOWED_URLS: &str = "org.apache.kafka.sasl.oauthbearer.allowed.urls";
 const ALLOWED_FILES: &str = "org.apache.kafka.sasl.oauthbearer.allowed.files";
 
 /// A config reader. `oauthbearer.NAME` takes precedence over `NAME`, as for every mechanism.
 #[derive(Clone, Copy)]
-pub struct Settings<'a>(pub &'a Properties);
+pub(crate) struct Settings<'a>(pub &'a Properties);
 
 impl<'a> Settings<'a> {
     /// Returns a config value, unless it is empty.
@@ -42,7 +42,7 @@ impl<'a> Settings<'a> {
 
 /// Rejects a URL that is not in the allowlist system property. Kafka has this rule so that a user who can write configs
 /// cannot send secrets to, or get tokens from, an arbitrary server.
-pub fn check_url(name: &str, url: &str) -> Result<()> {
+pub(crate) fn check_url(name: &str, url: &str) -> Result<()> {
     let allowed = java_property(ALLOWED_URLS);
     // Nothing is sent to a file, so a file URL is rejected only if an allowlist exists and omits it.
     if allowed.is_none() && url.starts_with("file:") {
@@ -52,7 +52,7 @@ pub fn check_url(name: &str, url: &str) -> Result<()> {
 }
 
 /// Like [`check_url`], for a config that is not Kafka's own: any URL is allowed unless there is an allowlist.
-pub fn check_url_if_restricted(name: &str, url: &str) -> Result<()> {
+pub(crate) fn check_url_if_restricted(name: &str, url: &str) -> Result<()> {
     java_property(ALLOWED_URLS).map_or(Ok(()), |allowed| check_allowed("URL", name, url, ALLOWED_URLS, Some(&allowed)))
 }
 

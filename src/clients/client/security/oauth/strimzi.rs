@@ -17,7 +17,7 @@ use crate::security::jaas::LoginModule;
 use crate::{ClientError, Properties, Result};
 
 /// The class name of the handler.
-pub const HANDLER: &str = "io.strimzi.kafka.oauth.client.JaasClientOauthLoginCallbackHandler";
+pub(crate) const HANDLER: &str = "io.strimzi.kafka.oauth.client.JaasClientOauthLoginCallbackHandler";
 
 /// The options that affect a client, without their prefix `oauth.`.
 #[rustfmt::skip] // as long as they fit
@@ -35,7 +35,7 @@ static ENDPOINTS: Shared<(Properties, Options), Token> = Shared::new();
 
 /// The options that are set.
 #[derive(Clone, PartialEq, Eq)]
-pub struct Options(BTreeMap<&'static str, String>);
+pub(crate) struct Options(BTreeMap<&'static str, String>);
 
 /// Returns the token source that the options select.
 pub(super) fn source(properties: &Properties, module: &LoginModule) -> Result<Source> {
@@ -137,7 +137,7 @@ impl Options {
 }
 
 /// A token request whose values may come from files.
-pub struct Request {
+pub(crate) struct Request {
     authorization: Option<String>,
     fields: Vec<(&'static str, Secret)>,
 }

@@ -11,7 +11,7 @@ const DEFAULT_LIFETIME_MS: i64 = 60_000;
 
 /// A bearer token, and the SASL extensions that came with it.
 #[derive(Clone)]
-pub struct Token {
+pub(crate) struct Token {
     pub text: String,
     pub extensions: Vec<(String, String)>,
 }

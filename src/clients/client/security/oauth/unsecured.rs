@@ -4,7 +4,7 @@ use crate::security::jaas::LoginModule;
 use logbus_credentials::oauth::base64_url;
 
 /// Builds a JWT with the algorithm `none`, as `OAuthBearerUnsecuredLoginCallbackHandler` does.
-pub fn token(module: &LoginModule, now: i64) -> std::result::Result<String, String> {
+pub(crate) fn token(module: &LoginModule, now: i64) -> std::result::Result<String, String> {
     let principal = module.option("unsecuredLoginPrincipalClaimName").unwrap_or("sub");
     let lifetime: i64 = match module.option("unsecuredLoginLifetimeSeconds") {
         None => 3600,

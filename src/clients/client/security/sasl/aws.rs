@@ -22,7 +22,7 @@ const USER_AGENT: &str = concat!("logbus/", env!("CARGO_PKG_VERSION"));
 static KEYS: Shared<Config, AwsKey> = Shared::new();
 
 /// The options of a login module.
-pub struct AwsAuthenticator {
+pub(crate) struct AwsAuthenticator {
     options: BTreeMap<String, String>,
     /// The host of the first bootstrap server. A token is the same for all brokers.
     host: Option<String>,

@@ -27,7 +27,7 @@ const INTEGERS: &[(&str, &str)] = &[
     ("int", "unknown"),
 ];
 
-pub struct Generator {
+pub(crate) struct Generator {
     state: u64,
     /// The full names of the types so far.
     names: Vec<String>,
@@ -39,7 +39,7 @@ impl Generator {
     }
 
     /// Returns the next number of SplitMix64.
-    pub fn next(&mut self) -> u64 {
+    fn next(&mut self) -> u64 {
         self.state = self.state.wrapping_add(0x9e37_79b9_7f4a_7c15);
         let mixed = (self.state ^ self.state >> 30).wrapping_mul(0xbf58_476d_1ce4_e5b9);
         let mixed = (mixed ^ mixed >> 27).wrapping_mul(0x94d0_49bb_1331_11eb);
@@ -177,7 +177,7 @@ impl Generator {
         object
     }
 
-    pub fn any_json(&mut self) -> Value {
+    fn any_json(&mut self) -> Value {
         match self.below(9) {
             0 | 1 => Value::Null,
             2 => self.integer().into(),

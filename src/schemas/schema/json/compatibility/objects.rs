@@ -16,14 +16,14 @@ const SIZE: LimitNames = [
 
 /// What an object or a tuple allows beyond its declared members.
 #[derive(Clone, Copy, PartialEq)]
-pub enum ContentModel {
+pub(crate) enum ContentModel {
     Open,
     Partial(NodeId),
     Closed,
 }
 
 /// A keyword for undeclared members, and the kinds for forbidding and for restricting them.
-pub struct Undeclared {
+pub(crate) struct Undeclared {
     pub keyword: &'static str,
     pub removed: &'static str,
     pub narrowed: &'static str,

@@ -11,7 +11,7 @@ use crate::json::text::{excerpt, list};
 use crate::json::values;
 
 /// For a lower and an upper limit: the keyword, and the kinds for adding and for tightening it.
-pub type LimitNames = [[&'static str; 3]; 2];
+pub(crate) type LimitNames = [[&'static str; 3]; 2];
 
 const INCLUSIVE: LimitNames =
     [["minimum", "MINIMUM_ADDED", "MINIMUM_INCREASED"], ["maximum", "MAXIMUM_ADDED", "MAXIMUM_DECREASED"]];

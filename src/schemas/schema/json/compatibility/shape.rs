@@ -13,7 +13,7 @@ use crate::json::text::excerpt;
 
 /// A subschema, or one aspect of it.
 #[derive(Clone, Copy)]
-pub struct Part<'a> {
+pub(crate) struct Part<'a> {
     graph: &'a Graph,
     node: &'a Node,
     aspect: Aspect,
@@ -43,7 +43,7 @@ impl Hash for Part<'_> {
 }
 
 /// The kind of a [`Part`].
-pub enum Shape<'a> {
+pub(crate) enum Shape<'a> {
     Any,
     Never,
     Typed(Type),

@@ -17,7 +17,7 @@ const CLASS_STEPS: usize = 10;
 const MAX_EXACT: f64 = 9e15;
 
 /// Returns a string in a well-known `format`. Validation ignores formats, but consumers may not.
-pub fn format_example(format: &str) -> Option<&'static str> {
+pub(crate) fn format_example(format: &str) -> Option<&'static str> {
     Some(match format {
         "date-time" => example::TIMESTAMP,
         "date" => example::DATE,
@@ -34,7 +34,7 @@ pub fn format_example(format: &str) -> Option<&'static str> {
 }
 
 /// Returns a small number, and then numbers at and between the limits.
-pub fn numbers(rules: &[&Rule], variant: usize) -> Vec<Value> {
+pub(crate) fn numbers(rules: &[&Rule], variant: usize) -> Vec<Value> {
     let offset = variant as f64;
     let mut proposals = vec![1.0 + offset];
     for rule in rules {
@@ -59,7 +59,7 @@ pub fn numbers(rules: &[&Rule], variant: usize) -> Vec<Value> {
 }
 
 /// Returns the example of the format, a text of a permitted length, and then matches of the patterns.
-pub fn strings(rules: &[&Rule], format: Option<&str>, variant: usize, bounds: &mut Bounds) -> Vec<Value> {
+pub(crate) fn strings(rules: &[&Rule], format: Option<&str>, variant: usize, bounds: &mut Bounds) -> Vec<Value> {
     let mut min = 0;
     let mut max = example::MAX_LENGTH;
     let mut patterns = Vec::new();

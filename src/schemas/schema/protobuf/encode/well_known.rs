@@ -11,11 +11,11 @@ use crate::protobuf::types::{Message, WellKnown};
 use crate::protobuf::wire;
 
 /// The years 1 to 9999.
-pub const TIMESTAMP_SECONDS: RangeInclusive<i64> = -62_135_596_800..=253_402_300_799;
+pub(crate) const TIMESTAMP_SECONDS: RangeInclusive<i64> = -62_135_596_800..=253_402_300_799;
 /// 10,000 years.
-pub const MAX_DURATION_SECONDS: u64 = 315_576_000_000;
+pub(crate) const MAX_DURATION_SECONDS: u64 = 315_576_000_000;
 /// Maximum number of digits after the point of a decimal that is written as a string.
-pub const MAX_SCALE: usize = 100;
+pub(crate) const MAX_SCALE: usize = 100;
 
 impl Encoder<'_> {
     /// Reads a message in its own form. Returns false if the value is to be read as an ordinary message.
@@ -158,7 +158,7 @@ fn decimal(text: &str) -> Option<(i128, usize)> {
     }
 }
 
-pub fn snake_case(name: &str) -> String {
+pub(crate) fn snake_case(name: &str) -> String {
     let mut result = String::with_capacity(name.len());
     for character in name.chars() {
         if character.is_ascii_uppercase() {

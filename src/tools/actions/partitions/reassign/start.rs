@@ -32,7 +32,7 @@ pub(super) enum Start {
 
 impl Start {
     /// Returns the ID of the plan that it resumes.
-    pub fn resumed_id(&self) -> Option<&str> {
+    pub(crate) fn resumed_id(&self) -> Option<&str> {
         if let Start::Resume(plan) = self { Some(&plan.record.job.id) } else { None }
     }
 }

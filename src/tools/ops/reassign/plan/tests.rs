@@ -9,7 +9,7 @@ use super::super::Placed;
 use super::*;
 
 /// A cluster of 3 to 5 brokers on 1 to 3 racks (or none), with up to 5 partitions that are all in sync.
-pub fn layouts() -> impl Strategy<Value = Layout> {
+pub(crate) fn layouts() -> impl Strategy<Value = Layout> {
     (3..=5i32, 0..=3i32, prop::collection::vec((1..=3usize, 0..1000u64, any::<u32>()), 1..=5)).prop_map(
         |(brokers, racks, partitions)| {
             let rack = |id: i32| (racks > 0).then(|| format!("r{}", id % racks.max(1)));
@@ -32,7 +32,7 @@ pub fn layouts() -> impl Strategy<Value = Layout> {
 }
 
 /// Every set of `size` brokers.
-pub fn subsets(brokers: &[i32], size: usize) -> Vec<Vec<i32>> {
+fn subsets(brokers: &[i32], size: usize) -> Vec<Vec<i32>> {
     if size == 0 {
         return vec![Vec::new()];
     }
@@ -46,7 +46,7 @@ pub fn subsets(brokers: &[i32], size: usize) -> Vec<Vec<i32>> {
     all
 }
 
-pub fn after(layout: &Layout, plan: &Plan) -> BTreeMap<At, Vec<i32>> {
+pub(crate) fn after(layout: &Layout, plan: &Plan) -> BTreeMap<At, Vec<i32>> {
     let mut now: BTreeMap<At, Vec<i32>> =
         layout.partitions.iter().map(|(at, placed)| (at.clone(), placed.replicas.clone())).collect();
     now.extend(plan.target());
@@ -54,7 +54,7 @@ pub fn after(layout: &Layout, plan: &Plan) -> BTreeMap<At, Vec<i32>> {
 }
 
 /// Asserts that replicas are distinct and only on the `usable` brokers.
-pub fn check_valid(layout: &Layout, plan: &Plan, usable: &BTreeSet<i32>) {
+pub(crate) fn check_valid(layout: &Layout, plan: &Plan, usable: &BTreeSet<i32>) {
     for (at, replicas) in after(layout, plan) {
         let distinct: BTreeSet<i32> = replicas.iter().copied().collect();
         assert_eq!(distinct.len(), replicas.len(), "{at:?} has a broker twice: {replicas:?}");

@@ -77,7 +77,7 @@ fn only<T>(results: impl IntoIterator<Item = T>) -> Result<T> {
 
 impl Leader {
     /// Returns the leader, or `None` if the topic does not exist.
-    pub async fn find(cluster: &Cluster) -> Result<Option<Leader>> {
+    pub(crate) async fn find(cluster: &Cluster) -> Result<Option<Leader>> {
         let cluster = if cluster.config().guard.grants().is_some() { own_client(cluster) } else { cluster.clone() };
         let metadata = cluster.metadata(Topics::Named(&[PLAN_TOPIC.to_owned()])).await?;
         let topic = metadata.topics.get(PLAN_TOPIC).ok_or_else(|| refused(ErrorCode::BrokerNotAvailable))?;
@@ -107,7 +107,7 @@ impl Leader {
     }
 
     /// Unlike Fetch, ListOffsets fails while a new leader's high watermark is behind that of the last one (KIP-207).
-    pub async fn offset(&self, at: OffsetAt) -> Result<i64> {
+    pub(crate) async fn offset(&self, at: OffsetAt) -> Result<i64> {
         let partition =
             ListOffsetsPartition { current_leader_epoch: self.epoch, timestamp: at.timestamp(), ..Default::default() };
         let topics = vec![ListOffsetsTopic { name: PLAN_TOPIC.into(), partitions: vec![partition] }];
@@ -118,7 +118,7 @@ impl Leader {
     }
 
     /// Returns the batch with this offset. A broker sends the first batch whole, whatever the limit.
-    pub async fn fetch(&self, fetch_offset: i64) -> Result<Bytes> {
+    pub(crate) async fn fetch(&self, fetch_offset: i64) -> Result<Bytes> {
         let wanted =
             PartitionFetch::new((PLAN_TOPIC.into(), self.partition), fetch_offset, 1).in_leader_epoch(self.epoch);
         let response = self.send(&FetchOptions { max_bytes: 1, ..Default::default() }.request(&[wanted])).await?;
@@ -135,7 +135,7 @@ impl Leader {
     }
 
     /// Sends a batch. It is no error if another writer came first.
-    pub async fn produce(&self, batch: Bytes) -> Result<()> {
+    pub(crate) async fn produce(&self, batch: Bytes) -> Result<()> {
         let partition_data = vec![PartitionProduceData { index: self.partition, records: Some(batch) }];
         let topic_data = vec![TopicProduceData { name: PLAN_TOPIC.into(), partition_data, ..Default::default() }];
         let request = ProduceRequest { transactional_id: None, acks: -1, timeout_ms: BROKER_TIMEOUT_MS, topic_data };
@@ -147,7 +147,7 @@ impl Leader {
         }
     }
 
-    pub async fn delete_records(self) -> Result<()> {
+    pub(crate) async fn delete_records(self) -> Result<()> {
         let partitions = vec![DeleteRecordsPartition { partition_index: self.partition, offset: HIGH_WATERMARK }];
         let topics = vec![DeleteRecordsTopic { name: PLAN_TOPIC.into(), partitions }];
         let unguarded = Leader { cluster: own_client(&self.cluster), ..self };

@@ -24,7 +24,7 @@ pub(super) struct Disks {
 }
 
 impl Disks {
-    pub async fn read(cluster: &Cluster, limit: f64) -> Result<Disks> {
+    pub(crate) async fn read(cluster: &Cluster, limit: f64) -> Result<Disks> {
         let metadata = cluster.metadata(Topics::All).await?;
         let listed = listed_brokers(cluster).await?.nodes;
         let holders = metadata.topics.values().flat_map(|topic| &topic.partitions).flat_map(|p| &p.replicas).copied();
@@ -43,23 +43,23 @@ impl Disks {
         Ok(Disks { gap: gap.or(without_size.map(too_old)), dirs })
     }
 
-    pub fn find(&self, dir: &Dir) -> Option<&Dir> {
+    pub(crate) fn find(&self, dir: &Dir) -> Option<&Dir> {
         self.dirs.iter().find(|other| other.is(dir))
     }
 
-    pub fn unhealthy(&self) -> impl Iterator<Item = &Dir> {
+    pub(crate) fn unhealthy(&self) -> impl Iterator<Item = &Dir> {
         self.dirs.iter().filter(|dir| dir.finding.is_some())
     }
 
-    pub fn full(&self) -> impl Iterator<Item = &Dir> {
+    pub(crate) fn full(&self) -> impl Iterator<Item = &Dir> {
         self.dirs.iter().filter(|dir| dir.is_full())
     }
 
-    pub fn brokers_with_offline_dirs(&self) -> BTreeSet<i32> {
+    pub(crate) fn brokers_with_offline_dirs(&self) -> BTreeSet<i32> {
         self.dirs.iter().filter(|dir| dir.finding == Some(Kind::LogDirOffline)).map(|dir| dir.broker).collect()
     }
 
-    pub fn problem(&self) -> Option<String> {
+    pub(crate) fn problem(&self) -> Option<String> {
         self.unhealthy().next().map(|_| list(self.unhealthy().map(Dir::state)))
     }
 }
@@ -71,34 +71,34 @@ pub(super) struct Dir {
 }
 
 impl Dir {
-    pub fn new(broker: i32, log_dir: LogDirDescription, limit: f64) -> Dir {
+    pub(crate) fn new(broker: i32, log_dir: LogDirDescription, limit: f64) -> Dir {
         let offline_dirs = usize::from(!log_dir.error.is_ok());
         let storage = Storage { broker, offline_dirs, used_percent: log_dir.used_percent() };
         let finding = storage.problem(limit);
         Dir { broker, log_dir, finding }
     }
 
-    pub fn is(&self, other: &Dir) -> bool {
+    pub(crate) fn is(&self, other: &Dir) -> bool {
         self.broker == other.broker && self.log_dir.path == other.log_dir.path
     }
 
-    pub fn is_healthy(&self) -> bool {
+    pub(crate) fn is_healthy(&self) -> bool {
         self.finding.is_none()
     }
 
-    pub fn is_full(&self) -> bool {
+    pub(crate) fn is_full(&self) -> bool {
         self.finding == Some(Kind::DiskFull)
     }
 
-    pub fn partitions_of(&self, topic: &str) -> impl Iterator<Item = i32> {
+    pub(crate) fn partitions_of(&self, topic: &str) -> impl Iterator<Item = i32> {
         self.log_dir.replicas.iter().filter(move |replica| replica.topic == topic).map(|replica| replica.partition)
     }
 
-    pub fn holds(&self, (topic, partition): &At) -> bool {
+    pub(crate) fn holds(&self, (topic, partition): &At) -> bool {
         self.partitions_of(topic).any(|held| held == *partition)
     }
 
-    pub fn state(&self) -> String {
+    pub(crate) fn state(&self) -> String {
         match self.log_dir.used_percent().filter(|_| self.log_dir.error.is_ok()) {
             Some(percent) => format!("{self} is {percent:.0}% full"),
             None => format!("{self} is offline"),
@@ -106,7 +106,7 @@ impl Dir {
     }
 
     /// Returns the topics whose records may be removed to free space, largest first.
-    pub fn topics_by_size(&self) -> Vec<(&str, i64)> {
+    pub(crate) fn topics_by_size(&self) -> Vec<(&str, i64)> {
         let mut sizes: BTreeMap<&str, i64> = BTreeMap::new();
         self.log_dir.replicas.iter().for_each(|replica| *sizes.entry(&replica.topic).or_default() += replica.size);
         let mut sizes = Vec::from_iter(sizes.into_iter().filter(|(topic, size)| *size > 0 && *topic != METADATA_TOPIC));
@@ -115,7 +115,7 @@ impl Dir {
     }
 
     /// Returns a clause to append to the state.
-    pub fn largest_topics(&self) -> String {
+    pub(crate) fn largest_topics(&self) -> String {
         let sizes = self.topics_by_size();
         let named = sizes.iter().map(|(topic, size)| format!("{topic} ({})", format::size(*size)));
         if sizes.is_empty() { String::new() } else { format!("; largest topics: {}", list(named.take(LARGEST_TOPICS))) }

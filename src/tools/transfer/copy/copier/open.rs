@@ -136,7 +136,7 @@ impl Copier {
     }
 
     /// Limits the copy to these offsets for good, so that recovery after a kill checks no later record.
-    pub fn bound(&mut self, ends: &BTreeMap<i32, i64>) {
+    pub(crate) fn bound(&mut self, ends: &BTreeMap<i32, i64>) {
         self.bounds.clone_from(ends);
     }
 
@@ -260,7 +260,7 @@ impl Copier {
     ///
     /// # Errors
     /// Fails if it was deleted, recreated or truncated.
-    pub async fn confirm_source(&self) -> Result<Topic> {
+    pub(crate) async fn confirm_source(&self) -> Result<Topic> {
         let id = Some(self.state.id.clone()).filter(|id| !id.is_empty());
         let source = TopicIdentity { cluster: self.state.source_cluster.clone(), topic: self.job.from.clone(), id };
         let topic = unchanged(&self.job.source, &source, "source").await?;

@@ -133,7 +133,7 @@ pub(super) mod tests {
     use logbus_wire::batch::RecordToWrite;
 
     /// Returns a batch with records at these offset deltas, whose values do not compress.
-    pub fn batch(deltas: &[i32], value_bytes: usize, codec: Codec) -> Batch {
+    pub(crate) fn batch(deltas: &[i32], value_bytes: usize, codec: Codec) -> Batch {
         let mut builder = new_builder(Compression::of(codec));
         let mut state = 1_u32;
         for &delta in deltas {

@@ -32,12 +32,12 @@ pub struct HeartbeatGuard {
 
 impl HeartbeatGuard {
     /// Creates a guard for the connection that a heartbeat arrived on.
-    pub const fn new(controller: Controller, broker: BrokerId) -> HeartbeatGuard {
+    pub(crate) const fn new(controller: Controller, broker: BrokerId) -> HeartbeatGuard {
         HeartbeatGuard { controller, broker }
     }
 
     /// Returns the broker whose heartbeats the connection carries.
-    pub const fn broker(&self) -> BrokerId {
+    pub(crate) const fn broker(&self) -> BrokerId {
         self.broker
     }
 }

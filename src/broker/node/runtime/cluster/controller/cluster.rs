@@ -153,7 +153,7 @@ impl Controller {
     /// # Errors
     /// `NOT_CONTROLLER`, `STALE_BROKER_EPOCH`, `BROKER_ID_NOT_REGISTERED`, or `UNSUPPORTED_VERSION` if the cluster does
     /// not support directory assignments yet. Other errors are in the response.
-    pub async fn assign_replicas_to_dirs(
+    pub(crate) async fn assign_replicas_to_dirs(
         &self,
         request: AssignReplicasToDirsRequest,
     ) -> Result<ControllerReply<AssignReplicasToDirsResponse>, Refusal> {

@@ -48,7 +48,7 @@ impl Controller {
     ///
     /// # Errors
     /// NOT_CONTROLLER, STALE_BROKER_EPOCH, BROKER_ID_NOT_REGISTERED. Other errors are in the response.
-    pub async fn alter_partition(
+    pub(crate) async fn alter_partition(
         &self,
         request: AlterPartitionRequest,
     ) -> Result<ControllerReply<AlterPartitionResponse>, Refusal> {
@@ -59,7 +59,7 @@ impl Controller {
     ///
     /// # Errors
     /// NOT_CONTROLLER.
-    pub async fn register_controller(&self, record: RegisterControllerRecord) -> Result<(), Refusal> {
+    pub(crate) async fn register_controller(&self, record: RegisterControllerRecord) -> Result<(), Refusal> {
         let registered = self.execute(move |active, _| {
             if !active.tip.features().registers_controllers() {
                 let text = "Controllers cannot register before metadata.version 3.7-IV0.";

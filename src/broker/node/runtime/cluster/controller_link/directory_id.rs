@@ -31,7 +31,7 @@ fn update_voter_request(cluster_id: &str, epoch: i32, own: &Voter) -> UpdateRaft
 
 impl ControllerLink {
     /// Reports the directory id once to each new leader, while the voter set is static. Runs for the life of the node.
-    pub async fn report_directory_id(self, own: Voter, cluster_id: String, metadata: Arc<MetadataCache>) {
+    pub(crate) async fn report_directory_id(self, own: Voter, cluster_id: String, metadata: Arc<MetadataCache>) {
         let mut leadership = self.leadership();
         loop {
             let now = *leadership.borrow_and_update();

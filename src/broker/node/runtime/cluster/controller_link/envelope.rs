@@ -14,7 +14,7 @@ use logbus_wire::schema::{Message, Request};
 
 /// The reason that an envelope cannot be processed.
 #[derive(Debug, thiserror::Error)]
-pub enum EnvelopeError {
+pub(crate) enum EnvelopeError {
     /// The embedded request or response is malformed.
     #[error(transparent)]
     Malformed(#[from] DecodeError),
@@ -81,7 +81,7 @@ fn response_body(response: EnvelopeResponse, key: ApiKey, version: i16) -> Resul
 ///
 /// # Errors
 /// [`EnvelopeError`] if either is missing or invalid.
-pub fn sender(envelope: &EnvelopeRequest) -> Result<(Principal, IpAddr), EnvelopeError> {
+pub(crate) fn sender(envelope: &EnvelopeRequest) -> Result<(Principal, IpAddr), EnvelopeError> {
     Ok((principal(envelope)?, client(&envelope.client_host_address)?))
 }
 
@@ -130,7 +130,7 @@ impl Enveloped {
     ///
     /// # Errors
     /// [`EnvelopeError`] if it does not contain a supported request.
-    pub fn open(envelope: &EnvelopeRequest) -> Result<Enveloped, EnvelopeError> {
+    pub(crate) fn open(envelope: &EnvelopeRequest) -> Result<Enveloped, EnvelopeError> {
         let mut body = Reader::new(envelope.request_data.clone());
         let header = HeaderView::read(&mut body)?;
         let key = ApiKey::from_code(header.api_key)
@@ -149,13 +149,13 @@ impl Enveloped {
     }
 
     /// Returns the client on whose behalf the request is handled.
-    pub fn requester(&self) -> Requester {
+    pub(crate) fn requester(&self) -> Requester {
         let client = Some((self.client_id.clone(), self.version));
         Requester { principal: self.principal.clone(), client }
     }
 
     /// Wraps a response in an envelope.
-    pub fn answer<M: Message>(&self, response: &M) -> EnvelopeResponse {
+    pub(crate) fn answer<M: Message>(&self, response: &M) -> EnvelopeResponse {
         let mut data = Writer::new();
         write_response_header(&mut data, self.key, self.version, self.correlation_id);
         response.write(&mut data, self.version);

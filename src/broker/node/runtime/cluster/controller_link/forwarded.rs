@@ -80,7 +80,7 @@ impl ControllerLink {
     ///
     /// # Errors
     /// REQUEST_TIMED_OUT if no controller handled it in time.
-    pub async fn forward<R: Forwarded>(
+    pub(crate) async fn forward<R: Forwarded>(
         &self,
         origin: &Origin,
         request: R,
@@ -92,7 +92,7 @@ impl ControllerLink {
     ///
     /// # Errors
     /// See [`ControllerLink::forward`].
-    pub async fn forward_in<R: Forwarded>(
+    pub(crate) async fn forward_in<R: Forwarded>(
         &self,
         version: i16,
         origin: &Origin,

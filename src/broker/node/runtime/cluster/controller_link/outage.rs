@@ -57,7 +57,7 @@ fn log(notice: Notice, had_controller: bool) {
 
 impl ControllerLink {
     /// Logs the periods without an active controller. Runs for the life of the node.
-    pub async fn monitor_outages(self) {
+    pub(crate) async fn monitor_outages(self) {
         let mut leadership = self.leadership();
         let mut had_controller = false;
         loop {

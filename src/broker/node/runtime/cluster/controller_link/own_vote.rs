@@ -25,7 +25,7 @@ const CHANGE_TIMEOUT_MS: i32 = 30_000;
 
 /// The desired state of this node in the voter set.
 #[derive(Clone, Debug)]
-pub struct OwnVote {
+pub(crate) struct OwnVote {
     /// This node as a voter.
     pub voter: Voter,
     /// Whether the endpoints were configured explicitly. Guessed endpoints never replace those in the voter set.
@@ -62,7 +62,7 @@ impl OwnVote {
 
 impl ControllerLink {
     /// Keeps this node's voter entry as `own` describes it, across leader changes. Runs for the life of the node.
-    pub async fn keep_vote(self, own: OwnVote) {
+    pub(crate) async fn keep_vote(self, own: OwnVote) {
         let mut leadership = self.leadership();
         let mut voters = self.quorum().voters();
         let mut was_leaderless = false;

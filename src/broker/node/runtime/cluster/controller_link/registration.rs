@@ -40,7 +40,7 @@ fn registration_request(record: &RegisterControllerRecord) -> ControllerRegistra
 }
 
 /// Converts a registration request to a record.
-pub fn record_of(request: ControllerRegistrationRequest) -> RegisterControllerRecord {
+pub(crate) fn record_of(request: ControllerRegistrationRequest) -> RegisterControllerRecord {
     let endpoint = |l: Listener| ControllerEndpoint {
         name: l.name,
         host: l.host,
@@ -64,7 +64,7 @@ pub fn record_of(request: ControllerRegistrationRequest) -> RegisterControllerRe
 impl ControllerLink {
     /// Keeps this node's controller registered as `own`, across leader changes. Runs for the life of the node. The
     /// active controller writes its own registration when it is activated, if `metadata.version` allows it then.
-    pub async fn keep_registered(self, own: RegisterControllerRecord, metadata: Arc<MetadataCache>) {
+    pub(crate) async fn keep_registered(self, own: RegisterControllerRecord, metadata: Arc<MetadataCache>) {
         let mut leadership = self.leadership();
         let mut awaited_upgrade = false;
         loop {

@@ -35,7 +35,7 @@ impl ControllerLink {
     ///
     /// # Errors
     /// REQUEST_TIMED_OUT if no controller handled the request in time.
-    pub async fn alter_configs(
+    pub(crate) async fn alter_configs(
         &self,
         origin: &Origin,
         changes: Vec<AlterConfigs>,
@@ -80,7 +80,7 @@ impl ControllerLink {
     ///
     /// # Errors
     /// NOT_CONTROLLER, or the controller's error.
-    pub async fn allocate_producer_ids(&self, broker: BrokerId, epoch: i64) -> Result<ProducerIdBlock, Refusal> {
+    pub(crate) async fn allocate_producer_ids(&self, broker: BrokerId, epoch: i64) -> Result<ProducerIdBlock, Refusal> {
         let request = AllocateProducerIdsRequest { broker_id: broker.get(), broker_epoch: epoch };
         let handle_local = |controller: Controller, request: AllocateProducerIdsRequest| -> super::Deciding<_> {
             Box::pin(async move {
@@ -106,7 +106,7 @@ impl ControllerLink {
     ///
     /// # Errors
     /// NOT_CONTROLLER, or the controller's top-level error.
-    pub async fn assign_replicas_to_dirs(
+    pub(crate) async fn assign_replicas_to_dirs(
         &self,
         request: AssignReplicasToDirsRequest,
     ) -> Result<AssignReplicasToDirsResponse, Refusal> {
@@ -133,7 +133,7 @@ impl ControllerLink {
     ///
     /// # Errors
     /// NOT_CONTROLLER, or the reason that the registration was rejected.
-    pub async fn register_broker(&self, request: BrokerRegistrationRequest) -> Result<i64, Refusal> {
+    pub(crate) async fn register_broker(&self, request: BrokerRegistrationRequest) -> Result<i64, Refusal> {
         let handle_local = |controller: Controller, request: BrokerRegistrationRequest| -> super::Deciding<_> {
             Box::pin(async move {
                 let broker_epoch = controller.register_broker(request).await?;
@@ -151,7 +151,7 @@ impl ControllerLink {
     ///
     /// # Errors
     /// NOT_CONTROLLER, STALE_BROKER_EPOCH, BROKER_ID_NOT_REGISTERED.
-    pub async fn heartbeat(&self, request: BrokerHeartbeatRequest) -> Result<HeartbeatReply, Refusal> {
+    pub(crate) async fn heartbeat(&self, request: BrokerHeartbeatRequest) -> Result<HeartbeatReply, Refusal> {
         self.heartbeat_with_log_info(HeartbeatWithLogInfo::new(request, None)).await
     }
 
@@ -186,7 +186,7 @@ impl ControllerLink {
     ///
     /// # Errors
     /// NOT_CONTROLLER if no leader responded.
-    pub async fn describe_quorum(
+    pub(crate) async fn describe_quorum(
         &self,
         request: DescribeQuorumRequest,
     ) -> Result<Option<DescribeQuorumResponse>, Refusal> {
@@ -204,7 +204,7 @@ impl ControllerLink {
     ///
     /// # Errors
     /// The leader's error, or NOT_CONTROLLER if no leader was available in time.
-    pub async fn change_voters<R: Request + Clone>(
+    pub(crate) async fn change_voters<R: Request + Clone>(
         &self,
         request: R,
         change: VoterChange,

@@ -7,7 +7,7 @@ use logbus_credentials::{LISTENER_SETTINGS, ListenerTls};
 use logbus_model::Properties;
 
 /// Returns the TLS config of a listener.
-pub fn settings_of(listener: &Listener, config: &BrokerConfig) -> Properties {
+pub(crate) fn settings_of(listener: &Listener, config: &BrokerConfig) -> Properties {
     let mut settings = Properties::new();
     settings.set("security.protocol", listener.protocol.name());
     for name in LISTENER_SETTINGS {
@@ -29,7 +29,7 @@ pub fn settings_of(listener: &Listener, config: &BrokerConfig) -> Properties {
 ///
 /// # Errors
 /// Returns a message that explains why the stores cannot be used.
-pub fn renewed(
+pub(crate) fn renewed(
     listener: &str,
     settings: &Properties,
     config: &BrokerConfig,
@@ -48,7 +48,7 @@ impl Peers {
     ///
     /// # Errors
     /// Returns a message that names the listener and the problem.
-    pub fn check_listeners(&self, current: &BrokerConfig, proposed: &BrokerConfig) -> Result<(), String> {
+    pub(crate) fn check_listeners(&self, current: &BrokerConfig, proposed: &BrokerConfig) -> Result<(), String> {
         self.check_tls_change(current, proposed, &[])
     }
 

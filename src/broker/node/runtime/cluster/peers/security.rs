@@ -19,7 +19,7 @@ pub enum PeerKind {
 
 /// The remote listener and the security settings of outgoing connections. The default is plaintext.
 #[derive(Clone, Debug, Default)]
-pub struct Outbound {
+pub(crate) struct Outbound {
     /// The name of the listener to connect to.
     pub listener: String,
     /// The TLS and SASL settings. Clones pick up reloaded certificates.

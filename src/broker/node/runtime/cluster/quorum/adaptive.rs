@@ -36,7 +36,7 @@ type QuorumRole = Arc<dyn Quorum>;
 type Publisher = Arc<dyn Fn(MetadataUpdate) + Send + Sync>;
 
 /// A quorum member that switches between the voter and observer roles.
-pub struct AdaptiveQuorum {
+pub(crate) struct AdaptiveQuorum {
     role: Arc<ArcSwap<QuorumRole>>,
     leadership: watch::Receiver<Leadership>,
     voters: watch::Receiver<Option<Vec<Voter>>>,
@@ -112,7 +112,7 @@ impl RoleFactory {
 ///
 /// # Errors
 /// [`QuorumError`] if the directory is unusable, or no voter or bootstrap server is known.
-pub async fn start_controller(
+pub(crate) async fn start_controller(
     settings: &QuorumSettings,
     outbound: &Outbound,
     bootstrap: Vec<String>,

@@ -35,7 +35,7 @@ use logbus_tasks::JoinHandle;
 
 /// A quorum that this node follows as an observer.
 #[derive(Debug)]
-pub struct ObserverQuorum {
+pub(crate) struct ObserverQuorum {
     kind: ObserverKind,
     controllers: watch::Receiver<KnownControllers>,
     leadership: watch::Receiver<Leadership>,
@@ -54,7 +54,7 @@ pub struct ObserverQuorum {
 ///
 /// # Errors
 /// [`QuorumError`] if the directory is unusable, or no voter or bootstrap server is known.
-pub fn start_observer(
+pub(crate) fn start_observer(
     settings: &QuorumSettings,
     outbound: &Outbound,
     bootstrap: Vec<String>,

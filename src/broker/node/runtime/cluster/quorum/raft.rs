@@ -43,7 +43,7 @@ use logbus_tasks::JoinHandle;
 const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A quorum that runs on openraft.
-pub struct RaftQuorum {
+pub(crate) struct RaftQuorum {
     raft: Raft<Types, StateMachine>,
     peer_handler: PeerHandler,
     log: Arc<Shared>,
@@ -74,7 +74,7 @@ impl fmt::Debug for RaftQuorum {
 ///
 /// # Errors
 /// [`QuorumError`] if the directory is unusable, or this node is not in the voter set.
-pub async fn start_voter(
+pub(crate) async fn start_voter(
     settings: &QuorumSettings,
     outbound: &Outbound,
     publish: impl Fn(MetadataUpdate) + Send + Sync + 'static,

@@ -19,7 +19,7 @@ use logbus_wire::codec::{DecodeError, Put as _, Reader, Writer};
 /// The API key of these messages, far above Kafka's range.
 pub const PEER_API_KEY: i16 = 0x4c42;
 /// The version of these messages.
-pub const PEER_API_VERSION: i16 = 0;
+pub(crate) const PEER_API_VERSION: i16 = 0;
 
 /// An observer's rejection of a request for its own node id and directory id. Other nodes compare this text, so it must
 /// not change.

@@ -24,7 +24,7 @@ pub struct Voter {
 impl Voter {
     /// Returns the endpoint for the listener with this name. A voter has several while listeners are being migrated.
     /// Falls back to the first endpoint, because a static voter has only one, without a name.
-    pub fn endpoint(&self, listener: &str) -> Option<&VoterEndpoint> {
+    pub(crate) fn endpoint(&self, listener: &str) -> Option<&VoterEndpoint> {
         let named = self.endpoints.iter().find(|at| at.listener.eq_ignore_ascii_case(listener));
         named.or_else(|| self.endpoints.first())
     }

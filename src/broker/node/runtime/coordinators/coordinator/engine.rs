@@ -19,7 +19,7 @@ use logbus_state::coordinator::Now;
 
 /// Config of the engine itself, as opposed to that of its state machines.
 #[derive(Clone, Copy, Debug)]
-pub struct EngineSettings {
+pub(crate) struct EngineSettings {
     /// How long a client waits for a write.
     pub write_timeout: Duration,
     /// Maximum batch size: the topic's `max.message.bytes`.
@@ -75,7 +75,7 @@ impl<M: Persisted> std::fmt::Debug for Engine<M> {
 
 impl<M: Persisted> Engine<M> {
     /// Creates an engine that does not lead any partition yet.
-    pub fn new(log: Arc<dyn CoordinatorLog>, config: M::Config, settings: EngineSettings) -> Engine<M> {
+    pub(crate) fn new(log: Arc<dyn CoordinatorLog>, config: M::Config, settings: EngineSettings) -> Engine<M> {
         Engine(Arc::new(Inner {
             log,
             clock: Clock::start(),
@@ -91,23 +91,23 @@ impl<M: Persisted> Engine<M> {
 
     /// Registers a callback for each shard that finishes loading from now on. It runs under a lock and must not block.
     /// Only the first registration takes effect.
-    pub fn on_served(&self, callback: impl Fn(Arc<LiveShard<M>>) + Send + Sync + 'static) {
+    pub(crate) fn on_served(&self, callback: impl Fn(Arc<LiveShard<M>>) + Send + Sync + 'static) {
         // A second callback is ignored.
         let _ = self.0.on_loaded.set(Box::new(callback));
     }
 
     /// Sets the partition count once the topic exists. The count must not change afterwards.
-    pub fn set_partition_count(&self, partitions: i32) {
+    pub(crate) fn set_partition_count(&self, partitions: i32) {
         self.0.partitions.store(partitions.max(1), Ordering::Release);
     }
 
     /// Returns the config of the state machines.
-    pub fn config(&self) -> Arc<M::Config> {
+    pub(crate) fn config(&self) -> Arc<M::Config> {
         Arc::clone(&self.0.config.read())
     }
 
     /// Applies a new config to all state machines.
-    pub fn configure(&self, config: M::Config) {
+    pub(crate) fn configure(&self, config: M::Config) {
         let config = Arc::new(config);
         *self.0.config.write() = Arc::clone(&config);
         for shard in self.live_shards().1 {
@@ -117,7 +117,7 @@ impl<M: Persisted> Engine<M> {
 
     /// Passes an input, such as cluster metadata, to all state machines, and to each one that finishes loading from now
     /// on. It replaces the previous input, and must not change persistent state.
-    pub fn set_input(&self, input: impl Fn(&mut M) + Send + Sync + 'static) {
+    pub(crate) fn set_input(&self, input: impl Fn(&mut M) + Send + Sync + 'static) {
         let input: Input<M> = Arc::new(input);
         *self.0.input.write() = Some(Arc::clone(&input));
         for shard in self.live_shards().1 {
@@ -126,7 +126,7 @@ impl<M: Persisted> Engine<M> {
     }
 
     /// Returns the maximum size of a batch.
-    pub fn max_batch_bytes(&self) -> usize {
+    pub(crate) fn max_batch_bytes(&self) -> usize {
         self.0.max_batch_bytes.load(Ordering::Acquire)
     }
 
@@ -138,13 +138,13 @@ impl<M: Persisted> Engine<M> {
     }
 
     /// Returns the partition that a group id or transactional id maps to.
-    pub fn partition_of(&self, key: &str) -> PartitionId {
+    pub(crate) fn partition_of(&self, key: &str) -> PartitionId {
         partition_for_coordinator(key, self.0.partitions.load(Ordering::Acquire))
     }
 
     /// Handles election as leader of `partition`: loads it in the background, then serves it. Does nothing if this
     /// epoch has already been handled.
-    pub fn on_leadership(&self, partition: PartitionId, epoch: LeaderEpoch) {
+    pub(crate) fn on_leadership(&self, partition: PartitionId, epoch: LeaderEpoch) {
         {
             let mut shards = self.0.shards.write();
             if shards.get(&partition).is_some_and(|slot| slot.epoch >= epoch) {
@@ -160,14 +160,14 @@ impl<M: Persisted> Engine<M> {
     }
 
     /// Handles loss of leadership of `partition`. Pending requests fail, so that clients find the new coordinator.
-    pub fn on_resign(&self, partition: PartitionId) {
+    pub(crate) fn on_resign(&self, partition: PartitionId) {
         if let Some(Slot { phase: Phase::Live(shard), .. }) = self.0.shards.write().remove(&partition) {
             shard.stop();
         }
     }
 
     /// Stops all shards.
-    pub fn shutdown(&self) {
+    pub(crate) fn shutdown(&self) {
         for (_, slot) in self.0.shards.write().drain() {
             if let Phase::Live(shard) = slot.phase {
                 shard.stop();
@@ -179,7 +179,7 @@ impl<M: Persisted> Engine<M> {
     ///
     /// # Errors
     /// NOT_COORDINATOR if this broker is not its coordinator, COORDINATOR_LOAD_IN_PROGRESS if it is still loading.
-    pub fn shard(&self, key: &str) -> Result<Arc<LiveShard<M>>, ErrorCode> {
+    pub(crate) fn shard(&self, key: &str) -> Result<Arc<LiveShard<M>>, ErrorCode> {
         self.shard_at(self.partition_of(key))
     }
 
@@ -187,7 +187,7 @@ impl<M: Persisted> Engine<M> {
     ///
     /// # Errors
     /// See [`Engine::shard`].
-    pub fn shard_at(&self, partition: PartitionId) -> Result<Arc<LiveShard<M>>, ErrorCode> {
+    pub(crate) fn shard_at(&self, partition: PartitionId) -> Result<Arc<LiveShard<M>>, ErrorCode> {
         match self.0.shards.read().get(&partition).map(|slot| &slot.phase) {
             Some(Phase::Live(shard)) => Ok(Arc::clone(shard)),
             Some(Phase::Loading) => Err(ErrorCode::CoordinatorLoadInProgress),
@@ -196,7 +196,7 @@ impl<M: Persisted> Engine<M> {
     }
 
     /// Returns whether any partition is still loading, and the shards that are loaded.
-    pub fn live_shards(&self) -> (bool, Vec<Arc<LiveShard<M>>>) {
+    pub(crate) fn live_shards(&self) -> (bool, Vec<Arc<LiveShard<M>>>) {
         let shards = self.0.shards.read();
         let loading = shards.values().any(|slot| matches!(slot.phase, Phase::Loading));
         let live = shards.values().filter_map(|slot| match &slot.phase {
@@ -222,7 +222,7 @@ impl<M: Persisted> Engine<M> {
     ///
     /// # Errors
     /// Fails if the shard is on another broker, is still loading, or has too many queued writes.
-    pub async fn submit(&self, key: &str, command: M::Command) -> Result<M::Answer, ErrorCode> {
+    pub(crate) async fn submit(&self, key: &str, command: M::Command) -> Result<M::Answer, ErrorCode> {
         self.shard(key)?.submit(command).await
     }
 
@@ -230,7 +230,7 @@ impl<M: Persisted> Engine<M> {
     ///
     /// # Errors
     /// The errors of [`submit`](Engine::submit), and COORDINATOR_NOT_AVAILABLE on timeout.
-    pub async fn write(&self, key: &str, command: M::Command) -> Result<M::Answer, ErrorCode> {
+    pub(crate) async fn write(&self, key: &str, command: M::Command) -> Result<M::Answer, ErrorCode> {
         self.with_timeout(self.submit(key, command)).await
     }
 
@@ -238,7 +238,7 @@ impl<M: Persisted> Engine<M> {
     ///
     /// # Errors
     /// See [`write`](Engine::write).
-    pub async fn write_in(
+    pub(crate) async fn write_in(
         &self,
         transaction: Transaction,
         key: &str,
@@ -252,7 +252,7 @@ impl<M: Persisted> Engine<M> {
     ///
     /// # Errors
     /// The errors of [`Engine::shard`] and [`LiveShard::execute`].
-    pub async fn execute<T>(&self, key: &str, operation: impl FnOnce(&mut M, Now) -> T) -> Result<T, ErrorCode> {
+    pub(crate) async fn execute<T>(&self, key: &str, operation: impl FnOnce(&mut M, Now) -> T) -> Result<T, ErrorCode> {
         self.shard(key)?.execute(operation).await
     }
 
@@ -267,7 +267,7 @@ impl<M: Persisted> Engine<M> {
     }
 
     /// Waits for a shard's in-flight writes to complete, for at most the write timeout. Returns false on timeout.
-    pub async fn settled(&self, shard: &LiveShard<M>) -> bool {
+    pub(crate) async fn settled(&self, shard: &LiveShard<M>) -> bool {
         tokio::time::timeout(self.0.settings.write_timeout, shard.settled()).await.is_ok()
     }
 }

@@ -29,7 +29,7 @@ const MAX_QUEUED: usize = 16_384;
 ///
 /// Requests that write nothing, mainly heartbeats, are handled under the lock without a task switch. Writes that arrive
 /// while another is in flight are appended together as one batch, so higher load means fewer appends per write.
-pub struct LiveShard<M: Persisted> {
+pub(crate) struct LiveShard<M: Persisted> {
     partition: PartitionId,
     epoch: LeaderEpoch,
     log: Arc<dyn CoordinatorLog>,

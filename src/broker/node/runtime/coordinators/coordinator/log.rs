@@ -9,10 +9,10 @@ use logbus_model::{ErrorCode, LeaderEpoch, Offset, PartitionId};
 use logbus_state::produce::TransactionTerms;
 
 /// A boxed future returned by [`CoordinatorLog`].
-pub type LogFuture<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
+pub(crate) type LogFuture<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
 
 /// The partitions of an internal topic on this broker.
-pub trait CoordinatorLog: Send + Sync + 'static {
+pub(crate) trait CoordinatorLog: Send + Sync + 'static {
     /// Appends one v2 batch (base offset 0, leader epoch unset) as the leader of `epoch`, with `acks=all`. Resolves
     /// with the batch's first offset once the high watermark has passed it. `terms` describe the batch's transaction,
     /// if any.

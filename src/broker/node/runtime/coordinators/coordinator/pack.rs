@@ -13,7 +13,7 @@ use logbus_wire::batch::{BatchBuilder, BuilderOptions, EndTxnMarker, HEADER_LEN,
 
 /// The producer transaction that records are written in.
 #[derive(Clone, Copy, Debug)]
-pub struct Transaction {
+pub(crate) struct Transaction {
     /// The producer id.
     pub producer: ProducerId,
     /// The producer's epoch.

@@ -16,7 +16,7 @@ const READ_BACKOFF: Duration = Duration::from_millis(100);
 
 /// The local partitions of a coordinator's internal topic.
 #[derive(Debug)]
-pub struct PartitionLog {
+pub(crate) struct PartitionLog {
     replicas: Arc<Replicas>,
     topic: &'static str,
     /// Size of each read while the coordinator loads.

@@ -23,7 +23,7 @@ use logbus_wire::messages::list_groups::ListedGroup;
 
 /// Config of the group coordinator.
 #[derive(Clone, Debug)]
-pub struct CoordinatorSettings {
+pub(crate) struct CoordinatorSettings {
     /// Config of the group state machines.
     pub groups: GroupConfig,
     /// `offsets.commit.timeout.ms`: how long a client waits for a coordinator write.
@@ -84,7 +84,7 @@ pub struct GroupCoordinator {
 
 /// A committed offset, as OffsetFetch returns it.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct FetchedOffset {
+pub(crate) struct FetchedOffset {
     /// The topic.
     pub topic: Arc<str>,
     /// The partition.
@@ -103,7 +103,7 @@ impl std::fmt::Debug for GroupCoordinator {
 
 impl GroupCoordinator {
     /// Creates a coordinator that does not lead any partition yet.
-    pub fn new(log: Arc<dyn CoordinatorLog>, settings: CoordinatorSettings) -> GroupCoordinator {
+    pub(crate) fn new(log: Arc<dyn CoordinatorLog>, settings: CoordinatorSettings) -> GroupCoordinator {
         let CoordinatorSettings { groups, commit_timeout, max_batch_bytes, partitions } = settings;
         let settings = EngineSettings { write_timeout: commit_timeout, max_batch_bytes, partitions };
         GroupCoordinator {
@@ -116,7 +116,7 @@ impl GroupCoordinator {
     }
 
     /// Returns the engine that runs the group state machines.
-    pub const fn engine(&self) -> &Engine<Shard> {
+    pub(crate) const fn engine(&self) -> &Engine<Shard> {
         &self.engine
     }
 
@@ -164,7 +164,7 @@ impl GroupCoordinator {
     }
 
     /// Writes tombstones for all groups' offsets of deleted topics, in the background.
-    pub fn on_topics_deleted(&self, topics: HashMap<TopicName, Uuid>) {
+    pub(crate) fn on_topics_deleted(&self, topics: HashMap<TopicName, Uuid>) {
         let topics = Arc::new(topics);
         for shard in self.engine.live_shards().1 {
             let topics = Arc::clone(&topics);
@@ -177,7 +177,7 @@ impl GroupCoordinator {
     }
 
     /// Returns the number of groups that this broker coordinates.
-    pub fn group_count(&self) -> usize {
+    pub(crate) fn group_count(&self) -> usize {
         self.engine.live_shards().1.iter().filter_map(|shard| shard.read(Shard::group_count).ok()).sum()
     }
 
@@ -198,7 +198,7 @@ impl GroupCoordinator {
     }
 
     /// Handles JoinGroup.
-    pub async fn join(&self, join: Join) -> JoinResult {
+    pub(crate) async fn join(&self, join: Join) -> JoinResult {
         self.join_with_reason(join, None).await
     }
 
@@ -232,7 +232,7 @@ impl GroupCoordinator {
     }
 
     /// Handles SyncGroup.
-    pub async fn sync(&self, sync: Sync) -> SyncResult {
+    pub(crate) async fn sync(&self, sync: Sync) -> SyncResult {
         let group = sync.group.clone();
         let response = match validate_group_id(&group) {
             Ok(()) => self.engine.submit(&group, Command::Sync(sync)).await,
@@ -246,7 +246,7 @@ impl GroupCoordinator {
     }
 
     /// Handles Heartbeat. It succeeds while the group is loading, because the member could do nothing about an error.
-    pub async fn heartbeat(&self, request: Heartbeat) -> ErrorCode {
+    pub(crate) async fn heartbeat(&self, request: Heartbeat) -> ErrorCode {
         if let Err(error) = validate_group_id(&request.group) {
             return error;
         }
@@ -260,7 +260,7 @@ impl GroupCoordinator {
     }
 
     /// Handles LeaveGroup.
-    pub async fn leave(&self, leave: Leave) -> LeaveResult {
+    pub(crate) async fn leave(&self, leave: Leave) -> LeaveResult {
         self.leave_with_reasons(leave, &[]).await
     }
 
@@ -284,7 +284,7 @@ impl GroupCoordinator {
 
     /// Handles OffsetCommit and returns one error code per offset, in order. The empty group id is allowed for backward
     /// compatibility.
-    pub async fn commit(&self, commit: Commit) -> Vec<ErrorCode> {
+    pub(crate) async fn commit(&self, commit: Commit) -> Vec<ErrorCode> {
         let group = commit.group.clone();
         let count = commit.offsets.len();
         if group.len() > MAX_STRING_BYTES {
@@ -299,7 +299,7 @@ impl GroupCoordinator {
 
     /// Handles TxnOffsetCommit and returns one error code per offset, in order. The offsets take effect when the
     /// producer's transaction commits.
-    pub async fn commit_in(&self, transaction: Transaction, commit: Commit) -> Vec<ErrorCode> {
+    pub(crate) async fn commit_in(&self, transaction: Transaction, commit: Commit) -> Vec<ErrorCode> {
         let group = commit.group.clone();
         let count = commit.offsets.len();
         if let Err(error) = validate_group_id(&group) {
@@ -316,7 +316,7 @@ impl GroupCoordinator {
     ///
     /// # Errors
     /// Fails if the append fails or this broker is not the partition's coordinator.
-    pub async fn end_transaction(
+    pub(crate) async fn end_transaction(
         &self,
         partition: PartitionId,
         transaction: Transaction,
@@ -344,7 +344,7 @@ impl GroupCoordinator {
     /// # Errors
     /// Fails if this broker is not the group's coordinator, is still loading, or times out waiting for in-flight
     /// writes.
-    pub async fn offsets(
+    pub(crate) async fn offsets(
         &self,
         group: &str,
         partitions: &[(Arc<str>, PartitionId)],
@@ -372,7 +372,7 @@ impl GroupCoordinator {
     /// # Errors
     /// Fails if this broker is not the group's coordinator, is still loading, or times out waiting for in-flight
     /// writes.
-    pub async fn all_offsets(&self, group: &str, stable: bool) -> Result<Vec<FetchedOffset>, ErrorCode> {
+    pub(crate) async fn all_offsets(&self, group: &str, stable: bool) -> Result<Vec<FetchedOffset>, ErrorCode> {
         let shard = self.engine.shard(group)?;
         if stable {
             self.wait_for_writes(&shard).await?;
@@ -392,7 +392,7 @@ impl GroupCoordinator {
     ///
     /// # Errors
     /// The top-level error of the request.
-    pub async fn delete_offsets(&self, delete: DeleteOffsets) -> Result<Vec<ErrorCode>, ErrorCode> {
+    pub(crate) async fn delete_offsets(&self, delete: DeleteOffsets) -> Result<Vec<ErrorCode>, ErrorCode> {
         validate_group_id(&delete.group)?;
         let group = delete.group.clone();
         match self.engine.write(&group, Command::DeleteOffsets(delete)).await? {
@@ -402,7 +402,7 @@ impl GroupCoordinator {
     }
 
     /// Handles DeleteGroups for one group.
-    pub async fn delete_group(&self, group: &str) -> ErrorCode {
+    pub(crate) async fn delete_group(&self, group: &str) -> ErrorCode {
         match self.engine.write(group, Command::DeleteGroups(vec![group.to_owned()])).await {
             Ok(GroupResponse::DeleteGroups(codes)) => codes.first().copied().unwrap_or(ErrorCode::UnknownServerError),
             Ok(_) => ErrorCode::UnknownServerError,
@@ -437,7 +437,7 @@ impl GroupCoordinator {
     ///
     /// # Errors
     /// Fails if this broker is not the group's coordinator or is still loading.
-    pub fn describe(&self, group: &str) -> Result<Option<GroupDescription>, ErrorCode> {
+    pub(crate) fn describe(&self, group: &str) -> Result<Option<GroupDescription>, ErrorCode> {
         self.engine.shard(group)?.read(|machine| machine.describe(group))
     }
 }

@@ -74,7 +74,7 @@ impl Leaders for Weak<Broker> {
 }
 
 /// Writes the markers for every transaction that a coordinator shard commits or aborts, until it loses leadership.
-pub async fn end_decided(broker: Weak<Broker>, shard: Arc<LiveShard<Shard>>) {
+pub(crate) async fn end_decided(broker: Weak<Broker>, shard: Arc<LiveShard<Shard>>) {
     run(broker, shard).await;
 }
 

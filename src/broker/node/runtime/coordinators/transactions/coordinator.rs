@@ -32,7 +32,7 @@ fn transaction_config(config: &BrokerConfig, level: Level) -> TransactionConfig 
 
 impl TransactionCoordinator {
     /// Creates a coordinator that does not lead any partition yet.
-    pub fn new(log: Arc<dyn CoordinatorLog>, config: &BrokerConfig) -> TransactionCoordinator {
+    pub(crate) fn new(log: Arc<dyn CoordinatorLog>, config: &BrokerConfig) -> TransactionCoordinator {
         let settings = EngineSettings {
             write_timeout: Duration::from_millis(u64::try_from(config.request_timeout_ms()).unwrap_or(0)),
             max_batch_bytes: usize::try_from(config.message_max_bytes()).unwrap_or(0),
@@ -42,12 +42,12 @@ impl TransactionCoordinator {
     }
 
     /// Returns the engine that runs the transaction state machines.
-    pub const fn engine(&self) -> &Engine<Shard> {
+    pub(crate) const fn engine(&self) -> &Engine<Shard> {
         &self.0
     }
 
     /// Applies the cluster's `transaction.version`.
-    pub fn set_level(&self, config: &BrokerConfig, level: i16) {
+    pub(crate) fn set_level(&self, config: &BrokerConfig, level: i16) {
         if self.0.config().level != Level(level) {
             self.0.configure(transaction_config(config, Level(level)));
         }
@@ -57,7 +57,7 @@ impl TransactionCoordinator {
     ///
     /// # Errors
     /// The error code for the producer.
-    pub async fn init(&self, init: Init) -> Result<Option<Producer>, ErrorCode> {
+    pub(crate) async fn init(&self, init: Init) -> Result<Option<Producer>, ErrorCode> {
         let id = Arc::clone(&init.id);
         producer(self.0.write(&id, Command::Init(init)).await?)
     }
@@ -67,13 +67,13 @@ impl TransactionCoordinator {
     ///
     /// # Errors
     /// The error code for the producer.
-    pub async fn end(&self, end: End) -> Result<Option<Producer>, ErrorCode> {
+    pub(crate) async fn end(&self, end: End) -> Result<Option<Producer>, ErrorCode> {
         let id = Arc::clone(&end.id);
         producer(self.0.write(&id, Command::End(end)).await?)
     }
 
     /// Adds partitions to a transaction.
-    pub async fn add_partitions(&self, add: AddPartitions) -> ErrorCode {
+    pub(crate) async fn add_partitions(&self, add: AddPartitions) -> ErrorCode {
         let id = Arc::clone(&add.id);
         match self.0.write(&id, Command::AddPartitions(add)).await {
             Ok(TxnResponse::Done(code)) | Err(code) => code,
@@ -82,7 +82,7 @@ impl TransactionCoordinator {
     }
 
     /// Verifies that partitions belong to a transaction, and returns one error code per partition, in order.
-    pub async fn verify(&self, verify: Verify) -> Vec<ErrorCode> {
+    pub(crate) async fn verify(&self, verify: Verify) -> Vec<ErrorCode> {
         let id = Arc::clone(&verify.id);
         let count = verify.partitions.len();
         match self.0.submit(&id, Command::Verify(verify)).await {
@@ -96,7 +96,7 @@ impl TransactionCoordinator {
     ///
     /// # Errors
     /// TRANSACTIONAL_ID_NOT_FOUND, or an error if this broker is not its coordinator or is still loading.
-    pub fn describe(&self, id: &str) -> Result<Transaction, ErrorCode> {
+    pub(crate) fn describe(&self, id: &str) -> Result<Transaction, ErrorCode> {
         let known = self.0.shard(id)?.read(|machine| machine.transaction(id).cloned())?;
         known.ok_or(ErrorCode::TransactionalIdNotFound)
     }

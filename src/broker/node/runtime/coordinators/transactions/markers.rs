@@ -33,7 +33,7 @@ pub(super) fn topics_of(partitions: &[Partition]) -> Vec<WritableTxnMarkerTopic>
 }
 
 /// Writes all markers concurrently, and resolves when each is committed or rejected.
-pub async fn write_markers(broker: &Arc<Broker>, request: WriteTxnMarkersRequest) -> WriteTxnMarkersResponse {
+pub(crate) async fn write_markers(broker: &Arc<Broker>, request: WriteTxnMarkersRequest) -> WriteTxnMarkersResponse {
     let markers = join_all(request.markers.into_iter().map(|marker| write(broker, marker))).await;
     WriteTxnMarkersResponse { markers }
 }

@@ -20,7 +20,7 @@ const INITIAL_BACKOFF: Duration = Duration::from_millis(1);
 
 /// The transactional producer to verify.
 #[derive(Clone, Debug)]
-pub struct TransactionalProducer {
+pub(crate) struct TransactionalProducer {
     /// The transactional id.
     pub id: Arc<str>,
     /// The producer.
@@ -31,7 +31,7 @@ pub struct TransactionalProducer {
 
 /// Verifies the transaction with its coordinator. Returns, for each partition in order, the ticket that admits the
 /// first batch or an error. There is no ticket if the transaction is already open in the partition.
-pub async fn verify_transaction(
+pub(crate) async fn verify_transaction(
     broker: &Arc<Broker>,
     requester: &TransactionalProducer,
     partitions: &[Arc<partition::Partition>],

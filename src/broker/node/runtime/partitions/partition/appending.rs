@@ -27,7 +27,7 @@ impl Partition {
     ///
     /// # Errors
     /// Returns the error for this partition in the produce response.
-    pub fn produce(
+    pub(crate) fn produce(
         self: &Arc<Self>,
         records: Bytes,
         acks: Acks,
@@ -41,7 +41,7 @@ impl Partition {
     ///
     /// # Errors
     /// See [`Partition::produce`].
-    pub fn produce_under(
+    fn produce_under(
         self: &Arc<Self>,
         records: Bytes,
         terms: TransactionTerms,
@@ -275,7 +275,7 @@ impl Partition {
     ///
     /// # Errors
     /// Returns the error code for the response.
-    pub fn append_internal(self: &Arc<Self>, batch: Bytes, now: TimestampMs) -> Result<Appended, ErrorCode> {
+    pub(crate) fn append_internal(self: &Arc<Self>, batch: Bytes, now: TimestampMs) -> Result<Appended, ErrorCode> {
         self.append_under(batch, TransactionTerms::default(), now)
     }
 
@@ -283,7 +283,7 @@ impl Partition {
     ///
     /// # Errors
     /// Returns the error code for the response.
-    pub fn append_under(
+    pub(crate) fn append_under(
         self: &Arc<Self>,
         batch: Bytes,
         terms: TransactionTerms,

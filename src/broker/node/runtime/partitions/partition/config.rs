@@ -37,12 +37,12 @@ pub struct PartitionConfig {
 
 impl PartitionConfig {
     /// Returns the minimum ISR size and the maximum follower lag.
-    pub const fn isr_rules(&self) -> IsrRules {
+    pub(crate) const fn isr_rules(&self) -> IsrRules {
         IsrRules { min_insync: self.min_insync, max_lag_ms: self.max_lag_ms }
     }
 
     /// Resolves a topic's config on top of the broker's.
-    pub fn from_topic(topic: &TopicConfig, broker: &BrokerConfig) -> PartitionConfig {
+    pub(crate) fn from_topic(topic: &TopicConfig, broker: &BrokerConfig) -> PartitionConfig {
         let positive = |n: i64| (n >= 0).then_some(n);
         let finite = |n: i64| (n != i64::MAX).then_some(n);
         let level = |codec: Codec, level: i32| Some(Compression { codec, level });

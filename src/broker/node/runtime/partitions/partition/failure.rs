@@ -18,7 +18,7 @@ use logbus_state::repair::{Damage, RepairStep};
 
 impl Partition {
     /// Handles an error that leaves the log unusable, and fails all waiters.
-    pub fn on_storage_error(&self, error: &LogError) -> ErrorCode {
+    pub(crate) fn on_storage_error(&self, error: &LogError) -> ErrorCode {
         self.on_storage_error_locked(&mut self.inner.lock(), error)
     }
 

@@ -16,14 +16,14 @@ use logbus_model::TimestampMs;
 
 /// Maximum number of concurrent syncs per directory, for its leaders and for its followers. The file system merges
 /// their journal commits.
-pub const SYNCS_AT_ONCE: usize = 8;
+pub(crate) const SYNCS_AT_ONCE: usize = 8;
 
 /// A follower that has appended fetched records, and its fetcher, which is notified only if the sync succeeds.
 type FollowerSync = (Arc<Partition>, oneshot::Sender<()>);
 
 /// The flusher of one log directory.
 #[derive(Debug)]
-pub struct Flusher {
+pub(crate) struct Flusher {
     leaders: Workers<Arc<Partition>>,
     /// The followers have their own threads, because those of the leaders may be lingering for more appends.
     followers: Workers<FollowerSync>,

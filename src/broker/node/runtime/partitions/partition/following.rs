@@ -28,7 +28,7 @@ pub(super) const MAX_WRITE_BYTES: usize = 1 << 20;
 
 /// The leader's fetch response for one partition.
 #[derive(Debug)]
-pub struct LeaderResponse {
+pub(crate) struct LeaderResponse {
     /// The error code, or the diverging epoch.
     pub outcome: FetchOutcome,
     /// The leader's high watermark.
@@ -41,7 +41,7 @@ pub struct LeaderResponse {
 
 /// The effect of a response on the local log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum FollowerOutcome {
+pub(crate) enum FollowerOutcome {
     /// This many bytes were appended, possibly zero.
     Appended(u64),
     /// The log was truncated, so its checkpoints must be lowered.
@@ -61,7 +61,7 @@ impl Partition {
     ///
     /// # Errors
     /// KAFKA_STORAGE_ERROR if the log is unusable, and NOT_LEADER_OR_FOLLOWER if the epoch is no longer current.
-    pub fn follow(&self, epoch: LeaderEpoch) -> Result<FollowerState, ErrorCode> {
+    pub(crate) fn follow(&self, epoch: LeaderEpoch) -> Result<FollowerState, ErrorCode> {
         self.check_online()?;
         let mut inner = self.inner.lock();
         if !inner.follows_in(epoch) {
@@ -84,12 +84,12 @@ impl Partition {
     }
 
     /// Returns the log start offset, which a follower sends to its leader.
-    pub fn log_start(&self) -> Offset {
+    pub(crate) fn log_start(&self) -> Offset {
         self.inspect().log.start_offset()
     }
 
     /// Applies the leader's fetch response. `now` is the monotonic time used for backoff; the log uses wall-clock time.
-    pub fn apply_fetch_response(
+    pub(crate) fn apply_fetch_response(
         self: &Arc<Self>,
         state: &mut FollowerState,
         sent: &Position,
@@ -160,7 +160,7 @@ impl Partition {
     }
 
     /// Applies the leader's response to a ListOffsets request for its log start or end offset.
-    pub fn apply_offset_response(
+    pub(crate) fn apply_offset_response(
         &self,
         state: &mut FollowerState,
         request_epoch: LeaderEpoch,

@@ -13,7 +13,7 @@ use logbus_state::partition::{Acks, Isolation};
 impl Inner {
     /// Returns whether the checkpoints record a higher log end offset than the log has. They must then be left
     /// unchanged.
-    pub fn has_lost_end(&self) -> bool {
+    pub(crate) fn has_lost_end(&self) -> bool {
         self.log.made().is_some_and(|log| log.lost_end() > log.end_offset())
     }
 
@@ -37,7 +37,7 @@ impl Inner {
     }
 
     /// Returns the first offset that a reader with this isolation level may not see.
-    pub fn readable_end(&self, isolation: Isolation) -> Offset {
+    pub(crate) fn readable_end(&self, isolation: Isolation) -> Offset {
         match isolation {
             Isolation::ReadUncommitted => self.state.high_watermark(),
             Isolation::ReadCommitted => self.log.last_stable_offset(self.state.high_watermark()),

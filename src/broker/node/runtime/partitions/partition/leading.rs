@@ -9,12 +9,12 @@ use logbus_state::replication::{ReplicaKey, ThrottledReplicas};
 
 impl Partition {
     /// Returns the key that identifies this replica to the controller.
-    pub const fn replica_key(&self) -> ReplicaKey {
+    pub(crate) const fn replica_key(&self) -> ReplicaKey {
         self.key()
     }
 
     /// Handles a broker being fenced or unfenced.
-    pub fn broker_changed(&self, broker: BrokerId, eligibility: ReplicaEligibility, now: TimestampMs) {
+    pub(crate) fn broker_changed(&self, broker: BrokerId, eligibility: ReplicaEligibility, now: TimestampMs) {
         let mut inner = self.inner.lock_for_read();
         if inner.state.broker_changed(broker, eligibility) && inner.unopened.is_none() {
             inner.maybe_advance_high_watermark(0, now);
@@ -24,7 +24,7 @@ impl Partition {
 
     /// Proposes to the controller an ISR without the followers that have not caught up within
     /// `replica.lag.time.max.ms`, if there are any.
-    pub fn shrink_isr(&self, now: TimestampMs) {
+    pub(crate) fn shrink_isr(&self, now: TimestampMs) {
         let mut inner = self.inner.lock_for_read();
         if inner.unopened.is_some() || self.is_offline() {
             return;
@@ -40,7 +40,7 @@ impl Partition {
     }
 
     /// Handles the controller's response to an AlterPartition request.
-    pub fn altered(&self, sent: &IsrProposal, outcome: &AlterOutcome, now: TimestampMs) -> Altered {
+    pub(crate) fn altered(&self, sent: &IsrProposal, outcome: &AlterOutcome, now: TimestampMs) -> Altered {
         let mut inner = self.inner.lock_for_read();
         let altered = self.count_isr_change(&mut inner.state, |state| state.altered(sent, outcome));
         match altered {
@@ -83,7 +83,7 @@ impl Partition {
 
     /// Returns whether fetches from `follower` are throttled (KIP-73). This applies to followers outside the ISR, if
     /// the topic lists this replica as throttled.
-    pub fn is_leader_throttled(&self, follower: BrokerId) -> bool {
+    pub(crate) fn is_leader_throttled(&self, follower: BrokerId) -> bool {
         let listed = {
             let config = self.config.load();
             config.leader_throttled != ThrottledReplicas::None
@@ -97,7 +97,7 @@ impl Partition {
     }
 
     /// Returns whether this replica's own fetches are throttled while it is outside the ISR.
-    pub fn is_follower_throttled(&self, broker_id: BrokerId) -> bool {
+    pub(crate) fn is_follower_throttled(&self, broker_id: BrokerId) -> bool {
         self.config.load().follower_throttled.has(self.name.partition, broker_id)
     }
 
@@ -121,7 +121,7 @@ impl Partition {
     ///
     /// # Errors
     /// NOT_LEADER_OR_FOLLOWER, or KAFKA_STORAGE_ERROR, after which the new log start offset may not be on disk.
-    pub fn low_watermark(&self) -> Result<Offset, ErrorCode> {
+    pub(crate) fn low_watermark(&self) -> Result<Offset, ErrorCode> {
         self.check_online()?;
         let inner = self.inspect();
         inner.state.check_leader(LeaderEpoch::NONE)?;

@@ -66,12 +66,12 @@ impl PartitionLog {
     }
 
     /// Returns the log if it is allocated. A partition that never held a record has none.
-    pub fn made(&self) -> Option<&Log> {
+    pub(crate) fn made(&self) -> Option<&Log> {
         self.log.get().map(|log| &**log)
     }
 
     /// Mutable version of [`PartitionLog::made`].
-    pub fn made_mut(&mut self) -> Option<&mut Log> {
+    pub(crate) fn made_mut(&mut self) -> Option<&mut Log> {
         self.log.get_mut().map(|log| &mut **log)
     }
 
@@ -120,12 +120,12 @@ impl PartitionLog {
     }
 
     /// Returns the offset of the last written-offset checkpoint.
-    pub fn marked(&self) -> Offset {
+    pub(crate) fn marked(&self) -> Offset {
         self.made().map_or(self.start, Log::written_offset)
     }
 
     /// Returns the number of times the log was truncated.
-    pub fn cuts(&self) -> u64 {
+    pub(crate) fn cuts(&self) -> u64 {
         self.made().map_or(0, Log::truncation_count)
     }
 
@@ -135,7 +135,7 @@ impl PartitionLog {
     }
 
     /// Returns the leader epoch in which the record at `offset` was or will be written.
-    pub fn epoch_at(&self, offset: Offset) -> Option<LeaderEpoch> {
+    pub(crate) fn epoch_at(&self, offset: Offset) -> Option<LeaderEpoch> {
         match self.made() {
             Some(log) => log.epoch_at(offset),
             None => (self.epoch != LeaderEpoch::NONE && offset >= self.start).then_some(self.epoch),
@@ -143,7 +143,7 @@ impl PartitionLog {
     }
 
     /// Returns the latest leader epoch, including one that starts at the log end offset.
-    pub fn latest_epoch(&self) -> Option<LeaderEpoch> {
+    pub(crate) fn latest_epoch(&self) -> Option<LeaderEpoch> {
         match self.made() {
             Some(log) => log.latest_epoch(),
             None => (self.epoch != LeaderEpoch::NONE).then_some(self.epoch),
@@ -154,7 +154,7 @@ impl PartitionLog {
     ///
     /// # Errors
     /// Returns a [`LogError`], after which the log is fenced.
-    pub fn truncate_to(&mut self, offset: Offset, now: TimestampMs) -> Result<(), LogError> {
+    pub(crate) fn truncate_to(&mut self, offset: Offset, now: TimestampMs) -> Result<(), LogError> {
         match self.made_mut() {
             Some(log) => log.truncate_to(offset, now).map(drop),
             None => {
@@ -168,7 +168,7 @@ impl PartitionLog {
     ///
     /// # Errors
     /// Returns a [`LogError`], after which the log is fenced.
-    pub fn start_over(&mut self, offset: Offset, now: TimestampMs) -> Result<(), LogError> {
+    pub(crate) fn start_over(&mut self, offset: Offset, now: TimestampMs) -> Result<(), LogError> {
         match self.made_mut() {
             Some(log) => log.start_over(offset, DeleteCause::BelowLogStart, now),
             // A segment file is needed so that a restart knows that the log does not start at 0.
@@ -186,7 +186,7 @@ impl PartitionLog {
 
     /// Returns the largest leader epoch up to `epoch` and its end offset, or (-1, -1) if undefined
     /// (OffsetForLeaderEpoch).
-    pub fn end_offset_for_epoch(&self, epoch: LeaderEpoch) -> (LeaderEpoch, Offset) {
+    pub(crate) fn end_offset_for_epoch(&self, epoch: LeaderEpoch) -> (LeaderEpoch, Offset) {
         match self.made() {
             Some(log) => log.end_offset_for_epoch(epoch),
             // Earlier epochs end where the only known epoch starts.
@@ -199,7 +199,7 @@ impl PartitionLog {
     ///
     /// # Errors
     /// Returns a [`LogError`] if the disk fails or the record's batch is corrupt.
-    pub fn offset_for_timestamp(&self, timestamp: TimestampMs) -> Result<Option<TimestampOffset>, LogError> {
+    pub(crate) fn offset_for_timestamp(&self, timestamp: TimestampMs) -> Result<Option<TimestampOffset>, LogError> {
         self.made().map_or(Ok(None), |log| log.offset_for_timestamp(timestamp))
     }
 
@@ -207,24 +207,24 @@ impl PartitionLog {
     ///
     /// # Errors
     /// Returns a [`LogError`] if the disk fails or the record's batch is corrupt.
-    pub fn offset_of_max_timestamp(&self) -> Result<Option<TimestampOffset>, LogError> {
+    pub(crate) fn offset_of_max_timestamp(&self) -> Result<Option<TimestampOffset>, LogError> {
         self.made().map_or(Ok(None), Log::offset_of_max_timestamp)
     }
 
     /// Returns the last stable offset for the given high watermark.
-    pub fn last_stable_offset(&self, high_watermark: Offset) -> Offset {
+    pub(crate) fn last_stable_offset(&self, high_watermark: Offset) -> Offset {
         self.made().map_or(high_watermark, |log| log.last_stable_offset(high_watermark))
     }
 
     /// Notifies the log that the high watermark advanced.
-    pub fn on_high_watermark(&mut self, high_watermark: Offset) {
+    pub(crate) fn on_high_watermark(&mut self, high_watermark: Offset) {
         if let Some(log) = self.made_mut() {
             log.on_high_watermark(high_watermark);
         }
     }
 
     /// Records that a leader epoch starts at the log end offset, before its first append.
-    pub fn begin_epoch(&mut self, epoch: LeaderEpoch) -> Result<(), LogError> {
+    pub(crate) fn begin_epoch(&mut self, epoch: LeaderEpoch) -> Result<(), LogError> {
         match self.made_mut() {
             Some(log) => log.assign_epoch_start(epoch, log.end_offset()),
             None => {
@@ -235,7 +235,7 @@ impl PartitionLog {
     }
 
     /// Sets the config, which applies from the next append.
-    pub fn set_config(&mut self, config: Arc<LogConfig>) {
+    pub(crate) fn set_config(&mut self, config: Arc<LogConfig>) {
         if let Some(log) = self.made_mut() {
             log.set_config(Arc::clone(&config));
         }
@@ -258,7 +258,7 @@ impl ReplicaLog for PartitionLog {
 }
 
 /// The future log of a replica that is moving to another log directory.
-pub struct FutureLog<'a>(pub &'a Log);
+pub(crate) struct FutureLog<'a>(pub &'a Log);
 
 impl ReplicaLog for FutureLog<'_> {
     fn end(&self) -> Offset {

@@ -26,7 +26,7 @@ impl Partition {
     }
 
     /// Reports newly appended ranges to the page cache limit, once they total at least `min_bytes`.
-    pub fn notify_appended(&self, min_bytes: u64) -> Result<(), LogError> {
+    pub(crate) fn notify_appended(&self, min_bytes: u64) -> Result<(), LogError> {
         // This is called every second for each active partition, so avoid the lock if there is no limit.
         if self.background.page_cache.is_none() {
             return Ok(());
@@ -45,7 +45,7 @@ impl Partition {
     }
 
     /// Marks the log as written up to its end (`Log::mark`), and returns that offset.
-    pub fn mark(&self) -> Result<Offset, LogError> {
+    pub(crate) fn mark(&self) -> Result<Offset, LogError> {
         let mut inner = self.inner.lock();
         inner.mark_requested = false;
         if inner.unopened.is_none() {
@@ -76,7 +76,7 @@ impl Partition {
     ///
     /// Returns `Ok(None)` if the partition is now idle: everything is on disk, and the next append or read reports it
     /// as active again. Otherwise returns the log end offset.
-    pub fn rest(&self, seen: Option<Offset>) -> Result<Option<Offset>, LogError> {
+    pub(crate) fn rest(&self, seen: Option<Offset>) -> Result<Option<Offset>, LogError> {
         let mut inner = self.inner.lock();
         if inner.unopened.is_some() {
             return Ok(None);
@@ -97,7 +97,7 @@ impl Partition {
     }
 
     /// Waits briefly for more appends, so that the next sync covers them too.
-    pub fn gather(&self) {
+    pub(crate) fn gather(&self) {
         let mut inner = self.inner.lock();
         while let Some(until) = inner.commits.linger_until(Instant::now()) {
             self.gathered.wait_until(&mut inner, until);
@@ -110,7 +110,7 @@ impl Partition {
     /// # Errors
     /// Fails on an I/O error, after which the log is fenced. The caller must take the partition offline, which fails
     /// all waiters.
-    pub fn sync(
+    pub(crate) fn sync(
         self: &Arc<Self>,
         now: TimestampMs,
         prepare: impl FnOnce(&mut Log) -> Result<(), LogError>,
@@ -205,7 +205,7 @@ impl Partition {
     ///
     /// # Errors
     /// Fails on an I/O error, in which case the directory must not be marked clean.
-    pub fn close_clean(self: &Arc<Self>, now: TimestampMs) -> Result<(), LogError> {
+    pub(crate) fn close_clean(self: &Arc<Self>, now: TimestampMs) -> Result<(), LogError> {
         let covered = {
             let _guard = self.syncing.lock();
             let inner = &mut *self.inner.lock();
@@ -224,7 +224,7 @@ impl Partition {
     /// # Errors
     /// OFFSET_OUT_OF_RANGE above the high watermark, and POLICY_VIOLATION if the topic's `cleanup.policy` is only
     /// `compact`.
-    pub fn delete_records(&self, offset: i64) -> Result<Offset, ErrorCode> {
+    pub(crate) fn delete_records(&self, offset: i64) -> Result<Offset, ErrorCode> {
         self.check_online()?;
         let mut inner = self.inner.lock();
         inner.state.check_leader(LeaderEpoch::NONE)?;
@@ -243,7 +243,7 @@ impl Partition {
     }
 
     /// Returns whether the leader has advanced the log start offset since the last call.
-    pub fn take_raised_start(&self) -> bool {
+    pub(crate) fn take_raised_start(&self) -> bool {
         std::mem::take(&mut self.inner.lock_for_read().log_start_advanced)
     }
 
@@ -257,7 +257,7 @@ impl Partition {
     }
 
     /// Applies retention and returns the deleted segments, for logging.
-    pub fn retain(&self, now: TimestampMs) -> Result<Vec<DeletedSegment>, LogError> {
+    pub(crate) fn retain(&self, now: TimestampMs) -> Result<Vec<DeletedSegment>, LogError> {
         let mut deleted = Vec::new();
         // Each deletion must be durable before the next, so they are made one at a time.
         let has_old = |inner: &Inner| match inner.log.made() {

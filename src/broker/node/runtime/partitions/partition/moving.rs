@@ -17,11 +17,11 @@ use logbus_state::moves::{Span, divergence_offset};
 
 /// Maximum number of bytes copied per step, unless a single batch is larger. This also bounds what a swap copies under
 /// the partition lock, while appends are blocked.
-pub const COPIED_AT_ONCE: usize = 1 << 20;
+pub(crate) const COPIED_AT_ONCE: usize = 1 << 20;
 
 /// A comparison of the current log with its future log.
 #[derive(Clone, Copy, Debug)]
-pub struct MoveProgress {
+pub(crate) struct MoveProgress {
     /// The start and end offsets of the current log.
     pub current: Span,
     /// The offset at which the two logs diverge, if they do.
@@ -32,7 +32,7 @@ pub struct MoveProgress {
 
 /// An error while copying to a future log.
 #[derive(Debug, thiserror::Error)]
-pub enum CopyError {
+pub(crate) enum CopyError {
     /// The partition is offline: it was deleted or reassigned, or its disk failed.
     #[error("the partition is offline")]
     Gone,
@@ -51,7 +51,7 @@ pub enum CopyError {
 
 /// The outcome of a swap.
 #[derive(Debug)]
-pub enum Swapped {
+pub(crate) enum Swapped {
     /// The future log is now the current log. Holds the new path of the old log's directory, if it had one.
     Done(Option<PathBuf>),
     /// The future log has not caught up yet.
@@ -60,7 +60,7 @@ pub enum Swapped {
 
 impl Partition {
     /// Compares the current log with its future log.
-    pub fn move_progress(&self, copy: &Log) -> Result<MoveProgress, CopyError> {
+    pub(crate) fn move_progress(&self, copy: &Log) -> Result<MoveProgress, CopyError> {
         let inner = self.lock();
         self.check_movable()?;
         let current = Span { start: inner.log.local_start_offset(), end: inner.log.end_offset() };
@@ -92,7 +92,7 @@ impl Partition {
     ///
     /// # Errors
     /// Returns a [`CopyError`]. A failure of the partition's own disk takes it offline.
-    pub fn copy_to(&self, copy: &mut Log, now: TimestampMs) -> Result<u64, CopyError> {
+    pub(crate) fn copy_to(&self, copy: &mut Log, now: TimestampMs) -> Result<u64, CopyError> {
         let (slice, truncations) = {
             let mut inner = self.lock();
             self.check_movable()?;
@@ -126,7 +126,7 @@ impl Partition {
     ///
     /// # Errors
     /// Returns a [`CopyError`]. The old log is still in place, unless the error came from the final sync.
-    pub fn swap(
+    pub(crate) fn swap(
         &self,
         copy: &mut Option<Box<Log>>,
         home: &Arc<LogDirContext>,

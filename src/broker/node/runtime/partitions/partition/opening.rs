@@ -89,7 +89,7 @@ impl Partition {
     }
 
     /// Starts a new log at the end offset of the partition's lost log, if this broker is the leader.
-    pub fn begin_behind(&self, lost_end: Offset) -> Result<(), LogError> {
+    pub(crate) fn begin_behind(&self, lost_end: Offset) -> Result<(), LogError> {
         let mut inner = self.inner.lock();
         if inner.state.is_leader() {
             let assignment = inner.state.assignment().clone();
@@ -150,7 +150,7 @@ impl Partition {
     /// Reopens a broken log without trusting any checkpoint: scans all of it and truncates at the first corruption.
     /// This is safe only if other replicas have the records, so this broker must be a follower outside the ISR. Returns
     /// whether the log is now open.
-    pub fn reopen(&self) -> bool {
+    pub(crate) fn reopen(&self) -> bool {
         self.reopen_if(|inner| !inner.state.is_leader() && !inner.state.is_in_sync())
     }
 

@@ -20,7 +20,7 @@ const MAX_WARMED_POSITIONS: usize = 32;
 
 /// The parameters of a fetch from one partition.
 #[derive(Clone, Copy, Debug)]
-pub struct ReadRequest {
+pub(crate) struct ReadRequest {
     /// The fetch offset.
     pub offset: Offset,
     /// Maximum number of bytes to return.
@@ -42,7 +42,7 @@ pub struct ReadRequest {
 
 /// A follower's state, as reported by its fetch request.
 #[derive(Clone, Copy, Debug)]
-pub struct FollowerRead {
+pub(crate) struct FollowerRead {
     /// The follower's broker id.
     pub id: BrokerId,
     /// The broker epoch that the follower sent, or -1.
@@ -57,7 +57,7 @@ pub struct FollowerRead {
 
 /// The wait condition of a fetch that did not reach its minimum size.
 #[derive(Clone, Copy, Debug)]
-pub struct FetchWait {
+pub(crate) struct FetchWait {
     /// The isolation level, which bounds the visible offsets.
     pub isolation: Isolation,
     /// The readable end offset at the last read.
@@ -70,7 +70,7 @@ pub struct FetchWait {
 
 /// The result of a fetch from one partition.
 #[derive(Debug)]
-pub struct ReadResult {
+pub(crate) struct ReadResult {
     /// Records, as a range of a segment file.
     pub records: Option<FileSlice>,
     /// The high watermark.
@@ -105,7 +105,7 @@ impl Partition {
     ///
     /// # Errors
     /// Returns the error code for this partition in the fetch response.
-    pub fn read(&self, request: &ReadRequest) -> Result<ReadResult, ErrorCode> {
+    pub(crate) fn read(&self, request: &ReadRequest) -> Result<ReadResult, ErrorCode> {
         self.read_checked(request, request.isolation != Isolation::Replica)
     }
 
@@ -340,7 +340,7 @@ impl Partition {
     }
 
     /// Registers a fetch that is waiting for more data. Wakes it immediately if there already is more.
-    pub fn wait_for_bytes(&self, waiter: &Arc<FetchWaiter>, wait: &FetchWait) {
+    pub(crate) fn wait_for_bytes(&self, waiter: &Arc<FetchWaiter>, wait: &FetchWait) {
         let mut inner = self.inner.lock_for_read();
         let readable = inner.readable_end(wait.isolation);
         if readable > wait.seen || self.is_offline() || (wait.leader_only && !inner.state.is_leader()) {
@@ -357,7 +357,7 @@ impl Partition {
 
     /// Subscribes a follower's fetch session to changes of this partition. `slot` is the partition's index in the
     /// session.
-    pub fn watch(&self, session_changes: &Arc<SessionChanges>, slot: usize) {
+    pub(crate) fn watch(&self, session_changes: &Arc<SessionChanges>, slot: usize) {
         self.inner.lock_for_read().waiters.watch(session_changes, slot);
     }
 
@@ -371,7 +371,7 @@ impl Partition {
     ///
     /// # Errors
     /// Returns the error code of a failed read.
-    pub fn read_copied(&self, offset: Offset, max_bytes: usize) -> Result<(Bytes, Offset), ErrorCode> {
+    pub(crate) fn read_copied(&self, offset: Offset, max_bytes: usize) -> Result<(Bytes, Offset), ErrorCode> {
         let request = ReadRequest {
             offset,
             max_bytes,

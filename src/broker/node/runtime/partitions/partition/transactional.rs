@@ -12,7 +12,7 @@ impl Partition {
     ///
     /// # Errors
     /// INVALID_PRODUCER_EPOCH if the producer was fenced, and the errors of [`Partition::check_online`].
-    pub fn start_txn_verification(
+    pub(crate) fn start_txn_verification(
         &self,
         producer: ProducerId,
         epoch: ProducerEpoch,
@@ -29,7 +29,7 @@ impl Partition {
     }
 
     /// Returns whether the first batch of a transaction would be accepted with `ticket`.
-    pub fn admits(&self, producer: ProducerId, epoch: ProducerEpoch, ticket: VerificationGuard) -> bool {
+    pub(crate) fn admits(&self, producer: ProducerId, epoch: ProducerEpoch, ticket: VerificationGuard) -> bool {
         let inner = self.inspect();
         inner.is_open(producer, epoch) || inner.is_admitted(producer, Some(ticket))
     }

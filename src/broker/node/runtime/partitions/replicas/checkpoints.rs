@@ -16,7 +16,7 @@ use logbus_model::{Offset, TopicPartition, Uuid};
 
 impl Replicas {
     /// Lowers the checkpoints of a partition whose log was truncated. Call it before anything is appended again.
-    pub fn note_cut(&self, partition: &Partition) {
+    pub(crate) fn note_cut(&self, partition: &Partition) {
         let mut inner = partition.lock();
         let Some(dir) = self.dirs.at(&partition.log_dir()).filter(|_| !partition.is_gone()) else { return };
         if let Some(log) = inner.log.made_mut() {
@@ -50,7 +50,7 @@ impl Replicas {
 
     /// Checkpoints log start offsets that were advanced into a segment, so that deleted records do not reappear after a
     /// restart. Call it before reporting the new offsets.
-    pub fn note_log_starts<'a>(&self, partitions: impl IntoIterator<Item = &'a Partition>) {
+    pub(crate) fn note_log_starts<'a>(&self, partitions: impl IntoIterator<Item = &'a Partition>) {
         self.store_log_starts(partitions);
     }
 

@@ -15,12 +15,12 @@ use logbus_model::Uuid;
 impl Replicas {
     /// Returns the ids of the directories that have failed since startup. Heartbeats report them to the controller,
     /// which then moves leadership to other replicas (KIP-858).
-    pub fn failed_dirs(&self) -> Vec<Uuid> {
+    pub(crate) fn failed_dirs(&self) -> Vec<Uuid> {
         self.dirs.iter().filter(|dir| dir.is_offline()).map(LogDir::id).collect()
     }
 
     /// Resolves when a directory fails, or immediately if one has failed since the last call.
-    pub async fn wait_for_failed_dir(&self) {
+    pub(crate) async fn wait_for_failed_dir(&self) {
         self.dir_failed.notified().await;
     }
 
@@ -40,7 +40,7 @@ impl Replicas {
     }
 
     /// Handles an error in a log directory: marks its disk as full, or takes the directory offline after an I/O error.
-    pub fn handle_dir_error(&self, dir: &LogDir, error: &LogError) {
+    pub(crate) fn handle_dir_error(&self, dir: &LogDir, error: &LogError) {
         if error.is_full() {
             dir.disk_space().mark_full(dir.path());
         } else if matches!(error, LogError::Io { .. } | LogError::Fenced { .. }) {
@@ -66,7 +66,7 @@ impl Replicas {
     }
 
     /// Takes a partition's directory offline after [`Partition::go_offline`]. A storage error does that by itself.
-    pub fn partition_failed(&self, partition: &Partition) {
+    pub(crate) fn partition_failed(&self, partition: &Partition) {
         if partition.is_offline() && !partition.is_gone() && !partition.is_broken() {
             self.fail_dir(&partition.log_dir(), &format_args!("partition {} failed", partition.name()));
         }

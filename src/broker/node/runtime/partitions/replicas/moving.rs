@@ -89,7 +89,7 @@ impl Replicas {
     }
 
     /// Starts or resumes a move to a directory, with the future log in `path`.
-    pub fn begin_move(&self, partition: &Arc<Partition>, to: &LogDir, path: PathBuf) {
+    pub(crate) fn begin_move(&self, partition: &Arc<Partition>, to: &LogDir, path: PathBuf) {
         to.count(1);
         self.futures.begin(Arc::clone(partition), Arc::clone(&self.dir_contexts[to.path()]), to.id(), path);
         if partition.is_offline()
@@ -101,7 +101,7 @@ impl Replicas {
     }
 
     /// Returns the path for a new future log in a directory, or `None` if the topic name is too long for one.
-    pub fn new_copy(&self, name: &TopicPartition, to: &LogDir) -> Option<PathBuf> {
+    pub(crate) fn new_copy(&self, name: &TopicPartition, to: &LogDir) -> Option<PathBuf> {
         let dir_name = files::future_dir_name(name)?;
         // Entries from an earlier log of this partition in that directory do not apply to the future log.
         self.forget_checkpoints(to, name);
@@ -110,7 +110,7 @@ impl Replicas {
 
     /// Cancels a move and schedules the future log for deletion, after waiting for the running step. Returns the state
     /// of the move, or `None` if it had already completed.
-    pub fn drop_copy(&self, future: &FutureReplica) -> Option<Move> {
+    pub(crate) fn drop_copy(&self, future: &FutureReplica) -> Option<Move> {
         let partition = future.partition();
         let (moving, copied) = {
             self.futures.forget(partition.replica_key());
@@ -133,7 +133,7 @@ impl Replicas {
 
     /// Copies a future log's offsets into the checkpoints of its directory. As in Kafka, future logs use the same
     /// entries as current logs, because the two are never in the same directory.
-    pub fn note_copy(&self, future: &FutureReplica, log: &Log) {
+    pub(crate) fn note_copy(&self, future: &FutureReplica, log: &Log) {
         let Some(dir) = self.dirs.at(future.log_dir()) else { return };
         let mut checkpoints = dir.checkpoints().lock();
         let name = future.partition().name();
@@ -143,7 +143,7 @@ impl Replicas {
     }
 
     /// Writes the checkpoints that a restart needs for a future log that is about to become the current log.
-    pub fn note_before_swap(&self, future: &FutureReplica, log: &Log, high_watermark: Offset) -> Result<(), LogError> {
+    pub(crate) fn note_before_swap(&self, future: &FutureReplica, log: &Log, high_watermark: Offset) -> Result<(), LogError> {
         self.note_copy(future, log);
         let Some(dir) = self.dirs.at(future.log_dir()) else { return Ok(()) };
         dir.checkpoints().lock().high_watermarks.set(future.partition().name(), high_watermark);
@@ -151,7 +151,7 @@ impl Replicas {
     }
 
     /// Completes a partition's move out of `from`, and schedules the old log for deletion.
-    pub fn moved(&self, partition: &Partition, from: &Path, deleted_dir: Option<PathBuf>) {
+    pub(crate) fn moved(&self, partition: &Partition, from: &Path, deleted_dir: Option<PathBuf>) {
         self.futures.forget(partition.replica_key());
         if let Some(deleted_dir) = deleted_dir {
             self.delete_later(deleted_dir, partition.config().log.file_delete_delay_ms);
@@ -162,7 +162,7 @@ impl Replicas {
     }
 
     /// Stops a move and keeps the future log's files.
-    pub fn leave_copy(&self, future: &FutureReplica) {
+    pub(crate) fn leave_copy(&self, future: &FutureReplica) {
         let was_there = self.futures.forget(future.partition().replica_key()).is_some();
         if let Some(dir) = self.dirs.at(future.log_dir()).filter(|_| was_there) {
             dir.count(-1);
@@ -214,6 +214,6 @@ fn promote(dirs: &LogDirs, dir: &LogDir, name: &TopicPartition, topic_id: Uuid) 
 }
 
 /// Returns a log's entry for `log-start-offset-checkpoint`.
-pub fn log_start_line(log: &Log) -> Offset {
+pub(crate) fn log_start_line(log: &Log) -> Offset {
     log.start_offset_checkpoint()
 }

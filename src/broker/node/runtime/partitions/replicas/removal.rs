@@ -29,7 +29,7 @@ pub(crate) enum Removal {
 
 impl Replicas {
     /// Removes a partition, and also deletes its data if `deleted` is set.
-    pub fn remove(&self, topic_id: Uuid, partition: PartitionId, deleted: bool) {
+    pub(crate) fn remove(&self, topic_id: Uuid, partition: PartitionId, deleted: bool) {
         if let Ok(removed) = self.by_id(topic_id, partition) {
             self.remove_replica(
                 removed.name(),
@@ -195,7 +195,7 @@ impl Replicas {
     }
 
     /// Deletes the directories of deleted partitions whose `file.delete.delay.ms` has passed.
-    pub fn remove_deleted_dirs(&self, now: TimestampMs) {
+    pub(crate) fn remove_deleted_dirs(&self, now: TimestampMs) {
         self.delete_pending_dirs(now, |_| true);
     }
 

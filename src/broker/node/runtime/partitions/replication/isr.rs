@@ -26,17 +26,17 @@ use logbus_wire::messages::alter_partition::{
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The controller's pending response.
-pub type AlterReply<'a> = Pin<Box<dyn Future<Output = Result<AlterPartitionResponse, Refusal>> + Send + 'a>>;
+pub(crate) type AlterReply<'a> = Pin<Box<dyn Future<Output = Result<AlterPartitionResponse, Refusal>> + Send + 'a>>;
 
 /// A channel to the active controller, which decides on ISR changes.
-pub trait AlterPartitions: Send + Sync + 'static {
+pub(crate) trait AlterPartitions: Send + Sync + 'static {
     /// Sends an AlterPartition request.
     fn alter_partition(&self, request: AlterPartitionRequest) -> AlterReply<'_>;
 }
 
 /// The broker state that the ISR task needs.
 #[derive(Clone, Debug)]
-pub struct IsrContext {
+pub(crate) struct IsrContext {
     /// The id of this broker.
     pub me: BrokerId,
     /// The local replicas.
@@ -48,7 +48,7 @@ pub struct IsrContext {
 }
 
 /// Sends proposals to the controller and periodically checks for lagging followers, until the task is cancelled.
-pub async fn run(context: IsrContext, controller: Arc<dyn AlterPartitions>) {
+pub(crate) async fn run(context: IsrContext, controller: Arc<dyn AlterPartitions>) {
     let period = Duration::from_millis(u64::try_from(context.max_lag_ms / 2).unwrap_or(0).max(1));
     let mut lag_check = interval_at(Instant::now() + period, period);
     lag_check.set_missed_tick_behavior(MissedTickBehavior::Delay);

@@ -27,10 +27,10 @@ pub enum Kind {
 
 impl Kind {
     /// All kinds, in discriminant order.
-    pub const ALL: [Kind; 4] = [Kind::Denied, Kind::Allowed, Kind::Changes, Kind::Logins];
+    pub(crate) const ALL: [Kind; 4] = [Kind::Denied, Kind::Allowed, Kind::Changes, Kind::Logins];
 
     /// Returns the name used in `logbus.audit.events`.
-    pub const fn word(self) -> &'static str {
+    pub(crate) const fn word(self) -> &'static str {
         match self {
             Kind::Denied => "denied",
             Kind::Allowed => "allowed",
@@ -51,7 +51,7 @@ impl Kind {
 
 /// An audit event and the client that caused it.
 #[derive(Clone, Debug)]
-pub struct Event {
+pub(crate) struct Event {
     /// The principal, its address and the API that it called.
     pub origin: Arc<Origin>,
     /// The details of the event.
@@ -60,7 +60,7 @@ pub struct Event {
 
 /// The details of an audit event.
 #[derive(Clone, Debug)]
-pub enum EventDetails {
+pub(crate) enum EventDetails {
     /// An authorization result.
     Access(Access),
     /// The changes that a request made or failed to make.
@@ -71,7 +71,7 @@ pub enum EventDetails {
 
 /// An authorization result.
 #[derive(Clone, Debug)]
-pub struct Access {
+pub(crate) struct Access {
     /// The requested operation.
     pub operation: Operation,
     /// The resource type.
@@ -108,7 +108,7 @@ impl Change {
 
 /// An authentication attempt.
 #[derive(Clone, Debug)]
-pub struct Login {
+pub(crate) struct Login {
     /// The authentication mechanism.
     pub mechanism: &'static str,
     /// The reason that authentication failed. `None` on success, in which case the event's origin has the principal.
@@ -141,7 +141,7 @@ struct Line {
 }
 
 /// Returns an ACL as JSON, with the same fields as `logbus acls`.
-pub fn entry_json(entry: &AccessControlEntryRecord) -> Value {
+pub(crate) fn entry_json(entry: &AccessControlEntryRecord) -> Value {
     serde_json::json!({
         "resource_type": ResourceType::from_code(entry.resource_type).name(),
         "resource_name": entry.resource_name,
@@ -225,7 +225,7 @@ impl Event {
 }
 
 /// Appends a line that reports the number of dropped events.
-pub fn write_left_out(kind: Kind, count: u64, time: TimestampMs, node: i32, out: &mut Vec<u8>) {
+pub(crate) fn write_left_out(kind: Kind, count: u64, time: TimestampMs, node: i32, out: &mut Vec<u8>) {
     let event = kind.event();
     let left_out = count;
     let reason =
@@ -243,7 +243,7 @@ const fn outcome_of(error: ErrorCode) -> &'static str {
 }
 
 /// Returns whether an error code is an authorization failure.
-pub const fn is_denial(error: ErrorCode) -> bool {
+pub(crate) const fn is_denial(error: ErrorCode) -> bool {
     matches!(
         error,
         ErrorCode::TopicAuthorizationFailed

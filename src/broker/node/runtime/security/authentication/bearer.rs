@@ -28,12 +28,12 @@ pub struct BearerRefusal {
 
 impl BearerRefusal {
     /// Creates an `invalid_token` error.
-    pub fn new(why: impl Into<String>) -> BearerRefusal {
+    fn new(why: impl Into<String>) -> BearerRefusal {
         BearerRefusal { why: why.into(), scope: None }
     }
 
     /// Returns the error sent to the client (RFC 7628, section 3.2.2), exactly as `OAuthBearerSaslServer` writes it.
-    pub fn to_json(&self) -> String {
+    pub(crate) fn to_json(&self) -> String {
         match &self.scope {
             Some(scope) => format!("{{\"status\":\"insufficient_scope\", \"scope\":\"{scope}\"}}"),
             None => "{\"status\":\"invalid_token\"}".to_owned(),
@@ -54,7 +54,7 @@ impl BearerRules {
     ///
     /// # Errors
     /// Returns a message that names the invalid option.
-    pub fn unsecured(module: &LoginModule) -> Result<BearerRules, String> {
+    pub(crate) fn unsecured(module: &LoginModule) -> Result<BearerRules, String> {
         let option = |name: &str| module.option(name).map(str::trim).filter(|text| !text.is_empty());
         let skew_ms = match option("unsecuredValidatorAllowableClockSkewMs") {
             None => 0,

@@ -56,7 +56,7 @@ impl Rules {
     ///
     /// # Errors
     /// Returns a message that describes the invalid setting.
-    pub fn of(config: &BrokerConfig, listener: &str, checker: Option<&Arc<TokenChecker>>) -> Result<Rules, String> {
+    pub(crate) fn of(config: &BrokerConfig, listener: &str, checker: Option<&Arc<TokenChecker>>) -> Result<Rules, String> {
         let number =
             |name: &str| config.listener_value(listener, name).and_then(|text| text.trim().parse::<i64>().ok());
         let mechanisms: Vec<Mechanism> = enabled_mechanisms(config, listener)
@@ -112,7 +112,7 @@ impl Rules {
     }
 
     /// Returns the enabled mechanism with this name.
-    pub fn mechanism(&self, name: &str) -> Option<&Mechanism> {
+    pub(crate) fn mechanism(&self, name: &str) -> Option<&Mechanism> {
         self.mechanisms.iter().find(|mechanism| mechanism.name == name)
     }
 }
@@ -249,7 +249,7 @@ fn verifies_signatures(config: &BrokerConfig, listener: &str) -> bool {
 ///
 /// # Errors
 /// Fails if the config is invalid or the keys cannot be fetched.
-pub async fn token_checker(config: &BrokerConfig, listener: &str) -> Result<Option<Arc<TokenChecker>>, String> {
+pub(crate) async fn token_checker(config: &BrokerConfig, listener: &str) -> Result<Option<Arc<TokenChecker>>, String> {
     if !enabled_mechanisms(config, listener).any(|name| name == "OAUTHBEARER") || !verifies_signatures(config, listener)
     {
         return Ok(None);

@@ -18,7 +18,7 @@ const KEY: &str = "connection_creation_rate";
 const EVICTION_THRESHOLD: usize = 1_024;
 
 /// Resolves the entity name of a quota, which is an IP address or a host name.
-pub async fn address_of(host: &str) -> Option<IpAddr> {
+pub(crate) async fn address_of(host: &str) -> Option<IpAddr> {
     if let Ok(address) = host.parse::<IpAddr>() {
         return Some(address.to_canonical());
     }
@@ -34,7 +34,7 @@ struct Rates {
 
 /// The connection rate quotas and recent usage of IP addresses.
 #[derive(Debug)]
-pub struct Addresses {
+pub(crate) struct Addresses {
     span: Span,
     rates: ArcSwap<Rates>,
     usage: Mutex<Usage>,

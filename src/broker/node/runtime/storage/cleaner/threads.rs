@@ -18,7 +18,7 @@ use logbus_model::TimestampMs;
 const CONFIG_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Runs the cleaner until the broker shuts down. The thread count follows the dynamic `log.cleaner.threads` config.
-pub fn run(broker: &Broker) {
+pub(crate) fn run(broker: &Broker) {
     if !broker.config.log_cleaner_enable() {
         return;
     }

@@ -21,7 +21,7 @@ const MIN_LOGS_TO_SYNC_TOGETHER: usize = 200;
 /// Closes all logs and writes the clean shutdown markers, so that the next start skips recovery. A directory gets no
 /// marker if some of its logs have not been recovered since the last unclean shutdown. Shutdown does not wait for their
 /// recovery.
-pub fn close(broker: &Broker) {
+pub(crate) fn close(broker: &Broker) {
     if broker.replicas.dirs().iter().any(|dir| dir.disk_space().is_full()) {
         spend_reserve(&broker.config.metadata_log_dir());
     }

@@ -9,7 +9,7 @@ use logbus_state::moves::{Destination, Hosted, validate_move};
 
 impl Mover {
     /// Handles the request for one replica and returns its error code. May block on disk I/O.
-    pub fn alter(&self, name: &TopicPartition, destination: Destination) -> ErrorCode {
+    pub(crate) fn alter(&self, name: &TopicPartition, destination: Destination) -> ErrorCode {
         let futures = self.replicas.futures();
         let _guard = futures.change();
         let name_fits = future_dir_name(name).is_some();

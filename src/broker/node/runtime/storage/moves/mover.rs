@@ -44,7 +44,7 @@ pub(in crate::runtime) enum StepOutcome {
 
 impl Mover {
     /// Runs moves until shutdown.
-    pub fn run(&self) {
+    pub(crate) fn run(&self) {
         let futures = self.replicas.futures();
         while let Some(future) = futures.next() {
             let outcome = self.step(&future);
@@ -216,7 +216,7 @@ impl Mover {
     ///
     /// # Errors
     /// Fails on an I/O error, in which case the directory must not be marked clean.
-    pub fn close(&self, future: &FutureReplica, now: TimestampMs) -> Result<(), LogError> {
+    pub(crate) fn close(&self, future: &FutureReplica, now: TimestampMs) -> Result<(), LogError> {
         let mut work = future.work.lock();
         if future.is_over() || work.done {
             return Ok(());
@@ -285,7 +285,7 @@ impl Mover {
 
     /// Cancels a move and deletes its future log, after waiting for the running step. If the controller may have been
     /// sent the destination, reports the current directory to it.
-    pub fn cancel(&self, future: &FutureReplica) {
+    pub(crate) fn cancel(&self, future: &FutureReplica) {
         let view = self.controller_view(future);
         let was_reported = self.replicas.drop_copy(future).is_some_and(|moving| moving.may_be_assigned(view));
         if was_reported {

@@ -13,7 +13,7 @@ use logbus_actions::partitions::Goal;
 ///
 /// Partitions that already match the plan are skipped, so it is safe to apply a plan again.
 #[derive(Debug, clap::Args)]
-pub struct Args {
+pub(crate) struct Args {
     /// Plan from `plan --out` or kafka-reassign-partitions, or an undo file
     plan: PathBuf,
     /// Show the plan without executing it

@@ -18,7 +18,7 @@ const APPLY_HINT: &str = "add --execute to cancel";
 /// The partitions keep their original replicas, and the throttle is removed. A plan stops on whichever machine it runs.
 /// The exit code is 4 if a plan that this command cannot reach may start more moves.
 #[derive(Debug, clap::Args)]
-pub struct Args {
+pub(crate) struct Args {
     /// Only cancel the partitions in this plan or undo file; an undo file also restores earlier throttles
     plan: Option<PathBuf>,
     /// Only cancel this partition; may be repeated

@@ -11,7 +11,7 @@ use logbus_actions::partitions::{Goal, Placement};
 /// Reassign some partitions of a topic, without a plan file
 #[derive(Debug, clap::Args)]
 #[command(group = clap::ArgGroup::new("to").required(true))]
-pub struct Args {
+pub(crate) struct Args {
     /// Topic, or some of its partitions as TOPIC:0,1,2
     #[arg(value_name = "TOPIC", value_parser = parse_topic)]
     partitions: Selection,

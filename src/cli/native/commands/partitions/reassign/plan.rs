@@ -19,7 +19,7 @@ use logbus_reassignment::{Survey, Traffic, blocked};
 /// Generate a reassignment plan (exit code 5 if replicas need to move)
 #[derive(Debug, clap::Args)]
 #[command(group = ArgGroup::new("goal").required(true))]
-pub struct Args {
+pub(crate) struct Args {
     /// Move all replicas off these brokers
     #[arg(long, value_name = "ID,…", value_delimiter = ',', group = "goal")]
     drain: Vec<i32>,

@@ -9,7 +9,7 @@ use logbus_actions::partitions::{Goal, Reassign};
 
 /// Continue a reassignment whose process has ended
 #[derive(Debug, clap::Args)]
-pub struct Args {
+pub(crate) struct Args {
     /// Bytes per second that a broker may copy from now on, on top of live traffic
     #[arg(long, value_name = "RATE", value_parser = parse_rate)]
     throttle: Option<u64>,

@@ -25,7 +25,7 @@ use logbus_reassignment::{OpenPlan, PlanMeter, PlanProgress, Plans};
 
 /// Show reassignment progress, and remove the throttle when finished
 #[derive(Debug, clap::Args)]
-pub struct Args {
+pub(crate) struct Args {
     /// Undo file of a throttled reassignment, used to restore the earlier throttles when it finishes
     #[arg(value_name = "UNDO_FILE")]
     undo: Option<PathBuf>,

@@ -9,7 +9,7 @@ use logbus_actions::partitions::ThrottlePlan;
 
 /// Change the rate of the running plan
 #[derive(Debug, clap::Args)]
-pub struct Args {
+pub(crate) struct Args {
     /// Bytes per second that a broker may copy from now on, on top of live traffic, such as 5MB
     #[arg(long, value_name = "RATE", value_parser = parse_rate)]
     rate: u64,
