@@ -41,17 +41,13 @@ mod trends;
 mod update;
 mod view;
 
-pub(crate) use dialog::{Choice, Dialog};
 pub use model::Screen;
-pub(crate) use model::{Cursor, Details, Focus, Model, Notice, Open, Place, RecordingState, Sort, Ui};
 pub use operator::Operator;
 pub use options::{Options, TopError, colour_from_env};
 pub use play::replay;
-pub(crate) use prompt::Prompt;
 pub use replay::moment_of;
-pub(crate) use replay::Replay;
 pub use run::{poll_view, run_view};
 pub use trends::{RecordCounts, TrafficRequest};
 pub use update::Key;
-pub(crate) use update::{Effect, Event, update};
-pub(crate) use view::{Theme, draw, frame_as_text};
+#[cfg(test)]
+use update::{Event, update};

@@ -95,7 +95,7 @@ pub(super) async fn poll_twice(
         let result = connectors.await.unwrap_or_else(|error| Err(error.to_string()));
         // The frame keeps its time, so that a slow Connect does not make the brokers' data look stale.
         let now = model.cluster.now;
-        model.cluster.take_connectors_of(cluster.as_deref(), result, now);
+        model.cluster.take_connectors(cluster.as_deref(), result, now);
     }
 
     if let Some(surveying) = surveying {

@@ -37,7 +37,7 @@ impl ReplicaMap {
         let mut partitions = 0;
 
         for partition in cluster.snapshot.topics.iter().flat_map(|topic| &topic.partitions) {
-            let is_offline = trust.state_needing(partition, None) >= State::Unanswered;
+            let is_offline = trust.state(partition, None) >= State::Unanswered;
             let out_of_sync = trust.out(partition);
 
             for &broker in &partition.replicas {

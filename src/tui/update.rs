@@ -20,6 +20,7 @@ pub(crate) enum Event {
     /// A key was pressed.
     Key(Key),
     /// A poller delivered a result.
+    #[cfg(test)]
     Observed(Box<Observation>),
     /// The cluster state has changed since the last frame, so the cursor and the charts follow it.
     Sample,
@@ -152,6 +153,7 @@ pub(super) fn apply_event(model: &mut Model, event: Event) {
                 handle_action(model, action);
             }
         }
+        #[cfg(test)]
         Event::Observed(observation) => observe(model, *observation),
         Event::Sample => {
             sync_cursor(model);

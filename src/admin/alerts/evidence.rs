@@ -288,7 +288,7 @@ impl<'a> Evidence<'a> {
         for topic in &self.cluster.snapshot.topics {
             for partition in &topic.partitions {
                 let needed = self.cluster.needed_in_sync(topic, partition);
-                if self.trust.state_needing(partition, needed) >= State::UnderMinIsr {
+                if self.trust.state(partition, needed) >= State::UnderMinIsr {
                     unavailable.partitions.insert((topic.name.as_str(), partition.index));
                 }
             }
@@ -354,7 +354,7 @@ mod tests {
         };
         let groups = Groups { groups: ["a", "b"].map(group).into(), ..Groups::default() };
         apply(&mut cluster, Part::Groups, Ok(PartData::Groups(groups)));
-        cluster.take_connectors(Ok(Vec::new()), cluster.now);
+        cluster.take_connectors(None, Ok(Vec::new()), cluster.now);
         cluster
     }
 
@@ -384,7 +384,7 @@ mod tests {
         for (name, result) in
             [("dev", Err("refused".to_owned())), ("etl", Ok(vec![])), ("pay", Err("refused".to_owned()))]
         {
-            cluster.take_connectors_of(Some(name), result, cluster.now);
+            cluster.take_connectors(Some(name), result, cluster.now);
         }
         assert_eq!(current(&cluster, Vec::new()), ["connect-unreachable:dev", "connect-unreachable:pay"]);
         let is_back = |name: &str| is_absent(&cluster, Kind::ConnectUnreachable, Subject::ConnectCluster(name.into()));
@@ -457,7 +457,7 @@ mod tests {
                 let tasks = vec![Task { state, ..Task::default() }];
                 vec![Connector { name: "c".into(), state: ConnectorState::Running, tasks, ..Connector::default() }]
             });
-            cluster.take_connectors(connectors, cluster.now);
+            cluster.take_connectors(None, connectors, cluster.now);
             is_absent(&cluster, Kind::ConnectorFailed, Subject::Connector("c".into()))
         };
         assert_eq!(
@@ -471,7 +471,7 @@ mod tests {
         let mut cluster = healthy();
         let restarting = Connector { name: "c".into(), state: ConnectorState::Restarting, ..Connector::default() };
         for (name, result) in [("a", Ok(vec![])), ("b", Ok(vec![restarting])), ("ab", Err("refused".to_owned()))] {
-            cluster.take_connectors_of(Some(name), result, cluster.now);
+            cluster.take_connectors(Some(name), result, cluster.now);
         }
         let has_recovered = |id: &str| is_absent(&cluster, Kind::ConnectorFailed, Subject::Connector(id.into()));
         assert_eq!(["a/c", "b/c", "ab/c", "unknown/c"].map(has_recovered), [true, false, false, false]);

@@ -128,19 +128,12 @@ impl Daemon {
         router::build(self)
     }
 
-    /// Polls the clusters and serves requests until `shutdown` resolves, then waits for open requests to finish.
-    ///
-    /// # Errors
-    /// Returns an error if the listener fails.
-    pub async fn serve(self, listener: TcpListener, shutdown: impl Future<Output = ()>) -> io::Result<()> {
-        self.serve_with_registry(listener, None, shutdown).await
-    }
-
-    /// Like [`Daemon::serve`], with a second listener that serves only the Schema Registry.
+    /// Polls the clusters and serves requests until `shutdown` resolves, then waits for open requests to finish. The
+    /// second listener serves only the Schema Registry.
     ///
     /// # Errors
     /// Returns an error if a listener fails.
-    pub async fn serve_with_registry(
+    pub async fn serve(
         self,
         listener: TcpListener,
         registry_listener: Option<TcpListener>,

@@ -20,7 +20,6 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use axum::Router;
 use tokio::net::TcpListener;
 
 pub(crate) use broker_metrics::BrokerMetrics;
@@ -34,7 +33,6 @@ use auth::{ListenerAuthenticator, ListenerTls};
 use logbus_admin::metrics::broker_names as metrics;
 use logbus_admin::{ClusterConfig, Daemon, DaemonConfig, Polling, QueryLimits};
 use logbus_broker::Broker;
-use logbus_client::Cluster;
 use logbus_connect::URL_CONFIG;
 use logbus_model::shell_word;
 
@@ -48,12 +46,6 @@ const HISTORY_FILE: &str = "logbus-admin-history";
 pub struct AdminState(DaemonConfig);
 
 impl AdminState {
-    /// Creates the configuration from a cluster client and a metrics source.
-    pub(crate) fn new(cluster: Cluster, metrics: impl MetricsSource + 'static) -> AdminState {
-        let clusters = vec![ClusterConfig::new(CLUSTER_NAME, cluster)];
-        AdminState(DaemonConfig { clusters, node_metrics: Some(Arc::new(metrics)), ..DaemonConfig::default() })
-    }
-
     /// Creates the configuration for an in-process broker, with authentication and TLS taken from its config.
     pub fn for_broker(broker: Arc<Broker>) -> AdminState {
         let mut cluster = ClusterConfig::new(CLUSTER_NAME, callers::own_client(&broker));
@@ -114,32 +106,15 @@ fn query_limits(Broker { config, .. }: &Broker) -> QueryLimits {
     }
 }
 
-/// Builds the router with all routes of the daemon.
-fn router(state: AdminState) -> Router {
-    Daemon::new(state.0).router()
-}
-
-/// Serves until `shutdown` resolves, then waits for in-flight requests to finish.
-///
-/// # Errors
-/// Returns an error if the listener fails.
-async fn serve(
-    listener: TcpListener,
-    state: AdminState,
-    shutdown: impl Future<Output = ()> + Send + 'static,
-) -> io::Result<()> {
-    Daemon::new(state.0).serve(listener, shutdown).await
-}
-
-/// Like [`serve`], with a second listener that serves only the Schema Registry.
+/// Runs [`Daemon::serve`] with this configuration.
 ///
 /// # Errors
 /// Returns an error if a listener fails.
-pub async fn serve_with_registry(
+pub async fn serve(
     listener: TcpListener,
     registry_listener: Option<TcpListener>,
     state: AdminState,
     shutdown: impl Future<Output = ()> + Send + 'static,
 ) -> io::Result<()> {
-    Daemon::new(state.0).serve_with_registry(listener, registry_listener, shutdown).await
+    Daemon::new(state.0).serve(listener, registry_listener, shutdown).await
 }

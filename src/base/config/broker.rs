@@ -8,7 +8,7 @@ use self::placeholders::Layer;
 pub use self::problems::{ConfigError, Warning};
 use super::constraints;
 use super::effect;
-use super::listener::{Listener, SecurityProtocol};
+use super::listener::Listener;
 use super::setting::Scope;
 use super::table;
 use super::value::Value;

@@ -9,7 +9,6 @@ use super::value::Value;
 
 /// The source of a value. The discriminant is the `ConfigSource` id in DescribeConfigs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[allow(missing_docs)]
 pub enum Source {
     Topic = 1,
     DynamicBroker = 2,

@@ -10,6 +10,7 @@
 mod broker;
 mod constraints;
 pub mod describe;
+#[cfg(test)]
 mod docs;
 pub mod effect;
 mod group;
@@ -24,7 +25,6 @@ mod validate;
 mod value;
 
 pub use broker::{BrokerConfig, ConfigError, Role, Warning};
-pub(crate) use docs::settings_markdown;
 pub use group::EffectiveGroupConfig;
 pub use listener::{Listener, ListenerError, SecurityProtocol};
 pub use providers::{Providers, UnresolvedPlaceholder, has_placeholder, is_provider_setting};

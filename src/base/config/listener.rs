@@ -5,7 +5,6 @@ use std::net::IpAddr;
 
 /// The security protocol of a listener.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-#[allow(missing_docs)]
 pub enum SecurityProtocol {
     Plaintext,
     Ssl,
@@ -69,7 +68,6 @@ impl Listener {
 
 /// An error in the listener configuration.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[allow(missing_docs)]
 pub enum ListenerError {
     #[error("invalid listener `{0}`: use NAME://host:port, for example PLAINTEXT://127.0.0.1:9092")]
     Malformed(String),

@@ -2,7 +2,6 @@
 
 /// The type of a setting's value. The discriminant is the `ConfigType` id in DescribeConfigs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-#[allow(missing_docs)]
 pub enum Type {
     Boolean = 1,
     String = 2,
@@ -34,7 +33,6 @@ impl Type {
 
 /// The importance of a setting, as in Kafka's documentation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[allow(missing_docs)]
 pub enum Importance {
     High,
     Medium,

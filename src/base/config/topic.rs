@@ -16,7 +16,6 @@ pub struct CleanupPolicy {
 
 /// Codec of stored batches.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[allow(missing_docs)]
 pub enum TopicCompression {
     /// Keep the producer's codec.
     Producer,
@@ -38,7 +37,6 @@ pub enum TimestampType {
 
 /// A topic's effective config. Times are in milliseconds and sizes in bytes.
 #[derive(Clone, Debug, PartialEq)]
-#[allow(missing_docs)]
 pub struct TopicConfig {
     pub segment_bytes: u32,
     pub segment_ms: i64,

@@ -6,7 +6,6 @@ use super::setting::{Setting, Type, Valid};
 
 /// A parsed value.
 #[derive(Clone, PartialEq)]
-#[allow(missing_docs)]
 pub enum Value {
     Boolean(bool),
     Int(i32),

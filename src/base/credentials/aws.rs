@@ -11,7 +11,6 @@ mod sources;
 
 pub use chain::{Identity, Role};
 pub use msk::{bearer_token, is_acknowledged, payload};
-pub(crate) use msk::region_of;
 pub use profiles::{Profile, Profiles};
 pub use signing::{AwsKey, Ring};
 pub use sources::{CredentialSource, Sources, parse_process_output};

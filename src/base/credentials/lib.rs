@@ -31,6 +31,5 @@ pub use der::Damaged;
 pub use listener_tls::{LISTENER_SETTINGS, ListenerTls};
 pub use plain::{PlainRefusal, PlainUsers};
 pub use principal_mapping::KerberosMapping;
-pub(crate) use principal_mapping::PrincipalMapping;
 pub use scram::Scram;
 pub use scram_server::{ClientFirst, ScramCredential, ScramServer};

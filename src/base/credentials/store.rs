@@ -50,14 +50,6 @@ pub fn trusted(properties: &Properties) -> Result<Option<Vec<Vec<u8>>>, StoreErr
     Ok(Some(store.trusted))
 }
 
-/// Returns the first key of the keystore, or `None` if no keystore is configured.
-///
-/// # Errors
-/// If the keystore cannot be read or contains no key.
-fn identity(properties: &Properties) -> Result<Option<Identity>, StoreError> {
-    Ok(identities(properties)?.into_iter().next())
-}
-
 /// Returns all keys of the keystore with their chains. The list is empty only if no keystore is configured.
 pub(crate) fn identities(properties: &Properties) -> Result<Vec<Identity>, StoreError> {
     let keys = Keys::Read(get(properties, "ssl.key.password"));

@@ -8,7 +8,7 @@ use std::task::{Context, Poll};
 
 use tokio::task::{AbortHandle, JoinError};
 
-use super::{AnyFuture, AnyLocalFuture, AnyOutput, AnyWork, erase, erase_local, restore};
+use super::{AnyFuture, AnyLocalFuture, AnyOutput, erase, erase_local, restore};
 
 /// Like [`tokio::task::JoinSet`]. Dropping it aborts its tasks.
 pub struct JoinSet<T> {
@@ -42,11 +42,6 @@ impl<T: Send + 'static> JoinSet<T> {
     /// Spawns a task on the current [`LocalSet`](tokio::task::LocalSet).
     pub fn spawn_local(&mut self, future: impl Future<Output = T> + 'static) -> AbortHandle {
         self.tasks.spawn_local(erase_local(future))
-    }
-
-    /// Runs blocking work on the current runtime's pool.
-    pub(crate) fn spawn_blocking(&mut self, work: impl FnOnce() -> T + Send + 'static) -> AbortHandle {
-        self.tasks.spawn_blocking(Box::new(move || Box::new(work())))
     }
 
     /// Waits for any task to end. Returns `None` if the set is empty. It is cancel safe.
@@ -124,10 +119,6 @@ impl AnySet {
 
     fn spawn_local(&mut self, future: AnyLocalFuture) -> AbortHandle {
         self.0.spawn_local(future)
-    }
-
-    fn spawn_blocking(&mut self, work: AnyWork) -> AbortHandle {
-        self.0.spawn_blocking(work)
     }
 
     fn poll_join_next(&mut self, context: &mut Context<'_>) -> Poll<Option<Result<AnyOutput, JoinError>>> {

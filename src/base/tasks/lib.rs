@@ -16,7 +16,7 @@ use std::pin::Pin;
 use std::task::{Context, Poll};
 
 use tokio::runtime::Handle;
-use tokio::task::{AbortHandle, JoinError};
+use tokio::task::JoinError;
 
 pub use self::join_set::JoinSet;
 
@@ -49,10 +49,7 @@ pub fn spawn_blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'stat
 }
 
 /// Like [`Handle::spawn_blocking`].
-fn spawn_blocking_on<T: Send + 'static>(
-    runtime: &Handle,
-    work: impl FnOnce() -> T + Send + 'static,
-) -> JoinHandle<T> {
+fn spawn_blocking_on<T: Send + 'static>(runtime: &Handle, work: impl FnOnce() -> T + Send + 'static) -> JoinHandle<T> {
     JoinHandle { task: spawn_any_blocking(runtime, Box::new(move || Box::new(work()))), output: PhantomData }
 }
 
@@ -66,11 +63,6 @@ impl<T> JoinHandle<T> {
     /// Cancels the task at its next await.
     pub fn abort(&self) {
         self.task.abort();
-    }
-
-    /// Returns a handle that can cancel the task.
-    pub(crate) fn abort_handle(&self) -> AbortHandle {
-        self.task.abort_handle()
     }
 
     /// Returns whether the task has ended.

@@ -27,7 +27,7 @@ async fn a_panic_and_an_abort_reach_the_handle() {
 #[tokio::test]
 async fn a_set_joins_every_task() {
     let mut set: JoinSet<i32> = (1..=3).map(|number| async move { number }).collect();
-    set.spawn_blocking(|| 4);
+    set.spawn(async { 4 });
     let mut outputs = set.join_all().await;
     outputs.sort_unstable();
     assert_eq!(outputs, [1, 2, 3, 4]);

@@ -19,4 +19,3 @@ pub use header::{
 pub use records::{Header, Headers, Record, RecordsIter, max_timestamp};
 pub use rewrite::{BatchRewriter, decompressed};
 pub use varint::read_varint;
-pub(crate) use varint::{read_varlong, varint_len, varlong_len, write_varint, write_varlong};

@@ -16,7 +16,6 @@ pub const DEFAULT_DECOMPRESSED_LIMIT: usize = 64 << 20;
 
 /// The compression codec of a batch. Its id is stored in the batch attributes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Default)]
-#[allow(missing_docs)]
 pub enum Codec {
     #[default]
     None,

@@ -25,8 +25,6 @@ pub struct Versions {
 }
 
 impl Versions {
-    /// Every version.
-    pub(crate) const ALL: Versions = Versions { from: 0, to: i16::MAX };
     /// No version.
     pub const NEVER: Versions = Versions { from: i16::MAX, to: i16::MIN };
 

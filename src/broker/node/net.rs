@@ -21,7 +21,6 @@ mod tls;
 mod transport;
 mod unsent_range;
 
-pub(crate) use buffers::BufferPool;
 pub(crate) use context::{ConnectionLimits, ListenerLimits, NetContext};
 pub use in_process::{ClientIdentity, connect as connect_in_process, connect_for, connect_remote_for};
 pub(crate) use listener::Listener;

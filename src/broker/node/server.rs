@@ -221,11 +221,6 @@ impl Server {
         &self.advertised
     }
 
-    /// Resolves with the reason when the broker has failed permanently.
-    pub(crate) async fn failed(&self) -> String {
-        self.health.failed().await
-    }
-
     /// Returns the node's health, which stays available during the shutdown.
     pub fn health(&self) -> Arc<NodeHealth> {
         Arc::clone(&self.health)

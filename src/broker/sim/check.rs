@@ -161,6 +161,7 @@ impl Report {
     }
 
     /// Returns how often an anomaly was found.
+    #[cfg(test)]
     fn count(&self, anomaly: Anomaly) -> usize {
         self.findings.iter().filter(|finding| finding.anomaly == anomaly).count()
     }

@@ -8,7 +8,7 @@ mod rules;
 
 pub use filter::AclFilter;
 pub use hosts::address_text;
-pub(crate) use hosts::{Hosts, check_host};
+pub(crate) use hosts::check_host;
 pub use policy::{AccessPolicy, OPEN_WITHOUT_ENTRIES, STANDARD_AUTHORIZER, SUPER_USERS};
 pub use rules::{AccessRules, ResolvedPrincipal, Verdict};
 

@@ -40,15 +40,13 @@ pub use client_quotas::alter_client_quotas;
 pub use configs::{AlterConfigs, ConfigEdit, ConfigOp, alter_configs};
 pub use decision::{ConfigRules, Context, Decision, Defaults, Refusal, offsets_taken};
 pub use directories::assign_replicas_to_dirs;
-pub(crate) use elections::{Acceptable, Election, PartitionEdit, Target};
 pub use features::changes_metadata_format;
 pub use features::{QuorumFacts, update_features};
 pub use leaders::{ElectionScan, no_elections};
+#[cfg(test)]
 pub(crate) use leaders::{balance_leaders, elect_leaders, elect_unclean_leaders};
 pub use partitions::create_partitions;
-pub(crate) use placement::{Placer, UsableBroker};
 pub use producer_ids::{ProducerIdBlock, allocate_producer_ids};
-pub(crate) use producer_ids::PRODUCER_ID_BLOCK;
 pub use reassignments::{alter_partition_reassignments, list_partition_reassignments};
 pub use scram::alter_scram_credentials;
 pub use sessions::BrokerSessions;

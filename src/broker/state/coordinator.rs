@@ -19,8 +19,8 @@ use logbus_wire::codec::DecodeError;
 
 pub use journal::{EncodedRecord, Job, JobResult, Journal};
 pub use outcome::{Outcome, Replies, Reply, Token, write_error};
-pub use timers::{Millis, Now};
 pub(crate) use timers::{Due, Lease, Timers};
+pub use timers::{Millis, Now};
 
 /// The longest string that Kafka reads from a record, even where the encoding allows more. One longer string keeps it
 /// from loading the whole partition.

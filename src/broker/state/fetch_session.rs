@@ -296,69 +296,6 @@ impl<A: Default> FetchSessions<A> {
         self.sessions.is_empty()
     }
 
-    /// Determines which partitions a request reads. `fresh_id` is a random positive ID for a new session.
-    ///
-    /// # Errors
-    /// FETCH_SESSION_ID_NOT_FOUND, INVALID_FETCH_SESSION_EPOCH or FETCH_SESSION_TOPIC_ID_ERROR.
-    pub(crate) fn plan(&mut self, request: &SessionRequest<'_>, fresh_id: i32, now: TimestampMs) -> Result<Plan, ErrorCode> {
-        let scans = self.scans;
-        if request.epoch > 0 {
-            let session = self.session_mut(request.id).ok_or(ErrorCode::FetchSessionIdNotFound)?;
-            session.advance(request, now)?;
-            return Ok((FetchMode::Incremental(request.id), session.plan(request, false, scans, now)));
-        }
-
-        // Epoch 0 or -1 closes the given session, if it exists.
-        self.end(request.id);
-        match self.admit_by(request, fresh_id, now, &|cached| cached.session.last_used) {
-            Admission::Free => {}
-            Admission::Evict(id) => self.end(id),
-            Admission::Refused => return Ok(request.plan_sessionless()),
-        }
-
-        let mut session = FetchSession::new(request, now);
-        let planned = session.plan(request, false, scans, now);
-        self.sessions.insert(fresh_id, CachedSession { session, attached: A::default() });
-        Ok((FetchMode::Full(fresh_id), planned))
-    }
-
-    /// Returns the partitions for slots that changed while a fetch was waiting.
-    fn plan_changed(&mut self, mode: FetchMode, changed: &[usize]) -> Vec<Planned> {
-        self.session_mut(mode.session_id()).map(|session| session.plan_changed(changed)).unwrap_or_default()
-    }
-
-    /// Returns whether the response must include a partition, and caches the state sent
-    /// (`CachedPartition.maybeUpdateResponseData`). `has_data` is set for records, a diverging epoch or a preferred
-    /// read replica.
-    fn must_respond(
-        &mut self,
-        mode: FetchMode,
-        planned: (usize, &FetchKey),
-        has_data: bool,
-        status: PartitionFetchStatus,
-    ) -> bool {
-        let (FetchMode::Full(id) | FetchMode::Incremental(id)) = mode else { return true };
-        self.session_mut(id).is_none_or(|session| session.must_respond(mode, planned, has_data, status))
-    }
-
-    /// Removes a session whose ID never reached the client.
-    fn end(&mut self, id: i32) {
-        self.remove(id);
-    }
-
-    /// Records the read outcomes of a response, in plan order. To prevent starvation, partitions that did not fit are
-    /// read first next time, and those that returned data last.
-    fn settle(&mut self, mode: FetchMode, outcome: impl IntoIterator<Item = (usize, PartitionReadOutcome)>) {
-        let (FetchMode::Full(id) | FetchMode::Incremental(id)) = mode else { return };
-        if let Some(session) = self.session_mut(id) {
-            session.settle(outcome);
-        }
-    }
-
-    fn session_mut(&mut self, id: i32) -> Option<&mut FetchSession> {
-        self.sessions.get_mut(&id).map(|cached| &mut cached.session)
-    }
-
     /// Finds a slot for one more session (`FetchSessionCacheShard.tryEvict`). In a full cache, that is the slot of a stale
     /// session or, for a follower, of the least recently used consumer session.
     fn admit_by(

@@ -38,13 +38,18 @@ mod properties;
 #[cfg(test)]
 mod specs;
 
-pub use command::{Command, Commit, DeleteOffsets, GroupResponse, Heartbeat, Join, JoinResult, JoinedMember, Leave, LeaveResult, Leaving, Outcome, PartitionCommit, Protocol, Sync, SyncResult};
+#[cfg(test)]
 pub(crate) use command::Reply;
+pub use command::{
+    Command, Commit, DeleteOffsets, GroupResponse, Heartbeat, Join, JoinResult, JoinedMember, Leave, LeaveResult,
+    Leaving, Outcome, PartitionCommit, Protocol, Sync, SyncResult,
+};
 pub use config::GroupConfig;
 pub use environment::{Environment, GroupConfigs, ProtocolConfigs};
 pub use events::GroupEvent;
 pub use group::GroupState;
 pub use modern::{GroupError, GroupType, JOIN_EPOCH};
+#[cfg(test)]
 pub(crate) use modern::{LEAVE_EPOCH, STATIC_LEAVE_EPOCH};
 pub use query::{GroupDescription, GroupListing, MemberDescription};
 pub use record::{CommittedOffset, GroupMetadata, MemberMetadata, Record, classic_group_record};

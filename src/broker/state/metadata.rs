@@ -18,11 +18,12 @@ mod topics;
 pub use apply::ApplyError;
 pub use changes::{LocalChange, MetadataChanges};
 pub use cluster::{BrokerRegistration, Endpoint};
-pub(crate) use cluster::security_protocol_name;
-pub use features::{ELR_FEATURE, FeatureRange, GROUP_FEATURE, KRAFT_FEATURE, LATEST_METADATA_VERSION, SHARE_FEATURE, STREAMS_FEATURE, SUPPORTED_FEATURES, TRANSACTION_FEATURE, bootstrap_records, record_version, supported_feature};
 pub(crate) use features::METADATA_VERSION_FEATURE;
+pub use features::{
+    ELR_FEATURE, FeatureRange, GROUP_FEATURE, KRAFT_FEATURE, LATEST_METADATA_VERSION, SHARE_FEATURE, STREAMS_FEATURE,
+    SUPPORTED_FEATURES, TRANSACTION_FEATURE, bootstrap_records, record_version, supported_feature,
+};
 pub use image::{ConfigKind, ConfigResource, Features, LogPosition, MetadataImage, QuotaEntity};
 pub use loader::{LoadError, MetadataLoader, MetadataUpdate};
-pub(crate) use shards::Shards;
 pub use snapshot::image_records;
 pub use topics::{DirectoryId, ExtraReplicaLists, PartitionImage, RecoveryState, Replicas, TopicImage};

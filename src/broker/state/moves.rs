@@ -18,7 +18,7 @@ mod tests;
 pub use request::{Destination, Hosted, Verdict, validate_move};
 
 use crate::replication::ReplicaLog;
-use logbus_model::{LeaderEpoch, Offset, TimestampMs, Uuid};
+use logbus_model::{LeaderEpoch, Offset, TimestampMs};
 
 /// Delay before the directory assignment is sent to the controller again, in case it was lost or rejected.
 const ASSIGNMENT_RETRY_MS: i64 = 5_000;
@@ -84,23 +84,12 @@ pub enum Step {
 }
 
 /// State of a replica that is moving to another log directory.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub struct Move {
-    to: Uuid,
     assignment_sent_at: Option<TimestampMs>,
 }
 
 impl Move {
-    /// Starts a move, or resumes one after a restart.
-    pub const fn new(to: Uuid) -> Move {
-        Move { to, assignment_sent_at: None }
-    }
-
-    /// Returns the destination directory.
-    pub(crate) const fn to(&self) -> Uuid {
-        self.to
-    }
-
     /// Returns the next step.
     pub fn next(&mut self, status: &MoveStatus, now: TimestampMs) -> Step {
         let MoveStatus { current, copy, .. } = *status;

@@ -88,24 +88,12 @@ pub struct AcceptedBatch {
     pub terms: TransactionTerms,
 }
 
-/// Validates the records produced to one partition, and recompresses them if the topic requires it.
+/// Validates the records produced to one partition, and recompresses them if the topic requires it. The record limit is
+/// `max.decompressed.message.bytes`.
 ///
 /// # Errors
 /// Returns the same error codes as Kafka.
-fn validate_record_set(
-    records: Bytes,
-    rules: &ProduceRules,
-    api_version: i16,
-    now: TimestampMs,
-) -> Result<AcceptedBatch, ProduceRefusal> {
-    validate_with_record_limit(records, rules, None, api_version, now)
-}
-
-/// Like [`validate_record_set`], but also enforces `max.decompressed.message.bytes` on a compressed batch.
-///
-/// # Errors
-/// Returns the same error codes as Kafka.
-pub fn validate_with_record_limit(
+pub fn validate_record_set(
     records: Bytes,
     rules: &ProduceRules,
     max_record_bytes: Option<usize>,
@@ -428,13 +416,13 @@ mod tests {
     }
 
     fn code(records: Bytes, rules: &ProduceRules) -> ErrorCode {
-        validate_record_set(records, rules, 9, NOW).unwrap_err().code
+        validate_record_set(records, rules, None, 9, NOW).unwrap_err().code
     }
 
     #[test]
     fn valid_batch_is_accepted_unchanged() {
         let records = batch(Codec::Lz4, &[None, None], NOW);
-        let accepted = validate_record_set(records.clone(), &rules(), 9, NOW).unwrap();
+        let accepted = validate_record_set(records.clone(), &rules(), None, 9, NOW).unwrap();
         assert_eq!(accepted.bytes.as_ptr(), records.as_ptr(), "no copy");
         assert_eq!(accepted.header.record_count, 2);
     }
@@ -454,7 +442,7 @@ mod tests {
     fn compacted_topics_name_each_keyless_record() {
         let rules = ProduceRules { compacted: true, ..rules() };
         let records = batch(Codec::Gzip, &[Some(b"k"), None, Some(b"k"), None], NOW);
-        let refusal = validate_record_set(records, &rules, 9, NOW).unwrap_err();
+        let refusal = validate_record_set(records, &rules, None, 9, NOW).unwrap_err();
         assert_eq!(refusal.code, ErrorCode::InvalidRecord);
         assert_eq!(refusal.records.iter().map(|r| r.0).collect::<Vec<_>>(), [1, 3]);
     }
@@ -462,7 +450,7 @@ mod tests {
     #[test]
     fn recompresses_with_the_topics_codec() {
         let rules = ProduceRules { compression: Some(Compression::of(Codec::Zstd)), ..rules() };
-        let accepted = validate_record_set(batch(Codec::Gzip, &[None; 9], NOW), &rules, 9, NOW).unwrap();
+        let accepted = validate_record_set(batch(Codec::Gzip, &[None; 9], NOW), &rules, None, 9, NOW).unwrap();
         assert_eq!(accepted.header.codec(), Ok(Codec::Zstd));
         assert_eq!(accepted.header.record_count, 9);
         assert_eq!(compute_crc(&accepted.bytes), accepted.header.crc);
@@ -480,7 +468,7 @@ mod tests {
         let sent = batch(Codec::Gzip, &[Some(b"a"), None, Some(b"c")], NOW);
         for codec in [Codec::None, Codec::Snappy, Codec::Lz4, Codec::Zstd] {
             let rules = ProduceRules { compression: Some(Compression::of(codec)), ..rules() };
-            let accepted = validate_record_set(sent.clone(), &rules, 9, NOW).unwrap();
+            let accepted = validate_record_set(sent.clone(), &rules, None, 9, NOW).unwrap();
             assert_eq!(read(&accepted.bytes), read(&sent), "{}", codec.name());
         }
     }
@@ -497,7 +485,7 @@ mod tests {
         let crc = compute_crc(&sent);
         sent[17..21].copy_from_slice(&crc.to_be_bytes());
         let rules = ProduceRules { compression: Some(Compression::of(Codec::Zstd)), ..rules() };
-        let accepted = validate_record_set(sent.into(), &rules, 9, NOW).unwrap();
+        let accepted = validate_record_set(sent.into(), &rules, None, 9, NOW).unwrap();
         let mut scratch = Vec::new();
         let records = RecordsIter::of(&accepted.header, &accepted.bytes, &mut scratch, 1000).unwrap();
         assert_eq!(records.map(|r| r.unwrap().offset_delta).collect::<Vec<_>>(), [0, 1]);
@@ -515,7 +503,7 @@ mod tests {
     #[test]
     fn log_append_time_is_the_brokers() {
         let rules = ProduceRules { timestamp_type: TimestampType::LogAppendTime, ..rules() };
-        let accepted = validate_record_set(batch(Codec::None, &[None], TimestampMs(5)), &rules, 9, NOW).unwrap();
+        let accepted = validate_record_set(batch(Codec::None, &[None], TimestampMs(5)), &rules, None, 9, NOW).unwrap();
         assert_eq!(accepted.log_append_time, Some(NOW));
     }
 

@@ -16,7 +16,12 @@ const ACTIVITY: &str = "waiting for the cluster";
 
 /// Runs or previews an action. Unless `yes`, a user at a terminal has to confirm one that is risky or has no undo.
 /// The warnings of one that deletes records are printed before it runs, and are left out of the result.
-pub(crate) fn act<A: Action>(context: &Context, action: A, dry_run: bool, yes: bool) -> Result<(Report, A::Output), CliError> {
+pub(crate) fn act<A: Action>(
+    context: &Context,
+    action: A,
+    dry_run: bool,
+    yes: bool,
+) -> Result<(Report, A::Output), CliError> {
     let (report, output) = act_boxed(context, BoxedAction::new(action), dry_run, yes)?;
     Ok((report, output.into_inner()))
 }

@@ -38,8 +38,9 @@ mod wrap;
 use logbus_record_io::yaml;
 use logbus_text::{display, style};
 
-pub use app::{command, main};
+#[cfg(test)]
 pub(crate) use app::Cli;
+pub use app::{command, main};
 pub use commands::{docs, dump_log};
 pub use error::{CliError, Exit};
 pub use logbus_kafka_tools as kafka;

@@ -27,7 +27,7 @@ struct Frame {
 static FRAME: Mutex<Option<Frame>> = Mutex::new(None);
 
 /// Parses an interval, raising it to the minimum.
-fn parse_interval(text: &str) -> Result<Duration, String> {
+pub(crate) fn parse_interval(text: &str) -> Result<Duration, String> {
     display::parse_duration(text).map(|interval| interval.max(MIN_INTERVAL))
 }
 

@@ -254,19 +254,6 @@ impl Decoder {
         self.decode_data(&source, data, buffer, tags).0
     }
 
-    /// Like [`Decoder::decode`], given the value of the header with the schema ID.
-    pub(crate) fn decode_with_header<'a>(
-        &self,
-        topic: &str,
-        part: Part,
-        data: &'a [u8],
-        header: Option<&[u8]>,
-        buffer: &'a mut Vec<u8>,
-    ) -> Content<'a> {
-        let source = Source { confluent_id: header, ..Source::new(topic, part, data, None) };
-        self.decode_data(&source, data, buffer, &mut Tags::default()).0
-    }
-
     /// Like [`Decoder::decode_tagged`], with the record's key, which the values of internal topics need. Also returns
     /// whether the result has all the information of the data.
     pub fn decode_source<'a>(

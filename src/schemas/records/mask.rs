@@ -49,14 +49,6 @@ impl Mask {
         self.patterns.is_empty()
     }
 
-    /// Returns the value of a header, or a placeholder if its name or any part of it is hidden.
-    pub(crate) fn header<'a>(&self, name: &[u8], value: &'a [u8]) -> &'a [u8] {
-        match self.apply_to_header(name, value) {
-            Cow::Borrowed(shown) => shown,
-            Cow::Owned(_) => HIDDEN.as_bytes(),
-        }
-    }
-
     /// Returns the masked value of a header. Its name is the start of the path of any field in it.
     pub fn apply_to_header<'a>(&self, name: &[u8], value: &'a [u8]) -> Cow<'a, [u8]> {
         if self.is_empty() {

@@ -36,7 +36,7 @@ impl Query {
     }
 
     /// Compiles a regular expression, with an error of one line.
-    pub(crate) fn pattern(text: &str) -> Result<Regex, String> {
+    pub fn pattern(text: &str) -> Result<Regex, String> {
         Query::pattern_within(text, 1)
     }
 
@@ -50,7 +50,7 @@ impl Query {
     }
 
     /// Parses `PATH=VALUE`, or the same with `!=`, `<`, `<=`, `>` or `>=`.
-    pub(crate) fn field(text: &str) -> Result<FieldCondition, String> {
+    pub fn field(text: &str) -> Result<FieldCondition, String> {
         let Some((path, operator, value)) = Operator::split(text).filter(|(path, ..)| !path.trim().is_empty()) else {
             return Err(format!("expected PATH=VALUE, or one of != < <= > >= in place of =, got `{text}`"));
         };

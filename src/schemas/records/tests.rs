@@ -189,7 +189,7 @@ fn json_in_strings_bytes_and_headers_is_masked() {
     assert_eq!(forms[1](SECRET).has("after.password=hunter2"), Ok(true));
     let mask = mask("user.password");
     assert_eq!(mask.apply_to_header(b"User", SECRET.as_bytes()), MASKED.as_bytes());
-    assert_eq!(mask.header(b"user", SECRET.as_bytes()), b"[hidden]");
+    assert_eq!(&*mask.apply_to_header(b"user", SECRET.as_bytes()), b"[hidden]");
 }
 
 #[test]
@@ -216,8 +216,8 @@ fn text_and_numeric_keys_and_headers_are_shown() {
     }
     let mask = mask("pin");
     let number = 42_i64.to_be_bytes();
-    assert_eq!((mask.apply_to_plain(Part::Key, &number), mask.header(b"n", &number)), (None, &number[..]));
-    assert_eq!(mask.header(b"__value_schema_id", b"\0\0\0\0\x07"), b"\0\0\0\0\x07");
+    assert_eq!((mask.apply_to_plain(Part::Key, &number), &*mask.apply_to_header(b"n", &number)), (None, &number[..]));
+    assert_eq!(&*mask.apply_to_header(b"__value_schema_id", b"\0\0\0\0\x07"), b"\0\0\0\0\x07");
 }
 
 #[test]

@@ -271,7 +271,12 @@ impl RegistryClient {
     }
 
     /// Checks a schema against one version, or as registering it would. Returns `None` if the subject does not exist.
-    pub(crate) async fn check(&self, subject: &str, definition: &Definition, against: Option<i32>) -> Result<Option<Verdict>> {
+    pub(crate) async fn check(
+        &self,
+        subject: &str,
+        definition: &Definition,
+        against: Option<i32>,
+    ) -> Result<Option<Verdict>> {
         if against.is_none() && self.version_numbers(subject, false).await?.is_empty() {
             return Ok(None);
         }

@@ -18,4 +18,3 @@ pub use error::{RegistryError, Result};
 pub use file::SchemaFile;
 pub use pretty::pretty;
 pub use types::{Compatibility, Definition, Guid, Reference, Registered, SchemaId, Setting};
-pub(crate) use types::Verdict;

@@ -318,13 +318,7 @@ impl Schema {
     }
 
     /// Appends the encoding of a value to `payload`. After an error, `payload` is unchanged.
-    fn encode(
-        &self,
-        value: &Value,
-        message: &[u32],
-        style: JsonStyle,
-        payload: &mut Vec<u8>,
-    ) -> Result<(), DataError> {
+    fn encode(&self, value: &Value, message: &[u32], style: JsonStyle, payload: &mut Vec<u8>) -> Result<(), DataError> {
         self.encode_with(value, &Literals::default(), message, style, payload)
     }
 

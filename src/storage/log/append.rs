@@ -185,6 +185,7 @@ impl Log {
     ///
     /// # Errors
     /// If the write fails. None of the batches is appended then, and the log is fenced.
+    #[cfg(test)]
     pub(crate) fn append_each(
         &mut self,
         batches: &[(BatchToAppend<'_>, AppendOptions)],

@@ -4,8 +4,8 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use super::error::{IoContext, LogError};
-use super::files::{DirKind, parse_dir_name, read_partition_metadata};
-use logbus_model::{SortRows as _, TopicPartition, Uuid};
+use super::files::{DirKind, parse_dir_name};
+use logbus_model::{SortRows as _, TopicPartition};
 
 /// A partition's directory.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -16,16 +16,6 @@ pub struct FoundLog {
     pub kind: DirKind,
     /// The directory.
     pub path: PathBuf,
-}
-
-impl FoundLog {
-    /// Returns the topic ID from `partition.metadata`, if that file exists.
-    ///
-    /// # Errors
-    /// [`LogError`] if the file cannot be read or is malformed.
-    pub(crate) fn topic_id(&self) -> Result<Option<Uuid>, LogError> {
-        read_partition_metadata(&self.path)
-    }
 }
 
 /// Lists the partition directories in a log directory, sorted by partition. Does not take the directory lock.

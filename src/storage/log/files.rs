@@ -11,12 +11,16 @@ mod partition_metadata;
 mod reserve;
 mod written;
 
+pub(crate) use atomic::replace_unsynced;
 use atomic::write_over_unsynced;
 pub use atomic::{sync_dir, write_atomically, write_over};
-pub(crate) use atomic::replace_unsynced;
 pub(crate) use checkpoint::read as read_text;
-pub use checkpoint::{CLEANER_OFFSET_CHECKPOINT, LOG_START_OFFSET_CHECKPOINT, RECOVERY_POINT_CHECKPOINT, REPLICATION_OFFSET_CHECKPOINT, parse_leader_epochs, parse_offsets, read_leader_epochs, read_offsets, render_leader_epochs, write_leader_epochs, write_offsets};
 pub(crate) use checkpoint::render_offsets;
+pub use checkpoint::{
+    CLEANER_OFFSET_CHECKPOINT, LOG_START_OFFSET_CHECKPOINT, RECOVERY_POINT_CHECKPOINT, REPLICATION_OFFSET_CHECKPOINT,
+    parse_leader_epochs, parse_offsets, read_leader_epochs, read_offsets, render_leader_epochs, write_leader_epochs,
+    write_offsets,
+};
 pub use clean_shutdown::{CLEAN_SHUTDOWN_FILE, take_clean_shutdown, write_clean_shutdown};
 pub use lock::DirLock;
 pub use meta_properties::{META_PROPERTIES_FILE, MetaProperties};

@@ -36,6 +36,7 @@ pub struct FlushTicket {
 
 impl FlushTicket {
     /// Returns the offset below which everything is durable once [`FlushTicket::sync`] succeeds.
+    #[cfg(test)]
     pub(crate) const fn up_to(&self) -> Offset {
         self.up_to
     }

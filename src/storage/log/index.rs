@@ -17,7 +17,7 @@ use super::source::Source;
 const WINDOW_ENTRIES: usize = 1024;
 
 /// An entry of an index file: fixed size, big-endian.
-pub(crate) trait Entry: Copy {
+pub trait Entry: Copy {
     /// Size of an entry, in bytes.
     const LEN: usize;
     /// Decodes an entry from `LEN` bytes.

@@ -70,13 +70,11 @@ pub use open_files::set_max_open_files;
 pub use page_cache::CachedRange;
 pub use read::FileSlice;
 pub use reindex::{IndexReport, IndexState, SegmentIndexes};
-pub(crate) use reindex::check_indexes;
 pub use retention::{ClosedSegment, DeleteReason, DeletedSegment, RetiredFiles};
 pub use scan::LogEntry;
 pub use source::{Source, warm};
 pub use time::TimestampOffset;
 pub use txn_index::{ABORTED_TXN_LEN, AbortedTxn};
-pub(crate) use txn_index::read_txn_index;
 pub use verify::Unchecked;
 pub use writeback::DirtyRange;
 

@@ -10,7 +10,6 @@ mod snapshot;
 use std::collections::{BTreeMap, HashMap};
 
 pub use entry::{BatchMeta, ProducerEntry};
-pub(crate) use entry::WINDOW;
 pub use snapshot::{SnapshotEntry, SnapshotError, parse_snapshot, render_snapshot};
 
 use logbus_model::{Offset, ProducerEpoch, ProducerId, Sequence, TimestampMs};
@@ -121,13 +120,9 @@ pub struct ProducerStates {
 
 impl ProducerStates {
     /// Returns the number of producers.
+    #[cfg(test)]
     fn len(&self) -> usize {
         self.producers.len()
-    }
-
-    /// Returns whether there are no producers.
-    pub(crate) fn is_empty(&self) -> bool {
-        self.producers.is_empty()
     }
 
     /// Returns the state of one producer.

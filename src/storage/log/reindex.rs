@@ -54,14 +54,6 @@ pub struct IndexReport {
 }
 
 impl IndexReport {
-    /// Sets the file aside, and replaces it with the index rebuilt from the batches.
-    ///
-    /// # Errors
-    /// [`LogError::Corrupt`] if the log is damaged, or [`LogError::Io`].
-    pub(crate) fn write(&self) -> Result<(), LogError> {
-        replace_indexes(&[self]).map(drop)
-    }
-
     /// Returns the reason why the index can be neither verified nor rebuilt, if there is one.
     pub fn obstacle(&self) -> Option<&str> {
         self.content.as_ref().err().map(String::as_str)
@@ -81,24 +73,11 @@ pub struct SegmentIndexes {
     pub indexes: [IndexReport; 3],
 }
 
-/// Scans the whole log in `dir` and verifies each index. `interval` is `index.interval.bytes`. `progress` receives the
+/// Scans the whole replica and verifies each index. `interval` is `index.interval.bytes`, and `progress` receives the
 /// total number of bytes read.
 ///
 /// # Errors
 /// [`LogError`] if a file cannot be read.
-pub(crate) fn check_indexes(
-    dir: &Path,
-    interval: u32,
-    progress: &mut dyn FnMut(u64),
-) -> Result<Vec<SegmentIndexes>, LogError> {
-    let (segments, report) = plan_indexes(&Replica::open(dir)?, interval, progress)?;
-    match report.problems.iter().find(|problem| problem.kind == ProblemKind::Unreadable) {
-        Some(problem) => Err(std::io::Error::other(problem.detail.clone())).at("check", &problem.file),
-        None => Ok(segments),
-    }
-}
-
-/// Like [`check_indexes`], and also returns the check of the whole replica.
 pub fn plan_indexes(
     replica: &Replica,
     interval: u32,

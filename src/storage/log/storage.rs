@@ -7,5 +7,7 @@ mod format;
 pub use checkpoint::{
     CheckpointName, CheckpointRecord, CheckpointWriter, CommitCheckpoint, checkpoints_in, read_checkpoint,
 };
-pub use format::{BOOTSTRAP_CHECKPOINT, FIRST_CHECKPOINT, FormatError, FormatReport, FormatRequest, InitialVoter, METADATA_DIR, VoterEndpoint, format_storage, format_with_voters};
-pub(crate) use format::storage_ids;
+pub use format::{
+    BOOTSTRAP_CHECKPOINT, FIRST_CHECKPOINT, FormatError, FormatReport, FormatRequest, InitialVoter, METADATA_DIR,
+    VoterEndpoint, format_storage, format_with_voters,
+};

@@ -37,11 +37,6 @@ impl RemotePart {
 }
 
 impl Log {
-    /// Returns whether the log may start below its first segment.
-    pub(crate) const fn is_tiered(&self) -> bool {
-        self.is_tiered
-    }
-
     /// Switches tiered storage on or off. Without it, the log starts at its first segment.
     ///
     /// # Errors

@@ -150,19 +150,10 @@ impl Log {
         Ok(())
     }
 
-    /// Removes all records and restarts the log at `offset`. A follower does this if its log ends below the leader's
-    /// log start offset.
+    /// Removes all records and restarts the log at `offset`, as a follower does if its log ends below the leader's start.
     ///
     /// # Errors
     /// [`LogError`]. The log is then fenced.
-    pub(crate) fn truncate_fully_and_start_at(&mut self, offset: Offset, now: TimestampMs) -> Result<(), LogError> {
-        self.start_over(offset, DeleteCause::Requested, now)
-    }
-
-    /// Like [`Log::truncate_fully_and_start_at`], for the given reason.
-    ///
-    /// # Errors
-    /// [`LogError`]. The log is then fenced, unless the disk is full before anything has changed.
     pub fn start_over(&mut self, offset: Offset, cause: DeleteCause, now: TimestampMs) -> Result<(), LogError> {
         self.prepare_restart()?;
         let result = self.restart_at(offset, &Disposal::Delete(cause), now);

@@ -17,8 +17,10 @@ pub mod set_aside;
 mod space;
 
 pub use error::FileError;
-pub use files::{delete_dir, delete_file, remove_derived, rename, replace, replace_derived, resize_derived, retire, sync_dir, sync_open_dir, truncate};
-pub(crate) use files::holds_records;
+pub use files::{
+    delete_dir, delete_file, remove_derived, rename, replace, replace_derived, resize_derived, retire, sync_dir,
+    sync_open_dir, truncate,
+};
 pub use owner::Owner;
 pub use reason::{DeleteCause, SetAsideCause};
 pub use space::DiskUsage;

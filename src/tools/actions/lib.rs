@@ -42,5 +42,5 @@ pub use logbus_grants::Role;
 pub use record::{record, record_undo_files, set_record_handler};
 pub use report::{Item, Report, Risk, Undo, list};
 pub use resources::{Resources, authorized_operations};
-pub use runner::{Pending, Preview, preview, preview_or_run, run};
 pub(crate) use runner::risks_of;
+pub use runner::{Pending, Preview, preview, preview_or_run, run};

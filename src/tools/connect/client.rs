@@ -129,7 +129,10 @@ impl ConnectClient {
     ///
     /// # Errors
     /// [`ConnectError::Client`] for an invalid URL or config, or an unusable keystore or truststore.
-    pub(crate) fn from_properties(url_override: Option<&str>, properties: &Properties) -> Result<Option<ConnectClient>> {
+    pub(crate) fn from_properties(
+        url_override: Option<&str>,
+        properties: &Properties,
+    ) -> Result<Option<ConnectClient>> {
         let properties = properties.resolved()?;
         let workers = workers::from_properties(url_override, &properties)?;
         if workers.is_empty() {

@@ -51,7 +51,6 @@ impl Progress {
 
 /// Latencies in milliseconds.
 #[derive(Clone, Copy, Debug, Default, Serialize)]
-#[allow(missing_docs)]
 pub struct Percentiles {
     pub p50_ms: f64,
     pub p90_ms: f64,

@@ -9,10 +9,8 @@ use std::path::{Path, PathBuf};
 use rustix::process::{Pid, Signal, kill_process};
 
 use logbus_model::{Properties, SortRows as _};
-use logbus_platform::{Program, process, procfs};
+use logbus_platform::{Program, process};
 
-/// The mount point of procfs.
-pub(crate) const PROC: &str = procfs::ROOT;
 /// The file name of the executable.
 const PROGRAM: &str = "logbus";
 /// The subcommand that runs a broker.
@@ -42,14 +40,6 @@ pub struct Role {
 pub struct UnreadableConfig(pub PathBuf);
 
 /// Returns the current user's brokers, sorted by process ID.
-///
-/// # Errors
-/// If `proc` cannot be read, for example on a system without procfs.
-fn find(proc: &Path) -> io::Result<Vec<LocalBroker>> {
-    procfs::programs(proc, PROGRAM).map(brokers)
-}
-
-/// Like [`find`], on any operating system.
 pub fn find_running() -> io::Result<Vec<LocalBroker>> {
     process::programs(PROGRAM).map(brokers)
 }
@@ -128,14 +118,6 @@ pub fn signal(name: &str) -> Option<Signal> {
 }
 
 /// Sends a signal to a broker, unless its process ID now belongs to another program.
-///
-/// # Errors
-/// If the process has exited or belongs to another user.
-fn send(proc: &Path, broker: &LocalBroker, signal: Signal) -> io::Result<()> {
-    send_if_broker(procfs::program(proc, PROGRAM, broker.pid), signal)
-}
-
-/// Like [`send`], on any operating system.
 pub fn send_to_running(broker: &LocalBroker, signal: Signal) -> io::Result<()> {
     send_if_broker(process::program(PROGRAM, broker.pid), signal)
 }
@@ -171,7 +153,7 @@ mod tests {
         process(proc, 40, "/usr/bin/logbus", &["logbus", "kafka-configs", "--entity-type", "broker"]);
         process(proc, 41, "/usr/bin/java", &["java", "broker"]);
         fs::create_dir(proc.join("self")).unwrap();
-        let found = find(proc).unwrap();
+        let found = brokers(logbus_platform::procfs::programs(proc, PROGRAM).unwrap());
         let role = |id: &str, roles: &str| Ok(Role { node_id: id.to_owned(), process_roles: roles.to_owned() });
         let expected = [
             (9, role("8", "broker")),
@@ -186,7 +168,11 @@ mod tests {
     fn does_not_signal_a_process_that_is_no_longer_a_broker() {
         let directory = tempfile::tempdir().unwrap();
         let broker = LocalBroker { pid: 5, role: Err(UnreadableConfig(PathBuf::new())) };
-        let error = send(directory.path(), &broker, rustix::process::Signal::TERM).unwrap_err();
+        let error = send_if_broker(
+            logbus_platform::procfs::program(directory.path(), PROGRAM, broker.pid),
+            rustix::process::Signal::TERM,
+        )
+        .unwrap_err();
         assert_eq!(error.raw_os_error(), Some(rustix::io::Errno::SRCH.raw_os_error()));
     }
 

@@ -21,5 +21,4 @@ pub use error::LocalError;
 pub use layout::{Node, format, lock, nodes, pick};
 pub use plan::{Plan, create};
 pub use process::{Process, Signal, Started, process_of, send, spawn, wait_for_end, wait_until_ready};
-pub(crate) use process::tail_of_log;
 pub use status::{NodeState, NodeStatus, QuorumRole, status};

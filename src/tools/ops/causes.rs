@@ -57,14 +57,6 @@ impl Cause {
     pub fn since(&self) -> Option<String> {
         self.since_ms.map(|ms| format!("since {}", format_time(ms)))
     }
-
-    /// Returns the command that shows more detail.
-    pub(crate) fn next(&self) -> String {
-        if self.liveness.is_some() {
-            return "logbus doctor".to_owned();
-        }
-        format!("logbus brokers describe {}", self.broker)
-    }
 }
 
 impl fmt::Display for Cause {

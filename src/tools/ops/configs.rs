@@ -139,7 +139,6 @@ impl std::fmt::Display for Resource {
 /// The source of a config value (`ConfigEntry.ConfigSource`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "kebab-case")]
-#[allow(missing_docs)]
 pub enum Source {
     Unknown,
     Topic,

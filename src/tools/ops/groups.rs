@@ -23,7 +23,7 @@ pub(crate) mod undoable;
 pub use change::{delete, delete_offsets, may_delete, may_delete_offsets};
 pub use deliveries::{Deliveries, ReportedDeliveries};
 pub use describe::{DescribedGroup, Member, describe, describe_any, describe_any_type, describe_listed, describe_one};
-pub(crate) use evict::{evict, execute_evicting};
+pub(crate) use evict::execute_evicting;
 pub use list::{ListedGroup, list, list_as_reported, list_consuming, unreadable};
 pub use offset_rows::OffsetRows;
 pub use offsets::listed_offsets_of;

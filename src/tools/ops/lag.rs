@@ -22,18 +22,15 @@ pub use crate::groups::position::GroupPosition;
 pub use activity::Activity;
 pub use commit_log::timeline;
 pub use description::{describe_partition, describe_past_end, describe_rewind};
-pub(crate) use evidence::activities;
 pub(crate) use evidence::missing_coordinators;
+pub use evidence::{Scan, ScannedGroup, scan_activities};
+pub use held::OpenTransactions;
 pub use logbus_lag::{Commits, RebalanceLoop};
+pub use measure::{Measurement, Query, Sample, measure};
 pub use rows::{PAUSED, PartitionVerdict, TopicLag, gap_hint};
 pub use unread::discount_markers;
 pub(crate) use unread::transactional_partitions;
 pub use waiting::{Next, Unread, first_unread};
-pub(crate) use waiting::since as waiting_since;
-pub use evidence::{Scan, ScannedGroup, scan_activities};
-pub use held::OpenTransactions;
-pub use measure::{Measurement, Query, Sample, measure};
-pub(crate) use measure::FEW_GROUPS;
 
 use crate::Result;
 use crate::groups::Deliveries;
@@ -50,9 +47,4 @@ pub type TopicDeliveries = BTreeMap<(String, String), Option<Deliveries>>;
 pub async fn current_lag(cluster: &Cluster, groups: &[String]) -> Result<Measurement> {
     let query = Query { reads_history: false, ..Query::of(Some(groups), Sample::Fixed(Duration::ZERO)) };
     measure(cluster, query).await
-}
-
-/// Returns the age at `now` of a record with the timestamp `since`.
-pub(crate) fn lag_ms(since: i64, now: i64) -> i64 {
-    (now - since).max(0)
 }

@@ -19,7 +19,6 @@ mod yaml;
 pub use acls::{DeclaredAcl, DeclaredAcls};
 pub use apply::{ChangeResult, apply};
 pub use diff::{Action, Change, Kind};
-pub(crate) use diff::diff;
 pub use diff::{Comparison, Step, compare};
 pub use document::{DeclaredSubject, Manifest};
 pub use names::Unknown;

@@ -10,8 +10,8 @@ pub mod skew;
 
 pub use change::{CreatedTopic, NewPartitions, NewTopic, create, create_checking_min_isr, create_partitions, delete};
 pub use describe::{DescribedPartition, DescribedTopic, PartitionProblem, Problem, describe, problems};
-pub use list::{Figures, ListedTopic, TopicDetail, list};
 pub(crate) use list::sizes;
+pub use list::{Figures, ListedTopic, TopicDetail, list};
 pub use rate::{Written, rates};
 
 /// The sizes of logs, including their remote tier.

@@ -6,7 +6,6 @@ use logbus_client::Properties;
 
 /// A profile's color. Every terminal has these six.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[allow(missing_docs)]
 pub enum Color {
     Red,
     Yellow,

@@ -29,7 +29,6 @@ mod writer;
 use std::io;
 
 pub use create::{CreateOptions, CreateReport, Target, TopicReport, create_at};
-pub(crate) use create::{Destination, create};
 pub use manifest::{Manifest, Partition, Run, Topic};
 pub use place::Location;
 pub use progress::TopicStatus;

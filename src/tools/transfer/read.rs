@@ -64,14 +64,6 @@ pub struct Read {
     pub end: i64,
 }
 
-/// Reads existing records, without waiting for new ones.
-///
-/// # Errors
-/// [`logbus_ops::OpsError`] if the partition does not exist, its leader is unreachable, or the offset is out of range.
-pub(crate) async fn read(cluster: &Cluster, at: &At, from: StartAt, bounds: Bounds) -> Result<Read> {
-    read_records(cluster, at, from, bounds, false).await
-}
-
 /// Like [`read`], for a server: the records never exceed [`Bounds::bytes`], which also counts the memory of headers.
 ///
 /// # Errors

@@ -54,17 +54,6 @@ impl CommitRhythms {
         self.get(group)?.state.usual_interval_ms()
     }
 
-    /// Returns the recent waits of the groups that commit rarely.
-    fn export(&self) -> BTreeMap<String, Vec<i64>> {
-        self.saved().into_iter().map(|(id, saved)| (id, saved.waits_ms)).filter(|(_, waits)| !waits.is_empty()).to_map()
-    }
-
-    /// Restores the result of [`CommitRhythms::export`] at time `now`.
-    fn import(&mut self, waits: BTreeMap<String, Vec<i64>>, now: i64) {
-        let saved = |(id, waits_ms)| (id, SavedGroup { waits_ms, ..SavedGroup::default() });
-        self.restore(waits.into_iter().map(saved).to_map(), now);
-    }
-
     /// Returns what is worth keeping across a restart.
     pub fn saved(&self) -> BTreeMap<String, SavedGroup> {
         let all = self.0.iter().map(|(id, group)| (id, group.state.saved()));
@@ -139,7 +128,7 @@ mod tests {
         let mut before = History::default();
         let mut after = History::default();
         poll(&mut before, 0..=2_900, EVERY_TEN_MINUTES);
-        after.commit_rhythms_mut().import(before.commit_rhythms().export(), 3_000_000);
+        after.commit_rhythms_mut().restore(before.commit_rhythms().saved(), 3_000_000);
         assert_eq!(poll(&mut after, 3_000..=3_400, EVERY_TEN_MINUTES), "ok");
     }
 

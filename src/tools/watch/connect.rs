@@ -62,12 +62,7 @@ pub(crate) async fn poll_forever(
 }
 
 impl ClusterSnapshot {
-    /// Records that the cluster has a Connect cluster, so that its data counts as missing until the first poll.
-    fn expect_connectors(&mut self) {
-        self.expect_connect_cluster(None);
-    }
-
-    /// Like [`ClusterSnapshot::expect_connectors`], for the Connect cluster that a client names.
+    /// Records that there is this Connect cluster, so that its data counts as missing until the first poll.
     pub fn expect_connect_cluster(&mut self, cluster: Option<&str>) {
         self.connect_state_mut(cluster);
     }
@@ -80,13 +75,8 @@ impl ClusterSnapshot {
         }
     }
 
-    /// Applies the result of a Connect poll that completed at `at`.
-    pub fn take_connectors(&mut self, result: ConnectorsResult, at: i64) {
-        self.take_connectors_of(None, result, at);
-    }
-
-    /// Like [`ClusterSnapshot::take_connectors`], for the Connect cluster that a client names.
-    pub fn take_connectors_of(&mut self, cluster: Option<&str>, result: ConnectorsResult, at: i64) {
+    /// Applies the result of a poll of a Connect cluster that completed at `at`.
+    pub fn take_connectors(&mut self, cluster: Option<&str>, result: ConnectorsResult, at: i64) {
         self.now = self.now.max(at);
         let changes = self.connect_state_mut(cluster).take(cluster, result, at);
         self.report_connect(cluster, changes, at);
@@ -273,7 +263,7 @@ mod tests {
 
     fn after(results: Vec<ConnectorsResult>) -> ClusterSnapshot {
         let mut snapshot = ClusterSnapshot::default();
-        results.into_iter().for_each(|result| snapshot.take_connectors(result, 1));
+        results.into_iter().for_each(|result| snapshot.take_connectors(None, result, 1));
         snapshot
     }
 
@@ -296,7 +286,7 @@ mod tests {
         let outage = || vec![sink(State::Failed), Err("down".into()), Err("down".into())];
         assert_eq!(events(outage()), ["down"]);
         let snapshot = after(outage());
-        assert_eq!(findings::findings(&snapshot)[0].effects, ["last known state"]);
+        assert_eq!(findings::of_cluster(&snapshot)[0].effects, ["last known state"]);
         assert_eq!(
             findings::missing_data(&snapshot),
             [MissingData { text: "down".into(), next: "logbus connect list".into() }]
@@ -308,7 +298,7 @@ mod tests {
         let mut snapshot = ClusterSnapshot::default();
         ["cdc", "etl"].into_iter().for_each(|name| snapshot.expect_connect_cluster(Some(name)));
         let mut poll = |cluster: &str, result: ConnectorsResult| {
-            snapshot.take_connectors_of(Some(cluster), result, 1);
+            snapshot.take_connectors(Some(cluster), result, 1);
             crate::inventory::survey::connectors_check(&snapshot).unwrap().level
         };
         assert_eq!(poll("etl", sink(State::Running)), Level::Unknown);
@@ -341,9 +331,9 @@ mod tests {
             snapshot.apply(Poll::new(part, 0, 1, Ok(data)));
         }
 
-        snapshot.expect_connectors();
+        snapshot.expect_connect_cluster(None);
         assert_eq!(level(&snapshot), serde_json::json!(DocumentLevel::NotKnown));
-        snapshot.take_connectors(sink(State::Running), 1);
+        snapshot.take_connectors(None, sink(State::Running), 1);
         assert_eq!(level(&snapshot), "ok");
         snapshot.now = 60_000;
         assert_eq!(crate::inventory::survey::connectors_check(&snapshot).unwrap().level, Level::Unknown);

@@ -269,13 +269,6 @@ impl ClusterSnapshot {
     }
 }
 
-impl From<findings::Finding> for Finding {
-    fn from(found: findings::Finding) -> Finding {
-        let findings::Finding { health, cause, effects, next, .. } = found;
-        Finding { id: None, level: health.into(), cause, effects, next, evidence: Evidence::None }
-    }
-}
-
 impl From<rows::Totals> for Totals {
     fn from(sums: rows::Totals) -> Totals {
         Totals {

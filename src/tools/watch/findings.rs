@@ -20,21 +20,6 @@ use logbus_model::{CollectRows as _, OFFSETS_TOPIC};
 use logbus_ops::causes::{self, Cause, Placed};
 use logbus_ops::health::Limits;
 
-/// A problem: its cause and its effects.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Finding {
-    /// The severity.
-    pub health: Health,
-    /// The cause, and when it began.
-    pub cause: String,
-    /// The effects.
-    pub effects: Vec<String>,
-    /// A command that shows more detail.
-    pub next: String,
-    /// Whether the problem makes other data unavailable.
-    pub hides: bool,
-}
-
 /// A reason why the data is incomplete.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MissingData {
@@ -100,16 +85,6 @@ pub fn unavailable_offsets_partitions(snapshot: &ClusterSnapshot) -> usize {
     let away = Trust::of(snapshot).away;
     let kept = snapshot.snapshot.topics.iter().filter(|t| t.name == OFFSETS_TOPIC).flat_map(|t| &t.partitions);
     kept.filter(|p| p.leader.is_none_or(|id| away.contains(&id))).count()
-}
-
-/// Returns the problems other than those of groups, the most severe first.
-pub(crate) fn findings(cluster: &ClusterSnapshot) -> Vec<Finding> {
-    let convert = |found: rules::Finding| {
-        let health = health_of(found.severity);
-        let hides = found.hides_data();
-        Finding { health, cause: found.cause, effects: found.effects, next: found.next, hides }
-    };
-    of_cluster(cluster).into_iter().map(convert).collect()
 }
 
 /// Converts the severity of a finding to that of a row.
@@ -185,7 +160,7 @@ fn nodes(cluster: &ClusterSnapshot, trust: &Trust) -> NodeFacts {
     let storage: Vec<_> = snapshot.brokers.iter().filter(|b| b.standing == BrokerStatus::Serves).map(storage).collect();
     let partitions = snapshot.topics.iter().flat_map(|topic| topic.partitions.iter().map(move |p| (topic, p)));
     let unhealthy = partitions.filter_map(|(topic, p)| {
-        let state = trust.state_needing(p, cluster.needed_in_sync(topic, p));
+        let state = trust.state(p, cluster.needed_in_sync(topic, p));
         (state >= State::UnderReplicated).then(|| UnhealthyPartition {
             at: (topic.name.clone(), p.index),
             leader: p.leader,
@@ -295,7 +270,10 @@ mod tests {
     }
 
     fn summaries(snapshot: &ClusterSnapshot) -> Vec<String> {
-        findings(snapshot).into_iter().map(|f| format!("{}: {} > {}", f.cause, f.effects.join(", "), f.next)).collect()
+        of_cluster(snapshot)
+            .into_iter()
+            .map(|f| format!("{}: {} > {}", f.cause, f.effects.join(", "), f.next))
+            .collect()
     }
 
     #[test]

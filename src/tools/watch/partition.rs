@@ -81,13 +81,8 @@ impl Trust {
         in_sync::out_of_sync(&p.replicas, &self.in_sync(p), p.leader, &p.made)
     }
 
-    /// Returns the state of a partition.
-    fn state(&self, p: &PartitionSample, min_isr: Option<usize>) -> State {
-        self.state_needing(p, min_isr.map(|min| in_sync::needed(min, p.replicas.len())))
-    }
-
-    /// Like [`Trust::state`], with the number of in-sync replicas that this cluster needs for `acks=all`.
-    pub fn state_needing(&self, p: &PartitionSample, needed: Option<usize>) -> State {
+    /// Returns the state of a partition. `needed` is the number of in-sync replicas that `acks=all` needs.
+    pub fn state(&self, p: &PartitionSample, needed: Option<usize>) -> State {
         let Some(leader) = p.leader else { return State::Offline };
         if self.away.contains(&leader) {
             State::Unanswered
@@ -128,7 +123,7 @@ mod tests {
     #[test]
     fn min_isr_is_capped_at_the_replica_count() {
         let trusted = trust(&[], true);
-        assert_eq!(trusted.state(&partition(Some(1), &[1], &[1]), Some(2)), State::Ok);
+        assert_eq!(trusted.state(&partition(Some(1), &[1], &[1]), Some(1)), State::Ok);
         assert_eq!(trusted.state(&partition(Some(1), &[1, 2, 3], &[1]), Some(2)), State::UnderMinIsr);
         assert_eq!(trusted.state(&partition(Some(1), &[1, 2, 3], &[1]), None), State::UnderReplicated);
     }

@@ -353,7 +353,7 @@ fn topic_row(snapshot: &ClusterSnapshot, topic: &TopicSample, trust: &Trust) -> 
     let partitions = &topic.partitions;
     let records = partitions.iter().map(|p| u64::try_from(p.end? - p.start?).ok()).sum::<Option<u64>>();
     let mut tally = Tally::default();
-    partitions.iter().for_each(|p| tally.add(p, trust.state_needing(p, snapshot.needed_in_sync(topic, p)), trust));
+    partitions.iter().for_each(|p| tally.add(p, trust.state(p, snapshot.needed_in_sync(topic, p)), trust));
     TopicRow {
         name: topic.name.clone(),
         partitions: partitions.len(),
@@ -368,7 +368,7 @@ fn topic_row(snapshot: &ClusterSnapshot, topic: &TopicSample, trust: &Trust) -> 
 
 fn partition_row(snapshot: &ClusterSnapshot, topic: &TopicSample, p: &PartitionSample, trust: &Trust) -> PartitionRow {
     let out = trust.out(p);
-    let state = trust.state_needing(p, snapshot.needed_in_sync(topic, p));
+    let state = trust.state(p, snapshot.needed_in_sync(topic, p));
     PartitionRow { topic: topic.name.clone(), sample: p.clone(), out, state }
 }
 

@@ -207,12 +207,6 @@ impl ClusterSource {
         }
     }
 
-    /// Sets the client for the cluster's Kafka Connect workers.
-    #[must_use]
-    pub(crate) fn with_connect(self, connect: Option<ConnectClient>) -> ClusterSource {
-        self.with_connect_clients(Vec::from_iter(connect))
-    }
-
     /// Sets a client for each of the cluster's Connect clusters.
     #[must_use]
     pub fn with_connect_clients(self, connect: Vec<ConnectClient>) -> ClusterSource {

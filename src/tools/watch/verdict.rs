@@ -61,13 +61,6 @@ impl Verdict {
         Verdict { doing, short: verdict.short(), text: verdict.text }
     }
 
-    /// Describes a group in a sentence, such as `group billing is stalled: has members but no commits`.
-    pub(crate) fn sentence(&self, group: &str) -> String {
-        // A verdict with a reason starts with an adjective.
-        let link = if self.text.contains(": ") { " is" } else { ":" };
-        format!("group {group}{link} {}", self.text)
-    }
-
     /// Returns whether the group needs attention.
     pub fn is_problem(&self) -> bool {
         self.doing >= GroupStatus::Stopped

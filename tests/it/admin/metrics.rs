@@ -38,7 +38,7 @@ impl Exporter {
         let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build().unwrap();
         let listener = runtime.block_on(tokio::net::TcpListener::bind("127.0.0.1:0")).unwrap();
         let authority = listener.local_addr().unwrap().to_string();
-        runtime.spawn(async { Daemon::new(config).serve(listener, std::future::pending()).await });
+        runtime.spawn(async { Daemon::new(config).serve(listener, None, std::future::pending()).await });
         Exporter { authority, _runtime: runtime }
     }
 }

@@ -173,7 +173,7 @@ fn context(caller: &ClusterContext, request: &Request) -> ApiResult<Context> {
 
 fn plan(caller: &ClusterContext, context: Context, request: Request, confirm: Confirm) -> Run {
     let caller = caller.clone();
-    Box::new(move |ActionContext { cluster, role, .. }| {
+    Box::new(move |ActionContext { cluster, role }| {
         Box::pin(async move {
             let mut report = confirm(Context { cluster, role, ..context }).await?;
             if matches!(request, Request::DeclareGroup { .. }) {

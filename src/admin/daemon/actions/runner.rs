@@ -5,7 +5,7 @@ use serde::Serialize;
 use super::request::Request;
 use crate::ApiResult;
 use crate::access::Role;
-use logbus_client::{BoxFuture, Cluster, Properties};
+use logbus_client::{BoxFuture, Cluster};
 
 /// A caller's access to the cluster that an action changes.
 #[derive(Clone)]
@@ -14,14 +14,6 @@ pub(crate) struct ActionContext {
     pub cluster: Cluster,
     /// The caller's role.
     pub role: Role,
-    /// The cluster's name in the daemon.
-    pub cluster_name: String,
-    /// The cluster's client properties.
-    pub properties: Properties,
-    /// Options that select the cluster in a command, such as ` -C prod`.
-    pub command_options: String,
-    /// The cluster's Schema Registry, or the reason why its config is invalid.
-    pub registry: crate::ApiResult<Option<logbus_registry::RegistryClient>>,
 }
 
 /// The effect that an action would have.

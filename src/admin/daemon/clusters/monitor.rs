@@ -437,7 +437,7 @@ async fn poll_connect(mut schedule: Schedule, connect: Result<ConnectClient, Str
         let cluster = connect.as_ref().ok().and_then(ConnectClient::cluster);
         monitor.publish(Connectors(Some((cluster, result))), |snapshot, polled| {
             if let Connectors(Some((cluster, result))) = polled {
-                snapshot.take_connectors_of(cluster, result, now_ms());
+                snapshot.take_connectors(cluster, result, now_ms());
             }
         });
         drop(monitor);

@@ -7,7 +7,6 @@ use super::super::value::ValueError;
 
 /// A config error that prevents the node from starting.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[allow(missing_docs)]
 pub enum ConfigError {
     #[error(transparent)]
     Value(#[from] ValueError),

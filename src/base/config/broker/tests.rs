@@ -3,6 +3,7 @@ use std::path::PathBuf;
 
 use super::super::listener::ListenerError;
 use super::*;
+use crate::SecurityProtocol;
 use logbus_model::BrokerId;
 
 fn read(text: &str) -> Result<(BrokerConfig, Vec<Warning>), ConfigError> {

@@ -2,6 +2,7 @@
 
 use logbus_model::TimestampMs;
 
+#[cfg(test)]
 use super::bearer::Bearer;
 
 /// The `sasl.login.refresh.*` settings.
@@ -25,6 +26,7 @@ impl Default for Renewal {
 
 impl Renewal {
     /// Returns when to refresh a token that was received at `now`. `random` is between 0 and 1.
+    #[cfg(test)]
     fn at(&self, token: &Bearer, now: TimestampMs, random: f64) -> TimestampMs {
         self.between(token.issued, token.expires, now, random)
     }

@@ -46,7 +46,7 @@ fn key_stores_give_the_same_key_with_its_chain_in_every_format() {
         let mut pairs =
             vec![("ssl.keystore.location", file), ("ssl.keystore.type", kind), ("ssl.keystore.password", "changeit")];
         pairs.extend(key_password.map(|password| ("ssl.key.password", password)));
-        let found = identity(&properties(&pairs)).unwrap().unwrap();
+        let found = identities(&properties(&pairs)).unwrap().remove(0);
         assert_eq!(subjects(&found.chain), ["CN=client, O=Test", "CN=TestCA"], "{file}");
         let key = rustls::pki_types::PrivateKeyDer::try_from(found.key).unwrap();
         let key = rustls::crypto::ring::sign::any_supported_type(&key).unwrap();
@@ -59,7 +59,7 @@ fn key_stores_give_the_same_key_with_its_chain_in_every_format() {
 fn distinguishes_wrong_passwords_from_wrong_files() {
     let error_for = |role: &str, pairs: &[(&str, &str)]| {
         let properties = properties(pairs);
-        let error = if role == "trust" { trusted(&properties).err() } else { identity(&properties).err() };
+        let error = if role == "trust" { trusted(&properties).err() } else { identities(&properties).err() };
         error.unwrap().to_string()
     };
     for file in ["trust.p12", "trust.jks"] {

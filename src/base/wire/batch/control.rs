@@ -5,7 +5,6 @@ use logbus_model::{LeaderEpoch, Offset, ProducerEpoch, ProducerId, TimestampMs};
 
 /// The type of a control record (`ControlRecordType`). The record's key contains a version and this type.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-#[allow(missing_docs)]
 pub enum ControlRecordType {
     Abort,
     Commit,

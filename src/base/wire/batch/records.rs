@@ -47,11 +47,6 @@ impl<'a> Headers<'a> {
     pub const fn is_empty(&self) -> bool {
         self.count == 0
     }
-
-    /// Returns the number of remaining headers.
-    pub(crate) const fn len(&self) -> usize {
-        self.count as usize
-    }
 }
 
 impl<'a> Iterator for Headers<'a> {

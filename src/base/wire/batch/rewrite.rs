@@ -52,11 +52,6 @@ impl BatchRewriter {
         Ok(())
     }
 
-    /// Returns the number of records kept.
-    pub(crate) const fn kept(&self) -> i32 {
-        self.count
-    }
-
     /// Returns the batch, compressed with its original codec. Without records, it is only a header, which preserves the
     /// producer's state.
     ///

@@ -9,7 +9,11 @@ use logbus_wire::messages::unregister_broker::{UnregisterBrokerRequest, Unregist
 use logbus_wire::messages::unregister_controller::{UnregisterControllerRequest, UnregisterControllerResponse};
 
 /// Handles UnregisterBroker.
-pub(crate) async fn unregister(broker: Arc<Broker>, call: Call, request: UnregisterBrokerRequest) -> UnregisterBrokerResponse {
+pub(crate) async fn unregister(
+    broker: Arc<Broker>,
+    call: Call,
+    request: UnregisterBrokerRequest,
+) -> UnregisterBrokerResponse {
     let done = broker.controller.forward(&call.origin, request.clone()).await;
     done.map_or_else(|refusal| request.refused(&refusal), |done| done.answer)
 }

@@ -128,7 +128,11 @@ pub(crate) async fn describe(
 }
 
 /// Handles AlterClientQuotas.
-pub(crate) async fn alter(broker: Arc<Broker>, call: Call, request: AlterClientQuotasRequest) -> AlterClientQuotasResponse {
+pub(crate) async fn alter(
+    broker: Arc<Broker>,
+    call: Call,
+    request: AlterClientQuotasRequest,
+) -> AlterClientQuotasResponse {
     match broker.controller.forward(&call.origin, request.clone()).await {
         Ok(done) => done.answer,
         Err(refusal) => request.refused(&refusal),

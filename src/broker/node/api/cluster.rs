@@ -20,7 +20,11 @@ const BROKERS: i8 = 1;
 const CONTROLLERS: i8 = 2;
 
 /// Handles DescribeCluster.
-pub(crate) async fn describe(broker: Arc<Broker>, call: Call, request: DescribeClusterRequest) -> DescribeClusterResponse {
+pub(crate) async fn describe(
+    broker: Arc<Broker>,
+    call: Call,
+    request: DescribeClusterRequest,
+) -> DescribeClusterResponse {
     let refuse = |code: ErrorCode, text: String| DescribeClusterResponse {
         error_code: code.code(),
         error_message: Some(text),
@@ -111,7 +115,11 @@ fn replica(progress: ReplicaProgress) -> ReplicaState {
 }
 
 /// Handles DescribeQuorum, which supports only the metadata partition.
-pub(crate) async fn describe_quorum(broker: Arc<Broker>, _: Call, request: DescribeQuorumRequest) -> DescribeQuorumResponse {
+pub(crate) async fn describe_quorum(
+    broker: Arc<Broker>,
+    _: Call,
+    request: DescribeQuorumRequest,
+) -> DescribeQuorumResponse {
     // Only the leader knows the progress of the other replicas.
     let (error_code, error_message) = match broker.controller.describe_quorum(request.clone()).await {
         Ok(Some(response)) => return response,

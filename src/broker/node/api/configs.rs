@@ -30,7 +30,11 @@ fn invalid(text: impl Into<String>) -> Refusal {
 }
 
 /// Handles DescribeConfigs. Returns the requested configs of each resource, or all if none are named.
-pub(crate) async fn describe(broker: Arc<Broker>, call: Call, request: DescribeConfigsRequest) -> DescribeConfigsResponse {
+pub(crate) async fn describe(
+    broker: Arc<Broker>,
+    call: Call,
+    request: DescribeConfigsRequest,
+) -> DescribeConfigsResponse {
     let image = broker.metadata.image();
     let permissions = broker.access.permissions(&image, &call.origin);
     let results = request.resources.into_iter().map(|resource| {

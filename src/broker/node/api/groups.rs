@@ -48,7 +48,7 @@ pub(crate) async fn join_group(
     }
     let protocols = request.protocols.into_iter();
     let result = coordinator
-        .join_with_reason(
+        .join(
             Join {
                 group: request.group_id,
                 member_id: request.member_id,
@@ -174,7 +174,7 @@ pub(crate) async fn leave_group(
         .map(|m| Leaving { member_id: m.member_id.clone(), instance_id: m.group_instance_id.clone() })
         .collect();
     let reasons: Vec<_> = leaving.iter().map(|m| m.reason.clone()).collect();
-    let result = coordinator.leave_with_reasons(Leave { group: request.group_id, members }, &reasons).await;
+    let result = coordinator.leave(Leave { group: request.group_id, members }, &reasons).await;
     let mut response = LeaveGroupResponse { error_code: result.error as i16, ..LeaveGroupResponse::default() };
     if single {
         if result.error == ErrorCode::None {

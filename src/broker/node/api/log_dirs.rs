@@ -21,7 +21,11 @@ use logbus_wire::messages::describe_log_dirs::{
 };
 
 /// Handles DescribeLogDirs. A null topic list means all topics.
-pub(crate) async fn describe(broker: Arc<Broker>, call: Call, request: DescribeLogDirsRequest) -> DescribeLogDirsResponse {
+pub(crate) async fn describe(
+    broker: Arc<Broker>,
+    call: Call,
+    request: DescribeLogDirsRequest,
+) -> DescribeLogDirsResponse {
     // A broker whose own disk hangs asks whether this one could take over.
     if broker.replicas.has_stalled_disk() && call.origin.traffic_class(&broker.config) == TrafficClass::Brokers {
         return DescribeLogDirsResponse { error_code: ErrorCode::KafkaStorageError.code(), ..Default::default() };
@@ -99,7 +103,11 @@ fn describe_dir(broker: &Broker, dir: &LogDir, wanted: Option<&HashMap<String, V
 }
 
 /// Handles AlterReplicaLogDirs, with a result for each partition. The copy continues in the background.
-pub(crate) async fn alter(broker: Arc<Broker>, _: Call, request: AlterReplicaLogDirsRequest) -> AlterReplicaLogDirsResponse {
+pub(crate) async fn alter(
+    broker: Arc<Broker>,
+    _: Call,
+    request: AlterReplicaLogDirsRequest,
+) -> AlterReplicaLogDirsResponse {
     // Cancelling a move blocks until its worker stops, and the worker may be waiting for the disk.
     let codes = logbus_tasks::spawn_blocking(move || alter_each(&broker, request)).await;
     let results = codes.unwrap_or_default().into_iter().map(|(topic_name, partitions)| {

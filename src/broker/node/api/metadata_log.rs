@@ -164,7 +164,11 @@ fn set_storage_error(data: &mut PartitionData, error: &LogError) {
 }
 
 /// Handles FetchSnapshot, which returns a chunk of a snapshot file.
-pub(crate) async fn fetch_snapshot(broker: Arc<Broker>, _: Call, request: FetchSnapshotRequest) -> FetchSnapshotResponse {
+pub(crate) async fn fetch_snapshot(
+    broker: Arc<Broker>,
+    _: Call,
+    request: FetchSnapshotRequest,
+) -> FetchSnapshotResponse {
     let refuse =
         |code: ErrorCode| FetchSnapshotResponse { error_code: code.code(), ..FetchSnapshotResponse::default() };
     if request.cluster_id.as_deref().is_some_and(|id| id != broker.cluster_id) {

@@ -227,7 +227,11 @@ fn list_one(
 }
 
 /// Handles DeleteRecords. A partition's result is ready once its low watermark has reached the requested offset.
-pub(crate) async fn delete_records(broker: Arc<Broker>, call: Call, request: DeleteRecordsRequest) -> DeleteRecordsResponse {
+pub(crate) async fn delete_records(
+    broker: Arc<Broker>,
+    call: Call,
+    request: DeleteRecordsRequest,
+) -> DeleteRecordsResponse {
     let permissions = broker.permissions(&call.origin);
     let deadline = Instant::now() + Duration::from_millis(u64::try_from(request.timeout_ms).unwrap_or(0));
     let mut deleted = Vec::new();

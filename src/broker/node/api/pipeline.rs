@@ -65,7 +65,12 @@ impl Session {
     }
 
     /// Creates a session for a principal that has already authenticated with the admin daemon of this or another node.
-    pub(crate) fn authenticated(broker: Arc<Broker>, listener: Arc<str>, peer: SocketAddr, principal: Principal) -> Session {
+    pub(crate) fn authenticated(
+        broker: Arc<Broker>,
+        listener: Arc<str>,
+        peer: SocketAddr,
+        principal: Principal,
+    ) -> Session {
         let mut session = Session::new(broker, listener, peer, principal);
         session.sasl = None;
         session

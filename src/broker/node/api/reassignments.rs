@@ -9,9 +9,6 @@ use logbus_wire::messages::alter_partition_reassignments::{
     AlterPartitionReassignmentsRequest, AlterPartitionReassignmentsResponse,
 };
 use logbus_wire::messages::describe_recoveries::{DescribeRecoveriesRequest, DescribeRecoveriesResponse};
-use logbus_wire::messages::list_partition_reassignments::{
-    ListPartitionReassignmentsRequest, ListPartitionReassignmentsResponse,
-};
 
 /// Handles AlterPartitionReassignments.
 pub(crate) async fn alter(
@@ -19,16 +16,6 @@ pub(crate) async fn alter(
     call: Call,
     request: AlterPartitionReassignmentsRequest,
 ) -> AlterPartitionReassignmentsResponse {
-    let done = broker.controller.forward(&call.origin, request.clone()).await;
-    done.map_or_else(|refusal| request.refused(&refusal), |done| done.answer)
-}
-
-/// Handles ListPartitionReassignments as Kafka defines it.
-pub(crate) async fn list(
-    broker: Arc<Broker>,
-    call: Call,
-    request: ListPartitionReassignmentsRequest,
-) -> ListPartitionReassignmentsResponse {
     let done = broker.controller.forward(&call.origin, request.clone()).await;
     done.map_or_else(|refusal| request.refused(&refusal), |done| done.answer)
 }

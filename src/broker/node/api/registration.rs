@@ -25,7 +25,11 @@ pub(super) fn controller(broker: &Broker) -> Result<&Controller, Refusal> {
 }
 
 /// Handles BrokerRegistration.
-pub(crate) async fn register(broker: Arc<Broker>, _: Call, request: BrokerRegistrationRequest) -> BrokerRegistrationResponse {
+pub(crate) async fn register(
+    broker: Arc<Broker>,
+    _: Call,
+    request: BrokerRegistrationRequest,
+) -> BrokerRegistrationResponse {
     let id = request.broker_id;
     let outcome = match controller(&broker) {
         Ok(controller) => controller.register_broker(request).await,
@@ -44,7 +48,11 @@ pub(crate) async fn register(broker: Arc<Broker>, _: Call, request: BrokerRegist
 }
 
 /// Handles AlterPartition.
-pub(crate) async fn alter_partition(broker: Arc<Broker>, _: Call, request: AlterPartitionRequest) -> AlterPartitionResponse {
+pub(crate) async fn alter_partition(
+    broker: Arc<Broker>,
+    _: Call,
+    request: AlterPartitionRequest,
+) -> AlterPartitionResponse {
     let outcome = match controller(&broker) {
         Ok(controller) => controller.alter_partition(request).await.map(|done| done.answer),
         Err(refusal) => Err(refusal),
@@ -105,7 +113,7 @@ pub(crate) fn serve_heartbeat(service: &mut Service, call: Call, input: Reader) 
 
 async fn heartbeat(broker: Arc<Broker>, _: Call, request: HeartbeatWithLogInfo) -> BrokerHeartbeatResponse {
     let outcome = match controller(&broker) {
-        Ok(controller) => controller.heartbeat_with_log_info(request).await,
+        Ok(controller) => controller.heartbeat(request).await,
         Err(refusal) => Err(refusal),
     };
     match outcome {

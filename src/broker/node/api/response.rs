@@ -28,12 +28,6 @@ impl Chunk {
             Chunk::File(slice) => slice.len,
         }
     }
-
-    /// Returns whether the chunk is empty.
-    #[inline]
-    pub(crate) fn is_empty(&self) -> bool {
-        self.len() == 0
-    }
 }
 
 /// A complete response, including its length prefix and header.
@@ -96,12 +90,6 @@ impl Response {
     #[inline]
     pub(crate) fn len(&self) -> usize {
         self.chunks.iter().map(Chunk::len).sum()
-    }
-
-    /// Always returns `false`, because a response has at least a header.
-    #[inline]
-    pub(crate) fn is_empty(&self) -> bool {
-        self.chunks.is_empty()
     }
 }
 

@@ -116,7 +116,11 @@ pub(crate) async fn create_partitions(
 
 /// Auto-creates topics, using the dedicated configs for internal ones. Returns the errors by topic name. A topic that
 /// another request created concurrently is not an error.
-pub(crate) async fn create_on_demand(broker: &Arc<Broker>, call: &Call, names: Vec<String>) -> BTreeMap<String, ErrorCode> {
+pub(crate) async fn create_on_demand(
+    broker: &Arc<Broker>,
+    call: &Call,
+    names: Vec<String>,
+) -> BTreeMap<String, ErrorCode> {
     let ordinary =
         |name| CreatableTopic { name, num_partitions: -1, replication_factor: -1, ..CreatableTopic::default() };
     let topics = names

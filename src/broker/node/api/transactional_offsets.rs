@@ -24,7 +24,11 @@ const BY_ID: i16 = 6;
 const IMPLICIT_ADD_VERSION: i16 = 5;
 
 /// Handles TxnOffsetCommit. An unknown topic or partition fails without affecting the others.
-pub(crate) async fn commit(broker: Arc<Broker>, call: Call, request: TxnOffsetCommitRequest) -> TxnOffsetCommitResponse {
+pub(crate) async fn commit(
+    broker: Arc<Broker>,
+    call: Call,
+    request: TxnOffsetCommitRequest,
+) -> TxnOffsetCommitResponse {
     let by_id = call.version >= BY_ID;
     let permissions = broker.permissions(&call.origin);
     let denied = permissions

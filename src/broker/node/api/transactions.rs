@@ -196,7 +196,11 @@ async fn add_and_sync(broker: &Arc<Broker>, add: AddPartitions) -> ErrorCode {
 }
 
 /// Handles AddOffsetsToTxn, which adds a group's offsets partition to the transaction.
-pub(crate) async fn add_offsets(broker: Arc<Broker>, call: Call, request: AddOffsetsToTxnRequest) -> AddOffsetsToTxnResponse {
+pub(crate) async fn add_offsets(
+    broker: Arc<Broker>,
+    call: Call,
+    request: AddOffsetsToTxnRequest,
+) -> AddOffsetsToTxnResponse {
     let permissions = broker.permissions(&call.origin);
     let authorized = permissions
         .check(Operation::Write, ResourceType::TransactionalId, &request.transactional_id)
@@ -346,7 +350,11 @@ fn transaction_state(transactional_id: String, transaction: &Transaction) -> des
 }
 
 /// Handles ListTransactions.
-pub(crate) async fn list(broker: Arc<Broker>, call: Call, request: ListTransactionsRequest) -> ListTransactionsResponse {
+pub(crate) async fn list(
+    broker: Arc<Broker>,
+    call: Call,
+    request: ListTransactionsRequest,
+) -> ListTransactionsResponse {
     let permissions = broker.permissions(&call.origin);
     let refuse = |code: ErrorCode| ListTransactionsResponse { error_code: code.code(), ..Default::default() };
     let all = match broker.transactions.list() {

@@ -80,14 +80,6 @@ impl Listener {
         Listener { task_group, ..self }
     }
 
-    /// Returns the bound address.
-    ///
-    /// # Errors
-    /// Fails if the socket is no longer valid.
-    pub fn local_addr(&self) -> io::Result<SocketAddr> {
-        self.socket.local_addr()
-    }
-
     /// Accepts connections until `stop` is set.
     pub async fn run(self, broker: Arc<Broker>, context: Arc<NetContext>, mut stop: watch::Receiver<bool>) {
         let is_for_controller = broker.config.is_controller_listener(&self.name);

@@ -154,11 +154,6 @@ impl Broker {
         }
     }
 
-    /// Returns a broker's epoch and whether it is active, according to the current metadata.
-    pub(crate) fn replica_eligibility(&self, id: BrokerId) -> ReplicaEligibility {
-        ReplicaEligibility::of_broker(&self.metadata.peek(), id)
-    }
-
     /// Returns the host, port and rack of a broker for clients of `listener`.
     pub fn endpoint_of(&self, node_id: i32, listener: &str) -> Option<(String, i32, Option<String>)> {
         let image = self.metadata.peek();

@@ -46,8 +46,7 @@ pub(super) async fn assemble(
     audit: Arc<Audit>,
 ) -> Result<Arc<Broker>, StartError> {
     let MetadataPlane { metadata, controller, .. } = metadata_plane;
-    let replicas =
-        Replicas::with_writeback(config.node_id(), dirs, page_cache_bound(config), config.log_writeback_enable());
+    let replicas = Replicas::new(config.node_id(), dirs, page_cache_bound(config), config.log_writeback_enable());
     if config.has_role(Role::Broker)
         && let Some(tiering) = Tiering::open(config).map_err(StartError::Unsupported)?
     {

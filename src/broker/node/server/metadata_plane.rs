@@ -60,18 +60,12 @@ impl MetadataPlane {
         let (quorum, image): (Arc<dyn Quorum>, _) = if is_controller {
             let on_kafka_voters =
                 if config.quorum_handover_enable() { OnKafkaVoters::HandOver } else { OnKafkaVoters::Exit };
-            let (voter, image) = quorum::start_controller_with(
-                on_kafka_voters,
-                &settings,
-                disk,
-                to_controllers,
-                servers,
-                Arc::new(publish),
-            )
-            .await?;
+            let (voter, image) =
+                quorum::start_controller(on_kafka_voters, &settings, disk, to_controllers, servers, Arc::new(publish))
+                    .await?;
             (voter, image)
         } else {
-            let (observer, image) = quorum::start_observer_with(&settings, &disk, to_controllers, servers, publish)?;
+            let (observer, image) = quorum::start_observer(&settings, &disk, to_controllers, servers, publish)?;
             (observer, image)
         };
         metadata.seed(image);

@@ -100,7 +100,7 @@ async fn start_node(id: i32, controller: ControllerLink, max_lag_ms: u64) -> (No
         .write(dir.path())
         .unwrap();
     let dirs = LogDirs::open(&config.log_dirs(), dir.path(), me, CLUSTER).unwrap();
-    let replicas = Replicas::new(me, dirs, None);
+    let replicas = Replicas::new(me, dirs, None, true);
     let metadata = MetadataCache::new(CLUSTER, MetadataImage::default());
     let replication = Replication::with_security(
         ReplicationSettings::from_config(&config),

@@ -20,7 +20,13 @@ pub struct Losses {
 
 impl Oracle {
     /// Checks a broker's decision about one of its replicas.
-    pub(crate) fn check_placement(&mut self, part: PartIndex, broker: usize, state: &PartitionImage, decision: Decision) {
+    pub(crate) fn check_placement(
+        &mut self,
+        part: PartIndex,
+        broker: usize,
+        state: &PartitionImage,
+        decision: Decision,
+    ) {
         let is_placement_justified = match decision.placement {
             Placement::Normal => !decision.reports_lost_directory,
             Placement::AwaitOtherLeader => self.losses.deleted_logs.contains(&broker),

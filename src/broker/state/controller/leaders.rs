@@ -29,6 +29,7 @@ fn has_preferred_leader(partition: &PartitionImage) -> bool {
 /// # Errors
 /// `INVALID_REQUEST` for an unknown election type, and `POLICY_VIOLATION` if the request needs too many records. All
 /// other errors are per partition.
+#[cfg(test)]
 pub(crate) fn elect_leaders(
     ctx: &Context<'_>,
     request: &ElectLeadersRequest,
@@ -201,6 +202,7 @@ impl ElectionScan {
 
     /// Runs Kafka's unclean elections for leaderless partitions whose topic has `unclean.leader.election.enable`. The
     /// result is `true` if the scan has another batch. The controller uses unclean recovery instead, which compares logs.
+    #[cfg(test)]
     fn unclean(&mut self, ctx: &Context<'_>) -> Decision<bool> {
         self.next_batch(
             ctx,
@@ -246,11 +248,13 @@ impl ElectionScan {
 }
 
 /// Runs the first batch of [`ElectionScan::preferred`].
+#[cfg(test)]
 pub(crate) fn balance_leaders(ctx: &Context<'_>) -> Decision<bool> {
     ElectionScan::default().preferred(ctx)
 }
 
 /// Runs the first batch of [`ElectionScan::unclean`].
+#[cfg(test)]
 pub(crate) fn elect_unclean_leaders(ctx: &Context<'_>) -> Decision<bool> {
     ElectionScan::default().unclean(ctx)
 }

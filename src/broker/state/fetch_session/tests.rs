@@ -1,5 +1,65 @@
 use super::*;
 
+/// Drives the sessions as the broker does, without its locks.
+impl FetchSessions {
+    pub(crate) fn plan(
+        &mut self,
+        request: &SessionRequest<'_>,
+        fresh_id: i32,
+        now: TimestampMs,
+    ) -> Result<Plan, ErrorCode> {
+        let scans = self.scans;
+        if request.epoch > 0 {
+            let session = self.session_mut(request.id).ok_or(ErrorCode::FetchSessionIdNotFound)?;
+            session.advance(request, now)?;
+            return Ok((FetchMode::Incremental(request.id), session.plan(request, false, scans, now)));
+        }
+
+        // Epoch 0 or -1 closes the given session, if it exists.
+        self.end(request.id);
+        match self.admit_by(request, fresh_id, now, &|cached| cached.session.last_used) {
+            Admission::Free => {}
+            Admission::Evict(id) => self.end(id),
+            Admission::Refused => return Ok(request.plan_sessionless()),
+        }
+
+        let mut session = FetchSession::new(request, now);
+        let planned = session.plan(request, false, scans, now);
+        self.sessions.insert(fresh_id, CachedSession { session, attached: () });
+        Ok((FetchMode::Full(fresh_id), planned))
+    }
+
+    fn plan_changed(&mut self, mode: FetchMode, changed: &[usize]) -> Vec<Planned> {
+        self.session_mut(mode.session_id()).map(|session| session.plan_changed(changed)).unwrap_or_default()
+    }
+
+    fn must_respond(
+        &mut self,
+        mode: FetchMode,
+        planned: (usize, &FetchKey),
+        has_data: bool,
+        status: PartitionFetchStatus,
+    ) -> bool {
+        let (FetchMode::Full(id) | FetchMode::Incremental(id)) = mode else { return true };
+        self.session_mut(id).is_none_or(|session| session.must_respond(mode, planned, has_data, status))
+    }
+
+    fn end(&mut self, id: i32) {
+        self.remove(id);
+    }
+
+    fn settle(&mut self, mode: FetchMode, outcome: impl IntoIterator<Item = (usize, PartitionReadOutcome)>) {
+        let (FetchMode::Full(id) | FetchMode::Incremental(id)) = mode else { return };
+        if let Some(session) = self.session_mut(id) {
+            session.settle(outcome);
+        }
+    }
+
+    fn session_mut(&mut self, id: i32) -> Option<&mut FetchSession> {
+        self.sessions.get_mut(&id).map(|cached| &mut cached.session)
+    }
+}
+
 const NOW: TimestampMs = TimestampMs(1000);
 
 fn key(partition: i32) -> FetchKey {

@@ -31,15 +31,6 @@ pub enum Record {
     },
 }
 
-impl Record {
-    /// Returns the record's group ID.
-    pub(crate) fn group(&self) -> &Arc<str> {
-        match self {
-            Record::Offset { group, .. } | Record::Group { group, .. } => group,
-        }
-    }
-}
-
 /// A committed offset.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CommittedOffset {

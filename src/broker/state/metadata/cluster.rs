@@ -19,17 +19,6 @@ pub struct Endpoint {
     pub security_protocol: i16,
 }
 
-/// Returns `SecurityProtocol.name` for a protocol ID.
-pub(crate) const fn security_protocol_name(id: i16) -> &'static str {
-    match id {
-        0 => "PLAINTEXT",
-        1 => "SSL",
-        2 => "SASL_PLAINTEXT",
-        3 => "SASL_SSL",
-        _ => "UNKNOWN",
-    }
-}
-
 /// A broker's registration: its `RegisterBrokerRecord` with all later changes applied.
 #[derive(Clone, Debug, PartialEq)]
 pub struct BrokerRegistration {

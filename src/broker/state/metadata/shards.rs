@@ -102,11 +102,6 @@ impl<K: Hash + Eq + Clone, V: Clone> Shards<K, V> {
         self.len
     }
 
-    /// Returns whether the map is empty.
-    pub fn is_empty(&self) -> bool {
-        self.len == 0
-    }
-
     /// Iterates over all entries, in an order that depends only on the keys.
     pub fn iter(&self) -> impl Iterator<Item = (&K, &V)> {
         self.shards().flat_map(|shard| shard.iter())

@@ -4,6 +4,7 @@ use proptest::prelude::*;
 
 use super::*;
 use logbus_model::ErrorCode;
+use logbus_model::Uuid;
 
 const TO: Uuid = Uuid(7);
 const NOW: TimestampMs = TimestampMs(1_000_000);
@@ -18,12 +19,12 @@ fn status(current: (i64, i64), copy: (i64, i64)) -> MoveStatus {
 
 #[test]
 fn copies_missing_records() {
-    assert_eq!(Move::new(TO).next(&status((0, 10), (0, 4)), NOW), Step::Copy);
+    assert_eq!(Move::default().next(&status((0, 10), (0, 4)), NOW), Step::Copy);
 }
 
 #[test]
 fn throttle_wait_is_capped() {
-    let mut moving = Move::new(TO);
+    let mut moving = Move::default();
     let throttled = MoveStatus { throttled_ms: 90_000, ..status((0, 10), (0, 4)) };
     assert_eq!(moving.next(&throttled, NOW), Step::Wait(MAX_THROTTLE_WAIT_MS));
     assert_eq!(moving.next(&MoveStatus { throttled_ms: 7, ..throttled }, NOW), Step::Wait(7));
@@ -31,7 +32,7 @@ fn throttle_wait_is_capped() {
 
 #[test]
 fn assigns_the_directory_before_the_swap() {
-    let mut moving = Move::new(TO);
+    let mut moving = Move::default();
     let ready = status((0, 10), (0, 10));
     assert_eq!(moving.next(&ready, NOW), Step::Tell);
     assert_eq!(moving.next(&ready, NOW), Step::Wait(IDLE_MS));
@@ -41,7 +42,7 @@ fn assigns_the_directory_before_the_swap() {
 
 #[test]
 fn retries_the_directory_assignment() {
-    let mut moving = Move::new(TO);
+    let mut moving = Move::default();
     let ready = status((0, 10), (0, 10));
     assert_eq!(moving.next(&ready, NOW), Step::Tell);
     assert_eq!(moving.next(&ready, NOW + (ASSIGNMENT_RETRY_MS - 1)), Step::Wait(IDLE_MS));
@@ -51,19 +52,19 @@ fn retries_the_directory_assignment() {
 #[test]
 fn skips_assignment_if_metadata_version_lacks_it() {
     let ready = MoveStatus { told: DirAssignmentState::NeedNot, ..status((0, 10), (0, 10)) };
-    assert_eq!(Move::new(TO).next(&ready, NOW), Step::Swap);
+    assert_eq!(Move::default().next(&ready, NOW), Step::Swap);
 }
 
 #[test]
 fn swaps_when_nearly_caught_up() {
     let near = MoveStatus { near: true, told: DirAssignmentState::Yes, ..status((0, 12), (0, 10)) };
-    assert_eq!(Move::new(TO).next(&near, NOW), Step::Swap);
-    assert_eq!(Move::new(TO).next(&MoveStatus { near: false, ..near }, NOW), Step::Copy);
+    assert_eq!(Move::default().next(&near, NOW), Step::Swap);
+    assert_eq!(Move::default().next(&MoveStatus { near: false, ..near }, NOW), Step::Copy);
 }
 
 #[test]
 fn future_log_follows_the_log_start_offset() {
-    let mut moving = Move::new(TO);
+    let mut moving = Move::default();
     assert_eq!(moving.next(&status((50, 90), (0, 0)), NOW), Step::StartOver(Offset(50)));
     assert_eq!(moving.next(&status((50, 90), (60, 90)), NOW), Step::StartOver(Offset(50)));
     assert_eq!(moving.next(&status((50, 90), (40, 70)), NOW), Step::RaiseStart(Offset(50)));
@@ -72,19 +73,19 @@ fn future_log_follows_the_log_start_offset() {
 #[test]
 fn truncates_a_diverged_future_log_first() {
     let parted = MoveStatus { parted: Some(Offset(8)), told: DirAssignmentState::Yes, ..status((0, 10), (0, 10)) };
-    assert_eq!(Move::new(TO).next(&parted, NOW), Step::Cut(Offset(8)));
+    assert_eq!(Move::default().next(&parted, NOW), Step::Cut(Offset(8)));
 }
 
 #[test]
 fn future_log_starts_over_if_it_cannot_be_compared_with_the_current_log() {
-    assert_eq!(Move::new(TO).next(&status((50, 90), (40, 50)), NOW), Step::StartOver(Offset(50)));
+    assert_eq!(Move::default().next(&status((50, 90), (40, 50)), NOW), Step::StartOver(Offset(50)));
     let parted = MoveStatus { parted: Some(Offset(50)), ..status((50, 90), (40, 70)) };
-    assert_eq!(Move::new(TO).next(&parted, NOW), Step::StartOver(Offset(50)));
+    assert_eq!(Move::default().next(&parted, NOW), Step::StartOver(Offset(50)));
 }
 
 #[test]
 fn cancelled_move_reverts_a_possible_assignment() {
-    let mut moving = Move::new(TO);
+    let mut moving = Move::default();
     assert!(!moving.may_be_assigned(DirAssignmentState::No));
     assert!(moving.may_be_assigned(DirAssignmentState::Yes), "assigned before a restart");
     moving.next(&status((0, 10), (0, 10)), NOW);
@@ -225,7 +226,7 @@ impl Simulation {
         Simulation {
             current: Model::default(),
             copy: Model::default(),
-            moving: Move::new(TO),
+            moving: Move::default(),
             epoch: 0,
             assignment_sent: false,
             assignment: DirAssignmentState::No,
@@ -254,7 +255,7 @@ impl Simulation {
             Event::Restart(n) => {
                 let kept = self.copy.epochs.len().saturating_sub(n);
                 self.copy.epochs.truncate(kept);
-                self.moving = Move::new(TO);
+                self.moving = Move::default();
             }
         }
     }

@@ -110,6 +110,7 @@ impl FollowerState {
     }
 
     /// Returns whether fetching has stopped until the next leader epoch, because of a fenced epoch or a storage error.
+    #[cfg(test)]
     const fn is_stopped(&self) -> bool {
         matches!(self.phase, FetchPhase::Stopped)
     }

@@ -254,11 +254,6 @@ impl Options {
         &self.stray
     }
 
-    /// Returns the option table used for parsing.
-    pub(crate) const fn table(&self) -> &'static [Opt] {
-        self.table
-    }
-
     /// Returns the value of a string option, or its default.
     ///
     /// # Errors

@@ -212,6 +212,6 @@ async fn serve(listen: &Listen, registry: Option<Listen>, mut config: DaemonConf
         }
         notify_service_manager(&[NotifyState::Stopping]);
     };
-    let served = Daemon::new(config).serve_with_registry(listener, registry, shutdown).await;
+    let served = Daemon::new(config).serve(listener, registry, shutdown).await;
     served.map(|()| Exit::Done).map_err(|e| CliError::failed(format!("the admin daemon failed: {e}")))
 }

@@ -310,7 +310,7 @@ async fn start_admin(server: &Server, address: &str, names: AllowedHosts) -> Res
         let stopped = async move {
             let _ = stopped.await;
         };
-        if let Err(e) = admin::serve_with_registry(listener, registry_listener, state, stopped).await {
+        if let Err(e) = admin::serve(listener, registry_listener, state, stopped).await {
             tracing::error!(error = %e, "the admin daemon failed");
         }
     });

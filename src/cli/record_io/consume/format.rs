@@ -50,7 +50,7 @@ pub enum Field {
 
 /// The reason why an output format is invalid.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
-pub(crate) enum FormatError {
+pub enum FormatError {
     /// The text is neither the name of a format nor a template.
     #[error("unknown format `{0}`: expected value, json, or a template with fields such as {{key}}")]
     UnknownFormat(String),
@@ -67,7 +67,7 @@ impl Formatter {
     ///
     /// # Errors
     /// Fails if the template has no fields or an unknown field.
-    fn parse(text: &str) -> Result<Formatter, FormatError> {
+    pub fn parse(text: &str) -> Result<Formatter, FormatError> {
         match text {
             "value" => Ok(Formatter::Value),
             "json" => Ok(Formatter::Json),

@@ -2,9 +2,6 @@
 
 use std::time::Duration;
 
-use tokio::net::TcpStream;
-use tokio_rustls::client::TlsStream;
-
 use super::tls::{Tls, TlsFailure};
 use logbus_credentials::Certificate;
 use logbus_route::Route;
@@ -19,12 +16,6 @@ pub struct PeerInfo {
 }
 
 impl PeerInfo {
-    /// Reads the details from an established connection. Unparsable certificates are skipped, since the handshake has
-    /// already validated the chain.
-    pub(crate) fn on(stream: &TlsStream<TcpStream>) -> PeerInfo {
-        PeerInfo::of(stream.get_ref().1)
-    }
-
     fn of(session: &rustls::ClientConnection) -> PeerInfo {
         let protocol = session.protocol_version().map_or_else(String::new, |v| format!("{v:?}").replace('_', "."));
         let chain = session.peer_certificates().unwrap_or_default();

@@ -9,11 +9,6 @@ use logbus_route::Route;
 /// An ApiVersions version 0 request without a client id. Every broker serves it before authentication.
 const API_VERSIONS: [u8; 14] = [0, 0, 0, 10, 0, 18, 0, 0, 0, 0, 0, 42, 0xff, 0xff];
 
-/// Returns whether a listener responds to requests without TLS.
-pub(crate) async fn speaks_plain(address: &str, timeout: Duration) -> bool {
-    speaks_plain_over(&Route::default(), address, timeout).await
-}
-
 pub(crate) async fn speaks_plain_over(route: &Route, address: &str, timeout: Duration) -> bool {
     let probe = async {
         let mut socket = route.connect(address, timeout.into()).await.ok()?;

@@ -249,11 +249,6 @@ impl Sasl {
         prepared.map(drop).map_err(ClientError::Security)
     }
 
-    /// Authenticates to a broker and returns the session lifetime, if it is limited (KIP-368).
-    pub(crate) async fn authenticate(&self, broker: &impl Carrier) -> Result<Option<Duration>> {
-        self.authenticate_within(broker, Duration::MAX).await
-    }
-
     /// Authenticates like [`Sasl::authenticate`], and waits at most `timeout` for an identity provider or a KDC.
     pub(crate) async fn authenticate_within(
         &self,

@@ -55,7 +55,12 @@ pub struct Layout {
 
 impl Layout {
     /// Adds the original of a converted value to the row that was inserted last.
-    pub(crate) fn keep_original(&self, connection: &Connection, column: usize, value: &Value<'_>) -> rusqlite::Result<()> {
+    pub(crate) fn keep_original(
+        &self,
+        connection: &Connection,
+        column: usize,
+        value: &Value<'_>,
+    ) -> rusqlite::Result<()> {
         let rows = &self.rows;
         let original = self.original(column);
         if self.with_originals.lock().insert(column) {

@@ -13,7 +13,12 @@ use crate::{Limits, SqlError};
 /// Turns an error into one that makes SQLite stop.
 pub(crate) type Abort = Arc<dyn Fn(SqlError) -> rusqlite::Error + Send + Sync>;
 
-pub(crate) fn register(connection: &Connection, flags: FunctionFlags, limits: Option<Limits>, abort: &Abort) -> Result<()> {
+pub(crate) fn register(
+    connection: &Connection,
+    flags: FunctionFlags,
+    limits: Option<Limits>,
+    abort: &Abort,
+) -> Result<()> {
     for (name, scale, interpolates) in [
         ("median", None, true),
         ("percentile", Some(100.0), true),

@@ -21,7 +21,11 @@ use crate::{Limits, Result, SqlError};
 /// Maximum size of a pattern, for statements with limits. Parsing can take 3 kB for each byte.
 const MAX_PATTERN_BYTES: usize = 4 << 10;
 
-pub(crate) fn register(connection: &Connection, flags: FunctionFlags, execution: Arc<Execution>) -> rusqlite::Result<()> {
+pub(crate) fn register(
+    connection: &Connection,
+    flags: FunctionFlags,
+    execution: Arc<Execution>,
+) -> rusqlite::Result<()> {
     connection.create_scalar_function("regexp", 2, flags, move |context| {
         let (Some(source), Some(subject)) = (text(context.get_raw(0)), text(context.get_raw(1))) else {
             return Ok(None);

@@ -38,7 +38,11 @@ impl ToSql for Output {
     }
 }
 
-pub(crate) fn register(connection: &Connection, flags: FunctionFlags, execution: &Arc<Execution>) -> rusqlite::Result<()> {
+pub(crate) fn register(
+    connection: &Connection,
+    flags: FunctionFlags,
+    execution: &Arc<Execution>,
+) -> rusqlite::Result<()> {
     let shared = Arc::clone(execution);
     connection.create_scalar_function(CONVERT, 3, flags, move |context| {
         let converted = convert(context, &Value::from(context.get_raw(0)), &shared)?;

@@ -38,7 +38,10 @@ impl<'a> GlueFrame<'a> {
 }
 
 /// Returns the payload in the body of a frame, and the path to its Protobuf message.
-pub(crate) fn payload<'a, 'f>(mut body: &'a [u8], file: &'f LocalSchema) -> Result<(&'a [u8], &'f [u32]), &'static str> {
+pub(crate) fn payload<'a, 'f>(
+    mut body: &'a [u8],
+    file: &'f LocalSchema,
+) -> Result<(&'a [u8], &'f [u32]), &'static str> {
     if file.schema.kind() != SchemaType::Protobuf {
         return Ok((body, &[]));
     }

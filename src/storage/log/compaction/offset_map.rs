@@ -53,6 +53,7 @@ impl KeyOffsets {
     }
 
     /// Returns whether the map is empty.
+    #[cfg(test)]
     fn is_empty(&self) -> bool {
         self.len() == 0
     }

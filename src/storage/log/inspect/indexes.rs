@@ -7,7 +7,6 @@ use std::path::{Path, PathBuf};
 
 use crate::error::{IoContext, LogError};
 use crate::index::{Entry, OffsetEntry, TimeEntry};
-use crate::producers::{SnapshotEntry, parse_snapshot};
 
 /// An iterator over the raw entries of an `.index` or `.timeindex` file. If the broker died while writing the file, it
 /// ends in zeros, which are returned as entries too.
@@ -76,12 +75,3 @@ macro_rules! iterate {
 
 iterate!(OffsetEntry);
 iterate!(TimeEntry);
-
-/// Reads a producer snapshot.
-///
-/// # Errors
-/// [`LogError`] if it cannot be read or is corrupt.
-pub(crate) fn read_snapshot(path: &Path) -> Result<Vec<SnapshotEntry>, LogError> {
-    let bytes = std::fs::read(path).at("read", path)?;
-    parse_snapshot(&bytes).map_err(|e| LogError::corrupt(path, e.to_string()))
-}

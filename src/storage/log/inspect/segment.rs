@@ -5,7 +5,6 @@ use std::path::{Path, PathBuf};
 
 use crate::error::{IoContext, LogError};
 use crate::scan::{LogEntry, SCAN_CHUNK, Scanner, Step, read_entry};
-use logbus_model::TimestampMs;
 use logbus_wire::batch::{BatchError, BatchHeader, HEADER_LEN, RecordsIter, TimestampType};
 use logbus_wire::compression::{self, Codec};
 use logbus_wire::legacy::{LegacyMessage, LegacyRecord};
@@ -92,16 +91,6 @@ impl SegmentReader {
         Ok(SegmentReader { file, path: path.to_owned(), size, state: ScannerState::default() })
     }
 
-    /// Returns the size of the file when it was opened.
-    pub(crate) const fn size(&self) -> u64 {
-        self.size
-    }
-
-    /// Returns the number of bytes read so far, for a progress bar.
-    pub(crate) const fn position(&self) -> u64 {
-        self.state.position
-    }
-
     /// Reads the next batch and verifies its checksum.
     pub fn next_batch(&mut self) -> Result<SegmentStep, LogError> {
         let state = std::mem::take(&mut self.state);
@@ -159,11 +148,4 @@ fn load_records(header: BatchHeader, mut bytes: Vec<u8>, limit: usize) -> Result
         }
     };
     Ok(LoadedBatch::Records { header, body })
-}
-
-impl BatchInfo {
-    /// Returns the largest timestamp, if the batch has one.
-    pub(crate) fn max_timestamp(&self) -> Option<TimestampMs> {
-        (self.entry.max_timestamp != TimestampMs::NONE).then_some(self.entry.max_timestamp)
-    }
 }

@@ -203,29 +203,6 @@ fn format_metadata(
     sync_dir(dir)
 }
 
-/// Returns the cluster ID and the ID of each directory, in order. An unformatted directory has the ID `None`.
-///
-/// # Errors
-/// [`FormatError::Foreign`] if a directory belongs to another node, or if two directories have different cluster IDs.
-pub(crate) fn storage_ids(node_id: BrokerId, dirs: &[PathBuf]) -> Result<(Option<String>, Vec<Option<Uuid>>), FormatError> {
-    let mut cluster: Option<String> = None;
-    let mut ids = Vec::with_capacity(dirs.len());
-    for dir in dirs {
-        let Some(found) = MetaProperties::read(dir)? else {
-            ids.push(None);
-            continue;
-        };
-        if found.node_id != node_id || cluster.as_ref().is_some_and(|id| *id != found.cluster_id) {
-            let node_id = found.node_id;
-            let cluster_id = found.cluster_id;
-            return Err(FormatError::Foreign { dir: dir.clone(), node_id, cluster_id });
-        }
-        cluster = Some(found.cluster_id);
-        ids.push(found.directory_id);
-    }
-    Ok((cluster, ids))
-}
-
 #[cfg(test)]
 mod tests {
     use super::super::checkpoint::{CheckpointRecord, read_checkpoint};
@@ -259,9 +236,10 @@ mod tests {
         let values = [Bytes::from_static(b"first")];
         let report = format_storage(&request(&dirs, &values), &mut ids()).unwrap();
         assert_eq!(report.formatted.iter().map(|(_, id)| *id).collect::<Vec<_>>(), [Uuid(1001), Uuid(1002)]);
-        let (cluster, found) = storage_ids(BrokerId(1), &dirs).unwrap();
-        assert_eq!(cluster.as_deref(), Some("MkU3OEVBNTcwNTJENDM2Qg"));
-        assert_eq!(found, [Some(Uuid(1001)), Some(Uuid(1002))]);
+        for (dir, id) in dirs.iter().zip([Uuid(1001), Uuid(1002)]) {
+            let stored = MetaProperties::read(dir).unwrap().unwrap();
+            assert_eq!((stored.cluster_id.as_str(), stored.directory_id), ("MkU3OEVBNTcwNTJENDM2Qg", Some(id)));
+        }
 
         let mut kinds = Vec::new();
         let mut seen = Vec::new();

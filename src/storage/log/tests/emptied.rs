@@ -91,7 +91,7 @@ fn a_fully_truncated_log_keeps_its_offsets_after_a_restart() {
     for at in [0, 3, 5, 90] {
         let dir = tempfile::tempdir().unwrap();
         let mut log = five_records(dir.path(), SHORT_RETENTION);
-        log.truncate_fully_and_start_at(Offset(at), NOW).unwrap();
+        log.start_over(Offset(at), logbus_removal::DeleteCause::Requested, NOW).unwrap();
         assert_eq!(span(&log), (at, at));
         let (mut log, notes) = restart(log, SHORT_RETENTION, false);
         assert_eq!((span(&log), notes), ((at, at), vec![]));

@@ -2,7 +2,7 @@
 //! there).
 
 use super::*;
-use crate::inspect::{IndexReader, LoadedBatch, SegmentReader, SegmentStep, read_snapshot};
+use crate::inspect::{IndexReader, LoadedBatch, SegmentReader, SegmentStep};
 use crate::producers::{AppendOrigin, ProducerRules};
 use logbus_wire::compression::DEFAULT_DECOMPRESSED_LIMIT;
 use std::fs;
@@ -210,6 +210,7 @@ fn indexes_and_snapshots_of_kafka_are_read_entry_by_entry() {
         let batch = batches.iter().find(|b| b.last_offset.0 == i64::from(entry.offset)).unwrap();
         assert_eq!(batch.max_timestamp.0, entry.timestamp);
     }
-    let producers = read_snapshot(&dir.join("00000000000000000208.snapshot")).unwrap();
+    let producers =
+        crate::producers::parse_snapshot(&std::fs::read(dir.join("00000000000000000208.snapshot")).unwrap()).unwrap();
     assert_eq!(producers.iter().map(|p| p.producer_id.0).collect::<Vec<_>>(), [101, 102, 103]);
 }

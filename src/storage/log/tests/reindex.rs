@@ -7,6 +7,11 @@ use std::path::PathBuf;
 use super::*;
 use crate::files::FileKind;
 
+fn check_indexes(dir: &std::path::Path) -> Vec<crate::SegmentIndexes> {
+    let replica = crate::check::Replica::open(dir).unwrap();
+    crate::reindex::plan_indexes(&replica, INTERVAL, &mut |_| ()).unwrap().0
+}
+
 const INTERVAL: u32 = 300;
 
 fn files(dir: &Path) -> BTreeMap<String, Vec<u8>> {
@@ -32,14 +37,14 @@ fn write_log(dir: &Path) {
 }
 
 fn states(dir: &Path) -> Vec<(FileKind, IndexState)> {
-    let checked = check_indexes(dir, INTERVAL, &mut |_| ()).unwrap();
+    let checked = check_indexes(dir);
     checked.into_iter().flat_map(|segment| segment.indexes).map(|index| (index.kind, index.state)).collect()
 }
 
 fn repair(dir: &Path) -> usize {
-    let bad = check_indexes(dir, INTERVAL, &mut |_| ()).unwrap().into_iter().flat_map(|segment| segment.indexes);
+    let bad = check_indexes(dir).into_iter().flat_map(|segment| segment.indexes);
     let bad: Vec<_> = bad.filter(|index| index.state != IndexState::Good).collect();
-    bad.iter().for_each(|index| index.write().unwrap());
+    bad.iter().for_each(|index| _ = crate::reindex::replace_indexes(&[index]).unwrap());
     bad.len()
 }
 
@@ -104,7 +109,7 @@ fn accepts_preallocated_zeros_and_leaves_a_torn_log_unchanged() {
     let mut bytes = fs::read(&log).unwrap();
     bytes.extend([7; 30]);
     fs::write(&log, &bytes).unwrap();
-    let last = check_indexes(dir.path(), INTERVAL, &mut |_| ()).unwrap().pop().unwrap();
+    let last = check_indexes(dir.path()).pop().unwrap();
     assert_eq!(last.torn.as_ref().map(|(at, _)| *at), Some(bytes.len() as u64 - 30));
     assert_eq!(fs::read(&log).unwrap(), bytes);
 }

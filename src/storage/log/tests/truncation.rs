@@ -56,7 +56,7 @@ fn full_truncation_restarts_the_log_at_any_offset() {
     let dir = tempfile::tempdir().unwrap();
     let mut log = open(dir.path(), LogConfig { segment_bytes: 400, ..LogConfig::default() });
     (0..9).for_each(|i| assert!(append(&mut log, &producer_batch(1, 0, i, 1, false)).bytes > 0));
-    log.truncate_fully_and_start_at(Offset(1000), NOW).unwrap();
+    log.start_over(Offset(1000), logbus_removal::DeleteCause::Requested, NOW).unwrap();
     assert_eq!((log.start_offset(), log.end_offset(), log.size()), (Offset(1000), Offset(1000), 0));
     assert!(log.leader_epochs().is_empty() && log.producers().next().is_none());
     assert_eq!(append(&mut log, &batch(2, 10)).first_offset, Offset(1000));
@@ -76,7 +76,7 @@ fn full_truncation_clears_the_producer_state() {
             let spec = RecoverySpec { log_start_offset: Offset(1000), ..RecoverySpec::default() };
             log = reopen(dir.path(), LogConfig::default(), spec).0;
         } else {
-            log.truncate_fully_and_start_at(Offset(1000), NOW).unwrap();
+            log.start_over(Offset(1000), logbus_removal::DeleteCause::Requested, NOW).unwrap();
         }
         assert!(log.end_offset() == Offset(1000) && log.producers().next().is_none(), "restarts: {restarts}");
         let names = fs::read_dir(dir.path()).unwrap().map(|entry| entry.unwrap().file_name().into_string().unwrap());

@@ -75,9 +75,6 @@ pub enum Control {
 }
 
 impl Decoder {
-    /// UTF-8 keys and values.
-    const TEXT: Decoder = Decoder::Plain { key: Plain::Text, value: Plain::Text };
-
     /// Decodes a record to text.
     ///
     /// # Errors
@@ -317,7 +314,9 @@ mod tests {
         let decoded = numbers.decode(&record(Some(&[0, 0, 0, 0, 0, 0, 1, 0]), Some(&[255, 255, 255, 255]))).unwrap();
         assert_eq!((decoded.key.as_deref(), decoded.payload.as_deref()), (Some("256"), Some("-1")));
         assert!(numbers.decode(&record(Some(b"short"), None)).is_err());
-        let text = Decoder::TEXT.decode(&record(None, Some(b"caf\xc3\xa9 \xff"))).unwrap();
+        let text = Decoder::Plain { key: Plain::Text, value: Plain::Text }
+            .decode(&record(None, Some(b"caf\xc3\xa9 \xff")))
+            .unwrap();
         assert_eq!((text.key, text.payload.as_deref()), (None, Some("café \u{fffd}")));
     }
 }

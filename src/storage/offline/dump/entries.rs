@@ -52,11 +52,6 @@ impl Entries {
         self.end - self.start
     }
 
-    /// Returns whether the window is empty.
-    pub(crate) const fn is_empty(&self) -> bool {
-        self.len() == 0
-    }
-
     /// Returns the file position of the next entry.
     pub const fn position(&self) -> u64 {
         self.next

@@ -55,7 +55,6 @@ fn risk_lines(risk: &RecordsAtRisk) -> Vec<String> {
         Cause::MinCompactionLagMs(ms) => format!("superseded and older than {}", display::millis(ms)),
         Cause::DeleteRetentionMs(ms) => format!("tombstones older than {}", display::millis(ms)),
         Cause::RemoteStorageDisabled => "only in remote storage".to_owned(),
-        _ => "no longer retained".to_owned(),
     };
     let reason = if risk.remote_size_estimated {
         format!("{reason}; the size in remote storage is an estimate")

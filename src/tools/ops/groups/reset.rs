@@ -70,11 +70,6 @@ pub struct OffsetReset {
 }
 
 impl OffsetReset {
-    /// Returns the number of records skipped or, if negative, replayed. Returns `None` if no offset is committed.
-    pub(crate) fn change(&self) -> Option<i64> {
-        self.committed.map(|committed| self.new - committed)
-    }
-
     pub(crate) fn at(&self) -> At {
         (self.topic.clone(), self.partition)
     }
@@ -235,15 +230,6 @@ async fn read_group(cluster: &Cluster, group: &str) -> Result<CurrentGroup> {
         }
     }
     Ok(CurrentGroup { state, committed })
-}
-
-/// Like [`plan`], but retries while a partition has no leader or the coordinator is unavailable, until the client's API
-/// timeout. This gives a failover time to complete.
-///
-/// # Errors
-/// See [`plan`].
-pub(crate) async fn plan_after_elections(cluster: &Cluster, group: &str, scope: &Scope, to: &ResetTo) -> Result<ResetPlan> {
-    Ok(plan_with_retries(cluster, group, scope, to).await?.plan)
 }
 
 pub(crate) async fn plan_with_retries(

@@ -29,16 +29,10 @@ pub fn was_undone_since(reset: &SavedOffsets, origin: &Origin) -> bool {
     })
 }
 
-/// Returns the offsets from before the last reset of this group and cluster that was made on this host.
+/// Returns the undo file of the last reset of this group and cluster that was made on this host.
 ///
 /// # Errors
-/// Returns [`OpsError::Blocked`] if a file that may be the latest is unreadable. Falling back to an older one would
-/// undo too much.
-pub(crate) async fn last(cluster: &Cluster, group: &str) -> Result<Option<SavedOffsets>> {
-    Ok(last_file(cluster, group).await?.map(|(_, saved)| saved))
-}
-
-/// Like [`last`], and also returns the file.
+/// [`OpsError::Blocked`] if a file that may be the latest is unreadable. An older one would undo too much.
 pub async fn last_file(cluster: &Cluster, group: &str) -> Result<Option<(PathBuf, SavedOffsets)>> {
     let cluster_id = cluster.recent_metadata(&[]).await?.cluster_id;
     for file in undo::files(&file_label(group)) {

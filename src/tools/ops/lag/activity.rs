@@ -34,9 +34,6 @@ pub struct Activity {
     pub new_record_ms: Option<i64>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub job_period_ms: Option<i64>,
-    /// Only older recordings have this.
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
-    pub was_active: bool,
 }
 
 impl Activity {

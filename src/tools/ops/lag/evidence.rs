@@ -21,16 +21,6 @@ fn needs_history(rows: &[PartitionLag]) -> bool {
     rows.is_empty() || rows.iter().any(has_unread)
 }
 
-/// Returns the evidence about each group on each of its partitions, given the offsets that were fetched before.
-pub(crate) async fn activities(
-    cluster: &Cluster,
-    groups: &[DescribedGroup],
-    rows: &[Vec<PartitionLag>],
-) -> Vec<BTreeMap<At, Activity>> {
-    let scanned = scan_activities(cluster, groups, rows, Policy::DEFAULT, Scan::Recent).await;
-    scanned.into_iter().map(|group| group.activities).collect()
-}
-
 /// How much of the offsets topic to read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Scan {

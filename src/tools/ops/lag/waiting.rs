@@ -50,12 +50,6 @@ pub struct Unread {
     pub next: Option<Next>,
 }
 
-/// Returns, for each group, the next item of every partition in which it has a lag. Best effort.
-pub(crate) async fn since(cluster: &Cluster, groups: &[Vec<PartitionLag>]) -> Vec<BTreeMap<At, Next>> {
-    let known = |(at, unread): (At, Unread)| Some((at, unread.next?));
-    first_unread(cluster, groups).await.into_iter().map(|group| group.into_iter().filter_map(known).collect()).collect()
-}
-
 /// Returns, for each group, the first unread record of every partition in which it has a lag.
 pub async fn first_unread(cluster: &Cluster, groups: &[Vec<PartitionLag>]) -> Vec<BTreeMap<At, Unread>> {
     find_unread(cluster, groups, &mut BTreeSet::new()).await

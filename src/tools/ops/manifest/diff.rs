@@ -30,7 +30,6 @@ pub enum Action {
 /// The kind of resource.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "lowercase")]
-#[allow(missing_docs)]
 pub enum Kind {
     Topic,
     Broker,

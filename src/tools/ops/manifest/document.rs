@@ -63,7 +63,7 @@ impl Manifest {
     /// Parses and validates a manifest.
     ///
     /// # Errors
-    /// As for [`Declared::parse`].
+    /// [`OpsError::Invalid`] with the position of a syntax error, or the name of an invalid entry.
     pub fn parse(text: &str) -> Result<Manifest> {
         let Sections { cluster, owns, topics, configs, quotas, users, acls, schemas } =
             yaml::parse(text).map_err(OpsError::Invalid)?;

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, HashSet};
 use serde::{Deserialize, Serialize};
 
 use super::acls::{self, DeclaredAcls};
+#[cfg(test)]
 use super::yaml;
 use crate::{OpsError, Result};
 
@@ -156,6 +157,7 @@ impl Declared {
     ///
     /// # Errors
     /// [`OpsError::Invalid`] with the position of a syntax error, or the name of an invalid entry.
+    #[cfg(test)]
     pub(crate) fn parse(text: &str) -> Result<Declared> {
         let mut declared: Declared = yaml::parse(text).map_err(OpsError::Invalid)?;
         declared.remove_units();

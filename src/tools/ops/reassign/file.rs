@@ -198,11 +198,7 @@ pub fn format(replicas: &BTreeMap<At, Vec<i32>>, log_dirs: &LogDirs) -> String {
 
 /// Writes and syncs the undo file, including the throttles from before a throttled reassignment. Never overwrites a
 /// file, because it may be the only undo file of an earlier reassignment.
-fn save(path: &Path, replicas: &BTreeMap<At, Vec<i32>>, prior: Option<&PriorThrottles>) -> std::io::Result<()> {
-    save_with_ids(path, replicas, prior, &BTreeMap::new())
-}
-
-pub fn save_with_ids(
+pub fn save(
     path: &Path,
     replicas: &BTreeMap<At, Vec<i32>>,
     prior: Option<&PriorThrottles>,
@@ -273,10 +269,13 @@ mod tests {
         let path = dir.path().join("undo.json");
         let replicas = replicas(&parse(PLAN).unwrap());
         let prior = PriorThrottles { brokers: [(1, BTreeMap::new())].into(), topics: BTreeMap::new() };
-        save(&path, &replicas, Some(&prior)).unwrap();
+        save(&path, &replicas, Some(&prior), &BTreeMap::new()).unwrap();
         let text = std::fs::read_to_string(&path).unwrap();
         assert_eq!(parse(&text).unwrap().len(), 2);
         assert_eq!((super::prior_throttles(&text), super::prior_throttles(PLAN)), (Some(prior), None));
-        assert_eq!(save(&path, &replicas, None).unwrap_err().kind(), std::io::ErrorKind::AlreadyExists);
+        assert_eq!(
+            save(&path, &replicas, None, &BTreeMap::new()).unwrap_err().kind(),
+            std::io::ErrorKind::AlreadyExists
+        );
     }
 }

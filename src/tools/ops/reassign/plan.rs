@@ -78,11 +78,13 @@ impl Plan {
     }
 
     /// Returns the total number of bytes to copy.
+    #[cfg(test)]
     pub(crate) fn bytes(&self) -> u64 {
         self.moves.iter().map(|m| m.bytes).sum()
     }
 
     /// Returns the number of replicas to copy.
+    #[cfg(test)]
     pub(crate) fn replicas(&self) -> usize {
         self.moves.iter().map(|m| m.adding().count()).sum()
     }
@@ -90,11 +92,6 @@ impl Plan {
     /// Returns the target assignment.
     pub fn target(&self) -> BTreeMap<At, Vec<i32>> {
         self.moves.iter().map(|m| (m.at(), m.to.clone())).to_map()
-    }
-
-    /// Returns the original assignment, for the undo file.
-    pub(crate) fn undo(&self) -> BTreeMap<At, Vec<i32>> {
-        self.moves.iter().map(|m| (m.at(), m.from.clone())).to_map()
     }
 }
 
@@ -127,27 +124,6 @@ impl From<PlanError> for OpsError {
         };
         OpsError::Blocked { message: error.to_string(), details: Vec::new(), hint: hint.to_owned() }
     }
-}
-
-/// Plans a change of every partition's replication factor to `factor`.
-fn replication_factor(layout: &Layout, factor: usize) -> Result<Plan, PlanError> {
-    Plan::toward(layout, &Goal::ReplicationFactor(factor))
-}
-
-/// Plans moving all replicas off one broker, which may already be down.
-///
-/// # Errors
-/// [`PlanError::TooFewBrokers`] if the other brokers cannot host every replica.
-fn drain(layout: &Layout, broker: i32) -> Result<Plan, PlanError> {
-    Plan::toward(layout, &Goal::Drain([broker].into()))
-}
-
-/// Plans replacing one broker with another. A partition that is already on both gets a third broker.
-///
-/// # Errors
-/// [`PlanError::NoSuchBroker`] if the new broker is not live.
-fn replace(layout: &Layout, old: i32, new: i32) -> Result<Plan, PlanError> {
-    Plan::toward(layout, &Goal::Replace { old, new })
 }
 
 #[cfg(test)]

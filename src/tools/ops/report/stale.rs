@@ -18,7 +18,6 @@ use logbus_model::{CollectRows as _, ErrorCode, TimestampMs, plural};
 /// The kind of resource.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "lowercase")]
-#[allow(missing_docs)]
 pub enum Kind {
     Topic,
     Group,

@@ -55,7 +55,12 @@ impl Survey {
     }
 
     /// Returns the reasons of `can-restart`, and the other brokers that are down.
-    pub(crate) async fn blockers(&self, cluster: &Cluster, id: i32, allow_downtime: bool) -> Result<Vec<Blocker>, Failure> {
+    pub(crate) async fn blockers(
+        &self,
+        cluster: &Cluster,
+        id: i32,
+        allow_downtime: bool,
+    ) -> Result<Vec<Blocker>, Failure> {
         let node = plan::find(&self.nodes, id)?;
         let mut blockers = Vec::new();
         if node.is_down && !node.is_dedicated_controller {

@@ -4,7 +4,6 @@ mod transfer;
 
 use std::collections::BTreeMap;
 use std::fs::File;
-use std::path::PathBuf;
 use std::sync::atomic::AtomicBool;
 use std::time::{Duration, Instant};
 
@@ -26,15 +25,6 @@ use logbus_model::TimestampMs;
 use logbus_ops::topic_patterns::TopicSelection;
 use logbus_ops::{OpsError, Result};
 use logbus_registry::RegistryClient;
-
-/// The place to write a backup to.
-#[derive(Debug)]
-pub(crate) enum Destination {
-    /// A directory. If it already holds a backup, the run adds to it.
-    Directory(PathBuf),
-    /// A stream, which always gets a full backup.
-    Stream(File),
-}
 
 /// Options for [`create`].
 #[derive(Default)]
@@ -94,29 +84,11 @@ pub struct TopicReport {
     pub groups: Vec<String>,
 }
 
-/// Backs up a cluster until the end offsets are reached or `stop` is set. Progress is counted in offsets.
+/// Backs up a cluster, with the groups that match `groups`, until the end offsets are reached or `stop` is set. Progress
+/// is counted in offsets. The thread blocks while the lock of a killed writer expires.
 ///
 /// # Errors
-/// Fails if the cluster, the registry or the destination fails. A directory keeps what was written until then.
-pub(crate) async fn create(
-    cluster: &Cluster,
-    destination: Destination,
-    options: &CreateOptions,
-    stop: &AtomicBool,
-    on_progress: OnProgress<'_>,
-) -> Result<CreateReport, BackupError> {
-    let target = match destination {
-        Destination::Directory(path) => Target::Place(Location::directory(&path)),
-        Destination::Stream(file) => Target::Stream(file),
-    };
-    create_at(cluster, target, options, &["*".to_owned()], stop, on_progress).await
-}
-
-/// Like [`create`], also for a bucket, and for the groups that match `groups`. The thread blocks while the lock of a
-/// killed writer expires.
-///
-/// # Errors
-/// See [`create`].
+/// Fails if the cluster, the registry or the destination fails. What was written until then is kept.
 pub fn create_at<'f>(
     cluster: &'f Cluster,
     target: Target,

@@ -13,8 +13,7 @@ use crate::transfer::{Expiry, TransferError};
 use logbus_client::shortfall::{Part, Shortfall};
 use logbus_client::{At, Isolation, LocalBoxFuture};
 use logbus_model::CollectRows as _;
-use logbus_ops::{OpsError, Result};
-use logbus_wire::compression::Codec;
+use logbus_ops::Result;
 
 /// Time between two looks at the end offsets of a source that has no new records.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
@@ -38,25 +37,12 @@ pub struct Outcome {
     pub expiries: BTreeMap<String, Expiry>,
 }
 
-/// Copies until the last stable offsets are reached or `stop` is set. All sent records are acknowledged and checkpointed before
-/// it returns.
+/// Copies until the last stable offsets are reached or `stop` is set. All sent records are acknowledged and checkpointed
+/// before it returns.
 ///
 /// # Errors
-/// Returns [`OpsError`] if a topic does not exist or has too few partitions, if a cluster does not respond, or if the
-/// saved progress no longer applies. The next run resumes from the last checkpoint.
-pub(crate) async fn run(job: &Job, stop: &AtomicBool, on_progress: impl FnMut(CopyProgress)) -> Result<Report> {
-    let options = Options { keeps_codec: job.producer.compression.codec == Codec::None, ..Options::default() };
-    match copy_all(job, &options, stop, on_progress).await {
-        Ok(outcome) => Ok(outcome.report),
-        Err(TransferError::Ops(error)) => Err(error),
-        Err(error) => Err(OpsError::Invalid(error.to_string())),
-    }
-}
-
-/// Like [`run`], with further options, and also returns what the copy left out.
-///
-/// # Errors
-/// As for [`run`], and if the schemas cannot be transferred.
+/// Fails if a topic does not exist or has too few partitions, if a cluster or a registry fails, or if the saved progress
+/// no longer applies. The next run resumes from the last checkpoint.
 pub fn run_with<'f>(
     job: &'f Job,
     options: &'f Options,

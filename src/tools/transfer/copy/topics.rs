@@ -147,25 +147,11 @@ async fn describe(cluster: &Cluster, names: &[String]) -> Result<BTreeMap<String
     Ok(existing)
 }
 
-/// Checks that every destination topic exists, before anything is copied. With `create`, missing topics are created
-/// with the partition count and configs of their sources, or only validated in a dry run. Returns their names.
+/// Checks that every destination topic exists, and updates the pairs. With `create`, missing topics and partitions are
+/// created like their sources, or only validated in a dry run.
 ///
 /// # Errors
 /// Fails if a topic is missing and `create` is not set, or if it cannot be created.
-pub(crate) async fn prepare_destinations(job: &Job, pairs: &[(String, String)], create: bool) -> Result<Vec<String>> {
-    let mut described = describe_pairs(job, pairs).await?;
-    if let Some((from, _)) = pairs.iter().find(|(from, _)| described.iter().all(|pair| pair.from != *from)) {
-        job.source.topic(from, true).await?;
-    }
-    described.retain(|pair| pair.destination_partitions.is_none());
-    Ok(create_destinations(job, &mut described, create).await?.created)
-}
-
-/// Like [`prepare_destinations`], and with `create` also adds the partitions that a destination lacks. It updates
-/// the pairs.
-///
-/// # Errors
-/// As for [`prepare_destinations`].
 pub fn create_destinations<'f>(
     job: &'f Job,
     pairs: &'f mut [TopicPair],

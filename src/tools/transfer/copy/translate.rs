@@ -14,7 +14,7 @@ use serde::Serialize;
 
 use super::copier::readable_configs;
 use super::foreign::ForeignRecords;
-use super::job::{Job, Report};
+use super::job::Job;
 use super::offset_metadata;
 use super::route::{Partitioning, Route};
 use super::state::Resume;
@@ -194,23 +194,6 @@ impl Job {
 ///
 /// # Errors
 /// Fails if a cluster does not respond, or if a copy did not keep the partitions of its records.
-pub(crate) async fn translate_offsets(copies: &[(Job, Report)], patterns: &[String]) -> Result<Translation> {
-    let copied = |(job, report): &(Job, Report)| Copied {
-        is_whole: false,
-        job: Arc::new(job.clone()),
-        source_id: None,
-        next: report.next.clone(),
-        maps: BTreeMap::new(),
-        foreign: BTreeMap::new(),
-        rewrites_ids: false,
-    };
-    translate_copied(&copies.iter().map(copied).collect::<Vec<_>>(), patterns).await
-}
-
-/// Like [`translate_offsets`], with offset maps.
-///
-/// # Errors
-/// As for [`translate_offsets`].
 pub fn translate_copied<'f>(copies: &'f [Copied], patterns: &'f [String]) -> LocalBoxFuture<'f, Result<Translation>> {
     Box::pin(async move {
         let Some(first) = copies.first().map(|copied| &copied.job) else { return Ok(Translation::default()) };

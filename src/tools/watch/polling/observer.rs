@@ -38,7 +38,7 @@ impl Observation {
         match self {
             Observation::Part(poll) => snapshot.apply(*poll),
             Observation::Connectors { cluster, result, at } => {
-                snapshot.take_connectors_of(cluster.as_deref(), result, at);
+                snapshot.take_connectors(cluster.as_deref(), result, at);
             }
             Observation::Inventory { inventory, at } => snapshot.take_inventory(inventory, at),
             Observation::Survey(result) => survey::apply(snapshot, result),
@@ -49,9 +49,7 @@ impl Observation {
     pub fn record(self, recorder: &mut Recorder) -> io::Result<Vec<u8>> {
         match self {
             Observation::Part(poll) => recorder.record_poll(*poll),
-            Observation::Connectors { cluster, result, at } => {
-                recorder.take_connectors_of(cluster.as_deref(), result, at)
-            }
+            Observation::Connectors { cluster, result, at } => recorder.take_connectors(cluster.as_deref(), result, at),
             Observation::Inventory { inventory, at } => recorder.take_inventory(inventory, at),
             Observation::Survey(result) => recorder.take_survey(result),
         }

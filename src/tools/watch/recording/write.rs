@@ -134,18 +134,13 @@ impl Recorder {
     }
 
     /// Records the result of a Connect poll, without configs and traces.
-    pub(crate) fn take_connectors(&mut self, result: ConnectorsResult, at: i64) -> io::Result<Vec<u8>> {
-        self.take_connectors_of(None, result, at)
-    }
-
-    /// Like [`Recorder::take_connectors`], for one of several Connect clusters.
-    pub(crate) fn take_connectors_of(
+    pub(crate) fn take_connectors(
         &mut self,
         cluster: Option<&str>,
         result: ConnectorsResult,
         at: i64,
     ) -> io::Result<Vec<u8>> {
-        self.snapshot.take_connectors_of(cluster, result, at);
+        self.snapshot.take_connectors(cluster, result, at);
         self.write_line(None)
     }
 

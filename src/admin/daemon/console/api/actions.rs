@@ -205,15 +205,7 @@ async fn authorize_service(caller: &ClusterContext, change: Option<&ClientChange
 }
 
 fn context(caller: &ClusterContext) -> ActionContext {
-    let config = &caller.managed.config;
-    ActionContext {
-        cluster: caller.cluster.clone(),
-        role: caller.grants.highest_role(),
-        cluster_name: config.name.clone(),
-        properties: config.properties.clone(),
-        command_options: config.command_options.clone(),
-        registry: caller.registry(),
-    }
+    ActionContext { cluster: caller.cluster.clone(), role: caller.grants.highest_role() }
 }
 
 fn owner(caller: &ClusterContext) -> Owner {

@@ -77,7 +77,7 @@ impl PartitionSummary {
         trust: &Trust,
     ) -> PartitionSummary {
         let out = trust.out(partition);
-        let state = trust.state_needing(partition, snapshot.needed_in_sync(topic, partition));
+        let state = trust.state(partition, snapshot.needed_in_sync(topic, partition));
         let row = PartitionRow { topic: topic.name.clone(), sample: partition.clone(), out, state };
         PartitionSummary {
             level: row.health().into(),
@@ -169,8 +169,7 @@ pub(super) async fn list_partitions(
         let all = snapshot.snapshot.topics.iter().flat_map(|topic| topic.partitions.iter().map(move |p| (topic, p)));
         all.filter(|(_, partition)| filter.broker.is_none_or(|id| partition.replicas.contains(&id)))
             .filter(|(topic, partition)| {
-                !filter.problems
-                    || trust.state_needing(partition, snapshot.needed_in_sync(topic, partition)) != State::Ok
+                !filter.problems || trust.state(partition, snapshot.needed_in_sync(topic, partition)) != State::Ok
             })
             .map(|(topic, partition)| PartitionSummary::new(snapshot, topic, partition, &trust))
             .collect()

@@ -140,13 +140,13 @@ fn a_failed_task_is_reported_with_its_cause_until_connect_stops_responding() {
     let cause = Some("IOException: \"/out\" is full".to_owned());
     let tasks = vec![Task { state: State::Failed, cause: cause.clone(), ..Task::default() }];
     let sink = Connector { name: "files".into(), state: State::Running, cause, tasks, ..Connector::default() };
-    cluster.take_connectors(Ok(vec![sink]), cluster.now);
+    cluster.take_connectors(None, Ok(vec![sink]), cluster.now);
     let task = r#"{connector="files",task="0",state="FAILED",cause="IOException: \"/out\" is full"} 1"#;
     assert_eq!(samples(&cluster, "task_state"), [task]);
     let check = r#"{check="failed connectors",level="fail",detail="task 0 of connector files failed: IOException"#;
     assert!(samples(&cluster, "check_info")[0].starts_with(check));
 
-    cluster.take_connectors(Err("connection refused".into()), cluster.now);
+    cluster.take_connectors(None, Err("connection refused".into()), cluster.now);
     assert_eq!(samples(&cluster, "connect_up"), ["0"]);
     assert_eq!(samples(&cluster, "task_state"), [""; 0]);
     assert!(samples(&cluster, "check_level").contains(&r#"{check="failed connectors",level="unknown"} 1"#.into()));

@@ -37,16 +37,12 @@ pub struct Api {
 
 impl Api {
     /// Returns the operation on the cluster that every request needs, if there is one. It is checked before the handler runs.
+    #[cfg(test)]
     pub(crate) const fn required_cluster_operation(&self) -> Option<Operation> {
         match self.authorization {
             Authorization::Cluster(operation, _) => Some(operation),
             Authorization::Open | Authorization::InHandler | Authorization::Token(_) => None,
         }
-    }
-
-    /// Returns whether a principal with these ACLs is authorized for the [`Api::required_cluster_operation`].
-    pub(crate) fn is_authorized(&self, permissions: &Permissions) -> bool {
-        self.cluster_denial(permissions).is_none()
     }
 
     /// Returns the function that rejects a request if its principal is not authorized for the [`Api::required_cluster_operation`].

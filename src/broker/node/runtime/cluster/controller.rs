@@ -33,7 +33,6 @@ use logbus_state::controller::{
     AlterConfigs, ConfigRules, Context, Decision, Defaults, HeartbeatReply, ProducerIdBlock, Refusal,
     allocate_producer_ids, alter_configs, broker_heartbeat, register_broker, unregister_broker,
 };
-use logbus_wire::messages::broker_heartbeat::BrokerHeartbeatRequest;
 use logbus_wire::messages::broker_registration::BrokerRegistrationRequest;
 use logbus_wire::messages::replica_log_info::HeartbeatWithLogInfo;
 use logbus_wire::records::metadata::{
@@ -137,11 +136,6 @@ impl Controller {
         self.node_id
     }
 
-    /// Returns the metadata quorum.
-    fn quorum(&self) -> &Arc<dyn Quorum> {
-        &self.quorum
-    }
-
     /// Returns the command latencies.
     pub fn times(&self) -> &ControllerTimes {
         &self.times
@@ -218,19 +212,8 @@ impl Controller {
         pending.await.map(|reply| reply.answer)
     }
 
-    /// Handles a broker heartbeat.
-    ///
-    /// # Errors
-    /// `NOT_CONTROLLER`, `STALE_BROKER_EPOCH`, `BROKER_ID_NOT_REGISTERED`.
-    pub(crate) async fn heartbeat(&self, request: BrokerHeartbeatRequest) -> Result<HeartbeatReply, Refusal> {
-        self.heartbeat_with_log_info(HeartbeatWithLogInfo::new(request, None)).await
-    }
-
-    /// Like [`Controller::heartbeat`], and passes the broker's log infos on to unclean recovery.
-    pub(crate) async fn heartbeat_with_log_info(
-        &self,
-        request: HeartbeatWithLogInfo,
-    ) -> Result<HeartbeatReply, Refusal> {
+    /// Handles a broker heartbeat, and passes the broker's log infos on to unclean recovery.
+    pub(crate) async fn heartbeat(&self, request: HeartbeatWithLogInfo) -> Result<HeartbeatReply, Refusal> {
         let (request, log_infos) = request.split();
         let id = BrokerId(request.broker_id);
         let epoch = request.broker_epoch;

@@ -25,6 +25,7 @@ use tokio::time::Instant;
 use self::channels::{Channels, Purpose};
 use super::controller::{Controller, ControllerReply};
 use super::peers::connector::Connector;
+#[cfg(test)]
 use super::peers::security::Outbound;
 use super::quorum::{Leadership, Quorum};
 use crate::runtime::security::origin::Origin;
@@ -34,8 +35,8 @@ use logbus_state::controller::{Absence, Refusal};
 use logbus_wire::messages::envelope::{EnvelopeRequest, EnvelopeResponse};
 use logbus_wire::schema::Request;
 
-pub use envelope::{Enveloped, enclose};
 pub(crate) use envelope::{EnvelopeError, sender};
+pub use envelope::{Enveloped, enclose};
 pub use forwarded::Forwarded;
 pub(crate) use own_vote::OwnVote;
 pub(crate) use registration::record_of;
@@ -107,6 +108,7 @@ fn malformed_response(address: &str, why: &EnvelopeError) -> Refusal {
 impl ControllerLink {
     /// Creates a link. `local` is the controller of this process, if it has that role. `timeout` applies to each
     /// request.
+    #[cfg(test)]
     pub(crate) fn open(
         local: Option<Controller>,
         quorum: Arc<dyn Quorum>,

@@ -204,7 +204,7 @@ impl Lifecycle {
         let log_infos = self.replicas.as_ref().map(|replicas| replicas.log_infos(&metadata.peek()));
         let is_recovering = |log: &ReplicaLogInfo| log.error_code == ErrorCode::ReplicaNotAvailable.code();
         let has_logs_to_report = log_infos.iter().flatten().any(is_recovering);
-        let response = controller.heartbeat_with_log_info(HeartbeatWithLogInfo::new(request, log_infos)).await?;
+        let response = controller.heartbeat(HeartbeatWithLogInfo::new(request, log_infos)).await?;
         if response.should_shut_down {
             self.state.send_replace(BrokerState::MayStop);
             return Ok(Next::Stop);

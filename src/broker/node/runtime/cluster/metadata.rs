@@ -50,12 +50,6 @@ impl MetadataCache {
         self.image.load()
     }
 
-    /// Returns the cell that holds the latest image, for callers that keep a handle to it. Only
-    /// [`MetadataCache::publish`] may store into it.
-    pub(crate) fn cell(&self) -> Arc<ArcSwap<MetadataImage>> {
-        Arc::clone(&self.image)
-    }
-
     /// Returns the latest image and a receiver for every later update.
     pub fn subscribe(&self) -> (Arc<MetadataImage>, Updates) {
         let (send, receive) = mpsc::unbounded_channel();

@@ -42,14 +42,13 @@ use std::pin::Pin;
 use bytes::Bytes;
 use tokio::sync::watch;
 
-pub(crate) use adaptive::start_controller_with;
-pub(crate) use adaptive::{AdaptiveQuorum, start_controller};
+pub(crate) use adaptive::start_controller;
 pub(crate) use disk::MetadataDisk;
 pub(crate) use identity::is_voter;
 pub(crate) use kafka_voters::{OnKafkaVoters, refuse_kafka_voters};
 pub(crate) use machine::newest_snapshot_image;
-pub(crate) use observer::start_observer_with;
-pub(crate) use observer::{ObserverQuorum, start_observer};
+pub(crate) use observer::start_observer;
+#[cfg(test)]
 pub(crate) use raft::{RaftQuorum, start_voter};
 pub use rpc::PEER_API_KEY;
 pub(crate) use stats::QuorumStats;

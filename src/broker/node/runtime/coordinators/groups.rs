@@ -18,6 +18,6 @@ mod journal_tests;
 #[cfg(test)]
 mod tests;
 
-pub(crate) use coordinator::MAX_STRING_BYTES;
 pub use coordinator::GroupCoordinator;
+pub(crate) use coordinator::MAX_STRING_BYTES;
 pub(crate) use coordinator::{CoordinatorSettings, FetchedOffset};

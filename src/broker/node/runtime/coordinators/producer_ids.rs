@@ -37,7 +37,11 @@ impl ProducerIdManager {
     /// # Errors
     /// COORDINATOR_LOAD_IN_PROGRESS while no id is available. The client retries, and succeeds after a controller
     /// failover or once this broker has registered again.
-    pub(crate) async fn next(&self, controller: &ControllerLink, metadata: &MetadataCache) -> Result<ProducerId, ErrorCode> {
+    pub(crate) async fn next(
+        &self,
+        controller: &ControllerLink,
+        metadata: &MetadataCache,
+    ) -> Result<ProducerId, ErrorCode> {
         let registration = metadata.peek().broker(self.broker).map(|registration| registration.epoch);
         let epoch = registration.ok_or(ErrorCode::CoordinatorLoadInProgress)?;
         self.next_with_epoch(controller, epoch).await.map_err(|refusal| {

@@ -69,7 +69,6 @@ impl<const KEYS: usize> RequestTimes<KEYS> {
 
 /// A snapshot of one API's request times. The phases are those of [`RequestTime`].
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-#[allow(missing_docs)]
 pub struct RequestTimesSnapshot {
     pub queue: DurationsSnapshot,
     pub local: DurationsSnapshot,

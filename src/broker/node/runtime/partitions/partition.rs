@@ -18,7 +18,7 @@ pub(crate) use self::following::{FollowerOutcome, LeaderResponse};
 use self::lock::PartitionLock;
 pub use self::log::PartitionLog;
 pub(crate) use self::loss::set_replica_aside;
-pub(crate) use self::moving::{COPIED_AT_ONCE, CopyError, MoveProgress, Swapped};
+pub(crate) use self::moving::{CopyError, Swapped};
 pub(crate) use self::opening::run_blocking;
 pub(crate) use self::read::{FetchWait, FollowerRead, ReadRequest, ReadResult};
 pub(crate) use self::resumed::Restart;

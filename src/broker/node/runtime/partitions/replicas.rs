@@ -110,12 +110,7 @@ pub(crate) struct Placement {
 
 impl Replicas {
     /// Creates an empty set of replicas. `page_cache` limits how much of their logs stays cached.
-    pub(crate) fn new(broker_id: BrokerId, dirs: LogDirs, page_cache: Option<Arc<PageCacheBound>>) -> Arc<Replicas> {
-        Replicas::with_writeback(broker_id, dirs, page_cache, true)
-    }
-
-    /// Like [`Replicas::new`], with or without paced writeback.
-    pub(crate) fn with_writeback(
+    pub(crate) fn new(
         broker_id: BrokerId,
         dirs: LogDirs,
         page_cache: Option<Arc<PageCacheBound>>,
@@ -454,13 +449,6 @@ impl Replicas {
             index.names.remove(&earlier);
         }
         replaced
-    }
-
-    /// Applies a new config to all partitions of a topic.
-    pub(crate) fn configure(&self, topic: &str, config: &Arc<PartitionConfig>) {
-        for partition in self.of_topic(topic) {
-            partition.configure(Arc::clone(config));
-        }
     }
 
     /// Returns the ids of the cordoned directories, which heartbeats also report (KIP-1066).

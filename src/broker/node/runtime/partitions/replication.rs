@@ -47,7 +47,9 @@ use super::partition::Partition;
 use super::replicas::Replicas;
 use crate::runtime::cluster::metadata::MetadataCache;
 use crate::runtime::cluster::peers::connector::Connector;
+#[cfg(test)]
 use crate::runtime::cluster::peers::security::Outbound;
+#[cfg(test)]
 use logbus_client::Security;
 use logbus_config::BrokerConfig;
 use logbus_model::{BrokerId, LeaderEpoch, TimestampMs, java_string_hash};
@@ -161,6 +163,7 @@ pub(crate) struct Throttles {
 
 impl Replication {
     /// Creates a manager that follows no partitions yet.
+    #[cfg(test)]
     pub(crate) fn with_security(
         settings: ReplicationSettings,
         security: Security,
@@ -305,6 +308,7 @@ impl Replication {
     }
 
     /// Returns the number of partitions that this broker follows.
+    #[cfg(test)]
     fn followed(&self) -> usize {
         self.registry.lock().followed.len()
     }

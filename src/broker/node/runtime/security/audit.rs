@@ -17,8 +17,8 @@ use foldhash::fast::RandomState;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-pub use self::event::{Change, Kind};
 pub(crate) use self::event::{Access, Event, EventDetails, Login, entry_json, is_denial};
+pub use self::event::{Change, Kind};
 use self::writer::{Target, Writer};
 use super::origin::Origin;
 use crate::runtime::support::log_rate_limiter::{LogRateLimiter, RefusalLogLimiter};

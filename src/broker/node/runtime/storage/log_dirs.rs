@@ -231,11 +231,6 @@ impl LogDir {
         self.failure.get().map(String::as_str)
     }
 
-    /// Takes the directory offline. Returns `true` if it was online.
-    pub(crate) fn fail(&self) -> bool {
-        self.fail_with(&"an I/O error")
-    }
-
     pub(in crate::runtime) fn fail_with(&self, cause: &dyn Display) -> bool {
         let is_first = self.failure.set(cause.to_string()).is_ok();
         if is_first {
@@ -406,6 +401,7 @@ impl LogDirs {
     ///
     /// # Errors
     /// Fails if a directory belongs to another cluster or node, or if none is usable.
+    #[cfg(test)]
     pub(crate) fn open(
         paths: &[PathBuf],
         metadata_dir: &Path,

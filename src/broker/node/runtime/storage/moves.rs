@@ -54,7 +54,7 @@ struct MoveState {
 
 impl FutureReplica {
     fn new(partition: Arc<Partition>, home: Arc<LogDirContext>, to: Uuid, path: PathBuf) -> FutureReplica {
-        let work = Mutex::new(MoveState { moving: Move::new(to), log: None, truncations: None, done: false });
+        let work = Mutex::new(MoveState { moving: Move::default(), log: None, truncations: None, done: false });
         let over = AtomicBool::new(false);
         let end = AtomicI64::new(0);
         let size = AtomicU64::new(0);

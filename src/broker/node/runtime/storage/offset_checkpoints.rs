@@ -227,38 +227,14 @@ impl OffsetCheckpoints {
     }
 
     /// Writes a file if any of its entries has changed since the last successful write.
-    fn write(&mut self, file: CheckpointFile, dir: &Path) -> Result<(), LogError> {
+    #[cfg(test)]
+    pub(crate) fn write(&mut self, file: CheckpointFile, dir: &Path) -> Result<(), LogError> {
         let current = self.of(file);
         if current.saved_version < current.version {
             file.write_if_newer(dir, &current.offsets, current.version, &current.file)?;
             current.saved_version = current.version;
         }
         Ok(())
-    }
-
-    /// Writes `cleaner-offset-checkpoint` if it has changed.
-    pub fn write_compacted(&mut self, dir: &Path) -> Result<(), LogError> {
-        self.write(CheckpointFile::Compacted, dir)
-    }
-
-    /// Writes `recovery-point-offset-checkpoint` if it has changed.
-    pub fn write_recovery_points(&mut self, dir: &Path) -> Result<(), LogError> {
-        self.write(CheckpointFile::RecoveryPoints, dir)
-    }
-
-    /// Writes `replication-offset-checkpoint` if it has changed.
-    pub fn write_high_watermarks(&mut self, dir: &Path) -> Result<(), LogError> {
-        self.write(CheckpointFile::HighWatermarks, dir)
-    }
-
-    /// Writes `log-start-offset-checkpoint` if it has changed.
-    pub fn write_log_starts(&mut self, dir: &Path) -> Result<(), LogError> {
-        self.write(CheckpointFile::LogStarts, dir)
-    }
-
-    /// Writes the checkpoint of written but unsynced offsets if it has changed.
-    pub fn write_written(&mut self, dir: &Path) -> Result<(), LogError> {
-        self.write(CheckpointFile::Written, dir)
     }
 }
 
@@ -277,16 +253,16 @@ mod tests {
         let path = dir.path().join(RECOVERY_POINT_CHECKPOINT);
         let mut checkpoints = OffsetCheckpoints::open(dir.path());
         checkpoints.recovery_points.set(&name(0), Offset::ZERO);
-        checkpoints.write_recovery_points(dir.path()).unwrap();
+        checkpoints.write(CheckpointFile::RecoveryPoints, dir.path()).unwrap();
         assert!(!path.exists(), "a partition at offset 0 has no entry");
         checkpoints.recovery_points.set(&name(1), Offset(5));
-        checkpoints.write_recovery_points(dir.path()).unwrap();
+        checkpoints.write(CheckpointFile::RecoveryPoints, dir.path()).unwrap();
         std::fs::remove_file(&path).unwrap();
         checkpoints.recovery_points.set(&name(1), Offset(5));
-        checkpoints.write_recovery_points(dir.path()).unwrap();
+        checkpoints.write(CheckpointFile::RecoveryPoints, dir.path()).unwrap();
         assert!(!path.exists());
         checkpoints.recovery_points.set(&name(1), Offset(6));
-        checkpoints.write_recovery_points(dir.path()).unwrap();
+        checkpoints.write(CheckpointFile::RecoveryPoints, dir.path()).unwrap();
         assert_eq!(OffsetCheckpoints::open(dir.path()).recovery_points.get(&name(1)), Offset(6));
     }
 
@@ -305,7 +281,7 @@ mod tests {
             let mut checkpoints = checkpoints.lock();
             checkpoints.high_watermarks.set(&name(0), Offset(4));
             drop(busy_disk);
-            checkpoints.write_high_watermarks(dir.path()).unwrap();
+            checkpoints.write(CheckpointFile::HighWatermarks, dir.path()).unwrap();
         });
         assert_eq!(OffsetCheckpoints::open(dir.path()).high_watermarks.get(&name(0)), Offset(4));
         CheckpointFile::HighWatermarks
@@ -321,7 +297,7 @@ mod tests {
         (0..3).for_each(|n| checkpoints.high_watermarks.set(&name(n), Offset(7)));
         checkpoints.forget(&name(0));
         checkpoints.retain(|held| *held == name(2));
-        checkpoints.write_high_watermarks(dir.path()).unwrap();
+        checkpoints.write(CheckpointFile::HighWatermarks, dir.path()).unwrap();
         let read = OffsetCheckpoints::open(dir.path());
         assert_eq!([0, 1, 2].map(|n| read.high_watermarks.get(&name(n)).get()), [0, 0, 7]);
     }

@@ -106,7 +106,6 @@ struct Counters {
 
 /// The metrics of tiered storage. Sizes and lags cover the partitions that this broker leads.
 #[derive(Clone, Copy, Debug, Default)]
-#[allow(missing_docs)]
 pub struct TieringMetrics {
     pub copied_bytes: u64,
     pub fetched_bytes: u64,

@@ -66,6 +66,7 @@ impl<J: Send + 'static> Workers<J> {
     }
 
     /// Returns the number of jobs that are waiting for a thread.
+    #[cfg(test)]
     pub fn waiting(&self) -> usize {
         self.shared.queue.lock().jobs.len()
     }

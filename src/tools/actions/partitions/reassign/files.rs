@@ -13,7 +13,7 @@ use logbus_reassignment::Job;
 pub(super) fn write_undo_file(job: &Job, prior: Option<&PriorThrottles>) -> Result<()> {
     let path = &job.undo_file;
     let replicas = job.changes().map(|m| (m.at(), m.from.clone())).collect();
-    let Err(error) = file::save_with_ids(path, &replicas, prior, &job.topic_ids) else { return Ok(()) };
+    let Err(error) = file::save(path, &replicas, prior, &job.topic_ids) else { return Ok(()) };
     let hint = match error.kind() {
         std::io::ErrorKind::AlreadyExists => {
             "it may be the undo file of an earlier reassignment: keep it, and choose another path with --undo"

@@ -77,7 +77,7 @@ proptest! {
 
     #[test]
     fn another_factor_copies_only_what_it_must_and_spreads_over_racks(layout in layouts(), factor in 1..=3usize) {
-        let plan = replication_factor(&layout, factor).unwrap();
+        let plan = Plan::toward(&layout, &Goal::ReplicationFactor(factor)).unwrap();
         let usable: Vec<i32> = layout.brokers.keys().copied().collect();
         check_valid(&layout, &plan, &usable.iter().copied().collect());
         let now = after(&layout, &plan);
@@ -97,7 +97,7 @@ proptest! {
     fn a_drained_broker_is_empty_and_nothing_else_is_copied(layout in layouts(), broker in 1..=3i32) {
         let left: Vec<i32> = layout.brokers.keys().copied().filter(|id| *id != broker).collect();
         let largest = layout.partitions.values().map(|p| p.replicas.len()).max().unwrap();
-        let plan = match drain(&layout, broker) {
+        let plan = match Plan::toward(&layout, &Goal::Drain([broker].into())) {
             Ok(plan) => plan,
             Err(error) => {
                 prop_assert!(largest > left.len(), "{error}");
@@ -129,7 +129,7 @@ proptest! {
         let new = 9;
         layout.brokers.insert(new, layout.brokers[&old].clone());
         layout.brokers.remove(&old);
-        let plan = replace(&layout, old, new).unwrap();
+        let plan = Plan::toward(&layout, &Goal::Replace { old: old, new: new }).unwrap();
         check_valid(&layout, &plan, &layout.brokers.keys().copied().collect());
         for (at, replicas) in after(&layout, &plan) {
             let mut expected: Vec<i32> =
@@ -145,8 +145,8 @@ proptest! {
 #[test]
 fn rejects_unknown_brokers() {
     let layout = Layout { brokers: BTreeMap::from([(1, None)]), ..Layout::default() };
-    assert_eq!(drain(&layout, 7), Err(PlanError::NoSuchBroker(7)));
-    assert_eq!(replace(&layout, 1, 7), Err(PlanError::NoSuchBroker(7)));
+    assert_eq!(Plan::toward(&layout, &Goal::Drain([7].into())), Err(PlanError::NoSuchBroker(7)));
+    assert_eq!(Plan::toward(&layout, &Goal::Replace { old: 1, new: 7 }), Err(PlanError::NoSuchBroker(7)));
 }
 
 #[test]
@@ -157,7 +157,7 @@ fn rejects_a_factor_above_the_broker_count() {
         partitions: BTreeMap::from([(("t".to_owned(), 0), placed)]),
         ..Layout::default()
     };
-    let error = replication_factor(&layout, 3).unwrap_err();
+    let error = Plan::toward(&layout, &Goal::ReplicationFactor(3)).unwrap_err();
     assert_eq!(error.to_string(), "not enough brokers for t-0: 3 needed, 2 available");
 }
 
@@ -169,8 +169,8 @@ fn out_of_sync_replicas_are_removed_first() {
         partitions: BTreeMap::from([(("t".to_owned(), 0), placed)]),
         ..Layout::default()
     };
-    assert_eq!(replication_factor(&layout, 2).unwrap().moves[0].to, [1, 2]);
-    assert_eq!(replication_factor(&layout, 1).unwrap().moves[0].to, [1]);
+    assert_eq!(Plan::toward(&layout, &Goal::ReplicationFactor(2)).unwrap().moves[0].to, [1, 2]);
+    assert_eq!(Plan::toward(&layout, &Goal::ReplicationFactor(1)).unwrap().moves[0].to, [1]);
 }
 
 /// Brokers 1 and 2 on one rack, 3 and 4 on the other, of which 3 is down.
@@ -184,6 +184,6 @@ fn a_replica_on_an_offline_broker_counts_for_its_rack() {
         partitions: [(("t".to_owned(), 0), placed)].into(),
     };
     assert_eq!(layout.spread(&[4, 3]), 1);
-    let drained = drain(&layout, 1).unwrap();
+    let drained = Plan::toward(&layout, &Goal::Drain([1].into())).unwrap();
     assert_eq!(drained.moves[0].to, [2, 3], "4 is free, but would leave both on one rack");
 }

@@ -116,7 +116,7 @@ impl Node {
         let settings = LifecycleSettings { heartbeat_interval: Duration::from_secs(2), registration };
         let link = ControllerLink::open(
             Some(controller.clone()),
-            Arc::clone(controller.quorum()),
+            Arc::clone(&controller.quorum),
             &Outbound::default(),
             BrokerId(1),
             Duration::from_secs(4),
@@ -150,7 +150,7 @@ async fn standalone_node_bootstraps_registers_and_creates_topics() {
     assert_eq!(node.create("orders", 6).await, 0);
     assert_eq!(node.metadata.image().partition("orders", 5).map(|p| p.leader), Some(BrokerId(1)));
     assert_eq!(node.create("orders", 6).await, 36, "the topic already exists");
-    node.controller.quorum().shutdown().await;
+    node.controller.quorum.shutdown().await;
 }
 
 #[tokio::test]
@@ -166,7 +166,7 @@ async fn topics_configs_and_leadership_survive_a_clean_restart() {
     assert_eq!(node.controller.alter_configs(vec![change], false).await.unwrap().answer, [Ok(())]);
     let before = node.metadata.image().partition("orders", 0).unwrap().leader_epoch;
     node.lifecycle.leave().await;
-    node.controller.quorum().shutdown().await;
+    node.controller.quorum.shutdown().await;
 
     let again = Node::start(dir.path(), node.previous).await;
     let image = again.metadata.image();
@@ -178,7 +178,7 @@ async fn topics_configs_and_leadership_survive_a_clean_restart() {
         image.config(&ConfigResource::topic("orders")).and_then(|c| c.get("retention.ms").cloned()).as_deref(),
         Some("60000")
     );
-    again.controller.quorum().shutdown().await;
+    again.controller.quorum.shutdown().await;
 }
 
 #[tokio::test]
@@ -198,7 +198,7 @@ async fn concurrent_commands_are_processed_sequentially() {
     codes.sort_unstable();
     assert_eq!(codes, [[0; 10], [36; 10]].concat());
     assert_eq!(node.metadata.image().topic_count(), 10);
-    node.controller.quorum().shutdown().await;
+    node.controller.quorum.shutdown().await;
 }
 
 #[tokio::test]
@@ -211,7 +211,7 @@ async fn producer_ids_are_unique_across_restarts() {
         for _ in 0..1_500 {
             given.push(stock.next_with_epoch(&node.link, node.lifecycle.epoch()).await.unwrap().get());
         }
-        node.controller.quorum().shutdown().await;
+        node.controller.quorum.shutdown().await;
     }
     let count = given.len();
     given.sort_unstable();
@@ -224,7 +224,7 @@ async fn new_controller_aborts_an_open_metadata_transaction() {
     let dir = tempfile::tempdir().unwrap();
     let node = Node::start(dir.path(), -1).await;
     node.create("orders", 1).await;
-    let quorum = Arc::clone(node.controller.quorum());
+    let quorum = Arc::clone(&node.controller.quorum);
     let epoch = quorum.leadership().borrow().epoch;
     let half = [
         MetadataRecord::BeginTransactionRecord(BeginTransactionRecord::default()),
@@ -236,11 +236,11 @@ async fn new_controller_aborts_an_open_metadata_transaction() {
     quorum.shutdown().await;
 
     let again = Node::start(dir.path(), -1).await;
-    assert_eq!(again.controller.quorum().open_transaction(), None);
+    assert_eq!(again.controller.quorum.open_transaction(), None);
     assert!(again.metadata.image().topic("ghost").is_none());
     assert_eq!(again.create("ghost", 1).await, 0);
     assert!(again.metadata.image().topic("orders").is_some());
-    again.controller.quorum().shutdown().await;
+    again.controller.quorum.shutdown().await;
 }
 
 #[tokio::test]
@@ -278,7 +278,7 @@ async fn admin_requests_are_processed_and_committed() {
     let itself = UnregisterControllerRequest { controller_id: 1 };
     let itself = node.link.forward(&Origin::anonymous(), itself).await.unwrap().answer;
     assert_eq!(itself.error_message.as_deref(), Some("Controller cannot unregister itself while it is active."));
-    node.controller.quorum().shutdown().await;
+    node.controller.quorum.shutdown().await;
 }
 
 #[tokio::test]
@@ -286,7 +286,7 @@ async fn fences_a_colocated_broker_that_does_not_restart() {
     let dir = tempfile::tempdir().unwrap();
     let node = Node::start(dir.path(), -1).await;
     assert!(node.metadata.image().broker(BrokerId(1)).unwrap().is_active());
-    node.controller.quorum().shutdown().await;
+    node.controller.quorum.shutdown().await;
 
     let (controller, metadata) = start_controller(dir.path(), 200).await;
     let is_fenced = || metadata.image().broker(BrokerId(1)).is_some_and(|broker| broker.fenced);
@@ -297,7 +297,7 @@ async fn fences_a_colocated_broker_that_does_not_restart() {
         tokio::time::sleep(Duration::from_millis(10)).await;
     }
     assert!(is_fenced());
-    controller.quorum().shutdown().await;
+    controller.quorum.shutdown().await;
 }
 
 #[tokio::test]
@@ -308,7 +308,7 @@ async fn a_no_op_record_precedes_every_transaction_after_the_bootstrap() {
     node.create("orders", 2).await;
     // NoOp, Begin, the topic, two partitions, End.
     assert_eq!(node.metadata.image().offset(), before + 6);
-    node.controller.quorum().shutdown().await;
+    node.controller.quorum.shutdown().await;
 
     let topic = || MetadataRecord::TopicRecord(TopicRecord::default());
     let written: Vec<MetadataRecord> = wrap_in_transaction(vec![topic(), topic()], true).collect();

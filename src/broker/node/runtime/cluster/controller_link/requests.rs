@@ -13,7 +13,7 @@ use logbus_wire::messages::allocate_producer_ids::{AllocateProducerIdsRequest, A
 use logbus_wire::messages::alter_configs::{self, AlterConfigsRequest};
 use logbus_wire::messages::alter_partition::{AlterPartitionRequest, AlterPartitionResponse};
 use logbus_wire::messages::assign_replicas_to_dirs::{AssignReplicasToDirsRequest, AssignReplicasToDirsResponse};
-use logbus_wire::messages::broker_heartbeat::{BrokerHeartbeatRequest, BrokerHeartbeatResponse};
+use logbus_wire::messages::broker_heartbeat::BrokerHeartbeatResponse;
 use logbus_wire::messages::broker_registration::{BrokerRegistrationRequest, BrokerRegistrationResponse};
 use logbus_wire::messages::describe_quorum::{DescribeQuorumRequest, DescribeQuorumResponse};
 use logbus_wire::messages::incremental_alter_configs::{self, IncrementalAlterConfigsRequest};
@@ -147,22 +147,11 @@ impl ControllerLink {
         Ok(response.broker_epoch)
     }
 
-    /// Sends this broker's heartbeat. Does not retry.
-    ///
-    /// # Errors
-    /// NOT_CONTROLLER, STALE_BROKER_EPOCH, BROKER_ID_NOT_REGISTERED.
-    pub(crate) async fn heartbeat(&self, request: BrokerHeartbeatRequest) -> Result<HeartbeatReply, Refusal> {
-        self.heartbeat_with_log_info(HeartbeatWithLogInfo::new(request, None)).await
-    }
-
-    /// Like [`ControllerLink::heartbeat`], with the logs that unclean recovery needs.
-    pub(crate) async fn heartbeat_with_log_info(
-        &self,
-        request: HeartbeatWithLogInfo,
-    ) -> Result<HeartbeatReply, Refusal> {
+    /// Sends this broker's heartbeat, with the logs that unclean recovery needs. Does not retry.
+    pub(crate) async fn heartbeat(&self, request: HeartbeatWithLogInfo) -> Result<HeartbeatReply, Refusal> {
         let handle_local = |controller: Controller, request: HeartbeatWithLogInfo| -> super::Deciding<_> {
             Box::pin(async move {
-                let result = controller.heartbeat_with_log_info(request).await?;
+                let result = controller.heartbeat(request).await?;
                 let response = BrokerHeartbeatResponse {
                     is_caught_up: result.caught_up,
                     is_fenced: result.fenced,

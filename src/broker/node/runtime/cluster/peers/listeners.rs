@@ -44,16 +44,9 @@ pub(crate) fn renewed(
 }
 
 impl Peers {
-    /// Validates a change of TLS config for this node's listeners (`SslFactory`). Reads files.
-    ///
-    /// # Errors
-    /// Returns a message that names the listener and the problem.
-    pub(crate) fn check_listeners(&self, current: &BrokerConfig, proposed: &BrokerConfig) -> Result<(), String> {
-        self.check_tls_change(current, proposed, &[])
-    }
-
-    /// Like [`Peers::check_listeners`], and also validates the listeners that the configs in `edited` belong to. Kafka's
-    /// users set a store's location to its current value to reload the file, and expect an error if that fails.
+    /// Validates a change of TLS config for this node's listeners (`SslFactory`), including those that the configs in
+    /// `edited` belong to. Kafka's users set a store's location to its current value to reload the file, and expect an
+    /// error if that fails.
     pub(crate) fn check_tls_change(
         &self,
         current: &BrokerConfig,

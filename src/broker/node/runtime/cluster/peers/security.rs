@@ -88,17 +88,6 @@ impl Outbound {
         }
         Ok(Outbound { listener, security })
     }
-
-    /// Reloads the keystore and truststore for new connections.
-    ///
-    /// # Errors
-    /// See [`Outbound::new`]. The previous stores stay in effect.
-    pub fn reload(&self, properties: &Properties) -> Result<(), String> {
-        match &self.security.tls {
-            Some(tls) => tls.renew(properties).map_err(|error| error.to_string()),
-            None => Ok(()),
-        }
-    }
 }
 
 impl fmt::Display for PeerKind {

@@ -23,7 +23,6 @@ use super::{
     QuorumSettings, QuorumStatus, Voter, VoterChange, VoterRefusal,
 };
 use crate::runtime::cluster::peers::connector::Connector;
-use crate::runtime::cluster::peers::security::Outbound;
 use logbus_log::LogError;
 use logbus_model::{BrokerId, LeaderEpoch, Offset};
 use logbus_state::metadata::{MetadataImage, MetadataUpdate};
@@ -113,25 +112,6 @@ impl RoleFactory {
 /// # Errors
 /// [`QuorumError`] if the directory is unusable, or no voter or bootstrap server is known.
 pub(crate) async fn start_controller(
-    settings: &QuorumSettings,
-    outbound: &Outbound,
-    bootstrap: Vec<String>,
-    publish: impl Fn(MetadataUpdate) + Send + Sync + 'static,
-) -> Result<(Arc<AdaptiveQuorum>, MetadataImage), QuorumError> {
-    let connector = Connector::with_default_timeouts(outbound);
-    start_controller_with(
-        OnKafkaVoters::Exit,
-        settings,
-        MetadataDisk::default(),
-        &connector,
-        bootstrap,
-        Arc::new(publish),
-    )
-    .await
-}
-
-/// Like [`start_controller`], with a policy for voters that run Apache Kafka, and the limits of the disk.
-pub(crate) async fn start_controller_with(
     on_kafka_voters: OnKafkaVoters,
     settings: &QuorumSettings,
     disk: MetadataDisk,

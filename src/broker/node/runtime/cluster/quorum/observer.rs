@@ -27,7 +27,6 @@ use super::{
     QuorumSettings, QuorumStatus, Voter, VoterChange, VoterRefusal,
 };
 use crate::runtime::cluster::peers::connector::Connector;
-use crate::runtime::cluster::peers::security::Outbound;
 use logbus_log::LogError;
 use logbus_model::{BrokerId, ErrorCode, LeaderEpoch, Offset};
 use logbus_state::metadata::{MetadataImage, MetadataUpdate};
@@ -51,21 +50,7 @@ pub(crate) struct ObserverQuorum {
 /// Starts following the quorum as an observer. `bootstrap` lists the controllers to contact
 /// (`controller.quorum.bootstrap.servers`) in addition to the static voters. `publish` receives every metadata update
 /// in order. The first one loads the latest snapshot and is published before this function returns, with that image.
-///
-/// # Errors
-/// [`QuorumError`] if the directory is unusable, or no voter or bootstrap server is known.
 pub(crate) fn start_observer(
-    settings: &QuorumSettings,
-    outbound: &Outbound,
-    bootstrap: Vec<String>,
-    publish: impl Fn(MetadataUpdate) + Send + Sync + 'static,
-) -> Result<(Arc<ObserverQuorum>, MetadataImage), QuorumError> {
-    let connector = Connector::with_default_timeouts(outbound);
-    start_observer_with(settings, &MetadataDisk::default(), &connector, bootstrap, publish)
-}
-
-/// Like [`start_observer`], with the limits of the disk.
-pub(crate) fn start_observer_with(
     settings: &QuorumSettings,
     disk: &MetadataDisk,
     connector: &Connector,

@@ -32,6 +32,7 @@ use super::{
     QuorumSettings, QuorumStatus, VoterChange, VoterRefusal, voters,
 };
 use crate::runtime::cluster::peers::connector::Connector;
+#[cfg(test)]
 use crate::runtime::cluster::peers::security::Outbound;
 use logbus_log::LogError;
 use logbus_log::storage::METADATA_DIR;
@@ -74,6 +75,7 @@ impl fmt::Debug for RaftQuorum {
 ///
 /// # Errors
 /// [`QuorumError`] if the directory is unusable, or this node is not in the voter set.
+#[cfg(test)]
 pub(crate) async fn start_voter(
     settings: &QuorumSettings,
     outbound: &Outbound,

@@ -310,9 +310,14 @@ async fn voter_rejects_a_leader_that_contradicts_its_committed_records() {
 }
 
 /// Starts a controller that has an empty log, and reaches no leader.
-async fn empty_controller(dir: &Path) -> Arc<AdaptiveQuorum> {
+async fn empty_controller(dir: &Path) -> Arc<super::adaptive::AdaptiveQuorum> {
     let settings = QuorumSettings { metadata_dir: dir.join("joins"), ..formatted(dir) };
-    start_controller(&settings, &Outbound::default(), vec!["127.0.0.1:1".to_owned()], |_| {}).await.unwrap().0
+    let connector = crate::runtime::cluster::peers::connector::Connector::with_default_timeouts(&Outbound::default());
+    let bootstrap = vec!["127.0.0.1:1".to_owned()];
+    start_controller(OnKafkaVoters::Exit, &settings, MetadataDisk::default(), &connector, bootstrap, Arc::new(|_| {}))
+        .await
+        .unwrap()
+        .0
 }
 
 fn empty_append(directory_id: Uuid) -> Bytes {
@@ -321,7 +326,7 @@ fn empty_append(directory_id: Uuid) -> Bytes {
     Bytes::from(PeerRequest::Append(entries).write("cluster", 1, directory_id).unwrap())
 }
 
-async fn wait_until_votes(quorum: &AdaptiveQuorum, votes: bool) {
+async fn wait_until_votes(quorum: &super::adaptive::AdaptiveQuorum, votes: bool) {
     for _ in 0..POLLS {
         if quorum.votes() == votes {
             break;

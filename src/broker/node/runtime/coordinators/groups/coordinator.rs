@@ -177,6 +177,7 @@ impl GroupCoordinator {
     }
 
     /// Returns the number of groups that this broker coordinates.
+    #[cfg(test)]
     pub(crate) fn group_count(&self) -> usize {
         self.engine.live_shards().1.iter().filter_map(|shard| shard.read(Shard::group_count).ok()).sum()
     }
@@ -197,13 +198,8 @@ impl GroupCoordinator {
         if self.engine.settled(shard).await { Ok(()) } else { Err(ErrorCode::NotCoordinator) }
     }
 
-    /// Handles JoinGroup.
-    pub(crate) async fn join(&self, join: Join) -> JoinResult {
-        self.join_with_reason(join, None).await
-    }
-
     /// Handles JoinGroup, with the reason that the client sent (KIP-800).
-    pub(crate) async fn join_with_reason(&self, join: Join, reason: Option<&str>) -> JoinResult {
+    pub(crate) async fn join(&self, join: Join, reason: Option<&str>) -> JoinResult {
         let member_id: Arc<str> = join.member_id.as_str().into();
         match self.try_join(join, reason).await {
             Ok(response) => response,
@@ -259,13 +255,8 @@ impl GroupCoordinator {
         }
     }
 
-    /// Handles LeaveGroup.
-    pub(crate) async fn leave(&self, leave: Leave) -> LeaveResult {
-        self.leave_with_reasons(leave, &[]).await
-    }
-
     /// Handles LeaveGroup, with the reasons that the client sent, in member order (KIP-800).
-    pub(crate) async fn leave_with_reasons(&self, leave: Leave, reasons: &[Option<String>]) -> LeaveResult {
+    pub(crate) async fn leave(&self, leave: Leave, reasons: &[Option<String>]) -> LeaveResult {
         let response = match validate_group_id(&leave.group).and_then(|()| self.engine.shard(&leave.group)) {
             Ok(shard) => {
                 self.engine

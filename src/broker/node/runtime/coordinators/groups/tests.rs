@@ -52,9 +52,9 @@ fn join(group: &str, member_id: &str) -> Join {
 }
 
 async fn joined(coordinator: &GroupCoordinator, group: &str) -> JoinResult {
-    let first = coordinator.join(join(group, "")).await;
+    let first = coordinator.join(join(group, ""), None).await;
     assert_eq!(first.error, ErrorCode::MemberIdRequired);
-    let second = coordinator.join(join(group, &first.member_id)).await;
+    let second = coordinator.join(join(group, &first.member_id), None).await;
     assert_eq!(second.error, ErrorCode::None);
     second
 }
@@ -113,7 +113,7 @@ async fn group_state_survives_a_coordinator_failover() {
     let described = next.describe("g").unwrap().unwrap();
     assert_eq!((described.state.name(), &*described.members[0].assignment), ("Stable", &b"all"[..]));
     let leave = Leave { group: "g".into(), members: vec![Leaving { member_id: member, instance_id: None }] };
-    assert_eq!(next.leave(leave).await.members, [ErrorCode::None]);
+    assert_eq!(next.leave(leave, &[]).await.members, [ErrorCode::None]);
     assert_eq!(next.delete_group("g").await, ErrorCode::None);
     assert_eq!((next.group_count(), committed(&next, "g", "t").await), (0, None));
 }
@@ -273,7 +273,7 @@ async fn an_outcome_larger_than_a_batch_is_split() {
 async fn returns_not_coordinator_without_leadership() {
     let log = MemoryLog::new();
     let coordinator = GroupCoordinator::new(Arc::new(log.clone()), settings());
-    assert_eq!(coordinator.join(join("g", "")).await.error, ErrorCode::NotCoordinator);
+    assert_eq!(coordinator.join(join("g", ""), None).await.error, ErrorCode::NotCoordinator);
     assert_eq!(coordinator.commit(commit("g", "t", 1)).await, [ErrorCode::NotCoordinator]);
     assert_eq!(coordinator.describe("g"), Err(ErrorCode::NotCoordinator));
 
@@ -283,7 +283,9 @@ async fn returns_not_coordinator_without_leadership() {
         let coordinator = coordinator.clone();
         // A second member keeps the first one's rejoin waiting.
         async move {
-            coordinator.join(Join { requires_known_member_id: false, fresh_id: "2".into(), ..join("g", "") }).await
+            coordinator
+                .join(Join { requires_known_member_id: false, fresh_id: "2".into(), ..join("g", "") }, None)
+                .await
         }
     });
     while coordinator.describe("g").unwrap().unwrap().members.len() < 2 {
@@ -297,13 +299,13 @@ async fn returns_not_coordinator_without_leadership() {
 #[tokio::test]
 async fn validates_requests_before_they_reach_a_group() {
     let coordinator = start_coordinator(&MemoryLog::new(), settings()).await;
-    assert_eq!(coordinator.join(join("", "")).await.error, ErrorCode::InvalidGroupId);
+    assert_eq!(coordinator.join(join("", ""), None).await.error, ErrorCode::InvalidGroupId);
     for session_timeout_ms in [5_999, 1_800_001] {
-        let response = coordinator.join(Join { session_timeout_ms, ..join("g", "") }).await;
+        let response = coordinator.join(Join { session_timeout_ms, ..join("g", "") }, None).await;
         assert_eq!(response.error, ErrorCode::InvalidSessionTimeout);
     }
     let long = "x".repeat(40_000);
-    assert_eq!(coordinator.join(join(&long, "")).await.error, ErrorCode::InvalidGroupId);
+    assert_eq!(coordinator.join(join(&long, ""), None).await.error, ErrorCode::InvalidGroupId);
     assert_eq!(coordinator.commit(commit("", "t", 1)).await, [ErrorCode::None], "the empty group may commit");
 }
 

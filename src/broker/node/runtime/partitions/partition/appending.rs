@@ -17,7 +17,7 @@ use logbus_log::{AppendError, Log};
 use logbus_model::{ErrorCode, LeaderEpoch, TimestampMs};
 use logbus_state::group_commit::Announcement;
 use logbus_state::partition::Acks;
-use logbus_state::produce::{AcceptedBatch, ProduceRefusal, TransactionTerms, validate_with_record_limit};
+use logbus_state::produce::{AcceptedBatch, ProduceRefusal, TransactionTerms, validate_record_set};
 use logbus_tiering::METADATA_TOPIC;
 use logbus_wire::batch::BatchHeader;
 
@@ -67,7 +67,7 @@ impl Partition {
         // Validation reads the whole batch, so it happens before any lock is taken.
         let batch = {
             let config = self.config.load();
-            let mut batch = validate_with_record_limit(records, &config.produce, max_record_bytes, api_version, now)?;
+            let mut batch = validate_record_set(records, &config.produce, max_record_bytes, api_version, now)?;
             batch.terms = terms;
             self.timestamp_trust.correct(&mut batch, config.produce.decompressed_limit);
             batch
@@ -275,6 +275,7 @@ impl Partition {
     ///
     /// # Errors
     /// Returns the error code for the response.
+    #[cfg(test)]
     pub(crate) fn append_internal(self: &Arc<Self>, batch: Bytes, now: TimestampMs) -> Result<Appended, ErrorCode> {
         self.append_under(batch, TransactionTerms::default(), now)
     }

@@ -103,6 +103,7 @@ impl Flusher {
     }
 
     /// Returns the number of partitions that are waiting for a thread.
+    #[cfg(test)]
     pub fn waiting(&self) -> usize {
         self.leaders.waiting() + self.followers.waiting()
     }

@@ -66,6 +66,7 @@ impl Replicas {
     }
 
     /// Takes a partition's directory offline after [`Partition::go_offline`]. A storage error does that by itself.
+    #[cfg(test)]
     pub(crate) fn partition_failed(&self, partition: &Partition) {
         if partition.is_offline() && !partition.is_gone() && !partition.is_broken() {
             self.fail_dir(&partition.log_dir(), &format_args!("partition {} failed", partition.name()));

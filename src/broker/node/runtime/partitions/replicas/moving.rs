@@ -143,7 +143,12 @@ impl Replicas {
     }
 
     /// Writes the checkpoints that a restart needs for a future log that is about to become the current log.
-    pub(crate) fn note_before_swap(&self, future: &FutureReplica, log: &Log, high_watermark: Offset) -> Result<(), LogError> {
+    pub(crate) fn note_before_swap(
+        &self,
+        future: &FutureReplica,
+        log: &Log,
+        high_watermark: Offset,
+    ) -> Result<(), LogError> {
         self.note_copy(future, log);
         let Some(dir) = self.dirs.at(future.log_dir()) else { return Ok(()) };
         dir.checkpoints().lock().high_watermarks.set(future.partition().name(), high_watermark);

@@ -12,7 +12,7 @@ use crate::runtime::partitions::partition::{Partition, set_replica_aside};
 use crate::runtime::storage::offset_checkpoints::CheckpointFile;
 use logbus_log::files::{self, LogOwner};
 use logbus_log::{Log, LogError};
-use logbus_model::{ErrorCode, Offset, PartitionId, TimestampMs, TopicPartition, Uuid};
+use logbus_model::{ErrorCode, Offset, TimestampMs, TopicPartition, Uuid};
 use logbus_removal::set_aside::{MANIFEST_FILE, Manifest};
 use logbus_removal::{DeleteCause, SetAsideCause};
 
@@ -29,7 +29,8 @@ pub(crate) enum Removal {
 
 impl Replicas {
     /// Removes a partition, and also deletes its data if `deleted` is set.
-    pub(crate) fn remove(&self, topic_id: Uuid, partition: PartitionId, deleted: bool) {
+    #[cfg(test)]
+    pub(crate) fn remove(&self, topic_id: Uuid, partition: logbus_model::PartitionId, deleted: bool) {
         if let Ok(removed) = self.by_id(topic_id, partition) {
             self.remove_replica(
                 removed.name(),
@@ -194,13 +195,8 @@ impl Replicas {
         self.deleted_dirs.lock().push((TimestampMs::now() + delay_ms, deleted_dir));
     }
 
-    /// Deletes the directories of deleted partitions whose `file.delete.delay.ms` has passed.
-    pub(crate) fn remove_deleted_dirs(&self, now: TimestampMs) {
-        self.delete_pending_dirs(now, |_| true);
-    }
-
-    /// Like [`Replicas::remove_deleted_dirs`], in the log directories that `is_included` accepts. Returns the size of the
-    /// deleted files.
+    /// Deletes the directories of deleted partitions whose `file.delete.delay.ms` has passed, in the log directories that
+    /// `is_included` accepts. Returns the size of the deleted files.
     pub(crate) fn delete_pending_dirs(&self, now: TimestampMs, is_included: impl Fn(&Path) -> bool) -> u64 {
         let is_due = |(at, path): &mut (TimestampMs, PathBuf)| *at <= now && path.parent().is_some_and(&is_included);
         let due: Vec<_> = self.deleted_dirs.lock().extract_if(.., is_due).collect();

@@ -5,6 +5,7 @@ use smallvec::SmallVec;
 
 use super::*;
 use crate::runtime::partitions::partition::{MARK_EVERY, PartitionLog, ReadRequest};
+use crate::runtime::storage::offset_checkpoints::CheckpointFile;
 use crate::runtime::storage::pending_maintenance::Due;
 use logbus_log::files;
 use logbus_log::files::MetaProperties;
@@ -24,7 +25,7 @@ fn open(root: &Path) -> Arc<Replicas> {
     let meta =
         MetaProperties { cluster_id: "c".to_owned(), node_id: ME, directory_id: Some(Uuid(1000)), other: Vec::new() };
     meta.write(root).unwrap();
-    Replicas::new(ME, LogDirs::open_when_released(&[root.to_owned()], ME), None)
+    Replicas::new(ME, LogDirs::open_when_released(&[root.to_owned()], ME), None, true)
 }
 
 /// Opens two log directories, of which only those in `available` exist.
@@ -38,7 +39,7 @@ fn open_two(root: &Path, available: &[&str]) -> Arc<Replicas> {
             MetaProperties { cluster_id: "c".to_owned(), node_id: ME, directory_id: Some(Uuid(id)), other: Vec::new() };
         meta.write(path).unwrap();
     }
-    Replicas::new(ME, LogDirs::open_when_released(&paths, ME), None)
+    Replicas::new(ME, LogDirs::open_when_released(&paths, ME), None, true)
 }
 
 fn config() -> Arc<PartitionConfig> {
@@ -311,7 +312,7 @@ fn replaying_a_deleted_topic_keeps_its_successors_files() {
     let dir = first.dirs().iter().next().unwrap();
     let name = TopicPartition::new(TopicName::new("t").unwrap(), 0);
     dir.checkpoints().lock().log_starts.set(&name, Offset(1));
-    dir.checkpoints().lock().write_log_starts(dir.path()).unwrap();
+    dir.checkpoints().lock().write(CheckpointFile::LogStarts, dir.path()).unwrap();
     drop(first);
 
     let replicas = open(root.path());
@@ -414,7 +415,7 @@ fn removes_deleted_directories_left_by_the_previous_run() {
     first.remove(Uuid(1), 0, true);
     drop(first);
     let replicas = open(root.path());
-    replicas.remove_deleted_dirs(NOW);
+    replicas.delete_pending_dirs(NOW, |_| true);
     let left = std::fs::read_dir(root.path()).unwrap().filter(|e| e.as_ref().unwrap().path().is_dir()).count();
     assert_eq!(left, 0);
 }

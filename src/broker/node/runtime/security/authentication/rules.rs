@@ -56,7 +56,11 @@ impl Rules {
     ///
     /// # Errors
     /// Returns a message that describes the invalid setting.
-    pub(crate) fn of(config: &BrokerConfig, listener: &str, checker: Option<&Arc<TokenChecker>>) -> Result<Rules, String> {
+    pub(crate) fn of(
+        config: &BrokerConfig,
+        listener: &str,
+        checker: Option<&Arc<TokenChecker>>,
+    ) -> Result<Rules, String> {
         let number =
             |name: &str| config.listener_value(listener, name).and_then(|text| text.trim().parse::<i64>().ok());
         let mechanisms: Vec<Mechanism> = enabled_mechanisms(config, listener)

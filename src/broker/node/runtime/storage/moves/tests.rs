@@ -95,7 +95,7 @@ fn start(root: &std::path::Path) -> Mover {
             MetaProperties { cluster_id: "c".to_owned(), node_id: ME, directory_id: Some(id), other: Vec::new() };
         meta.write(path).unwrap();
     }
-    let replicas = Replicas::new(ME, LogDirs::open_when_released(&paths, ME), None);
+    let replicas = Replicas::new(ME, LogDirs::open_when_released(&paths, ME), None, true);
     let metadata = MetadataCache::new("c".to_owned(), MetadataImage::default());
     Mover { me: ME, replicas, metadata, news: Arc::<DirectoryReports>::default() }
 }
@@ -180,7 +180,7 @@ fn moves_all_records_while_accepting_appends() {
     append(&partition, 150..160);
     assert_eq!(offsets(&partition), (0..160).collect::<Vec<_>>());
     assert_eq!(partition.lock().log.latest_epoch(), Some(LeaderEpoch(3)));
-    fixture.mover.replicas.remove_deleted_dirs(TimestampMs(i64::MAX));
+    fixture.mover.replicas.delete_pending_dirs(TimestampMs(i64::MAX), |_| true);
     assert_eq!(fixture.names("a"), [""; 0]);
 
     let fixture = fixture.restart();

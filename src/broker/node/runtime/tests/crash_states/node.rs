@@ -295,7 +295,7 @@ impl Node {
 
     pub(super) fn rest(&self) {
         self.partition().rest(Some(Offset(self.end()))).unwrap();
-        self.replicas().remove_deleted_dirs(TimestampMs(i64::MAX));
+        self.replicas().delete_pending_dirs(TimestampMs(i64::MAX), |_| true);
     }
 
     pub(super) fn compact(&self, now: i64) {

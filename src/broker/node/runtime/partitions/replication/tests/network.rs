@@ -207,7 +207,7 @@ async fn pair_over_a_socket() -> Pair {
         MetaProperties { cluster_id: "c".to_owned(), node_id: me, directory_id: Some(Uuid(1000)), other: Vec::new() };
     meta.write(root.path()).unwrap();
     let dirs = LogDirs::open(&[root.path().to_owned()], root.path(), me, "c").unwrap();
-    let replicas = Replicas::new(me, dirs, None);
+    let replicas = Replicas::new(me, dirs, None, true);
     let name = node.partition.name().clone();
     let config = Arc::new(config(1, None));
     replicas.place(Placement {

@@ -12,6 +12,7 @@ use crate::runtime::storage::cleaner::pass::Pass;
 use crate::runtime::storage::housekeeping;
 use crate::runtime::storage::log_dirs::LogDirs;
 use crate::runtime::storage::moves::mover::Mover;
+use crate::runtime::storage::offset_checkpoints::CheckpointFile;
 use logbus_config::{BrokerConfig, TopicConfig};
 use logbus_log::files::MetaProperties;
 use logbus_log::{CompactionRules, KeyOffsets, Log, LogConfig};
@@ -113,7 +114,7 @@ impl Node {
     fn start(&mut self, deleted: Option<Uuid>) {
         self.running = None;
         let paths = DIRS.map(|(name, _)| self.root.path().join(name));
-        let replicas = Replicas::new(self.id, LogDirs::open_when_released(&paths, self.id), None);
+        let replicas = Replicas::new(self.id, LogDirs::open_when_released(&paths, self.id), None, true);
         if let Some(deleted) = deleted {
             self.place(&replicas, deleted);
             replicas.remove(deleted, 0, true);
@@ -219,10 +220,10 @@ impl Node {
         housekeeping::update_checkpoints(self.replicas(), self.partition());
         for dir in self.replicas().dirs().iter() {
             let mut checkpoints = dir.checkpoints().lock();
-            checkpoints.write_recovery_points(dir.path()).unwrap();
-            checkpoints.write_high_watermarks(dir.path()).unwrap();
-            checkpoints.write_log_starts(dir.path()).unwrap();
-            checkpoints.write_written(dir.path()).unwrap();
+            checkpoints.write(CheckpointFile::RecoveryPoints, dir.path()).unwrap();
+            checkpoints.write(CheckpointFile::HighWatermarks, dir.path()).unwrap();
+            checkpoints.write(CheckpointFile::LogStarts, dir.path()).unwrap();
+            checkpoints.write(CheckpointFile::Written, dir.path()).unwrap();
         }
     }
 
