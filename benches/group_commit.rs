@@ -6,7 +6,7 @@
 //!
 //!     group_commit DIR APPENDERS SECONDS
 
-#![allow(clippy::expect_used, missing_docs)]
+#![allow(clippy::expect_used)]
 
 use std::fs::File;
 use std::os::unix::fs::FileExt as _;

@@ -5,7 +5,7 @@
 //! collects only inside that function and writes a dump after each call, and a line on stdout identifies the dump. Each
 //! kind of request is replayed at two sizes, so the difference is the cost of the requests alone.
 
-#![allow(clippy::expect_used, missing_docs)]
+#![allow(clippy::expect_used)]
 
 mod replicated;
 

@@ -41,7 +41,6 @@ pub(crate) struct GrantSection {
 /// A role, or `none` for no access.
 #[derive(Clone, Copy, Debug, Default, Deserialize, clap::ValueEnum)]
 #[serde(rename_all = "lowercase")]
-#[expect(missing_docs, reason = "the help would show the comments of the variants")]
 pub enum RoleName {
     None,
     #[default]

@@ -6,7 +6,6 @@ macro_rules! error_codes {
         /// A protocol error code (`org.apache.kafka.common.protocol.Errors`).
         #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
         #[repr(i16)]
-        #[allow(missing_docs)] // the table below is the documentation
         pub enum ErrorCode { $($variant = $code),* }
 
         impl ErrorCode {

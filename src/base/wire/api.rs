@@ -11,7 +11,6 @@ macro_rules! api_keys {
         /// An API of the protocol (`ApiKeys`).
         #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
         #[repr(i16)]
-        #[allow(missing_docs)] // the table below is the documentation
         pub enum ApiKey { $($name = $key),* }
 
         impl ApiKey {

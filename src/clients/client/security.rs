@@ -17,14 +17,12 @@ use std::sync::Arc;
 
 pub use jaas::JaasFile;
 pub use logbus_credentials::{Certificate, format_time};
-// For the admin daemon. Not part of the library's stable API.
 pub use oauth::{Http as ProviderEndpoint, TokenProvider};
 pub use peer::PeerInfo;
 pub(crate) use probe::is_tls_record;
 pub(crate) use probe::speaks_plain_over;
 pub(crate) use sasl::Carrier;
 pub use sasl::{Sasl, SaslFailure};
-// For buckets. Not part of the library's stable API.
 pub use sasl::{aws_default_key, aws_service_defaults};
 pub use tls::{CertificateProblem, ProblemKind, Tls, TlsFailure, host_of};
 

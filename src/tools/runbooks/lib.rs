@@ -1,4 +1,4 @@
-//! Procedures of several steps that prove their result. This crate does not print, and the library does not export it.
+//! Procedures of several steps that prove their result. This crate does not print.
 
 pub mod hook;
 pub mod restart;

@@ -68,7 +68,6 @@ macro_rules! metadata_records {
     ($($ty:literal $variant:ident $name:literal;)*) => {
         /// A record of the metadata log.
         #[derive(Clone, Debug, PartialEq)]
-        #[allow(missing_docs)] // one variant per schema
         pub enum MetadataRecord { $($variant($variant)),* }
 
         $(impl From<$variant> for MetadataRecord {

@@ -50,7 +50,6 @@ macro_rules! structs {
         $($field:ident : $ty:ty $([ $($spec:tt)* ])? $(= $value:expr)?,)*
     })*) => {$(
         #[derive(Clone, Debug, PartialEq)]
-        #[allow(missing_docs)] // names and meanings are those of Kafka's schema
         pub struct $name { $(pub $field: $ty,)* }
 
         impl Default for $name {

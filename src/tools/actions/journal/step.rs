@@ -20,7 +20,6 @@ const RETENTION_WORDS: [&str; 4] = ["retention", "cleanup.policy", "compaction.l
 /// One part of a change. A value of `None` means that it is not set.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(tag = "kind", rename_all = "kebab-case")]
-#[expect(missing_docs, reason = "the variants describe their fields")]
 pub enum Step {
     /// A config was changed. `resource_type` is that of the protocol.
     Config { resource_type: i8, resource: String, name: String, old: Option<String>, new: Option<String> },
