@@ -4,7 +4,9 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 
-use logbus_log::files::{FENCED_BROKERS_CHECKPOINT, RECOVERY_POINT_CHECKPOINT, WRITTEN_CHECKPOINT};
+use logbus_log::files::{
+    FENCED_BROKERS_CHECKPOINT, RECOVERY_POINT_CHECKPOINT, REPLICATION_OFFSET_CHECKPOINT, WRITTEN_CHECKPOINT,
+};
 
 use crate::support::harness::{command_result, logbus, wait_until};
 use crate::support::node::Node;
@@ -92,11 +94,14 @@ fn the_valid_prefix_of_a_corrupt_log_wins_over_shorter_logs() {
     for checkpoint in [RECOVERY_POINT_CHECKPOINT, WRITTEN_CHECKPOINT] {
         fs::write(cluster.nodes[1].path("data").join(checkpoint), "").unwrap();
     }
+    // Without this checkpoint, a node that repairs its log as a follower before the election cannot know that the
+    // records which it sets aside were committed. Whether it does that depends on the order in which the nodes register.
+    fs::write(cluster.nodes[1].path("data").join(REPLICATION_OFFSET_CHECKPOINT), "0\n1\nt 0 100\n").unwrap();
 
     cluster.nodes.iter_mut().for_each(|node| node.restart());
     cluster.nodes.iter().for_each(|node| node.wait_for_status("ready"));
     cluster.wait_for_isr("t", &[0, 1, 2]);
-    cluster.nodes[1].wait_for_log("committed records were lost");
+    cluster.nodes[1].wait_for_log("committed records were lost at offsets 90 to 99");
     assert_eq!(cluster.client(1).read("t", 0, 90), values()[..90]);
 }
 
