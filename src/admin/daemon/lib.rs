@@ -33,4 +33,3 @@ pub use http::public_url::PublicUrl;
 pub use http::tls_files::{KeySource, TlsFiles};
 pub use mcp::{McpTools, serve_mcp_on_stdio};
 pub use queries::QueryLimits;
-pub use rest::openapi::document;

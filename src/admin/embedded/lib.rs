@@ -25,8 +25,7 @@ use tokio::net::TcpListener;
 pub(crate) use broker_metrics::BrokerMetrics;
 pub use exposure::check_openness;
 pub use exposure::openness_warnings;
-pub use logbus_admin::metrics::MetricsSource;
-pub use logbus_admin::{AllowedHosts, Problem, document};
+pub use logbus_admin::AllowedHosts;
 
 use audit::BrokerAudit;
 use auth::{ListenerAuthenticator, ListenerTls};

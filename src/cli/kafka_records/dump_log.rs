@@ -318,7 +318,7 @@ fn dump_log(
         findings.gaps.push((absolute(file), gaps));
     }
     result?;
-    let trailing = entries.len() - entries.position();
+    let trailing = entries.size() - entries.position();
     if trailing > 0 && log_options.max_bytes == i32::MAX {
         writeln!(out, "Found {trailing} invalid bytes at the end of {name}")?;
     }

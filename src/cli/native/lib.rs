@@ -41,9 +41,6 @@ use logbus_text::{display, style};
 #[cfg(test)]
 pub(crate) use app::Cli;
 pub use app::{command, main};
-pub use commands::{docs, dump_log};
-pub use error::{CliError, Exit};
-pub use logbus_kafka_tools as kafka;
-pub use logbus_text::table;
-pub use output::{Format, Output};
-pub use style::Style;
+pub use commands::docs;
+use logbus_kafka_tools as kafka;
+use logbus_text::table;

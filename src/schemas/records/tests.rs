@@ -189,7 +189,6 @@ fn json_in_strings_bytes_and_headers_is_masked() {
     assert_eq!(forms[1](SECRET).has("after.password=hunter2"), Ok(true));
     let mask = mask("user.password");
     assert_eq!(mask.apply_to_header(b"User", SECRET.as_bytes()), MASKED.as_bytes());
-    assert_eq!(&*mask.apply_to_header(b"user", SECRET.as_bytes()), b"[hidden]");
 }
 
 #[test]

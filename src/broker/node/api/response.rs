@@ -22,6 +22,7 @@ pub enum Chunk {
 impl Chunk {
     /// Returns the length in bytes.
     #[inline]
+    #[expect(clippy::len_without_is_empty, reason = "no caller asks")]
     pub fn len(&self) -> usize {
         match self {
             Chunk::Bytes(bytes) => bytes.len(),

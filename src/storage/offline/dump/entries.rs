@@ -48,7 +48,7 @@ impl Entries {
     }
 
     /// Returns the size of the window.
-    pub const fn len(&self) -> u64 {
+    pub const fn size(&self) -> u64 {
         self.end - self.start
     }
 
@@ -131,7 +131,7 @@ mod tests {
         let file = file(&bytes);
         let mut entries = Entries::open(file.path()).unwrap();
         assert_eq!(lengths(&mut entries), [32, 2_000_012]);
-        assert_eq!(entries.len() - entries.position(), 41);
+        assert_eq!(entries.size() - entries.position(), 41);
     }
 
     #[test]

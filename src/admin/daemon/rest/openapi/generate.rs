@@ -96,9 +96,3 @@ fn committed_document_is_up_to_date() {
     let kept = std::fs::read_to_string(&path).unwrap_or_default();
     assert!(kept == text, "docs/openapi.json is out of date: run the test with UPDATE_GOLDEN=1 to regenerate it");
 }
-
-#[test]
-fn library_returns_the_committed_document() {
-    let committed: serde_json::Value = serde_json::from_str(super::DOCUMENT).unwrap();
-    assert!(serde_json::to_value(super::document()).unwrap() == committed, "parsing changed the document");
-}

@@ -46,8 +46,8 @@ impl ShareCoordinator {
         let millis = |name| Duration::from_millis(unsigned(name).into());
         let load_bytes = config.int("share.coordinator.load.buffer.size");
         let log = PartitionLog::new(Arc::clone(&broker.replicas), SHARE_STATE_TOPIC, load_bytes);
-        let mut shards = ShareStateConfig::default();
-        shards.updates_per_snapshot = unsigned("share.coordinator.snapshot.update.records.per.snapshot");
+        let updates_per_snapshot = unsigned("share.coordinator.snapshot.update.records.per.snapshot");
+        let shards = ShareStateConfig { updates_per_snapshot, ..ShareStateConfig::default() };
         let settings = EngineSettings {
             write_timeout: millis("share.coordinator.write.timeout.ms"),
             max_batch_bytes: usize::try_from(broker.config.message_max_bytes()).unwrap_or(0),

@@ -228,7 +228,7 @@ impl OffsetCheckpoints {
 
     /// Writes a file if any of its entries has changed since the last successful write.
     #[cfg(test)]
-    pub(crate) fn write(&mut self, file: CheckpointFile, dir: &Path) -> Result<(), LogError> {
+    pub(in crate::runtime) fn write(&mut self, file: CheckpointFile, dir: &Path) -> Result<(), LogError> {
         let current = self.of(file);
         if current.saved_version < current.version {
             file.write_if_newer(dir, &current.offsets, current.version, &current.file)?;

@@ -152,13 +152,16 @@ impl Common {
 
     /// Returns the options that `copy` and `redrive` share. With `is_read_only`, no schema is imported.
     fn options(&self, job: &Job, destination: &Properties, is_read_only: bool) -> Result<Options, CliError> {
-        let mut options = Options::default();
-        options.on_warning = Some(|warning| note::warn(&[warning.to_owned()]));
         let regex = self.key_regex.as_ref().map(|(text, _)| text);
         let headers = BTreeSet::from_iter(&self.headers);
-        options.filter = serde_json::json!([self.key, regex, headers, self.until]).to_string();
-        options.since = self.since.as_ref().map(|since| since.text.clone());
-        options.keeps_codec = self.compression.is_none() && destination.get("compression.type").is_none();
+        let mut options = Options {
+            on_warning: Some(|warning| note::warn(&[warning.to_owned()])),
+            filter: serde_json::json!([self.key, regex, headers, self.until]).to_string(),
+            since: self.since.as_ref().map(|since| since.text.clone()),
+            keeps_codec: self.compression.is_none() && destination.get("compression.type").is_none(),
+            ..Options::default()
+        };
+
         let is_named = self.to_profile.is_some() || self.to_command_config.is_some();
         let to_url = self.to_schema_registry.as_deref().or(destination.get(URL_CONFIG).filter(|_| is_named));
         let url = self.schema_registry.clone().map_or_else(|| self.connect.registry_url(), |url| Ok(Some(url)))?;

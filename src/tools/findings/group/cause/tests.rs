@@ -46,8 +46,7 @@ impl Scene {
 
     /// Adds a partition of a group whose members rejoin every ten seconds.
     fn looping(self, since_progress_ms: i64) -> Scene {
-        let mut found = RebalanceLoop::default();
-        found.previous_rejoin_ms = 20_000;
+        let found = RebalanceLoop { previous_rejoin_ms: 20_000, ..RebalanceLoop::default() };
         let assessment = Assessment {
             rebalance_loop: Some(found),
             since_progress_ms: Some(since_progress_ms),

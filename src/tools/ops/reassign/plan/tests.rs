@@ -129,7 +129,7 @@ proptest! {
         let new = 9;
         layout.brokers.insert(new, layout.brokers[&old].clone());
         layout.brokers.remove(&old);
-        let plan = Plan::toward(&layout, &Goal::Replace { old: old, new: new }).unwrap();
+        let plan = Plan::toward(&layout, &Goal::Replace { old, new }).unwrap();
         check_valid(&layout, &plan, &layout.brokers.keys().copied().collect());
         for (at, replicas) in after(&layout, &plan) {
             let mut expected: Vec<i32> =

@@ -22,18 +22,18 @@ pub(super) fn read(broker: &BrokerConfig, image: &MetadataImage, max_batch_bytes
 fn consumer(config: &EffectiveGroupConfig<'_>, max_batch_bytes: usize) -> ConsumerGroupConfig {
     let size = |name| usize::try_from(config.int(name)).unwrap_or(0);
     let policy = config.text("group.consumer.migration.policy").unwrap_or_default().to_ascii_lowercase();
-    let mut consumer = ConsumerGroupConfig::default();
-    consumer.session_timeout_ms = config.int("consumer.session.timeout.ms");
-    consumer.heartbeat_interval_ms = config.int("consumer.heartbeat.interval.ms");
-    consumer.assignment_interval_ms = config.int("consumer.assignment.interval.ms");
-    consumer.max_size = size("group.consumer.max.size");
-    consumer.assignors =
-        config.list("group.consumer.assignors").iter().filter_map(|name| Assignor::named(name)).collect();
-    consumer.regex_refresh_interval_ms = config.int("group.consumer.regex.refresh.interval.ms");
-    consumer.allows_upgrade = matches!(&*policy, "upgrade" | "bidirectional");
-    consumer.allows_downgrade = matches!(&*policy, "downgrade" | "bidirectional");
-    consumer.max_batch_bytes = max_batch_bytes;
-    consumer
+
+    ConsumerGroupConfig {
+        session_timeout_ms: config.int("consumer.session.timeout.ms"),
+        heartbeat_interval_ms: config.int("consumer.heartbeat.interval.ms"),
+        assignment_interval_ms: config.int("consumer.assignment.interval.ms"),
+        max_size: size("group.consumer.max.size"),
+        assignors: config.list("group.consumer.assignors").iter().filter_map(|name| Assignor::named(name)).collect(),
+        regex_refresh_interval_ms: config.int("group.consumer.regex.refresh.interval.ms"),
+        allows_upgrade: matches!(&*policy, "upgrade" | "bidirectional"),
+        allows_downgrade: matches!(&*policy, "downgrade" | "bidirectional"),
+        max_batch_bytes,
+    }
 }
 
 fn share(config: &EffectiveGroupConfig<'_>) -> logbus_state::groups::share::ShareGroupConfig {
