@@ -108,7 +108,9 @@ def reason_to_skip(line: str) -> str | None:
 
 
 def names_in(page: str) -> set[str]:
-    return {name for code in re.findall(r"```.*?```|`[^`]+`", page, re.DOTALL) for name in re.findall(r"\w+", code)}
+    """Returns the words that a page shows as code. The comment of an example is prose."""
+    code = "\n".join(re.findall(r"```.*?```|`[^`]+`", page, re.DOTALL))
+    return set(re.findall(r"\w+", re.sub(r"\s# .*", "", code)))
 
 
 def pages(commit: str, selection: re.Pattern[str], counts: Counter[str]) -> Iterator[Page]:

@@ -64,9 +64,13 @@ def run_on_terminal(
         attached, stdin=theirs, stdout=theirs, stderr=theirs, cwd=directory, env=environment, start_new_session=True
     )
     os.close(theirs)
+
+    # Each claimed port holds a descriptor, so a long run has more than select() accepts.
+    readable = select.poll()
+    readable.register(ours, select.POLLIN)
     output, answered, deadline = bytearray(), -1, time.monotonic() + timeout_s
     try:
-        while (left := deadline - time.monotonic()) > 0 and select.select([ours], [], [], left)[0]:
+        while (left := deadline - time.monotonic()) > 0 and readable.poll(left * 1000):
             if not (part := read(ours)):
                 break
             output += part
