@@ -76,7 +76,7 @@ def explain_group(c: Check) -> None:
         c.equal(explanation["rebalances"] is None, c.limited, "unknown rebalances:")
 
 
-@row("groups reset-offsets", access=Access.WRITE, situations=BOTH_USERS_UP_AND_DOWN, smoke=True)
+@row("groups reset-offsets", "groups undo-reset", access=Access.WRITE, situations=BOTH_USERS_UP_AND_DOWN, smoke=True)
 def reset_offsets_to_datetime(c: Check) -> None:
     group, expected = c.new_group([1, 2, 3]), c.world.flight_offsets_at(NOON)
     reset = f"groups reset-offsets {group} --topic app-flights --to-datetime {NOON}"
