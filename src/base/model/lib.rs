@@ -20,6 +20,7 @@ mod suggested_command;
 pub mod text;
 mod topic;
 mod visible;
+mod warning;
 
 pub use address::address;
 pub use base64::{base64_decode, base64_encode};
@@ -38,3 +39,4 @@ pub use topic::{
     java_string_hash, partition_for_coordinator, partition_for_key,
 };
 pub use visible::{visible, visible_line};
+pub use warning::{Harmless, Warning};

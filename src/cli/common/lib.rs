@@ -1,8 +1,9 @@
-//! Code shared by the native commands and the Kafka-named tools: exit codes, line input, terminal output and the JSON
+//! Code shared by the native commands and the Kafka-named tools: exit codes, signals, line input, terminal output and the JSON
 //! form of records.
 
 pub mod dump_json;
 mod exit;
+pub mod interrupt;
 pub mod lines;
 pub mod prompt;
 pub mod record_json;

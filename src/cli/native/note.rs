@@ -9,6 +9,7 @@ use parking_lot::Mutex;
 
 use logbus_cli_common::terminal;
 use logbus_client::Properties;
+use logbus_model::Warning;
 
 /// Writes a line to stderr, ignoring write errors.
 macro_rules! note {
@@ -22,6 +23,17 @@ pub fn line(message: Arguments<'_>) {
     if !super::watch::capture_stderr(&message) {
         let _ = std::io::stderr().write_all(message.as_bytes());
     }
+}
+
+/// Prints a warning. Indented lines of its text stay lines.
+pub(crate) fn warning(warning: &Warning) {
+    let lines = Vec::from_iter(warning.line().split("\n  ").map(|line| terminal::line_for_err(line).to_string()));
+    note!("{}", lines.join("\n  "));
+}
+
+/// Prints each warning.
+pub(crate) fn warnings(all: &[Warning]) {
+    all.iter().for_each(warning);
 }
 
 /// Prints each message as a warning.
