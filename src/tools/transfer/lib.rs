@@ -5,6 +5,7 @@
 //! | [`fetch`] | Fetches batches as the broker stores them |
 //! | [`bounded`] | Reads up to fixed ends, and reports what it left out |
 //! | [`read`], [`browse`] | Return a few records, or a page of them |
+//! | [`time_range`] | Selects records by timestamp |
 //! | [`transfer`] | The rules for moving records, which the next two share |
 //! | [`copy`] | Copies to another topic or cluster |
 //! | [`backup`] | Backs up to a directory or a bucket, and restores |
@@ -15,4 +16,5 @@ pub mod browse;
 pub mod copy;
 pub mod fetch;
 pub mod read;
+pub mod time_range;
 pub mod transfer;
