@@ -10,7 +10,8 @@ use super::follow_up::UNDO_FILE_LABEL;
 use super::output::{Output, print_out};
 use super::table::Table;
 use logbus_actions::{Context, Report, Undo, preview_or_run};
-use logbus_cli_common::terminal::{cell, line_for_err};
+use logbus_cli_common::terminal::cell;
+use logbus_model::Warning;
 
 /// The outcome for one resource.
 #[derive(Debug, Serialize)]
@@ -196,10 +197,8 @@ pub(crate) async fn ensure<A: logbus_actions::Action>(
 /// Prints a report's warnings to stderr.
 pub(crate) fn print_warnings(report: &Report) {
     let obstacles = report.blocked.iter().chain(&report.denied).filter(|_| report.has_changes);
-    for warning in report.warnings.iter().chain(obstacles.map(|error| &error.message)) {
-        // Only the indented items of a list start a new line, so that a name cannot forge a message.
-        note!("warning: {}", warning.split("\n  ").map(line_for_err).collect::<Vec<_>>().join("\n  "));
-    }
+    crate::note::warnings(&report.warnings);
+    obstacles.for_each(|error| crate::note::warning(&Warning::observation(&error.message)));
 }
 
 /// Prints the command that applies an undo file, for a script that keeps the file.

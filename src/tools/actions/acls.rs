@@ -8,7 +8,7 @@ use crate::command::Optional as _;
 use crate::journal::Step;
 use crate::{Action, ActionError, Context, Item, Purpose, Report, Result, Risk, Undo, list};
 use logbus_client::Cluster;
-use logbus_model::{CollectRows as _, SuggestedCommand};
+use logbus_model::{CollectRows as _, SuggestedCommand, Warning};
 use logbus_ops::acls::{self, Acl, Filter, Operation, Pattern, PatternType, Permission, ResourceType};
 use logbus_ops::authorization::{self, Seen};
 use logbus_ops::cluster::Side;
@@ -116,7 +116,7 @@ impl Action for ChangeAcls {
         }
         report.lines.extend(shown.is_empty().then(|| NO_MATCH.to_owned()));
         report.problems.extend(plan.meant.as_ref().map(prefix_error));
-        report.warnings.extend(shown.iter().filter(|_| creates).flat_map(mistakes::find).collect::<BTreeSet<_>>());
+        report.warnings.extend(shown.iter().filter(|_| creates).flat_map(mistakes::find).collect::<BTreeSet<_>>().into_iter().map(Warning::effect));
         if let Some(pattern) = plan.uncovered.first()
             && let Some(condition) = open_without_acls(&context.cluster, pattern).await
         {
@@ -124,9 +124,9 @@ impl Action for ChangeAcls {
                 true => format!("this is the first ACL on {pattern}: {condition}, every principal that no ACL allows loses its access \
                      to it, except super users"),
                 false => format!("this is the last ACL on {pattern}: {condition}, every principal gains access to it"),
-            }));
+            }).map(Warning::effect));
         }
-        report.warnings.extend(plan.changed.iter().filter_map(|acl| warning(acl, creates)).collect::<BTreeSet<_>>());
+        report.warnings.extend(plan.changed.iter().filter_map(|acl| warning(acl, creates)).collect::<BTreeSet<_>>().into_iter().map(Warning::effect));
         report.risk = if creates && report.warnings.is_empty() { Risk::None } else { Risk::Destructive };
         Ok((report, shown))
     }

@@ -5,7 +5,7 @@ mod together;
 
 use std::collections::BTreeMap;
 
-use self::impact::{SECRET, min_isr_warning, old_and_new, removal_warning, value_line};
+use self::impact::{SECRET, old_and_new, value_line};
 pub(crate) use self::together::AlterConfigsTogether;
 use crate::command::set_and_unset;
 use crate::error::or_hint;
@@ -13,7 +13,7 @@ use crate::journal::Step;
 use crate::{Action, Context, Purpose, Report, Resources, Result, Risk, Role, Undo, list};
 use logbus_client::Cluster;
 use logbus_grants as grants;
-use logbus_model::SuggestedCommand;
+use logbus_model::{SuggestedCommand, Warning};
 use logbus_ops::cluster::Side;
 use logbus_ops::configs::impact::{Impact, ValueChange, preview, preview_controller_loggers};
 use logbus_ops::configs::{self, Change, Resource, ResourceType, Source};
@@ -125,7 +125,7 @@ impl Action for AlterConfigs {
         let table = report.table.insert(Table::new(&["CONFIG", "OLD", "NEW"]));
         impact.values.iter().for_each(|value| table.row([value.name.clone()].into_iter().chain(old_and_new(value))));
         if before.iter().flatten().any(|(_, value)| value.is_none()) {
-            report.warnings.push("this change cannot be undone, because brokers do not return secrets".to_owned());
+            report.warnings.push(Warning::effect("this change cannot be undone, because brokers do not return secrets"));
         }
         if impact
             .values
@@ -260,7 +260,7 @@ impl AlterConfigs {
             format!("{name} is not set on {}{source}", self.resource)
         };
         Some(Report {
-            warnings: unset.map(warning).collect(),
+            warnings: unset.map(warning).map(Warning::observation).collect(),
             ..Report::unchanged("the configs already have these values")
         })
     }
@@ -270,9 +270,7 @@ impl AlterConfigs {
             return unchanged;
         }
         let names = list(self.changes.iter().map(|(name, _)| name.clone()));
-        let warnings = [removal_warning(impact), min_isr_warning(&impact.min_isr)].into_iter().flatten();
-        let warnings = warnings.chain(impact.no_effect.iter().chain(&impact.notes).cloned()).collect();
-        Report { warnings, ..Report::new(format!("{verb} {names} of {}", self.resource)) }
+        Report { warnings: impact::warnings(impact), ..Report::new(format!("{verb} {names} of {}", self.resource)) }
     }
 }
 

@@ -3,7 +3,7 @@
 use crate::error::or_hint;
 use crate::{Action, ActionError, Context, Purpose, Report, Result, Risk};
 use logbus_client::{Cluster, ErrorKind};
-use logbus_model::{ErrorCode, ScramMechanism, SuggestedCommand};
+use logbus_model::{ErrorCode, ScramMechanism, SuggestedCommand, Warning};
 use logbus_ops::scram::{self, Change, Credential};
 
 const LIST_HINT: &str = "run `logbus users list` to see users and their mechanisms";
@@ -52,10 +52,9 @@ impl Action for AlterCredential {
         let user = &self.0;
         let mechanism = self.mechanism();
         report.warnings.extend(
-            exists.then(|| format!("the current {mechanism} password of {user} stops working, and there is no undo")),
-        );
+            exists.then(|| format!("the current {mechanism} password of {user} stops working, and there is no undo")).map(Warning::effect));
         let others = known.iter().map(|credential| credential.mechanism).filter(|name| *name != mechanism);
-        report.warnings.extend(others.map(|name| format!("the user's {name} credential keeps its own password")));
+        report.warnings.extend(others.map(|name| format!("the user's {name} credential keeps its own password")).map(Warning::observation));
         Ok((report, ()))
     }
 
@@ -208,7 +207,7 @@ impl Action for DeleteUser {
 
     async fn preview(&self, _: &Context, known: &Self::Plan) -> Result<(Report, ())> {
         let mut report = self.report("would delete", known)?;
-        report.warnings.push("the user can no longer authenticate with SCRAM, and there is no undo".to_owned());
+        report.warnings.push(Warning::effect("the user can no longer authenticate with SCRAM, and there is no undo"));
         report.lines.push("open connections stay authenticated, and the user's ACLs and quotas remain".to_owned());
         Ok((Report { risk: Risk::Destructive, confirm_with: Some(self.0.clone()), ..report }, ()))
     }

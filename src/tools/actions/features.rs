@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use crate::command::Optional as _;
 use crate::{Action, ActionError, Context, Purpose, Report, Result};
 use logbus_client::Cluster;
-use logbus_model::{CollectRows as _, SuggestedCommand};
+use logbus_model::{CollectRows as _, SuggestedCommand, Warning};
 use logbus_ops::Outcome;
 use logbus_ops::cluster::Side;
 use logbus_ops::features::{self, KRAFT_VERSION, LATEST_METADATA_VERSION, METADATA_VERSION, UpgradeType, level_text};
@@ -118,7 +118,7 @@ impl UpdateFeatures {
                 new,
                 is_irreversible: warning.is_some(),
             });
-            report.warnings.extend(warning.filter(|_| result.is_ok()));
+            report.warnings.extend(warning.filter(|_| result.is_ok()).map(Warning::effect));
         }
         Ok((Report { has_changes, ..report }, changes))
     }

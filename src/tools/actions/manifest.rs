@@ -10,7 +10,7 @@ use crate::journal::Step;
 use crate::topics::{AddPartitions, DeleteTopics};
 use crate::{Action, ActionError, BoxedAction, Context, Purpose, Report, Resources, Result, Risk, risks_of};
 use logbus_client::{Cluster, Topics};
-use logbus_model::{SuggestedCommand, plural};
+use logbus_model::{SuggestedCommand, plural, Warning};
 use logbus_ops::acls::Filter;
 use logbus_ops::cluster::Side;
 use logbus_ops::configs::impact::Impact;
@@ -224,7 +224,7 @@ async fn apply_subjects(registry: &RegistryClient, changes: &[subjects::Change])
 }
 
 /// Returns the warnings about the changes. Those about configs are in their impact.
-async fn warnings(context: &Context, changes: &[Change]) -> Vec<String> {
+async fn warnings(context: &Context, changes: &[Change]) -> Vec<Warning> {
     let mut warnings = Vec::new();
     let mut names = Vec::new();
     let mut added = Vec::new();
@@ -235,7 +235,7 @@ async fn warnings(context: &Context, changes: &[Change]) -> Vec<String> {
             Request::DeleteTopic => names.push(name),
             Request::AddAcl(acl) => added.push(acl.clone()),
             Request::RemoveAcl(acl) => removed.push(Filter::exactly(&acl.pattern, &acl.entry)),
-            Request::AddPartitions(_) => warnings.extend(AddPartitions::WARNINGS.map(str::to_owned)),
+            Request::AddPartitions(_) => warnings.extend(AddPartitions::WARNINGS.map(Warning::effect)),
             Request::User { mechanism, wanted } if change.action != manifest::Action::Create => {
                 let mechanism = *mechanism;
                 let password = Vec::new();

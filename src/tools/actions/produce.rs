@@ -10,7 +10,7 @@ use crate::command::Optional as _;
 use crate::{Action, ActionError, Context, Purpose, Report, Resources, Result, Risk, Role, topics};
 use logbus_client::{Producer, ProducerConfig, ProducerRecord};
 use logbus_grants::{Privilege, Resource};
-use logbus_model::{ErrorCode, SuggestedCommand, plural};
+use logbus_model::{ErrorCode, SuggestedCommand, plural, Warning};
 use logbus_records::{Encoder, Part};
 use logbus_registry::Registered;
 use logbus_text::display;
@@ -149,7 +149,7 @@ impl Encoded {
             let warning =
                 "a null value is a tombstone: if the topic is compacted, earlier records with this key are deleted";
             report.risk = Risk::Destructive;
-            report.warnings = vec![warning.to_owned()];
+            report.warnings = vec![Warning::effect(warning)];
         }
         report
     }

@@ -5,7 +5,7 @@ use crate::error::or_hint;
 use crate::journal::Step;
 use crate::{Action, Context, Purpose, Report, Result, Undo, list};
 use logbus_client::Cluster;
-use logbus_model::SuggestedCommand;
+use logbus_model::{SuggestedCommand, Warning};
 use logbus_ops::quotas::{self, EntityType, Filter, Part};
 use logbus_text::{display, table::Table};
 
@@ -92,7 +92,7 @@ impl AlterQuotas {
         let unset = same.iter().filter(|(_, value)| value.is_none());
         report.warnings.extend(unset.map(|(name, _)| {
             format!("{name} is not set for exactly {entity}; `logbus quotas list` shows the quotas of all entities")
-        }));
+        }).map(Warning::observation));
         let names = list(changed.iter().map(|(name, _)| name.clone()));
         let unchanged = "the quotas already have these values".to_owned();
         report.add(&entity, Ok(if changed.is_empty() { unchanged } else { format!("{verb} {names} of {entity}") }));

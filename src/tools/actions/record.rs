@@ -13,6 +13,7 @@ use crate::resources::TopicIds;
 use crate::{ActionError, Context, Report, Resources, Result, Undo};
 use logbus_client::{Cluster, read_text};
 use logbus_ops::groups::saved::{self, SavedOffset, SavedOffsets};
+use logbus_model::Warning;
 
 const NEW_TOPIC_TIMEOUT: Duration = Duration::from_secs(5);
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
@@ -45,7 +46,7 @@ pub async fn record_undo_files(context: &Context, title: String, offset_files: &
         let change = Change { title, steps: std::mem::take(&mut report.steps), offset_files, undo_file };
         match change.add_to(journal, &context.cluster, report.applied_file.as_deref()).await {
             Ok(id) => report.journal_id = id,
-            Err(error) => report.warnings.push(format!("`logbus undo` will not list this change: {}", error.message)),
+            Err(error) => report.warnings.push(Warning::convenience(format!("`logbus undo` will not list this change: {}", error.message))),
         }
     }
 

@@ -6,7 +6,7 @@ use crate::journal::{self, Step};
 use crate::{ActionError, Result};
 use logbus_connect::Transition;
 use logbus_lag::Declaration;
-use logbus_model::{SuggestedCommand, plural};
+use logbus_model::{SuggestedCommand, plural, Warning};
 use logbus_text::table::Table;
 
 /// Maximum number of items in a [`list`].
@@ -20,7 +20,7 @@ pub struct Report {
     /// The effect, the summary first.
     pub lines: Vec<String>,
     /// Risks and side effects.
-    pub warnings: Vec<String>,
+    pub warnings: Vec<Warning>,
     /// The result for each resource, if they can fail separately.
     pub items: Vec<Item>,
     /// The affected resources.
@@ -168,7 +168,7 @@ impl Report {
 }
 
 /// Keeps the first of equal warnings.
-pub(crate) fn without_repeats(warnings: impl IntoIterator<Item = String>) -> Vec<String> {
+pub(crate) fn without_repeats(warnings: impl IntoIterator<Item = Warning>) -> Vec<Warning> {
     let mut seen = std::collections::BTreeSet::new();
     warnings.into_iter().filter(|warning| seen.insert(warning.clone())).collect()
 }

@@ -11,6 +11,7 @@ use crate::resources::TopicIds;
 use crate::{Action, ActionError, Context, Purpose, Report, Result, Risk, Role, record};
 use logbus_client::{BoxFuture, ErrorKind, check_grant};
 use logbus_grants::{Grant, Grants, Privilege, Resource};
+use logbus_model::Warning;
 
 /// Time that a broker may take to report a change that the cluster has accepted.
 const VERIFY_TIMEOUT: Duration = Duration::from_secs(10);
@@ -32,7 +33,7 @@ pub struct Preview<A: Action> {
 pub(crate) struct PreviewedChange {
     pub(crate) action: Box<dyn ErasedAction>,
     pub(crate) plan: AnyValue,
-    warnings: Vec<String>,
+    warnings: Vec<Warning>,
     topic_ids: TopicIds,
     privilege: Privilege,
 }
@@ -67,7 +68,7 @@ pub fn preview_or_run<A: Action>(
 }
 
 /// Returns the warnings of an action's preview, for a caller that makes the same change in another way.
-pub(crate) async fn risks_of(context: &Context, action: BoxedAction) -> Vec<String> {
+pub(crate) async fn risks_of(context: &Context, action: BoxedAction) -> Vec<Warning> {
     match assess(context, &*action.0).await {
         Ok((_, report)) => report.warnings,
         Err(error) => Vec::from_iter(unknown_risks(&error)),
@@ -208,11 +209,11 @@ async fn assess(context: &Context, action: &dyn ErasedAction) -> Result<(AnyValu
 }
 
 /// A change that the cluster's state does not allow fails with its own error.
-fn unknown_risks(error: &ActionError) -> Option<String> {
+fn unknown_risks(error: &ActionError) -> Option<Warning> {
     if error.is_conflict() {
         return None;
     }
-    Some(format!("the risks of this change could not be checked: {}", error.message))
+    Some(Warning::convenience(format!("the risks of this change could not be checked: {}", error.message)))
 }
 
 impl Pending {
@@ -271,7 +272,7 @@ async fn execute(
     context: &Context,
     action: &dyn ErasedAction,
     plan: &AnyValue,
-    warnings: Vec<String>,
+    warnings: Vec<Warning>,
 ) -> Result<AnyOutcome> {
     if let Some(details) = action.audit_details(plan) {
         (context.audit)(format!("{}: {details}", action.title()));

@@ -3,7 +3,7 @@
 use crate::error::or_hint;
 use crate::{Action, Context, Purpose, Report, Resources, Result, Risk};
 use logbus_client::{At, ClientError, Cluster};
-use logbus_model::{ErrorCode, SuggestedCommand, TimestampMs, plural};
+use logbus_model::{ErrorCode, SuggestedCommand, TimestampMs, plural, Warning};
 use logbus_ops::reassign::name;
 use logbus_ops::transactions::{self, AbortSpec, Described, Owner};
 use logbus_text::display;
@@ -122,12 +122,12 @@ impl AbortTransaction {
         let start = if let AbortTransaction::Partition(_, start) = self { *start } else { 0 };
         let summary = match plan {
             Plan::Coordinator(t @ Described { producer_id, state, .. }) => {
-                report.warnings = consequences(t, TimestampMs::now().0);
+                report.warnings.extend(consequences(t, TimestampMs::now().0).into_iter().map(Warning::effect));
                 let partitions = plural(t.partitions.len(), "partition");
                 format!("{terminate} the transaction of {name} (producer {producer_id}, {state}) in {partitions}")
             }
             Plan::Marker(AbortSpec { producer_id, topic, partition, .. }, owner) => {
-                report.warnings = partition_consequences(owner.as_ref(), &(topic.clone(), *partition));
+                report.warnings.extend(partition_consequences(owner.as_ref(), &(topic.clone(), *partition)).into_iter().map(Warning::effect));
                 format!("{abort} the transaction of producer {producer_id} starting at offset {start} in {name}")
             }
         };

@@ -21,6 +21,7 @@ use logbus_ops::configs::{Change, ResourceType};
 use logbus_ops::groups::origin::Origin;
 use logbus_ops::groups::undo_file;
 use logbus_ops::offsets;
+use logbus_model::Warning;
 
 /// What an undo does with a part that has changed again since.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -44,7 +45,7 @@ pub struct Reversal {
     /// The parts that stay, because they have changed again since.
     pub changed_since: Vec<String>,
     /// A warning for each later change that it overwrites.
-    pub overwritten: Vec<String>,
+    pub overwritten: Vec<Warning>,
     /// The reasons why other parts cannot be reverted.
     pub impossible: Vec<String>,
     /// The parts that stay.

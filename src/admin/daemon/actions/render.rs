@@ -13,7 +13,7 @@ use crate::{ApiResult, Problem};
 use logbus_actions::{ActionError, Confirm, Context, Risk, Undo, with_connection_options};
 use logbus_client::Isolation;
 use logbus_grants::{Privilege, Resource};
-use logbus_model::{SuggestedCommand, shell_word};
+use logbus_model::{SuggestedCommand, shell_word, Warning};
 use logbus_planner::BrokerImpact;
 use logbus_records::{Mask, Part, Source};
 use logbus_text::table::{self, Side};
@@ -32,7 +32,7 @@ pub(crate) async fn preview(
     let dialog = action.dialog(&context).await?;
 
     let mut warnings = lockout::warnings(caller, request);
-    warnings.extend(dialog.report.warnings.iter().cloned());
+    warnings.extend(dialog.report.warnings.iter().map(Warning::to_string));
     warnings.extend(dialog.obstacles().map(|error| obstacle_text(request, error)));
 
     let mut report = dialog.report;
@@ -186,7 +186,7 @@ fn plan(caller: &ClusterContext, context: Context, request: Request, confirm: Co
             if matches!(request, Request::DeleteGroups { .. }) && report.lines.len() > 1 {
                 report.lines.push(format!("these undo files are {ON_DAEMON_HOST}"));
             }
-            let warnings = report.warnings.iter().map(|warning| format!("warning: {warning}"));
+            let warnings = report.warnings.iter().map(Warning::line);
             let problems = report.errors().take(10).map(one_line).chain(warnings);
             let lines = sentences(report.lines.iter().cloned().chain(problems));
             let has_errors = report.errors().next().is_some();

@@ -53,7 +53,7 @@ impl Runner {
 
     fn note_warnings(&self, report: &Report) {
         let warnings =
-            report.problems.iter().chain(&report.denied).map(one_line).chain(report.warnings.iter().cloned());
+            report.problems.iter().chain(&report.denied).map(one_line).chain(report.warnings.iter().map(ToString::to_string));
         let shorten = |text: String| text.replace("\n ", "").chars().take(MAX_WARNING_CHARS).collect();
         self.notes.lock().warnings = warnings.take(MAX_WARNINGS).map(shorten).collect();
     }

@@ -15,7 +15,7 @@ use logbus_actions::journal::{ClusterIdentity, Entry, Journal, Step, preview_com
 use logbus_actions::partitions::Goal;
 use logbus_actions::undo::{self, LaterChanges, Reversal};
 use logbus_actions::{AnyAction, Context, Report, Risk};
-use logbus_model::TimestampMs;
+use logbus_model::{TimestampMs, Warning};
 use logbus_reassignment::AtEnd;
 
 /// List the recent changes to a cluster, and revert one
@@ -99,7 +99,7 @@ struct Outcome {
     /// Whether the cluster was changed.
     changed: bool,
     effects: Vec<String>,
-    warnings: Vec<String>,
+    warnings: Vec<Warning>,
     /// The reasons why parts of the change stay.
     left: Vec<String>,
     /// Whether it has, or would have, anything to change.

@@ -1,6 +1,6 @@
 //! Describes the effects of config changes.
 
-use logbus_model::{SortRows as _, plural};
+use logbus_model::{SortRows as _, plural, Warning};
 use logbus_ops::configs::impact::{Cause, Effective, Impact, MinIsrExcess, RecordsAtRisk, ValueChange};
 use logbus_ops::configs::{ResourceType, Source};
 use logbus_text::{display, units};
@@ -80,19 +80,26 @@ fn indented_list(mut lines: Vec<String>) -> String {
     lines.iter().map(|line| format!("\n  {line}")).collect()
 }
 
+/// Returns all warnings about the changes.
+pub fn warnings(impact: &Impact) -> Vec<Warning> {
+    let effects = [removal_warning(impact), min_isr_warning(&impact.min_isr)].into_iter().flatten();
+    let unused = impact.no_effect.iter().map(Warning::unused);
+    effects.chain(unused).chain(impact.notes.iter().map(Warning::effect)).collect()
+}
+
 /// Describes the records that the changes remove, the largest loss first.
-pub fn removal_warning(impact: &Impact) -> Option<String> {
+pub fn removal_warning(impact: &Impact) -> Option<Warning> {
     let mut risks: Vec<&RecordsAtRisk> = impact.at_risk.iter().collect();
     risks.sort_rows_by_key(|risk| std::cmp::Reverse(risk.records));
     let verb = if risks.iter().any(|risk| risk.records > 0) { "deletes" } else { "may delete" };
     let lines = risks.into_iter().flat_map(risk_lines).chain(impact.uncounted.iter().cloned());
     impact
         .may_remove_records()
-        .then(|| format!("this change {verb} records permanently:{}", indented_list(lines.collect())))
+        .then(|| Warning::effect(format!("this change {verb} records permanently:{}", indented_list(lines.collect()))))
 }
 
 /// Describes the topics whose `min.insync.replicas` exceeds their replication factor.
-pub fn min_isr_warning(excesses: &[MinIsrExcess]) -> Option<String> {
+pub fn min_isr_warning(excesses: &[MinIsrExcess]) -> Option<Warning> {
     if excesses.is_empty() {
         return None;
     }
@@ -100,10 +107,10 @@ pub fn min_isr_warning(excesses: &[MinIsrExcess]) -> Option<String> {
         let MinIsrExcess { topic, min_insync_replicas, replication_factor, .. } = excess;
         format!("{topic}: min.insync.replicas={min_insync_replicas}, replication factor {replication_factor}")
     };
-    Some(format!(
+    Some(Warning::effect(format!(
         "min.insync.replicas exceeds the replication factor:{}\n  \
          Writes with acks=all fail while any replica is out of the ISR.\n  \
          Older Kafka versions always reject them.",
         indented_list(excesses.iter().map(line).collect())
-    ))
+    )))
 }

@@ -2,7 +2,7 @@
 //! expose them to values that they have neither before nor after.
 
 use super::AlterConfigs;
-use super::impact::{min_isr_warning, old_and_new, removal_warning};
+use super::impact::{old_and_new, warnings};
 use crate::{Action, Context, Purpose, Report, Resources, Result, Risk, list};
 use logbus_model::{SortRows as _, SuggestedCommand};
 use logbus_ops::configs::impact::{Impact, Proposal, preview};
@@ -86,9 +86,7 @@ impl AlterConfigsTogether {
     }
 
     fn report(&self, verb: &str, impact: &Impact) -> Report {
-        let warnings = [removal_warning(impact), min_isr_warning(&impact.min_isr)].into_iter().flatten();
-        let warnings = warnings.chain(impact.no_effect.iter().chain(&impact.notes).cloned()).collect();
-        Report { warnings, ..Report::new(format!("{verb} the configs of {}", self.names())) }
+        Report { warnings: warnings(impact), ..Report::new(format!("{verb} the configs of {}", self.names())) }
     }
 
     /// Returns the requests in a safe order. Each topic first gets its final values as overrides, and loses those that it

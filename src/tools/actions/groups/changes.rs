@@ -5,7 +5,7 @@ use std::ops::RangeInclusive;
 use crate::{ActionError, Context, Report, Resources, Result, Risk, list};
 use logbus_client::{At, Cluster, Isolation, OffsetAt};
 use logbus_model::acl::Operation;
-use logbus_model::plural;
+use logbus_model::{plural, Warning};
 use logbus_ops::OpsError;
 use logbus_ops::groups::reset::check_inactive;
 use logbus_ops::groups::saved::{self, Restored};
@@ -69,7 +69,7 @@ pub struct OffsetChanges {
     /// The selected partitions, including those whose offset stays.
     pub partitions: Vec<OffsetChange>,
     /// Doubts about the source of the new offsets.
-    pub(super) warnings: Vec<String>,
+    pub(super) warnings: Vec<Warning>,
 }
 
 impl OffsetChanges {
@@ -146,7 +146,7 @@ impl OffsetChanges {
         report.warnings.clone_from(&self.warnings);
         let mut warn = |applies: fn(&&OffsetChange) -> bool, text: &str| {
             let names: Vec<String> = self.changed().filter(applies).map(OffsetChange::name).collect();
-            report.warnings.extend((!names.is_empty()).then(|| format!("{text}: {}", list(names))));
+            report.warnings.extend((!names.is_empty()).then(|| format!("{text}: {}", list(names))).map(Warning::observation));
         };
         warn(
             |c| c.is_outside(c.offsets.committed),
@@ -169,12 +169,12 @@ impl OffsetChanges {
             other => other?,
         }
         match not_committing {
-            Ok(doubt) => report.warnings.extend(doubt),
+            Ok(doubt) => report.warnings.extend(doubt.map(Warning::observation)),
             Err(error) => report.blocked = report.blocked.or(Some(error)),
         }
         if self.skipped_and_replayed().0 > 0 {
             report.risk = Risk::Destructive;
-            report.warnings.push("the group's consumers will not process the skipped records".to_owned());
+            report.warnings.push(Warning::effect("the group's consumers will not process the skipped records"));
         }
         Ok(Report { table: Some(table), ..report })
     }

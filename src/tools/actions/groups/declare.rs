@@ -12,7 +12,7 @@ use logbus_client::{
 use logbus_findings::declarations::{self, Stored, own_client, record};
 use logbus_grants::{Privilege, Resource, glob_matches};
 use logbus_lag::{Declaration, DeclaredRole, Origin};
-use logbus_model::{ErrorCode, SuggestedCommand, plural};
+use logbus_model::{ErrorCode, SuggestedCommand, plural, Warning};
 use logbus_ops::topic_patterns::is_pattern;
 use logbus_ops::{OpsError, groups};
 use logbus_transfer::transfer::keyed_topic;
@@ -99,9 +99,9 @@ impl Action for DeclareGroups {
         let deletes = plan.stored.exists()
             && keyed_topic::deletes_old_records(&own_client(&context.cluster), DECLARATIONS_TOPIC).await?;
         if deletes {
-            report.warnings.push(format!(
+            report.warnings.push(Warning::observation(format!(
                 "declarations expire with the retention of topic {DECLARATIONS_TOPIC}; set its cleanup.policy to compact"
-            ));
+            )));
         }
         Ok((report, self.previous(plan)))
     }
@@ -209,19 +209,19 @@ impl DeclareGroups {
         report
     }
 
-    fn warnings(&self, context: &Context, plan: &Plan) -> Vec<String> {
+    fn warnings(&self, context: &Context, plan: &Plan) -> Vec<Warning> {
         let mut warnings = Vec::new();
         if let Some(reason) = plan.stored.invalid.get(&self.pattern) {
-            warnings.push(format!("this replaces a record that no undo can restore: {reason}"));
+            warnings.push(Warning::effect(format!("this replaces a record that no undo can restore: {reason}")));
         }
 
         let Some((groups, is_complete)) = &plan.matching else { return warnings };
         if groups.is_empty() && *is_complete {
-            warnings.extend(self.declaration.map(|declaration| self.no_match_warning(declaration)));
+            warnings.extend(self.declaration.map(|declaration| self.no_match_warning(declaration)).map(Warning::observation));
         }
 
         let groups = if groups.is_empty() { std::slice::from_ref(&self.pattern) } else { groups };
-        warnings.extend(self.overrides(context, plan, groups));
+        warnings.extend(self.overrides(context, plan, groups).into_iter().map(Warning::observation));
         warnings
     }
 

@@ -5,7 +5,7 @@ use super::{hidden_offsets, members_hint};
 use crate::{Action, ActionError, Context, Purpose, Report, Resources, Result, Risk, Undo, list};
 use logbus_client::{Cluster, ErrorKind};
 use logbus_grants::Resource;
-use logbus_model::{ErrorCode, SuggestedCommand, plural};
+use logbus_model::{ErrorCode, SuggestedCommand, plural, Warning};
 use logbus_ops::Refusal;
 use logbus_ops::groups::{self, undo_file};
 
@@ -69,18 +69,18 @@ impl Action for DeleteGroup {
         report.add(&self.0, state.map(|state| format!("would delete group {} ({state}, 0 members)", self.0)));
         match plan.backup.offsets.as_ref().map(Vec::len) {
             _ if !report.has_changes => {}
-            Ok(0) if plan.hidden.is_some() => report.warnings.push(no_undo("none of the group's offsets are visible")),
-            Ok(0) => report.warnings.push(no_undo("the group has no committed offsets")),
+            Ok(0) if plan.hidden.is_some() => report.warnings.push(Warning::effect(no_undo("none of the group's offsets are visible"))),
+            Ok(0) => report.warnings.push(Warning::effect(no_undo("the group has no committed offsets"))),
             Ok(count) => report.lines.push(format!("the undo restores its {}", plural(count, "committed offset"))),
-            Err(reason) => report.warnings.push(no_undo(reason)),
+            Err(reason) => report.warnings.push(Warning::effect(no_undo(reason))),
         }
         if report.has_changes {
-            report.warnings.extend(plan.backup.consumer(context, &self.0).await);
+            report.warnings.extend(plan.backup.consumer(context, &self.0).await.map(Warning::observation));
         }
         report.confirm_with = (!report.warnings.is_empty()).then(|| self.0.clone());
-        report.warnings.extend(plan.hidden.clone().filter(|_| report.has_changes));
+        report.warnings.extend(plan.hidden.clone().filter(|_| report.has_changes).map(Warning::effect));
         if report.has_changes && plan.backup.offsets.as_ref().is_ok_and(|offsets| !offsets.is_empty()) {
-            report.warnings.push("a consumer that uses this group again starts at auto.offset.reset".to_owned());
+            report.warnings.push(Warning::effect("a consumer that uses this group again starts at auto.offset.reset"));
         }
         Ok((report, ()))
     }
@@ -104,7 +104,7 @@ impl Action for DeleteGroup {
                     _ => undo,
                 }
                 .map(Undo::Offsets);
-                report.warnings.extend(file.err().or(plan.hidden.clone()).filter(|_| result.is_ok()));
+                report.warnings.extend(file.err().or(plan.hidden.clone()).filter(|_| result.is_ok()).map(Warning::effect));
                 report.add(group, result.map(|()| format!("deleted group {group}")).map_err(|e| self.refused(&e)));
             }
         }

@@ -8,7 +8,7 @@ use super::{OffsetChange, OffsetChanges, check_group_name, hidden_offsets, offse
 use crate::{Action, ActionError, Context, Purpose, Report, Resources, Result, Role, Undo, list};
 use logbus_client::{Cluster, Isolation, OffsetAt, Topics};
 use logbus_grants::Resource;
-use logbus_model::{SuggestedCommand, TimestampMs, plural};
+use logbus_model::{SuggestedCommand, TimestampMs, plural, Warning};
 use logbus_ops::groups::origin::Origin;
 use logbus_ops::groups::reset::{ClampReason, OffsetReset, PlanWithLogs, ResetPlan, ResetTo, Scope};
 use logbus_ops::groups::{self, PartitionLag, saved::Restored};
@@ -225,15 +225,15 @@ impl Action for ResetOffsets {
                 plan.moves.is_empty().then(|| format!("group {group} has no committed offsets: select a topic"));
             let hidden = hidden_offsets(cluster, &self.group, "the reset").await?;
             has_hidden_offsets = hidden.is_some();
-            changes.warnings.extend(no_offsets.into_iter().chain(hidden));
+            changes.warnings.extend(no_offsets.into_iter().chain(hidden).map(Warning::observation));
         }
-        changes.warnings.extend(self.origin_warnings(cluster, &plan).await?);
-        changes.warnings.extend(self.missing_history(&plan, &changes));
-        changes.warnings.extend(self.time().and_then(|ms| times::future_warning(ms, TimestampMs::now().0)));
+        changes.warnings.extend(self.origin_warnings(cluster, &plan).await?.into_iter().map(Warning::observation));
+        changes.warnings.extend(self.missing_history(&plan, &changes).map(Warning::observation));
+        changes.warnings.extend(self.time().and_then(|ms| times::future_warning(ms, TimestampMs::now().0)).map(Warning::observation));
         if self.scope == Scope::Committed
             && !matches!(self.to, ResetTo::Each(_) | ResetTo::Current | ResetTo::ShiftBy(_))
         {
-            changes.warnings.extend(left_out(cluster, &plan).await?);
+            changes.warnings.extend(left_out(cluster, &plan).await?.map(Warning::observation));
         }
         let mut new_group = None;
         if plan.state == "Dead" {
@@ -289,12 +289,12 @@ impl Action for ResetOffsets {
 impl Reset {
     /// Returns whether records that the reset was meant to replay may have been deleted.
     pub fn lacks_history(&self) -> bool {
-        self.changes.warnings.iter().any(|warning| warning.starts_with(MISSING_HISTORY))
+        self.changes.warnings.iter().any(|warning| warning.text.starts_with(MISSING_HISTORY))
     }
 
     fn report(&self, prefix: &str) -> Report {
         let mut report = self.changes.report(format!("{prefix} {}", self.changes.effect()));
-        report.warnings.extend(self.new_group.clone());
+        report.warnings.extend(self.new_group.clone().map(Warning::effect));
 
         let undelivered: i64 = self.changes.partitions.iter().map(|change| change.undelivered).sum();
         if undelivered > 0 {

@@ -8,7 +8,7 @@ use crate::journal::undo_command;
 use crate::{Action, ActionError, Context, Purpose, Report, Resources, Result, Role, Undo};
 use logbus_client::{Cluster, read_text};
 use logbus_grants::Resource;
-use logbus_model::{ErrorCode, SuggestedCommand, plural};
+use logbus_model::{ErrorCode, SuggestedCommand, plural, Warning};
 use logbus_ops::groups::origin::Origin;
 use logbus_ops::groups::saved::{self, SavedOffset, SavedOffsets};
 use logbus_ops::groups::undo_file;
@@ -114,14 +114,14 @@ impl Action for RestoreOffsets {
             saved.offsets.clear();
         }
         let mut changes = OffsetChanges::read(cluster, &saved.group, saved::diff(cluster, &saved).await?).await;
-        changes.warnings.extend(recreated.iter().map(|text| format!("{text}, so the group may skip records")));
+        changes.warnings.extend(recreated.iter().map(|text| format!("{text}, so the group may skip records")).map(Warning::effect));
         if let Some(file) = file.as_deref().filter(|_| !is_foreign && !is_undone) {
             changes.warnings.extend(overwritten_by(cluster, context.journal.as_ref(), file).await?);
         }
         if let OffsetsSource::Clone(from, _, topics) = &self.source
             && topics.is_empty()
         {
-            changes.warnings.extend(hidden_offsets(cluster, from, "the copy").await?);
+            changes.warnings.extend(hidden_offsets(cluster, from, "the copy").await?.map(Warning::observation));
         }
         Ok(Plan { saved, changes, file, is_foreign, is_undone })
     }

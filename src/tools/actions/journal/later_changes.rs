@@ -12,6 +12,7 @@ use logbus_ops::cluster_identity::ClusterIdentity;
 use logbus_ops::groups::saved::{self, SavedOffsets};
 use logbus_ops::reassign::{name, requests};
 use logbus_text::display;
+use logbus_model::Warning;
 
 /// Returns the topics of a change that were deleted or recreated since, and whether each exists now.
 pub(crate) async fn replaced_topics(cluster: &Cluster, entry: &Entry) -> Result<BTreeMap<String, bool>> {
@@ -112,12 +113,12 @@ pub(crate) async fn replicas(cluster: &Cluster, steps: &[&Step]) -> Result<Optio
 }
 
 /// Returns the warning that a later change is overwritten.
-pub(crate) fn overwrite_warning(later_change: &str) -> String {
-    format!("{later_change}, and this overwrites that")
+pub(crate) fn overwrite_warning(later_change: &str) -> Warning {
+    Warning::effect(format!("{later_change}, and this overwrites that"))
 }
 
 /// Returns a warning for each later change that applying an undo file overwrites.
-pub(crate) async fn overwritten_by(cluster: &Cluster, journal: Option<&Journal>, file: &Path) -> Result<Vec<String>> {
+pub(crate) async fn overwritten_by(cluster: &Cluster, journal: Option<&Journal>, file: &Path) -> Result<Vec<Warning>> {
     let Some(entry) = journal.and_then(|journal| journal.entry_of(file)) else { return Ok(Vec::new()) };
     let replaced = replaced_topics(cluster, &entry).await?;
     let is_current = |step: &&Step| step.topic().is_none_or(|topic| !replaced.contains_key(topic));

@@ -7,7 +7,7 @@ use super::throttle::{cleared_line, down_broker_lines};
 use crate::command::Optional as _;
 use crate::{Action, ActionError, Context, Purpose, Report, Resources, Result, Role};
 use logbus_client::At;
-use logbus_model::{SuggestedCommand, plural};
+use logbus_model::{SuggestedCommand, plural, Warning};
 use logbus_ops::reassign::prior_throttles::PriorThrottles;
 use logbus_ops::reassign::requests::{self, Moving};
 use logbus_ops::reassign::throttle::Limits;
@@ -73,7 +73,7 @@ impl Selection {
             self.partitions.as_ref().is_some_and(|selected| selected.iter().all(|at| self.moving.contains_key(at)));
         let unseen_plan = self.plans.missing().filter(|_| !have_all_started);
         let problem = unseen_plan.map(|error| ActionError::from(error).about("more moves may start"));
-        Report { problems: Vec::from_iter(problem), warnings: Vec::from_iter(self.plans.hidden()), ..report }
+        Report { problems: Vec::from_iter(problem), warnings: Vec::from_iter(self.plans.hidden().map(Warning::observation)), ..report }
     }
 }
 
@@ -163,7 +163,7 @@ impl Action for CancelReassignments {
         }
         let mut report = selection.report("cancelled", &moves);
         report.lines.extend(cleared_line(&moves.cleared));
-        report.warnings.extend(down_broker_lines(&moves.cleared));
+        report.warnings.extend(down_broker_lines(&moves.cleared).into_iter().map(Warning::observation));
         Ok((report, moves))
     }
 

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::groups::Selection;
 use crate::{ActionError, Result, list, topics};
 use logbus_client::Cluster;
-use logbus_model::{CollectRows as _, ErrorCode, SuggestedCommand, plural};
+use logbus_model::{CollectRows as _, ErrorCode, SuggestedCommand, plural, Warning};
 use logbus_ops::cluster::{Node, listed_brokers};
 use logbus_ops::reassign::{Layout, apply};
 use logbus_planner::{Move, Plan};
@@ -62,7 +62,7 @@ impl Placement {
 }
 
 /// Returns the warnings about the placement that a plan reaches.
-pub(super) async fn warnings(cluster: &Cluster, plan: &Plan) -> Result<Vec<String>> {
+pub(super) async fn warnings(cluster: &Cluster, plan: &Plan) -> Result<Vec<Warning>> {
     let nodes = listed_brokers(cluster).await?.nodes;
     let mut warnings = placement_warnings(plan, &nodes);
     let shrinking = plan.changes().filter(|m| m.to.len() < m.from.len());
@@ -70,7 +70,7 @@ pub(super) async fn warnings(cluster: &Cluster, plan: &Plan) -> Result<Vec<Strin
         let min_isr = topics::config(cluster, topic, "min.insync.replicas").await;
         warnings.extend(tolerance_warning(factor, min_isr.map_err(|error| error.message)));
     }
-    Ok(crate::report::without_repeats(warnings))
+    Ok(crate::report::without_repeats(warnings.into_iter().map(Warning::effect)))
 }
 
 fn placement_warnings(plan: &Plan, nodes: &[Node]) -> Vec<String> {

@@ -19,7 +19,7 @@ use crate::journal::Step;
 use crate::journal::later_changes::overwritten_by;
 use crate::{Action, ActionError, Context, Purpose, Report, Resources, Result, Risk, Role, Undo, list};
 use logbus_client::{At, Cluster};
-use logbus_model::SuggestedCommand;
+use logbus_model::{SuggestedCommand, Warning};
 use logbus_ops::OpsError;
 use logbus_ops::reassign::apply;
 use logbus_planner::schedule::{DEFAULT_MOVES_PER_BROKER, next_batch};
@@ -199,7 +199,7 @@ impl Action for Reassign {
             }
             start => {
                 for plan in if let Start::Replace(plans) = start { &plans[..] } else { &[] } {
-                    report.warnings.extend(down_broker_lines(&plan.give_up(cluster).await?));
+                    report.warnings.extend(down_broker_lines(&plan.give_up(cluster).await?).into_iter().map(Warning::observation));
                 }
                 if !matches!(start, Start::NextRound(_)) {
                     vacate_brokers(cluster, self.goal.drained(), &self.brokers_for_plan(planned)).await?;
@@ -322,7 +322,7 @@ impl Reassign {
                 dropped.filter(|record| record.not_started().next().is_some() && !self.is_same_as(&record.job));
             report
                 .warnings
-                .extend(dropped.map(|record| format!("this gives up the interrupted plan to {}", record.job.title)));
+                .extend(dropped.map(|record| format!("this gives up the interrupted plan to {}", record.job.title)).map(Warning::effect));
         }
         if matches!(self.goal, Goal::Resume) && !report.has_changes {
             report.lines = vec!["No reassignment is waiting to be resumed.".to_owned()];

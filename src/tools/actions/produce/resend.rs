@@ -7,7 +7,7 @@ use crate::command::Optional as _;
 use crate::{Action, ActionError, Context, Purpose, Report, Resources, Result, Role, topics};
 use logbus_client::Isolation;
 use logbus_grants::{Privilege, Resource};
-use logbus_model::{SuggestedCommand, partition_for_key};
+use logbus_model::{SuggestedCommand, partition_for_key, Warning};
 use logbus_ops::configs;
 use logbus_ops::tiering::protection;
 use logbus_records::framing::{Frame, is_id_header};
@@ -206,15 +206,15 @@ impl Action for ResendRecord {
         }
 
         if *is_partitioner_in_doubt {
-            report.warnings.push(format!(
+            report.warnings.push(Warning::observation(format!(
                 "the original is not in the partition that Java's default partitioner chooses for its key; if the \
                  producers use another partitioner, their records with the new key may not be in partition {partition}"
-            ));
+            )));
         }
         if record.data.iter().all(Option::is_some) && self.may_be_compacted(context).await {
-            report.warnings.push(format!(
+            report.warnings.push(Warning::effect(format!(
                 "in a compacted topic, it replaces every record with its key in partition {partition}, even a newer one"
-            ));
+            )));
         }
         Ok((report, ()))
     }

@@ -1,9 +1,10 @@
 //! Describes the checks that a change of the compatibility level gives up.
 
 use logbus_registry::Compatibility;
+use logbus_model::Warning;
 
 /// Returns a warning for each kind of schema that the level `new` accepts and `old` rejects.
-pub(super) fn warnings(old: Compatibility, new: Compatibility) -> Vec<String> {
+pub(super) fn warnings(old: Compatibility, new: Compatibility) -> Vec<Warning> {
     let mut warnings = Vec::new();
     if old.backward && !new.backward {
         warnings.push(
@@ -23,5 +24,5 @@ pub(super) fn warnings(old: Compatibility, new: Compatibility) -> Vec<String> {
              earlier versions",
         );
     }
-    warnings.into_iter().map(str::to_owned).collect()
+    warnings.into_iter().map(Warning::effect).collect()
 }

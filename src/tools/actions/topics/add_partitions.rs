@@ -4,7 +4,7 @@ use super::{fetch, refused};
 use crate::{Action, Context, Purpose, Report, Resources, Result, Role};
 use logbus_client::Cluster;
 use logbus_grants::Resource;
-use logbus_model::{SuggestedCommand, plural};
+use logbus_model::{SuggestedCommand, plural, Warning};
 use logbus_ops::tiering::protection::{self, Damage};
 use logbus_ops::topics::{self, NewPartitions};
 
@@ -89,7 +89,7 @@ impl AddPartitions {
             let line = outcome.result.map(|()| format!("topic {topic} {verb} {}", plural(count, "partition")));
             report.add(topic, line.map_err(|refusal| refused("alter", topic, &refusal)));
         }
-        report.warnings.extend(AddPartitions::WARNINGS.into_iter().filter(|_| report.has_changes).map(str::to_owned));
+        report.warnings.extend(AddPartitions::WARNINGS.into_iter().filter(|_| report.has_changes).map(Warning::effect));
         Ok(report)
     }
 }

@@ -7,7 +7,7 @@ use crate::metadata::find_topic;
 use crate::{Action, Context, Purpose, Report, Result, Role, list};
 use logbus_client::{Cluster, Topics};
 use logbus_grants::Resource;
-use logbus_model::{ErrorCode, SuggestedCommand, plural};
+use logbus_model::{ErrorCode, SuggestedCommand, plural, Warning};
 use logbus_ops::Outcome;
 use logbus_ops::configs::no_effect;
 use logbus_ops::topics::{self, CreatedTopic, NewTopic};
@@ -86,7 +86,7 @@ impl CreateTopics {
         let (mut outcomes, min_isr) = topics::create_checking_min_isr(cluster, &self.topics, validate_only).await?;
         let configs: Vec<_> = self.topics.iter().flat_map(|topic| topic.configs.clone()).collect();
         let mut report = Report::default();
-        report.warnings.extend(no_effect::of_new_topics(cluster, &configs).await);
+        report.warnings.extend(no_effect::of_new_topics(cluster, &configs).await.into_iter().map(Warning::unused));
         report.warnings.extend(min_isr_warning(&min_isr));
         let exists = |o: &Outcome<_>| {
             o.result.as_ref().is_err_and(|e| e.code == ErrorCode::TopicAlreadyExists && !super::is_being_deleted(e))

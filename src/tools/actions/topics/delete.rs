@@ -13,7 +13,7 @@ use crate::{Action, ActionError, Context, Purpose, Report, Resources, Result, Ri
 use logbus_client::shortfall::{Part, Shortfall, facts};
 use logbus_client::{At, Metadata, Topic, Topics};
 use logbus_grants::Resource;
-use logbus_model::{ErrorCode, OFFSETS_TOPIC, SuggestedCommand, plural};
+use logbus_model::{ErrorCode, OFFSETS_TOPIC, SuggestedCommand, plural, Warning};
 use logbus_ops::tiering::protection::{self, Damage};
 use logbus_ops::topics::busy::{BusyTopic, NO_RESPONSE, RecreatedTopic, find_busy};
 use logbus_ops::topics::log_size::{self, Logs};
@@ -112,14 +112,14 @@ impl Action for DeleteTopics {
         if report.has_changes {
             let existing = self.names.iter().filter_map(|name| find_topic(&plan.metadata, name).ok());
             if existing.clone().any(|topic| records(topic, &plan.logs) != Some(0)) {
-                report.warnings.push("the records are deleted permanently".to_owned());
+                report.warnings.push(Warning::effect("the records are deleted permanently"));
             }
-            report.warnings.extend(existing.filter_map(state_warning));
+            report.warnings.extend(existing.filter_map(state_warning).map(Warning::effect));
             if !plan.readers.is_empty() {
                 let groups = list(plan.readers.clone());
-                report.warnings.push(format!("these groups read the records, and lose their offsets: {groups}"));
+                report.warnings.push(Warning::effect(format!("these groups read the records, and lose their offsets: {groups}")));
             }
-            report.warnings.extend((!plan.has_all_readers).then(|| readers::UNKNOWN.to_owned()));
+            report.warnings.extend((!plan.has_all_readers).then(|| Warning::effect(readers::UNKNOWN)));
         }
         Ok((report, Vec::new()))
     }
@@ -177,7 +177,7 @@ impl DeleteTopics {
 
 impl Plan {
     fn report(&self) -> Report {
-        let warnings = self.active.iter().flatten().map(warning).chain(facts(&self.shortfalls)).collect();
+        let warnings = self.active.iter().flatten().map(warning).chain(facts(&self.shortfalls)).map(Warning::effect).collect();
         Report { warnings, ..Report::default() }
     }
 }

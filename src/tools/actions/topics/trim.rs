@@ -5,7 +5,7 @@ use crate::command::Optional as _;
 use crate::{Action, ActionError, Context, Item, Purpose, Report, Resources, Result, Risk, list};
 use logbus_client::Cluster;
 use logbus_grants::Resource;
-use logbus_model::{ErrorCode, SuggestedCommand, TimestampMs, plural};
+use logbus_model::{ErrorCode, SuggestedCommand, TimestampMs, plural, Warning};
 use logbus_ops::groups::saved::SavedOffset;
 use logbus_ops::records::{self, Trim, TrimTo};
 use logbus_ops::tiering::protection::{self, Damage};
@@ -62,12 +62,12 @@ impl Action for TrimTopic {
         if report.has_changes {
             report.warnings = self.warnings(&context.cluster, plan).await?;
         }
-        report.warnings.extend(self.incomplete_warning(&context.cluster, plan).await?);
+        report.warnings.extend(self.incomplete_warning(&context.cluster, plan).await?.map(Warning::observation));
         if let TrimTo::Time(TimestampMs(ms)) = self.to {
             let now_ms = TimestampMs::now().0;
             report.lines.push(times::as_understood(ms, now_ms));
             if ms > now_ms {
-                report.warnings.insert(0, format!("{} is in the future", display::time(ms)));
+                report.warnings.insert(0, Warning::observation(format!("{} is in the future", display::time(ms))));
             }
         }
         Ok((report, plan.clone()))
@@ -99,28 +99,28 @@ impl TrimTopic {
     }
 
     /// Returns the consequences of a plan. Fails if the topic's cleanup policy forbids it.
-    async fn warnings(&self, cluster: &Cluster, plan: &[Trim]) -> Result<Vec<String>> {
+    async fn warnings(&self, cluster: &Cluster, plan: &[Trim]) -> Result<Vec<Warning>> {
         let topic = &self.topic;
-        let mut warnings = vec!["the records are deleted permanently".to_owned()];
+        let mut warnings = vec![Warning::effect("the records are deleted permanently")];
         match super::config(cluster, topic, "cleanup.policy").await {
             Ok(policy) if !policy.contains("compact") => {}
             Ok(policy) if policy.contains("delete") => {
-                warnings.push(format!("topic {topic} is compacted: a key whose latest record is deleted is lost"));
+                warnings.push(Warning::effect(format!("topic {topic} is compacted: a key whose latest record is deleted is lost")));
             }
             Ok(_) => {
                 let message =
                     format!("brokers do not delete records of topic {topic}, whose cleanup.policy is compact");
                 return Err(ActionError::blocked(message, COMPACTED_HINT));
             }
-            Err(error) => warnings.push(format!("it is unknown whether the topic is compacted: {}", error.message)),
+            Err(error) => warnings.push(Warning::effect(format!("it is unknown whether the topic is compacted: {}", error.message))),
         }
         let (readers, is_complete) = readers::find(cluster, std::slice::from_ref(topic)).await;
         let losses: Vec<String> = readers.iter().filter_map(|reader| loss(reader, plan)).collect();
         if !losses.is_empty() {
-            warnings.push(format!("these groups have not consumed all of the records: {}", list(losses)));
+            warnings.push(Warning::effect(format!("these groups have not consumed all of the records: {}", list(losses))));
         }
         if !is_complete {
-            warnings.push(readers::UNKNOWN.to_owned());
+            warnings.push(Warning::effect(readers::UNKNOWN));
         }
         Ok(warnings)
     }

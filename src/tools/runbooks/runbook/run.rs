@@ -203,7 +203,7 @@ impl<'a> Run<'a> {
     pub(super) async fn apply<A: Action>(&mut self, step: String, preview: Preview<A>) -> Result<Option<A::Output>> {
         self.check_allowed(preview.report.denied.clone())?;
         let execute = self.begin(step)?;
-        preview.report.warnings.iter().for_each(|warning| self.note(warning));
+        preview.report.warnings.iter().for_each(|warning| self.note(&warning.text));
         if !execute {
             return Ok(None);
         }

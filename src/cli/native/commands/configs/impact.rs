@@ -4,10 +4,11 @@ use crate::error::CliError;
 use crate::output::{Output, print_out};
 use logbus_actions::configs::impact::{min_isr_warning, removal_warning};
 use logbus_ops::configs::impact::Impact;
+use logbus_model::Warning;
 
 /// Prints the warnings of an impact. In a table preview, the records at risk are part of the result and go to stdout.
 pub(crate) fn warn(impact: &Impact, output: &Output, is_preview: bool) -> Result<(), CliError> {
-    match removal_warning(impact).map(|text| format!("warning: {text}")) {
+    match removal_warning(impact).map(|warning| warning.line()) {
         Some(text) if is_preview && output.is_table() && !output.is_arranged() => print_out(&format!("{text}\n"))?,
         Some(text) => note!("{text}"),
         None => {}
@@ -15,12 +16,7 @@ pub(crate) fn warn(impact: &Impact, output: &Output, is_preview: bool) -> Result
     for text in &impact.notes {
         note!("note: {text}");
     }
-    min_isr_warning(&impact.min_isr).iter().chain(&impact.no_effect).for_each(|text| note!("warning: {text}"));
+    let unused = impact.no_effect.iter().map(Warning::unused);
+    min_isr_warning(&impact.min_isr).into_iter().chain(unused).for_each(|warning| crate::note::warning(&warning));
     Ok(())
-}
-
-/// Returns the texts that [`warn`] prints.
-pub(crate) fn warnings(impact: &Impact) -> Vec<String> {
-    let warnings = [removal_warning(impact), min_isr_warning(&impact.min_isr)].into_iter().flatten();
-    warnings.chain(impact.no_effect.iter().chain(&impact.notes).cloned()).collect()
 }

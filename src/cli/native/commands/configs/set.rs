@@ -140,7 +140,7 @@ pub(crate) fn change(
         actions.detail("changed", false.into());
     }
     // The warnings that a prompt has shown are no longer in the report.
-    let of_impact = impact::warnings(&effects);
+    let of_impact = logbus_actions::configs::impact::warnings(&effects);
     if report.warnings.iter().any(|warning| of_impact.contains(warning)) {
         impact::warn(&effects, output, dry_run)?;
     }

@@ -54,7 +54,7 @@ impl Before {
         let mut report = Report { has_changes: true, undo: Some(Undo::Offsets(self.file)), ..Report::default() };
         record(context, format!("commit the offsets of group {} in a search", self.group), &mut report).await;
 
-        note::warn(&report.warnings);
+        note::warnings(&report.warnings);
         if let Some(command) = report.undo_command() {
             note!("to undo: {command}");
         }

@@ -13,7 +13,7 @@ use logbus_actions::topics::{CreateTopics, DeleteTopics};
 use logbus_actions::{Action as _, ActionError};
 use logbus_cli_common::terminal::supports_progress_bar;
 use logbus_mirror::failback::{self, Failback, Replacement, Selection};
-use logbus_model::plural;
+use logbus_model::{plural, Warning};
 
 /// Empty the topics that have moved to another cluster, to copy them back
 #[derive(Debug, clap::Args)]
@@ -85,7 +85,7 @@ impl FailbackArgs {
 
         let names = replacements.iter().map(|replacement| replacement.topic.name.clone()).collect();
         let (mut report, deleted) = self.connect.act(DeleteTopics { names, if_exists: false }, !self.execute)?;
-        report.warnings.extend(warnings);
+        report.warnings.extend(warnings.into_iter().map(Warning::effect));
 
         if self.execute {
             self.connect.run(async |old| {

@@ -45,7 +45,7 @@ pub(crate) fn report_problems(destination: &Cluster, groups: &[GroupTranslation]
     let mut report = Report { has_changes: !files.is_empty(), ..Report::default() };
     let title = format!("commit the translated offsets of {}", plural(files.len(), "group"));
     block_on(record_undo_files(&context, title, &files, &mut report))?;
-    crate::note::warn(&report.warnings);
+    crate::note::warnings(&report.warnings);
     let undos = Vec::from_iter(files.into_iter().map(Undo::Offsets));
     if let Some(hint) = report.undo_hint() {
         note!("{hint}");

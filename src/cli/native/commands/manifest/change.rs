@@ -248,7 +248,7 @@ fn report_changes(Applied { differences, impact, .. }: &Applied, output: &Output
 
 fn warn(compared: &Preview<ApplyManifest>, output: &Output, is_preview: bool) -> Result<(), CliError> {
     impact::warn(&compared.output.impact, output, is_preview)?;
-    crate::note::warn(&compared.report.warnings);
+    crate::note::warnings(&compared.report.warnings);
     Ok(())
 }
 

@@ -15,7 +15,7 @@ use logbus_actions::topics::DeleteTopics;
 use logbus_actions::{ActionError, AnyAction, Confirm, Context, Dialog};
 use logbus_findings::Finding;
 use logbus_lag::Declaration;
-use logbus_model::TimestampMs;
+use logbus_model::{TimestampMs, Warning};
 use logbus_ops::elections::ElectionType;
 use logbus_ops::groups::reset::{self, Scope};
 use logbus_records::Decoder;
@@ -162,7 +162,7 @@ impl Operator for Dialogs {
 
         let notes = report.errors().flat_map(lines).chain(report.undo_hint());
         let notes = notes.map(|line| crate::follow_up::complete(&line));
-        let warnings = report.warnings.iter().map(|text| format!("warning: {text}"));
+        let warnings = report.warnings.iter().map(Warning::line);
         let text = report.lines.iter().cloned().chain(notes).chain(warnings).collect();
         if report.problems.is_empty() { Ok(text) } else { Err(text) }
     }
@@ -252,7 +252,7 @@ fn declare_group(DeclareGroup { group, role, limit }: DeclareGroup) -> Result<De
 fn preview_of(operation: Operation, dialog: Dialog, undoes: Option<u64>) -> Preview {
     let mut summary = dialog.report.lines.clone();
     summary.extend(dialog.obstacles().flat_map(lines));
-    summary.extend(dialog.report.warnings.iter().map(|text| format!("warning: {text}")));
+    summary.extend(dialog.report.warnings.iter().map(Warning::line));
     if let Operation::Fix(fix) = &operation {
         summary.extend(fix.cautions.iter().map(|text| format!("advice: {text}")));
     }

@@ -5,6 +5,7 @@ use crate::error::CliError;
 use logbus_actions::journal::{ClusterIdentity, Entry, Journal, Step, preview_command, undo_command};
 use logbus_actions::undo::{self, LaterChanges};
 use logbus_actions::{ActionError, Confirm, Context, Dialog, Report, Risk, with_connection_options};
+use logbus_model::Warning;
 
 /// Previews the undo of the change with this number in the journal.
 ///
@@ -50,7 +51,7 @@ pub(super) async fn preview(context: &Context, id: u64) -> Result<Dialog, CliErr
         parts.extend(dialog.confirm);
     }
 
-    report.warnings.extend(left_reasons.iter().cloned());
+    report.warnings.extend(left_reasons.iter().map(Warning::observation));
     if !report.has_changes {
         let outcome =
             if left_reasons.is_empty() { "the cluster already is as it was before" } else { "nothing can be reverted" };
@@ -137,7 +138,7 @@ impl PreviewedUndo {
         if report.problems.is_empty() {
             report.problems.extend(self.journal.mark_undone(&self.entry, self.left_steps).err());
         }
-        report.warnings.extend(self.left_reasons);
+        report.warnings.extend(self.left_reasons.into_iter().map(Warning::observation));
         Ok(report)
     }
 }

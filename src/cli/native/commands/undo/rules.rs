@@ -4,6 +4,7 @@ use crate::error::CliError;
 use logbus_actions::journal::{Entry, Journal};
 use logbus_actions::undo::Reversal;
 use logbus_actions::{ActionError, AnyAction, Context, Dialog};
+use logbus_model::Warning;
 
 /// Returns the journal in which a context records its changes.
 pub(crate) fn journal(context: &Context) -> Result<Journal, CliError> {
@@ -28,10 +29,10 @@ pub(crate) fn irreversible(entry: &Entry) -> CliError {
 }
 
 /// Returns the warnings about the later changes that an undo overwrites.
-pub(crate) fn warnings(reversal: &Reversal) -> Vec<String> {
+pub(crate) fn warnings(reversal: &Reversal) -> Vec<Warning> {
     let mut warnings = reversal.overwritten.clone();
     if reversal.is_unchecked {
-        warnings.push("an earlier release made this change, so later ones are overwritten".to_owned());
+        warnings.push(Warning::effect("an earlier release made this change, so later ones are overwritten"));
     }
     warnings
 }

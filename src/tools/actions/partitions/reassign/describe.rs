@@ -8,7 +8,7 @@ use crate::partitions::placement;
 use crate::partitions::throttle::rate_argument;
 use crate::{ActionError, Report, Result, list};
 use logbus_client::Cluster;
-use logbus_model::{SortRows as _, plural};
+use logbus_model::{SortRows as _, plural, Warning};
 use logbus_ops::configs::impact::min_isr_above;
 use logbus_ops::reassign::throttle;
 use logbus_planner::{LeftOut, Move, Plan};
@@ -25,10 +25,10 @@ pub(super) async fn report(cluster: &Cluster, output: &mut Reassignment, activit
     }
     let mut warnings = Vec::from_iter(shrink_warning(cluster, plan).await?);
     if plan.changes().any(|m| m.to.len() < m.from.len()) {
-        warnings.push("this reduces the number of replicas of some partitions".to_owned());
+        warnings.push(Warning::effect("this reduces the number of replicas of some partitions"));
     }
     if output.throttle.is_none() && plan.bytes() >= LARGE_PLAN_BYTES {
-        warnings.push("copying without a throttle can slow down clients".to_owned());
+        warnings.push(Warning::effect("copying without a throttle can slow down clients"));
     }
     if let Some(rate) = output.throttle.filter(|_| !output.is_resumed)
         && let Ok(limits) = throttle::limits(cluster).await
@@ -39,7 +39,7 @@ pub(super) async fn report(cluster: &Cluster, output: &mut Reassignment, activit
             limits.brokers.retain(|_, _| !limits.whole_topics.is_empty());
             let topics = list(limits.moved_topics);
             warnings
-                .push(format!("this removes the throttled replicas of {topics}, as left by an earlier reassignment"));
+                .push(Warning::effect(format!("this removes the throttled replicas of {topics}, as left by an earlier reassignment")));
         }
         let takes_part =
             |id: &i32| plan.brokers.iter().any(|b| b.broker_id == *id && b.sends_bytes + b.receives_bytes > 0);
@@ -47,17 +47,17 @@ pub(super) async fn report(cluster: &Cluster, output: &mut Reassignment, activit
         output.lower_rate = limits.brokers.values().min().copied();
         warnings.extend(lower_rate_warning(&limits.brokers));
     }
-    warnings.extend(placement::warnings(cluster, plan).await?.into_iter().chain(plan.warnings.clone()));
+    warnings.extend(placement::warnings(cluster, plan).await?.into_iter().chain(plan.warnings.iter().map(Warning::effect)));
     Ok(Report { warnings, problems, ..Report::new(format!("{activity}{}", summary(plan))) })
 }
 
 /// Warns of brokers whose own rate is lower than a plan's.
-pub(crate) fn lower_rate_warning(rates: &BTreeMap<i32, u64>) -> Option<String> {
+pub(crate) fn lower_rate_warning(rates: &BTreeMap<i32, u64>) -> Option<Warning> {
     let rate = rate_argument(*rates.values().min()?);
     let brokers = named(&Vec::from_iter(rates.keys().copied()));
-    Some(format!(
+    Some(Warning::observation(format!(
         "a lower rate of {rate}/s is set on {brokers}, and applies instead; `logbus brokers throttle --clear` removes it"
-    ))
+    )))
 }
 
 /// Returns an error for each reason why partitions are left out of a plan.
@@ -89,7 +89,7 @@ pub fn by_name(plan: &Plan) -> Vec<&(Move, u64)> {
 }
 
 /// Returns a warning if the plan leaves a topic with fewer replicas than its `min.insync.replicas`.
-pub async fn shrink_warning(cluster: &Cluster, plan: &Plan) -> Result<Option<String>> {
+pub async fn shrink_warning(cluster: &Cluster, plan: &Plan) -> Result<Option<Warning>> {
     let mut factors: BTreeMap<String, usize> = BTreeMap::new();
     for shrinking in plan.changes().filter(|m| m.to.len() < m.from.len()) {
         let factor = factors.entry(shrinking.topic.clone()).or_insert(usize::MAX);

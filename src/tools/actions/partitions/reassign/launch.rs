@@ -7,7 +7,7 @@ use super::{Planned, Reassign, Reassignment, files};
 use crate::partitions::Goal;
 use crate::{Action as _, ActionError, Context, Report, Resources, Result, Undo};
 use logbus_client::Cluster;
-use logbus_model::Uuid;
+use logbus_model::{Uuid, Warning};
 use logbus_ops::reassign::apply;
 use logbus_ops::undo;
 use logbus_planner::Move;
@@ -38,7 +38,7 @@ impl Reassign {
                 let (session, unshared) = Session::create(cluster, record, brokers).await?;
                 report.warnings.extend(unshared.map(|reason| {
                     format!("other machines cannot see, cancel or resume this plan, only the moves that have started: {reason}")
-                }));
+                }).map(Warning::convenience));
                 session
             }
         };
@@ -140,7 +140,7 @@ impl Reassign {
             Ok(prior) => Ok(Some(Throttle::new(rate, prior))),
             // A principal may reassign partitions without being allowed to change configs.
             Err(reason) if self.throttle.is_none() => {
-                report.warnings.push(format!("copying without the default throttle: {reason}"));
+                report.warnings.push(Warning::observation(format!("copying without the default throttle: {reason}")));
                 Ok(None)
             }
             Err(error) => Err(error.into()),
