@@ -159,12 +159,18 @@ impl From<OpsError> for Problem {
 }
 
 impl From<ActionError> for Problem {
-    fn from(error: ActionError) -> Problem {
+    fn from(mut error: ActionError) -> Problem {
+        if error.failure == Failure::Unconfirmed {
+            error.details = Vec::from_iter((!error.details.is_empty()).then(|| error.details.join(" ").replace("   ", " ")));
+            error = error.with_hint("to confirm it, repeat the request with the query parameter execute=true");
+        }
+
         let problem = match (&error.cause, error.code, error.failure) {
             (Some(cause), ..) => Problem::from(OpsError::clone(cause)),
             (_, Some(code), _) => ClientError::refused("", code, None).into(),
             (.., Failure::Usage) => Problem::bad_request(""),
             (.., Failure::Unreachable) => Problem::new(StatusCode::SERVICE_UNAVAILABLE, 50301, ""),
+            (.., Failure::Unconfirmed) => Problem::new(StatusCode::CONFLICT, 409, ""),
             (.., Failure::Other) => Problem::internal(""),
         };
         problem.with_message(one_line(&error))

@@ -9,7 +9,7 @@ use super::error::{CliError, Exit};
 use super::follow_up::UNDO_FILE_LABEL;
 use super::output::{Output, print_out};
 use super::table::Table;
-use logbus_actions::{Context, Report, Undo, preview_or_run};
+use logbus_actions::{Context, Report, Undo, preview_or_run, Mode};
 use logbus_cli_common::terminal::cell;
 use logbus_model::Warning;
 
@@ -19,6 +19,7 @@ struct Action {
     action: String,
     resource: &'static str,
     name: String,
+    /// Whether the change was made, which it never is in a preview.
     done: bool,
     /// Expiry time of a delegation token, in milliseconds since the epoch.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -77,7 +78,7 @@ impl<'a> Actions<'a> {
             action,
             resource,
             name,
-            done: error.is_none(),
+            done: error.is_none() && !self.dry_run,
             expires_ms,
             error,
             details: Default::default(),
@@ -157,7 +158,7 @@ impl<'a> Actions<'a> {
     /// Completes the output. `apply_hint` explains how to turn a dry run into a real one, such as `add --execute to
     /// delete`.
     pub fn finish(self, apply_hint: &str) -> Result<Exit, CliError> {
-        let refused = self.actions.iter().filter(|action| !action.done).count();
+        let refused = self.actions.iter().filter(|action| action.error.is_some()).count();
         let exit =
             Exit::after(refused, self.actions.len()).or(if self.has_problems { Exit::Partly } else { Exit::Done });
 
@@ -174,8 +175,8 @@ impl<'a> Actions<'a> {
             return Ok(());
         }
 
-        let done = self.actions.iter().filter(|action| action.done);
-        let names = || done.map(|action| action.name.clone()).collect();
+        let accepted = self.actions.iter().filter(|action| action.error.is_none());
+        let names = || accepted.map(|action| action.name.clone()).collect();
         self.output.show("actions", &self.actions, names, |_, _| table(&self.actions))
     }
 }
@@ -184,12 +185,12 @@ impl<'a> Actions<'a> {
 pub(crate) async fn ensure<A: logbus_actions::Action>(
     context: &Context,
     action: A,
-    dry_run: bool,
+    mode: Mode,
 ) -> Result<(Report, A::Output), CliError> {
     let is_read_only = context.cluster.config().guard.is_read_only();
-    let (report, output) = preview_or_run(context, action, dry_run || is_read_only).await?;
+    let (report, output) = preview_or_run(context, action, if is_read_only { Mode::Preview } else { mode }).await?;
     match report.denied {
-        Some(denied) if report.has_changes && !dry_run => Err(denied.into()),
+        Some(denied) if report.has_changes && mode != Mode::Preview => Err(denied.into()),
         _ => Ok((report, output)),
     }
 }

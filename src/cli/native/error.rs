@@ -140,7 +140,7 @@ impl From<ActionError> for CliError {
         let exit = match failure {
             Failure::Usage => Exit::Usage,
             Failure::Unreachable => Exit::Unreachable,
-            Failure::Other => Exit::Failed,
+            Failure::Unconfirmed | Failure::Other => Exit::Failed,
         };
         CliError { exit, message, details, hint }
     }

@@ -29,7 +29,7 @@ const EXAMPLES: &[(&str, &str)] = &[
     ),
     (
         "topics alter",
-        "logbus topics alter clicks --partitions 6\nlogbus topics alter orders --replication-factor 2 --dry-run\n\
+        "logbus topics alter clicks --partitions 6 --execute\nlogbus topics alter orders --replication-factor 2 --dry-run\n\
          logbus topics alter clicks --config max.message.bytes=2097152",
     ),
     (
@@ -46,15 +46,18 @@ const EXAMPLES: &[(&str, &str)] = &[
         "produce",
         "logbus produce clicks < events.jsonl\nprintf 'k1:v1\\n' | logbus produce clicks -k :\nlogbus produce clicks -f events.jsonl -z zstd\n\
          logbus produce clicks --key k1 --value hello\n\
+         logbus produce clicks --key k1 --tombstone   in each partition that has the key\n\
+         printf 'id,total\\n7,12.50\\n' | logbus produce clicks --input-format csv --key-column id\n\
          logbus produce clicks -f shipment.avsc --one-record   the whole file\n\
          logbus produce shipments --subject shipments-value < shipments.jsonl\n\
-         logbus consume orders --from -1 --until end -f json | logbus produce mirror --input-format json",
+         logbus consume orders --from -1 --until end -f json | logbus produce mirror --create --input-format json",
     ),
     (
         "consume",
         "logbus consume clicks --from-beginning --until end\nlogbus consume clicks -p 0 --from -5 --until end -f json\n\
          logbus consume clicks --from-beginning --until end -o json\n\
          logbus consume clicks --from -1h --until end -f '{partition}@{offset} {key}={value}'\n\
+         logbus consume clicks -g export --until end      read what is new, commit it and stop\n\
          logbus consume clicks --key k1                   search the whole topic\n\
          logbus consume shipments --field to=Oslo         decode with the Schema Registry, and search",
     ),
@@ -179,7 +182,7 @@ const EXAMPLES: &[(&str, &str)] = &[
     ("quotas unset", "logbus quotas unset --user alice producer_byte_rate"),
     ("users list", "logbus users list"),
     ("users set-scram", "printf secret | logbus users set-scram alice"),
-    ("users delete-scram", "logbus users delete-scram alice"),
+    ("users delete-scram", "logbus users delete-scram alice --execute"),
     (
         "brokers list",
         "logbus brokers list\nlogbus brokers list -o wide                      with traffic, latency and release",

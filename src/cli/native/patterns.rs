@@ -68,6 +68,19 @@ pub(crate) fn loop_hint(noun: &str, pattern: &str) -> String {
     format!("run it for each {noun} that `{}` prints", list.flag("-o name"))
 }
 
+/// Refuses a pattern without a literal character in a deletion. A script gets one from `"$PREFIX*"` if the variable is
+/// empty. `remedy` says how to select everything on purpose.
+pub(crate) fn refuse_bare_wildcard(typed: &[String], remedy: &str) -> Result<(), CliError> {
+    let is_bare = |name: &&String| !name.is_empty() && name.chars().all(|c| matches!(c, '*' | '?'));
+    match typed.iter().find(is_bare) {
+        Some(pattern) => {
+            let error = CliError::usage(format!("the pattern {pattern} has only wildcards, so it can match every topic"));
+            Err(error.with_hint(format!("if you mean that, {remedy}")))
+        }
+        None => Ok(()),
+    }
+}
+
 pub(crate) fn has_pattern(typed: &[String]) -> bool {
     typed.iter().any(|name| is_pattern(name))
 }

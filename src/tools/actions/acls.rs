@@ -17,6 +17,11 @@ use logbus_text::table::Table;
 /// The config that decides about access to a resource without ACLs.
 const ALLOW_EVERYONE: &str = "allow.everyone.if.no.acl.found";
 
+/// Returns the reasons why some of these ACLs can match no request.
+pub fn mistakes(acls: &[Acl]) -> Vec<String> {
+    Vec::from_iter(acls.iter().flat_map(mistakes::find).collect::<BTreeSet<_>>())
+}
+
 /// Changes ACLs, through the brokers or the controllers.
 pub struct ChangeAcls(pub AclChange, pub Side);
 
@@ -116,7 +121,9 @@ impl Action for ChangeAcls {
         }
         report.lines.extend(shown.is_empty().then(|| NO_MATCH.to_owned()));
         report.problems.extend(plan.meant.as_ref().map(prefix_error));
-        report.warnings.extend(shown.iter().filter(|_| creates).flat_map(mistakes::find).collect::<BTreeSet<_>>().into_iter().map(Warning::effect));
+        if creates {
+            report.warnings.extend(mistakes(&shown).into_iter().map(Warning::effect));
+        }
         if let Some(pattern) = plan.uncovered.first()
             && let Some(condition) = open_without_acls(&context.cluster, pattern).await
         {

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use crate::journal::Journal;
 use crate::partitions::ReassignmentWatcher;
-use crate::{Report, Resources, Result};
+use crate::{Report, Resources, Result, Risk};
 use logbus_client::Cluster;
 use logbus_connect::ConnectClient;
 use logbus_findings::declarations::PolicyConfig;
@@ -63,6 +63,11 @@ pub trait Action: Send + Sync + 'static {
     /// Returns whether a preview can have warnings that the run does not find by itself.
     fn needs_assessment(&self) -> bool {
         true
+    }
+
+    /// Returns the harm that the change can do at worst. The runner assumes it if there is no preview to say more.
+    fn worst_risk(&self) -> Risk {
+        Risk::None
     }
 
     /// Describes the plan's effect, and changes nothing. The runner adds its warnings to those of the run.

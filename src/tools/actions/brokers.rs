@@ -2,7 +2,7 @@
 
 use crate::journal::Step;
 use crate::partitions::reassign::named;
-use crate::{Action, ActionError, Context, Purpose, Report, Result};
+use crate::{Action, ActionError, Context, Purpose, Report, Result, Risk};
 use logbus_client::Topics;
 use logbus_model::{SuggestedCommand, plural};
 use logbus_ops::cluster::{self, Side};
@@ -41,8 +41,12 @@ impl Action for UnregisterBrokers {
         false
     }
 
+    fn worst_risk(&self) -> Risk {
+        Risk::Irreversible
+    }
+
     async fn preview(&self, _: &Context, (): &()) -> Result<(Report, ())> {
-        Ok((Report::new(format!("would {}", self.title())), ()))
+        Ok((Report { risk: Risk::Irreversible, ..Report::new(format!("would {}", self.title())) }, ()))
     }
 
     async fn run(&self, context: &Context, (): &()) -> Result<(Report, ())> {

@@ -15,7 +15,7 @@ use logbus_client::Cluster;
 use logbus_grants as grants;
 use logbus_model::{SuggestedCommand, Warning};
 use logbus_ops::cluster::Side;
-use logbus_ops::configs::impact::{Impact, ValueChange, preview, preview_controller_loggers};
+use logbus_ops::configs::impact::{Impact, ValueChange, can_remove_records, preview, preview_controller_loggers};
 use logbus_ops::configs::{self, Change, Resource, ResourceType, Source};
 use logbus_ops::tiering::protection;
 use logbus_text::table::Table;
@@ -26,7 +26,7 @@ pub struct AlterConfigs {
     pub resource: Resource,
     /// The change to each config.
     pub changes: Vec<(String, Change)>,
-    /// Whether to read the old values and count the records at risk, which may need every broker.
+    /// Whether to read the old values, which may need every broker. A change that can delete records always does.
     pub measures_impact: bool,
     /// Whether the cluster handle connects to brokers, or to controllers for a change to their loggers.
     pub side: Side,
@@ -82,7 +82,7 @@ impl Action for AlterConfigs {
     async fn plan(&self, Context { cluster, .. }: &Context, purpose: Purpose) -> Result<Plan> {
         let proposed = [(self.resource.clone(), self.changes.clone())];
         protection::check_configs(cluster, &proposed).await?;
-        if !self.measures_impact {
+        if !self.needs_assessment() {
             return Ok(Plan::default());
         }
         let impact = match self.side {
@@ -113,7 +113,11 @@ impl Action for AlterConfigs {
     }
 
     fn needs_assessment(&self) -> bool {
-        self.measures_impact
+        self.measures_impact || self.worst_risk() != Risk::None
+    }
+
+    fn worst_risk(&self) -> Risk {
+        if can_remove_records(&self.resource, &self.changes) { Risk::DeletesRecords } else { Risk::None }
     }
 
     async fn preview(&self, context: &Context, Plan { impact, before }: &Plan) -> Result<(Report, Impact)> {
@@ -125,6 +129,7 @@ impl Action for AlterConfigs {
         let table = report.table.insert(Table::new(&["CONFIG", "OLD", "NEW"]));
         impact.values.iter().for_each(|value| table.row([value.name.clone()].into_iter().chain(old_and_new(value))));
         if before.iter().flatten().any(|(_, value)| value.is_none()) {
+            report.risk = Risk::Irreversible;
             report.warnings.push(Warning::effect("this change cannot be undone, because brokers do not return secrets"));
         }
         if impact

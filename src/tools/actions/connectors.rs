@@ -100,6 +100,10 @@ impl Action for ChangeConnector {
         }
     }
 
+    fn worst_risk(&self) -> Risk {
+        if matches!(self.change, ConnectorChange::Delete) { Risk::Irreversible } else { Risk::None }
+    }
+
     async fn preview(&self, context: &Context, connector: &Connector) -> Result<(Report, ())> {
         let name = self.id();
         let verb = self.change.words()[0];

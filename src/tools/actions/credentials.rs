@@ -34,6 +34,10 @@ impl Action for AlterCredential {
         if purpose.is_detailed() { read(&context.cluster, &self.0).await } else { Ok(Vec::new()) }
     }
 
+    fn worst_risk(&self) -> Risk {
+        Risk::Irreversible
+    }
+
     async fn preview(&self, _: &Context, known: &Self::Plan) -> Result<(Report, ())> {
         let exists = known.iter().any(|credential| credential.mechanism == self.mechanism());
         let effect = match (&self.1, exists) {
@@ -130,6 +134,10 @@ impl Action for SetPassword {
         if purpose.is_detailed() { read(&context.cluster, &self.user).await } else { Ok(Vec::new()) }
     }
 
+    fn worst_risk(&self) -> Risk {
+        Risk::Irreversible
+    }
+
     async fn preview(&self, context: &Context, known: &Self::Plan) -> Result<(Report, ())> {
         let mut all = Report::default();
         for change in self.changes(known) {
@@ -195,7 +203,7 @@ impl Action for DeleteUser {
 
     async fn plan(&self, context: &Context, purpose: Purpose) -> Result<Self::Plan> {
         match read(&context.cluster, &self.0).await {
-            // A principal may change what it may not describe. The run then warns that its risks are unknown.
+            // A principal may change what it may not describe. The run then needs consent to unknown risks.
             Err(error) if !purpose.is_detailed() && error.kind() == ErrorKind::Denied => {
                 let mechanism = ScramMechanism::Sha512.name();
                 let iterations = ScramMechanism::MIN_ITERATIONS;
@@ -203,6 +211,10 @@ impl Action for DeleteUser {
             }
             known => known,
         }
+    }
+
+    fn worst_risk(&self) -> Risk {
+        Risk::Irreversible
     }
 
     async fn preview(&self, _: &Context, known: &Self::Plan) -> Result<(Report, ())> {

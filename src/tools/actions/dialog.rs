@@ -1,11 +1,11 @@
 //! Actions for frontends that show any of them in the same dialog: `top` and the console.
 
-use crate::{Action, ActionError, BoxedAction, Context, Report, Result, with_connection_options};
+use crate::{Action, ActionError, BoxedAction, Consent, Context, Report, Result, with_connection_options};
 use logbus_client::BoxFuture;
 use logbus_model::SuggestedCommand;
 
 /// Runs a previewed action with the access that the caller has by then.
-pub type Confirm = Box<dyn FnOnce(Context) -> BoxFuture<'static, Result<Report>> + Send>;
+pub type Confirm = Box<dyn FnOnce(Context, Consent) -> BoxFuture<'static, Result<Report>> + Send>;
 
 /// A preview that waits for the user's confirmation.
 pub struct Dialog {
@@ -47,9 +47,9 @@ impl Dialog {
                 preview => preview?,
             };
             let commands = change.action.commands(Some(&change.plan));
-            let confirm: Confirm = Box::new(|context| {
+            let confirm: Confirm = Box::new(|context, consent| {
                 Box::pin(async move {
-                    let (report, _) = change.run(&context).await?;
+                    let (report, _) = change.run(&context, consent).await?;
                     report.failure().cloned().map_or(Ok(report), Err)
                 })
             });

@@ -2,7 +2,7 @@
 
 use std::any::Any;
 
-use crate::{Action, Context, Purpose, Report, Resources, Result};
+use crate::{Action, Context, Purpose, Report, Resources, Result, Risk};
 use logbus_client::BoxFuture;
 use logbus_grants::{Privilege, Resource};
 use logbus_model::SuggestedCommand;
@@ -55,6 +55,7 @@ pub(crate) trait ErasedAction: Send + Sync {
     fn audit_details(&self, plan: &AnyValue) -> Option<String>;
     fn journal_title(&self, plan: &AnyValue) -> String;
     fn needs_assessment(&self) -> bool;
+    fn worst_risk(&self) -> Risk;
     fn preview<'a>(&'a self, context: &'a Context, plan: &'a AnyValue) -> BoxFuture<'a, Result<AnyOutcome>>;
     fn difference(&self, previewed: &AnyValue, current: &AnyValue) -> Option<String>;
     fn run<'a>(&'a self, context: &'a Context, plan: &'a AnyValue) -> BoxFuture<'a, Result<AnyOutcome>>;
@@ -103,6 +104,10 @@ impl<A: Action> ErasedAction for Erased<A> {
 
     fn needs_assessment(&self) -> bool {
         self.0.needs_assessment()
+    }
+
+    fn worst_risk(&self) -> Risk {
+        self.0.worst_risk()
     }
 
     fn preview<'a>(&'a self, context: &'a Context, plan: &'a AnyValue) -> BoxFuture<'a, Result<AnyOutcome>> {

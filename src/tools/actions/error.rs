@@ -22,6 +22,8 @@ pub enum Failure {
     Usage,
     /// A server did not respond in time.
     Unreachable,
+    /// The change deletes records or cannot be undone, and the user has not confirmed it.
+    Unconfirmed,
     /// Any other failure.
     #[default]
     Other,

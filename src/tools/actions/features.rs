@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use crate::command::Optional as _;
-use crate::{Action, ActionError, Context, Purpose, Report, Result};
+use crate::{Action, ActionError, Context, Purpose, Report, Result, Risk};
 use logbus_client::Cluster;
 use logbus_model::{CollectRows as _, SuggestedCommand, Warning};
 use logbus_ops::Outcome;
@@ -57,6 +57,10 @@ impl Action for UpdateFeatures {
 
     fn needs_assessment(&self) -> bool {
         false
+    }
+
+    fn worst_risk(&self) -> Risk {
+        Risk::Irreversible
     }
 
     async fn preview(&self, context: &Context, before: &Self::Plan) -> Result<(Report, Self::Output)> {
@@ -120,7 +124,8 @@ impl UpdateFeatures {
             });
             report.warnings.extend(warning.filter(|_| result.is_ok()).map(Warning::effect));
         }
-        Ok((Report { has_changes, ..report }, changes))
+        let risk = if changes.iter().any(|change| change.is_irreversible) { Risk::Irreversible } else { Risk::None };
+        Ok((Report { has_changes, risk, ..report }, changes))
     }
 
     /// Returns a warning if the controller may refuse to revert a change.

@@ -10,6 +10,7 @@ pub mod brokers;
 mod command;
 pub mod configs;
 pub mod connectors;
+mod consent;
 pub mod credentials;
 mod dialog;
 mod erased;
@@ -35,6 +36,7 @@ pub mod undo;
 
 pub use action::{Action, Context, Purpose};
 pub use command::{next_with_connection_options, with_connection_options};
+pub use consent::{Consent, Mode};
 pub use dialog::{AnyAction, Confirm, Dialog};
 pub use erased::{AnyOutcome, AnyValue, BoxedAction};
 pub use error::{ActionError, Failure, Result};

@@ -1,5 +1,7 @@
 //! Applies a manifest. Its risks are those of the actions that have the same effects.
 
+mod boundary;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -8,7 +10,7 @@ use crate::command::Optional as _;
 use crate::credentials::AlterCredential;
 use crate::journal::Step;
 use crate::topics::{AddPartitions, DeleteTopics};
-use crate::{Action, ActionError, BoxedAction, Context, Purpose, Report, Resources, Result, Risk, risks_of};
+use crate::{Action, ActionError, BoxedAction, Context, Purpose, Report, Resources, Result, Risk, list, risks_of};
 use logbus_client::{Cluster, Topics};
 use logbus_model::{SuggestedCommand, plural, Warning};
 use logbus_ops::acls::Filter;
@@ -21,14 +23,16 @@ use logbus_registry::manifest::{self as subjects, Wanted};
 
 /// Makes the cluster and its Schema Registry match a manifest.
 pub struct ApplyManifest {
-    /// The name of the file.
-    pub file: String,
+    /// The names of its files or directories.
+    pub files: Vec<String>,
     /// What it declares of the cluster.
     pub declared: Declared,
     /// What it declares of the registry.
     pub subjects: BTreeMap<String, Wanted>,
     /// Whether to delete what it omits.
     pub prune: bool,
+    /// Whether to change what is outside its `owns`, and to prune a principal in part.
+    pub force: bool,
 }
 
 /// The differences from a manifest.
@@ -79,11 +83,12 @@ impl Action for ApplyManifest {
     type Output = Applied;
 
     fn title(&self) -> String {
-        format!("apply {}", self.file)
+        format!("apply {}", list(self.files.clone()))
     }
 
     fn commands(&self, _: Option<&Self::Plan>) -> Vec<SuggestedCommand> {
-        vec![SuggestedCommand::new("apply").option("-f", &self.file).flag_if(self.prune, "--prune --execute")]
+        let command = self.files.iter().fold(SuggestedCommand::new("apply"), |all, file| all.option("-f", file));
+        vec![command.flag_if(self.force, "--force").flag_if(self.prune, "--prune --execute")]
     }
 
     async fn plan(&self, context: &Context, _: Purpose) -> Result<Self::Plan> {
@@ -92,12 +97,19 @@ impl Action for ApplyManifest {
             check_cluster_id(&context.cluster, &self.declared).await?;
             let read = Box::pin(manifest::read(&context.cluster, Kinds::of(&self.declared))).await?;
             let compared = manifest::compare(&self.declared, &read, self.prune);
+            if self.prune && !self.force {
+                boundary::check_leavers(&context.cluster, &self.declared, &compared).await?;
+            }
             differences.changes = compared.changes;
             differences.unowned = compared.unowned;
             differences.known_names = read.names;
         }
         if !self.subjects.is_empty() {
             differences.subjects = Box::pin(subjects::plan(crate::schemas::client(context)?, &self.subjects)).await?;
+        }
+
+        if !self.force {
+            boundary::check_owned(&self.declared, &differences)?;
         }
         Ok(Arc::new(differences))
     }
@@ -108,7 +120,11 @@ impl Action for ApplyManifest {
     }
 
     fn journal_title(&self, plan: &Self::Plan) -> String {
-        format!("apply {} of {}", plural(plan.count(), "change"), self.file)
+        format!("apply {} of {}", plural(plan.count(), "change"), list(self.files.clone()))
+    }
+
+    fn worst_risk(&self) -> Risk {
+        Risk::DeletesRecords
     }
 
     async fn preview(&self, context: &Context, plan: &Self::Plan) -> Result<(Report, Applied)> {
@@ -126,10 +142,11 @@ impl Action for ApplyManifest {
             depends_on_caller: rejection.depends_on_caller,
         }));
         report.warnings = Box::pin(warnings(context, &plan.changes)).await;
+        report.risk = plan.changes.iter().map(risk_of).max().unwrap_or_default();
         if output.impact.may_remove_records() {
             report.risk = Risk::DeletesRecords;
         } else if !report.warnings.is_empty() {
-            report.risk = Risk::Destructive;
+            report.risk = report.risk.max(Risk::Destructive);
         }
         Ok((report, output))
     }
@@ -223,6 +240,17 @@ async fn apply_subjects(registry: &RegistryClient, changes: &[subjects::Change])
     failures.into_iter().map(|(subject, why)| format!("subject {subject}: {why}")).collect()
 }
 
+/// Returns the harm that a change does by its kind. That of a config is in its impact.
+fn risk_of(change: &Change) -> Risk {
+    match change.step() {
+        _ if change.impossible.is_some() => Risk::None,
+        Request::DeleteTopic => Risk::DeletesRecords,
+        Request::AddPartitions(_) => Risk::Irreversible,
+        Request::User { .. } if change.action != manifest::Action::Create => Risk::Irreversible,
+        _ => Risk::None,
+    }
+}
+
 /// Returns the warnings about the changes. Those about configs are in their impact.
 async fn warnings(context: &Context, changes: &[Change]) -> Vec<Warning> {
     let mut warnings = Vec::new();
@@ -240,7 +268,7 @@ async fn warnings(context: &Context, changes: &[Change]) -> Vec<Warning> {
                 let mechanism = *mechanism;
                 let password = Vec::new();
                 let set =
-                    wanted.as_ref().map(|user| scram::Change::Set { mechanism, iterations: user.iterations, password });
+                    wanted.as_ref().map(|user| scram::Change::Set { mechanism, iterations: user.iterations(), password });
                 let action = AlterCredential(name, set.unwrap_or(scram::Change::Delete(mechanism)));
                 warnings.extend(risks_of(context, BoxedAction::new(action)).await);
             }

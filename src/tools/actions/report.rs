@@ -59,14 +59,16 @@ pub struct Item {
     pub error: Option<ActionError>,
 }
 
-/// The harm that a change can do.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+/// The harm that a change can do, the least first.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Risk {
     /// It removes nothing.
     #[default]
     None,
     /// It deletes, skips or denies something.
     Destructive,
+    /// It cannot be undone.
+    Irreversible,
     /// It deletes records.
     DeletesRecords,
 }
@@ -149,6 +151,16 @@ impl Report {
     /// Returns the line that shows that command.
     pub fn undo_hint(&self) -> Option<String> {
         self.undo_command().map(|command| format!("to undo: {command}"))
+    }
+
+    /// Returns whether it previews a change that deletes records or cannot be undone.
+    pub(crate) fn is_permanent(&self) -> bool {
+        self.has_changes && (self.risk >= Risk::Irreversible || self.confirm_with.is_some())
+    }
+
+    /// Returns whether it previews a change that can run, and that is worth a question.
+    pub fn is_risky(&self) -> bool {
+        (self.risk != Risk::None || self.confirm_with.is_some()) && self.has_changes && self.blocked.is_none()
     }
 
     /// Returns whether it previews a change that can run, and that deletes records.

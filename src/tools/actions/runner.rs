@@ -1,21 +1,22 @@
-//! The steps that every action goes through: authorize, find the risks, confirm that the preview still holds, run,
-//! verify, record and audit.
+//! The steps that every action goes through: authorize, find the risks, demand consent to a permanent change, confirm
+//! that the preview still holds, run, verify, record and audit.
 
 use std::time::Duration;
 
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
+use crate::consent::{refusal_of, refusal_of_unassessed};
 use crate::erased::{AnyOutcome, AnyValue, BoxedAction, ErasedAction, restore_output};
 use crate::report::without_repeats;
 use crate::resources::TopicIds;
-use crate::{Action, ActionError, Context, Purpose, Report, Result, Risk, Role, record};
+use crate::{Action, ActionError, Consent, Context, Mode, Purpose, Report, Result, Risk, Role, record};
 use logbus_client::{BoxFuture, ErrorKind, check_grant};
 use logbus_grants::{Grant, Grants, Privilege, Resource};
 use logbus_model::Warning;
 
 /// Time that a broker may take to report a change that the cluster has accepted.
 const VERIFY_TIMEOUT: Duration = Duration::from_secs(10);
-/// Time to find the risks of a change that has no preview. A slow broker must not prevent the change.
+/// Time to find the risks of a change that has no preview. A slow broker must not prevent a confirmed change.
 const ASSESS_TIMEOUT: Duration = Duration::from_secs(20);
 /// Maximum interval between two checks of a result.
 const MAX_POLL_INTERVAL: Duration = Duration::from_millis(200);
@@ -34,6 +35,8 @@ pub(crate) struct PreviewedChange {
     pub(crate) action: Box<dyn ErasedAction>,
     pub(crate) plan: AnyValue,
     warnings: Vec<Warning>,
+    /// The error of a run without consent, if the change needs it.
+    refusal: Option<ActionError>,
     topic_ids: TopicIds,
     privilege: Privilege,
 }
@@ -45,6 +48,8 @@ pub struct Pending {
     action: Box<dyn ErasedAction>,
     plan: AnyValue,
     purpose: Purpose,
+    /// The error of a run without consent, if the change needs it.
+    refusal: Option<ActionError>,
 }
 
 /// Previews an action without changing anything. A caller who may not run it still gets the preview, with the reason.
@@ -53,18 +58,18 @@ pub async fn preview<A: Action>(context: &Context, action: A) -> Result<Preview<
     Ok(Preview { report, output: output.into_inner(), change })
 }
 
-/// Runs an action that needs no confirmation.
+/// Runs an action that needs no consent.
 pub fn run<A: Action>(context: &Context, action: A) -> BoxFuture<'_, Result<(Report, A::Output)>> {
-    preview_or_run(context, action, false)
+    preview_or_run(context, action, Mode::Run(Consent::Absent))
 }
 
-/// Calls [`preview`] in a dry run, and [`run`] otherwise.
+/// Previews an action, or runs it without a preview.
 pub fn preview_or_run<A: Action>(
     context: &Context,
     action: A,
-    dry_run: bool,
+    mode: Mode,
 ) -> BoxFuture<'_, Result<(Report, A::Output)>> {
-    restore_output(BoxedAction::new(action).preview_or_run(context, dry_run))
+    restore_output(BoxedAction::new(action).preview_or_run(context, mode))
 }
 
 /// Returns the warnings of an action's preview, for a caller that makes the same change in another way.
@@ -81,14 +86,13 @@ impl BoxedAction {
     }
 
     /// Like [`preview_or_run`].
-    pub fn preview_or_run(self, context: &Context, dry_run: bool) -> BoxFuture<'_, Result<AnyOutcome>> {
-        if dry_run {
-            Box::pin(async move {
+    pub fn preview_or_run(self, context: &Context, mode: Mode) -> BoxFuture<'_, Result<AnyOutcome>> {
+        match mode {
+            Mode::Preview => Box::pin(async move {
                 let (outcome, _) = plan_and_describe(context, self.0, false).await?;
                 Ok(outcome)
-            })
-        } else {
-            Box::pin(async move { self.prepare(context).await?.run(context).await })
+            }),
+            Mode::Run(consent) => Box::pin(async move { self.prepare(context).await?.run(context, consent).await }),
         }
     }
 
@@ -123,36 +127,37 @@ async fn plan_and_describe(
         Err(denial) => Some(denial),
     };
 
-    let change = PreviewedChange { action, plan, warnings: report.warnings.clone(), topic_ids, privilege };
+    let refusal = refusal_of(&action.title(), &report);
+    let change = PreviewedChange { action, plan, warnings: report.warnings.clone(), refusal, topic_ids, privilege };
     Ok(((report, output), change))
 }
 
 impl<A: Action> Preview<A> {
     /// Makes the change right after its preview, without reading the cluster again. No user may have been asked.
-    pub fn run_unconfirmed(self, context: &Context) -> BoxFuture<'_, Result<(Report, A::Output)>> {
-        restore_output(self.change.run_checking(context, false))
+    pub fn run_at_once(self, context: &Context, consent: Consent) -> BoxFuture<'_, Result<(Report, A::Output)>> {
+        restore_output(self.change.run_checking(context, consent, false))
     }
 
     /// Makes exactly the change that was previewed. Fails without a change if the preview no longer holds.
-    pub fn run(self, context: &Context) -> BoxFuture<'_, Result<(Report, A::Output)>> {
-        restore_output(self.change.run(context))
+    pub fn run(self, context: &Context, consent: Consent) -> BoxFuture<'_, Result<(Report, A::Output)>> {
+        restore_output(self.change.run(context, consent))
     }
 }
 
 impl PreviewedChange {
-    pub(crate) fn run(self, context: &Context) -> BoxFuture<'_, Result<AnyOutcome>> {
-        self.run_checking(context, true)
+    pub(crate) fn run(self, context: &Context, consent: Consent) -> BoxFuture<'_, Result<AnyOutcome>> {
+        self.run_checking(context, consent, true)
     }
 
-    fn run_checking(self, context: &Context, may_be_stale: bool) -> BoxFuture<'_, Result<AnyOutcome>> {
-        let PreviewedChange { action, plan, warnings, topic_ids, privilege } = self;
+    fn run_checking(self, context: &Context, consent: Consent, may_be_stale: bool) -> BoxFuture<'_, Result<AnyOutcome>> {
+        let PreviewedChange { action, plan, warnings, refusal, topic_ids, privilege } = self;
         Box::pin(async move {
             (context.audit)(action.title());
             authorize(context, privilege, &action.targets(Some(&plan)))?;
             if may_be_stale {
                 recheck(context, &*action, &plan, &topic_ids, Purpose::Preview).await?;
             }
-            execute(context, &*action, &plan, warnings).await
+            execute(context, &*action, &plan, warnings, consent.require(refusal)).await
         })
     }
 }
@@ -184,19 +189,26 @@ async fn prepare(context: &Context, action: Box<dyn ErasedAction>) -> Result<Pen
     let mut plan = action.plan(context, Purpose::Run).await?;
     let mut purpose = Purpose::Run;
     let mut report = Report::default();
+    let title = action.title();
+    let mut refusal = refusal_of_unassessed(&title, action.worst_risk(), None);
+
     if action.needs_assessment() {
         check_grants(context, action.privilege(), &action.targets(Some(&plan)))?;
         match assess(context, &*action).await {
             Ok(assessed) => {
                 (plan, report) = assessed;
                 purpose = Purpose::Assess;
+                refusal = refusal_of(&title, &report);
             }
-            Err(error) => report.warnings.extend(unknown_risks(&error)),
+            Err(error) => {
+                report.warnings.extend(unknown_risks(&error));
+                refusal = refusal_of_unassessed(&title, action.worst_risk(), Some(&error));
+            }
         }
     }
 
     check_grants(context, action.privilege(), &action.targets(Some(&plan)))?;
-    Ok(Pending { report, action, plan, purpose })
+    Ok(Pending { report, action, plan, purpose, refusal })
 }
 
 async fn assess(context: &Context, action: &dyn ErasedAction) -> Result<(AnyValue, Report)> {
@@ -218,8 +230,9 @@ fn unknown_risks(error: &ActionError) -> Option<Warning> {
 
 impl Pending {
     /// Makes the change.
-    pub fn run(self, context: &Context) -> BoxFuture<'_, Result<AnyOutcome>> {
-        Box::pin(async move { execute(context, &*self.action, &self.plan, self.report.warnings).await })
+    pub fn run(self, context: &Context, consent: Consent) -> BoxFuture<'_, Result<AnyOutcome>> {
+        let Pending { report, action, plan, refusal, .. } = self;
+        Box::pin(async move { execute(context, &*action, &plan, report.warnings, consent.require(refusal)).await })
     }
 
     /// Fails if the profile or ACLs forbid the change, so that nobody is warned about one that cannot run.
@@ -232,21 +245,22 @@ impl Pending {
     pub async fn run_if<E: From<ActionError>>(
         self,
         context: &Context,
-        confirm: impl FnOnce(&Report) -> Result<(), E>,
+        confirm: impl FnOnce(&Report) -> Result<Consent, E>,
     ) -> Result<AnyOutcome, E> {
         let resources = self.action.resources(&self.plan);
         resources.authorize(&context.cluster).await?;
         let ids = TopicIds::read(&context.cluster, &resources.topics).await?;
 
-        confirm(&self.report)?;
+        let consent = confirm(&self.report)?;
 
         recheck(context, &*self.action, &self.plan, &ids, self.purpose).await?;
-        Ok(self.run_without_warnings(context).await?)
+        Ok(self.run_without_warnings(context, consent).await?)
     }
 
     /// Makes the change. The result leaves out the warnings of its report, which the caller has shown.
-    pub async fn run_without_warnings(self, context: &Context) -> Result<AnyOutcome> {
-        let (mut report, output) = execute(context, &*self.action, &self.plan, Vec::new()).await?;
+    pub async fn run_without_warnings(self, context: &Context, consent: Consent) -> Result<AnyOutcome> {
+        let confirmed = consent.require(self.refusal);
+        let (mut report, output) = execute(context, &*self.action, &self.plan, Vec::new(), confirmed).await?;
         report.warnings.retain(|warning| !self.report.warnings.contains(warning));
         Ok((report, output))
     }
@@ -267,17 +281,19 @@ fn authorize(context: &Context, privilege: Privilege, targets: &[Resource<'_>]) 
     Ok(context.cluster.config().guard.check_change("this action")?)
 }
 
-/// `warnings` are those of the preview.
+/// `warnings` are those of the preview. A denial comes before the error of `confirmed`, because consent would not help.
 async fn execute(
     context: &Context,
     action: &dyn ErasedAction,
     plan: &AnyValue,
     warnings: Vec<Warning>,
+    confirmed: Result<()>,
 ) -> Result<AnyOutcome> {
     if let Some(details) = action.audit_details(plan) {
         (context.audit)(format!("{}: {details}", action.title()));
     }
     action.resources(plan).authorize(&context.cluster).await?;
+    confirmed?;
 
     let (mut report, output) = action.run(context, plan).await?;
     if report.has_changes && report.failure().is_none() {

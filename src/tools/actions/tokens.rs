@@ -2,7 +2,7 @@
 //! renewer may not describe the token.
 
 use crate::command::Optional as _;
-use crate::{Action, ActionError, Context, Purpose, Report, Result};
+use crate::{Action, ActionError, Context, Purpose, Report, Result, Risk};
 use logbus_client::Cluster;
 use logbus_model::{SuggestedCommand, base64_decode};
 use logbus_ops::tokens::{self, Principal, Token};
@@ -94,6 +94,11 @@ impl ExpiryChange {
 }
 
 impl ChangeExpiry {
+    /// A token that expires later can still be renewed.
+    fn ends_token(&self) -> bool {
+        self.change == ExpiryChange::Expire && self.period_ms <= 0
+    }
+
     async fn token(&self, cluster: &Cluster) -> Result<Option<Token>> {
         let all = tokens::describe(cluster, &[]).await?;
         Ok(all.into_iter().find(|token| base64_decode(&token.hmac).is_some_and(|known| known == self.hmac)))
@@ -122,7 +127,11 @@ impl Action for ChangeExpiry {
     }
 
     fn needs_assessment(&self) -> bool {
-        false
+        self.ends_token()
+    }
+
+    fn worst_risk(&self) -> Risk {
+        if self.ends_token() { Risk::Irreversible } else { Risk::None }
     }
 
     async fn preview(&self, context: &Context, (): &()) -> Result<(Report, Self::Output)> {
@@ -130,7 +139,8 @@ impl Action for ChangeExpiry {
             ActionError::failed("no token has this HMAC, or you are not authorized to see it")
                 .with_hint("run `logbus tokens list` to see the available tokens")
         })?;
-        Ok((Report::new(format!("would {} token {token_id} of {owner}", self.change.verb())), None))
+        let report = Report::new(format!("would {} token {token_id} of {owner}", self.change.verb()));
+        Ok((Report { risk: self.worst_risk(), ..report }, None))
     }
 
     async fn run(&self, Context { cluster, .. }: &Context, (): &()) -> Result<(Report, Self::Output)> {

@@ -69,6 +69,10 @@ impl Action for AbortTransaction {
         }
     }
 
+    fn worst_risk(&self) -> Risk {
+        Risk::DeletesRecords
+    }
+
     async fn preview(&self, _: &Context, plan: &Plan) -> Result<(Report, ())> {
         Ok((Report { risk: Risk::DeletesRecords, ..self.report(plan, ["would terminate", "would abort"]) }, ()))
     }

@@ -10,7 +10,7 @@ use crate::clusters::ClusterContext;
 use crate::clusters::undo_files::{self, ON_DAEMON_HOST};
 use crate::error::one_line;
 use crate::{ApiResult, Problem};
-use logbus_actions::{ActionError, Confirm, Context, Risk, Undo, with_connection_options};
+use logbus_actions::{ActionError, Confirm, Context, Risk, Undo, with_connection_options, Consent};
 use logbus_client::Isolation;
 use logbus_grants::{Privilege, Resource};
 use logbus_model::{SuggestedCommand, shell_word, Warning};
@@ -31,8 +31,8 @@ pub(crate) async fn preview(
     let context = context(caller, request)?;
     let dialog = action.dialog(&context).await?;
 
-    let mut warnings = lockout::warnings(caller, request);
-    warnings.extend(dialog.report.warnings.iter().map(Warning::to_string));
+    let lockouts = lockout::warnings(caller, request);
+    let mut warnings = Vec::from_iter(lockouts.iter().chain(&dialog.report.warnings).map(Warning::to_string));
     warnings.extend(dialog.obstacles().map(|error| obstacle_text(request, error)));
 
     let mut report = dialog.report;
@@ -175,7 +175,7 @@ fn plan(caller: &ClusterContext, context: Context, request: Request, confirm: Co
     let caller = caller.clone();
     Box::new(move |ActionContext { cluster, role }| {
         Box::pin(async move {
-            let mut report = confirm(Context { cluster, role, ..context }).await?;
+            let mut report = confirm(Context { cluster, role, ..context }, Consent::Given).await?;
             if matches!(request, Request::DeclareGroup { .. }) {
                 caller.reload_lag_policy().await;
             }

@@ -3,15 +3,17 @@
 use std::collections::HashMap;
 
 use axum::Json;
-use axum::extract::Path;
-use axum::extract::rejection::{JsonRejection, PathRejection};
+use axum::extract::{Path, Query};
+use axum::extract::rejection::{JsonRejection, PathRejection, QueryRejection};
 use axum::http::StatusCode;
 use serde::{Deserialize, Serialize};
 
 use super::cluster::{BrokerPath, ClusterPath, broker_path, cluster_id_of, resolve_cluster};
+use super::input::null_as_default;
 use super::resource::{Base, Collection, Resource, ResourcePath};
 use super::runner::Runner;
 use super::topics::{TopicPath, topic_place};
+use crate::actions::Scalar;
 use crate::clusters::{Caller, ClusterContext};
 #[cfg(test)]
 use crate::error::ErrorBody;
@@ -21,6 +23,7 @@ use logbus_client::Topics;
 use logbus_model::ErrorCode;
 use logbus_ops::cluster::Side;
 use logbus_ops::configs::{self, Change, ConfigEntry, Source};
+use logbus_text::units::without_unit;
 
 /// Path parameters of a config.
 #[derive(Debug, Deserialize)]
@@ -29,6 +32,16 @@ use logbus_ops::configs::{self, Change, ConfigEntry, Source};
 pub(crate) struct ConfigPath {
     /// The config name.
     name: String,
+}
+
+/// Query parameters of a config change.
+#[derive(Debug, Deserialize)]
+#[cfg_attr(test, derive(utoipa::IntoParams))]
+#[cfg_attr(test, into_params(parameter_in = Query))]
+pub(crate) struct ChangeQuery {
+    /// Confirms a change that deletes records, such as a retention that some records already exceed.
+    #[serde(default)]
+    execute: bool,
 }
 
 /// A config.
@@ -89,25 +102,30 @@ pub(crate) struct ClusterConfigData {
 }
 
 /// A new value for a config.
-#[derive(Debug, Deserialize)]
+#[derive(Deserialize)]
 #[cfg_attr(test, derive(utoipa::ToSchema))]
+#[serde(deny_unknown_fields)]
 pub(crate) struct UpdateConfigRequest {
-    value: String,
+    /// The value, which may have a unit such as `7d`.
+    value: Scalar,
 }
 
 /// Config changes to apply atomically.
-#[derive(Debug, Deserialize)]
+#[derive(Deserialize)]
 #[cfg_attr(test, derive(utoipa::ToSchema))]
+#[serde(deny_unknown_fields)]
 pub(crate) struct AlterConfigsRequest {
     data: Vec<AlterConfig>,
     /// Whether to validate the changes without applying them.
-    #[serde(default)]
+    #[serde(default, deserialize_with = "null_as_default")]
+    #[cfg_attr(test, schema(nullable))]
     validate_only: bool,
 }
 
 /// A config change.
-#[derive(Debug, Deserialize)]
+#[derive(Deserialize)]
 #[cfg_attr(test, derive(utoipa::ToSchema))]
+#[serde(deny_unknown_fields)]
 pub(crate) struct AlterConfig {
     #[cfg_attr(test, schema(min_length = 1))]
     name: String,
@@ -116,7 +134,7 @@ pub(crate) struct AlterConfig {
     operation: Option<AlterOperation>,
     /// The new value, or the items to append to or subtract from a list. Not needed for `DELETE`.
     #[serde(default)]
-    value: Option<String>,
+    value: Option<Scalar>,
 }
 
 /// The operation of a config change.
@@ -140,9 +158,9 @@ impl AlterConfig {
         let missing = || {
             Problem::bad_request(format!("{} has no value: specify one, or use DELETE to remove the config", self.name))
         };
-        let value = || self.value.clone().ok_or_else(missing);
+        let value = || self.value.clone().map(|Scalar(text)| text).ok_or_else(missing);
         let change = match self.operation.unwrap_or_default() {
-            AlterOperation::Set => Change::Set(value()?),
+            AlterOperation::Set => Change::Set(without_unit(&self.name, value()?)),
             AlterOperation::Delete => Change::Unset,
             AlterOperation::Append => Change::Append(value()?),
             AlterOperation::Subtract => Change::Subtract(value()?),
@@ -270,7 +288,7 @@ async fn change<O: Owner>(
     validate_only: bool,
 ) -> ApiResult<StatusCode> {
     resolve_cluster(state, base, owner.cluster_id(), Topics::None).await?;
-    // The impact of a broker's config depends on every broker, and one that hangs must not delay the change.
+    // The old value of a broker's config depends on every broker, and one that hangs must not delay a harmless change.
     let measures_impact = owner.resource().kind == configs::ResourceType::Topic;
     let action =
         AlterConfigs { resource: owner.resource(), changes: changes.to_vec(), measures_impact, side: Side::Brokers };
@@ -370,50 +388,57 @@ macro_rules! routes {
         }
 
         /// Sets a config.
-        #[cfg_attr(test, utoipa::path(put, path = $one, tag = "Configs", params($owner, ConfigPath),
+        #[cfg_attr(test, utoipa::path(put, path = $one, tag = "Configs", params($owner, ConfigPath, ChangeQuery),
             request_body = UpdateConfigRequest,
             responses((status = 204, description = "The config was set."), (status = 400, body = ErrorBody),
-                (status = 404, body = ErrorBody))))]
+                (status = 404, body = ErrorBody), (status = 409, body = ErrorBody))))]
         pub(crate) async fn $set(
             Caller(state): Caller,
             base: Base,
             runner: Runner,
             path: Result<Path<$owner>, PathRejection>,
+            query: Result<Query<ChangeQuery>, QueryRejection>,
             config: Result<Path<ConfigPath>, PathRejection>,
             body: Result<Json<UpdateConfigRequest>, JsonRejection>,
         ) -> Result<StatusCode, Problem> {
             let (Path(owner), Path(config), Json(body)) = (path?, config?, body?);
-            change(&state, &base, &runner, &owner, &[(config.name, Change::Set(body.value))], false).await
+            let value = without_unit(&config.name, body.value.0);
+            let runner = runner.confirmed_by(query?.execute);
+            change(&state, &base, &runner, &owner, &[(config.name, Change::Set(value))], false).await
         }
 
         /// Deletes a config override, so that the next source in order of precedence applies.
-        #[cfg_attr(test, utoipa::path(delete, path = $one, tag = "Configs", params($owner, ConfigPath),
+        #[cfg_attr(test, utoipa::path(delete, path = $one, tag = "Configs", params($owner, ConfigPath, ChangeQuery),
             responses((status = 204, description = "The override was deleted."), (status = 400, body = ErrorBody),
-                (status = 404, body = ErrorBody))))]
+                (status = 404, body = ErrorBody), (status = 409, body = ErrorBody))))]
         pub(crate) async fn $unset(
             Caller(state): Caller,
             base: Base,
             runner: Runner,
             path: Result<Path<$owner>, PathRejection>,
+            query: Result<Query<ChangeQuery>, QueryRejection>,
             config: Result<Path<ConfigPath>, PathRejection>,
         ) -> Result<StatusCode, Problem> {
             let (Path(owner), Path(config)) = (path?, config?);
+            let runner = runner.confirmed_by(query?.execute);
             change(&state, &base, &runner, &owner, &[(config.name, Change::Unset)], false).await
         }
 
         /// Alters several configs atomically. With `validate_only`, only validates the changes.
-        #[cfg_attr(test, utoipa::path(post, path = $many, tag = "Configs", params($owner), request_body = AlterConfigsRequest,
+        #[cfg_attr(test, utoipa::path(post, path = $many, tag = "Configs", params($owner, ChangeQuery), request_body = AlterConfigsRequest,
             responses((status = 204, description = "The configs were altered, or the changes are valid."), (status = 400, body = ErrorBody),
-                (status = 404, body = ErrorBody))))]
+                (status = 404, body = ErrorBody), (status = 409, body = ErrorBody))))]
         pub(crate) async fn $alter(
             Caller(state): Caller,
             base: Base,
             runner: Runner,
             path: Result<Path<$owner>, PathRejection>,
+            query: Result<Query<ChangeQuery>, QueryRejection>,
             body: Result<Json<AlterConfigsRequest>, JsonRejection>,
         ) -> Result<StatusCode, Problem> {
             let (Path(owner), Json(body)) = (path?, body?);
             let changes = body.data.into_iter().map(AlterConfig::into_change).collect::<Result<Vec<_>, Problem>>()?;
+            let runner = runner.confirmed_by(query?.execute);
             change(&state, &base, &runner, &owner, &changes, body.validate_only).await
         }
     };

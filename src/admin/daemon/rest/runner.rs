@@ -12,7 +12,7 @@ use super::evidence;
 use crate::access::audit::AuditNote;
 use crate::clusters::Caller;
 use crate::error::{ApiResult, Problem, one_line};
-use logbus_actions::{Action, Context, Report, preview_or_run};
+use logbus_actions::{Action, Context, Report, preview_or_run, Consent, Mode};
 
 /// Maximum number and length of `Warning` headers. Proxies reject responses with large headers.
 const MAX_WARNINGS: usize = 4;
@@ -22,16 +22,26 @@ const MAX_WARNING_CHARS: usize = 400;
 #[derive(Default)]
 struct Notes {
     audit: Option<AuditNote>,
+    /// The texts of the `Warning` headers.
     warnings: Vec<String>,
+    /// Whether a part of the change has failed or is unconfirmed.
+    is_partial: bool,
 }
 
 /// An extractor that runs actions as the caller.
 pub(crate) struct Runner {
     pub(super) context: Context,
+    /// A request is an explicit order, as in Confluent's API, so it is its own consent.
+    consent: Consent,
     notes: Arc<Mutex<Notes>>,
 }
 
 impl Runner {
+    /// Returns the runner for a request that can delete records as a side effect, which only `execute=true` confirms.
+    pub(super) fn confirmed_by(self, execute: bool) -> Runner {
+        Runner { consent: Consent::from_flag(execute), ..self }
+    }
+
     /// Runs or previews an action on one resource, whose error becomes the response.
     pub(super) async fn run<A: Action>(&self, action: A, validate_only: bool) -> ApiResult<(Report, A::Output)> {
         let (mut report, output) = self.run_each(action, validate_only).await?;
@@ -46,7 +56,7 @@ impl Runner {
         validate_only: bool,
     ) -> logbus_actions::Result<(Report, A::Output)> {
         self.notes.lock().audit = validate_only.then_some(AuditNote::Preview);
-        let (report, output) = preview_or_run(&self.context, action, validate_only).await?;
+        let (report, output) = preview_or_run(&self.context, action, Mode::new(validate_only, self.consent)).await?;
         self.note_warnings(&report);
         Ok((report, output))
     }
@@ -55,7 +65,10 @@ impl Runner {
         let warnings =
             report.problems.iter().chain(&report.denied).map(one_line).chain(report.warnings.iter().map(ToString::to_string));
         let shorten = |text: String| text.replace("\n ", "").chars().take(MAX_WARNING_CHARS).collect();
-        self.notes.lock().warnings = warnings.take(MAX_WARNINGS).map(shorten).collect();
+
+        let mut notes = self.notes.lock();
+        notes.warnings = warnings.take(MAX_WARNINGS).map(shorten).collect();
+        notes.is_partial = report.errors().next().is_some();
     }
 }
 
@@ -67,7 +80,7 @@ impl<S: Sync> FromRequestParts<S> for Runner {
         let notes: Arc<Mutex<Notes>> = parts.extensions.get().cloned().unwrap_or_default();
         let shared = Arc::clone(&notes);
         let audit = Arc::new(move |text| shared.lock().audit = Some(AuditNote::Change(text)));
-        Ok(Runner { context: Context { audit, ..caller.action_context() }, notes })
+        Ok(Runner { context: Context { audit, ..caller.action_context() }, consent: Consent::Given, notes })
     }
 }
 
@@ -76,8 +89,11 @@ pub(super) async fn attach_notes(mut request: Request, next: Next) -> Response {
     let notes = Arc::<Mutex<Notes>>::default();
     request.extensions_mut().insert(Arc::clone(&notes));
     let mut response = next.run(request).await;
-    let Notes { audit, warnings } = std::mem::take(&mut *notes.lock());
+    let Notes { audit, warnings, is_partial } = std::mem::take(&mut *notes.lock());
     response.headers_mut().extend(evidence::warnings(warnings));
+    if response.status().is_success() {
+        response.headers_mut().extend(evidence::partial(is_partial));
+    }
     if let Some(note) = audit {
         response.extensions_mut().insert(note);
     }

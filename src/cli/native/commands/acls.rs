@@ -12,7 +12,7 @@ use crate::actions::{print_lines, print_notes};
 use crate::confirm;
 use crate::error::{CliError, Exit};
 use crate::output::Output;
-use logbus_actions::Context;
+use logbus_actions::{Context, Mode};
 use logbus_actions::acls::{AclChange, ChangeAcls, line, parse_principal, table};
 use logbus_ops::acls::{Acl, CLUSTER_NAME, Pattern, PatternType, ResourceType};
 use logbus_ops::cluster::Side;
@@ -95,17 +95,16 @@ fn change(
     (context, side): (Context, Side),
     output: &Output,
     change: AclChange,
-    dry_run: bool,
-    yes: bool,
+    mode: Mode,
 ) -> Result<Exit, CliError> {
     output.validate(&[(); 0], |_, _| table(&[]))?;
-    let (kind, apply_hint) = match (&change, dry_run) {
+    let (kind, apply_hint) = match (&change, mode == Mode::Preview) {
         (AclChange::Create(_), true) => ("acls_to_add", Some("leave out --dry-run to add")),
         (AclChange::Create(_), false) => ("added_acls", None),
         (AclChange::Delete(_), true) => ("acls_to_remove", Some("add --execute to remove")),
         (AclChange::Delete(_), false) => ("removed_acls", None),
     };
-    let (report, acls) = confirm::act(&context, ChangeAcls(change, side), dry_run, yes)?;
+    let (report, acls) = confirm::act(&context, ChangeAcls(change, side), mode)?;
     if output.is_table() {
         print_lines(&report, apply_hint)?;
     } else {

@@ -14,7 +14,7 @@ use crate::table::Table;
 use logbus_actions::journal::{ClusterIdentity, Entry, Journal, Step, preview_command};
 use logbus_actions::partitions::Goal;
 use logbus_actions::undo::{self, LaterChanges, Reversal};
-use logbus_actions::{AnyAction, Context, Report, Risk};
+use logbus_actions::{AnyAction, Context, Report, Mode, Consent};
 use logbus_model::{TimestampMs, Warning};
 use logbus_reassignment::AtEnd;
 
@@ -24,7 +24,7 @@ use logbus_reassignment::AtEnd;
 The list has the changes that this user made from this machine, but not those of the Kafka-named tools.
 Whatever has changed again since is left as it is, and so is a new topic that has received records.
 Offsets that have only moved forward are reverted with a warning, because consumers move them after every reset.
-An undo that deletes records asks first on a terminal. Without that question, it needs its number instead of `last`.
+An undo that deletes records asks first on a terminal. A script needs --yes for it, and its number instead of `last`.
 An undo is listed too, and can be undone by its number.
 
 Examples:
@@ -38,7 +38,7 @@ pub(crate) struct Args {
     /// Apply the undo; without this flag, only show it
     #[arg(long, requires = "change")]
     execute: bool,
-    /// Like --execute, but do not ask before deleting records; logbus asks only on a terminal
+    /// Like --execute, and also confirm an undo that deletes records
     #[arg(short, long, requires = "change")]
     yes: bool,
     /// Only show the undo (the default)
@@ -196,7 +196,8 @@ impl Args {
         if outcome.has_changes && !self.execute && self.output.is_table() {
             let needs_number = outcome.deletes_records && self.selects_last();
             let number = if needs_number { format!("replace `last` with {}, and ", entry.id) } else { String::new() };
-            print_out(&format!("Nothing was changed: {number}add --execute to apply.\n"))?;
+            let flag = if outcome.deletes_records && !confirm::is_interactive() { "--yes" } else { "--execute" };
+            print_out(&format!("Nothing was changed: {number}add {flag} to apply.\n"))?;
         } else if !outcome.has_changes && outcome.left.is_empty() {
             self.show(&Report::unchanged("the cluster already is as it was before"), &mut outcome)?;
         }
@@ -213,10 +214,10 @@ impl Args {
     }
 
     /// Warns that the undo of change `id` deletes records, and fails unless the user has chosen that.
-    fn confirm_deletion(&self, id: u64, previews: &[&Report]) -> Result<(), CliError> {
+    fn confirm_deletion(&self, id: u64, previews: &[&Report]) -> Result<Consent, CliError> {
         if !self.yes && confirm::is_interactive() {
             previews.iter().copied().for_each(confirm::show);
-            return confirm::ask(&format!("Undo change {id}?"), Risk::DeletesRecords);
+            return confirm::ask(&format!("Undo change {id}?"));
         }
         previews.iter().copied().for_each(print_warnings);
         // The user may mean a later change that is not listed, such as one of a Kafka-named tool.
@@ -226,7 +227,12 @@ impl Args {
             let hint = format!("if you mean this change, use its number: `{}`", preview_command(id));
             return Err(CliError::failed(message).with_hint(hint));
         }
-        Ok(())
+        // Every undo needs --execute, so that flag does not say that the user knows of the loss.
+        if !self.yes {
+            let error = CliError::failed(format!("change {id} was not undone, because that deletes records"));
+            return Err(error.with_hint("add --yes to confirm it"));
+        }
+        Ok(Consent::Given)
     }
 
     fn run_actions(
@@ -241,9 +247,10 @@ impl Args {
 
         let deleting = Vec::from_iter(dialogs.iter().map(|dialog| &dialog.report).filter(|r| r.deletes_records()));
         outcome.deletes_records = !deleting.is_empty();
+        let mut consent = Consent::from_flag(self.execute && !outcome.deletes_records);
         let mut shown = Vec::new();
         if self.execute && outcome.deletes_records {
-            self.confirm_deletion(outcome.id, &deleting)?;
+            consent = self.confirm_deletion(outcome.id, &deleting)?;
             shown.extend(deleting.iter().flat_map(|report| report.warnings.clone()));
             outcome.warnings.extend(shown.clone());
         }
@@ -251,7 +258,7 @@ impl Args {
         let mut exit = Exit::Done;
         for dialog in dialogs.into_iter().chain(of_unused_topics) {
             let mut report = match dialog.confirm.filter(|_| self.execute) {
-                Some(confirm) => match block_on(confirm(context.clone()))? {
+                Some(confirm) => match block_on(confirm(context.clone(), consent))? {
                     Err(error) if outcome.changed => {
                         CliError::from(error).print();
                         return Ok(Exit::Partly);
@@ -271,7 +278,7 @@ impl Args {
     /// Runs the reassignment as the forward one did: throttled, in batches, and to its end.
     fn move_replicas(&self, context: &Context, goal: Goal, outcome: &mut Outcome) -> Result<Exit, CliError> {
         let action = self.reassignment.action(goal);
-        let (report, started) = confirm::act(context, action, !self.execute, true)?;
+        let (report, started) = confirm::act(context, action, Mode::preview_unless(self.execute))?;
         if !self.execute {
             return self.show(&report, outcome);
         }

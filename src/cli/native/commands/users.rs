@@ -30,11 +30,11 @@ impl Verb {
     }
 }
 
-/// Warns if a user name is written as a principal, as ACLs need it.
-pub(super) fn warn_about_principal(user: &str) {
-    if let Some(name) = user.strip_prefix("User:") {
-        crate::note::warn(&[format!("this is for a user whose whole name is {user}; did you mean {name}?")]);
-    }
+/// Refuses a user name that is written as a principal, as ACLs need it. No client would authenticate under that name.
+pub(super) fn refuse_principal(user: &str) -> Result<(), CliError> {
+    let Some(name) = user.strip_prefix("User:") else { return Ok(()) };
+    let error = CliError::usage(format!("{user} is a principal, and this command takes the user's name"));
+    Err(error.with_hint(format!("write {name}, or add --force if the whole name is {user}")))
 }
 
 /// A SCRAM mechanism on the command line.

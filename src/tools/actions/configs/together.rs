@@ -35,6 +35,10 @@ impl Action for AlterConfigsTogether {
         Resources::topics(topics.map(|each| &each.resource.name))
     }
 
+    fn worst_risk(&self) -> Risk {
+        self.0.iter().map(Action::worst_risk).max().unwrap_or_default()
+    }
+
     async fn preview(&self, context: &Context, impact: &Impact) -> Result<(Report, ())> {
         for each in &self.0 {
             each.send(&context.cluster, true).await?;

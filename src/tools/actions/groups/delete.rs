@@ -63,6 +63,10 @@ impl Action for DeleteGroup {
         Resources { at_risk: vec![("group", self.0.clone())], ..topics }
     }
 
+    fn worst_risk(&self) -> Risk {
+        Risk::Irreversible
+    }
+
     async fn preview(&self, context: &Context, plan: &Plan) -> Result<(Report, ())> {
         let mut report = Report { risk: Risk::Destructive, ..Report::default() };
         let state = self.deletable_state(&context.cluster).await?;

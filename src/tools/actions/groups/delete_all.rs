@@ -71,6 +71,10 @@ impl Action for DeleteAllGroups {
         Resources { at_risk, ..Resources::topics(&topics) }
     }
 
+    fn worst_risk(&self) -> Risk {
+        Risk::Irreversible
+    }
+
     async fn preview(&self, context: &Context, plans: &Self::Plan) -> Result<(Report, Self::Output)> {
         // The previews run concurrently, because each may wait for its group's next commit.
         let mut previews: Vec<BoxFuture<'_, _>> = Vec::new();

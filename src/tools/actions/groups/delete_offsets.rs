@@ -69,6 +69,10 @@ impl Action for DeleteOffsets {
         .at_risk()
     }
 
+    fn worst_risk(&self) -> Risk {
+        Risk::Irreversible
+    }
+
     async fn preview(&self, context @ Context { cluster, .. }: &Context, plan: &Plan) -> Result<(Report, Vec<At>)> {
         let mut codes = BTreeMap::new();
         let mut has_members = false;

@@ -48,6 +48,10 @@ impl Action for ElectLeaders {
         if self.is_unclean() { topics.at_risk() } else { topics }
     }
 
+    fn worst_risk(&self) -> Risk {
+        if self.is_unclean() { Risk::DeletesRecords } else { Risk::None }
+    }
+
     async fn preview(&self, context: &Context, partitions: &Self::Plan) -> Result<(Report, Vec<ElectionRow>)> {
         let planned = elections::preview(&context.cluster, self.0, partitions.as_deref()).await?;
         let hints = unregister_hints(context, &planned).await;

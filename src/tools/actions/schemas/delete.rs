@@ -111,6 +111,10 @@ impl Action for DeleteSchemas {
         Ok(targets)
     }
 
+    fn worst_risk(&self) -> Risk {
+        if self.permanent { Risk::Irreversible } else { Risk::Destructive }
+    }
+
     async fn preview(&self, _: &Context, plan: &Self::Plan) -> Result<(Report, ())> {
         let what = self.describe(plan);
         let summary = match self.permanent {

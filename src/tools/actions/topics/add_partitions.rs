@@ -1,7 +1,7 @@
 //! Adds partitions to a topic.
 
 use super::{fetch, refused};
-use crate::{Action, Context, Purpose, Report, Resources, Result, Role};
+use crate::{Action, Context, Purpose, Report, Resources, Result, Role, Risk};
 use logbus_client::Cluster;
 use logbus_grants::Resource;
 use logbus_model::{SuggestedCommand, plural, Warning};
@@ -51,6 +51,10 @@ impl Action for AddPartitions {
 
     fn audit_details(&self, current: &Self::Plan) -> Option<String> {
         current.map(|current| format!("from {current} to {}", self.count))
+    }
+
+    fn worst_risk(&self) -> Risk {
+        Risk::Irreversible
     }
 
     async fn preview(&self, context: &Context, current: &Self::Plan) -> Result<(Report, ())> {

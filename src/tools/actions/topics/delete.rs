@@ -14,6 +14,7 @@ use logbus_client::shortfall::{Part, Shortfall, facts};
 use logbus_client::{At, Metadata, Topic, Topics};
 use logbus_grants::Resource;
 use logbus_model::{ErrorCode, OFFSETS_TOPIC, SuggestedCommand, plural, Warning};
+use logbus_ops::load::RecentReaders;
 use logbus_ops::tiering::protection::{self, Damage};
 use logbus_ops::topics::busy::{BusyTopic, NO_RESPONSE, RecreatedTopic, find_busy};
 use logbus_ops::topics::log_size::{self, Logs};
@@ -47,6 +48,8 @@ pub struct Plan {
     readers: Vec<String>,
     /// Whether all groups could be checked.
     has_all_readers: bool,
+    /// The clients that fetch from the topics, for a preview.
+    clients: RecentReaders,
 }
 
 impl Action for DeleteTopics {
@@ -96,11 +99,19 @@ impl Action for DeleteTopics {
 
         let (readers, has_all_readers) = readers::find(cluster, &self.names).await;
         let readers = readers.into_iter().map(|(group, _)| group).collect();
-        Ok(Plan { metadata, active, shortfalls, logs, unused, readers, has_all_readers })
+        let clients = match purpose.is_detailed() {
+            true => RecentReaders::find(cluster, Duration::MAX).await,
+            false => RecentReaders::default(),
+        };
+        Ok(Plan { metadata, active, shortfalls, logs, unused, readers, has_all_readers, clients })
     }
 
     fn resources(&self, _: &Plan) -> Resources {
         Resources::topics(&self.names).at_risk()
+    }
+
+    fn worst_risk(&self) -> Risk {
+        Risk::DeletesRecords
     }
 
     async fn preview(&self, _: &Context, plan: &Plan) -> Result<(Report, Vec<String>)> {
@@ -118,6 +129,11 @@ impl Action for DeleteTopics {
             if !plan.readers.is_empty() {
                 let groups = list(plan.readers.clone());
                 report.warnings.push(Warning::effect(format!("these groups read the records, and lose their offsets: {groups}")));
+            }
+            for name in self.names.iter().filter(|name| !plan.clients.of(name).is_empty()) {
+                let clients = list(plan.clients.of(name).to_vec());
+                let effect = format!("these clients have used topic {name} in the last five minutes: {clients}");
+                report.warnings.push(Warning::effect(effect));
             }
             report.warnings.extend((!plan.has_all_readers).then(|| Warning::effect(readers::UNKNOWN)));
         }

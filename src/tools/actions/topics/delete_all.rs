@@ -1,7 +1,7 @@
 //! Deletes several topics, or none of them.
 
 use super::delete::{DeleteTopics, Plan};
-use crate::{Action, Context, Purpose, Report, Resources, Result};
+use crate::{Action, Context, Purpose, Report, Resources, Result, Risk};
 use logbus_grants::Resource;
 use logbus_model::acl::Operation;
 use logbus_model::{SuggestedCommand, plural};
@@ -38,6 +38,10 @@ impl Action for DeleteAllTopics {
 
     fn resources(&self, plan: &Plan) -> Resources {
         Resources { topic_operation: Some(Operation::Delete), ..self.0.resources(plan) }
+    }
+
+    fn worst_risk(&self) -> Risk {
+        Risk::DeletesRecords
     }
 
     async fn preview(&self, context: &Context, plan: &Plan) -> Result<(Report, Vec<String>)> {

@@ -55,6 +55,10 @@ impl Action for TrimTopic {
         Resources::topics([&self.topic]).at_risk()
     }
 
+    fn worst_risk(&self) -> Risk {
+        Risk::DeletesRecords
+    }
+
     async fn preview(&self, context: &Context, plan: &Vec<Trim>) -> Result<(Report, Vec<Trim>)> {
         let table = Some(table(plan, Style::Human));
         let confirm_with = Some(self.topic.clone());
@@ -62,20 +66,21 @@ impl Action for TrimTopic {
         if report.has_changes {
             report.warnings = self.warnings(&context.cluster, plan).await?;
         }
-        report.warnings.extend(self.incomplete_warning(&context.cluster, plan).await?.map(Warning::observation));
+        report.problems.extend(self.incompleteness(&context.cluster, plan).await?);
         if let TrimTo::Time(TimestampMs(ms)) = self.to {
             let now_ms = TimestampMs::now().0;
             report.lines.push(times::as_understood(ms, now_ms));
             if ms > now_ms {
-                report.warnings.insert(0, Warning::observation(format!("{} is in the future", display::time(ms))));
+                report.warnings.insert(0, Warning::effect(format!("{} is in the future", display::time(ms))));
             }
         }
         Ok((report, plan.clone()))
     }
 
     async fn run(&self, context: &Context, plan: &Vec<Trim>) -> Result<(Report, Vec<Trim>)> {
+        let problems = Vec::from_iter(self.incompleteness(&context.cluster, plan).await?);
         let trims = records::trim(&context.cluster, plan.clone()).await?;
-        Ok((report("deleted", &trims), trims))
+        Ok((Report { problems, ..report("deleted", &trims) }, trims))
     }
 
     async fn verify(&self, _: &Context, plan: &Vec<Trim>, trims: &Vec<Trim>) -> Result<bool> {
@@ -86,16 +91,14 @@ impl Action for TrimTopic {
 
 impl TrimTopic {
     /// Names the partitions that may keep some of the selected records.
-    async fn incomplete_warning(&self, cluster: &Cluster, plan: &[Trim]) -> Result<Option<String>> {
+    async fn incompleteness(&self, cluster: &Cluster, plan: &[Trim]) -> Result<Option<ActionError>> {
         if let TrimTo::Offset(_) = self.to {
             return Ok(None);
         }
         let partitions = records::catching_up(cluster, plan).await?;
         let names = list(partitions.iter().map(|(topic, partition)| format!("{topic}-{partition}")));
-        let warning = format!(
-            "the records above the high watermark of {names} stay; trim again when the followers have caught up"
-        );
-        Ok((!partitions.is_empty()).then_some(warning))
+        let error = ActionError::failed(format!("the records above the high watermark of {names} stay"));
+        Ok((!partitions.is_empty()).then(|| error.with_hint("trim again when the followers have caught up")))
     }
 
     /// Returns the consequences of a plan. Fails if the topic's cleanup policy forbids it.

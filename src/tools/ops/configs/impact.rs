@@ -23,6 +23,9 @@ use logbus_tasks::JoinSet;
 /// Records that expire this soon count as expired: they do so before the broker's next retention check.
 const LOOKAHEAD_MS: i64 = 60_000;
 
+const DISK_USAGE: &str = "log.retention.disk.usage.percent";
+const REMOTE_STORAGE: &str = "remote.storage.enable";
+
 /// The changes to the configs of one resource.
 pub type Proposal = (Resource, Vec<(String, Change)>);
 
@@ -100,7 +103,7 @@ pub struct Impact {
     pub uncounted: Vec<String>,
     /// Topics that would need more in-sync replicas than they have replicas.
     pub min_isr: Vec<MinIsrExcess>,
-    /// Explanations of changes that remove no records, although their names suggest it.
+    /// Explanations of changes whose effect differs from what their names suggest.
     pub notes: Vec<String>,
     /// Warnings about configs that logbus would store but not apply.
     pub no_effect: BTreeSet<String>,
@@ -114,7 +117,7 @@ impl Impact {
 }
 
 /// Previews `proposed` without changing anything. Whatever cannot be read is listed in [`Impact::uncounted`], so that
-/// a broker that is down or a missing ACL never blocks the change itself.
+/// a broker that is down or a missing ACL never blocks a confirmed change.
 ///
 /// # Errors
 /// [`crate::OpsError`] if the cluster is unreachable.
@@ -156,7 +159,16 @@ pub async fn preview_controller_loggers(cluster: &Cluster, (resource, changes): 
     Ok(Impact { values: values.collect(), ..Impact::default() })
 }
 
+/// Returns whether the changes are of a kind that can remove records, whatever the old values are.
+pub fn can_remove_records(resource: &Resource, changes: &[(String, Change)]) -> bool {
+    has_retention_key(resource, changes) || changes.iter().any(|(key, _)| key == DISK_USAGE || key == REMOTE_STORAGE)
+}
+
 fn changes_retention((resource, changes): &Proposal) -> bool {
+    has_retention_key(resource, changes)
+}
+
+fn has_retention_key(resource: &Resource, changes: &[(String, Change)]) -> bool {
     let is_retention = |key: &str| match resource.kind {
         ResourceType::Topic => RETENTION_KEYS.iter().any(|(name, _)| *name == key),
         ResourceType::Broker => RETENTION_KEYS.iter().any(|(_, name)| *name == key),
@@ -175,10 +187,10 @@ fn uncountable_removal(change: &ValueChange) -> Option<String> {
     let new = change.new.as_ref()?.value.trim();
     let percent = |text: &str| text.parse::<i64>().unwrap_or(100);
     match change.name.as_str() {
-        "log.retention.disk.usage.percent" if percent(new) < old.map_or(100, percent) => {
+        DISK_USAGE if percent(new) < old.map_or(100, percent) => {
             Some(format!("the oldest segments are deleted from disks that are over {new}% full"))
         }
-        "remote.storage.enable" if new.eq_ignore_ascii_case("false") && old.is_none() => {
+        REMOTE_STORAGE if new.eq_ignore_ascii_case("false") && old.is_none() => {
             Some(format!("{}: if it is tiered, its remote records are deleted", change.resource.name))
         }
         _ => None,
@@ -194,7 +206,7 @@ fn local_retention_note(change: &ValueChange, configs: &Configs, edits: &Edits<'
         return None;
     }
     let replica = ReplicaConfigs { topic, topic_entries: configs.topic(topic)?, broker: None };
-    Some(match replica.value("remote.storage.enable", edits)?.1.trim().eq_ignore_ascii_case("true") {
+    Some(match replica.value(REMOTE_STORAGE, edits)?.1.trim().eq_ignore_ascii_case("true") {
         true => format!("{topic}: {key} deletes no records; those beyond it are read from remote storage"),
         false => format!("{topic}: {key} has no effect, because remote.storage.enable is false"),
     })
@@ -328,7 +340,7 @@ async fn inspect_topics(
             .any(|id| expires_keys(&on_broker(*id), edits))
         {
             let loss = "compaction no longer keeps the latest record of each key: the retention deletes it too";
-            impact.uncounted.push(format!("{}: {loss}", topic.name));
+            impact.notes.push(format!("{}: {loss}", topic.name));
         }
         match exposed_partitions(topic, &on_broker, edits) {
             Ok(partitions) => exposed.extend(partitions),

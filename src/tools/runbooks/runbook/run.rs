@@ -7,7 +7,7 @@ use tokio::time::{Instant, sleep};
 
 use super::{Conclusion, Line, LineKind, Outcome, Report, Result, Runbook};
 use crate::hook::Hook;
-use logbus_actions::{Action, ActionError, Context, Preview, Undo, with_connection_options};
+use logbus_actions::{Action, ActionError, Context, Preview, Undo, with_connection_options, Consent};
 use logbus_client::{Cluster, ErrorKind, LocalBoxFuture};
 use logbus_findings::wait::{self, Condition};
 use logbus_findings::{Finding, FindingId, Kind, Subject};
@@ -207,7 +207,7 @@ impl<'a> Run<'a> {
         if !execute {
             return Ok(None);
         }
-        let (report, output) = preview.run(&self.context).await?;
+        let (report, output) = preview.run(&self.context, Consent::Given).await?;
         if let Some(undo) = report.undo.as_ref().and_then(Undo::file).and(report.undo_command()) {
             self.print(LineKind::Undo, self.command(&undo));
         }

@@ -8,6 +8,7 @@ use crate::connection::{ConnectionArgs, Controllers};
 use crate::error::{CliError, Exit};
 use crate::output::Output;
 use logbus_ops::acls::{self, Acl, Entry, Operation, PatternType, Permission};
+use logbus_model::Warning;
 
 /// Add ACLs that allow or deny operations
 #[derive(Debug, clap::Args)]
@@ -38,6 +39,9 @@ pub(crate) struct Args {
     /// With --producer, also allow idempotent writes without a transactional ID
     #[arg(long, requires = "producer")]
     idempotent: bool,
+    /// Also add an ACL that looks mistyped, such as one with a * inside a name
+    #[arg(long)]
+    force: bool,
     /// Show the ACLs that would be added, without adding them
     #[arg(long)]
     dry_run: bool,
@@ -55,14 +59,22 @@ impl Args {
     pub(super) fn run(self) -> Result<Exit, CliError> {
         let change = self.change()?;
         if self.consumer && self.resources.groups.is_empty() {
-            note!("warning: without --group, the consumer cannot join a group or commit offsets");
+            let text = "without --group, the consumer cannot join a group or commit offsets";
+            crate::note::warning(&Warning::effect(text));
         }
         let context = self.connect.context_on(&self.controllers)?;
-        super::change(context, &self.output, change, self.dry_run, self.confirmation.yes)
+        super::change(context, &self.output, change, self.confirmation.mode(self.dry_run))
     }
 
     pub(crate) fn change(&self) -> Result<AclChange, CliError> {
-        self.requested_acls().map(AclChange::Create)
+        let acls = self.requested_acls()?;
+
+        let mistakes = logbus_actions::acls::mistakes(&acls);
+        if !mistakes.is_empty() && !self.force {
+            let error = CliError::usage("no ACL was added, because some would match nothing").with_details(mistakes);
+            return Err(error.with_hint("correct them, or add --force if you mean these exact names"));
+        }
+        Ok(AclChange::Create(acls))
     }
 
     fn requested_acls(&self) -> Result<Vec<Acl>, CliError> {

@@ -5,6 +5,7 @@ use crate::connection::{ConnectionArgs, Controllers};
 use crate::error::{CliError, Exit};
 use crate::output::Output;
 use logbus_ops::acls::{Filter, Operation, PatternType, Permission};
+use logbus_actions::Mode;
 
 /// Remove ACLs (dry run without --execute)
 #[derive(Debug, clap::Args)]
@@ -48,7 +49,7 @@ impl Args {
         let change = AclChange::Delete(self.filters()?);
         let (context, side) = self.connect.context_on(&self.controllers)?;
         let cluster = context.cluster.clone();
-        let exit = super::change((context, side), &self.output, change, !self.execute, true)?;
+        let exit = super::change((context, side), &self.output, change, Mode::preview_unless(self.execute))?;
 
         if exit == Exit::Done {
             others::report(&cluster, side, &self.resources.patterns(self.pattern_type()), self.principal.as_slice());

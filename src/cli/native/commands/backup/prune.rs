@@ -6,12 +6,12 @@ use std::time::Duration;
 use super::BucketArgs;
 use crate::connection::with_io_thread;
 use crate::error::{CliError, Exit};
-use crate::interrupt::stop_on_interrupt;
 use crate::output::{Output, print_out};
 use crate::progress::PercentBar;
 use crate::style::Style;
 use crate::table::Table;
 use crate::{display, note};
+use logbus_cli_common::interrupt::Interrupt;
 use logbus_model::{TimestampMs, plural};
 use logbus_ops::topic_patterns::TopicSelection;
 use logbus_transfer::backup::{self, PruneOptions, PruneReport};
@@ -65,6 +65,7 @@ fn parse_period(text: &str) -> Result<Duration, String> {
 impl Args {
     pub(super) fn run(self) -> Result<Exit, CliError> {
         self.output.validate(&(), |_, style| table(&PruneReport::default(), style))?;
+        crate::patterns::refuse_bare_wildcard(&self.topics, "leave out --topic")?;
         let location = self.bucket.location(&self.path)?;
         let keep_ms = i64::try_from(self.keep.as_millis()).unwrap_or(i64::MAX);
         let options = PruneOptions {
@@ -74,12 +75,18 @@ impl Args {
             execute: self.execute,
         };
         crate::change::note_run(!self.execute);
-        let report = with_io_thread(|runtime| {
-            let stop = runtime.block_on(async { stop_on_interrupt() });
+
+        let interrupt = Interrupt::listen()?;
+        let report = with_io_thread(|_| {
             let bar = PercentBar::new("pruning");
-            backup::prune(&location, &options, &stop, &mut |done, total| bar.show(done, total))
-        })??;
-        note::warn(&report.warnings);
+            backup::prune(&location, &options, interrupt.flag(), &mut |done, total| bar.show(done, total))
+        })?
+        .map_err(|error| match interrupt.is_set() {
+            true => CliError::from(error).with_exit(Exit::Partly),
+            false => CliError::from(error),
+        })?;
+
+        note::warnings(&report.warnings);
         let names = || report.topics.iter().map(|topic| topic.topic.clone()).collect();
         self.output.show("backup-prune", &report, names, |_, style| table(&report, style))?;
         if self.output.is_table() && !self.output.is_arranged() {

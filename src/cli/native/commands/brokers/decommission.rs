@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::drain::{CommonArgs, distinct};
+use crate::note;
 use crate::actions::{Actions, print_notes};
 use crate::error::{CliError, Exit};
 use crate::output::print_out;
@@ -11,11 +12,12 @@ use logbus_actions::configs::AlterConfigs;
 use logbus_actions::partitions::Goal;
 use logbus_actions::partitions::reassign::named;
 use logbus_client::{Capability, Cluster, Topics};
-use logbus_model::SuggestedCommand;
+use logbus_model::{SuggestedCommand, Warning};
 use logbus_ops::cluster::Side;
 use logbus_ops::configs::{Change, Resource};
 use logbus_ops::quorum::Quorum;
 use logbus_ops::{OpsError, cluster, log_dirs, restart};
+use logbus_actions::{Mode, Consent};
 
 const CORDON_CONFIG: &str = "cordoned.log.dirs";
 
@@ -52,7 +54,7 @@ impl Args {
         let state = connect.run(async |cluster| State::read(&cluster, &brokers).await)?;
         let goal = Goal::Drain(state.to_drain.clone());
         if !state.too_old.is_empty() {
-            note!("warning: {} may get new partitions until it stops: cordons need Kafka 4.3", named(&state.too_old));
+            note::warning(&Warning::effect(format!("{} may get new partitions until it stops: cordons need Kafka 4.3", named(&state.too_old))));
         }
         state.warn_about_quorum();
         if !execute {
@@ -69,7 +71,7 @@ impl Args {
             return Ok(exit);
         }
         // A drain that is impossible must not leave the brokers cordoned.
-        let (preview, _) = connect.act(carrying.action(goal.clone()), true)?;
+        let (preview, _) = connect.act(carrying.action(goal.clone()), Mode::Preview)?;
         preview.blocked.or(preview.denied).map_or(Ok(()), Err)?;
         self.common.cordon(&state)?;
         let mut actions = Actions::new(output, "move", "partition", false)?;
@@ -92,7 +94,7 @@ impl CommonArgs {
                 measures_impact: true,
                 side: Side::Brokers,
             };
-            let (report, _) = self.connect.act(action, false)?;
+            let (report, _) = self.connect.act(action, Mode::Run(Consent::Absent))?;
             report.errors().next().cloned().map_or(Ok(()), Err)?;
             let unset = SuggestedCommand::new("configs unset").option("--broker", id).arg(CORDON_CONFIG);
             note!("cordoned broker {id}");
@@ -121,13 +123,13 @@ impl CommonArgs {
             let live = named(&state.live);
             return actions.print(&format!("the cluster has no {gone}; it still has {live}")).map(|()| Exit::Done);
         }
-        let (report, ()) = self.connect.act(UnregisterBrokers(brokers.to_vec()), false)?;
+        let (report, ()) = self.connect.act(UnregisterBrokers(brokers.to_vec()), Mode::Run(Consent::Given))?;
         report.lines.iter().try_for_each(|line| actions.print(line))?;
         for id in state.voters_among(brokers) {
-            note!(
-                "warning: node {id} is still a voter, so the controller quorum tolerates one failure less; replace it, or \
+            note::warning(&Warning::effect(format!(
+                "node {id} is still a voter, so the controller quorum tolerates one failure less; replace it, or \
                  run `logbus quorum remove {id}`"
-            );
+            )));
         }
         Ok(print_notes(&report))
     }
@@ -182,7 +184,7 @@ impl State {
         let voters = self.voters_among(&self.running);
         if !voters.is_empty() {
             let effect = if self.loses_quorum() { "leaves no active controller" } else { "weakens the quorum" };
-            note!("warning: stopping {} {effect}, because the controller runs in the same process", named(&voters));
+            note::warning(&Warning::effect(format!("stopping {} {effect}, because the controller runs in the same process", named(&voters))));
         }
     }
 }

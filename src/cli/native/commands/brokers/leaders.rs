@@ -1,14 +1,16 @@
 //! The leader elections of `logbus brokers rebalance --leaders` and `demote`.
 
+use crate::note;
 use crate::actions::print_notes;
 use crate::commands::partitions::execute::Ran;
 use crate::connection::ConnectionArgs;
 use crate::error::{CliError, Exit};
 use crate::output::{Output, print_out};
 use logbus_actions::partitions::{ElectLeaders, Partitions};
-use logbus_model::plural;
+use logbus_model::{plural, Warning};
 use logbus_ops::elections::ElectionType;
 use logbus_planner::{Plan, Status};
+use logbus_actions::{Mode, Consent};
 
 /// Completes the preview of a plan with its elections. `purpose` follows "add --execute to".
 pub(super) fn preview(
@@ -29,7 +31,7 @@ pub(super) fn elect(
     Ran { exit, elections, .. }: &Ran,
     output: &Output,
 ) -> Result<Exit, CliError> {
-    let (report, _) = connect.act(ElectLeaders(ElectionType::Preferred, Partitions::of(elections.clone())), false)?;
+    let (report, _) = connect.act(ElectLeaders(ElectionType::Preferred, Partitions::of(elections.clone())), Mode::Run(Consent::Absent))?;
     let refused = report.items.iter().filter(|item| item.error.is_some()).count();
     print(&format!("{} got a new leader", plural(elections.len() - refused, "partition")), output)?;
     Ok(exit.or(if print_notes(&report) == Exit::Done { Exit::Done } else { Exit::Partly }))
@@ -53,9 +55,9 @@ pub(super) fn warn_of_imbalance(plan: &Plan, excluded: &std::collections::BTreeS
         && max - min > 1
         && *replicas < partitions / counts.len()
     {
-        note!(
-            "warning: leaders are still unbalanced: broker {id} has too few in-sync replicas to lead more partitions"
-        );
+        note::warning(&Warning::observation(format!(
+            "leaders are still unbalanced: broker {id} has too few in-sync replicas to lead more partitions"
+        )));
         note!("hint: `logbus brokers rebalance --leaders --replicas` also moves replicas");
     }
 }

@@ -13,6 +13,7 @@ use logbus_ops::reassign::progress::{self, Progress};
 use logbus_ops::reassign::throttle::{self, Limits};
 use logbus_reassignment::inherited_rates::{self, InheritedRates};
 use logbus_reassignment::{PlanProgress, Plans};
+use logbus_actions::Mode;
 
 /// Set, show or remove replication throttles
 ///
@@ -60,7 +61,7 @@ impl Args {
             let (verb, effect) =
                 if self.clear { ("clear throttle", "remove the throttles") } else { ("throttle", "set the throttle") };
             let mut actions = Actions::new(&self.output, verb, "broker", self.dry_run)?;
-            let (report, scope) = self.connect.act(action, self.dry_run)?;
+            let (report, scope) = self.connect.act(action, Mode::run_unless(self.dry_run))?;
             actions.report(&report)?;
             actions.all_succeeded("topic", scope.whole_topics.union(&scope.moved_topics).cloned());
             if !scope.whole_topics.is_empty() && !self.clear && !self.dry_run && report.errors().next().is_none() {

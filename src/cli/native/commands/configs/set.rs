@@ -4,12 +4,12 @@ use serde_json::json;
 
 use super::{ConfigResourceArgs, impact, only_for_loggers};
 use crate::actions::Actions;
-use crate::confirm;
+use crate::confirm::{self, Confirmation};
 use crate::connection::{ConnectionArgs, Controllers};
 use crate::error::{CliError, Exit};
 use crate::output::Output;
 use logbus_actions::configs::{AlterConfigs, impact::value_line};
-use logbus_actions::{Context, Report};
+use logbus_actions::{Context, Report, Mode};
 use logbus_ops::cluster::Side;
 use logbus_ops::configs::impact::Impact;
 use logbus_ops::configs::{Change, Resource};
@@ -25,7 +25,7 @@ pub(crate) struct SetArgs {
     #[arg(required = true, value_name = "NAME=VALUE", value_parser = super::parse_pair)]
     pairs: Vec<(String, String)>,
     #[command(flatten)]
-    mode: Mode,
+    safety: Safety,
     #[command(flatten)]
     connect: ConnectionArgs,
     #[command(flatten)]
@@ -44,7 +44,7 @@ pub(crate) struct UnsetArgs {
     #[arg(required = true, value_name = "NAME")]
     names: Vec<String>,
     #[command(flatten)]
-    mode: Mode,
+    safety: Safety,
     #[command(flatten)]
     connect: ConnectionArgs,
     #[command(flatten)]
@@ -54,13 +54,12 @@ pub(crate) struct UnsetArgs {
 }
 
 #[derive(Clone, Copy, Debug, clap::Args)]
-pub(crate) struct Mode {
+struct Safety {
     /// Validate the change and show the old values and records at risk, without applying it
     #[arg(long)]
-    pub dry_run: bool,
-    /// Do not ask before a risky change; logbus asks only on a terminal
-    #[arg(short, long, alias = "execute", conflicts_with = "dry_run")]
-    pub yes: bool,
+    dry_run: bool,
+    #[command(flatten)]
+    confirmation: Confirmation,
 }
 
 impl SetArgs {
@@ -68,7 +67,7 @@ impl SetArgs {
         if let Some(group) = &self.subject.group {
             crate::patterns::refuse_group_pattern(&self.connect, group)?;
         }
-        apply(&self.connect, &self.controllers, &self.output, &self.subject, self.changes(), self.mode)
+        apply(&self.connect, &self.controllers, &self.output, &self.subject, self.changes(), self.safety)
     }
 
     pub(crate) fn action(&self) -> AlterConfigs {
@@ -83,7 +82,7 @@ impl SetArgs {
 impl UnsetArgs {
     pub(super) fn run(self) -> Result<Exit, CliError> {
         let changes = self.names.into_iter().map(|name| (name, Change::Unset)).collect();
-        apply(&self.connect, &self.controllers, &self.output, &self.subject, changes, self.mode)
+        apply(&self.connect, &self.controllers, &self.output, &self.subject, changes, self.safety)
     }
 }
 
@@ -107,12 +106,12 @@ fn apply(
     output: &Output,
     subject: &ConfigResourceArgs,
     changes: Vec<(String, Change)>,
-    mode: Mode,
+    Safety { dry_run, confirmation }: Safety,
 ) -> Result<Exit, CliError> {
     let resource = subject.resource();
-    let mut actions = Actions::new(output, "alter", resource.kind.name(), mode.dry_run)?;
+    let mut actions = Actions::new(output, "alter", resource.kind.name(), dry_run)?;
     let (context, side) = connect.context_on(controllers)?;
-    change(&context, output, &mut actions, AlterConfigs { side, ..action(resource, changes) }, mode)?;
+    change(&context, output, &mut actions, AlterConfigs { side, ..action(resource, changes) }, confirmation.mode(dry_run))?;
     actions.finish("leave out --dry-run to apply the change")
 }
 
@@ -122,12 +121,13 @@ pub(crate) fn change(
     output: &Output,
     actions: &mut Actions<'_>,
     action: AlterConfigs,
-    Mode { dry_run, yes }: Mode,
+    mode: Mode,
 ) -> Result<(), CliError> {
+    let dry_run = mode == Mode::Preview;
     let resource = action.resource.clone();
     let values =
         |effects: &Impact| -> Vec<_> { effects.values.iter().map(|v| format!("  {}", value_line(v))).collect() };
-    let (report, effects) = confirm::act(context, action, dry_run, yes)?;
+    let (report, effects) = confirm::act(context, action, mode)?;
     actions.succeeded(if resource.name.is_empty() { "(default)" } else { &resource.name }, &report.lines[0])?;
     if dry_run || effects.may_remove_records() {
         actions.detail("changes", json!(effects.values));

@@ -13,7 +13,7 @@ use crate::style::Style;
 use crate::table::Table;
 use crate::watch;
 use logbus_actions::connectors::{AlterOffsets, NewOffsets, OffsetsChange};
-use logbus_actions::preview_or_run;
+use logbus_actions::{preview_or_run, Mode};
 use logbus_cli_common::terminal::cell;
 use logbus_connect::{Connector, Offsets, PartitionOffset, State};
 use logbus_model::plural;
@@ -89,7 +89,7 @@ impl Options {
         let action = AlterOffsets { name: name.to_owned(), connect_cluster, offsets, undo_file: self.backup.clone() };
         crate::change::note_run(!self.execute);
         let (report, OffsetsChange { connector, before, after, undo_file }) =
-            wait_for(preview_or_run(&context, action, !self.execute))?;
+            wait_for(preview_or_run(&context, action, Mode::preview_unless(self.execute)))?;
         let plan = Plan { connector: name, executed: undo_file.is_some(), undo_file, before, after };
         let names = || plan.after.offsets.iter().map(partition_text).collect();
         let page = |_| self.page(&plan, &connector, workers);

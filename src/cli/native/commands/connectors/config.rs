@@ -10,7 +10,7 @@ use crate::error::{CliError, Exit};
 use crate::output::Output;
 use crate::table::Table;
 use logbus_actions::connectors::{CreateConnector, UpdateConnector, UpdateResult};
-use logbus_actions::preview_or_run;
+use logbus_actions::{preview_or_run, Mode};
 use logbus_connect::{Change, ConnectError, Definition, InvalidKey, NAME_KEY};
 
 /// The sources of a connector config.
@@ -117,7 +117,7 @@ impl CreateArgs {
         let name = self.input.name(&definition)?;
         let (context, connect_cluster) = self.workers.context()?;
         let action = CreateConnector { name: name.clone(), connect_cluster, definition };
-        let (report, ()) = wait_for(preview_or_run(&context, action, self.dry_run))?;
+        let (report, ()) = wait_for(preview_or_run(&context, action, Mode::run_unless(self.dry_run)))?;
         actions.report(&report)?;
         actions.all_succeeded("connector", [name.clone()]);
         if !self.dry_run {
@@ -145,8 +145,10 @@ impl UpdateArgs {
         let set = definition.config;
         let replaces_all = self.input.file.is_some();
         let action = UpdateConnector { name: name.clone(), connect_cluster, set, unset: self.unset, replaces_all };
-        let (report, UpdateResult { changes, unknown_keys }) = wait_for(ensure(&context, action, !self.execute))?;
-        unknown_keys.iter().for_each(|key| note!("warning: {key} is not set"));
+        let (report, UpdateResult { changes, unknown_keys }) = wait_for(ensure(&context, action, Mode::preview_unless(self.execute)))?;
+        for key in unknown_keys {
+            crate::note::warning(&logbus_model::Warning::unused(format!("{key} is not set")));
+        }
         changes.iter().flat_map(diff_lines).try_for_each(|line| actions.print(&line))?;
         actions.report(&report)?;
         actions.all_succeeded("connector", [name]);

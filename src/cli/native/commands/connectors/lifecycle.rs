@@ -5,7 +5,7 @@ use crate::actions::Actions;
 use crate::error::{CliError, Exit};
 use crate::output::Output;
 use logbus_actions::connectors::{ChangeConnector, ConnectorChange};
-use logbus_actions::preview_or_run;
+use logbus_actions::{preview_or_run, Mode};
 use logbus_connect::{Restart, Transition};
 
 /// The connectors that a command acts on.
@@ -61,14 +61,14 @@ pub(crate) struct DeleteArgs {
 
 impl Targets {
     /// Makes a change to each connector.
-    fn change(&self, change: ConnectorChange, dry_run: bool, apply_hint: &str) -> Result<Exit, CliError> {
-        let mut actions = Actions::new(&self.output, change.words()[0], "connector", dry_run)?;
+    fn change(&self, change: ConnectorChange, mode: Mode, apply_hint: &str) -> Result<Exit, CliError> {
+        let mut actions = Actions::new(&self.output, change.words()[0], "connector", mode == Mode::Preview)?;
         let (context, connect_cluster) = self.workers.context()?;
         for (index, name) in self.names.iter().enumerate() {
             let connect_cluster = connect_cluster.clone();
             let timeout = self.workers.timeout;
             let action = ChangeConnector { name: name.clone(), connect_cluster, change, timeout };
-            let result = wait_for(preview_or_run(&context, action, dry_run)).and_then(|(mut report, ())| {
+            let result = wait_for(preview_or_run(&context, action, mode)).and_then(|(mut report, ())| {
                 let denied = report.denied.take_if(|_| matches!(change, ConnectorChange::Delete));
                 denied.or(report.problems.pop()).map_or(Ok(report), |error| Err(error.into()))
             });
@@ -84,19 +84,19 @@ impl Targets {
 
 impl TransitionArgs {
     pub(super) fn run(self, transition: Transition) -> Result<Exit, CliError> {
-        self.targets.change(ConnectorChange::Transition(transition), self.dry_run, "remove --dry-run to apply")
+        self.targets.change(ConnectorChange::Transition(transition), Mode::run_unless(self.dry_run), "remove --dry-run to apply")
     }
 }
 
 impl RestartArgs {
     pub(super) fn run(self) -> Result<Exit, CliError> {
         let restart = self.task.map_or(if self.failed { Restart::Failed } else { Restart::All }, Restart::Task);
-        self.targets.change(ConnectorChange::Restart(restart), self.dry_run, "remove --dry-run to restart")
+        self.targets.change(ConnectorChange::Restart(restart), Mode::run_unless(self.dry_run), "remove --dry-run to restart")
     }
 }
 
 impl DeleteArgs {
     pub(super) fn run(self) -> Result<Exit, CliError> {
-        self.targets.change(ConnectorChange::Delete, !self.execute, "add --execute to delete")
+        self.targets.change(ConnectorChange::Delete, Mode::preview_unless(self.execute), "add --execute to delete")
     }
 }

@@ -10,10 +10,10 @@ use crate::connection::ConnectionArgs;
 use crate::error::{CliError, Exit};
 use crate::output::Output;
 use logbus_actions::topics::{CreateTopics, DeleteTopics};
-use logbus_actions::{Action as _, ActionError};
+use logbus_actions::{Action as _, ActionError, Mode};
 use logbus_cli_common::terminal::supports_progress_bar;
 use logbus_mirror::failback::{self, Failback, Replacement, Selection};
-use logbus_model::{plural, Warning};
+use logbus_model::plural;
 
 /// Empty the topics that have moved to another cluster, to copy them back
 #[derive(Debug, clap::Args)]
@@ -65,6 +65,7 @@ impl FailbackArgs {
     /// Runs the command.
     pub fn run(self) -> Result<Exit, CliError> {
         let actions = Actions::new(&self.output, "delete", "topic", !self.execute)?;
+        crate::patterns::refuse_bare_wildcard(&self.discard, "name the topics")?;
         let other = OtherCluster {
             prefix: "from",
             servers: self.from_bootstrap_server.as_ref(),
@@ -84,8 +85,8 @@ impl FailbackArgs {
         let Failback { replacements, warnings } = planned?;
 
         let names = replacements.iter().map(|replacement| replacement.topic.name.clone()).collect();
-        let (mut report, deleted) = self.connect.act(DeleteTopics { names, if_exists: false }, !self.execute)?;
-        report.warnings.extend(warnings.into_iter().map(Warning::effect));
+        let (mut report, deleted) = self.connect.act(DeleteTopics { names, if_exists: false }, Mode::preview_unless(self.execute))?;
+        report.warnings.extend(warnings);
 
         if self.execute {
             self.connect.run(async |old| {

@@ -9,15 +9,16 @@ use crate::commands::connectors::{one_client, require_url};
 use crate::connection::block_on;
 use crate::error::{CliError, Exit};
 use crate::output::Output;
+use crate::reporter::Reporter;
 use crate::table::Table;
 use crate::{note, progress};
 use logbus_actions::connectors::{CreateConnector, UpdateConnector};
-use logbus_actions::{Context, Preview, Report, preview};
-use logbus_client::{Cluster, Guard, Properties};
+use logbus_actions::{Context, Preview, Report, preview, Consent};
+use logbus_client::{Cluster, Properties};
 use logbus_connect::{CLASS_KEY, Config, ConnectClient, ConnectClusters, ConnectError, Definition, MASK, NAME_KEY};
 use logbus_findings::connectors::health;
 use logbus_mirror::{ConnectorConfig, Connectors, Endpoint, MirrorMaker, Plan};
-use logbus_model::CollectRows as _;
+use logbus_model::{CollectRows as _, Warning};
 
 const HEADING: &str = "MirrorMaker 2";
 const SCHEMAS_HINT: &str =
@@ -100,13 +101,21 @@ pub(super) fn run(args: &CopyArgs, selection: Selection) -> Result<Exit, CliErro
         tasks: args.mirror_maker.tasks,
     };
     let Connectors { source, checkpoint } = mirror.connectors()?;
-    note::warn(&block_on(mirror.check(&plan))??);
+    let (warnings, shortfalls) = block_on(mirror.check(&plan))?.map_err(super::refusal)?.into_parts();
+    crate::follow_up::warn_for_destination(&warnings);
+
     let selected =
         [(selection != Selection::Checkpoint).then_some(source), checkpoint.filter(|_| selection != Selection::Source)];
     let connectors: Vec<Connector> = selected.into_iter().flatten().map(Connector::new).collect();
-    let Some(client) = client else { return print(&connectors, &args.common.output) };
     let unused = plan.groups.is_none().then(|| mirror.connector_name("checkpoint"));
-    block_on(submit(&client, &plan.template.destination, &connectors, unused, &args.common.output))?
+    let exit = match client {
+        Some(client) => block_on(submit(&client, &plan.template.destination, &connectors, unused, &args.common.output))??,
+        None => print(&connectors, &args.common.output)?,
+    };
+
+    let mut reporter = Reporter::new(&args.common.output);
+    reporter.add_all("the copy will be incomplete", &shortfalls);
+    Ok(exit.or(reporter.finish()?))
 }
 
 fn refuse_unsupported(args: &CopyArgs, selection: Selection) -> Result<(), CliError> {
@@ -140,10 +149,10 @@ fn endpoint(id: Option<String>, cluster: &Cluster, properties: &Properties) -> R
     let route = cluster.config().route();
     let servers = &cluster.config().bootstrap;
     if route.is_tunneled() || servers.iter().any(|server| route.is_mapped(server)) {
-        note::warn(&[format!(
+        note::warning(&Warning::observation(format!(
             "Connect uses no tunnel or mapping: check where {} leads from its workers",
             servers.join(",")
-        )]);
+        )));
     }
     let bootstrap = cluster.config().bootstrap.clone();
     // The text has the placeholders, not the secrets that they resolve to.
@@ -156,8 +165,7 @@ fn endpoint(id: Option<String>, cluster: &Cluster, properties: &Properties) -> R
 fn connect_client(args: &CopyArgs, plan: &Plan, destination: &Properties) -> Result<ConnectClient, CliError> {
     let guard = &plan.template.destination.config().guard;
     guard.check_change("running MirrorMaker 2")?;
-    let protects = *guard != Guard::default() && destination.get(Guard::PROTECT).is_some_and(|globs| !globs.is_empty());
-    if protects && (plan.create_topics || plan.groups.is_some()) {
+    if guard.protects_names() && (plan.create_topics || plan.groups.is_some()) {
         let message =
             "the destination's profile protects names, and MirrorMaker 2 could change their configs or offsets";
         return Err(CliError::failed(message).with_hint("remove --execute to print and review the connectors"));
@@ -177,7 +185,8 @@ fn has_secrets(connectors: &[Connector]) -> bool {
 
 fn print(connectors: &[Connector], output: &Output) -> Result<Exit, CliError> {
     if has_secrets(connectors) {
-        note!("warning: secrets are printed as {MASK}; replace them, use config providers, or add --execute");
+        let text = format!("secrets are printed as {MASK}; replace them, use config providers, or add --execute");
+        note::warning(&Warning::effect(text));
     }
     let masked: Vec<Connector> = connectors.iter().map(Connector::masked).collect();
     let names = || masked.iter().map(|connector| connector.name.clone()).collect();
@@ -219,10 +228,10 @@ impl Submission {
 
     async fn run(self, context: &Context) -> Result<Report, CliError> {
         match self {
-            Submission::Create(preview) => Ok(preview.run(context).await?.0),
+            Submission::Create(preview) => Ok(preview.run(context, Consent::Given).await?.0),
             Submission::Update(preview) if !preview.report.has_changes => Ok(preview.report),
             Submission::Update(preview) => {
-                let (mut report, result) = preview.run(context).await?;
+                let (mut report, result) = preview.run(context, Consent::Given).await?;
                 let keys: Vec<&str> = result.changes.iter().map(|change| change.key.as_str()).collect();
                 report.lines[0] += &format!(": {}", keys.join(", "));
                 Ok(report)
@@ -247,7 +256,7 @@ async fn submit(
         submissions.push(progress::with_spinner("waiting for Kafka Connect", submission).await?);
     }
     if has_secrets(connectors) {
-        note!("warning: Connect stores the secrets, and its API returns them; config providers avoid that");
+        note::warning(&Warning::effect("Connect stores the secrets, and its API returns them; config providers avoid that"));
     }
     let mut has_started = false;
     for (Connector { name, .. }, submission) in connectors.iter().zip(submissions) {
@@ -262,7 +271,7 @@ async fn submit(
         && client.connector(&name).await.is_ok()
     {
         let delete = health::command("connect delete", client.cluster()).arg(&name);
-        note!("warning: connector {name} still translates offsets; `{delete}` removes it");
+        note::warning(&Warning::observation(format!("connector {name} still translates offsets; `{delete}` removes it")));
     }
     actions.finish("")
 }

@@ -12,6 +12,7 @@ use logbus_client::Cluster;
 use logbus_ops::cluster::Side;
 use logbus_ops::features::{self, METADATA_VERSION, UpgradeType};
 use logbus_state::controller::changes_metadata_format;
+use logbus_actions::Mode;
 
 /// Arguments shared by `upgrade` and `downgrade`.
 #[derive(Debug, clap::Args)]
@@ -107,7 +108,7 @@ impl UpdateArgs {
         let verb = if kind == UpgradeType::Upgrade { "upgrade" } else { "downgrade" };
         let mut actions = Actions::new(&self.output, verb, "feature", !self.execute)?;
         let action = UpdateFeatures { levels, kind, side, changes_metadata_format };
-        let (report, changes) = confirm::act(&context, action, !self.execute, true)?;
+        let (report, changes) = confirm::act(&context, action, Mode::preview_unless(self.execute))?;
         actions.report(&report)?;
         for (index, LevelChange { old, new, is_irreversible, .. }) in changes.into_iter().enumerate() {
             actions.detail_at(index, "old_level", old.into());

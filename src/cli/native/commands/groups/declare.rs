@@ -9,7 +9,7 @@ use crate::confirm;
 use crate::connection::ConnectionArgs;
 use crate::error::{CliError, Exit};
 use crate::output::Output;
-use logbus_actions::Context;
+use logbus_actions::{Context, Mode};
 use logbus_actions::groups::DeclareGroups;
 use logbus_lag::{Declaration, DeclaredRole};
 
@@ -36,6 +36,9 @@ pub(crate) struct Args {
     /// How long a record may wait, such as 2h; for a job, also between its runs
     #[arg(long, value_name = "TIME", requires = "role", conflicts_with_all = ["ignore", "remove"])]
     limit: Option<String>,
+    /// Declare a group that does not exist yet, although its name is close to that of another
+    #[arg(long, requires = "role")]
+    force: bool,
     /// Only show the change
     #[arg(long, requires = "group")]
     dry_run: bool,
@@ -54,7 +57,7 @@ impl Args {
         let declaration = serde_json::json!(action.declaration);
 
         let context = Context { lag_policy: self.connect.lag_policy()?, ..self.connect.context()? };
-        let (report, previous) = confirm::act(&context, action, self.dry_run, true)?;
+        let (report, previous) = confirm::act(&context, action, Mode::run_unless(self.dry_run))?;
 
         actions.report(&report)?;
         actions.detail("declaration", declaration);
@@ -65,7 +68,7 @@ impl Args {
     /// Returns the action, or `None` if the command only lists the declarations.
     pub(crate) fn action(&self) -> Result<Option<DeclareGroups>, CliError> {
         let Some(pattern) = self.group.clone() else { return Ok(None) };
-        Ok(Some(DeclareGroups { pattern, declaration: self.declaration()? }))
+        Ok(Some(DeclareGroups { pattern, declaration: self.declaration()?, is_forced: self.force }))
     }
 
     fn declaration(&self) -> Result<Option<Declaration>, CliError> {

@@ -13,13 +13,13 @@ use crate::connection::ConnectionArgs;
 use crate::error::{CliError, Exit};
 use crate::output::{Output, print_out};
 use crate::table::Table;
-use logbus_actions::Report;
+use logbus_actions::{Report, Mode};
 use logbus_actions::groups::{OffsetChanges, Reset, ResetOffsets};
-use logbus_client::{Cluster, read_text};
-use logbus_model::TimestampMs;
+use logbus_client::Cluster;
+use logbus_model::{TimestampMs, plural};
 use logbus_ops::groups::origin::Origin;
 use logbus_ops::groups::reset::{self, ResetPlan, ResetTo, Scope};
-use logbus_ops::groups::{describe_one, saved};
+use logbus_ops::groups::{describe_one, offsets_file, saved};
 use logbus_ops::times;
 
 /// Reset a group's offsets; shows the plan unless --execute is given
@@ -49,6 +49,12 @@ pub(crate) struct Args {
     /// Apply the change; without this flag, only show it
     #[arg(long)]
     execute: bool,
+    /// Create the group if it does not exist
+    #[arg(long)]
+    create: bool,
+    /// Accept a file from another cluster or a recreated topic, and a consumer with assign() that may still commit
+    #[arg(long)]
+    force: bool,
     /// Remove the group's members first, because an active group cannot be reset. Running consumers rejoin and start at
     /// the new offsets
     #[arg(long)]
@@ -105,7 +111,7 @@ impl To {
     /// Returns the text of `--from-file`.
     fn read_file(&self) -> Result<Option<String>, CliError> {
         let Some(path) = &self.from_file else { return Ok(None) };
-        read_text(path).map(Some).map_err(|error| CliError::file("read", path, &error))
+        offsets_file::read(path).map(Some).map_err(|error| CliError::file("read", path, &error))
     }
 
     /// Returns the IDs in the text of the offsets file, or else those in its extended attribute.
@@ -134,7 +140,9 @@ impl To {
         } else if let Some(duration) = self.by_duration {
             ResetTo::Time(TimestampMs(now - duration.as_millis() as i64))
         } else if let Some(text) = file {
-            ResetTo::Each(reset::parse_csv(text, group)?)
+            let rows = offsets_file::parse(text, group)?;
+            note_unused_rows(rows.of_other_groups.into_iter().map(|(other, _)| other).collect(), "other groups");
+            ResetTo::Each(rows.offsets)
         } else {
             return Err(CliError::usage("no reset target given: add an option such as --to-earliest"));
         })
@@ -152,6 +160,13 @@ impl Args {
             None => self.connect.run(async |cluster| self.default_scope(&cluster).await)?,
         };
 
+        if let ResetTo::Each(offsets) = &to
+            && !self.topics.is_empty()
+        {
+            let unselected = offsets.keys().filter(|(topic, partition)| !self.selects(topic, *partition));
+            note_unused_rows(unselected.map(|(topic, _)| topic.clone()).collect(), "partitions that --topic leaves out");
+        }
+
         // Reject invalid output options before anything is changed.
         let empty = ResetPlan { group: self.group.clone(), state: String::new(), moves: Vec::new() };
         self.output.validate(&empty, |_, _| Table::new(&Reset::COLUMNS))?;
@@ -159,7 +174,7 @@ impl Args {
         // An eviction disrupts running consumers, so --execute is not enough for it.
         let is_confirmed = self.yes || (self.execute && !self.evict);
         let origin = file.map(|text| self.to.origin(&text)).filter(|origin| *origin != Origin::default());
-        let (report, reset) = self.connect.act(ResetOffsets { origin, ..self.reset(scope, to) }, !is_confirmed)?;
+        let (report, reset) = self.connect.act(ResetOffsets { origin, ..self.reset(scope, to) }, Mode::preview_unless(is_confirmed))?;
 
         if self.execute && !is_confirmed && report.has_changes {
             return self.preview_eviction();
@@ -180,9 +195,15 @@ impl Args {
     fn reset(&self, scope: Scope, to: ResetTo) -> ResetOffsets {
         ResetOffsets {
             evict: self.evict,
+            creates: self.create,
+            is_forced: self.force,
             undo_file: self.backup.clone(),
             ..ResetOffsets::new(self.group.clone(), scope, to)
         }
+    }
+
+    fn selects(&self, topic: &str, partition: i32) -> bool {
+        self.topics.iter().any(|(name, only)| name == topic && only.as_ref().is_none_or(|only| only.contains(&partition)))
     }
 
     /// Returns the partitions that the options select. An offsets file names its own.
@@ -241,6 +262,8 @@ impl Args {
         let topics = BTreeSet::from_iter(saved.offsets.into_iter().map(|offset| offset.topic));
 
         match topics.first() {
+            // The action says whether the group exists.
+            None => Ok(Scope::Committed),
             Some(topic) if topics.len() == 1 => Ok(Scope::Topics(vec![(topic.clone(), None)])),
             _ => Err(CliError::usage("no topics given: add --topic NAME or --all-topics")
                 .with_hint(format!("`{}` shows the group's topics", describe_command(&self.group)))),
@@ -285,6 +308,15 @@ impl Args {
             self.group
         ))?;
         Ok(Exit::Done)
+    }
+}
+
+/// Counts the rows of an offsets file that the reset does not use. Each is given by the name that excludes it.
+fn note_unused_rows(names: Vec<String>, what: &str) {
+    if !names.is_empty() {
+        let rows = plural(names.len(), "row");
+        let names = logbus_actions::list(BTreeSet::from_iter(names));
+        note!("note: the file also has {rows} for {what}: {}", logbus_cli_common::terminal::line_for_err(&names));
     }
 }
 

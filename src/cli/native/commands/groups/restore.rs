@@ -9,6 +9,7 @@ use crate::connection::ConnectionArgs;
 use crate::error::{CliError, Exit};
 use crate::output::{Output, print_out};
 use logbus_actions::groups::{OffsetChanges, OffsetsSource, RestoreOffsets};
+use logbus_actions::Mode;
 
 /// Restore a group's offsets from before a reset; shows the plan unless --execute is given
 #[derive(Debug, clap::Args)]
@@ -52,6 +53,9 @@ struct Common {
     /// Only show the change (the default)
     #[arg(long, conflicts_with = "execute")]
     dry_run: bool,
+    /// Accept an undo file of a recreated topic, and a consumer with assign() that may still commit
+    #[arg(long)]
+    force: bool,
     /// Path of the undo file [default: a new file in LOGBUS_UNDO_DIR or ~/.local/state/logbus/undo]
     #[arg(long, value_name = "FILE")]
     backup: Option<PathBuf>,
@@ -83,7 +87,7 @@ impl CloneArgs {
 impl Common {
     fn run(self, source: OffsetsSource) -> Result<Exit, CliError> {
         self.output.validate(&(), |_, style| OffsetChanges::default().table(style))?;
-        let (report, changes) = self.connect.act(RestoreOffsets { source, undo_file: self.backup }, !self.execute)?;
+        let (report, changes) = self.connect.act(RestoreOffsets { source, undo_file: self.backup, is_forced: self.force }, Mode::preview_unless(self.execute))?;
         let moves: Vec<_> = changes.partitions.iter().map(|change| &change.offsets).collect();
         let names = || moves.iter().map(|row| format!("{}-{}", row.topic, row.partition)).collect();
         let shown = json!({ "group": changes.group, "moves": moves });

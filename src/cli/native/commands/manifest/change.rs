@@ -1,11 +1,11 @@
 //! `logbus plan` and `logbus apply`.
 
-use std::io::Read as _;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use super::pruning::{self, Owns};
 use super::report::{failure_lines, show};
-use super::subjects;
+use super::{files, subjects};
+use crate::note;
 use crate::actions::print_notes;
 use crate::commands::configs::impact;
 use crate::confirm;
@@ -16,11 +16,10 @@ use crate::output::{Output, print_out};
 use crate::progress::with_spinner;
 use crate::reporter::Reporter;
 use logbus_actions::manifest::{Applied, ApplyManifest, FailedChange};
-use logbus_actions::{Context, Preview, Report, Risk, preview};
+use logbus_actions::{Context, Preview, Report, preview, Consent, Failure, ActionError};
 use logbus_client::Cluster;
-use logbus_client::text_file::decoded;
-use logbus_model::{SuggestedCommand, plural};
-use logbus_ops::manifest::{Action, Change, MAX_BYTES, Manifest, Unknown};
+use logbus_model::{SuggestedCommand, plural, Warning};
+use logbus_ops::manifest::{Action, Change, Manifest, Unknown};
 use logbus_settings::Service;
 
 /// Maximum number of rejections listed in one error.
@@ -31,36 +30,36 @@ const MAX_LISTED: usize = 20;
 #[command(after_help = "\
 Manifest format:
   cluster: 5L6g3nShT-eMCtK--X86sw       only apply to this cluster
-  owns: [team-a., User:alice]           --prune covers only these prefixes and principals
+  owns: [team-a., User:alice]           change only these prefixes and principals
   topics:
     team-a.clicks:
       partitions: 6
       replication_factor: 3
       configs: {retention.ms: 604800000, cleanup.policy: delete}
   configs:
-    all_brokers: {log.retention.ms: 86400000}
-    groups: {billing: {consumer.session.timeout.ms: 50000}}
+    all_brokers: {log.retention.ms: 1d}           only without `owns`
+    groups: {team-a.billing: {consumer.session.timeout.ms: 50000}}
   quotas:
     - entity: {user: alice}             use null as the name for the default entity
-      limits: {producer_byte_rate: 1048576}
+      limits: {producer_byte_rate: 1MiB}
   users:
     alice: {SCRAM-SHA-512: {iterations: 4096, password_env: ALICE_PASSWORD}}
   acls:
     User:alice:
-      - {allow: consume, topic: orders, group: billing}     produce, consume: all required ACLs
+      - {allow: consume, topic: orders, group: team-a.billing}   produce, consume: all required ACLs
       - {allow: read write, topic: team-a.*}                a trailing * matches a prefix
       - {deny: alter-configs, cluster: true, host: 10.0.0.7}
   schemas:                              subjects of the Schema Registry; never pruned
-    orders-value: {file: order.avsc, compatibility: FULL}
-    ids-key: {schema: '\"string\"', type: AVRO}    also references: [{name, subject, version}]
+    team-a.clicks-value: {file: click.avsc, compatibility: FULL}
+    team-a.ids-key: {schema: '\"string\"', type: AVRO}    also references: [{name, subject, version}]
 
 Anything that the manifest omits is left unchanged. Passwords cannot be compared, so only their
 presence is checked.
 
-`owns` limits everything that --prune deletes: topics, users, their configs and quotas, and the ACLs on
-resources with these prefixes. A principal, such as User:alice or User:team-a-*, covers its credentials,
-its quotas and all of its ACLs. Without `owns`, --prune deletes no topic, but all other ACLs, users and
-quotas of the cluster, in the sections that the manifest has.
+`owns` limits what the manifest changes and prunes: topics, subjects, users, configs and quotas, and the
+ACLs on resources with these prefixes. A principal, such as User:alice or User:team-a-*, covers its
+credentials, its quotas and all of its ACLs. Without `owns`, --prune deletes no topic, but all other ACLs,
+users and quotas of the cluster, in the sections that the manifest has.
 
 The cluster validates the changes; the exit code is 1 if it rejects any.
 Limits: 64 MiB, and 3,000,000 keys and values with aliases expanded
@@ -84,7 +83,7 @@ pub(crate) struct PlanArgs {
 `logbus plan --help` shows the manifest format.
 
 All changes are validated first. If the cluster rejects one, nothing is changed.
-A risky change needs confirmation on a terminal. `logbus undo` reverts the changes that can be.
+A change that deletes records or cannot be undone needs --execute, or a yes on a terminal.
 
 Examples:
   logbus apply -f cluster.yaml
@@ -96,7 +95,7 @@ pub(crate) struct ApplyArgs {
     /// Validate and show the changes, without applying them
     #[arg(long)]
     dry_run: bool,
-    /// Also make the deletions of --prune, and do not ask before a risky change
+    /// Confirm the deletions of --prune, and any other change that deletes records or cannot be undone
     #[arg(short = 'y', long, alias = "yes")]
     execute: bool,
     #[command(flatten)]
@@ -107,9 +106,9 @@ pub(crate) struct ApplyArgs {
 
 #[derive(Debug, clap::Args)]
 struct ManifestArgs {
-    /// Manifest in YAML or JSON, or `-` for stdin
-    #[arg(short = 'f', long = "file", value_name = "FILE")]
-    file: PathBuf,
+    /// Manifest in YAML or JSON, a directory of them, or `-` for stdin; several are merged into one
+    #[arg(short = 'f', long = "file", value_name = "FILE", num_args = 1.., required = true)]
+    files: Vec<PathBuf>,
     /// Delete what the manifest's sections omit. With `owns`, only its prefixes and principals; without it, configs,
     /// quotas, users and ACLs of the whole cluster, but no topics
     #[arg(long)]
@@ -117,62 +116,41 @@ struct ManifestArgs {
     /// Accept config and quota names unknown to logbus and the cluster, such as those of a plugin
     #[arg(long)]
     allow_unknown: bool,
+    /// Also create and change what is outside `owns`, and prune a principal that keeps other access
+    #[arg(long)]
+    force: bool,
     #[command(flatten)]
     registry: RegistryUrl,
 }
 
 impl ManifestArgs {
     fn read(&self) -> Result<Manifest, CliError> {
-        let text = self.text().map_err(|e| CliError::file("read", &self.file, &e))?;
-        let Some(text) = text else {
-            let message = format!("{}: the manifest exceeds the limit of {} MiB", self.file.display(), MAX_BYTES >> 20);
-            return Err(CliError::failed(message).with_hint("split it into several files"));
-        };
-        let manifest = Manifest::parse(&text).map_err(|e| {
-            CliError::failed(format!("{}: {e}", self.file.display()))
-                .with_hint("`logbus plan --help` shows the manifest format")
-        })?;
-
-        if manifest.cluster.is_empty() && manifest.schemas.is_none() {
-            let message = "the manifest is empty: it has no topics, configs, quotas, users, acls or schemas";
-            return Err(CliError::failed(format!("{}: {message}", self.file.display()))
-                .with_hint("`logbus export` generates a manifest; `topics: {}` declares that there are no topics"));
-        }
-        if self.prune && manifest.owns_nothing {
-            return Err(CliError::failed(format!(
-                "{}: `owns` is empty, so nothing may be pruned",
-                self.file.display()
-            ))
-            .with_hint("list the prefixes that this manifest owns, or remove `owns` to prune for all teams"));
-        }
+        let manifest = files::read(&self.files, self.prune)?;
         if self.prune {
-            pruning::check_revocable(&self.file.display().to_string(), &manifest.cluster)?;
+            pruning::check_revocable(&self.name(), &manifest.cluster)?;
         }
         Ok(manifest)
     }
 
-    /// Reads the file, or returns `None` as soon as it exceeds the limit.
-    fn text(&self) -> std::io::Result<Option<String>> {
-        let input: Box<dyn std::io::Read> = if self.file == Path::new("-") {
-            Box::new(std::io::stdin())
-        } else {
-            Box::new(std::fs::File::open(&self.file)?)
-        };
-        let mut bytes = Vec::new();
-        input.take(MAX_BYTES as u64 + 1).read_to_end(&mut bytes)?;
-        (bytes.len() <= MAX_BYTES).then(|| decoded(bytes)).transpose()
+    fn paths(&self) -> Vec<String> {
+        self.files.iter().map(|path| path.display().to_string()).collect()
+    }
+
+    /// Returns the name of the manifest in messages.
+    fn name(&self) -> String {
+        logbus_actions::list(self.paths())
     }
 
     fn command(&self, subcommand: &'static str) -> SuggestedCommand {
-        let command = SuggestedCommand::new(subcommand).option("-f", self.file.display());
+        let command = self.paths().iter().fold(SuggestedCommand::new(subcommand), |all, path| all.option("-f", path));
         let url = self.registry.schema_registry.iter().filter(|url| !url.contains('@'));
         let command = url.fold(command, |command, url| command.option("--schema-registry", url));
-        let flags = [(self.prune, "--prune"), (self.allow_unknown, "--allow-unknown")];
+        let flags = [(self.prune, "--prune"), (self.force, "--force"), (self.allow_unknown, "--allow-unknown")];
         flags.into_iter().filter(|(is_set, _)| *is_set).fold(command, |command, (_, flag)| command.flag(flag))
     }
 
     fn rejection(&self, rejected: &[&FailedChange], of_subjects: Vec<String>) -> CliError {
-        let message = format!("{} failed validation; nothing was changed", self.file.display());
+        let message = format!("{} failed validation; nothing was changed", self.name());
         let hint = format!("fix the manifest, then check it again with `{}`", self.command("apply").flag("--dry-run"));
         CliError::failed(message).with_details([rejection_lines(rejected), of_subjects].concat()).with_hint(hint)
     }
@@ -181,15 +159,15 @@ impl ManifestArgs {
     fn reject_unknown<'a>(&self, unknown: impl Iterator<Item = &'a Unknown>) -> Result<(), CliError> {
         let all: Vec<String> = unknown.map(Unknown::to_string).collect();
         let [first, more @ ..] = &all[..] else { return Ok(()) };
-        let error = CliError::failed(format!("{}: {first}", self.file.display())).with_details(more.to_vec());
+        let error = CliError::failed(format!("{}: {first}", self.name())).with_details(more.to_vec());
         Err(error.with_hint("if a plugin on the cluster defines this name, add --allow-unknown"))
     }
 
     /// Returns the action for a manifest, and its context.
     fn action(&self, manifest: Manifest, connect: &ConnectionArgs) -> Result<(ApplyManifest, Context), CliError> {
-        let subjects = subjects::wanted(&manifest.schemas.unwrap_or_default(), &self.file)?;
-        let file = self.file.display().to_string();
-        let action = ApplyManifest { file, declared: manifest.cluster, subjects, prune: self.prune };
+        let subjects = subjects::wanted(&manifest.schemas.unwrap_or_default())?;
+        let ManifestArgs { prune, force, .. } = *self;
+        let action = ApplyManifest { files: self.paths(), declared: manifest.cluster, subjects, prune, force };
         let of_registry = || connect.resolve_service(Service::Registry, self.registry.schema_registry.as_deref());
         let mut context = if action.concerns_cluster() {
             connect.context()?
@@ -224,9 +202,8 @@ impl ManifestArgs {
         self.reject_unknown(unknown.iter().filter(|unknown| unknown.nearest.is_some()))?;
         let compared = compared?;
         self.reject_unknown(unknown.iter())?;
-        let differences = &compared.output.differences;
-        for line in owns.iter().flat_map(|owns| pruning::remarks(owns, differences)) {
-            note!("{line}");
+        if let Some(owns) = owns {
+            owns.report(&compared.output.differences);
         }
         Ok(compared)
     }
@@ -274,16 +251,16 @@ impl PlanArgs {
             rejection.depends_on_caller || allowed.iter().any(|unknown| rejection.reason.contains(&unknown.name))
         });
         if !unverified.is_empty() {
-            note!(
-                "warning: `apply` would fail on these changes in this environment:\n  {}",
+            note::warning(&Warning::observation(format!(
+                "`apply` would fail on these changes in this environment:\n  {}",
                 rejection_lines(&unverified).join("\n  ")
-            );
+            )));
         }
         let of_subjects = subjects::rejections(&compared.output.differences.subjects);
         if !invalid.is_empty() || !of_subjects.is_empty() {
             return Err(self.file.rejection(&invalid, of_subjects));
         }
-        let error = CliError::failed(format!("the cluster differs from {}", self.file.file.display()));
+        let error = CliError::failed(format!("the cluster differs from {}", self.file.name()));
         Err(error
             .with_exit(Exit::ConditionFails)
             .with_hint(format!("`{}` applies the changes", self.file.command("apply"))))
@@ -331,15 +308,18 @@ impl ApplyArgs {
         }
         compared.report.denied.clone().map_or(Ok(()), Err)?;
         let shown = compared.report.warnings.clone();
-        let run = if compared.report.risk != Risk::None && !self.execute && confirm::is_interactive() {
-            confirm::ask("Apply these changes?", compared.report.risk)?;
-            compared.run(context)
+        let run = if compared.report.is_risky() && !self.execute && confirm::is_interactive() {
+            compared.run(context, confirm::ask("Apply these changes?")?)
         } else {
-            compared.run_unconfirmed(context)
+            compared.run_at_once(context, Consent::from_flag(self.execute))
         };
 
-        crate::change::note_run(false);
-        let (mut report, applied) = block_on(with_spinner("applying the changes", run))??;
+        let result = block_on(with_spinner("applying the changes", run))?;
+        let is_refused = result.as_ref().is_err_and(|error| error.failure == Failure::Unconfirmed);
+        crate::change::note_run(is_refused);
+        // The details of a refusal are the warnings, which were shown.
+        let (mut report, applied) =
+            result.map_err(|error| if is_refused { ActionError { details: Vec::new(), ..error } } else { error })?;
         report.warnings.retain(|warning| !shown.contains(warning));
         self.report(&report, applied)
     }

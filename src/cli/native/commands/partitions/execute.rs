@@ -13,7 +13,8 @@ use crate::output::{Output, print_out};
 use logbus_actions::partitions::reassign::{by_name, summary};
 use logbus_actions::partitions::throttle::down_broker_lines;
 use logbus_actions::partitions::{Goal, Reassign, Reassignment};
-use logbus_actions::{Report, Undo};
+use logbus_actions::{Report, Undo, Mode, Consent};
+use logbus_cli_common::interrupt::Interrupt;
 use logbus_client::At;
 use logbus_model::{SuggestedCommand, plural};
 use logbus_planner::Plan;
@@ -119,7 +120,7 @@ impl ExecuteArgs {
     /// Shows the plan for a goal.
     pub fn preview(&self, connect: &ConnectionArgs, output: &Output, goal: Goal) -> Result<Ran, CliError> {
         let is_resume = matches!(goal, Goal::Resume);
-        let (report, planned) = connect.act(self.action(goal), true)?;
+        let (report, planned) = connect.act(self.action(goal), Mode::Preview)?;
         if planned.is_resumed {
             note!("note: these are the remaining moves of an interrupted reassignment");
         }
@@ -171,7 +172,7 @@ impl ExecuteArgs {
         actions: &mut Actions<'_>,
     ) -> Result<Ran, CliError> {
         let may_plan_again = matches!(action.goal, Goal::Drain(_)) && round < MAX_DRAIN_ROUNDS;
-        let (report, started) = connect.act_or_ask(action, false, !self.asks)?;
+        let (report, started) = connect.act(action, Mode::Run(Consent::from_flag(!self.asks)))?;
         if !report.has_changes && round == 1 {
             report.lines.iter().try_for_each(|line| actions.print(line))?;
         }
@@ -256,10 +257,11 @@ fn wait(
 ) -> Result<Option<Outcome>, CliError> {
     let mut bar = Bar::new(plan.bytes());
     let mut show = |update: &_| bar.update(update);
+    let interrupt = Interrupt::listen()?;
     connect.run(async |cluster| {
         tokio::select! {
             outcome = execution.finish(&cluster, at_end, &mut show) => outcome.map(Some),
-            _ = tokio::signal::ctrl_c() => Ok(None),
+            _ = interrupt.wait() => Ok(None),
         }
     })
 }

@@ -11,6 +11,7 @@ use logbus_actions::quorum::{AddVoter, RemoveVoter};
 use logbus_client::Properties;
 use logbus_model::Uuid;
 use logbus_ops::quorum;
+use logbus_actions::Mode;
 
 /// Add a controller to the quorum as a voter
 ///
@@ -44,7 +45,7 @@ impl AddArgs {
         })?;
         let actions = Actions::new(&self.output, "add", "controller", !self.execute)?;
         let (context, side) = self.connect.context_on(&self.controllers)?;
-        let (report, ()) = confirm::act(&context, AddVoter(voter, side), !self.execute, true)?;
+        let (report, ()) = confirm::act(&context, AddVoter(voter, side), Mode::preview_unless(self.execute))?;
         actions.finish_with(&report, "add --execute to apply the change")
     }
 }
@@ -80,7 +81,7 @@ impl RemoveArgs {
         let actions = Actions::new(&self.output, "remove", "controller", !self.execute)?;
         let (context, side) = self.connect.context_on(&self.controllers)?;
         let action = RemoveVoter { id: self.id, directory_id: self.directory_id, unregisters: self.unregister, side };
-        let (report, ()) = confirm::act(&context, action, !self.execute, true)?;
+        let (report, ()) = confirm::act(&context, action, Mode::preview_unless(self.execute))?;
         actions.finish_with(&report, "add --execute to apply the change")
     }
 }

@@ -5,7 +5,9 @@ use crate::actions::Actions;
 use crate::connection::ConnectionArgs;
 use crate::error::{CliError, Exit};
 use crate::output::Output;
-use logbus_actions::quotas::{AlterQuotas, parse_value};
+use logbus_actions::quotas::AlterQuotas;
+use logbus_ops::quotas::parse_value;
+use logbus_actions::Mode;
 
 /// Set quotas
 #[derive(Debug, clap::Args)]
@@ -16,6 +18,9 @@ pub(crate) struct SetArgs {
     /// addresses, connection_creation_rate
     #[arg(required = true, value_name = "NAME=VALUE", value_parser = parse_limit)]
     limits: Vec<(String, f64)>,
+    /// Accept a name that looks like a wildcard or a principal, as an exact name
+    #[arg(long)]
+    force: bool,
     /// Validate the change without applying it
     #[arg(long)]
     dry_run: bool,
@@ -44,7 +49,11 @@ pub(crate) struct UnsetArgs {
 
 impl SetArgs {
     pub(super) fn run(self) -> Result<Exit, CliError> {
-        apply(&self.connect, &self.output, self.action(), self.dry_run)
+        let action = self.action();
+        if !self.force {
+            action.entity.iter().filter_map(|part| part.name.as_deref()).try_for_each(refuse_mistaken_name)?;
+        }
+        apply(&self.connect, &self.output, action, self.dry_run)
     }
 
     pub(crate) fn action(&self) -> AlterQuotas {
@@ -64,6 +73,15 @@ impl UnsetArgs {
     }
 }
 
+/// Refuses a name whose quota would limit no client.
+fn refuse_mistaken_name(name: &str) -> Result<(), CliError> {
+    if name.contains('*') || name == "<default>" {
+        let error = CliError::usage(format!("a quota for {name} would apply only to that exact name"));
+        return Err(error.with_hint("use --default-user or --default-client for all, or add --force if you mean the name"));
+    }
+    crate::commands::users::refuse_principal(name)
+}
+
 /// Parses `NAME=VALUE`. A byte rate may be written as a size, such as `1MiB`.
 fn parse_limit(text: &str) -> Result<(String, f64), String> {
     let (name, value) = crate::commands::configs::parse_pair(text)?;
@@ -72,12 +90,7 @@ fn parse_limit(text: &str) -> Result<(String, f64), String> {
 
 fn apply(connect: &ConnectionArgs, output: &Output, action: AlterQuotas, dry_run: bool) -> Result<Exit, CliError> {
     let actions = Actions::new(output, "alter", "quota", dry_run)?;
-    let parts = &action.entity;
-    parts.iter().filter_map(|part| part.name.as_deref()).for_each(crate::commands::users::warn_about_principal);
-    for name in parts.iter().filter_map(|part| part.name.as_deref()).filter(|name| ["*", "<default>"].contains(name)) {
-        note!("warning: {name} is taken as an exact name; --default-user and --default-client select the defaults");
-    }
-    let (report, ()) = connect.act(action, dry_run)?;
+    let (report, ()) = connect.act(action, Mode::run_unless(dry_run))?;
     actions.finish_with(&report, "leave out --dry-run to apply the change")
 }
 

@@ -6,13 +6,15 @@ use std::path::{Path, PathBuf};
 use super::options::{Registry, wait_for};
 use crate::actions::{Actions, ensure};
 use crate::error::{CliError, Exit};
+use crate::note;
 use crate::output::{Output, print_out};
 use crate::reporter::Reporter;
 use logbus_actions::schemas::ImportSchemas;
 use logbus_cli_common::terminal::cell;
 use logbus_client::text_file::decoded;
-use logbus_model::plural;
+use logbus_model::{Warning, plural};
 use logbus_registry::backup::{self, Backup};
+use logbus_actions::Mode;
 
 const MAX_FILE_BYTES: u64 = 1 << 30;
 
@@ -50,10 +52,9 @@ pub(crate) struct ImportArgs {
 fn warn_of_unparsable(backup: &Backup) {
     let versions = backup.unparsable();
     if !versions.is_empty() {
-        note!("warning: logbus cannot parse {}:", plural(versions.len(), "version"));
-        for version in &versions {
-            note!("  {}", cell(version));
-        }
+        let listed: String = versions.iter().map(|version| format!("\n  {}", cell(version))).collect();
+        let count = plural(versions.len(), "version");
+        note::warning(&Warning::observation(format!("logbus cannot parse {count}:{listed}")));
         note!("logbus serves such schemas, but cannot decode with them or check compatibility");
     }
 }
@@ -93,7 +94,7 @@ impl ImportArgs {
         let backup =
             Backup::parse(&text).map_err(|error| CliError::from(error).about(&self.file.display().to_string()))?;
         warn_of_unparsable(&backup);
-        let (report, ()) = wait_for(ensure(&self.registry.context()?, ImportSchemas(backup), !self.execute))?;
+        let (report, ()) = wait_for(ensure(&self.registry.context()?, ImportSchemas(backup), Mode::preview_unless(self.execute)))?;
         actions.finish_with(
             &report,
             if report.has_changes { "add --execute to import" } else { "there is nothing to import" },

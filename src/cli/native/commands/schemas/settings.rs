@@ -8,7 +8,7 @@ use crate::actions::Actions;
 use crate::error::{CliError, Exit};
 use crate::output::Output;
 use crate::table::Table;
-use logbus_actions::preview_or_run;
+use logbus_actions::{preview_or_run, Mode};
 use logbus_actions::schemas::{ChangeSetting, SettingValue};
 use logbus_registry::{Compatibility, Setting};
 
@@ -82,7 +82,7 @@ impl Target {
         let actions = Actions::new(&self.output, &format!("set {setting}"), "subject", self.dry_run)?;
         let value = value.map(|value| value.to_ascii_uppercase());
         let action = ChangeSetting { setting, subject: self.subject.clone(), value, force };
-        let (report, ()) = wait_for(preview_or_run(&self.registry.context()?, action, self.dry_run))?;
+        let (report, ()) = wait_for(preview_or_run(&self.registry.context()?, action, Mode::run_unless(self.dry_run)))?;
         actions.finish_with(&report, "remove --dry-run to apply")
     }
 }

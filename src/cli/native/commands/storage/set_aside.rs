@@ -13,6 +13,7 @@ use logbus_log::files::META_PROPERTIES_FILE;
 use logbus_model::{CollectRows as _, SortRows as _, SuggestedCommand, TimestampMs, TopicPartition, format, plural};
 use logbus_removal::{DeleteCause, DiskUsage};
 use logbus_set_aside::{Entry, Error, Restored, list, preview_restore, restore};
+use logbus_model::Warning;
 
 /// List, restore or discard records that the broker has set aside
 ///
@@ -30,8 +31,8 @@ pub(crate) struct Args {
     /// Delete these records, and end the report of their loss; the broker may be running
     #[arg(long, value_name = "ID,…", value_delimiter = ',', group = "change", conflicts_with = watch::OPTION)]
     discard: Vec<String>,
-    /// Do not ask before --discard; logbus asks only on a terminal
-    #[arg(short, long, alias = "execute", requires = "discard")]
+    /// Confirm --discard. A script needs this
+    #[arg(short, long, visible_alias = "execute", requires = "discard")]
     yes: bool,
     /// Show what --restore or --discard would do, without changing anything
     #[arg(long, requires = "change")]
@@ -184,9 +185,10 @@ impl Args {
         }
         let report = if self.output.is_table() { format!("Discarded {what}\n") } else { self.render(&affected)? };
         if !self.yes && confirm::is_interactive() {
-            confirm::ask(&format!("Permanently delete {what}?"), logbus_actions::Risk::DeletesRecords)?;
+            confirm::ask(&format!("Permanently delete {what}?"))?;
         } else if !self.yes {
-            note!("warning: permanently deleting {what}; --dry-run only shows it");
+            let error = CliError::failed(format!("refusing to delete {what} permanently without confirmation"));
+            return Err(error.with_hint("add --execute to confirm it, or --dry-run to preview it"));
         }
         // An entry is gone already if it is named twice, or after its replica.
         for entry in named.iter().filter(|entry| !matches!(entry.path.try_exists(), Ok(false))) {
@@ -238,14 +240,16 @@ impl Args {
             self.output.document("restored", &report)?;
         }
         if let Some(gap) = gap {
-            note!("warning: offsets {} to {} are missing before them", gap.start, gap.end - 1);
+            let text = format!("offsets {} to {} are missing before them", gap.start, gap.end - 1);
+            crate::note::warning(&Warning::observation(text));
         }
         if *invalid_bytes > 0 {
-            note!("warning: {} of invalid data stays set aside as {id}", format::size(*invalid_bytes));
+            let text = format!("{} of invalid data stays set aside as {id}", format::size(*invalid_bytes));
+            crate::note::warning(&Warning::observation(text));
         }
         let is_nearly_full = DiskUsage::of(&entry.log_dir).is_ok_and(|disk| disk.percent() > DiskUsage::ROUTINE_LIMIT);
         if *replaced_bytes > 0 && is_nearly_full {
-            note!("warning: the disk is so full that the broker will delete what is set aside");
+            crate::note::warning(&Warning::effect("the disk is so full that the broker will delete what is set aside"));
         }
         let source = if self.dry_run { &entry.path } else { path };
         // A whole replica also has the records that its leader has kept.

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use super::{parse_principal, table};
 use crate::actions::{Actions, print_notes};
+use crate::confirm::Confirmation;
 use crate::connection::ConnectionArgs;
 use crate::display;
 use crate::error::{CliError, Exit};
@@ -11,6 +12,7 @@ use crate::output::Output;
 use logbus_actions::tokens::{ChangeExpiry, CreateToken, ExpiryChange};
 use logbus_model::base64_decode;
 use logbus_ops::tokens::Principal;
+use logbus_actions::{Mode, Consent};
 
 /// Create a delegation token
 #[derive(Debug, clap::Args)]
@@ -64,6 +66,8 @@ pub(crate) struct ExpireArgs {
     #[arg(long)]
     dry_run: bool,
     #[command(flatten)]
+    confirmation: Confirmation,
+    #[command(flatten)]
     connect: ConnectionArgs,
     #[command(flatten)]
     output: Output,
@@ -92,10 +96,10 @@ impl CreateArgs {
         let action = CreateToken { owner: self.owner, renewers: self.renewers, max_life_ms: millis(self.max_life) };
         if self.dry_run {
             let actions = Actions::new(&self.output, "create", "token", true)?;
-            return actions.finish_with(&self.connect.act(action, true)?.0, "leave out --dry-run to create it");
+            return actions.finish_with(&self.connect.act(action, Mode::Preview)?.0, "leave out --dry-run to create it");
         }
         self.output.validate(&[(); 0], |_, style| table(&[], true, style))?;
-        let (report, token) = self.connect.act(action, false)?;
+        let (report, token) = self.connect.act(action, Mode::Run(Consent::Absent))?;
         let found = Vec::from_iter(token);
         let names = || found.iter().map(|token| token.token_id.clone()).collect();
         self.output.show("tokens", &found, names, |_, style| table(&found, true, style))?;
@@ -105,13 +109,14 @@ impl CreateArgs {
 
 impl RenewArgs {
     pub(super) fn run(self) -> Result<Exit, CliError> {
-        self.hmac.change(ExpiryChange::Renew, self.period, self.dry_run, &self.connect, &self.output)
+        self.hmac.change(ExpiryChange::Renew, self.period, Mode::run_unless(self.dry_run), &self.connect, &self.output)
     }
 }
 
 impl ExpireArgs {
     pub(super) fn run(self) -> Result<Exit, CliError> {
-        self.hmac.change(ExpiryChange::Expire, self.period, self.dry_run, &self.connect, &self.output)
+        let mode = self.confirmation.mode(self.dry_run);
+        self.hmac.change(ExpiryChange::Expire, self.period, mode, &self.connect, &self.output)
     }
 }
 
@@ -120,13 +125,13 @@ impl Hmac {
         self,
         change: ExpiryChange,
         period: Option<Duration>,
-        dry_run: bool,
+        mode: Mode,
         connect: &ConnectionArgs,
         output: &Output,
     ) -> Result<Exit, CliError> {
-        let mut actions = Actions::new(output, change.verb(), "token", dry_run)?;
+        let mut actions = Actions::new(output, change.verb(), "token", mode == Mode::Preview)?;
         let action = ChangeExpiry { hmac: self.bytes, change, period_ms: millis(period) };
-        let (report, expires_ms) = connect.act(action, dry_run)?;
+        let (report, expires_ms) = connect.act(action, mode)?;
         actions.succeeded_until(&self.text, expires_ms, &report.lines.concat())?;
         print_notes(&report);
         actions.finish(&format!("leave out --dry-run to {} it", change.verb()))

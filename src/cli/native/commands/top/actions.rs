@@ -12,7 +12,7 @@ use crate::table::{Side, Table};
 use logbus_actions::groups::{DeclareGroups, DeleteGroup, ResetOffsets};
 use logbus_actions::partitions::{CancelReassignments, ChangeThrottles, ElectLeaders, Goal, Partitions, Reassign};
 use logbus_actions::topics::DeleteTopics;
-use logbus_actions::{ActionError, AnyAction, Confirm, Context, Dialog};
+use logbus_actions::{ActionError, AnyAction, Confirm, Context, Dialog, Consent};
 use logbus_findings::Finding;
 use logbus_lag::Declaration;
 use logbus_model::{TimestampMs, Warning};
@@ -148,7 +148,7 @@ impl Operator for Dialogs {
         let expired = || vec!["the preview has expired: preview the action again".to_owned()];
         let run = preview.plan.and_then(|plan| plan.downcast::<PendingRun>().ok()).ok_or_else(expired)?;
         let confirm = run.confirm.lock().take().ok_or_else(expired)?;
-        let report = confirm(self.context.clone()).await.map_err(|error| lines(&error))?;
+        let report = confirm(self.context.clone(), Consent::Given).await.map_err(|error| lines(&error))?;
 
         match (run.undoes, report.journal_id) {
             (Some(id), _) if report.problems.is_empty() => self.forget_change(id),
@@ -246,7 +246,7 @@ fn skip_record(skip: SkipRecord) -> ResetOffsets {
 
 fn declare_group(DeclareGroup { group, role, limit }: DeclareGroup) -> Result<DeclareGroups, CliError> {
     let declaration = role.map(|role| Declaration::parse(role, limit.as_deref()));
-    Ok(DeclareGroups { pattern: group, declaration: declaration.transpose().map_err(CliError::usage)? })
+    Ok(DeclareGroups { pattern: group, declaration: declaration.transpose().map_err(CliError::usage)?, is_forced: false })
 }
 
 fn preview_of(operation: Operation, dialog: Dialog, undoes: Option<u64>) -> Preview {

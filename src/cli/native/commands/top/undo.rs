@@ -4,7 +4,7 @@ use crate::commands::undo::rules;
 use crate::error::CliError;
 use logbus_actions::journal::{ClusterIdentity, Entry, Journal, Step, preview_command, undo_command};
 use logbus_actions::undo::{self, LaterChanges};
-use logbus_actions::{ActionError, Confirm, Context, Dialog, Report, Risk, with_connection_options};
+use logbus_actions::{ActionError, Confirm, Context, Dialog, Report, Risk, with_connection_options, Consent};
 use logbus_model::Warning;
 
 /// Previews the undo of the change with this number in the journal.
@@ -51,7 +51,7 @@ pub(super) async fn preview(context: &Context, id: u64) -> Result<Dialog, CliErr
         parts.extend(dialog.confirm);
     }
 
-    report.warnings.extend(left_reasons.iter().map(Warning::observation));
+    report.warnings.extend(left_reasons.iter().map(Warning::effect));
     if !report.has_changes {
         let outcome =
             if left_reasons.is_empty() { "the cluster already is as it was before" } else { "nothing can be reverted" };
@@ -65,7 +65,7 @@ pub(super) async fn preview(context: &Context, id: u64) -> Result<Dialog, CliErr
     }
 
     let previewed = PreviewedUndo { journal, entry, parts, left_steps: reversal.left_steps, left_reasons };
-    let confirm: Confirm = Box::new(|context| Box::pin(previewed.run(context)));
+    let confirm: Confirm = Box::new(|context, consent| Box::pin(previewed.run(context, consent)));
     Ok(Dialog { report, command, confirm: Some(confirm) })
 }
 
@@ -87,9 +87,7 @@ fn append(whole: &mut Report, part: Report) {
         return;
     }
 
-    if part.risk != Risk::None && whole.risk != Risk::DeletesRecords {
-        whole.risk = part.risk;
-    }
+    whole.risk = whole.risk.max(part.risk);
     if whole.confirm_with.is_none() {
         whole.confirm_with = part.confirm_with;
     }
@@ -115,13 +113,13 @@ struct PreviewedUndo {
 }
 
 impl PreviewedUndo {
-    async fn run(self, context: Context) -> Result<Report, ActionError> {
+    async fn run(self, context: Context, consent: Consent) -> Result<Report, ActionError> {
         check_unchanged(&context, &self.journal, &self.entry, &self.left_steps).await?;
 
         let context = Context { journal: Some(self.journal.undoing(&self.entry)), ..context };
         let mut report = Report::unchanged(format!("undid {}", rules::subject(&self.entry)));
         for confirm in self.parts {
-            match confirm(context.clone()).await {
+            match confirm(context.clone(), consent).await {
                 Ok(part) => {
                     report.problems.extend(part.errors().cloned());
                     append(&mut report, part);
@@ -138,7 +136,7 @@ impl PreviewedUndo {
         if report.problems.is_empty() {
             report.problems.extend(self.journal.mark_undone(&self.entry, self.left_steps).err());
         }
-        report.warnings.extend(self.left_reasons.into_iter().map(Warning::observation));
+        report.warnings.extend(self.left_reasons.into_iter().map(Warning::effect));
         Ok(report)
     }
 }

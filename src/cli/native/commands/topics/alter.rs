@@ -2,13 +2,13 @@
 
 use crate::actions::Actions;
 use crate::commands::configs;
-use crate::commands::configs::set::{self, Mode};
+use crate::commands::configs::set;
 use crate::commands::partitions::execute::ExecuteArgs;
 use crate::confirm::Confirmation;
 use crate::connection::ConnectionArgs;
 use crate::error::{CliError, Exit};
 use crate::output::Output;
-use logbus_actions::AnyAction;
+use logbus_actions::{AnyAction, Mode};
 use logbus_actions::configs::AlterConfigs;
 use logbus_actions::partitions::Goal;
 use logbus_actions::topics::AddPartitions;
@@ -56,9 +56,9 @@ impl Args {
         }
         let mut actions = Actions::new(&self.output, "alter", "topic", self.dry_run)?;
         let resource = Resource::topic(&self.topic);
-        let yes = self.confirmation.yes;
+        let mode = self.confirmation.mode(self.dry_run);
         let changes = self.config_changes();
-        // The partitions come first, because they always need a question, and `undo last` can revert only the configs.
+        // The partitions come first, because they always need consent, and `undo last` can revert only the configs.
         if let Some(action) = self.add_partitions() {
             if !changes.is_empty() && !self.dry_run {
                 let configs = AlterConfigs {
@@ -67,16 +67,15 @@ impl Args {
                     measures_impact: false,
                     side: Side::Brokers,
                 };
-                self.connect.act(configs, true)?.0.errors().next().cloned().map_or(Ok(()), Err)?;
+                self.connect.act(configs, Mode::Preview)?.0.errors().next().cloned().map_or(Ok(()), Err)?;
             }
-            let (report, _) = self.connect.act_or_ask(action, self.dry_run, yes)?;
+            let (report, _) = self.connect.act(action, mode)?;
             actions.report(&report)?;
             if report.errors().next().is_some() {
                 return actions.finish("leave out --dry-run to apply the change");
             }
         }
         if !changes.is_empty() {
-            let mode = Mode { dry_run: self.dry_run, yes };
             set::change(&self.connect.context()?, &self.output, &mut actions, set::action(resource, changes), mode)?;
         }
         actions.finish("leave out --dry-run to apply the change")

@@ -5,7 +5,7 @@ use crate::connection::ConnectionArgs;
 use crate::error::{CliError, Exit};
 use crate::output::Output;
 use crate::table::Table;
-use logbus_actions::Report;
+use logbus_actions::{Report, Mode};
 use logbus_actions::topics::CreateTopics;
 use logbus_model::ErrorCode;
 use logbus_ops::Outcome;
@@ -64,7 +64,7 @@ impl Args {
         // Reject invalid output options before anything is created.
         self.output.validate(&[(); 0], |_, _| table(&[]))?;
 
-        let (mut report, outcomes) = self.connect.act(self.action(), self.dry_run)?;
+        let (mut report, outcomes) = self.connect.act(self.action(), Mode::run_unless(self.dry_run))?;
 
         if self.output.is_table() {
             print_lines(&report, None)?;

@@ -9,14 +9,18 @@ use crate::output::Output;
 use logbus_actions::topics::DeleteTopics;
 use logbus_client::{Metadata, Topic, Topics, glob_matches};
 use logbus_ops::topic_patterns::is_pattern;
+use logbus_actions::Mode;
 
 /// Delete topics and their records
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
     /// Topics to delete, by name or by a pattern with * and ?. A pattern never matches an internal topic, or a name
     /// that starts with _
-    #[arg(required = true, value_name = "TOPIC")]
+    #[arg(required_unless_present = "all", value_name = "TOPIC")]
     names: Vec<String>,
+    /// Allow a pattern that has only wildcards. Without a name, select all that `*` matches
+    #[arg(long)]
+    all: bool,
     /// Apply the change; without this flag, only show it
     #[arg(short = 'y', long, alias = "yes")]
     execute: bool,
@@ -41,12 +45,17 @@ impl Args {
         }
 
         let action = DeleteTopics { names, if_exists: self.if_exists };
-        actions.finish_with(&self.connect.act(action, !self.execute)?.0, "add --execute to delete")
+        actions.finish_with(&self.connect.act(action, Mode::preview_unless(self.execute))?.0, "add --execute to delete")
     }
 
     /// Returns the typed names, followed by the other topics that the patterns match.
     fn selected_topics(&self) -> Result<Vec<String>, CliError> {
-        let (patterns, mut names): (Vec<_>, Vec<_>) = self.names.iter().cloned().partition(|name| is_pattern(name));
+        if !self.all {
+            crate::patterns::refuse_bare_wildcard(&self.names, "add --all")?;
+        }
+
+        let typed = if self.names.is_empty() { vec!["*".to_owned()] } else { self.names.clone() };
+        let (patterns, mut names): (Vec<_>, Vec<_>) = typed.into_iter().partition(|name| is_pattern(name));
         if patterns.is_empty() {
             return Ok(names);
         }

@@ -8,6 +8,7 @@ use logbus_actions::topics::trim::{TrimTopic, table};
 use logbus_model::TimestampMs;
 use logbus_ops::records::TrimTo;
 use logbus_text::times::parse_cutoff_time;
+use logbus_actions::Mode;
 
 /// Delete a topic's oldest records, up to an offset or a time
 #[derive(Debug, clap::Args)]
@@ -47,7 +48,7 @@ fn parse_time(text: &str) -> Result<TimestampMs, String> {
 impl Args {
     pub(super) fn run(self) -> Result<Exit, CliError> {
         self.output.validate(&[(); 0], |_, style| table(&[], style))?;
-        let (report, trims) = self.connect.act(self.action(), !self.execute)?;
+        let (report, trims) = self.connect.act(self.action(), Mode::preview_unless(self.execute))?;
         let names = || trims.iter().map(|t| format!("{}-{}", t.topic, t.partition)).collect();
         self.output.show("trim", &trims, names, |_, style| table(&trims, style))?;
         if let Some((summary, remarks)) = report.lines.split_first().filter(|_| self.output.is_table()) {

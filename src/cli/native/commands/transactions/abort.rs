@@ -5,6 +5,7 @@ use crate::connection::ConnectionArgs;
 use crate::error::{CliError, Exit};
 use crate::output::Output;
 use logbus_actions::transactions::AbortTransaction;
+use logbus_actions::Mode;
 
 /// Abort an open transaction (dry run without --execute)
 ///
@@ -60,7 +61,7 @@ impl Args {
     pub(super) fn run(self) -> Result<Exit, CliError> {
         let action = self.action()?;
         let actions = Actions::new(&self.output, "abort", "transaction", !self.execute)?;
-        let (report, ()) = self.connect.act(action, !self.execute)?;
+        let (report, ()) = self.connect.act(action, Mode::preview_unless(self.execute))?;
         actions.finish_with(&report, "add --execute to abort the transaction")
     }
 

@@ -34,6 +34,9 @@ pub(crate) struct SetArgs {
     /// Read the password from the first line of this file [default: stdin]
     #[arg(long, value_name = "FILE")]
     password_file: Option<PathBuf>,
+    /// Accept a name that starts with User:
+    #[arg(long)]
+    force: bool,
     /// Show what would be set without changing anything
     #[arg(long)]
     dry_run: bool,
@@ -66,19 +69,17 @@ pub(crate) struct DeleteArgs {
 
 impl SetArgs {
     pub(super) fn run(self) -> Result<Exit, CliError> {
+        if !self.force {
+            super::refuse_principal(&self.user)?;
+        }
         let password = self.password()?.into_bytes();
         let actions = Actions::new(&self.output, "set", "credential", self.dry_run)?;
-        let (SetArgs { user, iterations, dry_run, connect, .. }, yes) = (&self, self.confirmation.yes);
-        super::warn_about_principal(user);
-        let user = user.clone();
-        let iterations = *iterations;
+
+        let SetArgs { user, iterations, connect, .. } = self;
+        let mode = self.confirmation.mode(self.dry_run);
         let (report, ()) = match self.mechanism.map(Into::into) {
-            Some(mechanism) => connect.act_or_ask(
-                AlterCredential(user, Change::Set { mechanism, iterations, password }),
-                *dry_run,
-                yes,
-            )?,
-            None => connect.act_or_ask(SetPassword { user, iterations, password }, *dry_run, yes)?,
+            Some(mechanism) => connect.act(AlterCredential(user, Change::Set { mechanism, iterations, password }), mode)?,
+            None => connect.act(SetPassword { user, iterations, password }, mode)?,
         };
         actions.finish_with(&report, "leave out --dry-run to set it")
     }
@@ -111,11 +112,10 @@ impl DeleteArgs {
     pub(super) fn run(self) -> Result<Exit, CliError> {
         let actions = Actions::new(&self.output, "delete", "credential", self.dry_run)?;
         let user = self.user.clone();
-        let dry_run = self.dry_run;
-        let yes = self.confirmation.yes;
+        let mode = self.confirmation.mode(self.dry_run);
         let (report, ()) = match self.mechanism {
-            Some(one) => self.connect.act_or_ask(AlterCredential(user, Change::Delete(one.into())), dry_run, yes)?,
-            None => self.connect.act_or_ask(DeleteUser(user), dry_run, yes)?,
+            Some(one) => self.connect.act(AlterCredential(user, Change::Delete(one.into())), mode)?,
+            None => self.connect.act(DeleteUser(user), mode)?,
         };
         actions.finish_with(&report, "leave out --dry-run to delete it")
     }

@@ -6,6 +6,7 @@ use crate::connection::ConnectionArgs;
 use crate::error::{CliError, Exit};
 use crate::output::Output;
 use logbus_actions::partitions::ThrottlePlan;
+use logbus_actions::Mode;
 
 /// Change the rate of the running plan
 #[derive(Debug, clap::Args)]
@@ -25,7 +26,7 @@ pub(crate) struct Args {
 impl Args {
     pub(super) fn run(self) -> Result<Exit, CliError> {
         let mut actions = Actions::new(&self.output, "throttle", "broker", self.dry_run)?;
-        let (report, throttled) = self.connect.act(self.action(), self.dry_run)?;
+        let (report, throttled) = self.connect.act(self.action(), Mode::run_unless(self.dry_run))?;
         actions.report(&report)?;
         actions.all_succeeded("topic", throttled.moved_topics);
         actions.finish("leave out --dry-run to set the throttle")
