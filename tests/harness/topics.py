@@ -27,7 +27,7 @@ def create_topic(
         options += ["-r", str(replicas)]
     run(logbus, "topics", "create", topic, "-p", str(min(partitions, step)), *options, "-b", address)
     for count in range(2 * step, partitions + step, step):
-        run(logbus, "topics", "alter", topic, "-p", str(min(count, partitions)), "-b", address)
+        run(logbus, "topics", "alter", topic, "-p", str(min(count, partitions)), "--yes", "-b", address)
     wait_for_leaders(logbus, address, topic)
 
 

@@ -61,7 +61,7 @@ class Node(brokers.Kafka):
         return sum(os.path.getsize(segment) for segment in self.segments())
 
     def compact(self) -> None:
-        self.tool("configs", "set", "--topic", TOPIC, "cleanup.policy=compact")
+        self.tool("configs", "set", "--topic", TOPIC, "cleanup.policy=compact", "--yes")
 
     def wait_until_compacted(self) -> None:
         what = f"{self.program} has compacted {TOPIC}"

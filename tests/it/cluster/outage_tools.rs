@@ -37,7 +37,7 @@ fn a_trim_works_while_the_high_watermark_of_a_new_leader_cannot_catch_up() {
     assert!(by_offset.code == 0 && !by_offset.err.contains("high watermark"), "{by_offset:?}");
     assert_eq!(cluster.client(0).fetch("t", 0, 2).log_start_offset, 2);
     let by_time = run(&cluster, &format!("topics trim t --time @{} --yes", TimestampMs::now().0 / 1000 + 60));
-    assert!(by_time.code == 0 && by_time.err.contains("above the high watermark of t-0 stay"), "{by_time:?}");
+    assert!(by_time.code == 4 && by_time.err.contains("above the high watermark of t-0 stay"), "{by_time:?}");
     assert_eq!(cluster.client(0).fetch("t", 0, 5).log_start_offset, 5);
 }
 

@@ -41,7 +41,7 @@ fn topic_lifecycle_from_create_to_delete() {
     assert_eq!(done(&broker, "topics list -o name"), "clicks\n");
     let described = json(&broker, "topics describe clicks");
     assert_eq!(described[0]["partitions"].as_array().unwrap().len(), 3);
-    done(&broker, "topics alter clicks -p 6");
+    done(&broker, "topics alter clicks -p 6 --execute");
     assert!(done(&broker, "topics describe clicks").contains("6 partitions   RF 1"));
     done(&broker, "configs set --topic clicks min.insync.replicas=2");
     assert!(done(&broker, "configs describe --topic clicks").contains("min.insync.replicas"));
@@ -61,7 +61,7 @@ fn the_forms_that_people_try_first_do_the_same_as_the_full_commands() {
     produce(&broker, "produce clicks", "a\nb\n");
     let consume = "consume clicks --from-beginning --until end";
     assert_eq!(done(&broker, &format!("{consume} -o json")), done(&broker, &format!("{consume} -f json")));
-    done(&broker, "groups reset-offsets billing --topic clicks --to-earliest --execute");
+    done(&broker, "groups reset-offsets billing --topic clicks --to-earliest --create --execute");
     assert_eq!(json(&broker, "lag billing --sample 0")[0]["lag"], 2);
 
     let overrides = || done(&broker, "configs describe --topic clicks -o name");
@@ -70,8 +70,8 @@ fn the_forms_that_people_try_first_do_the_same_as_the_full_commands() {
     assert!(!overrides().contains("retention.ms"));
     done(&broker, alter);
     assert!(["max.message.bytes", "retention.ms"].iter().all(|name| overrides().contains(name)));
-    assert!(done(&broker, &format!("{alter} -p 12")).contains("now has 12 partitions"));
-    assert_eq!(run(&broker, "topics alter clicks -p 13 -c retention.ms=soon").code, 1);
+    assert!(done(&broker, &format!("{alter} -p 12 --execute")).contains("now has 12 partitions"));
+    assert_eq!(run(&broker, "topics alter clicks -p 13 -c retention.ms=soon --execute").code, 1);
     assert!(done(&broker, "topics describe clicks").contains("12 partitions"), "a refused config stops the rest");
 }
 
@@ -145,7 +145,7 @@ fn a_group_commits_resumes_and_is_reset() {
         "{plan}"
     );
     assert_eq!(json(&broker, "lag billing --sample 0")[0]["lag"], 0);
-    done(&broker, "groups reset-offsets billing --topic orders --to-earliest --execute");
+    done(&broker, "groups reset-offsets billing --topic orders --to-earliest --create --execute");
     assert_eq!(json(&broker, "lag billing --sample 0")[0]["lag"], 100);
     assert_eq!(run(&broker, "lag billing --sample 0 --max 50").code, 5);
     done(&broker, "groups reset-offsets billing --topic orders --to-datetime 2024-01-01T00:00:00.000 --execute");
@@ -260,7 +260,8 @@ fn quotas_and_scram_credentials_are_set_and_removed() {
         "{tried}"
     );
     assert_eq!(done("users list").lines().count(), 2);
-    done("users delete-scram alice");
+    assert!(run("users delete-scram alice").err.contains("add --execute"));
+    done("users delete-scram alice --execute");
     assert_eq!(done("users list"), "");
 }
 
@@ -269,7 +270,7 @@ fn a_dry_run_describes_the_change_without_applying_it() {
     let broker = Broker::with(&["auto.create.topics.enable=false"]);
     done(&broker, "topics create clicks -p 2");
     assert_eq!(produce(&broker, "produce clicks", "a\nb\n").code, 0);
-    done(&broker, "groups reset-offsets readers --topic clicks --to-earliest --execute");
+    done(&broker, "groups reset-offsets readers --topic clicks --to-earliest --create --execute");
     let queries = [
         "topics list -o json",
         "groups describe readers -o json",
@@ -323,10 +324,10 @@ fn a_dry_run_describes_the_change_without_applying_it() {
 fn changes_have_the_same_structured_output_as_in_the_kafka_named_tools() {
     let broker = Broker::with(&["auto.create.topics.enable=false"]);
     done(&broker, "topics create clicks orders -p 2");
-    done(&broker, "groups reset-offsets readers --topic clicks --to-earliest --execute");
+    done(&broker, "groups reset-offsets readers --topic clicks --to-earliest --create --execute");
     for (words, action, resource, name) in [
         ("topics alter clicks -p 4 --dry-run", "alter (dry run)", "topic", "clicks"),
-        ("topics alter clicks -p 4", "alter", "topic", "clicks"),
+        ("topics alter clicks -p 4 --execute", "alter", "topic", "clicks"),
         ("configs set --topic clicks retention.ms=5", "alter", "topic", "clicks"),
         ("configs unset --topic clicks retention.ms", "alter", "topic", "clicks"),
         ("configs set --all-brokers log.retention.ms=500000", "alter", "broker", "(default)"),
@@ -334,7 +335,8 @@ fn changes_have_the_same_structured_output_as_in_the_kafka_named_tools() {
         ("groups delete readers --yes", "delete", "group", "readers"),
         ("topics delete clicks --yes", "delete", "topic", "clicks"),
     ] {
-        let row = serde_json::json!([{"action": action, "resource": resource, "name": name, "done": true}]);
+        let done = !action.contains("dry run");
+        let row = serde_json::json!([{"action": action, "resource": resource, "name": name, "done": done}]);
         assert_eq!(json(&broker, words), row, "{words}");
     }
     let partly = run(&broker, "topics delete orders nothing --yes -o csv");
@@ -379,7 +381,7 @@ fn a_group_with_members_is_reset_only_with_evict() {
         .unwrap();
     let joined = || json(&broker, "groups list").as_array().unwrap().iter().any(|group| group["state"] == "Stable");
     assert!(crate::support::harness::wait_until(joined), "the consumer never joined");
-    let reset = "groups reset-offsets live --topic clicks --to-offset 1 --execute";
+    let reset = "groups reset-offsets live --topic clicks --to-offset 1 --create --execute";
     // A dry run must fail whenever the real run would.
     for (words, confirm_flag, why) in [
         ("groups reset-offsets live --topic clicks --to-offset 1", "--execute", "has 1 active member"),

@@ -50,20 +50,37 @@ fn a_dry_run_shows_old_values_and_records_at_risk() {
     assert_eq!(document["data"][0]["records_at_risk"][0]["records"], 100);
     assert!(!has_short_retention(&broker));
 
-    done(&broker, "configs set --all-brokers log.retention.ms=1000");
+    done(&broker, "configs set --all-brokers log.retention.ms=1000 --execute");
     let shown = preview("unset --topic kept retention.ms");
     assert!(shown.contains("-1 (unlimited) -> 1000 (1s, all brokers)") && shown.contains("kept: up to 100"), "{shown}");
 }
 
 #[test]
-fn a_script_gets_a_warning_but_no_prompt() {
+fn a_script_deletes_records_only_with_execute() {
     let broker = broker();
-    let changed = done(&broker, "configs set --topic orders retention.ms=1000");
+    let manifest = "topics: {orders: {configs: {retention.ms: 1000}}}";
+    for words in [
+        "configs set --topic orders retention.ms=1000",
+        "configs set --all-brokers log.retention.ms=1000",
+        "topics alter orders --config retention.ms=1000",
+        "apply -f -",
+    ] {
+        let refused = run_with_stdin(&mut logbus(words.split(' ').chain(["-b", &broker.bootstrap()])), manifest);
+        assert!(refused.code == 1 && refused.err.contains("add --execute"), "{refused:?}");
+        assert!(refused.err.contains("orders: up to 100 of 100 records"), "{refused:?}");
+    }
+    assert!(!has_short_retention(&broker));
+
+    for harmless in ["retention.ms=30d", "retention.ms=1d"] {
+        assert_eq!(done(&broker, &format!("configs set --topic orders {harmless}")).err, "");
+    }
+
+    let changed = done(&broker, "configs set --topic orders retention.ms=1000 --execute");
     assert!(changed.err.starts_with("warning: this change deletes records"), "{}", changed.err);
     assert!(has_short_retention(&broker));
 
     let manifest = "topics: {kept: {configs: {retention.ms: 1000, segment.ms: 60000}}}";
-    let applied = run_with_stdin(&mut logbus(["apply", "-f", "-", "-b", &broker.bootstrap()]), manifest);
+    let applied = run_with_stdin(&mut logbus(["apply", "-f", "-", "--execute", "-b", &broker.bootstrap()]), manifest);
     assert!(applied.code == 0 && applied.err.contains("kept: up to 100 of 100 records"), "{}", applied.err);
     assert!(applied.out.contains("604800000 (default)"), "the inherited segment.ms: {}", applied.out);
 }

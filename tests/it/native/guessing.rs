@@ -59,7 +59,12 @@ fn a_pattern_deletes_only_ordinary_topics_and_keeps_the_protections() {
     let topics = || done(&broker, "topics list --internal -o name").out;
     let before = topics();
 
-    assert_eq!(done(&broker, "topics delete * -o name").out, "orders\ntest-a\ntest-b\n");
+    for pattern in ["*", "?*", "orders **"] {
+        assert_has(&run(&broker, &format!("topics delete {pattern} --execute")).err, "add --all");
+    }
+    for all in ["* --all", "--all"] {
+        assert_eq!(done(&broker, &format!("topics delete {all} -o name")).out, "orders\ntest-a\ntest-b\n");
+    }
     assert_has(&run(&broker, "topics delete test-* _* --execute").err, "error: no topic matches _*");
     done(&broker, "topics delete none-* --if-exists --execute");
     done(&broker, &format!("profiles create careful -b {} --protect test-b", broker.bootstrap()));

@@ -1,4 +1,4 @@
-//! The countdown before a question on a terminal.
+//! The consent to a change that cannot be undone: an answer on a terminal, or `--execute`.
 
 use std::process::Command;
 
@@ -16,7 +16,7 @@ fn alter_in_script(broker: &Broker, topic: &str, script: &str) -> Option<Termina
     let mut shell = Command::new("sh");
     shell.args(["-c", script, "sh"]).arg(logbus_bin()).args(alter.get_args());
     shell.envs(alter.get_envs().filter_map(|(name, value)| Some((name, value?))));
-    Terminal::of("the countdown before a question", &shell)
+    Terminal::of("the question before a change", &shell)
 }
 
 fn is_altered(broker: &Broker, topic: &str) -> bool {
@@ -25,42 +25,26 @@ fn is_altered(broker: &Broker, topic: &str) -> bool {
 }
 
 #[test]
-fn a_key_stops_the_countdown_and_the_next_line_of_a_script_does_not() {
+fn only_a_yes_on_a_terminal_makes_a_permanent_change() {
     let broker = Broker::start();
-    let Some(typed) = alter_in_script(&broker, "typed", r#""$@""#) else { return };
-    assert!(!typed.wait_for_text("Press any key to stop").contains("[y/N]"));
-    typed.press("Enter");
-    typed.wait_for_text("[y/N]");
+    for (topic, answer, result) in [("empty", "\n", "cancelled"), ("yes", "y\n", "now has 2 partitions")] {
+        let Some(terminal) = alter_in_script(&broker, topic, r#""$@""#) else { return };
+        terminal.wait_for_text("[y/N]");
+        assert!(!is_altered(&broker, topic));
 
-    let piped = alter_in_script(&broker, "piped", r#"read first; "$@"; read next; echo "got $next""#).unwrap();
-    piped.type_text("start\nsecond line\n");
-    assert!(piped.wait_for_text("got second line").contains("now has 2 partitions"));
-
-    // The first countdown began earlier, so it would be over too.
-    typed.press("Enter");
-    typed.wait_for_text("cancelled");
-    assert!(!is_altered(&broker, "typed"));
+        terminal.type_text(answer);
+        terminal.wait_for_text(result);
+        assert_eq!(is_altered(&broker, topic), topic == "yes");
+    }
 }
 
 #[test]
-fn an_answer_may_be_typed_during_the_countdown() {
+fn a_command_that_cannot_ask_refuses_and_names_the_option() {
     let broker = Broker::start();
-    let Some(terminal) = alter_in_script(&broker, "t", r#""$@""#) else { return };
-    terminal.wait_for_text("Press any key to stop");
-    terminal.type_text("y");
-    terminal.wait_for_text("[y/N] y");
-    assert!(!is_altered(&broker, "t"));
-    terminal.press("Enter");
-    terminal.wait_for_text("now has 2 partitions");
-}
-
-#[test]
-fn ctrl_c_interrupts_the_calling_script_and_restores_the_terminal() {
-    let broker = Broker::start();
-    let script = r#"mode=$(stty -g); trap 'test "$(stty -g)" = "$mode" && echo restored' INT; "$@"; read rest"#;
-    let Some(terminal) = alter_in_script(&broker, "t", script) else { return };
-    terminal.wait_for_text("Press any key to stop");
-    terminal.press("C-c");
-    terminal.wait_for_text("restored");
-    assert!(!is_altered(&broker, "t"));
+    for (topic, script) in [("piped", r#"true | "$@""#), ("background", r#"set -m; "$@" & wait $!"#)] {
+        let script = format!(r#"{script}; echo "exit code $?""#);
+        let Some(terminal) = alter_in_script(&broker, topic, &script) else { return };
+        assert!(terminal.wait_for_text("exit code 1").contains("--execute"));
+        assert!(!is_altered(&broker, topic));
+    }
 }

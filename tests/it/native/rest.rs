@@ -68,6 +68,25 @@ fn configs_are_read_set_and_deleted_at_every_level() {
 }
 
 #[test]
+fn a_config_change_that_deletes_records_needs_execute() {
+    let broker = Broker::start();
+    let at = cluster(&broker);
+    assert_eq!(post(&broker, &format!("{at}/topics"), &json!({"topic_name": "t"})).0, 201);
+    let record = json!({"value": {"type": "STRING", "data": "a"}});
+    assert_eq!(post(&broker, &format!("{at}/topics/t/records"), &record).0, 200);
+    let set = |path: &str, value: &str| request(&broker, "PUT", &format!("{at}/{path}"), &json!({"value": value}).to_string());
+
+    for path in ["topics/t/configs/retention.ms", "broker-configs/log.retention.ms"] {
+        let refused = set(path, "7");
+        assert!(refused.status == 409 && refused.body.contains("execute=true"), "{}", refused.body);
+    }
+    assert_eq!(get(&broker, &format!("{at}/topics/t/configs/retention.ms")).json()["value"], "604800000");
+
+    assert_eq!(set("topics/t/configs/retention.ms", "86400000").status, 204);
+    assert_eq!(set("topics/t/configs/retention.ms?execute=true", "7").status, 204);
+}
+
+#[test]
 fn a_batch_config_change_is_atomic() {
     let broker = Broker::start();
     let topic = format!("{}/topics/t", cluster(&broker));
@@ -270,7 +289,7 @@ fn records_are_sent_and_read_as_text_json_and_bytes() {
     for (query, status) in [("?from=99", 400), ("?limit=0", 400), ("?from=somewhere", 400), ("/7", 404)] {
         assert_eq!(get_records(query).status, status, "{query}");
     }
-    assert_eq!(post(&broker, &format!("{}/topics/nosuch/records", cluster(&broker)), &json!({})).0, 404);
+    assert_eq!(post(&broker, &format!("{}/topics/nosuch/records", cluster(&broker)), &json!({"value": null})).0, 404);
 }
 
 #[test]

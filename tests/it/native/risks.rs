@@ -53,7 +53,7 @@ fn commit(client: &TestClient, committed_offset: i64) -> bool {
 #[test]
 fn a_consumer_that_commits_without_joining_blocks_a_reset_and_is_not_stale() {
     let (broker, client) = broker_with_records(&[1_000 * HOUR_MS; 3]);
-    done(&broker, "groups reset-offsets job --topic t:0 --to-offset 1 --execute");
+    done(&broker, "groups reset-offsets job --topic t:0 --to-offset 1 --create --execute");
     let is_stopped = AtomicBool::new(false);
     let commit_and_wait = || {
         assert!(commit(&client, 2));
@@ -81,19 +81,19 @@ fn a_consumer_that_commits_without_joining_blocks_a_reset_and_is_not_stale() {
 }
 
 #[test]
-fn a_reset_to_a_time_names_deleted_history_and_partitions_without_a_commit() {
+fn a_reset_to_a_time_names_deleted_history_and_includes_partitions_without_a_commit() {
     let (broker, _) = broker_with_records(&[20 * HOUR_MS, 10 * HOUR_MS]);
-    done(&broker, "groups reset-offsets job --topic t:0 --to-latest --execute");
+    done(&broker, "groups reset-offsets job --topic t:0 --to-latest --create --execute");
     done(&broker, "topics trim t --offset 1 --yes");
     let reset = done(&broker, "groups reset-offsets job --all-topics --to-datetime -24h --execute");
     assert_has(&reset, "t-0 begins 1");
-    assert_has(&reset, "unless --topic selects them: t-1");
+    assert_has(&reset, "first commit");
 }
 
 #[test]
 fn undoing_a_reset_twice_does_not_repeat_it() {
     let (broker, _) = broker_with_records(&[0, 0]);
-    done(&broker, "groups reset-offsets twice --topic t --to-earliest --execute");
+    done(&broker, "groups reset-offsets twice --topic t --to-earliest --create --execute");
     done(&broker, "groups reset-offsets twice --topic t --to-latest --execute");
     assert_has(&done(&broker, "groups undo-reset twice --execute"), "set 2 offsets");
     assert_has(&done(&broker, "groups undo-reset twice --execute"), "already undone");
@@ -140,7 +140,7 @@ fn the_warning_about_deleted_records_comes_before_the_change() {
     let (broker, _) = broker_with_records(&[HOUR_MS]);
     let output = broker.data().with_file_name("output");
     for (words, result) in [
-        ("configs set --topic t cleanup.policy=compact,delete", "changed cleanup.policy"),
+        ("configs set --topic t cleanup.policy=compact,delete --execute", "changed cleanup.policy"),
         ("topics trim t --all -p 0 --execute", "deleted 1 record"),
         ("topics delete t --execute", "deleted topic t"),
     ] {
@@ -163,6 +163,22 @@ fn the_script_for_stale_topics_spares_one_that_was_emptied() {
 }
 
 #[test]
+fn a_plan_may_name_a_log_directory_only_if_that_moves_nothing() {
+    let (broker, _) = broker_with_records(&[0]);
+    let plan = broker.data().with_file_name("plan.json");
+    let apply = |dir: &str| {
+        let entry = serde_json::json!({"topic": "t", "partition": 0, "replicas": [1], "log_dirs": [dir]});
+        std::fs::write(&plan, serde_json::json!({"version": 1, "partitions": [entry]}).to_string()).unwrap();
+        run(&broker, &format!("partitions reassign apply {} --dry-run", plan.display()))
+    };
+
+    let own = apply(&broker.data().display().to_string());
+    assert_eq!(own.code, 0, "{own:?}");
+    let other = apply("/elsewhere");
+    assert!(other.code == 1 && other.err.contains("to log directory /elsewhere"), "{other:?}");
+}
+
+#[test]
 fn a_manifest_leaves_the_throttles_of_a_reassignment_alone() {
     let (broker, _) = broker_with_records(&[]);
     let manifest = broker.data().with_file_name("cluster.yaml");
@@ -178,7 +194,11 @@ fn a_manifest_leaves_the_throttles_of_a_reassignment_alone() {
 fn an_acl_that_matches_nothing_is_not_mistaken_for_a_prefix() {
     let authorizer = "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer";
     let broker = Broker::with(&[authorizer, "super.users=User:ANONYMOUS"]);
-    assert_has(&done(&broker, "acls add --topic pii.* --deny User:bob"), "the * in pii.* is no wildcard");
+    let refused = run(&broker, "acls add --topic pii.* --deny User:bob");
+    assert!(refused.code == 2 && refused.err.contains("the * in pii.* is no wildcard"), "{refused:?}");
+    assert!(!done(&broker, "acls list").contains("User:bob"));
+    done(&broker, "acls add --topic pii.* --deny User:bob --force");
+
     assert_has(&done(&broker, "acls add --topic hr. --prefixed --deny User:eve"), "topics with prefix hr.");
     let missed = run(&broker, "acls remove --topic hr.* --principal User:eve --yes");
     assert!(missed.code != 0 && missed.err.contains("--prefixed"), "{missed:?}");
@@ -188,17 +208,28 @@ fn an_acl_that_matches_nothing_is_not_mistaken_for_a_prefix() {
 fn a_new_password_replaces_that_of_every_mechanism() {
     let broker = Broker::start();
     done(&broker, "users set-scram bob -m sha-256 --iterations 5000");
-    assert_has(&done(&broker, "users set-scram bob"), "SCRAM-SHA-256 password of bob stops working");
+    assert_has(&run(&broker, "users set-scram bob").err, "add --execute");
+    assert_has(&done(&broker, "users set-scram bob --execute"), "SCRAM-SHA-256 password of bob stops working");
     assert!(!done(&broker, "users list").contains("5000"));
-    done(&broker, "users delete-scram bob");
+    done(&broker, "users delete-scram bob --execute");
     assert!(!done(&broker, "users list").contains("bob"));
+}
+
+#[test]
+fn a_principal_or_a_wildcard_is_not_taken_for_a_users_name() {
+    let broker = Broker::start();
+    let quota = |user: &str| format!("quotas set --user {user} producer_byte_rate=1");
+    for words in ["users set-scram User:bob".to_owned(), quota("User:bob"), quota("team-*")] {
+        assert_eq!(run(&broker, &words).code, 2, "{words}");
+        done(&broker, &format!("{words} --force"));
+    }
 }
 
 #[test]
 fn a_mistyped_name_gets_the_nearest_one() {
     let broker = Broker::start();
     done(&broker, "topic create orders");
-    done(&broker, "group reset-offsets billing --topic orders --to-earliest --execute");
+    done(&broker, "group reset-offsets billing --topic orders --to-earliest --create --execute");
     assert_has(&run(&broker, "topics describe ordrs").err, "did you mean topic orders?");
     assert_has(&run(&broker, "groups describe biling").err, "did you mean group billing?");
     assert_has(&run(&broker, "topics lsit").err, "did you mean `logbus topics list`?");
@@ -207,7 +238,7 @@ fn a_mistyped_name_gets_the_nearest_one() {
 #[test]
 fn offsets_of_a_topic_with_another_id_are_restored_only_from_a_named_file() {
     let (broker, client) = broker_with_records(&[0]);
-    done(&broker, "groups reset-offsets g --topic t --to-latest --execute");
+    done(&broker, "groups reset-offsets g --topic t --to-latest --create --execute");
     done(&broker, "groups reset-offsets g --topic t --to-earliest --execute");
     let reset = done(&broker, "undo -o name").lines().next().unwrap().to_owned();
     done(&broker, "topics delete t --yes");
@@ -234,7 +265,7 @@ fn repeating_a_partial_undo_spares_later_changes() {
 #[test]
 fn a_single_recent_commit_without_a_member_draws_a_warning() {
     let (broker, client) = broker_with_records(&[0, 0]);
-    done(&broker, "groups reset-offsets other --topic t --to-earliest --execute");
+    done(&broker, "groups reset-offsets other --topic t --to-earliest --create --execute");
     assert!(commit(&client, 1));
     assert_has(&done(&broker, "groups reset-offsets job --topic t --to-earliest"), "a recent commit without a member");
 }

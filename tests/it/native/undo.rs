@@ -45,7 +45,7 @@ fn two_users_and_three_records() -> (Broker, User, User) {
     let (first, second) = (User::of(&broker.bootstrap()), User::of(&broker.bootstrap()));
     second.run(0, "topics create t -p 1");
     second.run(0, "produce t");
-    second.run(0, "groups reset-offsets g --topic t --to-offset 1 --execute");
+    second.run(0, "groups reset-offsets g --topic t --to-offset 1 --create --execute");
     (broker, first, second)
 }
 
@@ -63,12 +63,12 @@ fn a_later_rewind_is_left_alone_unless_forced() {
 
 /// Makes change 1, whose undo puts the three records at risk.
 fn turn_off_compaction(first: &User, second: &User) {
-    second.run(0, "configs set --topic t retention.ms=-1 cleanup.policy=compact");
+    second.run(0, "configs set --topic t retention.ms=-1 cleanup.policy=compact --execute");
     first.run(0, "configs set --topic t cleanup.policy=delete");
 }
 
 #[test]
-fn an_undo_that_deletes_records_needs_its_number_in_a_script() {
+fn an_undo_that_deletes_records_needs_yes_and_its_number_in_a_script() {
     let (_broker, first, second) = two_users_and_three_records();
     turn_off_compaction(&first, &second);
     assert!(first.run(0, "undo last").out.contains("replace `last` with 1"));
@@ -76,9 +76,10 @@ fn an_undo_that_deletes_records_needs_its_number_in_a_script() {
         let refused = first.run(1, &format!("undo last {flag}")).err;
         assert!(refused.contains("t: up to 3 of 3 records") && refused.contains("`logbus undo 1 -b"), "{refused}");
     }
+    assert!(first.run(1, "undo 1 --execute").err.contains("add --yes"));
     assert!(!first.run(0, "configs describe t").out.contains("compact"));
 
-    let undone = first.data("undo 1 --execute");
+    let undone = first.data("undo 1 --yes");
     assert_eq!(undone["warnings"].as_array().unwrap().len(), 1, "{undone}");
     assert!(first.run(0, "configs describe t").out.contains("compact"));
 }
@@ -141,8 +142,6 @@ fn apply_refuses_an_answer_about_a_value_that_has_changed() {
     std::fs::write(&manifest, "topics:\n  t: {partitions: 2, configs: {retention.ms: 10d}}\n").unwrap();
     let apply = first.command(&format!("apply -f {}", manifest.display()));
     let Some(terminal) = Terminal::of("apply_refuses_an_answer_about_a_value_that_has_changed", &apply) else { return };
-    terminal.wait_for_text("Press any key");
-    terminal.press("Space");
     terminal.wait_for_text("[y/N]");
     second.run(0, "configs set --topic t retention.ms=-1");
     terminal.type_text("y");
@@ -157,7 +156,7 @@ fn a_reset_is_undone_after_its_consumers_have_committed_and_from_its_file() {
     let user = User::of(&broker.bootstrap());
     user.run(0, "topics create t -p 1");
     user.run(0, "produce t");
-    user.run(0, "groups reset-offsets g --topic t --to-latest --execute");
+    user.run(0, "groups reset-offsets g --topic t --to-latest --create --execute");
 
     user.run(0, "groups reset-offsets g --topic t --to-earliest --execute");
     user.run(0, "consume t -g g -n 1");

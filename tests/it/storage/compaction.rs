@@ -175,7 +175,7 @@ fn corrupt_log_is_reported_as_uncleanable_while_others_are_compacted() {
     let tool =
         |words: &str| command_result(logbus(words.split(' ')).args(["-b", &broker.bootstrap()]).output().unwrap());
     for topic in ["damaged", "whole"] {
-        let set = tool(&format!("configs set --topic {topic} cleanup.policy=compact"));
+        let set = tool(&format!("configs set --topic {topic} cleanup.policy=compact --execute"));
         assert_eq!(set.code, 0, "{}", set.err);
     }
     assert!(wait_until(|| compacted_up_to(&broker.data(), "whole") > 0));
@@ -189,7 +189,7 @@ fn corrupt_log_is_reported_as_uncleanable_while_others_are_compacted() {
 fn health_lists_compacted_partitions_whose_tombstones_wait_for_a_replica() {
     let cluster = LocalCluster::start(3, &[]);
     cluster.tool("topics create table --partitions 1 --replication-factor 3");
-    cluster.tool("configs set --topic table cleanup.policy=compact");
+    cluster.tool("configs set --topic table cleanup.policy=compact --execute");
     cluster.wait_until_in_sync();
     let is_listed = || cluster.try_tool("health --sample 0s -o json").out.contains("table-0: logbus keeps tombstones");
     assert!(!is_listed());

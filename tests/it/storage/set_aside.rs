@@ -109,7 +109,7 @@ fn a_loss_fails_every_frontend_until_it_is_discarded_and_a_routine_cause_fails_n
     assert!(get(&broker, "/metrics").body.contains("\nlogbus_log_lost_records 7\n"));
 
     for reason in ["diverged", "duplicate"] {
-        assert_eq!(storage(&broker, &["--discard", &id_of(&broker, reason)]).code, 0);
+        assert_eq!(storage(&broker, &["--discard", &id_of(&broker, reason), "--execute"]).code, 0);
     }
     assert!(wait_until(|| health(&broker).0 == 0), "{:?}", health(&broker));
     assert!(health(&broker).2.contains("(not-assigned)"));
@@ -308,11 +308,12 @@ fn several_entries_are_discarded_at_once_unless_an_id_is_unknown() {
         set_copy_aside(&broker, topic, manifest(SetAsideCause::NotAssigned));
     }
     let ids = Vec::from_iter(listed(&broker).iter().map(|row| row["id"].as_str().unwrap().to_owned()));
-    assert_eq!(storage(&broker, &["--discard", &format!("{},unknown", ids[0])]).code, 1);
+    assert_eq!(storage(&broker, &["--discard", &format!("{},unknown", ids[0]), "--execute"]).code, 1);
+    assert!(storage(&broker, &["--discard", &ids[0]]).err.contains("add --execute"));
     assert_eq!(listed(&broker).len(), 3);
 
-    let discarded = storage(&broker, &["--discard", &ids[..2].join(","), "--discard", &ids[0]]);
-    assert!(discarded.code == 0 && discarded.err.starts_with("warning: permanently deleting"), "{discarded:?}");
+    let discarded = storage(&broker, &["--discard", &ids[..2].join(","), "--discard", &ids[0], "--execute"]);
+    assert_eq!(discarded.code, 0, "{discarded:?}");
     assert_eq!(storage(&broker, &["-o", "name"]).out.trim(), ids[2]);
 }
 

@@ -26,7 +26,7 @@ fn assert_follower_gets_all_records(tiered: &mut Tiered) {
 #[test]
 fn a_follower_that_starts_later_than_the_leader_copies_the_log_again() {
     let mut tiered = with_short_follower();
-    tiered.cluster.tool(SWITCH_OFF);
+    tiered.cluster.tool(&format!("{SWITCH_OFF} --execute"));
     assert_follower_gets_all_records(&mut tiered);
 }
 
@@ -34,7 +34,7 @@ fn a_follower_that_starts_later_than_the_leader_copies_the_log_again() {
 fn a_follower_that_missed_the_switch_copies_the_log_again_when_it_returns() {
     let mut tiered = with_short_follower();
     tiered.cluster.nodes[2].stop();
-    tiered.cluster.tool(SWITCH_OFF);
+    tiered.cluster.tool(&format!("{SWITCH_OFF} --execute"));
     tiered.cluster.nodes[2].restart();
     assert_follower_gets_all_records(&mut tiered);
 }
@@ -48,7 +48,7 @@ fn followers_that_producers_need_copy_the_log_one_after_the_other() {
     tiered.create("t", "--assignment 0:1:2 -c min.insync.replicas=2");
     produce(&tiered.cluster.client(0), 0, 0..23);
     assert!(wait_until(|| tiered.local_segments(1) == [20] && tiered.local_segments(2) == [20]));
-    tiered.cluster.tool(SWITCH_OFF);
+    tiered.cluster.tool(&format!("{SWITCH_OFF} --execute"));
     assert!(wait_until(|| [1, 2].iter().all(|node| tiered.local_segments(*node).first() == Some(&0))));
     tiered.cluster.wait_for_isr("t", &[0, 1, 2]);
 }
@@ -84,7 +84,7 @@ fn the_objects_of_a_partition_that_was_offline_are_deleted_although_the_config_i
     produce(&tiered.cluster.client(1), 0, 0..11);
     wait_for_offset(&tiered.cluster.client(1), EARLIEST_LOCAL, 10);
     tiered.cluster.nodes[1].stop();
-    tiered.cluster.tool(SWITCH_OFF);
+    tiered.cluster.tool(&format!("{SWITCH_OFF} --execute"));
     tiered.cluster.tool("configs unset --topic t remote.log.delete.on.disable --yes");
     tiered.cluster.nodes[1].restart();
     assert!(wait_until(|| files(&tiered.bucket()).is_empty()));

@@ -90,7 +90,7 @@ def check_mixed_cluster(cluster: SecuredCluster) -> None:
         # Apache Kafka responds before the token has reached the caches of its nodes.
         time.sleep(1)
         cluster.run("tokens", "renew", "--", hmac, through=broker)
-        cluster.run("tokens", "expire", "--", hmac, through=broker)
+        cluster.run("tokens", "expire", "--execute", "--", hmac, through=broker)
     # A partition with records moves to the next broker.
     cluster.moves += 1
     target = brokers[cluster.moves % len(brokers)].id

@@ -111,7 +111,7 @@ fn samples_cover_every_partition_of_a_broker() {
     assert_eq!(runtime.block_on(cluster.peek_times(&starts)).len(), 3);
 
     // Only the markers are left to read.
-    run(&bootstrap, "groups reset-offsets g --topic tx --to-offset 1 --execute", "");
+    run(&bootstrap, "groups reset-offsets g --topic tx --to-offset 1 --create --execute", "");
     run(&bootstrap, "lag g --max 0", "");
     run(&bootstrap, "wait --until lag-below=0 g --timeout 20s", "");
 }
@@ -173,13 +173,13 @@ fn consume_reads_an_added_partition_from_its_start() {
     let bootstrap = broker.bootstrap();
     run(&bootstrap, "topics create t", "");
     run(&bootstrap, "produce t", "old\n");
-    run(&bootstrap, "groups reset-offsets g --topic t --to-offset 0 --execute", "");
+    run(&bootstrap, "groups reset-offsets g --topic t --to-offset 0 --create --execute", "");
 
     let readers = ["consume t --from -1", "consume t -g g"].map(|line| Reader::start(&bootstrap, line));
     readers.iter().for_each(|reader| reader.expect_output("old\n"));
 
     readers.iter().for_each(|reader| reader.signal(Signal::STOP));
-    run(&bootstrap, "topics alter t --partitions 2", "");
+    run(&bootstrap, "topics alter t --partitions 2 --execute", "");
     run(&bootstrap, "produce t --partition 1", "new\n");
     readers.iter().for_each(|reader| reader.signal(Signal::CONT));
 

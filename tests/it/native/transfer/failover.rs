@@ -143,7 +143,7 @@ fn a_standby_that_falls_behind_the_cleaner_says_so_until_the_last_copy() {
     // Aborted records leave the same hole as removed tombstones.
     source.done("configs set --topic t cleanup.policy=delete");
     Transaction::open(&source, "t", &values(0..1)).end(false);
-    source.done("configs set --topic t cleanup.policy=compact");
+    source.done("configs set --topic t cleanup.policy=compact --execute");
     source.produce("t -k :", "b:1\n");
     standby.signal(Signal::CONT);
     standby.wait(|| destination.values("t", 0).len() == 2);

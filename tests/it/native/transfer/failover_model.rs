@@ -208,7 +208,7 @@ impl Model {
     fn change_config(&mut self) {
         self.standby = None;
         let retention_ms = (1_000_000_000 + u64::from(self.numbers().start)).to_string();
-        self.active.done(&format!("configs set --topic events retention.ms={retention_ms}"));
+        self.active.done(&format!("configs set --topic events retention.ms={retention_ms} --execute"));
         self.catch_up();
         self.check(
             wait_until(|| self.passive.config("events", "retention.ms") == retention_ms),

@@ -93,9 +93,8 @@ impl Model {
                 let before = self.logs[0].len();
                 self.produce(0, Codec::None, 0);
                 if self.below(3) == 0 {
-                    let ran = self.source.run(&self.lines()[0], "");
-                    let is_left_to_next_run = ran.code == 0 && ran.err.contains("a later run will back up");
-                    let is_named = ran.err.contains("holds back") && (ran.code == 4 || is_left_to_next_run);
+                    let ran = self.source.run(&format!("{} --timeout 2s", self.lines()[0]), "");
+                    let is_named = ran.err.contains("holds back") && ran.code == 4;
                     assert!(
                         is_named || self.faults.iter().any(|fault| ran.err.contains(fault)),
                         "{}{:#?}",
@@ -119,7 +118,7 @@ impl Model {
                 self.logs.push(Vec::new());
                 self.deleted.push(0);
                 self.excused.push(usize::MAX);
-                self.source.done(&format!("topics alter t --partitions {}", self.logs.len()));
+                self.source.done(&format!("topics alter t --partitions {} --execute", self.logs.len()));
                 self.faults.push("but its backup has");
             }
             8 => {

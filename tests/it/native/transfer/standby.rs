@@ -25,7 +25,7 @@ fn a_standby_follows_topics_partitions_configs_and_groups_through_outages() {
     standby.wait(|| destination.offset("app", "t") == Some(3));
     source.expect(1, "copy * * @TO --state s", "another process is using s");
 
-    source.done("topics alter t --partitions 2");
+    source.done("topics alter t --partitions 2 --execute");
     source.done("topics create new");
     source.done("configs set --topic t retention.ms=999000000");
     source.produce("t -p 1", "second\n");

@@ -20,7 +20,7 @@ class TooFewPartitions(Incident):
         return len(idle) == 2 and self.stage.lag("indexer", "documents") > 200
 
     def repair(self) -> None:
-        self.stage.logbus("topics", "alter", "documents", "--partitions", "4")
+        self.stage.logbus("topics", "alter", "documents", "--partitions", "4", "--execute")
 
     def is_over(self) -> bool:
         is_catching_up = self.stage.is_catching_up("indexer", "documents")

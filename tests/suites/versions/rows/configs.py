@@ -130,7 +130,7 @@ def apply_manifest(c: Check) -> None:
     topic = {"partitions": 2, "replication_factor": 2, "configs": {"max.message.bytes": 2000000}}
     manifest = json.dumps({"topics": {old: topic, new: topic}})
     c.equal(set(pick(c.json("plan -f -", stdin=manifest, exit=5), "name")), {old, new})
-    c.run("apply -f -", stdin=manifest, warns="adding partitions|partitions cannot be removed")
+    c.run("apply -f - --execute", stdin=manifest, warns="adding partitions|partitions cannot be removed")
     c.eventually(lambda: [len(c.oracle.replicas(name)) for name in (old, new)], [2, 2], "partition counts")
     c.eventually(
         lambda: [c.oracle.config_value("topic", name, "max.message.bytes") for name in (old, new)], ["2000000"] * 2

@@ -66,7 +66,7 @@ def set_scram(c: Check) -> None:
 @row("users delete-scram", access=Access.WRITE)
 def delete_scram(c: Check) -> None:
     user = user_with_password(c)
-    c.run(f"users delete-scram {user}", cluster_acl=True, warns="there is no undo")
+    c.run(f"users delete-scram {user} --execute", cluster_acl=True, warns="there is no undo")
     c.eventually(lambda: c.oracle.scram_iterations(user), [])
 
 
@@ -82,7 +82,7 @@ def token_life_cycle(c: Check) -> None:
     c.eventually(expiry_times, [token["expires_ms"]])
     c.run(f"tokens renew {token['hmac']} --for 1h")
     c.eventually(lambda: [(ms - token["issued_ms"]) // 3_600_000 for ms in expiry_times()], [1], "lifetime in hours")
-    c.run(f"tokens expire {token['hmac']}")
+    c.run(f"tokens expire {token['hmac']} --execute")
     c.eventually(expiry_times, [])
 
 

@@ -51,7 +51,7 @@ def create_foreign_topic_is_denied(c: Check) -> None:
 @row("topics alter", access=Access.WRITE)
 def alter_topic(c: Check) -> None:
     topic = c.new_topic()
-    c.run(f"topics alter {topic} --partitions 3", warns=True)
+    c.run(f"topics alter {topic} --partitions 3 --execute", warns=True)
     c.run(f"topics alter {topic} --config max.message.bytes=2000000")
     c.eventually(lambda: len(c.oracle.replicas(topic)), 3, "partition count")
     c.eventually(lambda: c.oracle.config_value("topic", topic, "max.message.bytes"), "2000000")

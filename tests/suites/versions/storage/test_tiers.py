@@ -119,7 +119,7 @@ class Tiers(ClusterTest):
         self.assertIn("would delete 20,000 records", self.run_logbus("topics trim app-tiered --all").stdout)
 
     def test_the_retention_preview_matches_what_kafka_deletes(self) -> None:
-        (change,) = self.data("configs set --topic app-shrunk retention.bytes=3000000")
+        (change,) = self.data("configs set --topic app-shrunk retention.bytes=3000000 --execute")
         (risk,) = change["records_at_risk"]
         self.assertFalse(risk.get("remote_size_estimated"))
         self.assert_near(risk["records"], 17_000)

@@ -63,7 +63,7 @@ pub(super) const ROWS: &[Row] = &[
         ..ROW
     },
     Row {
-        cli: "topics alter t --partitions 2",
+        cli: "topics alter t --partitions 2 --execute",
         rest: r#"PATCH topics/t {"partitions_count": 2}"#,
         console: r#"{"type": "add_partitions", "topic": "t", "partitions": 2}"#,
         effect: "t-1 offsets 0..0",
@@ -217,11 +217,11 @@ pub(super) const ROWS: &[Row] = &[
     },
     Row {
         setup: &["users set-scram x"],
-        cli: "users delete-scram x",
+        cli: "users delete-scram x --execute",
         rest: "DELETE users/x",
         console: r#"{"type": "delete_user", "user": "x"}"#,
         effect: "!user x",
-        race: "users set-scram x --iterations 5000",
+        race: "users set-scram x --iterations 5000 --execute",
         ..ADMIN
     },
     Row {
