@@ -14,6 +14,7 @@ pub(crate) use self::rows::JsonRows;
 
 use crate::clusters::ClusterContext;
 use crate::{ApiResult, Problem};
+use logbus_client::shortfall::Part;
 use logbus_model::format;
 use logbus_sql::{Control, Engine, Limits, SqlError, Summary};
 
@@ -62,6 +63,7 @@ impl Default for QueryLimits {
 pub(crate) struct Query {
     pub(crate) statement: String,
     pub(crate) allow_partial: bool,
+    pub(crate) time_zone: Option<String>,
     pub(crate) max_rows: usize,
     pub(crate) timeout: Duration,
 }
@@ -121,8 +123,10 @@ impl QueryRunner {
             registry: caller.registry()?,
             runtime: Handle::current(),
             allow_partial: query.allow_partial,
+            time_zone: query.time_zone.clone(),
             limits: Some(limits),
         };
+        let allows_partial = query.allow_partial;
         let slot = self.acquire_slot().await?;
         let cancel = CancelOnDrop::default();
         let (control, (sender, receiver)) = (Arc::clone(&cancel.0), oneshot::channel());
@@ -137,7 +141,13 @@ impl QueryRunner {
         thread.spawn(execute).map_err(|error| unavailable(format!("cannot start a thread for the query: {error}")))?;
         let mut is_stopping = self.is_stopping.subscribe();
         tokio::select! {
-            result = receiver => Ok(result.map_err(|_| Problem::internal("internal error: the query failed"))??),
+            result = receiver => {
+                let (rows, summary) = result.map_err(|_| Problem::internal("internal error: the query failed"))??;
+                if !allows_partial {
+                    check_whole(&summary)?;
+                }
+                Ok((rows, summary))
+            }
             () = tokio::time::sleep(limits.time + GRACE_PERIOD) => {
                 let message = format!("the query exceeded its time limit of {}", format::duration(limits.time));
                 Err(SqlError::LimitExceeded(message).into())
@@ -154,6 +164,18 @@ impl QueryRunner {
             Problem::new(StatusCode::TOO_MANY_REQUESTS, 429, message).with_hint("retry later, or use `logbus sql`")
         })
     }
+}
+
+/// Fails if a result lacks records or may have read some wrongly. A caller must not have to look for that.
+fn check_whole(summary: &Summary) -> ApiResult<()> {
+    let of_records = summary.shortfalls.iter().filter(|shortfall| shortfall.part == Part::Records);
+    let facts = Vec::from_iter(of_records.map(|shortfall| shortfall.fact.as_str()));
+    if facts.is_empty() {
+        return Ok(());
+    }
+
+    let message = format!("the result is partial: {}", facts.join("; "));
+    Err(Problem::new(StatusCode::UNPROCESSABLE_ENTITY, 422, message).with_hint("allow a partial result to get its rows"))
 }
 
 fn unavailable(message: impl Into<String>) -> Problem {

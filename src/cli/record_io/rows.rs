@@ -11,8 +11,8 @@ use tokio::runtime::Handle;
 
 use crate::format::{Format, escape_controls};
 use crate::yaml;
-use logbus_actions::ActionError;
-use logbus_model::{base64_encode, format, visible_line};
+use logbus_client::shortfall::Shortfall;
+use logbus_model::{Warning, base64_encode, format, visible_line};
 use logbus_sql::{ColumnType, Control, ResultColumn, RowSink, Value, write_json_object};
 use logbus_text::csv::{self, Quotes};
 use logbus_text::table::Table;
@@ -32,7 +32,8 @@ const PROGRESS_INTERVAL: Duration = Duration::from_millis(100);
 pub struct Printer {
     format: Format,
     print: fn(&str) -> io::Result<()>,
-    warn: fn(&str),
+    warn: fn(&Warning),
+    lack: fn(&Shortfall),
     is_terminal: bool,
     is_header_due: bool,
     columns: Vec<ResultColumn>,
@@ -41,20 +42,38 @@ pub struct Printer {
     rows: Vec<Vec<String>>,
     text: Vec<u8>,
     buffered_bytes: usize,
-    has_rows: bool,
+    /// Number of rows so far.
+    count: u64,
+    /// Number of those that were written.
+    printed: u64,
     progress: Option<ProgressBar>,
-    failure: Option<ActionError>,
+    failure: Option<io::Error>,
     /// The last warnings of a continuous query, which its summary has again.
-    pub warned: VecDeque<String>,
+    pub warned: VecDeque<Warning>,
+}
+
+/// The part of a result that has reached the output.
+#[must_use]
+pub struct Printed {
+    pub rows: u64,
+    /// The error that has ended the output, which may be a closed pipe.
+    pub failure: Option<io::Error>,
 }
 
 impl Printer {
-    /// Creates a printer that passes its text to `print`, and each warning to `warn`.
-    pub fn new(format: Format, has_header: bool, print: fn(&str) -> io::Result<()>, warn: fn(&str)) -> Printer {
+    /// Creates a printer that passes its text to `print`, and what a continuous query reports to `warn` and `lack`.
+    pub fn new(
+        format: Format,
+        has_header: bool,
+        print: fn(&str) -> io::Result<()>,
+        warn: fn(&Warning),
+        lack: fn(&Shortfall),
+    ) -> Printer {
         Printer {
             format,
             print,
             warn,
+            lack,
             is_terminal: io::stdout().is_terminal(),
             is_header_due: has_header,
             columns: Vec::new(),
@@ -62,7 +81,8 @@ impl Printer {
             rows: Vec::new(),
             text: Vec::new(),
             buffered_bytes: 0,
-            has_rows: false,
+            count: 0,
+            printed: 0,
             progress: None,
             failure: None,
             warned: VecDeque::new(),
@@ -88,9 +108,9 @@ impl Printer {
     }
 
     /// Prints the remaining rows. After an error, it prints no header for an empty result.
-    pub fn finish(mut self, is_complete: bool) -> Result<(), ActionError> {
+    pub fn finish(mut self, is_complete: bool) -> Printed {
         self.progress.take().inspect(ProgressBar::finish_and_clear);
-        if is_complete && !self.has_rows && !self.columns.is_empty() {
+        if is_complete && self.count == 0 && !self.columns.is_empty() {
             match self.format {
                 Format::Table | Format::Wide => self.render_table(),
                 Format::Csv => self.write_csv_header(),
@@ -99,7 +119,7 @@ impl Printer {
             }
         }
         let _ = self.flush();
-        self.failure.map_or(Ok(()), Err)
+        Printed { rows: self.printed, failure: self.failure }
     }
 
     fn write_csv_header(&mut self) {
@@ -186,7 +206,7 @@ impl RowSink for Printer {
     }
 
     fn row(&mut self, values: &[Value<'_>]) -> ControlFlow<()> {
-        self.has_rows = true;
+        self.count += 1;
         match self.format {
             Format::Table | Format::Wide => self.add_table_row(values),
             Format::Json => {
@@ -205,9 +225,7 @@ impl RowSink for Printer {
                 let row = serde_json::from_slice(&json).map_err(std::io::Error::from);
                 match row.and_then(|row| yaml::write(&serde_json::Value::Array(vec![row]))) {
                     Ok(text) => self.text.extend(text.bytes()),
-                    Err(error) => {
-                        self.failure = Some(ActionError::failed(format!("cannot print a row as YAML: {error}")))
-                    }
+                    Err(error) => self.failure = Some(io::Error::other(format!("cannot print a row as YAML: {error}"))),
                 }
             }
             Format::Csv => {
@@ -239,24 +257,32 @@ impl RowSink for Printer {
                 Some(bar) => bar.suspend(|| (self.print)(&text)),
                 None => (self.print)(&text),
             };
-            self.failure = self.failure.take().or(printed.err().map(|error| ActionError::io(&error)));
+            self.failure = self.failure.take().or(printed.err());
+            if self.failure.is_none() {
+                self.printed = self.count;
+            }
             self.text.clear();
             self.buffered_bytes = 0;
         }
         if self.failure.is_some() { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
     }
 
-    fn warn(&mut self, message: &str) {
-        self.warning_sink()(message);
+    fn warn(&mut self, warning: &Warning) {
+        self.warning_sink()(warning);
         self.warned.truncate(MAX_REMEMBERED_WARNINGS - 1);
-        self.warned.push_front(message.to_owned());
+        self.warned.push_front(warning.clone());
+    }
+
+    fn lack(&mut self, shortfall: &Shortfall) {
+        let print = || (self.lack)(shortfall);
+        self.progress.as_ref().map_or_else(print, |bar| bar.suspend(print));
     }
 
     fn warning_sink(&self) -> logbus_sql::WarningSink {
         let progress = self.progress.clone();
         let warn = self.warn;
-        Box::new(move |message| {
-            let print = || warn(message);
+        Box::new(move |warning| {
+            let print = || warn(warning);
             progress.as_ref().map_or_else(print, |bar| bar.suspend(print));
         })
     }

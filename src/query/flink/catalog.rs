@@ -6,7 +6,7 @@ use crate::table::Table;
 use crate::value::{Layout, ValueFormat};
 use crate::{Connection, Result, ScanOptions, Script, source};
 use logbus_client::Topics;
-use logbus_model::ErrorCode;
+use logbus_model::{ErrorCode, Warning};
 use logbus_sql::Engine;
 
 /// The topics of a cluster, as Flink tables.
@@ -24,8 +24,7 @@ pub struct Catalog<'a> {
 pub struct Definitions {
     /// The `CREATE TEMPORARY TABLE` statements.
     pub statements: Vec<String>,
-    /// Things that the user should know.
-    pub warnings: Vec<String>,
+    pub warnings: Vec<Warning>,
 }
 
 impl Catalog<'_> {
@@ -42,7 +41,7 @@ impl Catalog<'_> {
                 let Some(layout) = self.layout(name)? else { continue };
                 if target == Some(name) && matches!(layout.value, ValueFormat::Text) {
                     let warning = format!("topic {name} has no fields; --flink takes its columns from the query");
-                    definitions.warnings.push(warning);
+                    definitions.warnings.push(Warning::observation(warning));
                 }
                 let (table, warning) = self.source(name, &layout);
                 definitions.statements.push(table.to_sql(with_secrets));
@@ -66,11 +65,11 @@ impl Catalog<'_> {
     }
 
     /// Returns the table that reads a topic, and a warning if it lacks the fields of the values.
-    pub(crate) fn source(&self, topic: &str, layout: &Layout) -> (Table, Option<String>) {
+    pub(crate) fn source(&self, topic: &str, layout: &Layout) -> (Table, Option<Warning>) {
         let warning = match &layout.value {
             ValueFormat::Bytes(why) => Some(format!("the values of topic {topic} are one column of bytes: {why}")),
             _ => None,
         };
-        (source::define(topic, layout, &self.connection, &self.scan), warning)
+        (source::define(topic, layout, &self.connection, &self.scan), warning.map(Warning::observation))
     }
 }

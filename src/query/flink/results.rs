@@ -116,6 +116,13 @@ impl Row {
     }
 }
 
+/// Returns a decimal as an integer, unless it has a fraction. Java writes a zero with decimal places as `0E-18`.
+fn whole_number(decimal: &str) -> Option<i64> {
+    let (whole, fraction) = decimal.split_once('.').unwrap_or((decimal, ""));
+    let whole = if whole.starts_with("0E") { "0" } else { whole };
+    whole.parse().ok().filter(|_| fraction.bytes().all(|digit| digit == b'0'))
+}
+
 impl Column {
     fn kind(&self) -> ColumnType {
         match self.logical_type.root.as_str() {
@@ -142,6 +149,12 @@ impl Column {
             _ if json.starts_with('"') => serde_json::from_str(json).map_or_else(|_| text(), Value::Text),
             (_, ColumnType::Boolean) => Value::Integer((json == "true").into()),
             (_, ColumnType::Integer) => json.parse().map_or_else(|_| text(), Value::Integer),
+            (_, ColumnType::Real)
+                if self.logical_type.root == "DECIMAL"
+                    && let Some(whole) = whole_number(json) =>
+            {
+                Value::Integer(whole)
+            }
             (_, ColumnType::Real) if self.logical_type.root != "DECIMAL" || digits <= EXACT_DIGITS => {
                 json.parse().map_or_else(|_| text(), Value::Real)
             }

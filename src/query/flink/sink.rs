@@ -4,7 +4,7 @@
 
 use crate::source::{HEADERS_TYPE, RECORD_PREFIX, TIMESTAMP_TYPE, record_column};
 use crate::table::{Table, quote_name};
-use crate::value::{Layout, ValueFormat};
+use crate::value::{Layout, ValueFormat, WIDE_NUMBER};
 use crate::{Connection, FlinkError, Result};
 
 /// A column of a query: its name and its Flink type.
@@ -63,10 +63,16 @@ impl Sink {
         let mut table = Table::new(name, if is_upsert { "upsert-kafka" } else { "kafka" }, &self.topic);
         table.options.extend_from_slice(&connection.kafka);
         let mut filled: Vec<_> = self.fields.iter().map(|(name, _)| (quote_name(name), quote_name(name))).collect();
-        let mut add = |table: &mut Table, part: &str, (source, _): &Column, kind: &str, suffix: &str| {
+        let mut add = |table: &mut Table, part: &str, (source, source_kind): &Column, kind: &str, suffix: &str| {
             let column = record_column(part, &self.value);
             table.add_column(&column, &format!("{kind}{suffix}"));
-            filled.push((quote_name(&column), format!("CAST({} AS {kind})", quote_name(source))));
+
+            let mut value = format!("CAST({} AS {kind})", quote_name(source));
+            if source_kind == WIDE_NUMBER {
+                // The key of the number 42 is `42`, without decimal places.
+                value = format!("REGEXP_REPLACE({value}, '[.]?0+$', '')");
+            }
+            filled.push((quote_name(&column), value));
         };
         for (part, column, kind) in
             [("timestamp", &self.timestamp, TIMESTAMP_TYPE), ("headers", &self.headers, HEADERS_TYPE)]

@@ -6,6 +6,10 @@ use crate::table::{Table, quote_name};
 use logbus_schema::{DataType, Field, SchemaType};
 use logbus_sql::{Format, TopicSchema};
 
+/// The type of a JSON number that is whole in the sample. As a BIGINT, Flink would truncate a later fraction, and as a
+/// DOUBLE it would round a long integer.
+pub(crate) const WIDE_NUMBER: &str = "DECIMAL(38, 18)";
+
 /// The formats of a topic, in Flink's terms.
 #[derive(Clone, Debug)]
 pub(crate) struct Layout {
@@ -82,13 +86,19 @@ impl ValueFormat {
 /// Returns the fields whose names Flink's parser accepts.
 fn json_columns(fields: &[Field]) -> Vec<(String, String)> {
     let is_valid = |field: &&Field| !field.name.trim().is_empty() && !field.name.contains(char::is_control);
-    fields.iter().filter(is_valid).map(|field| (field.name.clone(), json_type(&field.data_type))).collect()
+    fields.iter().filter(is_valid).map(|field| (field.name.clone(), field_type(field))).collect()
+}
+
+/// An ID has no fraction, and is often cast to a string for a join with a key, where decimal places would not match.
+fn field_type(Field { name, data_type, .. }: &Field) -> String {
+    let is_id = name == "id" || ["_id", "Id", "ID"].iter().any(|suffix| name.ends_with(suffix));
+    if is_id && matches!(data_type, DataType::Int | DataType::Long) { "BIGINT".to_owned() } else { json_type(data_type) }
 }
 
 fn json_type(data_type: &DataType) -> String {
     match data_type {
         DataType::Boolean => "BOOLEAN".to_owned(),
-        DataType::Int | DataType::Long => "BIGINT".to_owned(),
+        DataType::Int | DataType::Long => WIDE_NUMBER.to_owned(),
         DataType::Float | DataType::Double | DataType::Decimal(_) => "DOUBLE".to_owned(),
         DataType::Array(items) => format!("ARRAY<{}>", json_type(items)),
         DataType::Record(fields) if !json_columns(fields).is_empty() => {

@@ -11,6 +11,8 @@ pub struct Checks {
     pub conversions: Vec<(usize, Conversion)>,
     /// The names that select a column of an outer query, because the sample of this topic has no such field.
     pub absent_fields: BTreeSet<String>,
+    /// Whether the query names no field. A value need not be an object then, because `*` also has it whole.
+    pub has_fields_only_in_star: bool,
 }
 
 /// Returns the error for a record that has one of [`Checks::absent_fields`].

@@ -8,7 +8,7 @@ use crate::execution::Execution;
 use crate::snapshot::unavailable_reason;
 use crate::table_ref::ClusterTable;
 use crate::{ColumnType, Result};
-use logbus_client::shortfall::Part;
+use logbus_client::shortfall::{Part, Shortfall};
 use logbus_client::{ErrorKind, Isolation, Metadata, OffsetAt, Topics};
 use logbus_model::{ErrorCode, plural};
 use logbus_ops::configs::{self, Resource};
@@ -92,6 +92,13 @@ impl ClusterTable {
     }
 }
 
+/// Returns the shortfall of rows of `partitions()` that have an error in place of their offsets.
+pub(crate) fn unknown_offsets(rows: &Rows) -> Option<Shortfall> {
+    let count = rows.iter().filter(|row| row.last() != Some(&Value::Null)).count();
+    let fact = format!("the offsets of {} are NULL", plural(count, "partition"));
+    (count > 0).then(|| Shortfall::new(Part::Partitions, fact, "the error column has the reason"))
+}
+
 fn topics(metadata: Metadata) -> Rows {
     let row = |topic: logbus_client::Topic| {
         let replication_factor = topic.partitions.iter().map(|partition| partition.replicas.len() as i64).min();
@@ -115,19 +122,13 @@ fn partitions(execution: &Execution, metadata: &Metadata) -> Result<Rows> {
     let starts = list(OffsetAt::Earliest)??;
     let ends = list(OffsetAt::Latest)??;
     let mut rows = Vec::new();
-    let mut unknown = 0;
     for (at, partition) in all() {
         let [start, end] =
             [&starts, &ends].map(|found| found.get(&at).copied().unwrap_or(Err(ErrorCode::UnknownServerError)));
         let error = start.and(end).err().map(|code| unavailable_reason(code).to_owned());
-        unknown += usize::from(error.is_some());
         let [replicas, isr] = [&partition.replicas, &partition.isr].map(|ids| format!("{ids:?}").replace(' ', ""));
         let [start, end] = [start, end].map(|found| found.ok().map(|found| found.offset));
         rows.push(row![at.0, at.1, Some(partition.leader).filter(|id| *id >= 0), replicas, isr, start, end, error]);
-    }
-    if unknown > 0 {
-        let note = format!("the offsets of {} are NULL; the error column has the reason", plural(unknown, "partition"));
-        execution.update(|tally| tally.notes.push(note));
     }
     Ok(rows)
 }

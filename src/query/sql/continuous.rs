@@ -32,7 +32,8 @@ use crate::execution::Execution;
 use crate::statement::{Query, Statement};
 use crate::{Control, Engine, Result, RowSink, SqlError, Summary, Value};
 use logbus_client::ProducerConfig;
-use logbus_model::TimestampMs;
+use logbus_client::shortfall::Shortfall;
+use logbus_model::{TimestampMs, Warning};
 use logbus_ops::OpsError;
 
 /// Time between polls while no records arrive.
@@ -49,6 +50,8 @@ pub struct FollowOptions {
     pub name: Option<String>,
     /// Whether a `SELECT` starts at the oldest records. An `INSERT` always does, unless it resumes.
     pub from_beginning: bool,
+    /// Whether an `INSERT` without progress may write to a topic that has records.
+    pub appends: bool,
     /// The time after which a partition without new records no longer keeps windows open.
     pub idle_timeout: Duration,
     /// The config of an `INSERT`'s producer.
@@ -106,7 +109,7 @@ impl Engine {
                 // Once it has started, the query waits by itself, and its errors are final.
                 Err(error) if execution.warning_sink.get().is_none() && named.waits_after(&error) => {
                     if warned_at.is_none_or(|at| at.elapsed() >= WARNING_INTERVAL) {
-                        sink.warn(&format!("{error}; retrying"));
+                        sink.warn(&Warning::retry(format!("{error}; retrying")));
                         warned_at = Some(Instant::now());
                     }
                     if execution.wait(async { tokio::time::sleep(RETRY_INTERVAL).await }).is_err() {
@@ -147,7 +150,7 @@ fn run(
         poller,
         operator: Operator::new(&database, table, &database.sql)?,
         output: Output { job, sink, rows: 0, limit },
-        warned: (Vec::new(), None),
+        reported: Reported::default(),
     };
     if limit != Some(0) && (pipeline.output.job.is_some() || pipeline.output.sink.start(&columns).is_continue()) {
         let result = pipeline.run();
@@ -186,8 +189,15 @@ struct Pipeline<'a, 'o> {
     poller: Poller<'a>,
     operator: Operator<'a>,
     output: Output<'o>,
-    /// The last warnings, and the time at which they were reported.
-    warned: (Vec<String>, Option<Instant>),
+    reported: Reported,
+}
+
+/// What a running query has passed to its sink.
+#[derive(Default)]
+struct Reported {
+    warnings: Vec<Warning>,
+    shortfalls: Vec<Shortfall>,
+    at: Option<Instant>,
 }
 
 impl Pipeline<'_, '_> {
@@ -199,7 +209,7 @@ impl Pipeline<'_, '_> {
                 Err(SqlError::Cluster(error)) if self.can_retry(&error) => {
                     self.poller.reset_idle_times();
                     self.output.job.iter_mut().for_each(Job::rewind);
-                    self.warn(Some(format!("{error}; retrying")));
+                    self.report(Some(format!("{error}; retrying")));
                     RETRY_INTERVAL
                 }
                 Err(error) => return Err(error),
@@ -241,7 +251,7 @@ impl Pipeline<'_, '_> {
             if let Some(job) = &mut self.output.job {
                 job.commit_if_due(|| self.operator.checkpoint(&self.poller), is_last)?;
             }
-            self.warn(problem.clone());
+            self.report(problem.clone());
             if is_last {
                 return Ok(ControlFlow::Continue(pause));
             }
@@ -249,17 +259,24 @@ impl Pipeline<'_, '_> {
         }
     }
 
-    /// Reports the warnings that have changed, and a current problem.
-    fn warn(&mut self, problem: Option<String>) {
-        let (reported, reported_at) = &mut self.warned;
-        if reported_at.is_some_and(|at| at.elapsed() < WARNING_INTERVAL) {
+    /// Reports the warnings and shortfalls that have changed, and the problem that the query waits for.
+    fn report(&mut self, problem: Option<String>) {
+        let reported = &mut self.reported;
+        if reported.at.is_some_and(|at| at.elapsed() < WARNING_INTERVAL) {
             return;
         }
-        let current = self.execution.update(|tally| tally.warnings());
-        for warning in current.iter().filter(|warning| !reported.contains(warning)).chain(&problem) {
+
+        let (warnings, shortfalls) = self.execution.update(|tally| (tally.warnings(), tally.shortfalls()));
+        let problem = problem.map(Warning::retry);
+        for warning in warnings.iter().filter(|warning| !reported.warnings.contains(warning)).chain(&problem) {
             self.output.sink.warn(warning);
-            *reported_at = Some(Instant::now());
+            reported.at = Some(Instant::now());
         }
-        *reported = current;
+        for shortfall in shortfalls.iter().filter(|shortfall| !reported.shortfalls.contains(shortfall)) {
+            self.output.sink.lack(shortfall);
+            reported.at = Some(Instant::now());
+        }
+        reported.warnings = warnings;
+        reported.shortfalls = shortfalls;
     }
 }

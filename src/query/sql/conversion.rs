@@ -1,7 +1,7 @@
 //! The conversions that make two values comparable, or a value fit for arithmetic.
 //!
 //! SQLite sorts every number before any text, and reads text that is not a number as 0. So `typing` converts each
-//! operand whose type depends on the records. A conversion is exact, or it warns or fails.
+//! operand whose type depends on the records. A conversion is exact, or it fails, or it marks the result as partial.
 
 use std::borrow::Cow;
 use std::ops::Range;
@@ -11,6 +11,7 @@ use parking_lot::Mutex;
 
 use crate::execution::Execution;
 use crate::{Result, SqlError, Value, number, time};
+use logbus_model::Warning;
 
 /// Maximum number of characters of a value in a message.
 const MAX_QUOTED_CHARS: usize = 40;
@@ -39,7 +40,7 @@ pub enum Conversion {
     Boolean,
     /// To a number that is true unless it is 0. It reads `true` and `false`, and refuses other words.
     Condition,
-    /// To one of SQLite's numbers, with a warning if that loses digits.
+    /// To one of SQLite's numbers. It reports a loss of digits.
     Arithmetic,
     /// Like `Arithmetic`, for an operation that needs the last digits of an integer.
     IntegerArithmetic,
@@ -53,19 +54,19 @@ pub enum Conversion {
     Seconds,
     /// To whole milliseconds.
     Milliseconds,
-    /// Like `Milliseconds`, with a warning for a date, whose differences are expected in days.
+    /// Like `Milliseconds`, and reports a date, whose differences are expected in days.
     Difference,
     /// Like `Time`, but other text stays unchanged.
     TimeOrText,
     /// To text.
     Text,
-    /// Like `Text`, for a test of equality with digits. It warns of what may be a binary number.
+    /// Like `Text`, for a test of equality with digits. It reports what may be a binary number.
     Digits,
     /// Like `Text`, and a time gets its [`time::canonical`] text.
     TimeText,
-    /// Like `TimeText`, for a test of equality with a time. It warns of a number.
+    /// Like `TimeText`, for a test of equality with a time. It reports a number.
     EqualTime,
-    /// Like `TimeText`, for a sort. It warns of anything else.
+    /// Like `TimeText`, for a sort. It reports anything else.
     SortedTime,
     /// Like `SortedTime`, for `<` and `>`. It refuses a number, and turns a word into NULL.
     ComparedTime,
@@ -90,7 +91,8 @@ pub enum Conversion {
 /// The state of a statement's conversions.
 #[derive(Default)]
 pub struct ConversionState {
-    warned: Mutex<HashMap<Conversion, HashSet<String>>>,
+    /// The labels that each problem was reported for.
+    reported: Mutex<HashMap<(&'static str, bool), HashSet<String>>>,
     /// For each label of [`Conversion::Uniform`], whether its first value was a number.
     is_number: Mutex<HashMap<String, bool>>,
 }
@@ -150,7 +152,7 @@ impl Conversion {
             (Cast | CastToReal, Value::Text(text)) if is_not_finite(text) => Ok(text.parse().ok().map(Value::Real)),
             (Cast | CastToReal, Value::Text(text)) if number::parse(text).is_none() => {
                 let hint = "write to_number({}), which is NULL for other text";
-                site.warn("which is not a number, so the cast reads only its leading digits", hint);
+                site.doubt("which is not a number, so the cast reads only its leading digits", hint);
                 Ok(None)
             }
             (CastToReal, _) => Ok(None),
@@ -243,7 +245,7 @@ impl Site<'_, '_> {
             )),
             Some(size) if DAYS.contains(&size) => {
                 let advice = hint("write {} * 86400000 for days, or epoch_ms({}) if it is milliseconds");
-                self.warn("which is read as milliseconds, and thus as a time in January 1970", advice);
+                self.doubt("which is read as milliseconds, and thus as a time in January 1970", advice);
                 Ok(())
             }
             _ => Ok(()),
@@ -257,7 +259,7 @@ impl Site<'_, '_> {
             _ => &[],
         };
         if matches!(binary.len(), 2 | 4 | 8) {
-            self.warn("which equals no digits", NAME_FORMAT);
+            self.doubt("which equals no digits", NAME_FORMAT);
         }
         as_text(self.value)
     }
@@ -274,12 +276,14 @@ impl Site<'_, '_> {
                 && matches!(text.as_bytes().get(4), None | Some(b'-')));
         match self.conversion {
             ComparedTime if is_number => return Err(self.fail("but is compared with a time as text", AS_TIME)),
-            EqualTime if is_number => self.warn("which equals no time as text", AS_TIME),
+            EqualTime if is_number => self.doubt("which equals no time as text", AS_TIME),
             ComparedTime if !starts_with_year => {
-                self.warn("which is not a time, so the comparison is NULL", AS_TEXT);
+                self.report("which is not a time, so the comparison is NULL", AS_TEXT, !may_be_time(self.value));
                 return Ok(Some(Value::Null));
             }
-            ComparedTime | SortedTime => self.warn("which is not a time, and is ordered as text", AS_TEXT),
+            ComparedTime | SortedTime => {
+                self.report("which is not a time, and is ordered as text", AS_TEXT, starts_with_year);
+            }
             _ => {}
         }
         Ok(as_text(self.value))
@@ -294,7 +298,7 @@ impl Site<'_, '_> {
         {
             if self.conversion == Difference && text.len() == "2026-11-22".len() {
                 let hint = "write julianday({}) on both sides for days, or epoch_ms({}) for milliseconds";
-                self.warn("and a difference of dates is in milliseconds", hint);
+                self.doubt("and a difference of dates is in milliseconds", hint);
             }
             let is_whole = matches!(self.conversion, Milliseconds | Difference);
             return Ok(Some(if is_whole { Value::Integer(time.as_millisecond()) } else { time::milliseconds(time) }));
@@ -331,10 +335,7 @@ impl Site<'_, '_> {
             )),
             Arithmetic | IntegerArithmetic | Time | Milliseconds | Difference => {
                 if digits.trim_matches(['-', '0', '.']).bytes().filter(u8::is_ascii_digit).count() > MAX_DOUBLE_DIGITS {
-                    self.warn(
-                        "and was rounded to 15 digits for arithmetic",
-                        "CAST({} AS REAL) rounds without a warning",
-                    );
+                    self.doubt("and was rounded to 15 digits for arithmetic", "write CAST({} AS REAL) to accept that");
                 }
                 Ok(digits.parse().ok().map(Value::Real))
             }
@@ -351,9 +352,7 @@ impl Site<'_, '_> {
         let is_time = matches!(self.value, Value::Text(text) if time::parse(text).is_some());
         let hint = match self.value {
             _ if is_time => "write epoch_ms({}) for its milliseconds",
-            Value::Text(text) if !text.contains(char::is_control) => {
-                "write to_number({}), which is NULL for other text, or compare with text"
-            }
+            value if is_readable(value) => "write to_number({}), which is NULL for other text, or compare with text",
             _ => NAME_FORMAT,
         };
         match self.conversion {
@@ -370,7 +369,8 @@ impl Site<'_, '_> {
                 "a condition is true, false or a number; write a comparison such as {} = 'yes', or {} IS NOT NULL",
             )),
             NumberOrText | Boolean | JoinedWithText | TextInJoin if !is_time => {
-                self.warn("which equals no number", hint);
+                // Text really is no number, but binary data may be one.
+                self.report("which equals no number", hint, is_readable(self.value));
                 Ok(None)
             }
             _ => Err(self.fail("but is used as a number", hint)),
@@ -397,34 +397,63 @@ impl Site<'_, '_> {
 
     /// Returns an error. `{}` in the hint stands for the label.
     fn fail(&self, problem: &str, hint: &str) -> SqlError {
-        // A warning about a hidden field may explain it better, and a failed statement prints none.
-        let mut hints = self.execution.update(|tally| tally.notes.clone());
-        hints.insert(0, fill_in(hint, &(self.label)()));
-        SqlError::failed(self.describe(problem), hints.join("; "))
+        SqlError::failed(self.describe(problem), fill_in(hint, &(self.label)()))
     }
 
-    fn warn(&self, problem: &str, hint: &str) {
-        let (label, mut warned) = ((self.label)(), self.execution.conversions.warned.lock());
-        let labels = warned.entry(self.conversion).or_default();
-        if !labels.contains(&*label) {
-            let warning = format!("{}; {}", self.describe(problem), fill_in(hint, &label));
-            self.execution.update(|tally| tally.notes.push(warning));
-            labels.insert(label.into_owned());
+    /// Marks the result as partial.
+    fn doubt(&self, problem: &'static str, hint: &str) {
+        self.report(problem, hint, false);
+    }
+
+    /// Reports a problem once for each expression. It is harmless if the value has no other reading.
+    fn report(&self, problem: &'static str, hint: &str, is_harmless: bool) {
+        let label = (self.label)();
+        let mut reported = self.execution.conversions.reported.lock();
+        let labels = reported.entry((problem, is_harmless)).or_default();
+        if labels.contains(&*label) {
+            return;
         }
+
+        let fact = self.describe(problem);
+        let hint = fill_in(hint, &label);
+        if is_harmless {
+            self.execution.warn(Warning::observation(format!("{fact}; {hint}")));
+        } else {
+            self.execution.report_doubt(fact, hint);
+        }
+        labels.insert(label.into_owned());
     }
 
     fn describe(&self, problem: &str) -> String {
-        let value = match self.value {
-            Value::Text(text) if !text.contains(char::is_control) => format!("the text '{}'", shorten(text)),
-            Value::Text(_) | Value::Blob(_) | Value::Null => "binary data".to_owned(),
-            number => format!("the number {}", shorten(&number::text(number).unwrap_or_default())),
-        };
+        let value = describe_value(self.value);
         match (self.label)() {
             label if label.starts_with('\'') && value.ends_with(&*label) || value == format!("the number {label}") => {
                 format!("the statement has {value}, {problem}")
             }
             label => format!("{label} has {value}, {problem}"),
         }
+    }
+}
+
+fn is_readable(value: &Value<'_>) -> bool {
+    matches!(value, Value::Text(text) if !text.contains(char::is_control))
+}
+
+/// Returns whether a value may be a time in an unknown format. Text without a digit, such as `n/a`, is none.
+pub(crate) fn may_be_time(value: &Value<'_>) -> bool {
+    match value {
+        Value::Null => false,
+        Value::Text(text) => text.contains(|c: char| c.is_ascii_digit()),
+        _ => true,
+    }
+}
+
+/// Quotes the start of a value for a message.
+pub(crate) fn describe_value(value: &Value<'_>) -> String {
+    match value {
+        Value::Text(text) if is_readable(value) => format!("the text '{}'", shorten(text)),
+        Value::Text(_) | Value::Blob(_) | Value::Null => "binary data".to_owned(),
+        number => format!("the number {}", shorten(&number::text(number).unwrap_or_default())),
     }
 }
 

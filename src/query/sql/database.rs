@@ -10,8 +10,11 @@ use rusqlite::hooks::{AuthAction, AuthContext, Authorization};
 use rusqlite::limits::Limit;
 use rusqlite::{Connection, Statement, params_from_iter};
 
+use crate::cluster_tables::unknown_offsets;
+use crate::columns::{Column, Source};
 use crate::error::sqlite_message;
 use crate::execution::{Execution, MAX_VALUE_BYTES};
+use crate::hidden_fields::without_record_prefix;
 use crate::snapshot::{Snapshot, find_topic, require_topic};
 use crate::statement::Query;
 use crate::table::{Input, TopicTable};
@@ -33,6 +36,8 @@ pub(crate) struct Database {
     connection: Connection,
     pub execution: Arc<Execution>,
     pub tables: Vec<Arc<TopicTable>>,
+    /// The query as it was written, except that names such as `record_key` are resolved.
+    pub plain_sql: String,
     /// The query with the conversions that its types need.
     pub sql: String,
     /// The columns of its result.
@@ -51,6 +56,7 @@ impl Database {
             connection,
             execution: Arc::clone(execution),
             tables: Vec::new(),
+            plain_sql: query.sql.clone(),
             sql: String::new(),
             columns: Vec::new(),
             is_trusted,
@@ -59,12 +65,18 @@ impl Database {
         for (name, table) in &query.tables {
             match table {
                 TableRef::Topic(topic, view) => database.add_topic(name, topic, view.clone(), query)?,
-                TableRef::Cluster(table) => database.add_cluster_table(name, *table)?,
+                TableRef::Cluster(table) => database.add_cluster_table(name, *table, &query.sql)?,
             }
         }
         // SQLite finds the other tables, since only it can distinguish them from aliases and common table expressions.
-        while let Some(error) = database.connection.prepare(&query.sql).err() {
+        while let Some(error) = database.connection.prepare(&database.plain_sql).err() {
             let message = sqlite_message(&error);
+            let unknown_column = message.strip_prefix("no such column: ");
+            if let Some(sql) = unknown_column.and_then(|name| without_record_prefix(&database.plain_sql, name)) {
+                database.plain_sql = sql;
+                continue;
+            }
+
             match message.strip_prefix("no such table: ") {
                 Some(topic) if database.tables.iter().all(|table| table.name != topic) => {
                     check_other_spellings(execution, &query.sql, topic)?;
@@ -73,8 +85,9 @@ impl Database {
                 _ => return Err(database.explain_error(&query.sql, error)),
             }
         }
+
         database.check_columns(&query.sql)?;
-        database.add_types(query)?;
+        database.add_types(&Query { sql: database.plain_sql.clone(), ..query.clone() })?;
         Ok(database)
     }
 
@@ -93,18 +106,21 @@ impl Database {
         Ok(())
     }
 
-    /// Reports the columns of a prepared statement that may not be what the user means.
+    /// Fails if a column of a prepared statement may not be what the user means.
     fn check_columns(&self, sql: &str) -> Result<()> {
-        let tokens = tokenize(sql);
-        let mut warnings = BTreeSet::new();
+        let names = hidden_fields::column_names(sql);
+        let is_named = |column: &Column| names.iter().any(|name| name.eq_ignore_ascii_case(&column.name));
         for table in &self.tables {
-            let used = table.used();
             if let Some(error) = table.schema.registry_error.clone().filter(|_| table.reads(Part::Value)) {
                 registry_outage::report(&self.execution, error)?;
             }
-            warnings.extend(hidden_fields::warnings(&table.snapshot.topic, &table.columns, used, &tokens));
+            hidden_fields::check(&table.snapshot.topic, &table.columns, table.used(), &names)?;
+
+            let mut fields = table.columns.iter().enumerate().filter(|(_, one)| matches!(one.source, Source::Field(_)));
+            let names_field = fields.any(|(index, field)| is_named(field) || index == table.time_column);
+            table.checks.lock().has_fields_only_in_star = !names_field;
         }
-        self.execution.update(|tally| tally.notes.extend(warnings));
+
         // The sample has decoded keys, whether or not the statement needs them.
         if !self.tables.iter().any(|table| table.reads(Part::Key)) {
             self.execution.engine.decoder.withdraw_warnings(Part::Key);
@@ -128,10 +144,18 @@ impl Database {
         Ok(())
     }
 
-    fn add_cluster_table(&self, name: &str, table: ClusterTable) -> Result<()> {
+    fn add_cluster_table(&self, name: &str, table: ClusterTable, sql: &str) -> Result<()> {
         let (name, columns, (rows, hidden)) = (quote_name(name), table.columns(), table.read(&self.execution)?);
         if !self.is_dry_run {
             hidden.iter().for_each(|(what, part)| self.execution.report_hidden(*part, what));
+
+            // With `*`, the error column is next to each NULL.
+            let names_offsets = || tokenize(sql).iter().any(|token| token.unquoted().to_lowercase().ends_with("_offset"));
+            if table == ClusterTable::Partitions
+                && let Some(shortfall) = unknown_offsets(&rows).filter(|_| names_offsets())
+            {
+                self.execution.update(|tally| tally.add_shortfall(shortfall));
+            }
         }
         let definitions: Vec<String> = columns.iter().map(|(name, kind)| kind.define(name)).collect();
         self.trusted(|connection| {

@@ -1,26 +1,24 @@
 //! The environment of a running statement: its cluster, limits, cancellation and counters.
 
-use std::collections::BTreeMap;
-use std::ops::Range;
 use std::pin::pin;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
-use serde::Serialize;
 use tokio::runtime::Handle;
 
 use crate::conversion::ConversionState;
 use crate::seen_schemas::SeenSchemas;
 use crate::spill::SpillMeter;
+use crate::tally::Tally;
 use crate::{Result, SqlError, WarningSink};
+use logbus_client::Cluster;
 use logbus_client::shortfall::{Part, Partial, Shortfall};
-use logbus_client::{At, Cluster};
-use logbus_model::{format, plural};
+use logbus_model::{Warning, format};
 use logbus_records::Decoder;
 use logbus_registry::RegistryClient;
-use logbus_transfer::bounded::{Omission, TRANSACTION_WAIT};
+use logbus_transfer::bounded::TRANSACTION_WAIT;
 
 /// Interval at which a wait for the cluster checks for cancellation.
 const CHECK_INTERVAL: Duration = Duration::from_millis(50);
@@ -41,6 +39,8 @@ pub struct Engine {
     pub runtime: Handle,
     /// Whether a query skips unavailable partitions instead of failing. [`Summary::shortfalls`] lists them.
     pub allow_partial: bool,
+    /// The zone of a time that a query spells without one, and uses as a TIMESTAMP. `None` is UTC.
+    pub time_zone: Option<String>,
     /// The limits for statements from other users.
     pub limits: Option<Limits>,
 }
@@ -62,7 +62,7 @@ pub struct Limits {
 /// Lets other threads watch and cancel a statement.
 #[derive(Debug, Default)]
 pub struct Control {
-    is_cancelled: AtomicBool,
+    is_cancelled: Arc<AtomicBool>,
     records: AtomicU64,
     bytes: AtomicU64,
     planned_offsets: AtomicU64,
@@ -81,6 +81,11 @@ pub struct Progress {
 }
 
 impl Control {
+    /// Creates the control of a statement that is cancelled once this flag is set.
+    pub fn cancelled_by(flag: &Arc<AtomicBool>) -> Control {
+        Control { is_cancelled: Arc::clone(flag), ..Control::default() }
+    }
+
     /// Makes the statement fail with [`SqlError::Cancelled`]. A continuous query ends without an error.
     pub fn cancel(&self) {
         self.is_cancelled.store(true, Relaxed);
@@ -102,7 +107,7 @@ impl Control {
 }
 
 /// The figures of a finished statement.
-#[derive(Clone, Debug, Default, Serialize)]
+#[derive(Clone, Debug, Default)]
 pub struct Summary {
     /// Number of rows in the result.
     pub rows: u64,
@@ -112,94 +117,11 @@ pub struct Summary {
     pub scanned_bytes: u64,
     /// Number of records whose key or value was needed and could not be decoded.
     pub undecodable_records: u64,
-    /// Number of records that a continuous query dropped, because of a closed window or an unusable event time.
-    pub late_records: u64,
-    /// The parts of the cluster that the result lacks, each with the reason.
+    /// What the result lacks or may have wrong, each with the reason.
     pub shortfalls: Vec<Shortfall>,
-    /// Things that the user should know.
-    pub warnings: Vec<String>,
+    pub warnings: Vec<Warning>,
     /// Elapsed time, in milliseconds.
     pub took_ms: u64,
-}
-
-/// The things that went wrong without failing the statement.
-#[derive(Default)]
-pub(crate) struct Tally {
-    pub undecodable: u64,
-    /// The position of the first undecodable record, and the reason.
-    pub first_undecodable: Option<String>,
-    /// Number of JSON paths that were applied to other text.
-    pub not_json: u64,
-    /// Number of values that `epoch_ms` could not read.
-    pub not_time: u64,
-    /// Number of offsets in each partition that retention deleted before they were read.
-    pub deleted: BTreeMap<At, u64>,
-    held_back: BTreeMap<At, Range<i64>>,
-    pub late: u64,
-    /// Number of records that were dropped, because their event time was too far in the future.
-    pub future: u64,
-    /// The position and event time of the first of them.
-    pub first_future: Option<String>,
-    pub notes: Vec<String>,
-    /// What the result lacks, by its subject.
-    missing: BTreeMap<String, Shortfall>,
-}
-
-impl Tally {
-    /// Notes offsets behind an open transaction. `is_partial` means that committed records are among them.
-    pub(crate) fn add_held_back(&mut self, at: At, offsets: Range<i64>, is_partial: bool) {
-        if is_partial {
-            let reason = "they are committed, but follow an open transaction";
-            self.add_missing(Part::Records, newest_records(&at.0), reason);
-        }
-        self.held_back.insert(at, offsets);
-    }
-
-    fn add_missing(&mut self, part: Part, subject: String, reason: &str) {
-        let shortfall = Shortfall::new(part, format!("{subject}: {reason}"), "");
-        self.missing.insert(subject, shortfall);
-    }
-
-    /// Returns whether an open transaction is known to hide committed records of a topic.
-    pub(crate) fn is_cut_short(&self, topic: &str) -> bool {
-        self.missing.contains_key(&newest_records(topic))
-    }
-
-    pub(crate) fn warnings(&self) -> Vec<String> {
-        let count = |count: u64, noun| plural(format::grouped(count), noun);
-        let mut warnings = self.notes.clone();
-        if let Some(first) = &self.first_undecodable {
-            warnings.push(format!(
-                "{} could not be decoded and gave NULLs; the first is {first}",
-                count(self.undecodable, "record")
-            ));
-        }
-        if self.not_json > 0 {
-            warnings.push(format!("{} gave NULL because the data was not JSON", count(self.not_json, "path lookup")));
-        }
-        if self.not_time > 0 {
-            warnings.push(format!("epoch_ms gave NULL for {} in no known time format", count(self.not_time, "value")));
-        }
-        let held_back = Omission::held_back(self.held_back.iter().map(|(at, offsets)| (at, offsets.clone())));
-        warnings.extend(held_back.iter().chain(&Omission::deleted(&self.deleted)).map(Omission::to_string));
-        if self.late > 0 {
-            warnings.push(format!(
-                "dropped {}: the window was closed, or the event time was NULL",
-                count(self.late, "late record")
-            ));
-        }
-        if let Some(first) = &self.first_future {
-            warnings.push(format!(
-                "dropped {} with an event time further in the future than tumble's max_ahead; the first is {first}",
-                count(self.future, "record")
-            ));
-        }
-        warnings
-    }
-}
-
-fn newest_records(topic: &str) -> String {
-    format!("the newest records of {topic}")
 }
 
 /// The state of one statement, which its tables and functions share.
@@ -304,11 +226,13 @@ impl Execution {
     }
 
     /// Adds a warning, unless the statement already has it.
-    pub(crate) fn note(&self, warning: String) {
-        let notes = &mut self.tally.lock().notes;
-        if !notes.contains(&warning) {
-            notes.push(warning);
-        }
+    pub(crate) fn warn(&self, warning: Warning) {
+        self.tally.lock().add_warning(warning);
+    }
+
+    /// Marks the result as partial, because the statement may have read some records wrongly.
+    pub(crate) fn report_doubt(&self, fact: String, hint: impl Into<String>) {
+        self.tally.lock().add_shortfall(Shortfall::new(Part::Records, fact, hint));
     }
 
     /// Marks the result as partial because of ACLs. That is no failure, since a retry would give the same rows.
@@ -332,7 +256,7 @@ impl Execution {
             if !self.engine.allow_partial {
                 return Err(SqlError::Unavailable(shortfall.fact));
             }
-            self.tally.lock().missing.insert(shortfall.fact.clone(), shortfall);
+            self.tally.lock().add_shortfall(shortfall);
         }
         Ok(value)
     }
@@ -366,9 +290,8 @@ impl Execution {
             rows,
             scanned_records: self.control.records.load(Relaxed),
             scanned_bytes: self.control.bytes.load(Relaxed),
-            undecodable_records: tally.undecodable,
-            late_records: tally.late + tally.future,
-            shortfalls: tally.missing.values().cloned().collect(),
+            undecodable_records: tally.undecodable.count,
+            shortfalls: tally.shortfalls(),
             warnings: tally.warnings(),
             took_ms: u64::try_from(self.started.elapsed().as_millis()).unwrap_or(u64::MAX),
         }

@@ -68,7 +68,7 @@ pub(crate) fn describe(database: &Database) -> Listing {
         if let Some((partition, reason)) = snapshot.unavailable().next() {
             let note =
                 format!("fields may be missing, because {}-{partition} was not sampled: {reason}", snapshot.topic);
-            database.execution.update(|tally| tally.notes.push(note));
+            database.execution.warn(logbus_model::Warning::observation(note));
         }
     }
     for ResultColumn { name, kind } in database.columns.clone() {

@@ -12,6 +12,7 @@ use rusqlite::functions::{Context, FunctionFlags};
 use rusqlite::types::{Value as SqliteValue, ValueRef};
 
 use crate::copies::layout::{LOOKUP_KEY, lookup_key};
+use crate::conversion::{describe_value, may_be_time};
 use crate::execution::Execution;
 use crate::json::{self, NotJson, Step};
 use crate::{Value, number, time};
@@ -56,9 +57,10 @@ pub(crate) fn register(connection: &Connection, execution: &Arc<Execution>) -> r
     })?;
     let for_tally = Arc::clone(execution);
     connection.create_scalar_function("epoch_ms", 1, flags, move |context| {
-        let time = Value::from(context.get_raw(0)).as_time();
-        if time.is_none() && context.get_raw(0) != ValueRef::Null {
-            for_tally.update(|tally| tally.not_time += 1);
+        let value = Value::from(context.get_raw(0));
+        let time = value.as_time();
+        if time.is_none() && may_be_time(&value) {
+            for_tally.update(|tally| tally.not_time.add(|| describe_value(&value)));
         }
         Ok(time)
     })?;
@@ -88,7 +90,7 @@ fn extract<'a>(context: &'a Context<'_>, execution: &Execution) -> rusqlite::Res
         (found, _) => Ok(found),
     });
     Ok(found.unwrap_or_else(|NotJson| {
-        execution.update(|tally| tally.not_json += 1);
+        execution.update(|tally| tally.not_json.add(|| describe_value(&Value::from_bytes(bytes))));
         None
     }))
 }

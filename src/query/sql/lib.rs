@@ -43,12 +43,14 @@ mod statement;
 mod stored_columns;
 mod table;
 mod table_ref;
+mod tally;
 mod time;
 pub mod tokens;
 mod topic_schema;
 mod typing;
 mod value_type;
 mod vtab;
+mod zone;
 
 pub use columns::ColumnType;
 pub use continuous::FollowOptions;

@@ -9,6 +9,7 @@ use crate::execution::Execution;
 use crate::explain::{Listing, describe, explain};
 use crate::snapshot::{Snapshot, require_topic};
 use crate::statement::Statement;
+use crate::zone;
 use crate::{Control, Engine, Result, RowSink, SqlError, Summary, TopicSchema};
 use logbus_model::TimestampMs;
 
@@ -19,7 +20,10 @@ impl Engine {
     /// [`SqlError`] if the statement is invalid or cannot be completed. The sink may already have some rows.
     pub fn run(&self, statement: &str, control: &Arc<Control>, sink: &mut dyn RowSink) -> Result<Summary> {
         let execution = Execution::new(self, control);
-        let rows = match Statement::parse(statement, TimestampMs::now().0)? {
+        let now_ms = TimestampMs::now().0;
+        let resolved = self.time_zone.as_ref().map(|name| zone::resolve_conversions(statement, name, now_ms));
+
+        let rows = match Statement::parse(resolved.transpose()?.as_deref().unwrap_or(statement), now_ms)? {
             Statement::Select(query) => {
                 execution.wait_for_transactions();
                 select(&Database::open(&execution, &query, false)?, sink)?

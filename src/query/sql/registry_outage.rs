@@ -6,6 +6,7 @@ use std::time::Duration;
 use crate::execution::Execution;
 use crate::{Result, SqlError};
 use logbus_client::shortfall::Part;
+use logbus_model::Warning;
 use logbus_registry::RegistryError;
 
 /// Time between attempts.
@@ -22,7 +23,7 @@ pub(crate) fn wait_for_retry(execution: &Execution, attempt: u64) -> Result<bool
         return report(execution, error).map(|()| false);
     };
     if attempt.is_multiple_of(ATTEMPTS_PER_WARNING) {
-        warn(&format!("waiting for the Schema Registry: {error}"));
+        warn(&Warning::retry(format!("waiting for the Schema Registry: {error}")));
     }
     execution.engine.decoder.retry_registry();
     execution.wait(async { tokio::time::sleep(RETRY_INTERVAL).await }).map(|()| true)

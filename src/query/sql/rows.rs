@@ -6,7 +6,8 @@ use std::ops::ControlFlow;
 use rusqlite::types::{Value as SqliteValue, ValueRef};
 
 use crate::{ColumnType, json, number, time};
-use logbus_model::base64_encode;
+use logbus_client::shortfall::Shortfall;
+use logbus_model::{Warning, base64_encode};
 
 /// The name of the only member of the JSON object that holds binary data.
 pub(crate) const BASE64: &str = "base64";
@@ -51,7 +52,10 @@ pub trait RowSink {
     }
 
     /// Receives a warning from a continuous query. Other statements return theirs at the end.
-    fn warn(&mut self, _message: &str) {}
+    fn warn(&mut self, _warning: &Warning) {}
+
+    /// Receives what the result of a continuous query lacks so far. Its summary has that again.
+    fn lack(&mut self, _shortfall: &Shortfall) {}
 
     /// Returns the receiver of the warnings that a continuous query has while it computes a row.
     fn warning_sink(&self) -> WarningSink {
@@ -60,7 +64,7 @@ pub trait RowSink {
 }
 
 /// A receiver of warnings.
-pub type WarningSink = Box<dyn Fn(&str) + Send + Sync>;
+pub type WarningSink = Box<dyn Fn(&Warning) + Send + Sync>;
 
 impl<'a> Value<'a> {
     /// Returns text if the bytes are UTF-8, and a blob otherwise.

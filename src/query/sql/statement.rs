@@ -12,6 +12,8 @@ use logbus_ops::times::{parse_duration, parse_time};
 const MAX_BYTES: usize = 1 << 20;
 /// Maximum size and grace period of a window: ten years.
 const MAX_WINDOW_MS: i64 = 10 * 365 * 86_400_000;
+/// The default of `grace`. The records of several producers are never quite in order.
+const DEFAULT_GRACE_MS: i64 = 5_000;
 /// The default of `max_ahead`: a year. It catches times in the wrong unit, and allows those of planned events.
 const DEFAULT_MAX_AHEAD_MS: i64 = 365 * 86_400_000;
 /// The keywords that can follow a table that has no alias.
@@ -50,7 +52,7 @@ pub(crate) enum Statement {
 }
 
 /// A query in SQLite's dialect.
-#[derive(Debug, Default, PartialEq)]
+#[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct Query {
     pub sql: String,
     /// Whether the rows become records.
@@ -252,15 +254,15 @@ fn parse_tumble(arguments: &[Argument]) -> Result<Tumble> {
     let [(None, size), options @ ..] = arguments else { return Err(invalid("needs a window size")) };
     let mut tumble = Tumble {
         size_ms: milliseconds(size)?,
-        grace_ms: 0,
+        grace_ms: DEFAULT_GRACE_MS,
         max_ahead_ms: DEFAULT_MAX_AHEAD_MS,
-        time: "timestamp".to_owned(),
+        time: None,
     };
     for (name, value) in options {
         match name.as_deref() {
             Some("grace") => tumble.grace_ms = milliseconds(value)?,
             Some("max_ahead") => tumble.max_ahead_ms = milliseconds(value)?,
-            Some("time") => tumble.time.clone_from(value),
+            Some("time") => tumble.time = Some(value.clone()),
             _ => return Err(invalid("has only the options grace, max_ahead and time")),
         }
     }

@@ -15,7 +15,7 @@ use crate::snapshot::Snapshot;
 use crate::stored_columns::StoredColumns;
 use crate::table_ref::{Tumble, View};
 use crate::tokens::quote_name;
-use crate::{Result, SqlError, TopicSchema, registry_outage};
+use crate::{Result, SqlError, TopicSchema, hidden_fields, registry_outage};
 use logbus_client::At;
 use logbus_records::Part;
 use logbus_transfer::fetch::Chunk;
@@ -63,6 +63,17 @@ pub enum Input {
     DryRun(Vec<Vec<(At, Range<i64>)>>),
 }
 
+/// Returns the index of the column that `time => 'name'` selects.
+fn find_time_column(topic: &str, columns: &[Column], name: &str) -> Result<Option<usize>> {
+    let find = |name: &str| {
+        columns.iter().position(|column| column.name.eq_ignore_ascii_case(name) && !column.name.starts_with("window_"))
+    };
+    let Some(index) = find(name) else { return Ok(hidden_fields::record_column(name).and_then(find)) };
+
+    hidden_fields::check(topic, columns, ColumnSet::default().with(index), &[name.to_owned()])?;
+    Ok(Some(index))
+}
+
 impl TopicTable {
     pub(crate) fn new(
         name: &str,
@@ -74,9 +85,7 @@ impl TopicTable {
     ) -> Result<TopicTable> {
         let columns = stored.apply(columns::of(&schema, &view));
         let time_column = match &view {
-            View::Tumble(Tumble { time, .. }) => columns
-                .iter()
-                .position(|column| column.name.eq_ignore_ascii_case(time) && !column.name.starts_with("window_"))
+            View::Tumble(Tumble { time: Some(time), .. }) => find_time_column(&snapshot.topic, &columns, time)?
                 .ok_or_else(|| {
                     if let Some(error) = schema.registry_error.clone() {
                         return registry_outage::failure(execution, error);

@@ -25,8 +25,8 @@ pub struct Tumble {
     pub grace_ms: i64,
     /// The time by which an event time may be ahead of the clock in a continuous query.
     pub max_ahead_ms: i64,
-    /// The column with the event time.
-    pub time: String,
+    /// The column with the event time, if the statement names one.
+    pub time: Option<String>,
 }
 
 impl Tumble {

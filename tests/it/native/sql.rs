@@ -50,8 +50,12 @@ impl Cli {
 
     /// Returns the rows of a query as arrays.
     fn rows(&self, statement: &str) -> Value {
+        self.rows_with_exit(0, statement)
+    }
+
+    fn rows_with_exit(&self, code: i32, statement: &str) -> Value {
         let ran = self.sql(statement);
-        assert_eq!(ran.code, 0, "{statement}\n{}", ran.err);
+        assert_eq!(ran.code, code, "{statement}\n{}", ran.err);
         let row = |line| {
             serde_json::from_str::<Value>(line).unwrap().as_object().unwrap().values().cloned().collect::<Value>()
         };
@@ -59,8 +63,11 @@ impl Cli {
     }
 
     fn start(&self, name: &str, statement: &str) -> Running {
-        let words = ["sql", "--name", name, statement, "--idle-timeout", "1h", "-b", &self.0];
-        let mut child = logbus(words).stderr(Stdio::piped()).spawn().unwrap();
+        self.spawn(&["--name", name, statement, "--idle-timeout", "1h"])
+    }
+
+    fn spawn(&self, arguments: &[&str]) -> Running {
+        let mut child = logbus(["sql", "-b", &self.0]).args(arguments).stderr(Stdio::piped()).spawn().unwrap();
         Running { err: collect(child.stderr.take().unwrap()), child: KillOnDrop(child) }
     }
 
@@ -81,7 +88,7 @@ fn shop() -> (Broker, Cli) {
         (0, 3_000, "b", Some(r#"{"amount":2.5}"#)),
         (0, 2_000, "a", Some(r#"{"amount":30}"#)),
         (0, 4_000, "b", None),
-        (1, 1_500, "c", Some(r#"{"amount":7,"#)),
+        (1, 1_500, "c", Some("{}")),
         (1, 1_800, "a", Some(r#"{"amount":40}"#)),
     ];
     cli.produce("orders", &orders);
@@ -127,13 +134,77 @@ fn queries_see_fields_last_values_joins_and_cluster_state() {
     );
     assert_eq!(joined.out, "N\n9\n");
     assert!(joined.err.starts_with("scanned 8 records "), "each topic is read once: {}", joined.err);
-    let warned = cli.sql("SELECT amount FROM orders").err;
-    assert!(warned.contains("1 record could not be decoded") && warned.contains("orders-1 at offset 0"), "{warned}");
-    assert_eq!(cli.sql("SELECT key FROM orders").err, "", "unused values are not decoded");
     let script = "\u{feff}SELECT value_Key k, timestamp t, NULL n FROM orders WHERE k NOT NULL;\r\nSELECT missing;";
     let ran = cli.run(&["sql", "-o", "csv"], script);
     assert_eq!((ran.code, ran.out.as_str()), (1, "k,t,n\n'=x,1970-01-01T00:00:01.000Z,\n"), "{}", ran.err);
     assert!(ran.err.contains("error: line 2: no such column: missing"), "{}", ran.err);
+}
+
+#[test]
+fn a_result_is_partial_if_it_needs_a_field_of_an_undecodable_record() {
+    let (_broker, cli) = shop();
+    cli.produce("orders", &[(1, 5_000, "d", Some(r#"{"amount":7,"#))]);
+
+    assert_eq!(cli.rows_with_exit(4, "SELECT sum(amount) FROM orders"), json!([[82.5]]));
+    assert_eq!(cli.rows_with_exit(4, "SELECT sum(value ->> 'amount') FROM orders"), json!([[82.5]]));
+    let err = cli.sql("SELECT amount FROM orders").err;
+    assert!(err.contains("1 record could not be decoded") && err.contains("orders-1 at offset 2"), "{err}");
+
+    for statement in ["key FROM orders", "* FROM orders", "sum(amount) FROM orders WHERE json_valid(value)"] {
+        let ran = cli.sql(&format!("SELECT {statement}"));
+        assert_eq!((ran.code, ran.err.as_str()), (0, ""), "{statement}");
+    }
+}
+
+#[test]
+fn latest_is_partial_while_a_tombstone_misses_the_partition_of_a_value() {
+    let (_broker, cli) = shop();
+    let keys = "SELECT key FROM latest('orders') ORDER BY 1";
+    assert!(cli.sql(keys).err.contains("has 1 key in several partitions"));
+
+    cli.produce("orders", &[(0, 5_000, "c", None)]);
+    assert_eq!(cli.rows_with_exit(4, keys), json!([["a"]]));
+    cli.produce("orders", &[(1, 5_000, "c", None)]);
+    assert_eq!(cli.rows(keys), json!([["a"]]));
+}
+
+#[test]
+fn a_query_that_is_stopped_says_how_far_it_got() {
+    let (_broker, cli) = shop();
+    let endless = "WITH RECURSIVE r(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM r) SELECT i FROM r";
+    let start = |out: Stdio| {
+        let mut child = logbus(["sql", "-b", &cli.0, endless]).stdout(out).stderr(Stdio::piped()).spawn().unwrap();
+        Running { err: collect(child.stderr.take().unwrap()), child: KillOnDrop(child) }
+    };
+    let expect = |mut running: Running, code: i32, message: &str| {
+        assert_eq!(wait_for_exit(&mut running.child).unwrap().code(), Some(code), "{:?}", running.err);
+        assert!(wait_until(|| running.err.lock().unwrap().contains(message)), "{:?}", running.err);
+    };
+
+    let mut signalled = start(Stdio::piped());
+    let out = collect(signalled.child.stdout.take().unwrap());
+    assert!(wait_until(|| !out.lock().unwrap().is_empty()));
+    signal_term(signalled.child.id());
+    expect(signalled, 4, "the query was interrupted after");
+
+    let mut closed = start(Stdio::piped());
+    drop(closed.child.stdout.take());
+    expect(closed, 0, "");
+
+    let full = std::fs::File::options().write(true).open("/dev/full").unwrap();
+    expect(start(full.into()), 1, "cannot write the result after 0 rows");
+}
+
+#[test]
+fn a_window_waits_for_records_that_are_slightly_out_of_order() {
+    let (_broker, cli) = shop();
+    let follow = |tumble: &str| {
+        let statement = format!("SELECT count(*) FROM tumble('out', {tumble}) GROUP BY window_start LIMIT 1");
+        cli.run(&["sql", "--follow", "--from-beginning", &statement, "-o", "name"], "").out
+    };
+
+    cli.produce("out", &[(0, 1, "a", None), (0, 1_001, "b", None), (0, 999, "c", None), (0, 6_000, "d", None)]);
+    assert_eq!(follow("'1s'"), "2\n");
 }
 
 #[test]
@@ -180,7 +251,7 @@ fn a_named_query_resumes_its_open_windows_and_fences_an_older_instance() {
     let mut third = cli.start("counts", insert);
     assert_eq!(wait_for_exit(&mut second.child).unwrap().code(), Some(1));
     let err = wait_for_output(&second.err);
-    assert!(err.contains("another instance has taken over") && err.contains("dropped 1 late record"), "{err}");
+    assert!(err.contains("another instance has taken over") && err.contains("1 record had a closed window"), "{err}");
     cli.produce("orders", &[(0, 9_000, "g", None), (1, 9_000, "h", None)]);
     cli.wait_for_rows(output, &json!([[1000, 3], [2000, 2], [3000, 2], [4000, 2]]));
     signal_term(third.child.id());
@@ -207,7 +278,7 @@ fn an_offline_partition_fails_the_query_or_marks_it_as_partial() {
     assert!(failed.err.contains("cannot read t-1"), "{}", failed.err);
     let partial = cli.run(&["sql", "SELECT key FROM t", "--allow-partial", "-o", "name"], "");
     assert_eq!((partial.code, partial.out.as_str()), (4, "a\n"));
-    assert!(partial.err.contains("it lacks:\n  t-1"), "{}", partial.err);
+    assert!(partial.err.contains("is partial:\n  t-1"), "{}", partial.err);
     assert_eq!(cli.rows("SELECT key FROM t WHERE partition = 0"), json!([["a"]]));
 }
 
@@ -247,7 +318,7 @@ fn cluster_tables_are_partial_if_acls_hide_a_topic_or_a_group() {
     cli.done("acls add --topic hr --allow User:other --operation read", "");
     assert!(wait_until(|| codes() == [0, 4, 4, 4, 4]), "{:?}", codes());
     let ran = cli.run(&["sql", "SELECT topic FROM topics() WHERE NOT internal", "-o", "name"], "");
-    assert!(ran.out == "shop\n" && ran.err.contains("it lacks:\n  some topics"), "{}{}", ran.out, ran.err);
+    assert!(ran.out == "shop\n" && ran.err.contains("is partial:\n  some topics"), "{}{}", ran.out, ran.err);
     assert_eq!(cli.sql("DESCRIBE topics()").code, 0);
 }
 
@@ -261,15 +332,24 @@ fn regexp_matches_the_text_of_a_number() {
 }
 
 #[test]
-fn a_name_that_hides_a_field_gets_a_warning() {
+fn a_name_of_both_the_record_and_a_field_is_refused() {
     let (_broker, cli) = shop();
-    cli.produce("out", &[(0, 1, "a", Some(r#"{"ID":1,"id":2,"value":10}"#))]);
-    let warning = |columns| cli.sql(&format!("SELECT {columns} FROM out")).err;
-    assert!(warning("\"id\"").contains("id selects the field ID; for the field id, write value_id"));
-    assert!(warning("avg(value)").contains("the record's value; for the field value, write value_value"));
-    for columns in ["*", "ID AS id", "value ->> 'value'", "value, value_value"] {
-        assert_eq!(warning(columns), "", "{columns}");
+    cli.produce("out", &[(0, 1, "a", Some(r#"{"ID":1,"id":2,"value":10,"key":"inner","offset":7,"timestamp":9}"#))]);
+    for (statement, hint) in [
+        ("\"id\" FROM out", "write value_id for that field, or ID for the field ID"),
+        ("avg(value) FROM out", "write value_value for that field, or record_value for the record's value"),
+        ("1 FROM out o WHERE o.key = 'inner'", "write value_key"),
+        ("1 FROM tumble('out', '1s', time => 'timestamp')", "write value_timestamp"),
+    ] {
+        let ran = cli.sql(&format!("SELECT {statement}"));
+        assert!(ran.code == 1 && ran.err.contains(hint), "{statement}\n{}", ran.err);
     }
+
+    for columns in ["*", "ID AS id", "value ->> 'value'", "json_valid(value)", "value, value_value"] {
+        assert_eq!(cli.sql(&format!("SELECT {columns} FROM out LIMIT 1 OFFSET 0")).err, "", "{columns}");
+    }
+    let both = "SELECT o.record_key, value_key, record_offset FROM out o WHERE record_timestamp = 1";
+    assert_eq!(cli.rows(both), json!([["a", "inner", 0]]));
 }
 
 #[test]
@@ -277,7 +357,7 @@ fn an_event_time_far_in_the_future_is_dropped_and_closes_no_window() {
     let (_broker, cli) = shop();
     cli.done("topics create events", "");
     cli.done("produce events", "{\"t\":1000}\n{\"t\":1700000000000000}\n");
-    let insert = "INSERT INTO out SELECT window_start AS start, count(*) AS n FROM tumble('events', '1s', time => 't') GROUP BY 1";
+    let insert = "INSERT INTO out SELECT window_start AS start, count(*) AS n FROM tumble('events', '1s', time => 't', grace => '0s') GROUP BY 1";
     let running = cli.start("counts", insert);
     assert!(wait_until(|| running.err.lock().unwrap().contains("max_ahead; the first is events-0 at offset 1")));
     cli.done("produce events", "{\"t\":1500}\n{\"t\":2000}\n{\"t\":3000}\n");
@@ -289,7 +369,7 @@ fn a_value_of_another_type_than_the_sample_is_the_same_in_every_table() {
     let (_broker, cli) = shop();
     let mut records = vec![(0, 1, "usual", Some(r#"{"zip":5,"name":"a"}"#)); 300];
     records[150] = (0, 1, "odd", Some(r#"{"zip":"01234","name":7}"#));
-    records[299].1 = 5_000;
+    records[299].1 = 6_000;
     cli.produce("out", &records[..200]);
     cli.produce("out", &records[200..]);
     assert_eq!(cli.rows("DESCRIBE out")[6], json!(["zip", "INTEGER", "field zip"]));
@@ -308,7 +388,7 @@ fn a_lookup_of_a_key_by_a_number_does_not_compare_every_pair() {
     cli.done("topics create customers", "");
     cli.done("produce customers -k :", &(0..50).map(|id| format!("{id:02}:plain\n")).collect::<String>());
     cli.done("produce out", &(0..60).map(|id| format!("{{\"id\":{id}}}\n")).collect::<String>());
-    // A warning counts the paths that are applied to plain text, and thus the pairs that are compared.
+    // A shortfall counts the paths that are applied to plain text, and thus the pairs that are compared.
     let on = "c.value ->> o.id IS NULL AND c.key = o.id";
     for (statement, expected) in [
         (format!("SELECT count(c.key) FROM out o LEFT JOIN latest('customers') c ON {on}"), "50\n"),

@@ -166,7 +166,8 @@ class Suite:
     def test_windows_close_by_the_timestamps_of_the_records(self) -> None:
         self.create("clicks", [])
         records = [{"partition": 0, "timestamp": s * 1000, "key": "k", "value": "v"} for s in (60, 130, 119, 200, 900)]
-        self.run("produce", "clicks", "--input-format", "json", stdin="\n".join(map(json.dumps, records)))
+        lines = "\n".join(map(json.dumps, records))
+        self.run("produce", "clicks", "--input-format", "json", "--allow-partial", stdin=lines)
         query = """SELECT window_start, count(*) AS n
             FROM TUMBLE(TABLE clicks, DESCRIPTOR(`timestamp`), INTERVAL '1' MINUTE)
             GROUP BY window_start, window_end LIMIT 2"""

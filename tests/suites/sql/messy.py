@@ -123,7 +123,8 @@ def check(testbed: Testbed, registry: list[str], query: Query, expected: Rows | 
     if done.returncode == 1 and "error: " in done.stderr:
         is_expected = expected is None or query.may_fail
         return Outcome(query, "refused as expected" if is_expected else "refused", done.stderr.strip())
-    if done.returncode != 0:
+    # A result that reports messy records as partial must still have the right rows.
+    if done.returncode not in (0, 4):
         return Outcome(query, "wrong", f"exited with {done.returncode}: {done.stderr.strip()}")
     if expected is None:
         return Outcome(query, "wrong", f"it must fail, but printed {done.stdout.strip()}")

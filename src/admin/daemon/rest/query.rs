@@ -5,10 +5,12 @@ use std::time::Duration;
 use axum::Json;
 use axum::extract::rejection::{JsonRejection, PathRejection};
 use axum::extract::{Path, State};
+use axum::http::HeaderMap;
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 
 use super::cluster::{ClusterPath, cluster_id_of, resolve_cluster};
+use super::evidence;
 use super::resource::{Base, Resource};
 use crate::Daemon;
 use crate::clusters::Caller;
@@ -30,9 +32,12 @@ pub(crate) struct QueryRequest {
     /// One `SELECT`, `EXPLAIN`, `DESCRIBE` or `SHOW` statement, in the dialect of `logbus sql`.
     #[cfg_attr(test, schema(example = "SELECT key, count(*) AS records FROM orders GROUP BY key"))]
     statement: String,
-    /// Whether to skip unavailable partitions instead of failing. `summary.missing` lists them.
+    /// Whether to return a result that lacks records, instead of failing. `summary.missing` says what it lacks.
     #[serde(default)]
     allow_partial: bool,
+    /// The zone of a time that the statement spells without one, and uses as a TIMESTAMP. Defaults to UTC.
+    #[cfg_attr(test, schema(example = "Europe/Paris"))]
+    time_zone: Option<String>,
     /// Maximum number of rows to return.
     #[cfg_attr(test, schema(minimum = 1, maximum = 10000, default = 1000))]
     max_rows: Option<usize>,
@@ -74,8 +79,7 @@ pub(crate) struct QuerySummary {
     scanned_bytes: u64,
     /// The number of records that gave NULLs, because they could not be decoded.
     undecodable_records: u64,
-    /// The parts of the cluster that a partial result lacks, each with the reason. Committed records behind an open
-    /// transaction are listed even without `allow_partial`.
+    /// What a partial result lacks, each with the reason. What ACLs hide is listed even without `allow_partial`.
     missing: Vec<String>,
     warnings: Vec<String>,
     took_ms: u64,
@@ -84,7 +88,8 @@ pub(crate) struct QuerySummary {
 impl TryFrom<QueryRequest> for Query {
     type Error = Problem;
 
-    fn try_from(QueryRequest { statement, allow_partial, max_rows, timeout_ms }: QueryRequest) -> ApiResult<Query> {
+    fn try_from(request: QueryRequest) -> ApiResult<Query> {
+        let QueryRequest { statement, allow_partial, time_zone, max_rows, timeout_ms } = request;
         let out_of_range = |name, max| Problem::bad_request(format!("invalid {name}: must be between 1 and {max}"));
         let max_rows = max_rows.unwrap_or(DEFAULT_ROWS);
         let timeout = timeout_ms.map_or(MAX_TIME, Duration::from_millis);
@@ -94,7 +99,7 @@ impl TryFrom<QueryRequest> for Query {
         if timeout.is_zero() || timeout > MAX_TIME {
             return Err(out_of_range("timeout_ms", MAX_TIME.as_millis()));
         }
-        Ok(Query { statement, allow_partial, max_rows, timeout })
+        Ok(Query { statement, allow_partial, time_zone, max_rows, timeout })
     }
 }
 
@@ -109,6 +114,7 @@ impl From<Summary> for QuerySummary {
         let Summary { scanned_records, scanned_bytes, undecodable_records, shortfalls, warnings, took_ms, .. } =
             summary;
         let missing = logbus_client::shortfall::facts(&shortfalls);
+        let warnings = warnings.into_iter().map(|warning| warning.text).collect();
         QuerySummary { scanned_records, scanned_bytes, undecodable_records, missing, warnings, took_ms }
     }
 }
@@ -124,7 +130,7 @@ pub(crate) async fn run_query(
     base: Base,
     path: Result<Path<ClusterPath>, PathRejection>,
     body: Result<Json<QueryRequest>, JsonRejection>,
-) -> ApiResult<Json<Resource<QueryData>>> {
+) -> ApiResult<(HeaderMap, Json<Resource<QueryData>>)> {
     let (Path(path), Json(request)) = (path?, body?);
     let query = Query::try_from(request)?;
     let (cluster, _) = resolve_cluster(&state, &base, cluster_id_of(&path), Topics::None).await?;
@@ -137,5 +143,7 @@ pub(crate) async fn run_query(
             .map_err(|error| Problem::internal(format!("internal error: the rows are not valid JSON: {error}")))?,
         summary: summary.into(),
     };
-    Ok(Json(Resource::new("KafkaQueryResult", &cluster.join("query"), data)))
+
+    let partial = evidence::partial(data.is_truncated || !data.summary.missing.is_empty());
+    Ok((partial, Json(Resource::new("KafkaQueryResult", &cluster.join("query"), data))))
 }

@@ -9,16 +9,14 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use parking_lot::Mutex;
-
-use self::row_format::RowFormat;
+use self::row_format::{RowFormat, check_output, rows};
 use crate::connection::{ConnectionArgs, with_io_thread};
 use crate::decoding::{Decoding, print_warnings};
 use crate::error::{CliError, Exit};
-use crate::interrupt::interrupted;
 use crate::output::Output;
 use crate::reporter::Reporter;
 use crate::{display, note};
+use logbus_cli_common::interrupt::Interrupt;
 use logbus_client::{ProducerConfig, text_file};
 use logbus_model::{format, plural};
 use logbus_sql::tokens::split_script;
@@ -56,6 +54,9 @@ pub(crate) struct Args {
     /// Run an INSERT exactly once under this name, and resume where it stopped
     #[arg(long, value_name = "NAME", value_parser = clap::builder::NonEmptyStringValueParser::new(), help_heading = "Continuous queries")]
     name: Option<String>,
+    /// With --name, start a query without offsets although its target has records
+    #[arg(long, requires = "name", help_heading = "Continuous queries")]
+    append: bool,
     /// Time after which a partition without new records no longer keeps windows open
     #[arg(long, value_name = "DURATION", default_value = "10s", value_parser = display::parse_duration, help_heading = "Continuous queries")]
     idle_timeout: Duration,
@@ -76,8 +77,11 @@ impl Args {
         }
         let script = self.script()?;
         with_io_thread(|runtime| {
-            let session = Session::new(&self, runtime)?;
-            script.map_or_else(|| shell::run(&session), |script| session.run_script(&script))
+            let session = Session { args: &self, engine: self.engine(runtime)? };
+            match script {
+                Some(script) => session.run_script(&script, &Interrupt::listen()?),
+                None => shell::run(&session),
+            }
         })?
     }
 
@@ -89,6 +93,7 @@ impl Args {
             registry: self.decoding.registry(&self.connect)?,
             runtime: runtime.clone(),
             allow_partial: self.allow_partial,
+            time_zone: None,
             limits: None,
         })
     }
@@ -114,28 +119,18 @@ impl Args {
 struct Session<'a> {
     args: &'a Args,
     engine: Engine,
-    /// The running statement, which Ctrl-C cancels.
-    running: Arc<Mutex<Option<Arc<Control>>>>,
 }
 
-impl<'a> Session<'a> {
-    fn new(args: &'a Args, runtime: &tokio::runtime::Handle) -> Result<Session<'a>, CliError> {
-        let engine = args.engine(runtime)?;
-        let running: Arc<Mutex<Option<Arc<Control>>>> = Arc::default();
-        let to_cancel = Arc::clone(&running);
-        logbus_tasks::spawn_on(runtime, async move {
-            loop {
-                interrupted().await;
-                // A second signal ends a statement that is blocked on its output.
-                let Some(control) = to_cancel.lock().take() else { std::process::exit(Exit::Failed as i32) };
-                control.cancel();
-            }
-        });
-        Ok(Session { args, engine, running })
-    }
+/// The end of a statement.
+struct Ended {
+    exit: Exit,
+    /// Whether a signal or a closed output ends the script too.
+    is_last: bool,
+}
 
+impl Session<'_> {
     /// Runs statements in order, and stops at the first error.
-    fn run_script(&self, script: &str) -> Result<Exit, CliError> {
+    fn run_script(&self, script: &str, interrupt: &Interrupt) -> Result<Exit, CliError> {
         let statements = split_script(script);
         if statements.is_empty() || statements.len() > 1 && self.is_continuous() {
             let message = format!("expected one statement, found {}", statements.len());
@@ -146,7 +141,12 @@ impl<'a> Session<'a> {
             let line = script[..range.start].matches('\n').count() + 1;
             let locate =
                 |error: CliError| if statements.len() > 1 { error.about(&format!("line {line}")) } else { error };
-            exit = exit.or(self.run_statement(&script[range.clone()]).map_err(locate)?);
+            let ended = self.run_statement(&script[range.clone()], interrupt).map_err(locate)?;
+
+            exit = exit.or(ended.exit);
+            if ended.is_last {
+                break;
+            }
         }
         Ok(exit)
     }
@@ -155,35 +155,47 @@ impl<'a> Session<'a> {
         self.args.follow || self.args.name.is_some()
     }
 
-    fn run_statement(&self, statement: &str) -> Result<Exit, CliError> {
+    fn run_statement(&self, statement: &str, interrupt: &Interrupt) -> Result<Ended, CliError> {
         let options = self.is_continuous().then(|| self.follow_options()).transpose()?;
-        let control = Arc::new(Control::default());
-        *self.running.lock() = Some(Arc::clone(&control));
+        let control = Arc::new(Control::cancelled_by(interrupt.flag()));
         let mut printer = self.args.format.printer();
         printer.show_progress(&self.engine.runtime, &control);
         let result = match &options {
             Some(options) => self.engine.follow(statement, options, &control, &mut printer),
             None => self.engine.run(statement, &control, &mut printer),
         };
-        *self.running.lock() = None;
+
         let warned = std::mem::take(&mut printer.warned);
-        let printed = printer.finish(result.is_ok()).map_err(CliError::from);
+        let printed = printer.finish(result.is_ok());
+        let count = printed.rows;
         print_warnings(&self.engine.decoder);
-        let mut summary = result?;
+
+        let mut summary = match result {
+            // A signal is the normal end of a continuous query.
+            Err(SqlError::Cancelled) if self.is_continuous() => Summary::default(),
+            Err(SqlError::Cancelled) => {
+                check_output(printed)?;
+                let scanned = plural(format::grouped(control.progress().records), "record");
+                CliError::failed(format!("the query was interrupted after {}, from {scanned}", rows(count))).print();
+                return Ok(Ended { exit: Exit::Partly, is_last: true });
+            }
+            result => result?,
+        };
+        let is_read = check_output(printed)?;
+
         summary.warnings.retain(|warning| !warned.contains(warning));
-        printed?;
-        self.report(&summary)
+        Ok(Ended { exit: self.report(&summary)?, is_last: !is_read })
     }
 
     fn follow_options(&self) -> Result<FollowOptions, CliError> {
-        let Args { name, from_beginning, idle_timeout, connect, .. } = self.args;
+        let Args { name, from_beginning, append, idle_timeout, connect, .. } = self.args;
         let producer = ProducerConfig::from_properties(&connect.settings()?.1)?;
-        Ok(FollowOptions { name: name.clone(), from_beginning: *from_beginning, idle_timeout: *idle_timeout, producer })
+        Ok(FollowOptions { name: name.clone(), from_beginning: *from_beginning, appends: *append, idle_timeout: *idle_timeout, producer })
     }
 
     /// Prints the warnings and figures of a statement, and returns its exit code.
     fn report(&self, summary: &Summary) -> Result<Exit, CliError> {
-        note::warn(&summary.warnings);
+        note::warnings(&summary.warnings);
         let scanned = format!(
             "scanned {} ({}) in {:.1}s",
             plural(format::grouped(summary.scanned_records), "record"),
@@ -196,7 +208,7 @@ impl<'a> Session<'a> {
             note!("{scanned}");
         }
         let mut reporter = Reporter::new(&Output::default());
-        reporter.add_all("the result is partial; it lacks:", &summary.shortfalls);
+        reporter.add_all("the result is partial:", &summary.shortfalls);
         reporter.finish()
     }
 }

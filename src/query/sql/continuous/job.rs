@@ -9,12 +9,14 @@ use super::definition::Definition;
 use super::group::Group;
 use super::record::{OutputRecord, RecordMapper};
 use super::target::TargetEncoding;
+use crate::bounds::Bounds;
 use crate::execution::Execution;
-use crate::snapshot::{find_topic, list_offsets};
+use crate::scan::Scan;
+use crate::snapshot::{Snapshot, find_topic};
 use crate::table::TopicTable;
 use crate::{Result, ResultColumn, SqlError, Value};
-use logbus_client::{Isolation, Metadata, OffsetAt, Producer, ProducerConfig, ProducerRecord, Topic};
-use logbus_model::{ErrorCode, TimestampMs};
+use logbus_client::{Metadata, Producer, ProducerConfig, ProducerRecord, Topic};
+use logbus_model::{ErrorCode, SuggestedCommand, TimestampMs};
 use logbus_ops::OpsError;
 use logbus_records::Part;
 use logbus_schema::DataType;
@@ -50,6 +52,8 @@ pub(crate) struct Job<'a> {
     definition: Definition,
     /// The definition in the group, as of the last read or commit.
     stored: Definition,
+    /// Whether it may start without offsets although the target has records.
+    appends: bool,
     has_restored: bool,
     is_outdated: bool,
     mapper: RecordMapper,
@@ -93,13 +97,20 @@ pub(crate) fn require_target(execution: &Execution, target: &str) -> Result<Topi
     find_topic(execution, target)?.ok_or_else(missing)
 }
 
-/// Returns whether an available partition of a topic has records.
+/// Returns whether a topic has committed records, or has deleted some. A crash before the first commit leaves only aborted ones.
 fn has_records(execution: &Execution, topic: &Topic) -> Result<bool> {
-    let partitions = || topic.partitions.iter().map(|partition| partition.index);
-    let list = |at| list_offsets(execution, &topic.name, partitions(), at, Isolation::ReadUncommitted);
-    let starts = list(OffsetAt::Earliest)?;
-    let ends = list(OffsetAt::Latest)?;
-    Ok(starts.into_values().zip(ends.into_values()).any(|range| matches!(range, (Ok(start), Ok(end)) if start < end)))
+    let ranges = Snapshot::take(execution, topic)?.ranges(execution, &Bounds::ALL)?;
+    if ranges.iter().any(|(_, offsets)| offsets.start > 0) {
+        return Ok(true);
+    }
+
+    let mut scan = Scan::sample(execution, ranges);
+    while let Some(chunks) = scan.next_chunks()? {
+        if chunks.iter().any(|chunk| !chunk.batches.is_empty()) {
+            return Ok(true);
+        }
+    }
+    Ok(false)
 }
 
 fn topic_id(topic: &Topic) -> Option<String> {
@@ -147,6 +158,7 @@ impl<'a> Job<'a> {
             group: group.clone(),
             definition,
             stored,
+            appends: options.appends,
             has_restored: false,
             is_outdated: false,
             identity: Identity {
@@ -218,13 +230,17 @@ impl<'a> Job<'a> {
             })?;
         }
         let (checkpoint, stored) = self.group.read_checkpoint(execution, topic, &self.identity, true)?;
-        if !self.has_restored && checkpoint.positions.is_empty() && has_records(execution, &target)? {
-            execution.note(format!(
-                "group {} has no offsets, so the query starts at the oldest record, but {} already has records; \
-                 if they are from an earlier run whose offsets have expired or were deleted, they are written again",
-                self.group.id, target.name
+        if !self.has_restored && checkpoint.positions.is_empty() && !self.appends && has_records(execution, &target)? {
+            return Err(SqlError::failed(
+                format!("group {} has no offsets, but records were already written to {}", self.group.id, target.name),
+                format!(
+                    "if an earlier run wrote them, its offsets have expired or were deleted: set them with `{}`; \
+                     --append starts at the oldest record anyway",
+                    SuggestedCommand::new("groups reset-offsets").arg(&self.group.id).option("--topic", topic).flag("--create")
+                ),
             ));
         }
+
         self.is_outdated = !self.has_restored && stored != self.stored;
         (self.committed, self.stored, self.has_restored, self.phase) = (checkpoint, stored, true, Phase::Ready);
         Ok(self.committed.clone())
@@ -245,11 +261,8 @@ impl<'a> Job<'a> {
             SqlError::failed(format!("cannot write a row to {}: {reason}", self.identity.target), hint)
         })?;
         if record.has_rounded_time && !std::mem::replace(&mut self.has_rounded_time, true) {
-            let note = format!(
-                "cut a time to milliseconds; give {} a schema with a finer timestamp type",
-                self.identity.target
-            );
-            self.table.execution.update(|tally| tally.notes.push(note));
+            let hint = format!("give {} a schema with a finer timestamp type", self.identity.target);
+            self.table.execution.report_doubt("a time was cut to milliseconds".to_owned(), hint);
         }
         self.unsent.push(record);
         self.uncommitted_rows += 1;

@@ -12,7 +12,7 @@ use crate::copies::{Copy, rows_table};
 use crate::database::{Database, Prepared};
 use crate::table::{Input, TopicTable};
 use crate::{Result, Value};
-use logbus_model::{CollectRows as _, TimestampMs};
+use logbus_model::{CollectRows as _, TimestampMs, Warning};
 use logbus_ops::times::rfc3339;
 use logbus_transfer::fetch::Chunk;
 
@@ -62,11 +62,10 @@ impl<'a> Operator<'a> {
         if let (Some((windows, _)), Some(tumble)) = (&mut self.windows, self.table.tumble()) {
             *windows = Windows::new(tumble.clone(), checkpoint.closed_until.unwrap_or(i64::MIN));
             if windows.reopen_future(TimestampMs::now().0) {
-                let note = format!(
+                self.database.execution.warn(Warning::observation(format!(
                     "an event time far in the future had closed all windows; reopened those from {}",
                     rfc3339(windows.closed_until())
-                );
-                self.database.execution.update(|tally| tally.notes.push(note));
+                )));
             }
             self.delete_rows_until(i64::MAX)?;
         }
@@ -95,7 +94,6 @@ impl<'a> Operator<'a> {
         };
         let execution = &self.database.execution;
         let topic = &self.table.snapshot.topic;
-        let mut late = 0;
         let now = TimestampMs::now().0;
         copy.load_if(&Bounds::ALL, &mut |cursor| {
             let (partition, offset) = cursor.position().unwrap_or_default();
@@ -104,25 +102,27 @@ impl<'a> Operator<'a> {
             let time = cursor.event_time()?;
             match time {
                 Some(time) if windows.is_too_far_ahead(time, now) => {
-                    execution.update(|tally| {
-                        tally.future += 1;
-                        tally.first_future.get_or_insert_with(|| describe(time));
-                    });
+                    if is_new {
+                        execution.update(|tally| tally.future.add(|| describe(time)));
+                    }
                     return Ok(false);
                 }
                 Some(time) if time > now + WARN_AHEAD_MS && !self.has_warned_of_future => {
                     self.has_warned_of_future = true;
                     let advice = "to drop such records, add max_ahead => '1h' to tumble";
                     let note = format!("{} is in the future and can close windows early; {advice}", describe(time));
-                    execution.update(|tally| tally.notes.push(note));
+                    // A record that is dropped because of it is counted as late.
+                    execution.warn(Warning::observation(note));
                 }
                 _ => {}
             }
             let is_on_time = time.is_some_and(|time| windows.add(partition, offset, time));
-            late += u64::from(!is_on_time && is_new);
+            if !is_on_time && is_new {
+                execution.update(|tally| tally.late.add(|| format!("{topic}-{partition} at offset {offset}")));
+            }
             Ok(is_on_time)
         })?;
-        execution.update(|tally| tally.late += late);
+
         for start in windows.close(active) {
             if self.statement.for_each_row(emit)?.is_break() {
                 return Ok(ControlFlow::Break(()));

@@ -30,7 +30,7 @@ pub(crate) fn take_limit(sql: &mut String) -> Option<u64> {
 
 /// Returns the table of a query that can run continuously.
 pub(crate) fn check<'a>(database: &'a Database, query: &Query) -> Result<&'a TopicTable> {
-    let plan = query_plan(database, &query.sql)?;
+    let plan = query_plan(database, &database.plain_sql)?;
     let refuse = |what: &str, hint| Err(SqlError::invalid(format!("a continuous query cannot {what}"), hint));
     if query.tables.iter().any(|(_, table)| matches!(table, TableRef::Cluster(_) | TableRef::Topic(_, View::Latest))) {
         return refuse("read latest() or cluster state", USE_FLINK);
@@ -41,13 +41,13 @@ pub(crate) fn check<'a>(database: &'a Database, query: &Query) -> Result<&'a Top
         _ => return refuse("join or combine topics", USE_FLINK),
     };
     let mut is_aggregate = false;
-    let _ = database.prepare(&format!("EXPLAIN {}", query.sql))?.for_each_row(&mut |instruction| {
+    let _ = database.prepare(&format!("EXPLAIN {}", database.plain_sql))?.for_each_row(&mut |instruction| {
         is_aggregate |= matches!(instruction.get(1), Some(Value::Text(opcode)) if opcode == "AggStep");
         Ok(ControlFlow::Continue(()))
     })?;
-    match obstacle(&tokenize(&query.sql), is_aggregate, table.tumble().is_some()) {
+    match obstacle(&tokenize(&database.plain_sql), is_aggregate, table.tumble().is_some()) {
         Some((what, hint)) => refuse(what, hint),
-        None if combines_windows(database, table, &query.sql) => refuse("combine rows of several windows", USE_LONGER),
+        None if combines_windows(database, table, &database.plain_sql) => refuse("combine rows of several windows", USE_LONGER),
         None => Ok(table),
     }
 }

@@ -7,7 +7,6 @@ use super::FollowOptions;
 use super::definition::Definition;
 use super::group::Group;
 use super::job::{Job, require_target};
-use crate::columns::Column;
 use crate::execution::Execution;
 use crate::statement::{Query, Statement};
 use crate::stored_columns::StoredColumn;
@@ -65,7 +64,7 @@ impl NamedQuery<'_> {
         options: &FollowOptions,
     ) -> Result<Job<'a>> {
         let stored = self.stored.clone().unwrap_or_default();
-        let time_column = table.tumble().map(|tumble| tumble.time.as_str());
+        let time_column = table.tumble().map(|_| table.columns[table.time_column].name.as_str());
         if stored.has_other_time_column(time_column) {
             return Err(self.group.changed("took its event time from another column"));
         }
@@ -84,22 +83,16 @@ impl NamedQuery<'_> {
                 let hint = "write some of them as fixed times: epoch_ms('2026-11-22 14:00')";
                 SqlError::invalid("the statement has too many relative times to store them with its offsets", hint)
             })?;
-        let mut notes = Vec::new();
         if !definition.is_for(self.statement) {
-            notes.push(
-                "the statement's columns are too many to store, so their types can change at a restart; \
-                 write each name as DESCRIBE shows it"
-                    .to_owned(),
-            );
+            let message = "the statement has too many columns to store their types with its offsets";
+            return Err(SqlError::invalid(message, "write each name as DESCRIBE shows it, which takes less space"));
         }
-        for stored in &query.stored.columns {
-            let column = table.columns.iter().find(|column| column.source == stored.source);
-            if let Some(used) = column.map(Column::type_name).filter(|used| *used != stored.type_name) {
-                let StoredColumn { name, type_name, .. } = stored;
-                notes.push(format!("column {name} has the type {type_name} of a later release; using {used}"));
+
+        for StoredColumn { name, source, type_name } in &query.stored.columns {
+            if table.columns.iter().any(|column| column.source == *source && column.type_name() != type_name) {
+                return Err(self.group.changed(&format!("gave column {name} the type {type_name} of a later release")));
             }
         }
-        table.execution.update(|tally| tally.notes.extend(notes));
         Job::new(table, &self.group, &self.target, columns, [stored, definition], options)
     }
 }

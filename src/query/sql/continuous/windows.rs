@@ -81,7 +81,7 @@ mod tests {
     use super::*;
 
     fn windows(closed_until: i64) -> Windows {
-        Windows::new(Tumble { size_ms: 10, grace_ms: 5, max_ahead_ms: 100, time: String::new() }, closed_until)
+        Windows::new(Tumble { size_ms: 10, grace_ms: 5, max_ahead_ms: 100, time: None }, closed_until)
     }
 
     #[test]

@@ -1,5 +1,5 @@
 //! Fills the copy for `latest`: the last record of each key. If a key is in several partitions, the highest timestamp
-//! wins.
+//! wins, but a tombstone there does not delete the key, so the result is then marked as partial.
 //!
 //! Most records are replaced in `newest`, before they are decoded. What is left when that buffer is full, or when its
 //! partitions end, is appended to the copy. A sort then finds the rows that later ones have replaced.
@@ -17,6 +17,7 @@ use crate::database::Database;
 use crate::table::TopicTable;
 use crate::tokens::quote_name;
 use crate::{Result, Value};
+use logbus_model::{Warning, format, plural};
 
 /// Maximum size of the buffer.
 const BUFFER_BYTES: usize = 48 << 20;
@@ -115,31 +116,72 @@ impl Rows<'_> {
     fn prune(&mut self, is_final: bool) -> Result<()> {
         let rows = rows_table(self.copy.table);
         let id = self.copy.reader.layout.row_id();
-        self.count -= self.copy.database.trusted(|connection| delete_replaced(connection, &rows, &id, is_final))?;
+        let (deleted, spread) =
+            self.copy.database.trusted(|connection| delete_replaced(connection, &rows, &id, is_final))?;
+        spread.report(self.copy.table);
+
+        self.count -= deleted;
         self.count_after_pruning = self.count;
         Ok(())
     }
 }
 
-/// Returns the number of rows that it has deleted.
-fn delete_replaced(connection: &Connection, rows: &str, id: &str, is_final: bool) -> rusqlite::Result<usize> {
+/// The numbers of keys that have a value in one partition, and a newer record in another.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+struct Spread {
+    /// The newest record is a value.
+    replaced: u64,
+    /// It is a tombstone, so the key looks deleted although compaction never removes its value.
+    not_erased: u64,
+}
+
+impl Spread {
+    fn report(self, table: &TopicTable) {
+        let topic = &table.snapshot.topic;
+        let keys = |count: u64| plural(format::grouped(count), "key");
+        let listing =
+            format!("`SELECT key FROM {} GROUP BY 1 HAVING min(partition) < max(partition)` lists", quote_name(topic));
+
+        if self.replaced > 0 {
+            table.execution.warn(Warning::observation(format!(
+                "topic {topic} has {} in several partitions, so the highest timestamp wins; {listing} them",
+                keys(self.replaced)
+            )));
+        }
+        if self.not_erased > 0 {
+            table.execution.report_doubt(
+                format!(
+                    "{} of topic {topic} with a tombstone in one partition, and still a value in another",
+                    keys(self.not_erased)
+                ),
+                format!("{listing} the keys in several partitions; `logbus produce --tombstone` deletes one in all"),
+            );
+        }
+    }
+}
+
+/// Returns the number of rows that it has deleted. Only the final call finds keys in several partitions.
+fn delete_replaced(connection: &Connection, rows: &str, id: &str, is_final: bool) -> rusqlite::Result<(usize, Spread)> {
     connection.execute_batch(r#"CREATE TEMP TABLE IF NOT EXISTS "replaced rows" (id)"#)?;
     let mut mark = connection.prepare(r#"INSERT INTO "replaced rows" VALUES (?)"#)?;
     let key = quote_name(KEY_HASH);
-    let mut sorted =
-        connection.prepare(&format!("SELECT {key}, partition, {id}, timestamp FROM {rows} ORDER BY 1, 2, 3 DESC"))?;
+    let tombstone = quote_name(IS_TOMBSTONE);
+    let mut sorted = connection
+        .prepare(&format!("SELECT {key}, partition, {id}, timestamp, {tombstone} FROM {rows} ORDER BY 1, 2, 3 DESC"))?;
     let mut found = sorted.raw_query();
     let mut contest = Contest::default();
     while let Some(row) = found.next()? {
-        let version = Version { timestamp: row.get(3)?, partition: row.get(1)?, id: row.get(2)? };
+        let version = Version { timestamp: row.get(3)?, partition: row.get(1)?, id: row.get(2)?, is_tombstone: row.get(4)? };
         if let Some(loser) = contest.enter(row.get(0)?, version, is_final) {
             mark.execute([loser])?;
         }
     }
     drop(found);
+    contest.finish_key();
+
     let deleted = connection
         .execute(&format!(r#"DELETE FROM {rows} WHERE {id} IN (SELECT id FROM "replaced rows" ORDER BY id)"#), [])?;
-    connection.execute_batch(r#"DELETE FROM "replaced rows""#).map(|()| deleted)
+    connection.execute_batch(r#"DELETE FROM "replaced rows""#).map(|()| (deleted, contest.spread))
 }
 
 /// A row of a key. Among the last rows of the partitions, the greatest wins.
@@ -148,6 +190,7 @@ struct Version {
     timestamp: Option<i64>,
     partition: i32,
     id: i64,
+    is_tombstone: bool,
 }
 
 /// Finds the replaced rows among rows that are sorted by key and partition, and then from the newest to the oldest.
@@ -155,6 +198,9 @@ struct Version {
 struct Contest {
     /// The key and partition of the previous row, and the winner of that key so far.
     previous: Option<(KeyHash, i32, Version)>,
+    /// Whether a value of that key has lost against another partition.
+    has_stranded_value: bool,
+    spread: Spread,
 }
 
 impl Contest {
@@ -162,11 +208,26 @@ impl Contest {
     fn enter(&mut self, key: KeyHash, row: Version, compares_partitions: bool) -> Option<i64> {
         let (winner, loser) = match self.previous.filter(|(previous, ..)| *previous == key) {
             Some((_, partition, winner)) if partition == row.partition => (winner, Some(row)),
-            Some((.., winner)) if compares_partitions => (winner.max(row), Some(winner.min(row))),
-            _ => (row, None),
+            Some((.., winner)) if compares_partitions => {
+                self.has_stranded_value |= !winner.min(row).is_tombstone;
+                (winner.max(row), Some(winner.min(row)))
+            }
+            _ => {
+                self.finish_key();
+                (row, None)
+            }
         };
         self.previous = Some((key, row.partition, winner));
         loser.map(|loser| loser.id)
+    }
+
+    fn finish_key(&mut self) {
+        if std::mem::take(&mut self.has_stranded_value)
+            && let Some((.., winner)) = self.previous
+        {
+            self.spread.not_erased += u64::from(winner.is_tombstone);
+            self.spread.replaced += u64::from(!winner.is_tombstone);
+        }
     }
 }
 
@@ -190,10 +251,10 @@ mod tests {
             records in prop::collection::vec((0..3_u8, 0..3_i32, prop::option::of(0..4_i64), any::<bool>()), 0..30),
         ) {
             let connection = Connection::open_in_memory().unwrap();
-            connection.execute_batch(r#"CREATE TABLE t (id INTEGER PRIMARY KEY, "key hash", partition, timestamp)"#).unwrap();
+            connection.execute_batch(r#"CREATE TABLE t (id INTEGER PRIMARY KEY, "key hash", partition, timestamp, "is tombstone")"#).unwrap();
             let mut last = BTreeMap::new();
             for (id, (key, partition, timestamp, prunes)) in (1_i64..).zip(records) {
-                connection.execute("INSERT INTO t VALUES (?, ?, ?, ?)", (id, [key; 16], partition, timestamp)).unwrap();
+                connection.execute("INSERT INTO t VALUES (?, ?, ?, ?, 0)", (id, [key; 16], partition, timestamp)).unwrap();
                 last.insert((key, partition), (timestamp, partition, id));
                 if prunes {
                     delete_replaced(&connection, "t", "id", false).unwrap();

@@ -190,7 +190,9 @@ impl<'a> Contents<'a> {
         self.fields = fields;
         if found.is_err() {
             self.fields.fill(0..0);
-            self.count_undecodable(partition, record, "the value is not a JSON object");
+            if !self.checks.has_fields_only_in_star {
+                self.count_undecodable(partition, record, "the value is not a JSON object");
+            }
         }
         Ok(())
     }
@@ -238,10 +240,8 @@ impl<'a> Contents<'a> {
         if std::mem::replace(&mut self.is_counted, true) {
             return;
         }
-        self.table.execution.update(|tally| {
-            tally.undecodable += 1;
-            tally.first_undecodable.get_or_insert_with(|| format!("{}: {reason}", self.position(partition, record)));
-        });
+        let describe = || format!("{}: {reason}", self.position(partition, record));
+        self.table.execution.update(|tally| tally.undecodable.add(describe));
     }
 
     fn position(&self, partition: i32, record: &Record<'_>) -> String {

@@ -4,7 +4,7 @@ use super::Typer;
 use super::operand::{Doubt, Form, Operand, Origin, Typing, Unit};
 use crate::conversion::Conversion;
 use crate::value_type::Kind;
-use crate::{Result, SqlError, Value, time};
+use crate::{Result, SqlError, Value, time, zone};
 
 /// What a comparison needs to know.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -104,6 +104,17 @@ pub(crate) fn ordering(typing: &Typing<'_>) -> Option<Conversion> {
 }
 
 impl<'a> Typer<'a> {
+    /// Returns the operands with the caller's zone in their literal times, if one lacks a zone.
+    fn in_time_zone(&self, operands: &[&Operand<'a>]) -> Option<Vec<Operand<'a>>> {
+        let name = self.execution.engine.time_zone.as_deref()?;
+        let zoned = |operand: &Operand<'a>| {
+            Some(Operand::literal(Value::Text(zone::instant(operand.text()?, name)?.into()), Kind::IsoText))
+        };
+
+        operands.iter().find_map(|operand| zoned(operand))?;
+        Some(operands.iter().map(|&operand| zoned(operand).unwrap_or_else(|| operand.clone())).collect())
+    }
+
     /// Returns the SQL of operands that are compared with each other.
     pub(super) fn comparable(&mut self, operands: &[&Operand<'a>], test: Test) -> Result<Vec<String>> {
         if has_mixed_units(operands) {
@@ -117,6 +128,11 @@ impl<'a> Typer<'a> {
             return self.comparable(&converted.iter().collect::<Vec<_>>(), test);
         }
         let domain = domain(operands, test);
+        if domain == Domain::Time
+            && let Some(zoned) = self.in_time_zone(operands)
+        {
+            return self.comparable(&zoned.iter().collect::<Vec<_>>(), test);
+        }
         let unchanged = || Ok(operands.iter().map(|operand| operand.sql.clone()).collect());
         let is_text = matches!(domain, Domain::Text | Domain::TimeOrText | Domain::Any);
         if is_text && !operands.iter().any(|operand| operand.typing.is_collated) {
@@ -167,7 +183,7 @@ impl<'a> Typer<'a> {
         operands.iter().map(convert).collect()
     }
 
-    /// Reports a literal such as `'01/02/2021'`, which would be compared with times by its characters.
+    /// Refuses a literal such as `'01/02/2021'`, which would be compared with times by its characters.
     fn check_date_literals(&self, operands: &[&Operand<'a>], test: Test) -> Result<()> {
         const HINT: &str = "write a date as '2026-11-22', or add COLLATE BINARY to compare characters";
         let Some(times) = operands.iter().find(|one| one.kind().is_time_text() && one.text().is_none()) else {
@@ -179,11 +195,10 @@ impl<'a> Typer<'a> {
             let has_only_times = times.kind() != Kind::SomeTimes;
             let problem =
                 || format!("{} is not a time in ISO 8601, but is compared with {}", literal.label(), times.label());
-            if test == Test::Order && !time::is_prefix(text) && (looks_like_date || has_only_times) {
+            let is_misordered = test == Test::Order && !time::is_prefix(text) && (looks_like_date || has_only_times);
+            let is_never_equal = test == Test::Equality && looks_like_date && has_only_times;
+            if is_misordered || is_never_equal {
                 return Err(SqlError::invalid(problem(), HINT));
-            }
-            if test == Test::Equality && looks_like_date && has_only_times {
-                self.execution.note(format!("{}; {HINT}", problem()));
             }
         }
         Ok(())
@@ -208,10 +223,9 @@ impl<'a> Typer<'a> {
                     return Ok(precise);
                 }
                 if has_precise_literal && operand.kind() == Kind::Time && !operand.typing.is_certain {
-                    self.execution.note(format!(
-                        "{} has whole milliseconds, but is compared with a more precise time; \
-                         select its field with value ->> 'name' for all digits",
-                        operand.label()
+                    return Err(SqlError::invalid(
+                        format!("{} has whole milliseconds, but is compared with a more precise time", operand.label()),
+                        "select its field with value ->> 'name' for all digits",
                     ));
                 }
             }

@@ -76,6 +76,10 @@ fn a_query_sees_only_masked_records_and_changes_nothing() {
     }
     assert!(!file.exists());
     assert_eq!(rows(&reader, "SELECT count(*) FROM orders"), json!([[1]]));
+    let partial = "SELECT CAST('12 kg' AS INTEGER)";
+    assert_eq!(run(&reader, partial).status, 422);
+    let allowed = reader.post(PATH, &json!({"statement": partial, "allow_partial": true})).json();
+    assert_eq!(allowed["summary"]["missing"].as_array().map(Vec::len), Some(1), "{allowed}");
     assert!(run(&reader, "SELECT * FROM missing").json()["hint"].as_str().unwrap().contains("SHOW TOPICS"));
 
     assert_eq!(["viewer", "admin"].map(|user| run(&setup.client(&basic(user)), "SHOW TOPICS").status), [403; 2]);

@@ -153,7 +153,7 @@ fn times_as_text_are_instants_in_joins_and_set_operations() {
 }
 
 #[test]
-fn other_text_among_times_draws_a_warning_and_leaves_them_instants() {
+fn other_text_among_times_is_reported_and_leaves_them_instants() {
     let sandbox = Sandbox::new();
     let lines = ["2026-01-01T09:00:00Z", "", "2026-01-01T10:30:00+02:00", "n/a"].map(|c| format!(r#"{{"c":"{c}"}}"#));
     sandbox.load("t", "", &lines.each_ref().map(String::as_str));
@@ -166,7 +166,9 @@ fn other_text_among_times_draws_a_warning_and_leaves_them_instants() {
         ("SELECT offset FROM t ORDER BY c", "1\n2\n0\n3\n"),
         ("SELECT max(c) FROM t WHERE offset < 3", "2026-01-01T09:00:00Z\n"),
     ] {
-        let ran = sandbox.feed(0, "sql -o name", statement);
+        // A comparison with a word is NULL, but a sort has to put the word somewhere.
+        let is_sorted = statement.contains("ORDER BY") || statement.contains("max(");
+        let ran = sandbox.feed(if is_sorted { 4 } else { 0 }, "sql -o name", statement);
         assert_eq!((ran.out.as_str(), ran.err.contains("which is not a time")), (expected, true), "{statement}");
     }
     sandbox.expect_rows(&[
@@ -204,7 +206,7 @@ fn a_time_in_another_unit_is_converted_or_refused() {
     ] {
         sandbox.expect_messages(1, &[(&count(condition), message)]);
     }
-    sandbox.expect_messages(0, &[(&count("dt - '2022-01-01' > 3"), "julianday(dt)")]);
+    sandbox.expect_messages(4, &[(&count("dt - '2022-01-01' > 3"), "julianday(dt)")]);
 }
 
 #[test]
@@ -252,7 +254,7 @@ fn a_number_whose_size_shows_another_unit_is_no_time() {
             (&count("ms > unixepoch() - 3600"), "too large for a time in seconds"),
         ],
     );
-    sandbox.expect_messages(0, &[(&count("days > ago('1h')"), "days * 86400000")]);
+    sandbox.expect_messages(4, &[(&count("days > ago('1h')"), "days * 86400000")]);
 }
 
 #[test]
@@ -287,7 +289,7 @@ fn date_functions_read_every_time_and_a_date_in_another_format_is_refused() {
             ("SELECT date(ms) FROM t", "iso_time(ms)"),
         ],
     );
-    sandbox.expect_messages(0, &[("SELECT 1 FROM t WHERE day = '06/01/2020'", "is not a time in ISO 8601")]);
+    sandbox.expect_messages(1, &[("SELECT 1 FROM t WHERE day = '06/01/2020'", "is not a time in ISO 8601")]);
 }
 
 #[test]
@@ -306,7 +308,7 @@ fn microseconds_count_in_sorts_and_against_a_time_that_has_them() {
         ("SELECT count(*) FROM t WHERE at = '2020-01-01T00:00:00.471Z'", "3"),
     ]);
     let derived = "SELECT 1 FROM (SELECT at FROM t) WHERE at = '2020-01-01T00:00:00.471002Z'";
-    sandbox.expect_messages(0, &[(derived, "at has whole milliseconds")]);
+    sandbox.expect_messages(1, &[(derived, "at has whole milliseconds")]);
 }
 
 #[test]
@@ -359,7 +361,7 @@ fn long_numbers_keep_their_digits() {
         1,
         &[("SELECT id % 10 FROM t", "does not fit"), ("SELECT CAST(id AS INTEGER) FROM t", "does not fit")],
     );
-    sandbox.expect_messages(0, &[("SELECT sum(m) FROM t", "was rounded")]);
+    sandbox.expect_messages(4, &[("SELECT sum(m) FROM t", "was rounded")]);
 
     sandbox.out("topics create out");
     let insert = "INSERT INTO out SELECT id, m, \"to\" ->> 'ok' AS a, \"to\" -> 'ok' AS b FROM t WHERE offset = 1";
@@ -431,14 +433,14 @@ fn the_deepest_expressions_that_sqlite_accepts_give_a_result_or_an_error() {
 }
 
 #[test]
-fn a_cast_rounds_to_its_scale_and_warns_of_text_that_is_not_a_number() {
+fn a_cast_rounds_to_its_scale_and_reports_text_that_is_not_a_number() {
     let sandbox = Sandbox::new();
     sandbox.expect_rows(&[
         ("SELECT CAST(2.567 AS DECIMAL(10,2)), CAST('2.567' AS DECIMAL)", "2.57,2.567"),
         ("SELECT CAST('12345678901234567890' AS DECIMAL(20,0))", "12345678901234567890"),
     ]);
     sandbox.expect_messages(
-        0,
+        4,
         &[("SELECT CAST('1,299.00' AS REAL)", "leading digits"), ("SELECT CAST('12 kg' AS INTEGER)", "leading digits")],
     );
 }

@@ -114,7 +114,7 @@ fn a_checkpoint_of_release_70414f0_resumes_and_then_keeps_its_time_column() {
         let codes = cluster.commit_saved("logbus-sql-old", &[(("events".to_owned(), 0), offset)]).await.unwrap();
         assert!(codes.values().all(|code| code.is_ok()), "{codes:?}");
     });
-    let insert = "INSERT INTO out SELECT window_start AS start, count(*) AS n FROM tumble('events', '1s', time => 't') GROUP BY 1";
+    let insert = "INSERT INTO out SELECT window_start AS start, count(*) AS n FROM tumble('events', '1s', time => 't', grace => '0s') GROUP BY 1";
     let running = cli.start("old", insert);
     cli.wait_for_rows("SELECT value FROM out", &json!([[{"start": 2000, "n": 2}]]));
 
@@ -139,7 +139,7 @@ fn a_tombstone_stays_one_unless_its_row_has_a_field() {
 fn rows_that_combine_windows_are_refused() {
     let (_broker, cli) = shop();
     let follow = |select: &str| {
-        let statement = select.replace('@', "tumble('orders', '1s')") + " LIMIT 1";
+        let statement = select.replace('@', "tumble('orders', '1s', grace => '0s')") + " LIMIT 1";
         cli.run(&["sql", "--follow", "--from-beginning", "--idle-timeout", "0s", &statement, "-o", "name"], "")
     };
     for select in [

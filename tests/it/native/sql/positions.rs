@@ -163,13 +163,16 @@ fn a_named_query_stops_if_its_target_was_recreated() {
 }
 
 #[test]
-fn a_named_query_without_offsets_warns_if_its_target_has_records() {
+fn a_named_query_without_offsets_refuses_a_target_that_has_records() {
     let (_broker, cli) = start();
     let first = run_until(&cli, 10);
     signal_term(first.child.id());
     assert!(wait_until(|| first.err.lock().unwrap().contains("the same command resumes")));
-    assert!(!first.err.lock().unwrap().contains("warning"), "{:?}", first.err);
+
     cli.done("groups delete logbus-sql-q --yes", "");
-    let second = run_until(&cli, 20);
-    assert!(wait_until(|| second.err.lock().unwrap().contains("has no offsets")), "{:?}", second.err);
+    expect_failure(cli.start("q", INSERT), "has no offsets, but records were already written to out");
+    assert_eq!(cli.rows("SELECT count(*) FROM out"), json!([[10]]));
+
+    let _appending = cli.spawn(&["--name", "q", INSERT, "--append"]);
+    cli.wait_for_rows("SELECT count(*) FROM out", &json!([[20]]));
 }

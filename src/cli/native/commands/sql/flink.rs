@@ -1,20 +1,19 @@
 //! `logbus sql --flink`, and the other options for Flink.
 
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::Duration;
 
 use clap::builder::NonEmptyStringValueParser;
 use tokio::runtime::Handle;
 
 use super::Args;
+use super::row_format::{check_output, rows};
 use crate::error::{CliError, Exit};
-use crate::interrupt::interrupted;
 use crate::output::print_out;
 use crate::{display, note};
+use logbus_cli_common::interrupt::Interrupt;
 use logbus_flink::{Catalog, Connection, FlinkError, Gateway, JobId, Outcome, ScanOptions, Script, Session, Statement};
 use logbus_machine::profiles::is_secret;
-use logbus_model::SuggestedCommand;
+use logbus_model::{SuggestedCommand, Warning};
 use logbus_sql::Engine;
 
 /// The options for Flink.
@@ -70,25 +69,37 @@ pub(crate) fn run(args: &Args, runtime: &Handle) -> Result<Exit, CliError> {
     let script = parse(&text)?;
     script.check(&args.connect.settings()?.0.guard)?;
     if gateway.is_exposed() && catalog.connection.has_secrets() {
-        note!("warning: your credentials are sent to {} unencrypted; use an https URL", gateway.url());
+        let text = format!("your credentials are sent to {} unencrypted; use an https URL", gateway.url());
+        note::warning(&Warning::effect(text));
     }
-    let is_interrupted = watch_interrupts(runtime);
-    let mut session = Session::open(&gateway, &catalog, &is_interrupted)?;
+
+    let interrupt = Interrupt::listen()?;
+    let mut session = Session::open(&gateway, &catalog, interrupt.flag())?;
     for (index, statement) in script.statements.iter().enumerate() {
         let mut printer = args.format.printer();
         let result = session.run(statement, &mut printer);
-        let printed = printer.finish(result.is_ok()).map_err(CliError::from);
+        let printed = printer.finish(result.is_ok());
+
         // Ctrl-C is the normal end of a streaming query.
-        let is_open_ended = !options.batch && statement.is_read_only() && index + 1 == script.statements.len();
+        let is_last = index + 1 == script.statements.len();
+        let is_open_ended = !options.batch && statement.is_read_only() && is_last;
         match result {
             Ok(outcome) => report(&outcome, &gateway, options),
             Err(FlinkError::Interrupted) if is_open_ended => {}
+            Err(FlinkError::Interrupted) if statement.is_read_only() => {
+                let message = format!("the query was interrupted after {}", rows(printed.rows));
+                return Err(CliError::failed(message).with_exit(Exit::Partly));
+            }
             Err(error) if script.statements.len() == 1 => return Err(failure(error, statement, &gateway)),
             Err(error) => {
                 return Err(failure(error, statement, &gateway).about(&format!("statement at line {}", statement.line)));
             }
         }
-        printed?;
+
+        if !check_output(printed)? && !is_last {
+            let message = format!("the output was closed, so the script ended at line {}", statement.line);
+            return Err(CliError::failed(message).with_exit(Exit::Partly));
+        }
     }
     Ok(Exit::Done)
 }
@@ -131,7 +142,7 @@ fn print_ddl(args: &Args, engine: &Engine) -> Result<Exit, CliError> {
         return Err(CliError::failed("the statements name no topic of this cluster")
             .with_hint("names are case-sensitive, and need backticks if they have . or -"));
     }
-    note::warn(&definitions.warnings);
+    note::warnings(&definitions.warnings);
     print_out(&format!("{};\n", definitions.statements.join(";\n\n")))?;
     if catalog.connection.has_secrets() && !args.flink.show_secrets {
         note!("hint: secrets are hidden; --show-secrets prints them");
@@ -144,31 +155,18 @@ fn manage_jobs(args: &Args, engine: &Engine, gateway: &Gateway) -> Result<Exit, 
         args.connect.settings()?.0.guard.check_change("cancelling a Flink job")?;
     }
     let catalog = Catalog { engine, connection: Connection::default(), scan: scan_options(args) };
-    let is_interrupted = watch_interrupts(&engine.runtime);
-    let session = Session::open(gateway, &catalog, &is_interrupted)?;
+    let interrupt = Interrupt::listen()?;
+    let session = Session::open(gateway, &catalog, interrupt.flag())?;
     if let Some(job) = &args.flink.cancel {
         session.cancel_job(job)?;
         note!("Cancelled job {job}");
     } else {
         let mut printer = args.format.printer();
         let result = session.list_jobs(&mut printer);
-        printer.finish(result.is_ok())?;
+        check_output(printer.finish(result.is_ok()))?;
         result?;
     }
     Ok(Exit::Done)
-}
-
-/// Returns a flag that the first Ctrl-C sets. The second one ends the process.
-fn watch_interrupts(runtime: &Handle) -> Arc<AtomicBool> {
-    let is_interrupted = Arc::new(AtomicBool::new(false));
-    let flag = Arc::clone(&is_interrupted);
-    logbus_tasks::spawn_on(runtime, async move {
-        interrupted().await;
-        flag.store(true, Relaxed);
-        interrupted().await;
-        std::process::exit(Exit::Failed as i32)
-    });
-    is_interrupted
 }
 
 fn on_gateway(gateway: &Gateway) -> SuggestedCommand {

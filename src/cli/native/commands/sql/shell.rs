@@ -19,7 +19,8 @@ use rustyline::{CompletionType, Config, Context, Editor, Helper};
 
 use super::Session;
 use crate::error::{CliError, Exit};
-use logbus_model::SortRows as _;
+use logbus_cli_common::interrupt::{Interrupt, Signal};
+use logbus_model::{SortRows as _, Warning};
 use logbus_sql::tokens::{Kind, quote_name, quote_name_if_needed, tokenize};
 use logbus_sql::{Engine, ResultColumn, RowSink, SqlError, Value};
 
@@ -65,7 +66,7 @@ pub(super) fn run(session: &Session<'_>) -> Result<Exit, CliError> {
     }
     note!("End each statement with a semicolon. Type help for help, or Ctrl-D to exit.");
     loop {
-        let input = match editor.readline("sql> ") {
+        let input = match without_handler(session, || editor.readline("sql> "))? {
             Ok(input) => input,
             Err(ReadlineError::Interrupted) => continue,
             Err(ReadlineError::Eof) => return Ok(Exit::Done),
@@ -74,15 +75,36 @@ pub(super) fn run(session: &Session<'_>) -> Result<Exit, CliError> {
         if editor.add_history_entry(&input).map_err(io::Error::other)?
             && let Some(Err(error)) = history_file.as_deref().map(|path| append_history(path, &input))
         {
-            note!("warning: cannot save the history in {}: {error}", history_file.take().unwrap_or_default().display());
+            let path = history_file.take().unwrap_or_default();
+            let text = format!("cannot save the history in {}: {error}", path.display());
+            crate::note::warning(&Warning::convenience(text));
         }
         match shell_command(&input) {
             Some("help") => note!("{HELP}"),
             Some("") => {}
             Some(_) => return Ok(Exit::Done),
-            None => drop(session.run_script(&input).inspect_err(CliError::print)),
+            None => {
+                let interrupt = Interrupt::listen()?;
+                drop(session.run_script(&input, &interrupt).inspect_err(CliError::print));
+                if interrupt.signal() == Some(Signal::Terminate) {
+                    return Ok(Exit::Partly);
+                }
+            }
         }
     }
+}
+
+/// Lets a signal end the process during a wait. Once a statement has listened for signals, they no longer do.
+fn without_handler<T>(session: &Session<'_>, wait: impl FnOnce() -> T) -> io::Result<T> {
+    let interrupt = Interrupt::listen()?;
+    let exit = logbus_tasks::spawn_on(&session.engine.runtime, async move {
+        let signal = interrupt.wait().await;
+        std::process::exit(signal.exit_code().into())
+    });
+
+    let result = wait();
+    exit.abort();
+    Ok(result)
 }
 
 /// Returns the input if it is for the shell itself.

@@ -38,15 +38,19 @@ export function examples(topic) {
     ],
   ];
   if (topic === undefined) return cluster;
-  const recent = `FROM ${sqlName(topic)}\nWHERE timestamp > ago('1h')`;
+  // The values may have fields named key or timestamp.
+  const recent = `FROM ${sqlName(topic)}\nWHERE record_timestamp > ago('1h')`;
   return [
     ["First records", selectFrom(topic)],
-    ["Hot keys in the last hour", `SELECT key, count(*) AS records ${recent}\nGROUP BY 1 ORDER BY 2 DESC LIMIT 20`],
+    [
+      "Hot keys in the last hour",
+      `SELECT record_key, count(*) AS records ${recent}\nGROUP BY 1 ORDER BY 2 DESC LIMIT 20`,
+    ],
     [
       "Records per minute",
-      `SELECT window_start, count(*) AS records\nFROM tumble('${topic}', '1m') WHERE timestamp > ago('1h')\nGROUP BY 1 ORDER BY 1 DESC`,
+      `SELECT window_start, count(*) AS records\nFROM tumble('${topic}', '1m') WHERE record_timestamp > ago('1h')\nGROUP BY 1 ORDER BY 1 DESC`,
     ],
-    ["Last value of each key", `SELECT key, timestamp, value FROM latest('${topic}') LIMIT 100`],
+    ["Last value of each key", `SELECT record_key, record_timestamp, record_value FROM latest('${topic}') LIMIT 100`],
     ...cluster,
   ];
 }
