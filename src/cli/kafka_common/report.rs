@@ -95,9 +95,11 @@ struct ReportState {
     successes: usize,
     errors: Vec<ReportedError>,
     unreachable: bool,
+    has_refused_deletion: bool,
     usage: bool,
     help_shown: bool,
-    output_closed: bool,
+    /// The error of the first write of a JSON line that has failed.
+    output_error: Option<io::ErrorKind>,
     started: bool,
     failed_condition: Option<String>,
     lines: Option<BufWriter<io::Stdout>>,
@@ -148,8 +150,8 @@ impl ReportState {
     /// Writes one line without waiting for the tool to end. A write error marks stdout as closed.
     fn line(&mut self, value: &dyn Display) {
         let out = self.lines.get_or_insert_with(|| BufWriter::with_capacity(64 << 10, io::stdout()));
-        if writeln!(out, "{value}").is_err() {
-            self.output_closed = true;
+        if let Err(error) = writeln!(out, "{value}") {
+            self.output_error.get_or_insert(error.kind());
         }
     }
 
@@ -162,8 +164,11 @@ impl ReportState {
             Some(Stop::Failure(_)) => self.errors.is_empty() && !self.started && !offline,
             _ => false,
         };
-        if self.help_shown || self.output_closed {
+        if self.help_shown || self.output_error == Some(io::ErrorKind::BrokenPipe) {
             return Exit::Done;
+        }
+        if self.output_error.is_some() {
+            return Exit::Failed;
         }
         if self.usage || is_usage_error {
             return Exit::Usage;
@@ -218,9 +223,14 @@ pub fn document<T: Serialize>(kind: &'static str, data: impl FnOnce() -> T) {
     });
 }
 
-/// Returns whether the reader has closed stdout.
+/// Returns whether stdout is closed or full.
 pub fn is_output_closed() -> bool {
-    with_state(|state| state.output_closed)
+    check_output().is_err()
+}
+
+/// Fails if a line could not be written.
+pub fn check_output() -> io::Result<()> {
+    with_state(|state| state.output_error).map_or(Ok(()), |kind| Err(kind.into()))
 }
 
 /// Reports one line of streaming output, without the usual envelope.
@@ -238,14 +248,10 @@ pub fn event(text: &str) -> io::Result<()> {
     with_state(|state| {
         if state.mode.json {
             state.line(&text);
-            if let Some(lines) = &mut state.lines
-                && lines.flush().is_err()
-            {
-                state.output_closed = true;
-            }
         }
     });
-    if is_output_closed() { Err(io::ErrorKind::BrokenPipe.into()) } else { Ok(()) }
+    flush();
+    check_output()
 }
 
 /// Counts a success whose output is written elsewhere.
@@ -256,8 +262,8 @@ pub fn count_success() {
 /// Flushes the buffered lines.
 pub fn flush() {
     with_state(|state| {
-        if let Some(lines) = &mut state.lines {
-            let _ = lines.flush();
+        if let Some(Err(error)) = state.lines.as_mut().map(Write::flush) {
+            state.output_error.get_or_insert(error.kind());
         }
     });
 }
@@ -280,6 +286,9 @@ pub fn action_done_with(action: &str, resource: &str, name: impl Display, more: 
 
 /// Reports a failed action, and records it as an error.
 pub fn refused(action: &str, resource: &str, name: impl Display, why: impl Display) {
+    if action == "delete" {
+        deletion_failed();
+    }
     with_state(|state| {
         let name = name.to_string();
         let why = why.to_string();
@@ -342,7 +351,16 @@ pub fn started() {
 
 /// Returns Kafka's exit code, or the native exit code in strict mode.
 pub fn exit_code(code: u8, stop: Option<&Stop>) -> u8 {
-    REPORT_STATE.with_borrow(|state| if state.mode.strict { state.strict_exit(code, stop) as u8 } else { code })
+    REPORT_STATE.with_borrow(|state| match code {
+        _ if state.mode.strict => state.strict_exit(code, stop) as u8,
+        0 if state.has_refused_deletion => 1,
+        _ => code,
+    })
+}
+
+/// Makes the tool exit with 1 in every mode, where Kafka's prints the error and exits with 0.
+pub fn deletion_failed() {
+    REPORT_STATE.with_borrow_mut(|state| state.has_refused_deletion = true);
 }
 
 /// Returns whether the tool streams one document per line.

@@ -8,6 +8,7 @@ mod evict;
 mod list;
 mod offset_rows;
 mod offsets;
+pub mod offsets_file;
 pub mod origin;
 pub(crate) mod position;
 pub mod reset;

@@ -16,6 +16,8 @@ use logbus_model::{CollectRows, TimestampMs, format};
 const MAX_WAIT_MS: i64 = 7_000;
 /// The time for which a single commit may be that of a running job with rare checkpoints.
 const RECENT_MS: i64 = 900_000;
+/// The longest time between two commits of a consumer that shows it to run, before a third confirms its schedule.
+const MAX_FIRST_INTERVAL_MS: i64 = 60_000;
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 /// Whether a consumer that is not a member commits for a group.
@@ -77,7 +79,9 @@ pub async fn committing(cluster: &Cluster, group: &str, partitions: &[At]) -> Co
     };
     let wait_ms = first.overdue_ms - TimestampMs::now().0;
     if first.interval_ms > MAX_WAIT_MS {
-        return if first.is_established { Committing::Probably(first) } else { Committing::Possibly };
+        let is_regular = first.is_established
+            || first.interval_ms <= MAX_FIRST_INTERVAL_MS && has_consumers_commit(cluster, group, partitions).await;
+        return if is_regular { Committing::Probably(first) } else { Committing::Possibly };
     }
     let deadline = Instant::now() + Duration::from_millis(wait_ms.clamp(0, 2 * MAX_WAIT_MS).unsigned_abs());
     while Instant::now() < deadline {
@@ -88,6 +92,12 @@ pub async fn committing(cluster: &Cluster, group: &str, partitions: &[At]) -> Co
         }
     }
     Committing::No
+}
+
+/// Returns whether a committed offset has a leader epoch. Most consumers commit one, and no reset does.
+pub async fn has_consumers_commit(cluster: &Cluster, group: &str, partitions: &[At]) -> bool {
+    let committed = cluster.committed(group, None).await.unwrap_or_default();
+    partitions.iter().any(|at| matches!(committed.get(at), Some(Ok(offset)) if offset.leader_epoch >= 0))
 }
 
 /// What the offsets topic shows of a group's consumers.

@@ -44,7 +44,7 @@ fn with_orders(partitions: i32) -> Broker {
 #[test]
 fn undo_reset_restores_every_offset() {
     let broker = with_orders(3);
-    done(&broker, "groups reset-offsets g --topic orders:0 --to-offset 7 --execute");
+    done(&broker, "groups reset-offsets g --topic orders:0 --to-offset 7 --create --execute");
     done(&broker, "groups reset-offsets g --topic orders:1 --to-latest --execute");
     let before = committed(&broker, "g");
     assert_eq!(before.len(), 2, "partition 2 has no commit");
@@ -91,7 +91,7 @@ fn undo_by_name_skips_other_clusters_and_groups_with_similar_file_names() {
     for (cluster, group, offset) in
         [(&broker, "eu:pay", 2), (&broker, "eu:pay", 5), (&other, "eu:pay", 7), (&broker, "eu_pay", 9)]
     {
-        done(cluster, &format!("groups reset-offsets {group} --topic orders --to-offset {offset} --yes"));
+        done(cluster, &format!("groups reset-offsets {group} --topic orders --to-offset {offset} --create --yes"));
     }
     done(&broker, "groups undo-reset eu:pay --yes");
     assert_eq!(committed(&broker, "eu:pay")[0].2, "2");
@@ -101,7 +101,7 @@ fn undo_by_name_skips_other_clusters_and_groups_with_similar_file_names() {
 #[test]
 fn the_last_reset_of_a_group_is_undone_by_its_name() {
     let broker = with_orders(1);
-    done(&broker, "groups reset-offsets undone-by-name --topic orders --to-offset 2 --yes");
+    done(&broker, "groups reset-offsets undone-by-name --topic orders --to-offset 2 --create --yes");
     let before = committed(&broker, "undone-by-name");
     done(&broker, "groups reset-offsets undone-by-name --topic orders --to-latest --yes");
     assert_ne!(committed(&broker, "undone-by-name"), before);
@@ -121,7 +121,7 @@ fn the_last_reset_of_a_group_is_undone_by_its_name() {
 #[test]
 fn a_clone_has_the_offsets_of_its_source_group() {
     let broker = with_orders(3);
-    done(&broker, "groups reset-offsets g --topic orders --to-offset 5 --execute");
+    done(&broker, "groups reset-offsets g --topic orders --to-offset 5 --create --execute");
     let plan = done(&broker, "groups clone g copy");
     assert!(plan.out.ends_with("would set 3 offsets of group copy. Nothing was changed: add --execute to apply.\n"));
     assert_eq!(run(&broker, "groups describe copy").code, 1);
@@ -132,9 +132,33 @@ fn a_clone_has_the_offsets_of_its_source_group() {
 }
 
 #[test]
+fn a_mistyped_group_or_topic_changes_nothing() {
+    let broker = with_orders(2);
+    done(&broker, "groups reset-offsets billing --topic orders --to-offset 5 --create --execute");
+
+    for (words, message) in [
+        ("reset-offsets biling --topic orders --to-earliest --execute", "did you mean billing?"),
+        ("reset-offsets biling --all-topics --to-earliest --execute", "group biling does not exist"),
+        ("reset-offsets biling --to-earliest", "group biling does not exist"),
+        ("reset-offsets team-* --topic orders --to-earliest --execute", "group team-* does not exist"),
+        ("reset-offsets new --all-topics --to-earliest --create --execute", "has no committed offsets"),
+        ("clone billing copy --topic orders --topic ordres --execute", "to copy for topic ordres"),
+        ("clone billing copy --topic orders:0,9 --execute", "to copy for orders-9"),
+        ("declare biling --service", "did you mean billing?"),
+    ] {
+        let ran = run(&broker, &format!("groups {words}"));
+        assert!(ran.code == 1 && ran.err.contains(message), "{words}\n{}{}", ran.out, ran.err);
+    }
+    assert_eq!(done(&broker, "groups list -o name").out, "billing\n");
+
+    done(&broker, "groups declare biling --service --force");
+    done(&broker, "groups declare not-deployed-yet --service");
+}
+
+#[test]
 fn an_unset_variable_creates_no_group_with_an_empty_name() {
     let (broker, unset) = (with_orders(1), "");
-    done(&broker, "groups reset-offsets g --topic orders --to-offset 5 --execute");
+    done(&broker, "groups reset-offsets g --topic orders --to-offset 5 --create --execute");
     for command in ["groups clone g", "groups reset-offsets --topic orders --to-latest"] {
         let refused = run(&broker, &format!("{command} {unset} --execute"));
         assert!(refused.code == 1 && refused.err.contains("the group's name is empty"), "{command}: {}", refused.err);
@@ -146,7 +170,7 @@ fn one_partition_that_cannot_be_read_does_not_hide_the_others() {
     let broker = with_orders(1);
     done(&broker, "topics create gone -p 1");
     for topic in ["orders", "gone"] {
-        done(&broker, &format!("groups reset-offsets g --topic {topic} --to-earliest --execute"));
+        done(&broker, &format!("groups reset-offsets g --topic {topic} --to-earliest --create --execute"));
     }
     done(&broker, "topics delete gone --yes");
     let ran = run(&broker, "groups describe g -o json");
@@ -174,7 +198,7 @@ fn one_failing_group_does_not_hide_the_others() {
     let (broker, _) = proxied_broker(&["auto.create.topics.enable=false"], vec![when_enabled(&switch, refused)]);
     done(&broker, "topics create orders -p 1");
     for group in ["a", "refused"] {
-        done(&broker, &format!("groups reset-offsets {group} --topic orders --to-earliest --execute"));
+        done(&broker, &format!("groups reset-offsets {group} --topic orders --to-earliest --create --execute"));
     }
     switch.store(true, Relaxed);
     for (words, is_described) in [

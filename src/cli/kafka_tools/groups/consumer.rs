@@ -158,12 +158,15 @@ fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
     match done {
         Ok(()) => Ok(()),
         Err(ActionError::Stop(stop)) => Err(stop),
-        // Like Kafka's tool, print the error and still exit with 0.
+        // Like Kafka's tool, print the error and still exit with 0, unless a deletion has failed.
         Err(ActionError::Failed(failure)) => {
             let cause = failure.message.lines().next().unwrap_or_default();
             writeln!(streams.out, "\nError: Executing consumer group command failed due to {cause}")?;
             streams.out.flush()?;
             writeln!(streams.err, "{failure}")?;
+            if options.has("delete") || options.has("delete-offsets") {
+                report::deletion_failed();
+            }
             Ok(())
         }
     }
@@ -413,6 +416,7 @@ async fn delete(cluster: &Cluster, options: &Options, out: &mut dyn Write) -> Re
         }
         // In Java each group has its own future, which fails independently.
         Err(error) => {
+            report::deletion_failed();
             let call = format!("deleteConsumerGroups{FIND_COORDINATOR}");
             failed.extend(names.into_iter().map(|name| (name, Failure::from_ops_error(&error, &call))));
         }

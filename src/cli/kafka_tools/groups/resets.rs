@@ -4,17 +4,20 @@ use std::collections::BTreeMap;
 use std::io::{self, Write};
 
 use crate::action_error::{ActionError, RUNTIME, usage_error};
-use logbus_client::{At, Cluster, read_text};
+use logbus_client::{At, Cluster};
 use logbus_kafka_common::cluster::{Failure, unreadable_file_message};
 use logbus_kafka_common::grammar::jopt::{OptionError, Options};
 use logbus_kafka_common::grammar::usage::{Stop, Streams, forbid, log4j};
 use logbus_kafka_common::java::datetime::parse_datetime;
 use logbus_kafka_common::java::{parse_duration, partition_map_order};
 use logbus_kafka_common::report;
-use logbus_model::TimestampMs;
-use logbus_ops::groups::OffsetRows;
+use logbus_model::{TimestampMs, Warning};
+use logbus_ops::groups::{OffsetRows, offsets_file};
 use logbus_ops::groups::reset::{self, ClampReason, OffsetReset, ResetPlan, ResetTo, Scope};
 use logbus_ops::{OpsError, csv};
+
+/// Maximum number of characters of a field that Jackson quotes.
+const MAX_QUOTED_CHARS: usize = 500;
 
 /// The reset target options, in the order in which conflicts are checked.
 pub(crate) const TARGETS: [&str; 8] =
@@ -68,10 +71,10 @@ pub(crate) fn target(options: &Options, group: &str) -> Result<Option<ResetTo>, 
         return Ok(Some(ResetTo::Time(TimestampMs(TimestampMs::now().0 - duration_ms))));
     }
     if let Some(file) = options.value("from-file")? {
-        let text = read_text(file).map_err(|error| {
+        let text = offsets_file::read(file).map_err(|error| {
             failed(RUNTIME, format!("java.io.IOException: {}", unreadable_file_message(file, &error)))
         })?;
-        let rows = reset::parse_csv_rows(&text, group);
+        let rows = offsets_file::parse_with_conflicts(&text, group);
         let rows = rows.map_err(|error| TargetError::Unreadable(jackson_error(&text, &error), error))?;
         return Ok(Some(ResetTo::Each(last_offsets(file, rows))));
     }
@@ -86,7 +89,7 @@ pub(crate) fn target(options: &Options, group: &str) -> Result<Option<ResetTo>, 
 /// Takes each partition's last row, as Kafka's tools do, but warns where that overrides another offset.
 pub(crate) fn last_offsets(file: &str, rows: OffsetRows) -> BTreeMap<At, i64> {
     for conflict in &rows.conflicts {
-        note!("warning: {file}: {conflict}; using the last one");
+        note!("{}", Warning::observation(format!("{file}: {conflict}; using the last one")).line());
     }
     rows.offsets
 }
@@ -100,6 +103,7 @@ fn jackson_error(text: &str, error: &OpsError) -> String {
             (_, Err(_)) => ("long", offset),
             _ => continue,
         };
+        let field: String = field.chars().take(MAX_QUOTED_CHARS).collect();
         return format!(
             "com.fasterxml.jackson.databind.exc.InvalidFormatException: Cannot deserialize value of type `{ty}` from String \"{field}\": not a valid `{ty}` value"
         );

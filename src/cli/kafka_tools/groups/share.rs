@@ -112,6 +112,9 @@ fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
             writeln!(streams.out, "\nError: Executing share group command failed due to {}", failure.message)?;
             streams.out.flush()?;
             writeln!(streams.err, "{failure}")?;
+            if options.has("delete") || options.has("delete-offsets") {
+                report::deletion_failed();
+            }
             Ok(())
         }
     }

@@ -324,7 +324,7 @@ async fn delete_internal_after_reset(
         return Ok(());
     }
     let name = &group.group;
-    match delete_topics(cluster, &topics).await.1 {
+    match delete_topics(cluster, &topics).await.1.inspect(|_| report::deletion_failed()) {
         None => {}
         Some(failure) if failure.exception.ends_with(".UnknownTopicOrPartitionException") => writeln!(
             out.out,

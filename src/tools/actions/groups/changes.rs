@@ -12,6 +12,10 @@ use logbus_ops::groups::saved::{self, Restored};
 use logbus_ops::usage::Committing;
 use logbus_text::{display, style::Style, table::Table};
 
+/// The longest time between the commits of a consumer that runs without a pause. A job that commits less often is
+/// stopped between its runs.
+const MAX_RUNNING_INTERVAL_MS: i64 = 600_000;
+
 /// The change of one committed offset.
 #[derive(Clone)]
 pub struct OffsetChange {
@@ -70,6 +74,8 @@ pub struct OffsetChanges {
     pub partitions: Vec<OffsetChange>,
     /// Doubts about the source of the new offsets.
     pub(super) warnings: Vec<Warning>,
+    /// Whether to change them although a consumer that is not a member seems to commit them.
+    pub(super) is_forced: bool,
 }
 
 impl OffsetChanges {
@@ -87,7 +93,7 @@ impl OffsetChanges {
                 change.log = start.zip(end).map(|(start, end)| start..=end);
             }
         }
-        OffsetChanges { group: group.to_owned(), partitions, warnings: Vec::new() }
+        OffsetChanges { group: group.to_owned(), partitions, ..OffsetChanges::default() }
     }
 
     /// Returns the partitions whose offset changes.
@@ -188,11 +194,25 @@ impl OffsetChanges {
 
     /// Fails if a consumer would overwrite the change. Returns a warning if one may.
     pub(super) async fn check_not_committing(&self, context: &Context) -> Result<Option<String>> {
+        if self.is_forced {
+            return Ok(None);
+        }
+
         let committing = self.committing(context).await;
         let Some(consumer) = committing.describe(&self.group) else { return Ok(None) };
         let text = format!("{consumer}; its next commit would overwrite the new offsets");
-        let hint = "stop that consumer first; a Flink or Spark job may also keep its own offsets in a checkpoint";
-        if committing == Committing::Yes { Err(ActionError::blocked(text, hint)) } else { Ok(Some(text)) }
+
+        let hint = match committing {
+            Committing::Yes => {
+                "stop that consumer first; a Flink or Spark job may also keep its own offsets in a checkpoint".to_owned()
+            }
+            Committing::Probably(schedule) if schedule.interval_ms <= MAX_RUNNING_INTERVAL_MS => {
+                let wait_ms = (schedule.overdue_ms - logbus_model::TimestampMs::now().0).max(0) / 1000 * 1000 + 1000;
+                format!("stop it first; if it has stopped, try again in {}, or add --force", display::millis(wait_ms))
+            }
+            _ => return Ok(Some(text)),
+        };
+        Err(ActionError::blocked(text, hint))
     }
 
     pub(super) fn difference(&self, current: &OffsetChanges) -> Option<String> {

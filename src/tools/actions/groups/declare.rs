@@ -27,6 +27,8 @@ pub struct DeclareGroups {
     pub pattern: String,
     /// The new declaration, or `None` to remove it.
     pub declaration: Option<Declaration>,
+    /// Whether to accept a name that looks like a typo of an existing group.
+    pub is_forced: bool,
 }
 
 /// The state before the change.
@@ -78,6 +80,10 @@ impl Action for DeclareGroups {
         if stored.is_hidden {
             let subject = format!("topic {DECLARATIONS_TOPIC}");
             return Err(with_acl_hint(ClientError::refused(subject, ErrorCode::TopicAuthorizationFailed, None).into()));
+        }
+
+        if !stored.declarations.contains_key(&self.pattern) {
+            self.check_spelling(cluster).await?;
         }
 
         let matching = if purpose.is_detailed() { Some(self.matching_groups(cluster).await?) } else { None };
@@ -169,6 +175,20 @@ impl DeclareGroups {
             }
         }
         Ok(())
+    }
+
+    /// A group may be declared before its first run. A typo, however, would leave the real one undeclared.
+    async fn check_spelling(&self, cluster: &Cluster) -> Result<()> {
+        let name = &self.pattern;
+        if self.is_forced || self.declaration.is_none() || is_pattern(name) {
+            return Ok(());
+        }
+
+        let Some(nearest) = super::nearest_group(cluster, name).await.filter(|nearest| nearest != name) else {
+            return Ok(());
+        };
+        let error = ActionError::failed(format!("group {name} does not exist")).with_code(ErrorCode::GroupIdNotFound);
+        Err(error.with_hint(format!("did you mean {nearest}? To declare a group before its first run, add --force")))
     }
 
     async fn matching_groups(&self, cluster: &Cluster) -> Result<(Vec<String>, bool)> {

@@ -4,16 +4,15 @@ use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
 use std::path::PathBuf;
 
-use super::{OffsetChange, OffsetChanges, check_group_name, hidden_offsets, offsets_hint, with_topics};
+use super::{OffsetChange, OffsetChanges, check_group_name, check_same_origin, hidden_offsets, nearest_group, offsets_hint, with_topics};
 use crate::{Action, ActionError, Context, Purpose, Report, Resources, Result, Role, Undo, list};
-use logbus_client::{Cluster, Isolation, OffsetAt, Topics};
+use logbus_client::{At, Cluster, Isolation, OffsetAt, Topics};
 use logbus_grants::Resource;
-use logbus_model::{SuggestedCommand, TimestampMs, plural, Warning};
+use logbus_model::{ErrorCode, SuggestedCommand, TimestampMs, plural, Warning};
 use logbus_ops::groups::origin::Origin;
 use logbus_ops::groups::reset::{ClampReason, OffsetReset, PlanWithLogs, ResetPlan, ResetTo, Scope};
-use logbus_ops::groups::{self, PartitionLag, saved::Restored};
+use logbus_ops::groups::{PartitionLag, saved::Restored};
 use logbus_ops::lag::discount_markers;
-use logbus_ops::reassign::name;
 use logbus_ops::workflows::offset_reset::{self, ActiveMembers};
 use logbus_text::{display, style::Style, table::Table, times};
 
@@ -33,12 +32,16 @@ pub struct ResetOffsets {
     pub expected_offset: Option<i64>,
     /// The cluster and the topics from which the new offsets were exported, if their file says so.
     pub origin: Option<Origin>,
+    /// Whether the group may be a new one.
+    pub creates: bool,
+    /// Whether to accept offsets of another origin, and a consumer that still seems to commit.
+    pub is_forced: bool,
 }
 
 impl ResetOffsets {
     /// Creates a reset that requires the group to be empty.
     pub const fn new(group: String, scope: Scope, to: ResetTo) -> ResetOffsets {
-        ResetOffsets { group, scope, to, evict: false, undo_file: None, expected_offset: None, origin: None }
+        ResetOffsets { group, scope, to, evict: false, undo_file: None, expected_offset: None, origin: None, creates: false, is_forced: false }
     }
 
     /// Fails if the group has moved away from the expected offset.
@@ -54,15 +57,46 @@ impl ResetOffsets {
         Err(ActionError::blocked(message, offsets_hint(&self.group)))
     }
 
-    /// Warns if the offsets were exported from another cluster, or from earlier topics with the same names.
-    async fn origin_warnings(&self, cluster: &Cluster, plan: &ResetPlan) -> Result<Vec<String>> {
-        let Some(exported) = &self.origin else { return Ok(Vec::new()) };
-        let mut topics = Vec::from_iter(plan.moves.iter().map(|planned| planned.topic.clone()));
-        topics.dedup();
+    /// Fails if the offsets were exported from another cluster, or from earlier topics with the same names.
+    async fn check_origin(&self, cluster: &Cluster, plan: &ResetPlan) -> Result<()> {
+        let Some(exported) = self.origin.as_ref().filter(|_| !self.is_forced) else { return Ok(()) };
+        let topics = Resources::topics(plan.moves.iter().map(|planned| &planned.topic)).topics;
+        check_same_origin(&exported.differences(&Origin::of(cluster, &topics).await?))
+    }
 
-        let differences = exported.differences(&Origin::of(cluster, &topics).await?);
-        let effect = "the group may skip or repeat records, which `logbus copy --translate-offsets` avoids";
-        Ok(differences.into_iter().map(|difference| format!("{difference}; {effect}")).collect())
+    /// Fails if the group does not exist, or if there is nothing to reset.
+    async fn check_group(&self, cluster: &Cluster, plan: &ResetPlan) -> Result<()> {
+        let group = &self.group;
+        if plan.is_for_new_group() && !self.creates {
+            let hint = match nearest_group(cluster, group).await {
+                Some(name) => format!("did you mean {name}? To create a new group, add --create"),
+                None => "`logbus groups list` shows the groups; to create a new one, add --create".to_owned(),
+            };
+            let error = ActionError::failed(format!("group {group} does not exist"));
+            return Err(error.with_code(ErrorCode::GroupIdNotFound).with_hint(hint));
+        }
+
+        if plan.moves.is_empty() {
+            let error = ActionError::failed(format!("group {group} has no committed offsets"));
+            return Err(error.with_code(ErrorCode::ResourceNotFound).with_hint("select a topic"));
+        }
+        Ok(())
+    }
+
+    /// Plans the offsets. A topic of the group is reset whole, also where the group has not committed yet.
+    async fn plan_offsets(&self, cluster: &Cluster) -> Result<PlanWithLogs> {
+        let planned = offset_reset::plan(cluster, &self.group, &self.scope, &self.to).await?;
+        if self.scope != Scope::Committed || matches!(self.to, ResetTo::Each(_) | ResetTo::Current | ResetTo::ShiftBy(_)) {
+            return Ok(planned);
+        }
+
+        let uncommitted = uncommitted_with_records(cluster, &planned.plan).await?;
+        if uncommitted.is_empty() {
+            return Ok(planned);
+        }
+        let mut topics = selections(&planned.plan);
+        topics.extend(uncommitted.into_iter().map(|(topic, partition)| (topic, Some(vec![partition]))));
+        Ok(offset_reset::plan(cluster, &self.group, &Scope::Topics(topics), &self.to).await?)
     }
 
     const fn time(&self) -> Option<i64> {
@@ -89,21 +123,19 @@ impl ResetOffsets {
 
 const MISSING_HISTORY: &str = "the log does not reach back to this time, and deleted records cannot be replayed";
 
-/// Returns a warning about the partitions of the group's topics that have records, but no committed offset.
-async fn left_out(cluster: &Cluster, plan: &ResetPlan) -> Result<Option<String>> {
+/// Returns the partitions of the group's topics that have records, but no committed offset.
+async fn uncommitted_with_records(cluster: &Cluster, plan: &ResetPlan) -> Result<Vec<At>> {
     let selected = BTreeSet::from_iter(plan.moves.iter().map(|m| (m.topic.clone(), m.partition)));
     let topics = Resources::topics(plan.moves.iter().map(|m| &m.topic)).topics;
     if topics.is_empty() {
-        return Ok(None);
+        return Ok(Vec::new());
     }
+
     let metadata = cluster.metadata(Topics::Named(&topics)).await?;
     let all = metadata.topics.values().flat_map(|topic| topic.partitions.iter().map(|p| (topic.name.clone(), p.index)));
     let others = Vec::from_iter(all.filter(|at| !selected.contains(at)).map(|at| (at, OffsetAt::Latest)));
     let ends = cluster.list_offsets(others, Isolation::ReadUncommitted).await?;
-    let names = ends.iter().filter(|(_, end)| !end.is_ok_and(|end| end.offset == 0)).map(|(at, _)| name(at));
-    let names = Vec::from_iter(names);
-    let text = "these partitions have no committed offset, so they are left out unless --topic selects them";
-    Ok((!names.is_empty()).then(|| format!("{text}: {}", list(names))))
+    Ok(ends.into_iter().filter(|(_, end)| !end.is_ok_and(|end| end.offset == 0)).map(|(at, _)| at).collect())
 }
 
 /// Returns the number of skipped offsets before the last one, if a consumer would get no record from any of them.
@@ -139,8 +171,8 @@ pub struct Reset {
     pub plan: ResetPlan,
     /// Their effect on the group.
     pub changes: OffsetChanges,
-    /// The warning for a group that the reset creates, with the nearest existing name.
-    pub new_group: Option<String>,
+    /// Whether records that the reset was meant to replay may have been deleted.
+    pub lacks_history: bool,
     /// Whether the group may have offsets that the caller cannot see.
     has_hidden_offsets: bool,
 }
@@ -172,11 +204,7 @@ impl Action for ResetOffsets {
     fn commands(&self, reset: Option<&Reset>) -> Vec<SuggestedCommand> {
         let command = SuggestedCommand::new("groups reset-offsets").arg(&self.group);
         let command = match (&self.scope, reset) {
-            // The command may run with wider access, and must still do only what was previewed. Without a topic, it
-            // would select the group's only one.
-            (Scope::Committed, Some(reset)) if reset.has_hidden_offsets && reset.plan.moves.is_empty() => {
-                return Vec::new();
-            }
+            // The command may run with wider access, and must still do only what was previewed.
             (Scope::Committed, Some(reset)) if reset.has_hidden_offsets => {
                 with_topics(command, &selections(&reset.plan))
             }
@@ -192,14 +220,19 @@ impl Action for ResetOffsets {
             ResetTo::Time(time) => command.option("--to-datetime", display::rfc3339(time.0)),
             ResetTo::Each(_) => command.flag("--from-file FILE"),
         };
+        let flags = [(self.creates, "--create"), (self.is_forced, "--force")].into_iter().filter(|(is_set, _)| *is_set);
+        let command = flags.fold(command, |command, (_, flag)| command.flag(flag));
         vec![command.flag(if self.evict { "--evict --yes" } else { "--execute" })]
     }
 
     async fn plan(&self, Context { cluster, .. }: &Context, purpose: Purpose) -> Result<Reset> {
         let group = &self.group;
         check_group_name(cluster, group).await?;
-        let PlanWithLogs { plan, logs } = offset_reset::plan(cluster, group, &self.scope, &self.to).await?;
+        let PlanWithLogs { plan, logs } = self.plan_offsets(cluster).await?;
+        self.check_group(cluster, &plan).await?;
         self.check_expected_offset(&plan)?;
+        self.check_origin(cluster, &plan).await?;
+
         let offsets = |m: &OffsetReset| Restored {
             topic: m.topic.clone(),
             partition: m.partition,
@@ -212,7 +245,7 @@ impl Action for ResetOffsets {
             undelivered: 0,
         });
         let mut changes =
-            OffsetChanges { group: group.clone(), partitions: partitions.collect(), warnings: Vec::new() };
+            OffsetChanges { group: group.clone(), partitions: partitions.collect(), warnings: Vec::new(), is_forced: self.is_forced };
         if purpose.is_detailed()
             && let (ResetTo::Offset(_), [change]) = (&self.to, &mut changes.partitions[..])
         {
@@ -221,30 +254,16 @@ impl Action for ResetOffsets {
 
         let mut has_hidden_offsets = false;
         if self.scope == Scope::Committed && !matches!(self.to, ResetTo::Each(_)) {
-            let no_offsets =
-                plan.moves.is_empty().then(|| format!("group {group} has no committed offsets: select a topic"));
             let hidden = hidden_offsets(cluster, &self.group, "the reset").await?;
             has_hidden_offsets = hidden.is_some();
-            changes.warnings.extend(no_offsets.into_iter().chain(hidden).map(Warning::observation));
+            changes.warnings.extend(hidden.map(Warning::observation));
         }
-        changes.warnings.extend(self.origin_warnings(cluster, &plan).await?.into_iter().map(Warning::observation));
-        changes.warnings.extend(self.missing_history(&plan, &changes).map(Warning::observation));
+
+        let missing_history = self.missing_history(&plan, &changes);
+        let lacks_history = missing_history.is_some();
+        changes.warnings.extend(missing_history.map(Warning::observation));
         changes.warnings.extend(self.time().and_then(|ms| times::future_warning(ms, TimestampMs::now().0)).map(Warning::observation));
-        if self.scope == Scope::Committed
-            && !matches!(self.to, ResetTo::Each(_) | ResetTo::Current | ResetTo::ShiftBy(_))
-        {
-            changes.warnings.extend(left_out(cluster, &plan).await?.map(Warning::observation));
-        }
-        let mut new_group = None;
-        if plan.state == "Dead" {
-            // The list only serves the suggestion.
-            let known = groups::list(cluster, &[], &[]).await.unwrap_or_default().best_effort();
-            let nearest = logbus_config::table::nearest_of(group, known.iter().map(|listed| listed.group.as_str()));
-            let suggestion = nearest.map_or_else(String::new, |name| format!("; did you mean {name}?"));
-            let effect = if plan.moves.is_empty() { "" } else { ", so the reset creates it" };
-            new_group = Some(format!("group {group} does not exist{effect}{suggestion}"));
-        }
-        Ok(Reset { plan, changes, new_group, has_hidden_offsets })
+        Ok(Reset { plan, changes, lacks_history, has_hidden_offsets })
     }
 
     fn resources(&self, reset: &Reset) -> Resources {
@@ -287,14 +306,11 @@ impl Action for ResetOffsets {
 }
 
 impl Reset {
-    /// Returns whether records that the reset was meant to replay may have been deleted.
-    pub fn lacks_history(&self) -> bool {
-        self.changes.warnings.iter().any(|warning| warning.text.starts_with(MISSING_HISTORY))
-    }
-
     fn report(&self, prefix: &str) -> Report {
         let mut report = self.changes.report(format!("{prefix} {}", self.changes.effect()));
-        report.warnings.extend(self.new_group.clone().map(Warning::effect));
+        if self.plan.is_for_new_group() {
+            report.lines.push(format!("group {} is new", self.plan.group));
+        }
 
         let undelivered: i64 = self.changes.partitions.iter().map(|change| change.undelivered).sum();
         if undelivered > 0 {

@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use super::{OffsetChanges, Selection, check_group_name, hidden_offsets, offsets_hint, with_topics};
+use super::{OffsetChanges, Selection, check_group_name, check_same_origin, hidden_offsets, offsets_hint, with_topics};
 use crate::journal::later_changes::overwritten_by;
 use crate::journal::undo_command;
 use crate::{Action, ActionError, Context, Purpose, Report, Resources, Result, Role, Undo};
@@ -21,6 +21,8 @@ pub struct RestoreOffsets {
     pub source: OffsetsSource,
     /// The undo file of the restore itself. The default is a new file in the undo directory.
     pub undo_file: Option<PathBuf>,
+    /// Whether to accept an undo file of another origin, and a consumer that still seems to commit.
+    pub is_forced: bool,
 }
 
 /// The offsets to commit.
@@ -80,7 +82,7 @@ impl Action for RestoreOffsets {
                 with_topics(SuggestedCommand::new("groups clone").arg(from).arg(to), topics)
             }
         };
-        vec![command.flag("--execute")]
+        vec![command.flag(if self.is_forced { "--force --execute" } else { "--execute" })]
     }
 
     async fn plan(&self, context @ Context { cluster, .. }: &Context, _: Purpose) -> Result<Self::Plan> {
@@ -99,7 +101,7 @@ impl Action for RestoreOffsets {
         let recreated = origin.differences(&Origin::of(cluster, &topics).await?);
         let is_foreign = !recreated.is_empty();
         if let Some(file) = file.as_ref().filter(|_| is_last && is_foreign) {
-            let apply = SuggestedCommand::new("groups undo-reset").arg(file.display());
+            let apply = SuggestedCommand::new("groups undo-reset").arg(file.display()).flag("--force");
             return Err(ActionError::blocked(
                 format!(
                     "the last reset of group {} was made on another cluster with the same ID, or a topic was recreated \
@@ -109,11 +111,16 @@ impl Action for RestoreOffsets {
                 format!("`logbus undo` lists the changes to this cluster; `{apply}` applies those offsets anyway"),
             ));
         }
+        if !self.is_forced {
+            check_same_origin(&recreated)?;
+        }
+
         let is_undone = is_last && undo_file::was_undone_since(&saved, &origin);
         if is_undone {
             saved.offsets.clear();
         }
         let mut changes = OffsetChanges::read(cluster, &saved.group, saved::diff(cluster, &saved).await?).await;
+        changes.is_forced = self.is_forced;
         changes.warnings.extend(recreated.iter().map(|text| format!("{text}, so the group may skip records")).map(Warning::effect));
         if let Some(file) = file.as_deref().filter(|_| !is_foreign && !is_undone) {
             changes.warnings.extend(overwritten_by(cluster, context.journal.as_ref(), file).await?);
@@ -212,12 +219,31 @@ impl OffsetsSource {
             OffsetsSource::Clone(from, to, topics) => {
                 check_group_name(cluster, to).await?;
                 let mut saved = saved::save(cluster, from, None).await?.for_group(to);
+                let nothing = |of: String| {
+                    let error = ActionError::failed(format!("group {from} has no committed offsets to copy{of}"));
+                    error.with_code(ErrorCode::ResourceNotFound).with_hint(offsets_hint(from))
+                };
+                if saved.offsets.is_empty() {
+                    return Err(nothing(String::new()));
+                }
+
+                let has = |topic: &str, partition: Option<i32>| {
+                    saved.offsets.iter().any(|one| one.topic == topic && partition.is_none_or(|p| p == one.partition))
+                };
+                for (topic, partitions) in topics {
+                    if !has(topic, None) {
+                        return Err(nothing(format!(" for topic {topic}")));
+                    }
+                    if let Some(partition) = partitions.iter().flatten().find(|index| !has(topic, Some(**index))) {
+                        return Err(nothing(format!(" for {topic}-{partition}")));
+                    }
+                }
+
                 let selects = |(topic, partitions): &Selection, offset: &SavedOffset| {
                     *topic == offset.topic && partitions.as_ref().is_none_or(|all| all.contains(&offset.partition))
                 };
                 saved.offsets.retain(|offset| topics.is_empty() || topics.iter().any(|topic| selects(topic, offset)));
-                let error = ActionError::failed(format!("group {from} has no committed offsets to copy"));
-                if saved.offsets.is_empty() { Err(error.with_hint(offsets_hint(from))) } else { Ok((saved, None)) }
+                Ok((saved, None))
             }
         }
     }

@@ -11,6 +11,8 @@ pub struct OffsetRows {
     pub offsets: BTreeMap<At, i64>,
     /// One message for each row that contradicts an earlier one.
     pub conflicts: Vec<String>,
+    /// The group and the partition of each row that is for another group.
+    pub of_other_groups: Vec<(String, At)>,
     lines: HashMap<At, usize>,
 }
 
@@ -29,22 +31,22 @@ impl OffsetRows {
 
 #[cfg(test)]
 mod tests {
-    use crate::groups::reset::{parse_csv, parse_csv_rows};
+    use crate::groups::offsets_file::{parse, parse_with_conflicts};
 
     #[test]
     fn rejects_conflicting_offsets_for_a_partition() {
         let text = "t,0,5\nt,1,6\nt,0,9\n";
         assert_eq!(
-            parse_csv(text, "g").unwrap_err().to_string(),
+            parse(text, "g").unwrap_err().to_string(),
             "t-0 has offset 5 on line 1 and offset 9 on line 3; remove one of the two lines"
         );
-        let rows = parse_csv_rows(text, "g").unwrap();
+        let rows = parse_with_conflicts(text, "g").unwrap();
         assert_eq!((rows.offsets[&("t".to_owned(), 0)], rows.conflicts.len()), (9, 1));
     }
 
     #[test]
     fn duplicate_rows_and_other_groups_do_not_conflict() {
-        assert_eq!(parse_csv("t,0,5\nt,0,5\n", "g").unwrap().len(), 1);
-        assert_eq!(parse_csv("g,t,0,5\nother,t,0,9\n", "g").unwrap().len(), 1);
+        assert_eq!(parse("t,0,5\nt,0,5\n", "g").unwrap().offsets.len(), 1);
+        assert_eq!(parse("g,t,0,5\nother,t,0,9\n", "g").unwrap().offsets.len(), 1);
     }
 }

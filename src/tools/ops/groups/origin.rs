@@ -97,7 +97,7 @@ impl Origin {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::groups::reset::parse_csv;
+    use crate::groups::offsets_file;
 
     fn origin(cluster: &str, topic_id: &str) -> Origin {
         Origin { cluster_id: Some(cluster.into()), topic_ids: [("orders".into(), topic_id.into())].into() }
@@ -109,7 +109,7 @@ mod tests {
         let saved = "orders;0;5\r\n\"# logbus cluster c1\";;\r\n# logbus topic orders t1;;\r\n";
         for text in [plain.as_str(), saved] {
             assert_eq!(Origin::parse(text), origin("c1", "t1"));
-            assert_eq!(parse_csv(text, "g").unwrap(), [(("orders".to_owned(), 0), 5)].into());
+            assert_eq!(offsets_file::parse(text, "g").unwrap().offsets, [(("orders".to_owned(), 0), 5)].into());
         }
     }
 

@@ -5,7 +5,7 @@ use std::ops::RangeInclusive;
 
 use serde::Serialize;
 
-use super::{DescribedGroup, Member, OffsetRows, describe_one};
+use super::{DescribedGroup, Member, describe_one};
 use crate::{OpsError, Result, csv};
 use logbus_client::{
     At, Backoff, ClientError, Cluster, FoundOffset, Isolation, OffsetAt, Topics, is_leader_missing, lookup_error,
@@ -84,6 +84,13 @@ pub struct ResetPlan {
     pub state: String,
     /// Offset changes, sorted by topic and partition.
     pub moves: Vec<OffsetReset>,
+}
+
+impl ResetPlan {
+    /// Returns whether the group does not exist yet.
+    pub fn is_for_new_group(&self) -> bool {
+        self.state == "Dead" && self.moves.iter().all(|planned| planned.committed.is_none())
+    }
 }
 
 /// The offsets of a partition's log that a reset needs.
@@ -452,69 +459,7 @@ fn active_group_error(group: &DescribedGroup) -> OpsError {
     }
 }
 
-/// Parses `topic,partition,offset` rows, or the `group,topic,partition,offset` rows of this group. Accepts the export
-/// of Kafka's tool, also after a spreadsheet has saved it. A header row is optional.
-///
-/// # Errors
-/// Returns [`OpsError::Invalid`] with the line number of a malformed row, or of rows that give one partition different
-/// offsets.
-pub fn parse_csv(text: &str, group: &str) -> Result<BTreeMap<At, i64>> {
-    let rows = parse_csv_rows(text, group)?;
-    match rows.conflicts.first() {
-        Some(conflict) => Err(OpsError::Invalid(format!("{conflict}; remove one of the two lines"))),
-        None => Ok(rows.offsets),
-    }
-}
-
-/// Like [`parse_csv`], but the last row for a partition wins, as in Kafka's tools.
-///
-/// # Errors
-/// Returns [`OpsError::Invalid`] with the line number of a malformed row.
-pub fn parse_csv_rows(text: &str, group: &str) -> Result<OffsetRows> {
-    let mut rows = OffsetRows::default();
-    for (index, row) in csv::read(text)?.into_iter().filter(|row| !super::origin::is_origin_row(row)).enumerate() {
-        // A spreadsheet pads a row with empty fields.
-        let mut fields: Vec<&str> = row.fields.iter().map(String::as_str).collect();
-        while fields.len() > 3 && fields.last().is_some_and(|field| field.trim().is_empty()) {
-            fields.pop();
-        }
-
-        let invalid = |reason: &str| OpsError::Invalid(format!("line {}: {reason}", row.line));
-        let malformed = || invalid(&format!("expected TOPIC,PARTITION,OFFSET but found `{}`", fields.join(",")));
-        let ([topic, partition, offset] | [_, topic, partition, offset]) = fields.as_slice() else {
-            return Err(malformed());
-        };
-        let topic = topic.trim();
-        let partition = partition.trim();
-        let offset = offset.trim();
-
-        let is_header = partition.eq_ignore_ascii_case("partition") && offset.eq_ignore_ascii_case("offset");
-        if index == 0 && is_header {
-            continue;
-        }
-        // Skip the rows of other groups without validating them.
-        if let [row_group, _, _, _] = fields.as_slice()
-            && *row_group != group
-            && row_group.trim() != group
-        {
-            continue;
-        }
-
-        if topic.is_empty() {
-            return Err(malformed());
-        }
-        let partition = partition.parse().map_err(|_| malformed())?;
-        let offset = offset.parse().map_err(|_| invalid(&format!("invalid offset `{offset}`: use digits only")))?;
-        rows.insert(row.line, (topic.to_owned(), partition), offset);
-    }
-
-    if rows.offsets.is_empty() {
-        return Err(OpsError::Invalid(format!("the file has no offsets for group {group}")));
-    }
-    Ok(rows)
-}
-
-/// Formats a plan as CSV that [`parse_csv`] can read.
+/// Formats a plan as CSV that [`super::offsets_file::parse`] can read.
 pub fn to_csv(plan: &ResetPlan) -> String {
     let line = |change: &OffsetReset| {
         csv::line([change.topic.as_str(), &change.partition.to_string(), &change.new.to_string()], csv::Quotes::Needed)
@@ -537,10 +482,15 @@ pub fn to_kafka_csv(group: Option<&str>, offsets: &[(At, i64)]) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::groups::offsets_file;
     use logbus_client::scripted;
     use logbus_wire::api::ApiKey;
 
     const LOG: LogOffsets = LogOffsets { start: 10, end: 100, at_time: None };
+
+    fn parse_csv(text: &str, group: &str) -> Result<BTreeMap<At, i64>> {
+        Ok(offsets_file::parse(text, group)?.offsets)
+    }
 
     fn at() -> At {
         ("t".into(), 0)

@@ -29,6 +29,8 @@ pub struct OffsetReset {
     pub start_with: Option<Hook>,
     /// The undo file. The default is a new file in the undo directory.
     pub undo_file: Option<PathBuf>,
+    /// Whether the group may be a new one.
+    pub creates: bool,
 }
 
 struct Plan {
@@ -71,13 +73,12 @@ impl OffsetReset {
     async fn plan(&self, run: &Run<'_>) -> Result<Plan> {
         let preview = |scope| {
             let reset = ResetOffsets::new(self.group.clone(), scope, self.to.clone().unwrap_or(ResetTo::Current));
-            run.preview(ResetOffsets { undo_file: self.undo_file.clone(), ..reset })
+            run.preview(ResetOffsets { undo_file: self.undo_file.clone(), creates: self.creates, ..reset })
         };
         let all = preview(self.scope.clone()).await?;
         if !all.output.plan.moves.iter().any(|m| m.committed.is_some() || self.to.is_some()) {
-            let no_group = preview(Scope::Committed).await?.output.new_group;
             let no_offsets = format!("group {} has no committed offsets here: pass --topic and a target", self.group);
-            return Err(Outcome::Unresolved.because(no_group.unwrap_or(no_offsets)));
+            return Err(Outcome::Unresolved.because(no_offsets));
         }
         if self.to.is_some() {
             let has_changes = all.output.changes.changed().next().is_some();
@@ -110,8 +111,10 @@ impl OffsetReset {
         let changes = &preview.output.changes;
         let committing = changes.committing(&run.context).await;
         let may_commit = matches!(committing, Committing::Yes | Committing::Probably(_));
-        let preview = if preview.report.blocked.is_some() || self.stop_with.is_some() || may_commit {
-            if preview.report.blocked.is_some() || self.stop_with.is_some() {
+        // One that only may be running blocks the reset until it has missed a commit.
+        let is_running = preview.report.blocked.is_some() && !matches!(committing, Committing::Probably(_));
+        let preview = if is_running || self.stop_with.is_some() || may_commit {
+            if is_running || self.stop_with.is_some() {
                 self.stop_consumers(run, committing).await?;
             }
             if may_commit {
@@ -127,13 +130,14 @@ impl OffsetReset {
         };
         let mut summary = format!("no offset of {group} needs to change any more");
         if let Some(preview) = preview {
-            let Reset { changes, new_group, .. } = &preview.output;
+            let Reset { changes, plan, .. } = &preview.output;
             let offsets = plural(changes.changed().count(), "offset");
-            summary = match new_group {
-                Some(_) => format!("created the new group {group} with {offsets}"),
-                None => format!("reset {offsets} of {group}"),
+            summary = if plan.is_for_new_group() {
+                format!("created the new group {group} with {offsets}")
+            } else {
+                format!("reset {offsets} of {group}")
             };
-            if preview.output.lacks_history() {
+            if preview.output.lacks_history {
                 summary += ", but the log does not reach back to that time";
             }
             let applied = run.apply(format!("reset {group}: {}", changes.effect()), preview).await?;

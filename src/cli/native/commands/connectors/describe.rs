@@ -35,9 +35,9 @@ impl Args {
             false => wait_for(client.connector_with_traces(&self.name))?,
         };
         if has_masks && connector.has_failed() {
-            note!(
-                "warning: messages and stack traces are withheld, because they can quote the fields in {MASK_CONFIG}"
-            );
+            crate::note::warning(&logbus_model::Warning::effect(format!(
+                "messages and stack traces are withheld, because they can quote the fields in {MASK_CONFIG}"
+            )));
         }
         let connector = connector.in_cluster(client.cluster());
         let names = || vec![connector.name.clone()];

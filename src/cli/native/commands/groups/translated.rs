@@ -8,9 +8,8 @@ use crate::table::Table;
 use logbus_actions::journal::Journal;
 use logbus_actions::record_undo_files;
 use logbus_actions::{Context, Report, Undo};
-use logbus_cli_common::terminal::line_for_err;
 use logbus_client::Cluster;
-use logbus_model::plural;
+use logbus_model::{Warning, plural};
 use logbus_ops::groups::translated::{GroupTranslation, TranslationState};
 
 /// Returns a table after an empty line, with a row for each group or, if `wide` is set, for each offset.
@@ -55,9 +54,10 @@ pub(crate) fn report_problems(destination: &Cluster, groups: &[GroupTranslation]
     }
     for group in groups {
         if let count @ 1.. = group.ahead().count() {
-            let name = line_for_err(&group.group);
+            let name = &group.group;
             let partitions = plural(count, "partition");
-            note!("warning: group {name} already has later offsets in {partitions}, and keeps them");
+            let text = format!("group {name} already has later offsets in {partitions}, and keeps them");
+            crate::note::warning(&Warning::observation(text));
         }
     }
     let reason = |group: &GroupTranslation| Some(format!("{}: {}", group.group, group.reason.as_ref()?));

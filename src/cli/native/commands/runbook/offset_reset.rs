@@ -52,6 +52,9 @@ pub(super) struct Args {
     /// Path of the undo file [default: a new file in LOGBUS_UNDO_DIR or ~/.local/state/logbus/undo]
     #[arg(long, value_name = "FILE")]
     backup: Option<PathBuf>,
+    /// Create the group if it does not exist
+    #[arg(long)]
+    create: bool,
     #[command(flatten)]
     common: Common,
 }
@@ -72,6 +75,7 @@ impl Args {
             stop_with: self.stop_with,
             start_with: self.start_with,
             undo_file: self.backup,
+            creates: self.create,
         })
     }
 }
