@@ -436,7 +436,7 @@ pub fn load(file: &str) -> Result<Properties, Failure> {
         })?;
     // Some tools report only that they failed to construct a client, so the cause is logged here.
     let unresolved = properties.resolved().err().map(|error| error.to_string());
-    for warning in warnings.into_iter().chain(properties.remarks()).chain(unresolved) {
+    for warning in warnings.into_iter().chain(properties.remarks()).map(|warning| warning.text).chain(unresolved) {
         // Continue even if stderr is closed.
         let _ = log4j("WARN", format!("{file}: {warning}"), &mut io::stderr());
     }

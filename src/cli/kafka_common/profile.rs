@@ -1,14 +1,20 @@
-//! Applies the profile of `LOGBUS_PROFILE` to the tools, which have no option for it.
+//! Applies the profile of `LOGBUS_PROFILE` to the tools, which have no option for it, and the guards of the other profiles.
 
 use std::convert::Infallible;
 use std::io;
 use std::sync::OnceLock;
 
 use crate::grammar::usage::log4j;
-use logbus_client::{ClientConfig, ClientError, Properties};
+use logbus_client::{ClientConfig, ClientError, Properties, StoredProfiles};
 use logbus_settings::{BOOTSTRAP, Inputs, Layer, Service, ServiceInput, Source, belongs_to_cluster};
 
 static PROFILE: OnceLock<(String, Properties)> = OnceLock::new();
+static STORED: OnceLock<StoredProfiles> = OnceLock::new();
+
+/// Sets the user's profiles, whose guards follow their clusters.
+pub fn set_stored(profiles: StoredProfiles) {
+    let _ = STORED.set(profiles);
+}
 
 /// Selects the profile for this process.
 pub fn select(name: String, properties: Properties) {
@@ -23,7 +29,8 @@ fn resolve(list: Option<&str>, properties: &Properties, service: Option<ServiceI
     list.into_iter().for_each(|list| properties.set(BOOTSTRAP, list));
     let layers = vec![Layer { source: Source::CommandLine, properties }];
     let profile_variable = PROFILE.get().map(|(name, _)| name.clone());
-    let inputs = Inputs { layers, profile_variable, service, ..Inputs::default() };
+    let stored = STORED.get().cloned().unwrap_or_default();
+    let inputs = Inputs { layers, profile_variable, service, stored, ..Inputs::default() };
     let Ok(settings) = inputs.resolve(|_| Ok::<_, Infallible>(PROFILE.get().cloned()));
     settings
 }
@@ -46,5 +53,8 @@ pub fn client_config(list: Option<&str>, own: &Properties) -> Result<ClientConfi
     if !settings.warnings.is_empty() {
         let _ = WARNED.set(());
     }
-    ClientConfig::from_properties(list, &settings.properties)
+
+    let mut config = ClientConfig::from_properties(list, &settings.properties)?;
+    settings.recognize_profiles(&mut config);
+    Ok(config)
 }

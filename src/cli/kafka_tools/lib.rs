@@ -114,8 +114,9 @@ pub fn find(name: &str) -> Option<&'static Tool> {
     TOOLS.iter().copied().find(|tool| tool.name == base_name(name))
 }
 
-/// Loads the profile that LOGBUS_PROFILE names.
+/// Loads the profile that LOGBUS_PROFILE names, and the guards of the others.
 fn use_profile() -> Result<(), ProfileError> {
+    logbus_kafka_common::profile::set_stored(Profiles::stored());
     if let Some(name) = std::env::var("LOGBUS_PROFILE").ok().filter(|name| !name.is_empty()) {
         let properties = Profiles::of_user()?.load(&name)?;
         logbus_kafka_common::profile::select(name, properties);

@@ -32,9 +32,20 @@ pub(crate) fn layer_of(path: &Path, draft: Draft) -> Result<Layer, CliError> {
 /// Translates settings, which may have the names of librdkafka, and warns about those that have no effect.
 pub(crate) fn translate(source: &str, draft: Draft) -> Result<Properties, CliError> {
     let Translated { properties, warnings } = draft.translate().map_err(|problem| invalid(source, problem))?;
-    note::warn_once(source, &warnings);
-    note::warn_about_properties(source, &properties);
+    warnings.into_iter().for_each(|warning| note::warning_once(&warning.about(source)));
+    check_names(source, &properties)?;
     Ok(properties)
+}
+
+/// Fails for a misspelled setting that the security or the records depend on, and warns about other unknown ones.
+pub(crate) fn check_names(source: &str, properties: &Properties) -> Result<(), CliError> {
+    if let Some((name, meant)) = properties.misspelled_vital_config() {
+        let error = CliError::usage(format!("{source}: unknown setting {name}: did you mean {meant}?"));
+        return Err(error.with_hint("correct the name, or remove the setting"));
+    }
+
+    properties.remarks().into_iter().for_each(|remark| note::warning_once(&remark.about(source)));
+    Ok(())
 }
 
 /// Converts an error from reading the file at `path`.

@@ -14,14 +14,14 @@ use super::error::CliError;
 use super::route::RouteOptions;
 use super::{client_file, confirm, display, nearest, note, progress};
 use logbus_actions::journal::Journal;
-use logbus_actions::{Action, Context, Report};
+use logbus_actions::{Action, Context, Report, Mode};
 use logbus_cli_common::run_future::run_future;
 use logbus_client::{ClientConfig, Cluster, Guard, Properties, is_same_address, parse_bootstrap};
 use logbus_client_files::Draft;
 use logbus_connect::ConnectClusters;
 use logbus_findings::declarations::PolicyConfig;
 use logbus_machine::profiles::Profiles;
-use logbus_model::{shell_quoted, shell_word};
+use logbus_model::{Warning, shell_quoted, shell_word};
 use logbus_ops::OpsError;
 use logbus_ops::cluster::Side;
 use logbus_ops::evidence::{Evidence, PendingEvidence};
@@ -194,7 +194,8 @@ impl ConnectionArgs {
         match self.connect_clusters(None, None) {
             Ok(clusters) => Ok(policy.with_connect(clusters)),
             Err(error) => {
-                note!("warning: the group of a paused connector may look stalled: {error}");
+                let fact = format!("the group of a paused connector may look stalled: {error}");
+                note::warning(&Warning::observation(fact));
                 Ok(policy)
             }
         }
@@ -322,14 +323,9 @@ impl ConnectionArgs {
         Ok(Context { command_options, journal, ..Context::new(self.cluster()?) })
     }
 
-    /// Runs an action, or previews it in a dry run.
-    pub fn act<A: Action>(&self, action: A, dry_run: bool) -> Result<(Report, A::Output), CliError> {
-        confirm::act(&self.context()?, action, dry_run, true)
-    }
-
-    /// Like [`ConnectionArgs::act`], for a command that acts at once. On a terminal, it asks before a risky change.
-    pub fn act_or_ask<A: Action>(&self, action: A, dry_run: bool, yes: bool) -> Result<(Report, A::Output), CliError> {
-        confirm::act(&self.context()?, action, dry_run, yes)
+    /// Runs or previews an action. On a terminal, it asks before a risky change that has no consent.
+    pub fn act<A: Action>(&self, action: A, mode: Mode) -> Result<(Report, A::Output), CliError> {
+        confirm::act(&self.context()?, action, mode)
     }
 
     /// Returns the context of an action on a service. It sends nothing to brokers, so only the guards apply to it.
@@ -409,8 +405,8 @@ enum EarlyEvidence {
 
 /// Resolves settings with the user's profiles, and prints the warnings.
 pub(crate) fn resolve(inputs: Inputs) -> Result<Settings, CliError> {
-    let settings = inputs.resolve(load_profile)?;
-    note::warn_once("", &settings.warnings);
+    let settings = Inputs { stored: Profiles::stored(), ..inputs }.resolve(load_profile)?;
+    settings.warnings.iter().for_each(note::warning_once);
     Ok(settings)
 }
 
@@ -424,7 +420,7 @@ fn load_profile(name: Option<&str>) -> Result<Option<(String, Properties)>, CliE
     };
     let Some(name) = name else { return Ok(None) };
     let profile = Profiles::of_user()?.load(&name)?;
-    note::warn_about_properties(&format!("profile {name}"), &profile);
+    client_file::check_names(&format!("profile {name}"), &profile)?;
     Ok(Some((name, profile.partly_resolved())))
 }
 
@@ -438,6 +434,7 @@ pub(crate) fn client_config(settings: &Settings) -> Result<(ClientConfig, Proper
     // The servers of a file or a profile may be a placeholder.
     let is_in_properties = settings.properties.get(BOOTSTRAP) == Some(servers);
     let mut config = ClientConfig::from_properties((!is_in_properties).then_some(servers.as_str()), &properties)?;
+    settings.recognize_profiles(&mut config);
 
     // A script's log keeps the notice, because its reader cannot see the environment.
     if !(settings.is_exported_and_unguarded() && std::io::stderr().is_terminal()) {

@@ -8,7 +8,6 @@ use std::io::Write as _;
 use parking_lot::Mutex;
 
 use logbus_cli_common::terminal;
-use logbus_client::Properties;
 use logbus_model::Warning;
 
 /// Writes a line to stderr, ignoring write errors.
@@ -47,23 +46,23 @@ pub(crate) fn warn(messages: &[String]) {
 pub(crate) fn time(ms: i64, is_preview: bool) {
     let now = logbus_model::TimestampMs::now().0;
     match logbus_text::times::future_warning(ms, now) {
-        Some(warning) => warn_once("", &[warning]),
+        Some(warning) => warning_once(&Warning::observation(warning)),
         None if is_preview => note!("note: {}", logbus_text::times::as_understood(ms, now)),
         None => {}
     }
 }
 
 /// The client's warnings that wait for the end of [`with_client_warnings_deferred`].
-static DEFERRED: Mutex<Option<Vec<String>>> = Mutex::new(None);
+static DEFERRED: Mutex<Option<Vec<Warning>>> = Mutex::new(None);
 
 /// Prints a warning of the Kafka client, or logs it in a server.
-pub(crate) fn warn_from_client(message: &str) {
+pub(crate) fn warn_from_client(message: &Warning) {
     if tracing::dispatcher::get_default(|log| !log.is::<tracing::subscriber::NoSubscriber>()) {
         tracing::warn!("{message}");
     } else if let Some(deferred) = DEFERRED.lock().as_mut() {
-        deferred.push(message.to_owned());
+        deferred.push(message.clone());
     } else {
-        warn(&[message.to_owned()]);
+        warning(message);
     }
 }
 
@@ -80,23 +79,14 @@ pub(crate) fn with_client_warnings_deferred<T>(view: impl FnOnce() -> T) -> T {
     *DEFERRED.lock() = Some(Vec::new());
     let result = view();
     let deferred = DEFERRED.lock().take();
-    warn(&deferred.unwrap_or_default());
+    warnings(&deferred.unwrap_or_default());
     result
 }
 
-/// Warns about client properties that will not have the intended effect. Each warning is printed once, because a
-/// command may load the same file several times.
-pub(crate) fn warn_about_properties(source: &str, properties: &Properties) {
-    warn_once(source, &properties.remarks());
-}
-
-/// Prints each of the warnings about `source` that has not been printed yet.
-pub(crate) fn warn_once(source: &str, remarks: &[String]) {
+/// Prints a warning unless it has been printed, because a command may resolve its settings several times.
+pub(crate) fn warning_once(message: &Warning) {
     static PRINTED: Mutex<BTreeSet<String>> = Mutex::new(BTreeSet::new());
-    for remark in remarks {
-        let remark = format!("warning: {source}{}{remark}", if source.is_empty() { "" } else { ": " });
-        if PRINTED.lock().insert(remark.clone()) {
-            note!("{remark}");
-        }
+    if PRINTED.lock().insert(message.text.clone()) {
+        warning(message);
     }
 }

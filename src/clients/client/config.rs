@@ -9,12 +9,12 @@ use tokio::io::DuplexStream;
 
 use self::network::NetworkConfig;
 use super::cluster::OutagePolicy;
-use super::known_configs::is_known_config;
+use super::guard::{Candidate, Recognition};
+use super::known_configs::check_own_spelling;
 use super::origin::Origin;
 use super::unresponsive::{DEFAULT_RESPONSE_TIMEOUT, MAX_RESPONSE_TIMEOUT};
 use super::{BoxFuture, ClientError, Guard, Properties, Result, Security};
 use logbus_config::is_provider_setting;
-use logbus_config::table::nearest_of;
 use logbus_route::{Route, Timeouts};
 
 /// Default time that a metadata change waits for an active controller. An election takes about three seconds.
@@ -42,14 +42,7 @@ pub(crate) fn resolve_own(properties: &Properties) -> Result<Properties> {
 /// Reads the way to a cluster and its services from client properties.
 pub fn route(properties: &Properties) -> Result<Route> {
     // Without its route, a command could reach another cluster at the same address.
-    for (key, _) in properties.iter().filter(|(key, _)| !is_known_config(key)) {
-        let name = key.to_ascii_lowercase().replace("map.address", "address.map");
-        let Some(word) = name.strip_prefix("logbus.") else { continue };
-        let words = logbus_route::CONFIGS.map(|config| config.trim_start_matches("logbus."));
-        if let Some(meant) = nearest_of(word, words) {
-            return Err(ClientError::Config(format!("unknown setting {key}: did you mean logbus.{meant}?")));
-        }
-    }
+    check_own_spelling(properties, &logbus_route::CONFIGS)?;
     Route::from_configs(|key| properties.get(key)).map_err(ClientError::Config)
 }
 
@@ -186,7 +179,15 @@ impl ClientConfig {
     /// Replaces the restrictions, and keeps the way to the cluster.
     pub fn set_guard(&mut self, mut guard: Guard) {
         guard.network = self.network().clone();
+        guard.recognition = self.guard.recognition.take();
         self.guard = guard;
+    }
+
+    /// Adds the guards of the candidates that turn out to be profiles of this cluster. `remember` gets the cluster ID
+    /// for each candidate that has the bootstrap servers.
+    pub fn recognize(&mut self, candidates: Vec<Candidate>, remember: Option<fn(&str, &str)>) {
+        let recognition = Recognition::new(candidates, self.route().clone(), &self.bootstrap, remember);
+        self.guard.recognition = Some(Arc::new(recognition));
     }
 
     /// Returns the way to the cluster's addresses.

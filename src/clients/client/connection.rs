@@ -354,8 +354,13 @@ impl Connection {
         let key = request.api_key();
         self.decode(key, frame?, response)?;
         super::old_formats::convert(request, response);
-        if let (ApiKey::Metadata | ApiKey::DescribeCluster, Some(origin)) = (key, &self.shared.network.origin) {
-            origin.learn(self.address(), response);
+        if let ApiKey::Metadata | ApiKey::DescribeCluster = key {
+            if let Some(origin) = &self.shared.network.origin {
+                origin.learn(self.address(), response);
+            }
+            if let Some(recognition) = &self.shared.guard.recognition {
+                recognition.learn(response);
+            }
         }
         self.shared.guard.redact(request, response);
         Ok(())

@@ -2,6 +2,7 @@
 //! individual commands and routes do not have to.
 
 mod data_loss;
+mod recognition;
 mod redaction;
 mod requirements;
 
@@ -9,7 +10,10 @@ use std::any::Any;
 use std::sync::Arc;
 
 use self::data_loss::possible_losses;
+pub(crate) use self::recognition::Recognition;
+pub use self::recognition::{Candidate, StoredProfile, StoredProfiles};
 use super::config::network::NetworkConfig;
+use super::known_configs::check_own_spelling;
 use super::{ClientError, Properties, Result};
 use logbus_grants::{Grants, Privilege, Resource, glob_matches};
 use logbus_model::ErrorCode;
@@ -61,6 +65,10 @@ pub struct Guard {
     grants: Option<Arc<Grants>>,
     /// The text that is shown before the first change.
     notice: Option<String>,
+    /// Finds the profiles that the user has not selected, but whose cluster this is.
+    pub(crate) recognition: Option<Arc<Recognition>>,
+    /// Whether the names that those profiles protect may be changed.
+    ignores_recognized_names: bool,
     /// Carried for `ClientConfig::network`, which explains why. The guard never reads it.
     pub(crate) network: NetworkConfig,
 }
@@ -74,16 +82,20 @@ impl Guard {
     pub const PROTECT: &'static str = "logbus.protect";
     /// The config with a reason to refuse all changes. It is set while the settings are resolved.
     pub const REFUSAL: &'static str = "logbus.refusal";
+    /// The config with the name of a profile that lends only its guards. It is set while the settings are resolved.
+    pub const LENDER: &'static str = "logbus.guards.of";
 
     /// Reads the restrictions from a profile's properties.
     ///
     /// # Errors
     /// [`ClientError::Config`] for an invalid value.
     pub fn from_properties(properties: &Properties) -> Result<Guard> {
+        check_own_spelling(properties, &[Guard::READ_ONLY, Guard::PROTECT, "logbus.mask.fields"])?;
+
         let read_only = properties.flag(Guard::READ_ONLY)?.unwrap_or(false);
         let refusal = if read_only { None } else { properties.get(Guard::REFUSAL).map(str::to_owned) };
         Ok(Guard {
-            profile: properties.get(Guard::PROFILE).unwrap_or_default().to_owned(),
+            profile: properties.get(Guard::PROFILE).or(properties.get(Guard::LENDER)).unwrap_or_default().to_owned(),
             read_only: read_only || refusal.is_some(),
             refusal,
             protected: protected_globs(properties.get(Guard::PROTECT).unwrap_or_default()),
@@ -117,8 +129,32 @@ impl Guard {
     }
 
     /// Returns whether every change is refused.
-    pub const fn is_read_only(&self) -> bool {
-        self.read_only
+    pub fn is_read_only(&self) -> bool {
+        self.read_only || self.recognized().iter().any(Guard::is_read_only)
+    }
+
+    /// Returns whether a profile, a file or an option restricts the client, whichever cluster it reaches.
+    pub fn has_own_restrictions(&self) -> bool {
+        self.read_only || !self.protected.is_empty()
+    }
+
+    /// Returns whether any name is protected.
+    pub fn protects_names(&self) -> bool {
+        std::iter::once(self).chain(self.recognized_for_names()).any(|guard| !guard.protected.is_empty())
+    }
+
+    fn recognized(&self) -> &[Guard] {
+        self.recognition.as_deref().map_or(&[], Recognition::guards)
+    }
+
+    fn recognized_for_names(&self) -> &[Guard] {
+        if self.ignores_recognized_names { &[] } else { self.recognized() }
+    }
+
+    /// Returns an error if this guard or a recognized one refuses every change.
+    fn check_writable(&self, action: &str) -> Result<()> {
+        let refusing = std::iter::once(self).chain(self.recognized()).find(|guard| guard.read_only);
+        refusing.map_or(Ok(()), |guard| Err(guard.read_only_error(action)))
     }
 
     /// Returns the guard without the profile's restrictions, for a client of another cluster.
@@ -130,7 +166,8 @@ impl Guard {
     /// Returns the guard for a topic that logbus keeps for itself. Only a read-only profile restricts that.
     #[must_use]
     pub fn for_own_topic(&self) -> Guard {
-        Guard { grants: None, protected: Vec::new(), ..self.clone() }
+        let ignores_recognized_names = self.recognition.is_some();
+        Guard { grants: None, protected: Vec::new(), ignores_recognized_names, ..self.clone() }
     }
 
     pub(crate) fn without_grants(self) -> Guard {
@@ -168,14 +205,15 @@ impl Guard {
     pub(crate) fn check_request(&self, key: ApiKey, request: &dyn Any) -> Result<()> {
         self.check_grants(key, request)?;
 
-        if self.read_only && may_create_topics(request) {
-            return Err(self.read_only_error("creating a topic"));
+        if self.is_read_only() && may_create_topics(request) {
+            return self.check_writable("creating a topic");
         }
         if !is_validate_only(request) {
             self.check_key(key)?;
         }
 
-        self.check_data_loss(request)
+        self.check_data_loss(request)?;
+        self.recognized_for_names().iter().try_for_each(|guard| guard.check_data_loss(request))
     }
 
     /// Returns an error if the request can lose the data of a protected name.
@@ -218,15 +256,15 @@ impl Guard {
     /// Returns an error if the profile is read-only. `action` is a change outside the Kafka protocol, such as
     /// `pausing a connector`.
     pub fn check_change(&self, action: &str) -> Result<()> {
-        if self.read_only {
-            return Err(self.read_only_error(action));
-        }
+        self.check_writable(action)?;
         self.give_notice();
         Ok(())
     }
 
     /// Returns an error if the profile protects this name. `kind` is the type of the resource, such as `connector`.
     pub fn check_protected(&self, kind: &str, name: &str) -> Result<()> {
+        self.recognized_for_names().iter().try_for_each(|guard| guard.check_protected(kind, name))?;
+
         let Some(glob) = self.matching_glob(name) else { return Ok(()) };
         Err(ClientError::Guarded {
             profile: self.profile.clone(),
@@ -335,6 +373,14 @@ mod tests {
         }
         assert!(protects("\"*\"", "other") && protects("keep[0-9]", "keep2") && protects("keep{a,b}", "keepb"));
         assert!(protects("team *", "team a") && !protects("team *", "other"));
+    }
+
+    #[test]
+    fn a_misspelled_guard_is_refused() {
+        for key in ["logbus.readonly", "logbus.read_only", "logbus.protected", "logbus.mask.field"] {
+            let properties = Properties::parse(format!("{key}=true").as_bytes()).unwrap();
+            assert!(Guard::from_properties(&properties).is_err(), "{key}");
+        }
     }
 
     #[test]

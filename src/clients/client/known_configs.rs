@@ -1,8 +1,9 @@
 //! The config names of the Java clients, used to distinguish a typo from a plugin's own config.
 
-use super::{Guard, Properties};
+use super::{ClientError, Guard, Properties, Result};
 use logbus_config::is_provider_setting;
 use logbus_config::table::nearest_of;
+use logbus_model::Warning;
 
 /// All config names in `AdminClientConfig`, `ProducerConfig` and `ConsumerConfig` of Apache Kafka 4.4.
 #[rustfmt::skip] // as long as they fit
@@ -51,8 +52,9 @@ const JAVA_CONFIGS: &[&str] = &[
     "transaction.two.phase.commit.enable", "transactional.id", "value.deserializer", "value.serializer",
 ];
 
-/// Configs that only logbus has.
-const LOGBUS_CONFIGS: [&str; 15] = [
+/// Configs that logbus has, but the Java client lacks.
+const LOGBUS_CONFIGS: [&str; 16] = [
+    crate::Partitioner::CONFIG,
     logbus_route::PROXY_CONFIG,
     logbus_route::SSH_CONFIG,
     logbus_route::ADDRESS_MAP_CONFIG,
@@ -68,6 +70,17 @@ const LOGBUS_CONFIGS: [&str; 15] = [
     "logbus.lag.max.time",
     "logbus.key.formats",
     "logbus.value.formats",
+];
+
+/// Java's configs whose default silently weakens the security or changes the records.
+const VITAL_CONFIGS: [&str; 7] = [
+    "acks",
+    "enable.idempotence",
+    "isolation.level",
+    "security.protocol",
+    "ssl.keystore.location",
+    "ssl.truststore.location",
+    "transactional.id",
 ];
 
 /// The configs for Kafka Connect. `ssl.*` configs are valid with the same prefix, and all of them with the prefix
@@ -111,6 +124,18 @@ fn nearest_config(name: &str) -> Option<&'static str> {
     nearest_of(name, JAVA_CONFIGS.iter().copied().chain(CONNECT_CONFIGS).chain(REGISTRY_CONFIGS).chain(LOGBUS_CONFIGS))
 }
 
+/// Fails if an unknown `logbus.` setting is close to one of `configs`.
+pub(crate) fn check_own_spelling(properties: &Properties, configs: &[&'static str]) -> Result<()> {
+    for (key, _) in properties.iter() {
+        let name = key.to_ascii_lowercase().replace("map.address", "address.map");
+        let Some(word) = name.strip_prefix("logbus.").filter(|_| !is_known_config(key)) else { continue };
+        if let Some(meant) = nearest_of(word, configs.iter().map(|config| config.trim_start_matches("logbus."))) {
+            return Err(ClientError::Config(format!("unknown setting {key}: did you mean logbus.{meant}?")));
+        }
+    }
+    Ok(())
+}
+
 /// Returns whether the name of a setting must not be shown. A password that was wrapped onto a line of its own is
 /// parsed as a name, usually without a value.
 pub fn may_be_part_of_value(name: &str, value: &str) -> bool {
@@ -123,9 +148,19 @@ pub fn may_be_part_of_value(name: &str, value: &str) -> bool {
 }
 
 impl Properties {
+    /// Returns an unknown name and the config that it seems to stand for, if a client must not run without that.
+    pub fn misspelled_vital_config(&self) -> Option<(&str, &'static str)> {
+        self.iter().filter(|(name, _)| !is_known_config(name)).find_map(|(name, _)| {
+            let meant = nearest_config(name).filter(|meant| VITAL_CONFIGS.contains(meant))?;
+            // A file that several clients share has prefixes, such as `admin.`.
+            let has_prefix = name.strip_suffix(meant).is_some_and(|prefix| prefix.ends_with('.'));
+            (self.get(meant).is_none() && !has_prefix).then_some((name, meant))
+        })
+    }
+
     /// Returns warnings about likely mistakes: one for each unknown config name, with the closest known name, and one
     /// for each value that Java would decode incorrectly.
-    pub fn remarks(&self) -> Vec<String> {
+    pub fn remarks(&self) -> Vec<Warning> {
         let unknown = self.iter().filter(|(name, _)| !is_known_config(name));
         let remark = |(name, value): (&str, &str)| match nearest_config(name) {
             Some(nearest) => format!("unknown setting {name}: did you mean {nearest}?"),
@@ -143,7 +178,7 @@ impl Properties {
                  \\uXXXX"
             )
         });
-        unknown.map(remark).chain(misread).collect()
+        unknown.map(remark).map(Warning::unused).chain(misread.map(Warning::observation)).collect()
     }
 }
 
@@ -166,14 +201,25 @@ mod tests {
                 "unknown setting securty.protocol: did you mean security.protocol?",
                 "unknown setting my.plugin.switch: it has no effect"
             ]
+            .map(Warning::unused)
         );
+    }
+
+    #[test]
+    fn a_misspelled_config_is_vital_if_the_client_would_be_weaker_without_it() {
+        let meant = |text: &str| Properties::parse(text.as_bytes()).unwrap().misspelled_vital_config().map(|it| it.1);
+        assert_eq!(meant("securty.protocol=SSL"), Some("security.protocol"));
+        assert_eq!(meant("isolation_level=read_committed"), Some("isolation.level"));
+        for text in ["lingr.ms=5", "admin.security.protocol=SSL", "securty.protocol=SSL\nsecurity.protocol=SSL"] {
+            assert_eq!(meant(text), None, "{text}");
+        }
     }
 
     #[test]
     fn a_password_on_a_line_of_its_own_is_not_shown() {
         for line in ["s3cret", "s3cret==", "my.s3cret", "s3cret/x+y=z", "s3cret horse staple", "S3cret:blå"] {
             let remarks = Properties::parse(format!("ssl.key.password=\n{line}").as_bytes()).unwrap().remarks();
-            assert!(remarks.len() == 1 && !remarks[0].contains("3cret"), "{line}: {remarks:?}");
+            assert!(remarks.len() == 1 && !remarks[0].text.contains("3cret"), "{line}: {remarks:?}");
         }
     }
 
@@ -183,8 +229,8 @@ mod tests {
         let warnings = remarks("ssl.key.password=blå".as_bytes());
         assert!(
             warnings.len() == 1
-                && warnings[0].starts_with("ssl.key.password contains non-ASCII")
-                && !warnings[0].contains("bl")
+                && warnings[0].text.starts_with("ssl.key.password contains non-ASCII")
+                && !warnings[0].text.contains("bl")
         );
         assert!(
             remarks(b"ssl.key.password=bl\xe5").is_empty() && remarks("\u{feff}client.id=blå".as_bytes()).is_empty()

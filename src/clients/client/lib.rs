@@ -58,14 +58,14 @@ pub use config::{
 pub use connection::{BrokerVersions, Connection, api_versions_request};
 pub use consumer::{Consumer, ConsumerConfig, GroupProtocol, PartitionRecords, Rebalance, StartAt};
 pub use error::{ClientError, Result};
-pub use guard::Guard;
+pub use guard::{Candidate, Guard, StoredProfile, StoredProfiles};
 pub use logbus_grants::glob_matches;
 pub use metadata::{Broker, Metadata, Partition, Topic, Topics};
-pub use metadata::{DECLARATIONS_TOPIC, PLAN_TOPIC, is_internal_topic};
+pub use metadata::{DECLARATIONS_TOPIC, PLAN_TOPIC, PROGRESS_TOPIC, is_internal_topic};
 pub use offsets::{At, FoundOffset, Isolation, OffsetAt};
 pub use origin::DEFAULT_CLUSTER_ID;
 pub use peek::Peeked;
-pub use producer::{Delivery, Producer, ProducerConfig, ProducerRecord};
+pub use producer::{Delivery, Partitioner, Producer, ProducerConfig, ProducerRecord};
 pub use properties::Properties;
 pub use records::{AbortedTransactions, for_each_record};
 pub use routing::Routed;

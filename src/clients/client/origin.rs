@@ -14,6 +14,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use crate::warning::warn_once;
 use crate::{ClientConfig, ClientError, Connection, Result, is_same_address};
+use logbus_model::Warning;
 use logbus_wire::messages::describe_cluster::{DescribeClusterRequest, DescribeClusterResponse};
 use logbus_wire::messages::metadata::{MetadataRequest, MetadataResponse};
 
@@ -21,6 +22,26 @@ use logbus_wire::messages::metadata::{MetadataRequest, MetadataResponse};
 const CONTROLLERS: i8 = 2;
 /// The ID of every cluster that runs from the image of Apache Kafka or logbus without `CLUSTER_ID`.
 pub const DEFAULT_CLUSTER_ID: &str = "5L6g3nShT-eMCtK--X86sw";
+/// The IDs in the example files of Apache Kafka, Confluent and Bitnami, which many clusters have copied.
+const EXAMPLE_CLUSTER_IDS: [&str; 3] = ["4L6g3nShT-eMCtK--X86sw", "MkU3OEVBNTcwNTJENDM2Qk", "abcdefghijklmnopqrstuv"];
+
+/// Returns whether unrelated clusters have this ID.
+pub(crate) fn is_shared_cluster_id(id: &str) -> bool {
+    id == DEFAULT_CLUSTER_ID || EXAMPLE_CLUSTER_IDS.contains(&id)
+}
+
+/// Requests the cluster ID from a broker or a controller. Returns `None` if it reports none.
+pub(crate) async fn cluster_id_at(connection: &Connection) -> Result<Option<String>> {
+    let id = if connection.version_of::<MetadataRequest>().is_ok() {
+        connection.send(&MetadataRequest { topics: Some(Vec::new()), ..Default::default() }).await?.cluster_id
+    } else if connection.version_of::<DescribeClusterRequest>().is_ok() {
+        let request = DescribeClusterRequest { endpoint_type: CONTROLLERS, ..Default::default() };
+        Some(connection.send(&request).await?.cluster_id)
+    } else {
+        None
+    };
+    Ok(id.filter(|id| !id.is_empty()))
+}
 
 /// What the clients of one bootstrap list know about their cluster.
 #[derive(Debug)]
@@ -105,9 +126,9 @@ impl Origin {
             (known.cluster_id.clone(), known.source.clone())
         };
         if cluster_id.is_none() && source != address {
-            warn_once(&format!(
+            warn_once(&Warning::observation(format!(
                 "cannot verify that the advertised addresses lead to the cluster of {source}: it reports no cluster ID"
-            ));
+            )));
         }
         cluster_id
     }
@@ -117,15 +138,7 @@ impl Origin {
         let address = connection.address();
         let Some(expected) = self.expected_at(address) else { return Ok(()) };
         let is_broker = connection.version_of::<MetadataRequest>().is_ok();
-        let actual = if is_broker {
-            connection.send(&MetadataRequest { topics: Some(Vec::new()), ..Default::default() }).await?.cluster_id
-        } else if connection.version_of::<DescribeClusterRequest>().is_ok() {
-            let request = DescribeClusterRequest { endpoint_type: CONTROLLERS, ..Default::default() };
-            Some(connection.send(&request).await?.cluster_id)
-        } else {
-            None
-        };
-        let found = match actual.filter(|actual| !actual.is_empty()) {
+        let found = match cluster_id_at(connection).await? {
             Some(actual) if actual == expected && is_broker && actual == DEFAULT_CLUSTER_ID => {
                 return self.check_topic_ids(connection, config).await;
             }
@@ -134,10 +147,10 @@ impl Origin {
             // All brokers of a cluster report its ID, to any principal.
             None if is_broker => "a cluster without an ID".to_owned(),
             None => {
-                warn_once(&format!(
+                warn_once(&Warning::observation(format!(
                     "cannot verify that the controller at {address} belongs to cluster {expected}: that needs Kafka \
                      3.7 or later, and Describe on the cluster"
-                ));
+                )));
                 return Ok(());
             }
         };
@@ -166,10 +179,10 @@ impl Origin {
                 let why = "the address leads to another cluster with the same default ID";
                 return Err(ClientError::unreachable_from_here(address, why));
             }
-            None => warn_once(&format!(
+            None => warn_once(&Warning::observation(format!(
                 "cannot verify that the advertised addresses lead to the cluster of {source}: it has the default ID \
                  of the container images, and reports no topic to compare"
-            )),
+            ))),
         }
         Ok(())
     }

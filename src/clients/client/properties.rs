@@ -178,7 +178,7 @@ mod tests {
              client.id={placeholder}\ngroup.id={placeholder}\n"
         );
         let written = Properties::parse(text.as_bytes()).unwrap();
-        assert_eq!(written.remarks(), Vec::<String>::new());
+        assert_eq!(written.remarks(), []);
         let resolved = written.resolved().unwrap().over(&Properties::default());
         for properties in [&written, &resolved] {
             assert_eq!(ClientConfig::from_properties(Some("a:1"), properties).unwrap().client_id, "s3cret-${dir:a:b}");

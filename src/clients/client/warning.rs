@@ -5,11 +5,13 @@ use std::sync::OnceLock;
 
 use parking_lot::Mutex;
 
-static HANDLER: OnceLock<fn(&str)> = OnceLock::new();
+use logbus_model::Warning;
+
+static HANDLER: OnceLock<fn(&Warning)> = OnceLock::new();
 static NOTICE_HANDLER: OnceLock<fn(&str)> = OnceLock::new();
 
 /// Sets the function that receives the warnings of all clients in this process. Only the first call has an effect.
-pub fn set_warning_handler(handler: fn(&str)) {
+pub fn set_warning_handler(handler: fn(&Warning)) {
     let _ = HANDLER.set(handler);
 }
 
@@ -19,20 +21,21 @@ pub fn set_notice_handler(handler: fn(&str)) {
 }
 
 /// Passes a warning to its handler, unless that has received it before.
-pub fn warn_once(message: &str) {
-    report_once(&HANDLER, message);
+pub fn warn_once(warning: &Warning) {
+    if let Some(handler) = HANDLER.get().filter(|_| is_new(&warning.text)) {
+        handler(warning);
+    }
 }
 
 /// Like [`warn_once`], for a notice.
 pub(crate) fn notify_once(message: &str) {
-    report_once(&NOTICE_HANDLER, message);
-}
-
-fn report_once(handler: &OnceLock<fn(&str)>, message: &str) {
-    static REPORTED: Mutex<BTreeSet<String>> = Mutex::new(BTreeSet::new());
-    let Some(handler) = handler.get().filter(|_| !REPORTED.lock().contains(message)) else { return };
-    let is_new = REPORTED.lock().insert(message.to_owned());
-    if is_new {
+    if let Some(handler) = NOTICE_HANDLER.get().filter(|_| is_new(message)) {
         handler(message);
     }
+}
+
+fn is_new(message: &str) -> bool {
+    static REPORTED: Mutex<BTreeSet<String>> = Mutex::new(BTreeSet::new());
+    let mut reported = REPORTED.lock();
+    !reported.contains(message) && reported.insert(message.to_owned())
 }

@@ -6,6 +6,7 @@ use crate::dialect::Dialect;
 use crate::{Privileged, Problem, Translated, librdkafka, trust};
 use logbus_client::Properties;
 use logbus_credentials::jaas;
+use logbus_model::Warning;
 
 const JAAS: &str = "sasl.jaas.config";
 /// librdkafka's configs for a login with a password, each with its option in a JAAS entry.
@@ -20,7 +21,7 @@ pub struct Draft {
     pub(crate) dialect: Dialect,
     /// The directory of a YAML file, which is searched for a relative path that does not exist in the current one.
     pub(crate) directory: Option<PathBuf>,
-    pub(crate) warnings: Vec<String>,
+    pub(crate) warnings: Vec<Warning>,
 }
 
 impl Draft {
@@ -118,9 +119,9 @@ impl Draft {
         }
     }
 
-    /// Warns that a setting has no effect.
+    /// Warns that a setting is dropped. If that could change the records or weaken the security, fail instead.
     pub(crate) fn ignore(&mut self, key: &str, reason: &str) {
-        self.warnings.push(format!("{key} is ignored: {reason}"));
+        self.warnings.push(Warning::unused(format!("{key} is ignored: {reason}")));
     }
 
     /// Fails, or only warns if the file could be Java's. The Java client ignores librdkafka's settings, so such a file may work anyway.
@@ -128,7 +129,7 @@ impl Draft {
         if self.dialect == Dialect::Librdkafka {
             return Err(problem);
         }
-        self.warnings.push(problem.message);
+        self.warnings.push(Warning::unused(problem.message));
         Ok(())
     }
 }
@@ -154,7 +155,7 @@ mod tests {
         draft.merge_login(&mut options.iter().map(|(key, value)| (key.to_string(), value.to_string())).collect());
         draft.inherit_login(&profile.translate().unwrap().properties);
         let Translated { properties, warnings } = draft.translate().unwrap();
-        assert_eq!(warnings, [""; 0]);
+        assert_eq!(warnings, []);
         let module = jaas::parse_setting(properties.get(JAAS).unwrap()).unwrap().remove(0);
         CREDENTIALS.map(|(_, option)| module.option(option).unwrap().to_owned())
     }

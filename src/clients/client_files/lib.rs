@@ -22,8 +22,8 @@ use format::Format;
 pub use format::check_names_cluster;
 use logbus_client::Properties;
 use logbus_client::text_file::{decoded, not_text};
-use logbus_model::shell_word;
 use logbus_model::text::{self, NotText};
+use logbus_model::{Warning, shell_word};
 pub use paths::make_stores_absolute;
 pub use trust::Privileged;
 
@@ -38,7 +38,7 @@ pub struct Translated {
     /// The configs, with their placeholders unresolved.
     pub properties: Properties,
     /// One message for each setting that was dropped. [`Properties::remarks`] reports the unknown ones.
-    pub warnings: Vec<String>,
+    pub warnings: Vec<Warning>,
 }
 
 /// One cluster of a file.

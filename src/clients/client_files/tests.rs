@@ -95,7 +95,7 @@ fn kerberos_uses_the_keytab_or_the_ticket_cache_and_never_the_kinit_command() {
     let expected = ["Krb5LoginModule", "keyTab=/ann.keytab", "principal=ann@A", "storeKey=true", "useKeyTab=true"];
     assert_eq!(login(&keytab), expected);
     assert_eq!(configs(&keytab), ["sasl.kerberos.service.name=kafka", "security.protocol=SASL_PLAINTEXT"]);
-    assert!(keytab.warnings[0].starts_with("sasl.kerberos.kinit.cmd is ignored"));
+    assert!(keytab.warnings[0].text.starts_with("sasl.kerberos.kinit.cmd is ignored"));
     assert_eq!(login(&loaded(start).unwrap()), ["Krb5LoginModule", "useTicketCache=true"]);
     let only_command = loaded("security.protocol=SASL_SSL\nsasl.kerberos.kinit.cmd=touch x").unwrap();
     assert_eq!(only_command.properties.get("sasl.kerberos.kinit.cmd"), None);
@@ -132,9 +132,10 @@ fn settings_for_producing_and_consuming_get_javas_names_and_values() {
         "delivery.timeout.ms=2147483647",
         "max.in.flight.requests.per.connection=5",
         "mine.x=1",
+        "partitioner=consistent",
     ];
     assert_eq!(configs(&file), expected);
-    assert!(file.warnings.len() == 1 && file.warnings[0].starts_with("partitioner is ignored"));
+    assert!(file.warnings.is_empty());
 }
 
 #[test]
@@ -146,6 +147,10 @@ fn a_librdkafka_setting_that_cannot_be_followed_is_an_error() {
         (format!("{sasl}sasl.mechanism=OAUTHBEARER"), "callback in the application"),
         ("metadata.broker.list=a:1\nbootstrap.servers=b:1".into(), "contradicts"),
         ("ssl.crl.location=/crl.pem".into(), "revocation lists"),
+        ("ssl.truststore.location=t.jks\nssl.crl.location=/crl.pem".into(), "revocation lists"),
+        ("ssl.curves.list=P-384".into(), "ssl.curves.list is not supported"),
+        ("metadata.broker.list=a:1\ntopic.blacklist=secret.*".into(), "topic.blacklist is not supported"),
+        ("sasl.mechanism=PLAIN\nsasl.username=ann\nsasl.password=s3cret".into(), "has SASL credentials"),
         ("ssl.key.pem=s3cret".into(), "no certificate"),
         ("ssl.key.location=-----BEGIN s3cret".into(), "instead of a path"),
     ] {
@@ -161,7 +166,7 @@ fn quotes_and_comments_in_a_password_get_a_warning() {
             format!("security.protocol=SASL_SSL\nsasl.mechanism=PLAIN\nsasl.username=a\nsasl.password={password}");
         let file = loaded(text).unwrap();
         assert_eq!(login(&file)[1], format!("password={password}"));
-        assert!(file.warnings[0].contains(expected) && !file.warnings[0].contains("s3cret"));
+        assert!(file.warnings[0].text.contains(expected) && !file.warnings[0].text.contains("s3cret"));
     }
 }
 
@@ -169,7 +174,7 @@ fn quotes_and_comments_in_a_password_get_a_warning() {
 fn certificates_are_verified_even_if_the_file_turns_that_off() {
     let file = loaded("security.protocol=ssl\nenable.ssl.certificate.verification=false").unwrap();
     assert_eq!(configs(&file), ["security.protocol=SSL"]);
-    assert!(file.warnings[0].contains("always verifies"));
+    assert!(file.warnings[0].text.contains("always verifies"));
 }
 
 #[test]
@@ -194,11 +199,11 @@ fn a_java_file_is_unchanged() {
 #[test]
 fn javas_settings_win_in_a_file_for_both_clients() {
     let text = "security.protocol=SASL_SSL\nsasl.mechanism=PLAIN\nsasl.jaas.config=M required username=\"a\\\\\\\\b\";\n\
-                sasl.username=c\nssl.truststore.location=t.jks\nssl.ca.location=ca.pem\nssl.crl.location=crl.pem";
+                sasl.username=c\nssl.truststore.location=t.jks\nssl.ca.location=ca.pem";
     let file = loaded(text).unwrap();
     assert_eq!(login(&file), ["M", "username=a\\b"]);
     assert_eq!(configs(&file), ["sasl.mechanism=PLAIN", "security.protocol=SASL_SSL", "ssl.truststore.location=t.jks"]);
-    assert_eq!(file.warnings.len(), 3);
+    assert_eq!(file.warnings.len(), 2);
     // The JAAS file in KAFKA_OPTS has the credentials of this one.
     let stray = loaded("security.protocol=SASL_SSL\nssl.key.password=a\\\\b\nmessage.max.bytes=9").unwrap();
     assert_eq!(stray.properties.get("sasl.jaas.config"), None);

@@ -26,8 +26,11 @@ pub(crate) const CONCURRENCY: usize = 8;
 /// The number of subjects to request at once. Apicurio filters a page after it has cut it, so that the length of a
 /// page does not show where the next one starts. It accepts any limit, though.
 const PAGE_SIZE: usize = 1_000_000;
-/// The number of subjects that Apicurio lists by default. Before it could page, it listed no more.
+/// The number of artifacts that Apicurio considers by default. Before it could page, it listed no more, and then
+/// dropped those that are deleted or no schemas.
 const APICURIO_MAX_SUBJECTS: usize = 1_000;
+/// The number of subjects from which an Apicurio that does not count its artifacts may have reached that limit.
+const APICURIO_SUSPECT_SUBJECTS: usize = 900;
 /// The number of versions that Apicurio lists of a subject, with or without paging. It leaves out the newest.
 const APICURIO_MAX_VERSIONS: usize = 500;
 
@@ -125,15 +128,12 @@ impl RegistryClient {
         RegistryClient { timeout, ..self }
     }
 
-    /// Returns the subjects of all contexts, sorted. Warns if the registry may have more.
+    /// Like [`RegistryClient::list_subjects`], for a caller that draws no conclusion from what is absent.
     pub async fn subjects(&self, with_deleted: bool) -> Result<Vec<String>> {
-        let mut shortfalls = Vec::new();
-        let subjects = self.list_subjects(with_deleted).await?.report_to(&mut shortfalls);
-        shortfalls.iter().for_each(|shortfall| logbus_client::warn_once(&shortfall.fact));
-        Ok(subjects)
+        Ok(self.list_subjects(with_deleted).await?.best_effort())
     }
 
-    /// Like [`RegistryClient::subjects`], but leaves it to the caller to report what the list may lack.
+    /// Returns the subjects of all contexts, sorted.
     pub async fn list_subjects(&self, with_deleted: bool) -> Result<Partial<Vec<String>>> {
         let mut shortfalls = Vec::new();
         let path = format!("/subjects?deleted={with_deleted}");
@@ -151,23 +151,58 @@ impl RegistryClient {
     async fn get_pages(&self, path: &str) -> Result<Partial<BTreeSet<String>>> {
         let mut subjects = BTreeSet::new();
         let mut offset = 0;
-        let last_page_size = loop {
-            let page: Vec<String> = self.get(format!("{path}&offset={offset}&limit={PAGE_SIZE}")).await?;
+        let (url, last_page_size) = loop {
+            let request = Request::new(Method::GET, format!("{path}&offset={offset}&limit={PAGE_SIZE}"));
+            let (url, page): (String, Vec<String>) = self.send_to_any(request).await?;
             let page_size = page.len();
             let known = subjects.len();
             subjects.extend(page);
             if subjects.len() == known {
-                break page_size;
+                break (url, page_size);
             }
             offset += page_size;
         };
 
-        let mut shortfalls = Vec::new();
-        if last_page_size == APICURIO_MAX_SUBJECTS {
-            let fact = "the Schema Registry lists exactly 1,000 subjects and cannot page, so it may have more";
-            shortfalls.push(Shortfall::new(Part::Schemas, fact, "in Apicurio, raise apicurio.ccompat.max-subjects"));
+        // Only a registry that cannot page repeats a page.
+        let shortfall = match last_page_size {
+            listed @ 1..=APICURIO_MAX_SUBJECTS if self.may_have_cut_list(&url, listed).await? => {
+                let fact = "the Schema Registry lists at most 1,000 subjects and cannot page, so it may have more";
+                Some(Shortfall::new(Part::Schemas, fact, "in Apicurio, raise apicurio.ccompat.max-subjects"))
+            }
+            _ => None,
+        };
+        Ok(Partial::new(subjects, Vec::from_iter(shortfall)))
+    }
+
+    /// Returns whether the registry at `url` may have more subjects than the `listed` ones.
+    async fn may_have_cut_list(&self, url: &str, listed: usize) -> Result<bool> {
+        #[derive(Deserialize)]
+        struct Search {
+            count: usize,
         }
-        Ok(Partial::new(subjects, shortfalls))
+
+        if !url.contains("/apis/ccompat/") {
+            return Ok(listed == APICURIO_MAX_SUBJECTS);
+        }
+        // Apicurio's own API lies beside the one that imitates Confluent's.
+        for version in ["v3", "v2"] {
+            match self.get::<Search>(format!("/../../registry/{version}/search/artifacts?limit=1")).await {
+                Ok(search) => return Ok(search.count > APICURIO_MAX_SUBJECTS),
+                Err(error) if error.is_unavailable() => return Err(error),
+                Err(_) => {}
+            }
+        }
+        Ok(listed >= APICURIO_SUSPECT_SUBJECTS)
+    }
+
+    /// Adds the subjects of these topics' keys and values to a list that may be incomplete.
+    pub async fn add_subjects_of(&self, topics: &[String], subjects: &mut Vec<String>) -> Result<()> {
+        for subject in topics.iter().flat_map(|topic| ["key", "value"].map(|part| format!("{topic}-{part}"))) {
+            if !subjects.contains(&subject) && !self.version_numbers(&subject, true).await?.is_empty() {
+                subjects.push(subject);
+            }
+        }
+        Ok(())
     }
 
     /// Returns the latest version of each of these subjects that still exists.
@@ -418,9 +453,17 @@ impl RegistryClient {
     }
 
     async fn send<T: DeserializeOwned>(&self, request: Request) -> Result<T> {
+        Ok(self.send_to_any(request).await?.1)
+    }
+
+    /// Returns the URL of the server that has responded, and its response.
+    async fn send_to_any<T: DeserializeOwned>(&self, request: Request) -> Result<(String, T)> {
         let response = successful(self.exchange.send(&request, Instant::now() + self.timeout).await?)?;
         let why = "the body is not the JSON that a Schema Registry sends".to_owned();
-        serde_json::from_slice(&response.body).map_err(|_| RegistryError::Malformed { url: response.url, why })
+        match serde_json::from_slice(&response.body) {
+            Ok(body) => Ok((response.url, body)),
+            Err(_) => Err(RegistryError::Malformed { url: response.url, why }),
+        }
     }
 }
 
@@ -444,6 +487,7 @@ fn successful(response: Response) -> Result<Response> {
         }
         // A gateway in front of the registry has its own error format.
         (429, _) => RegistryError::Refused { status, code: 429, message: format!("too many requests to {url}") },
+        (408 | 500, _) => RegistryError::Refused { status, code: status.into(), message: format!("HTTP {status} from {url}") },
         _ => RegistryError::Malformed { url, why: format!("HTTP {status}") },
     })
 }

@@ -35,6 +35,8 @@ impl Resources {
     }
 
     pub(crate) async fn authorize(&self, cluster: &Cluster) -> Result<()> {
+        // The plan has contacted the cluster, which may have turned out to be that of a read-only profile.
+        cluster.config().guard.check_change("this action")?;
         self.at_risk.iter().try_for_each(|(kind, name)| cluster.config().guard.check_protected(kind, name))?;
         let Some(operation) = self.topic_operation.filter(|_| !self.topics.is_empty()) else { return Ok(()) };
         // A list without Describe, which this request needed, comes from a service that does not report its rules.

@@ -18,6 +18,7 @@ use crate::connectors::paused_groups;
 use logbus_client::{BoxFuture, Cluster, DECLARATIONS_TOPIC, ErrorKind, Permission, warn_once};
 use logbus_connect::{ConnectClient, ConnectClusters};
 use logbus_lag::Policy;
+use logbus_model::Warning;
 use logbus_ops::{OpsError, Result};
 
 /// The time for reading the declarations.
@@ -104,7 +105,7 @@ impl PolicyConfig {
             loaded.policy = loaded.policy.visible_to(grants);
         }
 
-        loaded.policy.warnings().iter().for_each(|warning| warn_once(warning));
+        loaded.policy.warnings().iter().for_each(|fact| warn_once(&Warning::observation(fact)));
         loaded
     }
 
@@ -115,7 +116,7 @@ impl PolicyConfig {
         for result in join_all(clients.map(ConnectClient::connectors)).await {
             match result {
                 Ok(connectors) => groups.extend(paused_groups(connectors.iter().map(|each| each.in_cluster(None)))),
-                Err(error) => warn_once(&format!("the group of a paused connector may look stalled: {error}")),
+                Err(error) => warn_once(&Warning::observation(format!("the group of a paused connector may look stalled: {error}"))),
             }
         }
         groups
@@ -187,7 +188,7 @@ impl PolicyPoller {
             };
 
             for warning in policy.warnings() {
-                warn_once(&format!("cluster at {}: {warning}", cluster.config().bootstrap.join(",")));
+                warn_once(&Warning::observation(format!("cluster at {}: {warning}", cluster.config().bootstrap.join(","))));
             }
             policy
         })

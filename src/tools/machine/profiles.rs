@@ -2,15 +2,18 @@
 //!
 //! A profile is a `.properties` file in `$XDG_CONFIG_HOME/logbus/profiles`. The file `current` next to that directory
 //! names the active profile. A profile's restrictions are configs too, which the client enforces
-//! ([`logbus_client::Guard`]).
+//! ([`logbus_client::Guard`]). The directory `cluster-ids` has the ID that each profile's servers last reported.
 
 use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 
-use logbus_client::{Guard, Properties};
+use logbus_client::{Guard, Properties, StoredProfile, StoredProfiles};
 use logbus_log::files::{FileClass, replace_file};
 use logbus_model::SortRows as _;
+
+const BOOTSTRAP: &str = "bootstrap.servers";
+const CLUSTER_ID: &str = "cluster.id";
 
 /// An error from a profile operation.
 #[derive(Debug, thiserror::Error)]
@@ -110,6 +113,38 @@ impl Profiles {
         Ok(properties)
     }
 
+    /// Returns the current user's profiles that can be read. A command reports the error of the one that it selects.
+    pub fn stored() -> StoredProfiles {
+        let remember: fn(&str, &str) = |name, cluster_id| {
+            // In a read-only home directory, the profile is still recognized by its addresses.
+            let _ = Profiles::of_user().and_then(|profiles| profiles.remember(name, cluster_id));
+        };
+        let Ok(profiles) = Profiles::of_user() else { return StoredProfiles::default() };
+
+        let all = profiles.names().unwrap_or_default().into_iter().filter_map(|name| {
+            let properties = profiles.load(&name).ok()?;
+            Some(StoredProfile { cluster_id: profiles.cluster_id(&name, &properties), name, properties })
+        });
+        StoredProfiles { all: all.collect(), current: profiles.current().unwrap_or_default(), remember: Some(remember) }
+    }
+
+    fn cluster_id_path(&self, name: &str) -> PathBuf {
+        self.home.join("cluster-ids").join(format!("{name}.properties"))
+    }
+
+    /// Returns the cluster ID of a profile, unless its servers have changed since they reported it.
+    fn cluster_id(&self, name: &str, profile: &Properties) -> Option<String> {
+        let seen = Properties::load(&self.cluster_id_path(name)).ok()?;
+        seen.get(CLUSTER_ID).filter(|_| seen.get(BOOTSTRAP) == profile.get(BOOTSTRAP)).map(str::to_owned)
+    }
+
+    fn remember(&self, name: &str, cluster_id: &str) -> Result<()> {
+        let mut seen = Properties::default();
+        seen.set(BOOTSTRAP, self.load(name)?.get(BOOTSTRAP).unwrap_or_default());
+        seen.set(CLUSTER_ID, cluster_id);
+        write(&self.cluster_id_path(name), &seen.to_text())
+    }
+
     /// Saves a profile, readable only by its owner.
     ///
     /// # Errors
@@ -134,6 +169,9 @@ impl Profiles {
             Err(error) if is_absent(&error) => return Err(ProfileError::Unknown(name.into())),
             removed => removed.map_err(|source| ProfileError::File { action: "remove", path, source })?,
         }
+
+        // A file that stays behind is valid only for the same servers.
+        let _ = fs::remove_file(self.cluster_id_path(name));
         if self.current()?.as_deref() == Some(name) { self.choose(None) } else { Ok(()) }
     }
 
@@ -219,6 +257,23 @@ mod tests {
         for bad in ["", "../x", "a/b", ".x"] {
             assert!(matches!(profiles.load(bad), Err(ProfileError::Name(_))), "{bad}");
         }
+    }
+
+    #[test]
+    fn a_cluster_id_is_kept_until_the_servers_change() {
+        let folder = tempfile::tempdir().unwrap();
+        let profiles = Profiles::in_folder(folder.path().join("logbus"));
+        let at = |servers: &str| Properties::parse(format!("bootstrap.servers={servers}").as_bytes()).unwrap();
+        profiles.save("prod", &at("a:9092"), false).unwrap();
+
+        profiles.remember("prod", "abc").unwrap();
+        assert_eq!(profiles.cluster_id("prod", &at("a:9092")).as_deref(), Some("abc"));
+        assert_eq!(profiles.cluster_id("prod", &at("b:9092")), None);
+
+        // The file as 0.9.0 writes it.
+        let stored = "bootstrap.servers=a:9092\ncluster.id=xyz\n";
+        fs::write(folder.path().join("logbus/cluster-ids/prod.properties"), stored).unwrap();
+        assert_eq!(profiles.cluster_id("prod", &at("a:9092")).as_deref(), Some("xyz"));
     }
 
     #[test]

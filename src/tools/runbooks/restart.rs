@@ -29,7 +29,7 @@ pub use witness::Witness;
 /// The parameters of a rolling restart.
 #[derive(Clone, Debug)]
 pub struct Options {
-    /// The nodes to restart. An empty list means all brokers.
+    /// The nodes to restart. An empty list means all brokers and dedicated controllers.
     pub brokers: Vec<i32>,
     /// The command that restarts the node `$ID` at `$HOST` and `$PORT`.
     pub hook: Hook,
@@ -92,8 +92,10 @@ pub async fn run(
     on_event: &mut dyn FnMut(i32, &Event),
     stop: impl Future<Output = ()>,
 ) -> Result<Report, Failure> {
-    cluster.config().guard.check_change("restarting a broker")?;
+    // The survey shows whose cluster this is.
     let survey = Survey::take(cluster).await?;
+    cluster.config().guard.check_change("restarting a broker")?;
+
     let file = ProgressFile::of(options.progress_dir.as_deref(), cluster, &survey.metadata);
     let _lock = file.lock()?;
     let (mut progress, mut report) = prepare(cluster, options, &survey, file.load(options)?).await?;

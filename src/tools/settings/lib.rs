@@ -6,6 +6,7 @@
 mod addresses;
 mod color;
 mod guards;
+mod other_profiles;
 mod resolve;
 mod service;
 mod source;

@@ -1,11 +1,12 @@
 //! Merges the sources of settings.
 
-use logbus_client::{Guard, Properties, is_loopback};
+use logbus_client::{Candidate, ClientConfig, Guard, Properties, StoredProfiles, is_loopback};
+use logbus_model::Warning;
 use logbus_route::{PROXY_CONFIG, Route, SSH_CONFIG};
 
 use crate::{
     BOOTSTRAP, BOOTSTRAP_VARIABLE, DEFAULT_BOOTSTRAP, PROFILE_VARIABLE, ProfileChoice, Service, ServiceInput, Source,
-    addresses, guards,
+    addresses, guards, other_profiles,
 };
 
 /// The settings of one source.
@@ -36,6 +37,8 @@ pub struct Inputs {
     pub are_other_servers_confirmed: bool,
     /// The service that a command contacts.
     pub service: Option<ServiceInput>,
+    /// All profiles, whose guards follow their clusters.
+    pub stored: StoredProfiles,
 }
 
 /// The settings of one cluster.
@@ -54,8 +57,11 @@ pub struct Settings {
     /// The URLs of the service, if an option or a variable replaces those in the properties.
     pub service_url: Option<(String, Source)>,
     /// The settings that were not applied, and why.
-    pub warnings: Vec<String>,
+    pub warnings: Vec<Warning>,
     layers: Vec<Layer>,
+    /// The profiles that the client compares its cluster with.
+    candidates: Vec<Candidate>,
+    remember: Option<fn(&str, &str)>,
 }
 
 /// Returns whether a setting says where a cluster or one of its services is, or who connects to it.
@@ -104,18 +110,24 @@ impl Inputs {
             service_url: None,
             warnings: Vec::new(),
             layers: self.layers,
+            candidates: Vec::new(),
+            remember: self.stored.remember,
         };
         let mut conflict = of_profile.and_then(|layer| settings.add_profile(layer, self.are_other_servers_confirmed));
         settings.merge();
         let mut contacted = settings.server_addresses();
-        if let Some(input) = self.service {
-            settings.service_url = settings.replacing_url(&input);
+        if let Some(input) = &self.service {
+            settings.service_url = settings.replacing_url(input);
             contacted.extend(settings.service_addresses(input.service));
             conflict = conflict.or_else(|| settings.two_servers_of(input.service));
         }
+
+        let current = self.stored.current.as_deref().filter(|_| !self.ignores_current_profile);
+        settings.add_other_profiles(&self.stored, current, self.service.map(|input| input.service));
+
         if let Some(Conflict { fact, advice }) = conflict.or_else(|| settings.hidden_route_to(&contacted)) {
             settings.properties.set(Guard::REFUSAL, format!("{fact}; {advice}"));
-            settings.warnings.push(fact);
+            settings.warnings.push(Warning::observation(fact));
         }
         Ok(settings)
     }
@@ -128,6 +140,13 @@ struct Conflict {
 }
 
 impl Settings {
+    /// Has a client of these settings look for the profiles of the cluster that it reaches.
+    pub fn recognize_profiles(&self, config: &mut ClientConfig) {
+        if !self.candidates.is_empty() {
+            config.recognize(self.candidates.clone(), self.remember);
+        }
+    }
+
     /// Returns the source of a setting.
     pub fn source_of(&self, key: &str) -> &Source {
         let layer = self.layers.iter().find(|layer| layer.properties.get(key).is_some());
@@ -215,7 +234,8 @@ impl Settings {
         let url = input.variable.clone().filter(|_| !is_named)?;
         let variable = input.service.variable();
         if let Some((profile, _)) = &self.profile {
-            self.warnings.push(format!("{variable} is used, and may belong to another cluster than profile {profile}"));
+            let fact = format!("{variable} is used, and may belong to another cluster than profile {profile}");
+            self.warnings.push(Warning::observation(fact));
         }
         Some((url, Source::Variable(variable)))
     }
@@ -257,14 +277,51 @@ impl Settings {
                 conflict =
                     Some(Conflict { fact, advice: "leave out one of them, or name the servers with -b".to_owned() });
             } else if withheld.iter().any(|key| !key.starts_with("bootstrap.")) {
-                self.warnings.push(format!(
+                self.warnings.push(Warning::unused(format!(
                     "{servers} is not a server of {profile}, so its route and credentials are not used; if it is the \
                      same cluster, add it to the profile's bootstrap.servers or bootstrap.controllers"
-                ));
+                )));
             }
         }
         self.layers.push(layer);
         conflict
+    }
+
+    /// Adds the guards of the profiles that have an address of the cluster or of the service.
+    fn add_other_profiles(&mut self, stored: &StoredProfiles, current: Option<&str>, service: Option<Service>) {
+        let chosen = self.profile.as_ref().map(|(name, _)| name.as_str()).or(current);
+        self.candidates = other_profiles::candidates(stored, chosen, &self.properties);
+        let route = self.route().unwrap_or_default();
+        let mut servers = Vec::from_iter(self.server_addresses().iter().map(|(server, _)| route.target(server)));
+
+        // A profile's servers are its own on any route. Under another address, only the cluster can tell.
+        if self.profile.is_some() {
+            let chosen = self.candidates.iter_mut().find(|candidate| candidate.is_chosen);
+            if let (Some(chosen), Source::Profile(..)) = (chosen, &self.servers_source) {
+                chosen.addresses = servers;
+            }
+            return;
+        }
+
+        let mut candidates = self.candidates.clone();
+        if let Some(service) = service {
+            candidates.extend(other_profiles::of_service(&self.candidates, stored, service, &self.properties));
+            if self.servers_source == Source::Default {
+                servers.clear();
+            }
+            servers.extend(self.service_addresses(service).into_iter().map(|(address, _)| address));
+        }
+
+        let recognized = Candidate::of_cluster(&candidates, &servers, None);
+        let lenders = stored.all.iter().filter(|profile| recognized.iter().any(|it| it.name == profile.name));
+        for layer in lenders.filter_map(other_profiles::layer) {
+            // A refusal names the profile that is read-only, if one is.
+            if guards::restriction(&self.properties, Guard::READ_ONLY).is_none() {
+                self.properties.set(Guard::LENDER, layer.properties.get(Guard::LENDER).unwrap_or_default());
+            }
+            guards::add_guards(&mut self.properties, &layer.properties);
+            self.layers.push(layer);
+        }
     }
 
     fn merge(&mut self) {
@@ -280,7 +337,7 @@ impl Settings {
                 layer.properties.get(key).is_some() && guards::restriction(&layer.properties, key).is_none()
             };
             let warning = |key| format!("{key} from {} has no effect: it cannot lift a guard", layer.source);
-            self.warnings.extend(restored.into_iter().filter(is_lifted).map(warning));
+            self.warnings.extend(restored.into_iter().filter(is_lifted).map(warning).map(Warning::unused));
         }
     }
 

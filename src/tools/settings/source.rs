@@ -13,6 +13,8 @@ pub enum ProfileChoice {
     Variable,
     /// With `logbus profiles use`.
     Current,
+    /// It was not, but it has the address of the cluster, so its guards apply.
+    SameAddress,
 }
 
 /// The origin of a setting.
@@ -45,6 +47,7 @@ impl fmt::Display for Source {
             Source::Profile(name, ProfileChoice::Typed) => write!(f, "profile {name}"),
             Source::Profile(name, ProfileChoice::Variable) => write!(f, "profile {name} ({PROFILE_VARIABLE})"),
             Source::Profile(name, ProfileChoice::Current) => write!(f, "the current profile {name}"),
+            Source::Profile(name, ProfileChoice::SameAddress) => write!(f, "profile {name}, which has this address"),
             Source::Variable(name) => f.write_str(name),
             Source::Default => f.write_str("the default"),
         }

@@ -1,6 +1,6 @@
 //! The rules, one by one. `tests/suites/commands/sources.py` combines them at random against two clusters.
 
-use logbus_client::{Guard, Properties};
+use logbus_client::{Guard, Properties, StoredProfile, StoredProfiles};
 
 use super::*;
 
@@ -141,4 +141,36 @@ fn the_notice_names_one_server_and_leaves_out_the_local_default() {
     };
     assert_eq!(notice(Some("k1:9092,k2:9092")).unwrap(), "cluster k1:9092,…, from LOGBUS_BOOTSTRAP_SERVER");
     assert_eq!(notice(None), None);
+}
+
+/// Resolves the settings of a user who has three profiles, and returns whether they forbid changes.
+fn is_read_only(inputs: Inputs, current: Option<&str>) -> bool {
+    let all = [
+        ("prod", "bootstrap.servers=k1:9092 schema.registry.url=http://r1:8081 logbus.read.only=true"),
+        ("admin", "bootstrap.servers=k1:9092"),
+        ("far", "bootstrap.servers=localhost:9092 logbus.ssh=bastion logbus.read.only=true"),
+    ];
+    let all = all.map(|(name, pairs)| StoredProfile { name: name.into(), properties: properties(pairs), cluster_id: None });
+    let load = |name: Option<&str>| {
+        let profile = all.iter().find(|profile| Some(profile.name.as_str()) == name.or(current));
+        Ok::<_, ()>(profile.map(|profile| (profile.name.clone(), profile.properties.clone())))
+    };
+
+    let stored = StoredProfiles { all: all.to_vec(), current: current.map(str::to_owned), remember: None };
+    Inputs { stored, ..inputs }.resolve(load).unwrap().properties.get(Guard::READ_ONLY).is_some()
+}
+
+#[test]
+fn guards_follow_the_addresses_of_a_profile_unless_another_one_of_its_cluster_is_chosen() {
+    let at = |servers: &str| Inputs { bootstrap_variable: Some(servers.into()), ..Inputs::default() };
+    assert!(is_read_only(at("K1:9092"), None) && is_read_only(at("k2:9092,k1:9092"), Some("far")));
+    assert!(!is_read_only(at("k1:9093"), Some("prod")) && !is_read_only(at("localhost:9092"), None));
+    assert!(!is_read_only(at("k1:9092"), Some("admin")));
+    assert!(!is_read_only(Inputs { typed_profile: Some("admin".into()), ..Inputs::default() }, Some("prod")));
+
+    let registry = |url: &str| {
+        let service = ServiceInput { service: Service::Registry, typed: Some(url.into()), variable: None };
+        Inputs { service: Some(service), ..Inputs::default() }
+    };
+    assert!(is_read_only(registry("http://r1:8081/"), None) && !is_read_only(registry("http://r2:8081"), None));
 }

@@ -2,6 +2,7 @@
 
 use super::{Connection, api_versions_request};
 use crate::warning::warn_once;
+use logbus_model::Warning;
 use crate::{ClientError, Result};
 use logbus_model::ErrorCode;
 use logbus_wire::messages::api_versions::ApiVersionsRequest;
@@ -31,10 +32,10 @@ impl Connection {
             Ok(false) => return Ok(false),
             Err(error) if error.is_unreachable() => return Err(error),
             Err(error) => {
-                warn_once(&format!(
+                warn_once(&Warning::observation(format!(
                     "cannot verify that the mapping of {} leads to broker {id}: {error}",
                     self.address()
-                ));
+                )));
             }
         }
         let _ = self.shared.node_id.set(id);

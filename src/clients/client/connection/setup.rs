@@ -54,6 +54,12 @@ impl Connection {
             if let Some(origin) = config.network().origin.as_ref().filter(|_| config.in_process.is_none()) {
                 origin.check(&connection, config).await?;
             }
+
+            // No change may be sent before it is known whose guards apply.
+            if let Some(recognition) = config.guard.recognition.as_ref().filter(|it| it.is_pending()) {
+                let cluster_id = crate::origin::cluster_id_at(&connection).await?;
+                recognition.conclude(cluster_id.as_deref(), Vec::new());
+            }
             Ok(connection)
         })
     }

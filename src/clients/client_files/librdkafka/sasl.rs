@@ -4,6 +4,7 @@ use super::{KINIT, flag, rename, tls};
 use crate::dialect::Dialect;
 use crate::{Draft, Problem, paths};
 use logbus_config::system_property;
+use logbus_model::Warning;
 
 /// The SASL configs that only librdkafka has.
 #[rustfmt::skip]
@@ -48,8 +49,11 @@ pub(crate) fn translate(draft: &mut Draft) -> Result<(), Problem> {
             Err(_) => {}
         }
         if !uses_sasl {
-            let warning = "the file has SASL credentials, but its security.protocol is not SASL_SSL or SASL_PLAINTEXT";
-            draft.warnings.push(warning.to_owned());
+            let fact = "the file has SASL credentials, but its security.protocol is not SASL_SSL or SASL_PLAINTEXT";
+            match draft.get("security.protocol") {
+                Some(_) => draft.warnings.push(Warning::unused(fact)),
+                None => draft.refuse(Problem::new(fact, "set security.protocol, or remove the credentials"))?,
+            }
         }
         format!("it does not apply to this login with {mechanism}")
     } else {
@@ -87,10 +91,11 @@ fn password(draft: &mut Draft, mechanism: &str) -> Result<Vec<(String, String)>,
             Problem::new(format!("{mechanism} needs a {name}, but the file has none"), hint)
         })?;
         if value.len() > 1 && ['"', '\''].iter().any(|quote| value.starts_with(*quote) && value.ends_with(*quote)) {
-            draft.warnings.push(format!("the quotes around {key} are a part of the {name}"));
+            draft.warnings.push(Warning::observation(format!("the quotes around {key} are a part of the {name}")));
         }
         if draft.directory.is_none() && value.contains(" #") {
-            draft.warnings.push(format!("the text after `#` is a part of {key}, and not a comment"));
+            let fact = format!("the text after `#` is a part of {key}, and not a comment");
+            draft.warnings.push(Warning::observation(fact));
         }
         options.push(option(name, value));
     }

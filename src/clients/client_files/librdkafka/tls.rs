@@ -41,19 +41,34 @@ pub(crate) fn translate(draft: &mut Draft, prefix: &str) -> Result<(), Problem> 
             "the file turns off certificate verification, but logbus always verifies; set {} to the server's CA",
             name("ssl.ca.location")
         );
-        draft.warnings.push(warning);
+        draft.warnings.push(logbus_model::Warning::unused(warning));
     }
-    for (key, feature) in [("ssl.crl.location", "revocation lists"), ("ssl.engine.location", "OpenSSL engines")] {
-        if draft.take(&name(key)).is_some() {
-            let message = format!("{} is not supported: logbus does not use {feature}", name(key));
-            draft.refuse(Problem::new(message, "remove the setting to connect without it"))?;
-        }
-    }
+    drop_openssl_settings(draft, prefix)
+}
+
+/// Fails for a setting of OpenSSL that restricts the connection, and drops the others.
+fn drop_openssl_settings(draft: &mut Draft, prefix: &str) -> Result<(), Problem> {
+    let name = |key: &str| format!("{prefix}{key}");
     let has_openssl_ciphers = draft.dialect == Dialect::Librdkafka
         && draft.get(&name("ssl.cipher.suites")).is_some_and(|list| !list.starts_with("TLS_") || list.contains(':'));
-    let for_openssl =
-        ["ssl.ca.certificate.stores", "ssl.curves.list", "ssl.engine.id", "ssl.providers", "ssl.sigalgs.list"];
-    for key in for_openssl.into_iter().chain(has_openssl_ciphers.then_some("ssl.cipher.suites")) {
+    let wants_fips = draft.get(&name("ssl.providers")).is_some_and(|list| list.contains("fips"));
+
+    let restrictions = [
+        ("ssl.crl.location", "revocation lists", true),
+        ("ssl.engine.location", "OpenSSL engines", true),
+        ("ssl.curves.list", "OpenSSL", true),
+        ("ssl.sigalgs.list", "OpenSSL", true),
+        ("ssl.cipher.suites", "OpenSSL's names for ciphers", has_openssl_ciphers),
+        ("ssl.providers", "OpenSSL's FIPS provider", wants_fips),
+    ];
+    for (key, feature, applies) in restrictions {
+        if applies && draft.take(&name(key)).is_some() {
+            let message = format!("{} is not supported: logbus does not use {feature}", name(key));
+            return Err(Problem::new(message, "remove the setting to connect without it"));
+        }
+    }
+
+    for key in ["ssl.ca.certificate.stores", "ssl.engine.id", "ssl.providers"] {
         if draft.take(&name(key)).is_some() {
             draft.ignore(&name(key), "logbus does not use OpenSSL");
         }

@@ -40,15 +40,17 @@ const INTERNAL: &[&str] = &[
 ];
 
 /// Configs whose absence a user could notice, with the reason why logbus ignores them.
-const IGNORED: [(&str, &str); 7] = [
+const IGNORED: [(&str, &str); 6] = [
     ("enable.gapless.guarantee", "logbus has no equivalent"),
     ("offset.store.method", "logbus commits offsets to the broker"),
     ("offset.store.path", "logbus commits offsets to the broker"),
     ("offset.store.sync.interval.ms", "logbus commits offsets to the broker"),
-    (PARTITIONER, "logbus hashes keys with murmur2, as the Java client does"),
     ("plugin.library.paths", "logbus does not load plugins"),
     ("topic.blacklist", "logbus shows all topics"),
 ];
+
+/// Those of them without which a command would read or write other records.
+const CHANGES_RESULT: [&str; 3] = ["enable.gapless.guarantee", "offset.store.method", "topic.blacklist"];
 
 /// Names that linger in Java files from before Kafka 0.9. Applying them there could weaken a delivery guarantee.
 const OLD_JAVA_NAMES: [&str; 3] = ["auto.commit.enable", "message.send.max.retries", "request.required.acks"];
@@ -59,7 +61,7 @@ const PARTITIONER: &str = "partitioner";
 const LEVEL: &str = "compression.level";
 
 fn is_listed(key: &str) -> bool {
-    key == LEVEL || INTERNAL.contains(&key) || RENAMED.iter().chain(&IGNORED).any(|(name, _)| *name == key)
+    [LEVEL, PARTITIONER].contains(&key) || INTERNAL.contains(&key) || RENAMED.iter().chain(&IGNORED).any(|(name, _)| *name == key)
 }
 
 /// Returns the name of a config without the `topic.` that kcat allows before it.
@@ -119,10 +121,14 @@ pub(crate) fn translate(draft: &mut Draft) -> Result<(), Problem> {
         draft.set_default(&key, &level);
     }
     for (key, reason) in IGNORED {
-        let is_equivalent =
-            |value: &str| matches!((key, value), (PARTITIONER, "murmur2_random") | (_, "broker" | "false"));
+        let is_equivalent = |value: &str| matches!(value, "broker" | "false");
         if draft.take(key).is_some_and(|value| !is_equivalent(value.trim())) {
-            draft.ignore(key, reason);
+            if CHANGES_RESULT.contains(&key) {
+                let message = format!("{key} is not supported: {reason}");
+                draft.refuse(Problem::new(message, "remove the setting to run without it"))?;
+            } else {
+                draft.ignore(key, reason);
+            }
         }
     }
     INTERNAL.iter().for_each(|key| draft.values.remove(key));

@@ -48,7 +48,11 @@ fn read(context: &Section<'_>, draft: &mut Draft) -> Result<(), Problem> {
         }
     }
     if let Some(producer) = context.section("producer")? {
-        producer.warn_about_others(&["requiredAcks", "maxMessageBytes"], draft)?;
+        if producer.text("partitioner")?.is_some_and(|name| !name.eq_ignore_ascii_case("murmur2")) {
+            let message = "the context has another partitioner than murmur2, so keys would go to other partitions";
+            return Err(Problem::new(message, "remove it from the file, and choose one with `--set partitioner=NAME`"));
+        }
+        producer.warn_about_others(&["requiredAcks", "maxMessageBytes", "partitioner"], draft)?;
         producer.copy("maxMessageBytes", draft, "max.request.size")?;
         let acks = [("NoResponse", "0"), ("WaitForLocal", "1"), ("WaitForAll", "all")];
         copy_choice(&producer, "requiredAcks", &acks, draft, "acks")?;

@@ -8,7 +8,6 @@ use std::sync::Arc;
 
 use crate::connection::{ConnectionArgs, DEFAULT_TIMEOUT};
 use crate::error::CliError;
-use crate::note;
 use crate::route::RouteOptions;
 use logbus_admin::metrics::ProbeConfig;
 use logbus_admin::{ClusterConfig, Polling};
@@ -21,7 +20,7 @@ use logbus_lag::Policy;
 use logbus_machine::profiles::is_secret;
 use logbus_model::CollectRows as _;
 use logbus_registry::{self as registry, RegistryClient};
-use logbus_settings::{Inputs, Layer, Source};
+use logbus_settings::{Inputs, Layer, Settings, Source};
 
 /// Maximum length of a cluster's name, which is part of a file name.
 const MAX_NAME_LEN: usize = 200;
@@ -184,21 +183,24 @@ struct PropertySources {
 
 impl PropertySources {
     fn read(&self) -> Result<Properties, CliError> {
+        Ok(self.resolve()?.properties.resolved()?)
+    }
+
+    fn resolve(&self) -> Result<Settings, CliError> {
         let mut properties = Properties::default();
         for (key, value) in self.listed.clone() {
             let text = if is_secret(&key) { value.read(&key)? } else { value.read_any(&key)? };
             properties.set(key, text);
         }
-        note::warn_about_properties(&self.subject, &properties);
+        crate::client_file::check_names(&self.subject, &properties)?;
         let listed = Layer { source: Source::CommandLine, properties };
-        let settings = crate::connection::resolve(Inputs {
+        crate::connection::resolve(Inputs {
             layers: [listed].into_iter().chain(crate::client_file::layer(self.command_config.as_deref())?).collect(),
             typed_profile: self.profile.clone(),
             ignores_current_profile: true,
             other_servers: self.servers.clone(),
             ..Inputs::default()
-        })?;
-        Ok(settings.properties.resolved()?)
+        })
     }
 }
 
@@ -216,7 +218,8 @@ fn from_section(section: ClusterSection) -> Result<ClusterConfig, CliError> {
             profile: section.profile.clone(),
         };
         let names_registry = section.schema_registry.is_some() || sources.listed.contains_key(registry::URL_CONFIG);
-        let mut properties = sources.read()?;
+        let settings = sources.resolve()?;
+        let mut properties = settings.properties.resolved()?;
         for (key, items) in [
             (Policy::IGNORE_CONFIG, section.ignore_groups),
             (Policy::SERVICES_CONFIG, section.service_groups),
@@ -233,6 +236,7 @@ fn from_section(section: ClusterSection) -> Result<ClusterConfig, CliError> {
         })?;
         let mut client = ClientConfig::from_properties(Some(bootstrap), &properties)?;
         client.set_timeout(DEFAULT_TIMEOUT);
+        settings.recognize_profiles(&mut client);
 
         // A suggested command must not reach the profile's own cluster instead of this one.
         let overrides_profile = listed.is_some() || sources.listed.contains_key("bootstrap.servers");

@@ -6,6 +6,7 @@ use crate::connection::{self, ConnectionArgs, block_on};
 use crate::error::CliError;
 use crate::note;
 use logbus_client::{ClientConfig, ClientError, Cluster, Guard, Properties, Topics};
+use logbus_model::Warning;
 use logbus_settings::{Inputs, Source};
 
 /// The options that name it.
@@ -31,7 +32,7 @@ impl OtherCluster<'_> {
             _ if is_named => {
                 let (mut config, own) = self.named()?;
                 // A file must not lift the guards that the source's profile has on the same cluster.
-                let is_guarded = source.guard != source.guard.without_profile();
+                let is_guarded = source.guard.has_own_restrictions();
                 if self.profile.is_none() && is_guarded && may_be_same_cluster(source, &config)? {
                     let mut guards = own.clone();
                     logbus_settings::add_guards(&mut guards, properties);
@@ -44,13 +45,13 @@ impl OtherCluster<'_> {
                 let (mut config, _) = first.settings_for(Some(list))?;
                 if config.route().is_tunneled() {
                     let route = config.route();
-                    note::warn(&[format!(
+                    note::warning(&Warning::observation(format!(
                         "{list} is reached through {route} too; --{prefix}-profile can give it its own route"
-                    )]);
+                    )));
                 }
                 // A profile's restrictions apply to its own cluster, through any of its brokers, but not to other
                 // clusters.
-                if config.guard != config.guard.without_profile() && !may_be_same_cluster(source, &config)? {
+                if config.guard.has_own_restrictions() && !may_be_same_cluster(source, &config)? {
                     config.guard = config.guard.without_profile();
                 }
                 (config, Properties::default())
