@@ -61,9 +61,12 @@ pub fn find(scope: Scope, name: &str) -> Option<&'static Setting> {
     all(scope).find(|setting| setting.name == name)
 }
 
-/// Returns the known name that is most similar to a misspelled one.
+/// Returns the known name that is most similar to a misspelled one. A broker's name for a setting leads to that setting.
 pub fn nearest(scope: Scope, name: &str) -> Option<&'static str> {
-    nearest_of(name, all(scope).map(|setting| setting.name))
+    let is_typed = |synonym: &String| synonym == name || synonym.strip_prefix("log.") == Some(name);
+    let of_broker = all(scope).find(|setting| setting.synonym.is_some_and(|it| broker_synonyms(it).iter().any(is_typed)));
+
+    of_broker.map(|setting| setting.name).or_else(|| nearest_of(name, all(scope).map(|setting| setting.name)))
 }
 
 /// Returns the name in `known` that is most similar to `name`, if at most a third of `name` differs.
@@ -243,6 +246,9 @@ mod tests {
     fn suggests_the_nearest_name_for_a_typo() {
         assert_eq!(nearest(Scope::Broker, "log.retenton.hours"), Some("log.retention.hours"));
         assert_eq!(nearest(Scope::Broker, "num.partition"), Some("num.partitions"));
+        assert_eq!(nearest(Scope::Topic, "log.retention.minutes"), Some("retention.ms"));
+        assert_eq!(nearest(Scope::Topic, "retention.hours"), Some("retention.ms"));
+        assert_eq!(nearest(Scope::Topic, "message.max.bytes"), Some("max.message.bytes"));
         assert_eq!(nearest(Scope::Broker, "my.own.plugin.switch"), None);
     }
 

@@ -7,7 +7,7 @@ use crate::{Action, Context, Purpose, Report, Result, Undo, list};
 use logbus_client::Cluster;
 use logbus_model::{SuggestedCommand, Warning};
 use logbus_ops::quotas::{self, EntityType, Filter, Part};
-use logbus_text::{display, table::Table};
+use logbus_text::table::Table;
 
 /// Quotas by name. `None` means that the quota is not set.
 pub type Values = Vec<(String, Option<f64>)>;
@@ -109,12 +109,6 @@ impl AlterQuotas {
 
 fn as_text(values: &Values) -> Vec<(String, Option<String>)> {
     values.iter().map(|(name, value)| (name.clone(), value.map(|value| value.to_string()))).collect()
-}
-
-/// Parses the value of a quota. A byte rate may be written as a size, such as `1MiB`.
-pub fn parse_value(name: &str, value: &str) -> Result<f64, String> {
-    let size = || display::parse_size(value).ok().filter(|_| name.ends_with("byte_rate")).map(|bytes| bytes as f64);
-    value.parse().ok().filter(|n: &f64| n.is_finite()).or_else(size).ok_or_else(|| format!("{value} is not a number"))
 }
 
 /// Formats an entity as `user alice, client (default)`.

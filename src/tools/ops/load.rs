@@ -7,6 +7,7 @@
 mod brokers;
 mod clients;
 mod measurements;
+mod readers;
 mod reports;
 
 use std::time::Duration;
@@ -14,6 +15,7 @@ use std::time::Duration;
 pub use self::brokers::{BrokerLoad, BrokerLoads};
 pub use self::clients::{Client, ClientKind, Clients, Filter, LeftOut, TopicTraffic, Totals, Traffic};
 pub use self::measurements::Measurements;
+pub use self::readers::RecentReaders;
 use logbus_client::shortfall::{HEALTH_HINT, Part, Shortfall};
 use logbus_client::{ClientError, Cluster, Metadata, Topics};
 

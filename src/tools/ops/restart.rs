@@ -44,6 +44,9 @@ pub struct Verdict {
     pub replicas: usize,
     /// Number of partitions that it leads, which would get new leaders.
     pub leads: usize,
+    /// Number of brokers that could hold a replica.
+    #[serde(skip)]
+    pub brokers: usize,
     /// Messages about what could not be checked, or cannot be guaranteed. If ACLs are the cause, `can_restart` is false.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub untold: Vec<String>,
@@ -150,7 +153,7 @@ async fn assess(cluster: &Cluster, id: i32) -> Result<Assessment> {
     let mut reasons: Vec<Reason> = others.map(|who| Reason::Unanswered { who: who.to_string() }).collect();
     if !evidence.has_controller() {
         let blockers = blockers::group(&reasons, &[], 0);
-        let verdict = Verdict { broker: id, can_restart: false, reasons, replicas: 0, leads: 0, untold: Vec::new() };
+        let verdict = Verdict { broker: id, can_restart: false, reasons, replicas: 0, leads: 0, brokers: 0, untold: Vec::new() };
         return Ok(Assessment { verdict, blockers, failover: None });
     }
     let visibility = cluster.visibility().await?.ignoring_groups();
@@ -193,6 +196,7 @@ async fn assess(cluster: &Cluster, id: i32) -> Result<Assessment> {
         reasons,
         replicas: partitions().filter(|p| p.replicas.contains(&id)).count(),
         leads: partitions().filter(|p| p.leader == Some(id)).count(),
+        brokers: metadata.brokers.len(),
         untold: unchecked,
     };
 

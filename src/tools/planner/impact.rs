@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use serde::Serialize;
 
+use logbus_model::Warning;
 use crate::balance::{Balance, Measure, Quantity};
 use crate::draft::Draft;
 use crate::{Broker, Goal, Move, Partition, Snapshot, Status, placement};
@@ -23,7 +24,7 @@ pub struct Plan {
     /// The effect on each broker.
     pub brokers: Vec<BrokerImpact>,
     /// The figures that the moves depend on, but that are unknown.
-    pub warnings: Vec<String>,
+    pub warnings: Vec<Warning>,
     /// The goals that the plan does not reach, each with the reason.
     pub notes: Vec<String>,
     /// The partitions that would have to change, but cannot now.
@@ -183,7 +184,7 @@ fn impacts(snapshot: &Snapshot, sizes: &[u64], targets: &[Option<&Move>]) -> Vec
     impacts
 }
 
-fn unknowns(snapshot: &Snapshot, targets: &[Option<&Move>]) -> Vec<String> {
+fn unknowns(snapshot: &Snapshot, targets: &[Option<&Move>]) -> Vec<Warning> {
     let copied = || snapshot.partitions.iter().zip(targets).filter_map(|(partition, m)| Some((partition, (*m)?)));
     let copied = || copied().filter(|(_, m)| m.adding().next().is_some());
     let without_size = names(copied().filter(|(p, _)| p.bytes().is_none()).map(|(p, _)| p.name()));
@@ -194,7 +195,7 @@ fn unknowns(snapshot: &Snapshot, targets: &[Option<&Move>]) -> Vec<String> {
         without_size.map(|names| format!("the size of {names} is unknown, so the largest known size is assumed")),
         without_disks.map(|names| format!("the free space of broker {names} is unknown: --disk-size sets a limit")),
     ];
-    warnings.into_iter().flatten().collect()
+    warnings.into_iter().flatten().map(Warning::observation).collect()
 }
 
 pub(crate) fn names(mut all: impl Iterator<Item = String>) -> Option<String> {

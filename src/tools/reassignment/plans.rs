@@ -119,8 +119,9 @@ impl Plans {
     }
 
     /// Returns a warning if ACLs may hide a plan, although nothing shows that one is running.
-    pub fn hidden(&self) -> Option<String> {
-        self.unread.as_ref().filter(|unread| !unread.may_start_moves()).map(|unread| unread.error().to_string())
+    pub fn hidden(&self) -> Option<logbus_model::Warning> {
+        let unread = self.unread.as_ref().filter(|unread| !unread.may_start_moves())?;
+        Some(logbus_model::Warning::observation(unread.error().to_string()))
     }
 }
 

@@ -23,7 +23,6 @@ fn json(ran: &CommandResult) -> Value {
 }
 
 const FILE: &str = "
-owns: [team.]
 topics:
   team.orders: {partitions: 3, replication_factor: 1, configs: {retention.ms: 60000}}
 configs:
@@ -83,7 +82,7 @@ fn health_wait_reset_copy_and_reports_work_on_apache_kafka() {
     let sent = run_with_stdin(&mut logbus(["produce", "from", "-k", ":", "-b", &kafka.bootstrap()]), &lines);
     assert_eq!(sent.code, 0, "{}", sent.err);
 
-    done(&kafka, "groups reset-offsets g --topic from --to-latest --execute");
+    done(&kafka, "groups reset-offsets g --topic from --to-latest --create --execute");
     let reset = done(&kafka, "groups reset-offsets g --topic from --to-earliest --execute");
     let line = reset.err.lines().find_map(|line| line.strip_prefix("to undo: logbus ")).unwrap().to_owned();
     let health = run(&kafka, "health --disk 100 -o json");

@@ -107,6 +107,48 @@ fn only_owned_resources_are_pruned_and_only_with_yes() {
 }
 
 #[test]
+fn a_manifest_changes_nothing_outside_its_owns_without_force() {
+    let fixture = Fixture::new();
+    fixture.done("topics create ship.returns -p 2");
+    let manifest = |partitions| format!("owns: [fraud.]\ntopics: {{fraud.a: {{}}, ship.returns: {{partitions: {partitions}}}}}");
+
+    let apply = format!("apply -f {} --execute", fixture.file(&manifest(6)).display());
+    let refused = fixture.run(&apply);
+    assert!(refused.code == 1 && refused.err.contains("outside its `owns`: topic ship.returns\n"), "{refused:?}");
+    assert_eq!(fixture.done("topics list -o name").out, "ship.returns\n");
+
+    fixture.file(&manifest(2));
+    fixture.done(&apply);
+    fixture.file(&manifest(6));
+    assert!(fixture.done(&format!("{apply} --force")).out.contains("the resource is outside `owns`"));
+}
+
+#[test]
+fn the_files_of_a_directory_are_one_manifest_and_each_keeps_to_its_owns() {
+    let fixture = Fixture::new();
+    let root = fixture.dir.path();
+    fs::create_dir(root.join("b")).unwrap();
+    fs::write(root.join("a.yaml"), "owns: [a.]\ntopics: {a.one: {}}").unwrap();
+    fs::write(root.join("b/b.yml"), "owns: [b.]\ntopics: {b.one: {}}").unwrap();
+
+    fixture.done(&format!("apply -f {} --prune --execute", root.display()));
+    assert_eq!(fixture.done("topics list -o name").out, "a.one\nb.one\n");
+    let plan = format!("plan -f {0}/a.yaml -f {0}/b --prune", root.display());
+    fixture.done(&plan);
+
+    for (text, problem) in [
+        ("topics: {b.one: {}}", "topic b.one is also declared in another file"),
+        ("owns: [a.]\ntopics: {b.two: {}}", "it declares b.two, which another file owns"),
+        ("owns: [a.]\nquotas: []", "another file has a section that this one lacks"),
+        ("", "the manifest is empty"),
+    ] {
+        fs::write(root.join("a.yaml"), text).unwrap();
+        let refused = fixture.run(&plan);
+        assert!(refused.code == 1 && refused.err.contains(problem), "{refused:?}");
+    }
+}
+
+#[test]
 fn one_teams_pruning_spares_the_users_acls_and_quotas_of_another() {
     let authorizer = "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer";
     let broker = Broker::with(&[authorizer, "super.users=User:ANONYMOUS"]);
@@ -135,8 +177,9 @@ acls: {{'User:{team}.app': [{{allow: produce, topic: {team}.*}}]}}"
         let line = format!("apply -f {} --prune --execute", fixture.file(&format!("{owns}\n{sections}")).display());
         assert_eq!(fixture.run(&line).code, 1, "{owns}");
     }
-    let pattern = apply(&format!("owns: [team-b.*]\n{sections}"));
-    assert!(pattern.err.contains("prefixes, not patterns"), "{}", pattern.err);
+    let pattern = fixture.file(&format!("owns: [team-b.*]\n{sections}"));
+    let pattern = fixture.run(&format!("apply -f {} --prune --execute", pattern.display()));
+    assert!(pattern.code == 1 && pattern.err.contains("prefixes, not patterns"), "{}", pattern.err);
     assert_eq!(fixture.done("export").out, only_team_b);
 
     let unlimited = fixture.done(&format!("apply -f {} --prune", fixture.file(sections).display()));
@@ -160,10 +203,16 @@ acls: {'User:leaver': [{allow: consume, topic: other.orders, group: pay.reader}]
     assert_eq!(apply(&format!("{owns}\n{grants}")).code, 0);
     assert!(fixture.done("export").out.contains("leaver"));
 
-    let forgotten = apply("owns: [pay.]\nusers: {}\nacls: {}").err;
-    assert!(forgotten.contains("User:leaver keeps 2 ACLs, 1 credential outside `owns`"), "{forgotten}");
+    let before = fixture.done("export").out;
+    for (manifest, kept) in [
+        ("owns: [pay.]\nusers: {}\nacls: {}".to_owned(), "User:leaver (ACLs, credentials)"),
+        (format!("{owns}\nacls: {{}}"), "User:leaver (credentials)"),
+    ] {
+        let refused = apply(&manifest);
+        assert!(refused.code == 1 && refused.err.contains(kept), "{refused:?}");
+        assert_eq!(fixture.done("export").out, before);
+    }
 
-    assert!(apply(&format!("{owns}\nacls: {{}}")).err.contains("no users are pruned without `users: {}`"));
     assert_eq!(apply(&format!("{owns}\nusers: {{}}\nacls: {{}}")).code, 0);
     assert!(!fixture.done("export").out.contains("leaver"));
 }

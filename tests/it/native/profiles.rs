@@ -81,6 +81,39 @@ fn a_profile_is_readable_only_by_its_owner_and_shown_without_secrets() {
 }
 
 #[test]
+fn guards_follow_their_cluster_under_any_address_unless_a_writable_profile_is_named() {
+    let (broker, other) = (Broker::start(), Broker::start());
+    let home = tempfile::tempdir().unwrap();
+    let (home, at) = (home.path(), broker.bootstrap());
+    // The cluster does not advertise these spellings, and logbus does not compare them.
+    let [alias, other_alias] = ["127.1", "127.0.1"].map(|host| at.replace("127.0.0.1", host));
+    done(home, &format!("topics create t -b {at}"));
+    let assert_blocked = |words: &str| {
+        let ran = run(home, words);
+        assert!(ran.code == 1 && format!("{}{}", ran.out, ran.err).contains("blocked by profile prod"), "{words}: {ran:?}");
+    };
+
+    done(home, &format!("profiles create prod -b {at} --read-only"));
+    let file = home.join("client.properties");
+    std::fs::write(&file, format!("bootstrap.servers={alias}")).unwrap();
+    assert_blocked(&format!("topics delete t --execute -b {at}"));
+    assert_blocked(&format!("topics delete t --execute --command-config {}", file.display()));
+    assert_blocked(&format!("kafka-topics --delete --topic t --bootstrap-server {alias}"));
+    done(home, &format!("topics create source -b {}", other.bootstrap()));
+    assert_blocked(&format!("copy source new --create-topics -b {} --to-bootstrap-server {alias}", other.bootstrap()));
+
+    // Once the profile has been used, the cluster ID leads to it.
+    done(home, &format!("profiles set prod -b {other_alias}"));
+    done(home, "topics list -C prod");
+    assert_blocked(&format!("topics delete t --execute -b {alias}"));
+
+    done(home, &format!("profiles create admin -b {at}"));
+    done(home, &format!("topics create u -C admin -b {other_alias}"));
+    done(home, "topics delete t --execute -C admin");
+    assert_eq!(done(home, &format!("topics list -o name -b {at}")), "u\n");
+}
+
+#[test]
 fn a_profile_blocks_changes_by_native_commands_and_kafka_named_tools() {
     let broker = Broker::start();
     let home = tempfile::tempdir().unwrap();
@@ -95,7 +128,7 @@ fn a_profile_blocks_changes_by_native_commands_and_kafka_named_tools() {
         "topics alter test-orders -p 3",
         "topics delete test-orders --yes",
         "configs set --topic test-orders retention.ms=1",
-        "groups reset-offsets g --topic test-orders --to-earliest --execute",
+        "groups reset-offsets g --topic test-orders --to-earliest --create --execute",
         "groups delete g --yes",
         "doctor --topic test-orders --write",
         "bench produce test-orders --records 10",
@@ -107,7 +140,7 @@ fn a_profile_blocks_changes_by_native_commands_and_kafka_named_tools() {
     }
     for words in [
         "topics delete prod-orders --yes",
-        "groups reset-offsets prod-readers --topic test-orders --to-earliest --execute",
+        "groups reset-offsets prod-readers --topic test-orders --to-earliest --create --execute",
         "groups reset-offsets g --topic prod-orders --to-earliest --execute",
         "groups delete prod-readers --yes",
         "topics trim prod-orders --all --yes",

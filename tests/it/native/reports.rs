@@ -42,7 +42,7 @@ fn unused_resources_are_listed_with_a_reason_and_a_script() {
     }
     send(&broker, "produce idle", "a\n");
     send(&broker, "produce used", "a\nb\nc\n");
-    done(&broker, "groups reset-offsets left --topic used --to-earliest --execute");
+    done(&broker, "groups reset-offsets left --topic used --to-earliest --create --execute");
     std::thread::sleep(std::time::Duration::from_millis(1_100));
     send(&broker, "produce used", "d\n");
     let dir = tempfile::tempdir().unwrap();
@@ -57,9 +57,11 @@ fn unused_resources_are_listed_with_a_reason_and_a_script() {
     assert_eq!(report, [("idle", "idle"), ("never", "no-records"), ("left", "left-behind")]);
     let text = std::fs::read_to_string(&script).unwrap();
     // The script names the cluster, because its user's current profile may point to another one.
-    for line in ["topics delete 'idle'", "groups delete 'left'"] {
-        assert!(text.contains(&format!("\nlogbus {line} -b '{}' --execute\n", broker.bootstrap())), "{text}");
+    for line in ["# still_stale 'idle' && logbus topics delete 'idle'", "logbus groups delete 'left'"] {
+        assert!(text.contains(&format!("\n{line} -b '{}' --execute\n", broker.bootstrap())), "{text}");
     }
+    // The reviewer knows that no restore has filled the topic.
+    std::fs::write(&script, text.replace("# still_stale 'idle' && ", "still_stale 'idle' && ")).unwrap();
     assert!(text.contains("\n# logbus topics delete 'never'"), "an empty topic may be new: {text}");
     assert_eq!(done(&broker, "topics list -o name"), "idle\nnever\nused\n", "a report deletes nothing");
     let path = format!("{}:/usr/bin:/bin", logbus_bin().parent().unwrap().display());
@@ -100,6 +102,25 @@ fn a_topic_with_a_consumer_is_in_use_even_without_commits() {
 }
 
 #[test]
+fn a_topic_that_a_client_fetches_without_a_group_is_in_use_and_its_deletion_names_the_client() {
+    let broker = Broker::start();
+    done(&broker, "topics create idle read -p 1 -c message.timestamp.type=LogAppendTime");
+    send(&broker, "produce idle", "a\n");
+    let words = "kafka-console-consumer --topic read --partition 0 --consumer-property client.id=lookup";
+    let mut reader = logbus(words.split(' ').chain(["--bootstrap-server", &broker.bootstrap()])).spawn().unwrap();
+
+    let named = "these clients have used topic read in the last five minutes: lookup at 127.0.0.1";
+    let is_named = crate::support::harness::wait_until(|| run(&broker, "topics delete read").err.contains(named));
+    let rows = json(&broker, "report stale --older-than 0s");
+    let _ = reader.kill();
+    let _ = reader.wait();
+
+    assert!(is_named);
+    let [idle] = &rows.as_array().unwrap()[..] else { panic!("{rows}") };
+    assert_eq!((&idle["name"], &idle["has_known_age"], &idle["doubt"]), (&"idle".into(), &true.into(), &Value::Null));
+}
+
+#[test]
 fn no_topic_is_stale_while_the_offsets_of_a_group_are_unreadable() {
     let switch = Arc::new(AtomicBool::new(false));
     let unauthorized = rewrite_responses::<OffsetFetchRequest>(|response| {
@@ -108,7 +129,7 @@ fn no_topic_is_stale_while_the_offsets_of_a_group_are_unreadable() {
     let (broker, _) = proxied_broker(&[], vec![when_enabled(&switch, unauthorized)]);
     done(&broker, "topics create idle -p 1");
     assert_eq!(done(&broker, "report stale --older-than 0s -o name"), "idle\n");
-    done(&broker, "groups reset-offsets g --topic idle --to-earliest --execute");
+    done(&broker, "groups reset-offsets g --topic idle --to-earliest --create --execute");
     switch.store(true, Relaxed);
     let report = run(&broker, "report stale --older-than 0s -o name");
     assert_eq!((report.code, report.out.as_str()), (4, ""), "{}", report.err);

@@ -110,8 +110,9 @@ fn a_utf_16_client_config_is_applied_and_misspelled_settings_are_reported() {
     let bootstrap = broker.bootstrap();
     let kafka =
         run(&broker, ["kafka-topics", "--bootstrap-server", &bootstrap, "--command-config", &misspelt, "--list"]);
-    for result in [native, kafka] {
-        assert_eq!(result.code, 0);
+    // Kafka's tools ignore an unknown setting.
+    for (result, code) in [(native, 2), (kafka, 0)] {
+        assert_eq!(result.code, code);
         assert_eq!(
             result.err.matches("securty.protocol: did you mean security.protocol?").count(),
             1,
@@ -146,7 +147,7 @@ fn offsets_read_back_from_kafkas_export_and_from_a_spreadsheet() {
     let bootstrap = broker.bootstrap();
     assert_eq!(run_with_stdin(&mut logbus(["produce", "t", "-b", &bootstrap]), &"x\n".repeat(9)).code, 0);
     for group in [GROUP, "other"] {
-        let words = ["groups", "reset-offsets", group, "--topic", "t", "--to-offset", "5", "--execute", "--backup"];
+        let words = ["groups", "reset-offsets", group, "--topic", "t", "--to-offset", "5", "--create", "--execute", "--backup"];
         let backup = folder.path().join(format!("{}.json", group.len())).display().to_string();
         let all: Vec<&str> = words.into_iter().chain([backup.as_str()]).collect();
         let moved = command_result(logbus(all).env("LOGBUS_BOOTSTRAP_SERVER", &bootstrap).output().unwrap());

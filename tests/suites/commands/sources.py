@@ -7,6 +7,7 @@ lost. `expect` restates those rules. Each cluster also has a recording registry 
 
 import argparse
 import shlex
+import shutil
 import signal
 import sys
 from collections import Counter
@@ -157,7 +158,21 @@ def expect(case: Case) -> Expected:
         expected.outcomes.add("read-only")
     if COMMANDS[case.command] == DELETE_TOPICS and any(source.protect == "keep*" for source in guards):
         expected.outcomes.add("protected")
+    expected.outcomes |= lent_guards(case, profile, named)
     return expected
+
+
+def lent_guards(case: Case, selected: Source | None, named: str | None) -> set[str]:
+    """Returns the outcomes from the profiles that are not selected. Their guards follow their cluster."""
+    others = [one for one in case.profiles.values() if one is not selected and (one.read_only or one.protect)]
+    if any(source and source.has_tunnel for source in (case.options, case.file, *case.profiles.values())):
+        return {"may refuse"} if others else set()
+
+    others = [one for one in others if one.cluster == named and not (selected and selected.cluster == named)]
+    outcomes = {"read-only" for one in others if one.read_only}
+    if COMMANDS.get(case.command) == DELETE_TOPICS:
+        outcomes |= {"protected" for one in others if one.protect == "keep*"}
+    return outcomes
 
 
 def expect_of_service(case: Case) -> Expected:
@@ -184,6 +199,8 @@ def expect_of_service(case: Case) -> Expected:
     guards = [source for source in sources if source.name != "current" or not case.options.cluster]
     if any(source.read_only for source in sources):
         expected.outcomes.add("read-only" if any(source.read_only for source in guards) else "may refuse")
+    if any(one.read_only for one in case.profiles.values() if one is not profile):
+        expected.outcomes.add("may refuse")
     return expected
 
 
@@ -254,9 +271,11 @@ class World:
         if case.file:
             self.write(self.home / "client.properties", case.file, case)
             words += ["--command-config", "client.properties"]
+        # The profiles of earlier cases would lend their guards, and both clusters have the same ID.
+        shutil.rmtree(self.profiles.parent)
+        self.profiles.mkdir(parents=True)
         for name, profile in case.profiles.items():
             self.write(self.profiles / f"{name}.properties", profile, case)
-        (self.profiles.parent / "current").unlink(missing_ok=True)
         if "current" in case.profiles:
             (self.profiles.parent / "current").write_text("current\n")
         words += ["-C", "typed"] if "typed" in case.profiles else []

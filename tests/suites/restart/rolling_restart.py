@@ -49,8 +49,7 @@ def check_partitions(cluster: Cluster) -> None:
 
 
 def check_hooks(logbus: str, cluster: Cluster, supervisor: Supervisor) -> None:
-    nodes = ["--all"] if list(cluster.nodes) == BROKERS else [str(n) for n in cluster.nodes]
-    restart = ["brokers", "restart", *nodes, "--execute", "--start-over", "--with"]
+    restart = ["brokers", "restart", "--all", "--execute", "--start-over", "--with"]
     for hook, cause in {"exit 255": "hook-failed", "true": "not-restarted"}.items():
         log(f"hook `{hook}`")
         report = run(logbus, cluster, *restart, hook, "--step-timeout", "10s", code=1)

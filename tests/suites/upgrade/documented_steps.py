@@ -21,10 +21,16 @@ ln -sfn {binary} {home}/node-$ID/logbus
 
 
 def restart_commands() -> list[str]:
-    """Returns the page's command for the brokers, and then its command for dedicated controllers."""
+    """Returns the page's command for all nodes, and then its command for the controllers that 0.8.0 leaves out."""
     commands = re.findall(r"^logbus brokers restart .*$", PAGE.read_text(), re.MULTILINE)
-    assert len(commands) == 2, f"{PAGE} must have one restart for brokers and one for controllers: {commands}"
+    assert len(commands) == 2, f"{PAGE} must have one restart for all nodes and one for controllers: {commands}"
     return commands
+
+
+def leaves_out_controllers(tools: str) -> bool:
+    """Returns whether `brokers restart --all` of this binary restarts only the brokers."""
+    version = subprocess.run([tools, "--version"], capture_output=True, text=True, check=True).stdout
+    return "0.8.0" in version.split()
 
 
 def steps_from(version: str) -> str:

@@ -145,7 +145,7 @@ def roll_combined(cluster: LogbusCluster, load: Load, binary: str, is_tiered: bo
 
 
 def roll_as_documented(cluster: LogbusCluster, load: Load, binary: str) -> None:
-    for_brokers, for_controllers = documented_steps.restart_commands()
+    for_all, for_controllers = documented_steps.restart_commands()
     # The operator's tools have the version that the cluster starts with.
     tools = documented_steps.running_binary(cluster.brokers[0])
 
@@ -157,9 +157,14 @@ def roll_as_documented(cluster: LogbusCluster, load: Load, binary: str) -> None:
         wait_for_recovery(cluster, load)
         log(f"the nodes {[node.id for node in changed]} run {binary}")
 
-    follow(for_brokers, cluster.brokers)
+    everything = [*cluster.brokers, *cluster.controllers]
+    if not documented_steps.leaves_out_controllers(tools):
+        follow(for_all, everything)
+        return
+
+    follow(for_all, cluster.brokers)
     crash_all(cluster, load)
-    follow(for_controllers, [*cluster.brokers, *cluster.controllers])
+    follow(for_controllers, everything)
 
 
 def check_bucket(cluster: LogbusCluster, load: Load) -> None:

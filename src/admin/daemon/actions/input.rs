@@ -21,7 +21,7 @@ use logbus_actions::partitions::{
     Reassign, throttle,
 };
 use logbus_actions::produce::{ProduceRecord, ResendRecord};
-use logbus_actions::quotas::{self, AlterQuotas};
+use logbus_actions::quotas::AlterQuotas;
 use logbus_actions::schemas::{ChangeSetting, DeleteSchemas, RegisterSchema};
 use logbus_actions::topics::{AddPartitions, CreateTopics, DeleteAllTopics, DeleteTopics, TrimTopic};
 use logbus_actions::{ActionError, AnyAction, Result};
@@ -33,7 +33,7 @@ use logbus_ops::cluster::Side;
 use logbus_ops::configs::{Change, Resource};
 use logbus_ops::elections::ElectionType;
 use logbus_ops::groups::reset::{ResetTo, Scope};
-use logbus_ops::quotas::{EntityType, Part};
+use logbus_ops::quotas::{EntityType, Part, parse_value};
 use logbus_ops::records::TrimTo;
 use logbus_ops::times::parse_cutoff_time;
 use logbus_ops::topics::NewTopic;
@@ -100,7 +100,7 @@ pub(super) fn parse(
         Request::DeleteGroups { groups } => Box::new(DeleteAllGroups::new(Vec::from_iter(groups))),
         Request::RestoreOffsets { group, undo_id } => {
             let source = OffsetsSource::File(undo_file(&undo_id, &Subject::Group(group))?);
-            Box::new(RestoreOffsets { source, undo_file: None })
+            Box::new(RestoreOffsets { source, undo_file: None, is_forced: false })
         }
         Request::DrainBroker { broker, throttle } => reassign(Goal::Drain(vec![broker]), throttle)?,
         Request::RestoreReplicas { broker, undo_id, throttle } => {
@@ -197,7 +197,7 @@ pub(crate) fn declare(pattern: String, role: Option<DeclaredRole>, limit: Option
 
     let declaration = role.map(|role| Declaration::parse(role, limit)).transpose();
     let declaration = declaration.map_err(|reason| ActionError::usage(format!("invalid limit: {reason}")))?;
-    Ok(DeclareGroups { pattern, declaration })
+    Ok(DeclareGroups { pattern, declaration, is_forced: false })
 }
 
 fn compatibility(subject: Option<String>, level: Option<String>) -> Result<ChangeSetting> {
@@ -291,7 +291,7 @@ fn quotas(
         return Err(ActionError::usage("a quota needs a user, a client ID or both"));
     }
     let changes = changes.into_iter().map(|(name, value)| {
-        let value = value.map(|value| quotas::parse_value(&name, &value)).transpose();
+        let value = value.map(|value| parse_value(&name, &value)).transpose();
         Ok((name.clone(), value.map_err(|reason| ActionError::usage(format!("invalid {name}: {reason}")))?))
     });
     Ok(AlterQuotas { entity, changes: changes.collect::<Result<_>>()? })

@@ -2,6 +2,7 @@
 
 mod change;
 mod export;
+mod files;
 mod pruning;
 mod report;
 mod subjects;

@@ -9,9 +9,11 @@ mod show;
 
 use clap::Subcommand;
 
+use crate::note;
 use crate::connection::env_var;
 use crate::error::{CliError, Exit};
 use crate::output::print_out;
+use logbus_model::Warning;
 use logbus_machine::profiles::{ProfileError, Profiles};
 use logbus_settings::{BOOTSTRAP_VARIABLE, PROFILE_VARIABLE};
 
@@ -77,7 +79,7 @@ impl UseArgs {
             (name, Some(variable)) => {
                 print_out(&format!("the default profile is now {}\n", name.as_deref().unwrap_or("unset")))?;
                 if name != in_effect(&Profiles::of_user()?)? {
-                    note!("warning: {variable} selects the cluster in this shell, so that has no effect here");
+                    note::warning(&Warning::observation(format!("{variable} selects the cluster in this shell, so that has no effect here")));
                     note!("hint: run `unset {variable}`");
                 }
             }

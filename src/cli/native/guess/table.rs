@@ -91,6 +91,14 @@ pub(super) const COMMANDS: &[Row] = &[
     same("", "status|healthcheck|health-check", "health"),
     similar("", "ping|check", "doctor"),
     similar("", "reset-offsets|seek", "groups reset-offsets"),
+    similar("", "reassign status|reassign list|reassign verify|reassign progress", "partitions reassign status"),
+    similar("", "reassign-partitions --list|reassign-partitions --verify", "partitions reassign status"),
+    similar("", "reassign cancel|reassign stop|reassign-partitions --cancel", "partitions reassign cancel"),
+    similar("", "reassign apply|reassign execute", "partitions reassign apply"),
+    similar("", "reassign move", "partitions reassign move"),
+    similar("", "reassign resume", "partitions reassign resume"),
+    similar("", "reassign throttle", "partitions reassign throttle"),
+    similar("", "reassign plan|reassign generate", "partitions reassign plan"),
     similar("", "reassign|reassign-partitions", "partitions reassign plan --balance"),
     similar("", "rebalance", "brokers rebalance"),
     similar("", "leader-election|leaders elect|elect-leaders", "partitions elect"),
@@ -259,7 +267,7 @@ pub(super) const OPTIONS: &[Row] = &[
     // What `consume` reads and prints.
     same(CONSUME, "--consumer-group X|--group-id X|-G X", "--group {}"),
     same(CONSUME, "--isolation-level read_committed", "--read-committed"),
-    same(CONSUME, "--isolation-level read_uncommitted", ""),
+    same(CONSUME, "--isolation-level read_uncommitted", "--read-uncommitted"),
     same(CONSUME, "-J|-o jsonl|--output jsonl|--format jsonl", "--format json"),
     same(CONSUME, "-f KCAT-FORMAT|--format KCAT-FORMAT", "--format {}"),
     same(CONSUME, PRINT_KEYS, "").beside("json|--json"),
@@ -273,7 +281,9 @@ pub(super) const OPTIONS: &[Row] = &[
     same(CONSUME, PRINT_KEYS, r"--format {key}\t{value}"),
     same(CONSUME, "--print-values|--print-value", ""),
     same(CONSUME, "-K X|--key-separator X", "--format {key}{}{value}"),
-    similar(CONSUME, "--filter X|--search X|--match X|--contains X", "--grep {}"),
+    similar(CONSUME, "--filter COMPARISON|--where COMPARISON|--jq COMPARISON", "--field {}"),
+    similar(CONSUME, "--filter X|--search X|--match X|--contains X", "--grep {}")
+        .note("--grep searches the text, and --field compares a field"),
     similar(CONSUME, "--avro|--protobuf|--decode|--use-schema-registry", "--schema-registry URL"),
     same("copy|redrive|recover", "--since DURATION", "--since -{}"),
     // Copies, backups and log files.
@@ -291,7 +301,7 @@ pub(super) const OPTIONS: &[Row] = &[
     same("produce", "--request-required-acks X|--required-acks X", "--acks {}"),
     same("produce", "--input X|-l X", "--file {}"),
     same("produce", "--whole-file|--whole|--single", "--one-record"),
-    similar("produce", "--tombstone|--null-value|-Z", "--null NULL --value NULL"),
+    similar("produce", "--null-value|-Z", "--tombstone"),
     similar("produce", "--json|--format json", "--input-format json").note("plain JSON values need no option"),
     same("", "--consumer-property X|--producer-property X|--command-property X", "--property {}"),
     // Topics.

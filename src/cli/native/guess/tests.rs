@@ -77,6 +77,7 @@ fn sample_of_option(row: &Row, spelling: &str) -> String {
         "DURATION" => "1h",
         "HOST:PORT" => "kafka:9092",
         "NAME" => "alice",
+        "COMPARISON" => "a>1",
         "KCAT-FORMAT" => "%k:%s",
         "REGEX" => "a.*",
         "KEY=VALUE" => "a=1",
@@ -249,6 +250,8 @@ fn a_destructive_command_is_only_shown() {
 fn words_with_another_meaning_are_only_shown() {
     let cases = "
         topics add-partitions t --num 3 => topics alter t --partitions TOTAL
+        reassign status => partitions reassign status
+        consume t --filter .amount>990 => consume t --field 'amount>990'
         produce t hello => produce t --value hello
         acls add --principal User:a --topic t => acls add --allow User:a --topic t
         configs set t --add-config a=1,b=2 => configs set NAME=VALUE --topic t

@@ -9,6 +9,7 @@ pub(super) fn translate(form: &str, value: &str) -> Option<String> {
     let fits = match form {
         "KCAT-FORMAT" => return template_of(value),
         "REGEX" => return pattern_of(value),
+        "COMPARISON" => return condition_of(value),
         "X" => true,
         "N" => is_number(value),
         "-N" => value.strip_prefix('-').is_some_and(is_number),
@@ -47,6 +48,25 @@ fn template_of(format: &str) -> Option<String> {
     Some(template)
 }
 
+/// Translates one comparison in the style of jq or SQL, such as `.amount > 990` or `select(.status == "PAID")`.
+fn condition_of(filter: &str) -> Option<String> {
+    let filter = filter.trim();
+    let filter = filter.strip_prefix("select(").and_then(|rest| rest.strip_suffix(')')).unwrap_or(filter);
+    let (path, rest) = filter.split_at(filter.find(['=', '!', '<', '>'])?);
+    let operator = ["==", "!=", "<=", ">=", "=", "<", ">"].into_iter().find(|operator| rest.starts_with(operator))?;
+
+    let path = path.trim().trim_start_matches('$').trim_start_matches('.');
+    let value = rest[operator.len()..].trim();
+    let quoted = ['"', '\''].into_iter().find_map(|quote| value.strip_prefix(quote)?.strip_suffix(quote));
+
+    let is_path = !path.is_empty() && path.chars().all(|c| c.is_alphanumeric() || "._-[]".contains(c));
+    let is_one_value = match quoted {
+        Some(text) => !text.contains(['"', '\'']),
+        None => !value.is_empty() && !value.contains([' ', '=', '<', '>', '&', '|']),
+    };
+    (is_path && is_one_value).then(|| format!("{path}{}{}", operator.replace("==", "="), quoted.unwrap_or(value)))
+}
+
 /// Translates a regular expression that has only literal characters and dots.
 fn pattern_of(regex: &str) -> Option<String> {
     let regex = regex.strip_prefix('^').unwrap_or(regex);
@@ -75,6 +95,15 @@ mod tests {
         assert_eq!(template_of(r"at %p %o: %k=%s\n").unwrap(), r"at {partition} {offset}: {key}={value}\n");
         for format in ["json", "%S", "%s%", "%s {key}", "%é"] {
             assert_eq!(template_of(format), None, "{format}");
+        }
+    }
+
+    #[test]
+    fn only_a_single_comparison_becomes_a_condition() {
+        assert_eq!(condition_of(".amount > 990").unwrap(), "amount>990");
+        assert_eq!(condition_of(r#"select(.order.status == "NOT PAID")"#).unwrap(), "order.status=NOT PAID");
+        for filter in ["error", "a b=c", ".a > 1 and .b < 2", r#".a == "x" or .b == "y""#] {
+            assert_eq!(condition_of(filter), None, "{filter}");
         }
     }
 

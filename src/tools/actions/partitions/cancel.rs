@@ -73,7 +73,7 @@ impl Selection {
             self.partitions.as_ref().is_some_and(|selected| selected.iter().all(|at| self.moving.contains_key(at)));
         let unseen_plan = self.plans.missing().filter(|_| !have_all_started);
         let problem = unseen_plan.map(|error| ActionError::from(error).about("more moves may start"));
-        Report { problems: Vec::from_iter(problem), warnings: Vec::from_iter(self.plans.hidden().map(Warning::observation)), ..report }
+        Report { problems: Vec::from_iter(problem), warnings: Vec::from_iter(self.plans.hidden()), ..report }
     }
 }
 

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use super::placement::Placement;
-use super::reassign::{named, read};
+use super::reassign::{named, read, read_applicable};
 use crate::command::Optional as _;
 use crate::groups::Selection;
 use crate::{ActionError, Resources, Result};
@@ -205,7 +205,7 @@ async fn assign(
 
 /// Reads a plan or an undo file. Fails if that is for an earlier topic of the same name.
 pub(crate) async fn read_assignment(cluster: &Cluster, path: &Path) -> Result<BTreeMap<At, Vec<i32>>> {
-    let wanted = read(path)?;
+    let wanted = read_applicable(cluster, path).await?;
     let saved = file::topic_ids(&read_text(path).map_err(|e| ActionError::file("read", path, &e))?);
     if saved.is_empty() {
         return Ok(wanted);

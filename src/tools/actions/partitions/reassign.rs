@@ -9,6 +9,7 @@ use std::path::PathBuf;
 
 pub(super) use self::describe::lower_rate_warning;
 pub use self::describe::{by_name, left_out_errors, named, shrink_warning, summary, table};
+pub(super) use self::files::read_applicable;
 pub use self::files::{read, read_prior_throttles};
 
 use self::start::Start;

@@ -57,6 +57,9 @@ pub struct Change {
     /// The reason why the change cannot be applied.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub impossible: Option<String>,
+    /// Whether its resource is outside the manifest's `owns`, as another team's topic in an ACL is.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub outside_owns: bool,
     #[serde(skip)]
     pub(super) step: Step,
 }
@@ -158,13 +161,14 @@ pub fn compare(wanted: &Declared, read: &Read, prune: bool) -> Comparison {
         });
     }
     for change in &mut changes {
+        change.outside_owns = !wanted.owns_resource(change);
         if read.secrets.contains(&(change.kind, change.name.clone(), change.what.clone())) {
             change.impossible = Some("the config is sensitive, so it cannot be compared".into());
         }
     }
     changes.sort_rows_by(|a, b| (a.kind, &a.name, a.action).cmp(&(b.kind, &b.name, b.action)));
     let (changes, unowned) =
-        changes.into_iter().partition(|change| change.action != Action::Delete || wanted.may_prune(change));
+        changes.into_iter().partition(|change| change.action != Action::Delete || wanted.may_change(change));
     Comparison { changes, unowned }
 }
 
@@ -212,6 +216,7 @@ fn change(action: Action, kind: Kind, name: &str, what: &str) -> Change {
         now: None,
         wanted: None,
         impossible: None,
+        outside_owns: false,
         step: Step::None,
     }
 }
@@ -383,7 +388,9 @@ fn diff_users(wanted: &Declared, now: &Declared, prune: bool, changes: &mut Vec<
             let value = credentials.get(mechanism);
             let current = existing.get(mechanism);
             // Passwords cannot be compared, so a credential with the same iteration count is treated as unchanged.
-            if value.map(|v| v.iterations) == current.map(|v| v.iterations) {
+            if let (Some(value), Some(current)) = (value, current)
+                && value.iterations.is_none_or(|iterations| iterations == current.iterations())
+            {
                 continue;
             }
             let Some(number) = ScramMechanism::from_name(mechanism) else { continue };
@@ -394,8 +401,8 @@ fn diff_users(wanted: &Declared, now: &Declared, prune: bool, changes: &mut Vec<
             };
             let no_password = value.is_some_and(|v| v.password_env.is_none());
             changes.push(Change {
-                now: current.map(|v| format!("iterations={}", v.iterations)),
-                wanted: value.map(|v| format!("iterations={}", v.iterations)),
+                now: current.map(|v| format!("iterations={}", v.iterations())),
+                wanted: value.map(|v| format!("iterations={}", v.iterations())),
                 impossible: no_password.then(|| {
                     "set `password_env` to the name of an environment variable that holds the password".to_owned()
                 }),

@@ -74,4 +74,50 @@ impl Manifest {
         cluster.check()?;
         Ok(Manifest { cluster, schemas, owns_nothing })
     }
+
+    /// Adds another file of the same manifest.
+    ///
+    /// # Errors
+    /// [`OpsError::Invalid`] if both declare the same thing, or name different clusters.
+    pub fn merge(&mut self, other: Manifest) -> Result<()> {
+        let own = &mut self.cluster;
+        let Declared { cluster, owns, topics, configs, quotas, users, acls } = other.cluster;
+        if let (Some(first), Some(second)) = (&own.cluster, &cluster)
+            && first != second
+        {
+            return Err(OpsError::Invalid(format!("it is for cluster {second}, but another file is for {first}")));
+        }
+        own.cluster = own.cluster.take().or(cluster);
+        own.owns.extend(owns);
+
+        merge_section(&mut own.topics, topics, "topic")?;
+        merge_section(&mut own.users, users, "user")?;
+        merge_section(&mut self.schemas, other.schemas, "subject")?;
+        if let Some(DeclaredConfigs { all_brokers, brokers, groups }) = configs {
+            let own = own.configs.get_or_insert_default();
+            merge_entries(&mut own.all_brokers, all_brokers, "the config")?;
+            merge_entries(&mut own.brokers, brokers, "broker")?;
+            merge_entries(&mut own.groups, groups, "group")?;
+        }
+        if let Some(quotas) = quotas {
+            own.quotas.get_or_insert_default().extend(quotas);
+        }
+        if let Some(acls) = acls {
+            let own = own.acls.get_or_insert_default();
+            acls.into_iter().for_each(|(principal, rules)| own.entry(principal).or_default().extend(rules));
+        }
+        own.check_quotas()
+    }
+}
+
+fn merge_section<T>(own: &mut Option<BTreeMap<String, T>>, other: Option<BTreeMap<String, T>>, kind: &str) -> Result<()> {
+    other.map_or(Ok(()), |other| merge_entries(own.get_or_insert_default(), other, kind))
+}
+
+fn merge_entries<T>(own: &mut BTreeMap<String, T>, other: BTreeMap<String, T>, kind: &str) -> Result<()> {
+    if let Some(name) = other.keys().find(|name| own.contains_key(*name)) {
+        return Err(OpsError::Invalid(format!("{kind} {name} is also declared in another file")));
+    }
+    own.extend(other);
+    Ok(())
 }

@@ -1,9 +1,9 @@
-//! Decides what pruning may remove, from the prefixes and the principals in a manifest's `owns`.
+//! Decides what a manifest may change, from the prefixes and the principals in a manifest's `owns`.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::Read;
-use super::diff::{Change, Kind, Step, diff};
+use super::diff::{Action, Change, Comparison, Kind, Step, diff};
 use super::spec::{Declared, DeclaredConfigs};
 use crate::acls::ResourceType;
 use crate::tiering::protection::is_coordinator_topic;
@@ -17,12 +17,54 @@ impl Declared {
         !is_coordinator_topic(name) && !name.starts_with(OWN_TOPICS) && self.owns_name(name)
     }
 
-    /// Returns whether pruning may make a deletion. Without `owns`, the manifest describes the whole cluster.
-    pub(super) fn may_prune(&self, deletion: &Change) -> bool {
+    /// Returns whether a change is within `owns`. Without `owns`, the manifest describes the whole cluster.
+    pub fn may_change(&self, change: &Change) -> bool {
         // Only the empty prefix matches the empty name, so only it owns what all teams share.
-        self.owns.is_empty()
-            || self.owns_name(owned_name(deletion).unwrap_or_default())
-            || deletion.principal().is_some_and(|principal| self.owns_principal(&principal))
+        self.may_change_name(owned_name(change).unwrap_or_default())
+            || change.principal().is_some_and(|principal| self.owns_principal(&principal))
+    }
+
+    /// Like [`Declared::may_change`], for a name such as that of a subject.
+    pub fn may_change_name(&self, name: &str) -> bool {
+        self.owns.is_empty() || self.owns_name(name)
+    }
+
+    /// Like [`Declared::may_change`], but an owned principal does not make the resource of its ACL the manifest's.
+    pub(super) fn owns_resource(&self, change: &Change) -> bool {
+        match change.kind {
+            Kind::Acl => self.may_change_name(owned_name(change).unwrap_or_default()),
+            _ => self.may_change(change),
+        }
+    }
+
+    /// Returns a manifest that prunes the owned principals in the sections that this one lacks.
+    pub fn omitted_access(&self) -> Option<Declared> {
+        let omitted = Declared {
+            owns: self.owns.iter().filter(|owned| owned.starts_with("User:")).cloned().collect(),
+            quotas: self.quotas.is_none().then(Vec::new),
+            users: self.users.is_none().then(BTreeMap::new),
+            acls: self.acls.is_none().then(BTreeMap::new),
+            ..Declared::default()
+        };
+        (!omitted.owns.is_empty() && !omitted.is_empty()).then_some(omitted)
+    }
+
+    /// Returns what principals would keep although they have left the manifest: what is outside `owns` if pruning takes
+    /// something else from them, and the deletions of [`Declared::omitted_access`].
+    pub fn kept_by_leavers<'a>(&self, compared: &'a Comparison, omitted: &'a [Change]) -> Vec<&'a Change> {
+        let deletions = compared.changes.iter().filter(|change| change.action == Action::Delete);
+        let revoked = BTreeSet::from_iter(deletions.filter_map(Change::principal));
+        let is_revoked = |change: &&Change| change.principal().is_some_and(|principal| revoked.contains(&principal));
+
+        let declared = self.principals();
+        let kept = compared.unowned.iter().filter(is_revoked).chain(omitted);
+        kept.filter(|change| change.principal().is_some_and(|principal| !declared.contains(&principal))).collect()
+    }
+
+    /// Returns the principals that have a credential or an ACL in the manifest.
+    fn principals(&self) -> BTreeSet<String> {
+        let users = self.users.iter().flatten().map(|(name, _)| format!("User:{name}"));
+        users.chain(self.acls.iter().flatten().map(|(principal, _)| principal.clone())).collect()
     }
 
     /// Returns what the manifest declares, but could not prune once that is removed from it.
@@ -37,7 +79,7 @@ impl Declared {
         };
 
         let mut declared = diff(self, &Read { now, ..Read::default() }, false);
-        declared.retain(|change| !self.may_prune(change));
+        declared.retain(|change| !self.may_change(change));
         declared
     }
 

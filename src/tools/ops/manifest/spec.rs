@@ -2,12 +2,14 @@
 
 use std::collections::{BTreeMap, HashSet};
 
-use serde::{Deserialize, Serialize};
+use serde::de::Error as _;
+use serde::{Deserialize, Deserializer, Serialize};
 
 use super::acls::{self, DeclaredAcls};
 #[cfg(test)]
 use super::yaml;
 use crate::{OpsError, Result};
+use logbus_model::{CollectRows as _, ScramMechanism};
 
 /// A manifest. A section that is absent is not compared.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -16,7 +18,7 @@ pub struct Declared {
     /// The ID of the target cluster. The manifest is not applied to any other.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub cluster: Option<String>,
-    /// Prefixes of the names that this manifest owns, and its principals. If there are any, pruning removes nothing else.
+    /// Prefixes of the names that this manifest owns, and its principals. If there are any, it changes nothing else.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub owns: Vec<String>,
     /// Topics by name.
@@ -41,10 +43,10 @@ pub struct Declared {
 #[serde(deny_unknown_fields)]
 pub struct DeclaredTopic {
     /// Number of partitions. If omitted, a new topic gets the cluster's default.
-    #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(default, deserialize_with = "whole_number", skip_serializing_if = "Option::is_none")]
     pub partitions: Option<i32>,
     /// The replication factor. If omitted, a new topic gets the cluster's default.
-    #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(default, deserialize_with = "whole_number", skip_serializing_if = "Option::is_none")]
     pub replication_factor: Option<i16>,
     /// Config overrides.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
@@ -73,8 +75,23 @@ pub struct DeclaredQuota {
     /// `user`, `client-id` or `ip`, each with its name. Null means the default.
     pub entity: BTreeMap<String, Option<String>>,
     /// `producer_byte_rate`, `consumer_byte_rate`, `request_percentage`, …
-    #[serde(serialize_with = "plain_numbers")]
+    #[serde(serialize_with = "plain_numbers", deserialize_with = "limits_with_units")]
     pub limits: BTreeMap<String, f64>,
+}
+
+/// Reads a number that may be quoted, as templates write it.
+fn whole_number<'de, D: Deserializer<'de>, N: std::str::FromStr>(input: D) -> std::result::Result<Option<N>, D::Error> {
+    let Some(Scalar(text)) = Option::deserialize(input)? else { return Ok(None) };
+    text.trim().parse().map(Some).map_err(|_| D::Error::custom(format!("expected a whole number, but found `{text}`")))
+}
+
+/// Reads limits such as `1MB`, as `quotas set` does.
+fn limits_with_units<'de, D: Deserializer<'de>>(input: D) -> std::result::Result<BTreeMap<String, f64>, D::Error> {
+    let limit = |(name, Scalar(text)): (String, Scalar)| match crate::quotas::parse_value(&name, &text) {
+        Ok(value) => Ok((name, value)),
+        Err(why) => Err(D::Error::custom(format!("{name}: {why}"))),
+    };
+    BTreeMap::<String, Scalar>::deserialize(input)?.into_iter().map(limit).try_to_map()
 }
 
 /// Serializes whole numbers without a fraction.
@@ -92,11 +109,19 @@ pub type Quota = BTreeMap<String, Option<String>>;
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct DeclaredUser {
-    /// The SCRAM iteration count, at least 4096.
-    pub iterations: i32,
+    /// The SCRAM iteration count, at least 4096. If omitted, an existing credential keeps its own.
+    #[serde(default, deserialize_with = "whole_number", skip_serializing_if = "Option::is_none")]
+    pub iterations: Option<i32>,
     /// The environment variable that holds the password, for creating the credential.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub password_env: Option<String>,
+}
+
+impl DeclaredUser {
+    /// Returns the iteration count of a new credential.
+    pub fn iterations(&self) -> i32 {
+        self.iterations.unwrap_or(ScramMechanism::MIN_ITERATIONS)
+    }
 }
 
 /// A config value: any YAML scalar, stored as the string that Kafka expects.
@@ -197,6 +222,18 @@ impl Declared {
                 return bad(format!("configs.brokers: `{id}` is not a broker ID"));
             }
         }
+        for (user, mechanisms) in self.users.iter().flatten() {
+            for name in mechanisms.keys() {
+                if ScramMechanism::from_name(name).is_none() {
+                    return bad(format!("user {user}: `{name}` is neither SCRAM-SHA-256 nor SCRAM-SHA-512"));
+                }
+            }
+        }
+        self.check_quotas()
+    }
+
+    pub(super) fn check_quotas(&self) -> Result<()> {
+        let bad = |text: String| Err(OpsError::Invalid(text));
         let mut limited = HashSet::new();
         for quota in self.quotas.iter().flatten() {
             if let Some(name) = quota.limits.keys().find(|name| !limited.insert((&quota.entity, *name))) {
@@ -205,13 +242,6 @@ impl Declared {
             let kinds: Vec<&str> = quota.entity.keys().map(String::as_str).collect();
             if !matches!(kinds[..], ["user"] | ["client-id"] | ["client-id", "user"] | ["ip"]) {
                 return bad(format!("quotas: invalid entity {kinds:?}: use user, client-id, both of them, or ip"));
-            }
-        }
-        for (user, mechanisms) in self.users.iter().flatten() {
-            for name in mechanisms.keys() {
-                if logbus_model::ScramMechanism::from_name(name).is_none() {
-                    return bad(format!("user {user}: `{name}` is neither SCRAM-SHA-256 nor SCRAM-SHA-512"));
-                }
             }
         }
         Ok(())
@@ -234,6 +264,19 @@ mod tests {
         let configs: Vec<&str> = topics["clicks"].configs.values().map(|v| v.0.as_str()).collect();
         assert_eq!(configs, ["compact,delete", "0.5", "-1", "604800000", "false"]);
         assert_eq!((topics["clicks"].partitions, topics["clicks"].replication_factor), (Some(6), None));
+    }
+
+    #[test]
+    fn numbers_may_be_quoted_or_have_units_and_iterations_may_be_omitted() {
+        let text = "topics: {t: {partitions: '6'}}\nquotas: [{entity: {user: a}, limits: {producer_byte_rate: 1MB}}]\n\
+                    users: {a: {SCRAM-SHA-256: {password_env: A}}}";
+        let declared = Declared::parse(text).unwrap();
+        assert_eq!(declared.topics.unwrap()["t"].partitions, Some(6));
+        assert_eq!(declared.quotas.unwrap()[0].limits["producer_byte_rate"], 1e6);
+        assert_eq!(declared.users.unwrap()["a"]["SCRAM-SHA-256"].iterations(), 4096);
+
+        let error = Declared::parse("topics:\n  t:\n    partitions: six").unwrap_err().to_string();
+        assert!(error.contains("whole number, but found `six`") && error.contains("line 3"), "{error}");
     }
 
     #[test]

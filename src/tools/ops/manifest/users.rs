@@ -19,7 +19,7 @@ pub(super) async fn read(cluster: &Cluster) -> Result<Users> {
             user.credentials.map_err(|refusal| refusal.about(format!("cannot read user {}", user.name)))?;
         let known = credentials.into_iter().filter(|credential| credential.mechanism != scram::UNKNOWN_MECHANISM);
         let declared =
-            known.map(|c| (c.mechanism.to_owned(), DeclaredUser { iterations: c.iterations, password_env: None }));
+            known.map(|c| (c.mechanism.to_owned(), DeclaredUser { iterations: Some(c.iterations), password_env: None }));
         users.insert(user.name, declared.to_map());
     }
     Ok(users)
@@ -42,7 +42,7 @@ pub(super) async fn alter(
     let change = match wanted {
         None => Change::Delete(mechanism),
         Some(wanted) => {
-            Change::Set { mechanism, iterations: wanted.iterations, password: password(wanted)?.into_bytes() }
+            Change::Set { mechanism, iterations: wanted.iterations(), password: password(wanted)?.into_bytes() }
         }
     };
     scram::alter(cluster, user, &[change]).await

@@ -113,7 +113,7 @@ fn check_locally(cluster: &Cluster, change: &Change) -> Result<(), Failure> {
         Step::User { wanted: Some(user), .. } => {
             let min = ScramMechanism::MIN_ITERATIONS;
             let max = ScramMechanism::MAX_ITERATIONS;
-            if !(min..=max).contains(&user.iterations) {
+            if !(min..=max).contains(&user.iterations()) {
                 let reason = format!("iterations must be between {min} and {max}");
                 return Err(Failure { reason, depends_on_caller: false });
             }

@@ -1,6 +1,6 @@
 //! Plans as JSON, in the format of Kafka's own tool (`kafka-reassign-partitions`, version 1).
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashMap};
 use std::fmt::Write as _;
 use std::io::Write as _;
 use std::path::Path;
@@ -148,14 +148,14 @@ pub fn check(entries: &[Entry]) -> Result<(), PlanFileError> {
 }
 
 /// Returns the names that occur more than once, each listed once.
-pub fn repeated(names: &[String]) -> Vec<String> {
-    let mut duplicates: Vec<String> = Vec::new();
-    for (i, name) in names.iter().enumerate() {
-        if names[..i].contains(name) && !duplicates.contains(name) {
-            duplicates.push(name.clone());
-        }
-    }
-    duplicates
+pub fn repeated<'a>(names: &'a [String]) -> Vec<String> {
+    let mut counts: HashMap<&str, usize> = HashMap::with_capacity(names.len());
+    let is_second = |name: &&'a String| {
+        let count = counts.entry(name.as_str()).or_default();
+        *count += 1;
+        *count == 2
+    };
+    names.iter().filter(is_second).cloned().collect()
 }
 
 /// Returns the log directories that a plan specifies.

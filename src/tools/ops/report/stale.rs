@@ -1,5 +1,5 @@
 //! Finds topics and groups that appear unused, from what the protocol reports: the last record's timestamp, group
-//! members and their subscriptions, committed offsets, and the last hour of the offsets topic.
+//! members and their subscriptions, committed offsets, the last hour of the offsets topic, and the client tables.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::time::Duration;
@@ -9,6 +9,7 @@ use serde::Serialize;
 use crate::Result;
 use crate::configs::{self, Resource};
 use crate::groups::{self, DescribedGroup, PartitionLag};
+use crate::load::RecentReaders;
 use crate::topics::{self, ListedTopic};
 use crate::usage;
 use logbus_client::shortfall::{HEALTH_HINT, OptionalRead as _, Part, Partial, Shortfall};
@@ -61,6 +62,8 @@ pub struct Stale {
     /// Whether the topic is compacted. Schema registries and connectors keep state in such topics: they read without a
     /// group and write rarely.
     pub compacted: bool,
+    /// Whether the brokers have set or limited the topic's timestamps, so that they show when its records arrived.
+    pub has_known_age: bool,
     /// The reason why it may be in use after all.
     pub doubt: Option<&'static str>,
 }
@@ -142,9 +145,24 @@ pub async fn stale(cluster: &Cluster, older_than_ms: i64, now_ms: i64) -> Result
 
     let mut stale = classify(&topics, &readers, before_ms);
     stale.retain(|one| failures.is_empty() || one.kind == Kind::Group);
-    recheck_topics(cluster, &mut stale).await?;
+    recheck_topics(cluster, &mut stale, before_ms).await?;
     add_doubts(&mut stale, &readers, &emptied(cluster, &topics).await?);
+    drop_fetched(cluster, &mut stale, older_than_ms).await;
     Ok(Partial::new(stale, offline_shortfall(&topics).into_iter().chain(failures).collect()))
+}
+
+/// Drops the topics that a client fetches from, because a consumer needs neither a group nor commits.
+async fn drop_fetched(cluster: &Cluster, stale: &mut Vec<Stale>, older_than_ms: i64) {
+    const UNKNOWN: &str = "the brokers do not report all consumers without a group";
+    if stale.iter().all(|one| one.kind == Kind::Group) {
+        return;
+    }
+
+    let clients = RecentReaders::find(cluster, Duration::from_millis(older_than_ms.max(0) as u64)).await;
+    stale.retain(|one| one.kind == Kind::Group || clients.of(&one.name).is_empty());
+    if !clients.is_complete {
+        stale.iter_mut().filter(|one| one.kind == Kind::Topic).for_each(|one| one.doubt = one.doubt.or(Some(UNKNOWN)));
+    }
 }
 
 /// Reports the topics with an offline partition. Neither they nor their groups can be checked.
@@ -263,8 +281,8 @@ async fn find_last_records(cluster: &Cluster, topics: &mut [&mut ListedTopic], b
 }
 
 /// Drops topics that grow between two polls, because copied records may have old timestamps. Also marks compacted
-/// topics.
-async fn recheck_topics(cluster: &Cluster, stale: &mut Vec<Stale>) -> Result<()> {
+/// topics, and those whose last record is known to have arrived before `before_ms`.
+async fn recheck_topics(cluster: &Cluster, stale: &mut Vec<Stale>, before_ms: i64) -> Result<()> {
     let names: Vec<String> = stale.iter().filter(|one| one.kind == Kind::Topic).map(|one| one.name.clone()).collect();
     if names.is_empty() {
         return Ok(());
@@ -286,12 +304,18 @@ async fn recheck_topics(cluster: &Cluster, stale: &mut Vec<Stale>) -> Result<()>
     let resources: Vec<Resource> = names.iter().map(|name| Resource::topic(name)).collect();
     for described in configs::describe(cluster, &resources, false).await? {
         let entries = described.result.unwrap_or_default();
-        let policy =
-            entries.iter().find(|entry| entry.name == "cleanup.policy").and_then(|entry| entry.value.as_deref());
+        let config = |name: &str| entries.iter().find(|entry| entry.name == name)?.value.as_deref();
         let topic = stale.iter_mut().find(|one| one.kind == Kind::Topic && one.name == described.resource.name);
         if let Some(topic) = topic {
             // If the policy is unknown, assume that the topic may be compacted.
-            topic.compacted = policy.is_none_or(|policy| policy.contains("compact"));
+            topic.compacted = config("cleanup.policy").is_none_or(|policy| policy.contains("compact"));
+
+            let max_delay_ms = match config("message.timestamp.type") {
+                Some("LogAppendTime") => Some(0),
+                _ => config("message.timestamp.before.max.ms").and_then(|ms| ms.parse().ok()),
+            };
+            let arrival_ms = topic.last_record_ms.zip(max_delay_ms).map(|(last, delay)| last.saturating_add(delay));
+            topic.has_known_age = arrival_ms.is_some_and(|ms| ms < before_ms);
         }
     }
     Ok(())
@@ -386,6 +410,7 @@ fn classify(topics: &[ListedTopic], readers: &[Reader], before_ms: i64) -> Vec<S
             last_record_ms: topic.detail.last_record_ms,
             bytes: topic.detail.bytes,
             compacted: false,
+            has_known_age: false,
             doubt: None,
         });
     }
@@ -413,6 +438,7 @@ fn classify(topics: &[ListedTopic], readers: &[Reader], before_ms: i64) -> Vec<S
             last_record_ms: last,
             bytes: None,
             compacted: false,
+            has_known_age: false,
             doubt: None,
         });
     }

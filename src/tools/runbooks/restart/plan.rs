@@ -2,7 +2,7 @@
 
 use super::{Cause, Failure, State, Step};
 use crate::hook::Hook;
-use logbus_model::SortRows as _;
+use logbus_model::{SortRows as _, Warning};
 
 /// A broker or a dedicated controller, as the cluster reports it.
 #[derive(Clone, Debug, Default)]
@@ -30,8 +30,8 @@ pub(super) fn find(nodes: &[Node], id: i32) -> Result<&Node, Failure> {
     })
 }
 
-/// Returns a step for each of `ids`, or for all brokers. Adds a warning for each node that "all" leaves out.
-pub(super) fn select(nodes: &[Node], ids: &[i32], warnings: &mut Vec<String>) -> Result<Vec<Step>, Failure> {
+/// Returns a step for each of `ids`, or for all nodes. Adds a warning for each node that "all" leaves out.
+pub(super) fn select(nodes: &[Node], ids: &[i32], warnings: &mut Vec<Warning>) -> Result<Vec<Step>, Failure> {
     let mut selected = Vec::new();
     for id in ids {
         if !selected.contains(id) {
@@ -39,12 +39,10 @@ pub(super) fn select(nodes: &[Node], ids: &[i32], warnings: &mut Vec<String>) ->
         }
     }
     for node in nodes.iter().filter(|_| ids.is_empty()) {
-        let mut leave_out = |why| warnings.push(format!("node {} {why}: name its ID to restart it", node.id));
-        if node.is_dedicated_controller {
-            leave_out("is a dedicated controller");
-        } else if node.is_down && !node.has_replicas {
-            // A decommissioned broker stays registered.
-            leave_out("is down and has no replicas");
+        // A decommissioned broker stays registered.
+        if node.is_down && !node.has_replicas && !node.is_dedicated_controller {
+            let fact = format!("node {} is down and has no replicas: name its ID to restart it", node.id);
+            warnings.push(Warning::observation(fact));
         } else {
             selected.push(node.id);
         }
@@ -55,8 +53,8 @@ pub(super) fn select(nodes: &[Node], ids: &[i32], warnings: &mut Vec<String>) ->
     Ok(selected.into_iter().map(|id| Step { id, port: -1, ..Step::default() }).collect())
 }
 
-/// Updates the remaining steps and sorts them. Nodes that are down go first, because they block the others. The active
-/// controller goes last, so that it moves only once.
+/// Updates the remaining steps and sorts them. Nodes that are down go first, because they block the others. Dedicated
+/// controllers follow the brokers. The active controller goes last, so that it moves only once.
 pub(super) fn order(steps: &mut [Step], nodes: &[Node]) {
     for step in steps.iter_mut().filter(|step| step.state != State::Restarted) {
         let Ok(node) = find(nodes, step.id) else { continue };
@@ -65,12 +63,15 @@ pub(super) fn order(steps: &mut [Step], nodes: &[Node]) {
             (step.host, step.port) = (node.host.clone(), node.port);
         }
     }
+
+    let is_dedicated = |step: &Step| find(nodes, step.id).is_ok_and(|node| node.is_dedicated_controller);
     steps.sort_rows_by_key(|step| match step.state {
         State::Restarted => 0,
         State::Unfinished => 1,
         State::Pending if step.down => 2,
-        State::Pending if !step.active_controller => 3,
-        State::Pending => 4,
+        State::Pending if step.active_controller => 5,
+        State::Pending if is_dedicated(step) => 4,
+        State::Pending => 3,
     });
 }
 
@@ -119,13 +120,15 @@ mod tests {
     }
 
     #[test]
-    fn dedicated_controllers_and_decommissioned_brokers_must_be_named() {
+    fn all_nodes_are_the_brokers_and_then_the_controllers_but_no_decommissioned_broker() {
         let mut nodes = nodes();
         let mut warnings = Vec::new();
         (nodes[0].is_dedicated_controller, nodes[1].is_down, nodes[1].has_replicas) = (true, true, false);
-        assert_eq!(ids(&select(&nodes, &[], &mut warnings).unwrap()), [3, 4]);
+        let mut steps = select(&nodes, &[], &mut warnings).unwrap();
+        order(&mut steps, &nodes);
+        assert_eq!(ids(&steps), [3, 4, 1]);
         assert_eq!(ids(&select(&nodes, &[2, 1, 2], &mut warnings).unwrap()), [2, 1]);
-        assert_eq!(warnings.len(), 2);
+        assert_eq!(warnings.len(), 1);
     }
 
     #[test]

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use super::Proof;
 use logbus_client::ClientError;
-use logbus_model::plural;
+use logbus_model::{Warning, plural};
 use logbus_ops::OpsError;
 
 /// The plan or the result of a rolling restart.
@@ -16,8 +16,8 @@ pub struct Report {
     pub executed: bool,
     /// The nodes, in the order of their restarts.
     pub brokers: Vec<Step>,
-    /// Warnings about what is left out or could not be done.
-    pub warnings: Vec<String>,
+    /// Warnings about nodes that are gone, and about weaker evidence.
+    pub warnings: Vec<Warning>,
     /// The reason why the run stopped, or why it could not start now.
     pub failure: Option<Failure>,
 }
@@ -150,7 +150,7 @@ pub enum Event {
     /// The node is in sync, and leads this many partitions again.
     Done(Option<usize>),
     /// Something needs attention, but the run continues.
-    Warning(String),
+    Remark(String),
 }
 
 impl fmt::Display for Event {
@@ -165,7 +165,7 @@ impl fmt::Display for Event {
             Event::Recovering(reasons) => write!(f, "recovering: {}", reasons.join("; ")),
             Event::Done(None | Some(0)) => f.write_str("in sync"),
             Event::Done(Some(leaders)) => write!(f, "in sync, {} restored", plural(*leaders, "leader")),
-            Event::Warning(text) => f.write_str(text),
+            Event::Remark(text) => f.write_str(text),
         }
     }
 }

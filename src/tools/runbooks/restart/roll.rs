@@ -10,6 +10,7 @@ use super::proof::Baseline;
 use super::survey::Survey;
 use super::{Cause, Event, Failure, Options, State, Status, Witness, leaders, plan};
 use crate::hook::HookError;
+use logbus_model::Warning;
 use logbus_client::{Cluster, ErrorKind};
 use logbus_model::format;
 use logbus_ops::OpsError;
@@ -25,7 +26,7 @@ pub(super) struct Roll<'a> {
     options: &'a Options,
     file: &'a ProgressFile,
     progress: &'a mut Progress,
-    warnings: &'a mut Vec<String>,
+    warnings: &'a mut Vec<Warning>,
     on_event: &'a mut dyn FnMut(i32, &Event),
     last_event: Option<(i32, Event)>,
     /// Observers of the brokers that must stay up.
@@ -38,7 +39,7 @@ impl<'a> Roll<'a> {
         options: &'a Options,
         file: &'a ProgressFile,
         progress: &'a mut Progress,
-        warnings: &'a mut Vec<String>,
+        warnings: &'a mut Vec<Warning>,
         on_event: &'a mut dyn FnMut(i32, &Event),
     ) -> Roll<'a> {
         Roll { cluster, options, file, progress, warnings, on_event, last_event: None, others: Vec::new() }
@@ -72,7 +73,9 @@ impl<'a> Roll<'a> {
         self.await_recovery(&witness).await?;
         let id = witness.seen.id;
         let restored = leaders::restore(self.cluster, id).await;
-        let restored = restored.map_err(|why| self.warn(id, format!("its leaders were not restored: {why}"))).ok();
+        // The step then has no count of leaders, which makes the result partial.
+        let remark = |why| Event::Remark(format!("its leaders were not restored: {why}"));
+        let restored = restored.map_err(|why| self.emit(id, remark(why))).ok();
         let step = &mut self.progress.steps[at];
         (step.state, step.leaders_restored, self.progress.awaited) = (State::Restarted, restored, None);
         self.file.save(self.progress)?;
@@ -112,7 +115,9 @@ impl<'a> Roll<'a> {
         self.observe_others(survey, step.id).await;
         let mut witness = Witness::of(self.cluster, plan::find(&survey.nodes, step.id)?, &survey.metadata).await;
         if witness.seen.baseline == Baseline::NoSession {
-            self.warn(step.id, "it has no free fetch session, so only a closed port can prove its restart".into());
+            let fact = "it has no free fetch session, so only a closed port can prove its restart";
+            self.warnings.push(Warning::observation(fact).about(&format!("broker {}", step.id)));
+            self.emit(step.id, Event::Remark(fact.to_owned()));
         }
         let started = &mut self.progress.steps[at];
         (started.state, started.proof, started.blockers) = (State::Unfinished, None, Vec::new());
@@ -258,11 +263,6 @@ impl<'a> Roll<'a> {
         }
         self.progress.awaited = Some(witness.seen.clone());
         self.file.save(self.progress)
-    }
-
-    fn warn(&mut self, id: i32, text: String) {
-        self.warnings.push(format!("broker {id}: {text}"));
-        self.emit(id, Event::Warning(text));
     }
 
     /// Reports an event, unless it repeats the last one.

@@ -61,7 +61,7 @@ pub(super) async fn restart(run: &mut Run<'_>, id: i32, hook: &Hook, allow_downt
         let mut on_event = |id: i32, event: &Event| {
             run.changed |= *event == Event::Running;
             let text = if *event == Event::Running { step.clone() } else { format!("broker {id}: {event}") };
-            run.print(if matches!(event, Event::Warning(_)) { LineKind::Note } else { LineKind::Step }, text);
+            run.print(if matches!(event, Event::Remark(_)) { LineKind::Note } else { LineKind::Step }, text);
         };
         Box::pin(restart::run(&cluster, &options, &mut on_event, std::future::pending())).await
     } else {

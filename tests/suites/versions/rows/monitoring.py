@@ -100,17 +100,16 @@ def wait_gives_no_go_ahead_on_a_partial_view(c: Check) -> None:
 def report_stale(c: Check) -> None:
     """app-shared has only old records, but another team's group, which the limited user cannot see, consumes it."""
     is_partial = c.limited or c.down
-    output = c.run("report stale --older-than 1h --script stale.sh", exit=4 if is_partial else 0, warns="looks stale")
+    output = c.run("report stale --older-than 1h --script stale.sh", exit=4 if is_partial else 0)
     c.equal("such as other-solo" in output.err, c.down and not c.limited, "an error about the offline topic:")
     script = c.home / "stale.sh"
     commands = [line for line in script.read_text().splitlines() if not line.startswith("#")] if script.exists() else []
     deleted = {name for line in commands if "delete" in line for name in re.findall(r"(?:app|other)-\w+", line)}
-    if c.limited:
-        c.equal(deleted, set(), "deletions")
-    else:
-        # The other idle topics have a group that may have read them, so the script has them as comments.
-        c.equal(deleted, set() if c.down else {"other-solo"}, "deletions")
-        c.matches(script.read_text(), "(?m)^#.*app-flights", "(?m)^#.*other-ledger")
+    # A restore may have written the old timestamps, so the script has the idle topics as comments.
+    c.equal(deleted, set(), "deletions")
+    if not c.limited:
+        solo = [] if c.down else ["(?m)^#.*other-solo"]
+        c.matches(script.read_text(), "(?m)^#.*app-flights", "(?m)^#.*other-ledger", *solo)
 
 
 @row("report capacity")

@@ -46,24 +46,32 @@ impl Args {
             return Ok(exit);
         }
         let error = CliError::failed(format!("broker {} cannot be restarted safely", verdict.broker));
-        let hint = verdict.reasons.first().map(hint).unwrap_or_default();
+        let hint = verdict.reasons.first().map(|reason| hint(reason, verdict.brokers)).unwrap_or_default();
         Err(error.with_exit(Exit::ConditionFails).with_hint(hint))
     }
 }
 
 /// Suggests the next step for a reason that blocks the restart.
-fn hint(reason: &Reason) -> String {
+fn hint(reason: &Reason, brokers: usize) -> String {
     let grow = |topic, to| SuggestedCommand::new("topics alter").arg(topic).option("--replication-factor", to);
     match reason {
         Reason::LastInSync { .. } => "`logbus isr` shows which replicas are out of sync, and why".to_owned(),
         Reason::UnderMinIsr { replicas, left, .. } if left + 1 < *replicas => {
             "`logbus isr` shows which replicas are out of sync, and why".to_owned()
         }
+        Reason::UnderMinIsr { topic, replicas, min_isr, .. } if *min_isr >= brokers && *replicas > 1 => {
+            let lower = SuggestedCommand::new("configs set").option("--topic", topic);
+            let lower = lower.arg(format!("min.insync.replicas={}", replicas - 1));
+            format!("no broker is left for a spare replica: add one, or accept fewer copies with `{lower}`")
+        }
+        Reason::OnlyReplica { .. } | Reason::UnderMinIsr { .. } if brokers < 2 => {
+            "add a broker for a second replica, or accept the outage".to_owned()
+        }
         Reason::OnlyReplica { topic, .. } => {
             format!("`{}` adds a second replica", grow(topic, 2))
         }
-        Reason::UnderMinIsr { topic, replicas, .. } => {
-            format!("`{}` adds a spare replica", grow(topic, replicas + 1))
+        Reason::UnderMinIsr { topic, min_isr, .. } => {
+            format!("`{}` adds a spare replica", grow(topic, min_isr + 1))
         }
         Reason::Reassignment { .. } => {
             "`logbus partitions reassign status --keep-throttle` shows the progress".to_owned()
@@ -146,11 +154,13 @@ mod tests {
         let under =
             |replicas| Reason::UnderMinIsr { topic: topic.clone(), partition: 0, left: 1, min_isr: 2, replicas };
         assert!(
-            hint(&under(2)).starts_with("`logbus topics alter t --replication-factor 3`"),
+            hint(&under(2), 3).starts_with("`logbus topics alter t --replication-factor 3`"),
             "all replicas are in sync"
         );
-        assert!(hint(&under(3)).starts_with("`logbus isr`"), "one replica is out of sync");
+        assert!(hint(&under(3), 3).starts_with("`logbus isr`"), "one replica is out of sync");
+        assert!(hint(&under(2), 2).ends_with("`logbus configs set --topic t min.insync.replicas=1`"));
         let only = Reason::OnlyReplica { topic, partition: 0 };
-        assert!(hint(&only).starts_with("`logbus topics alter t --replication-factor 2`"));
+        assert!(hint(&only, 1).starts_with("add a broker"));
+        assert!(hint(&only, 2).starts_with("`logbus topics alter t --replication-factor 2`"));
     }
 }

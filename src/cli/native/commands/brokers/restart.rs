@@ -4,10 +4,10 @@ use std::time::{Duration, Instant};
 
 use crate::connection::ConnectionArgs;
 use crate::error::{CliError, Exit};
-use crate::interrupt::interrupted;
 use crate::output::{Output, print_out};
 use crate::table::Table;
 use crate::{display, note};
+use logbus_cli_common::interrupt::Interrupt;
 use logbus_cli_common::terminal::line_for_err;
 use logbus_model::plural;
 use logbus_runbooks::hook::Hook;
@@ -19,7 +19,7 @@ pub(crate) struct Args {
     /// IDs of brokers or dedicated controllers
     #[arg(value_name = "ID", required_unless_present = "all", conflicts_with = "all")]
     brokers: Vec<i32>,
-    /// Restart all brokers
+    /// Restart all brokers, and then all dedicated controllers
     #[arg(long)]
     all: bool,
     /// Shell command that restarts one broker; it gets $ID, $HOST and $PORT
@@ -83,15 +83,16 @@ impl Args {
                 let seconds = started.elapsed().as_secs();
                 note!("{:>2}:{:02}  broker {id}: {}", seconds / 60, seconds % 60, line_for_err(&event.to_string()));
             };
-            self.connect
-                .run(|cluster| async move { restart::run(&cluster, &options, &mut show, interrupted()).await })?
+            let interrupt = Interrupt::listen()?;
+            let stop = async move { _ = interrupt.wait().await };
+            self.connect.run(|cluster| async move { restart::run(&cluster, &options, &mut show, stop).await })?
         } else {
             let preview = |cluster| async move { restart::preview(&cluster, &options).await };
             self.connect.run_with_spinner("checking the brokers", preview)?
         };
         let names = || report.brokers.iter().map(|step| step.id.to_string()).collect();
         self.output.show("broker-restart", &report, names, |_, _| table(&report))?;
-        note::warn(&report.warnings);
+        note::warnings(&report.warnings);
         check(&report)?;
         if self.output.is_table() {
             let brokers = plural(report.brokers.len(), "broker");

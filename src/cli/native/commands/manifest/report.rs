@@ -146,7 +146,7 @@ const fn kind(kind: Kind) -> &'static str {
 
 /// Fits the table to a terminal: a new topic gets a row per property, and an empty NOTE column is left out.
 fn fit_to_terminal(table: Table, changes: &[Change]) -> Table {
-    let has_notes = changes.iter().any(|change| change.impossible.is_some());
+    let has_notes = changes.iter().any(|change| change.impossible.is_some() || change.outside_owns);
     let columns = if has_notes { COLUMNS.len() } else { COLUMNS.len() - 1 };
     let mut narrow = Table::new(&COLUMNS[..columns]);
     for (index, mut cells) in table.into_parts().1.into_iter().enumerate() {
@@ -182,7 +182,11 @@ fn table(rows: &[Row<'_>], shows_inherited: bool) -> Table {
             change.what.clone(),
             cell(&change.now, row.inherited_now),
             cell(&change.wanted, row.inherited_after),
-            change.impossible.as_ref().map(|why| format!("cannot be applied: {why}")).unwrap_or_default(),
+            match &change.impossible {
+                Some(why) => format!("cannot be applied: {why}"),
+                None if change.outside_owns => "the resource is outside `owns`".to_owned(),
+                None => String::new(),
+            },
         ]);
     }
     table

@@ -24,13 +24,13 @@ pub(super) struct SubjectRow<'a> {
     pub(super) wanted: Option<String>,
 }
 
-fn read(name: &str, declared: &DeclaredSubject, directory: &Path) -> Result<Wanted, CliError> {
+fn read(name: &str, declared: &DeclaredSubject) -> Result<Wanted, CliError> {
     let unknown = |kind| CliError::failed(format!("unknown type {kind}: expected AVRO, PROTOBUF or JSON"));
     let kind =
         declared.kind.as_deref().map(|kind| SchemaType::from_name(kind).ok_or_else(|| unknown(kind))).transpose()?;
     let file = match (&declared.file, &declared.schema) {
         (Some(_), Some(_)) => return Err(CliError::failed("give either `file` or `schema`, not both")),
-        (Some(path), None) => Some(SchemaFile::read(&directory.join(path), kind)?),
+        (Some(path), None) => Some(SchemaFile::read(path, kind)?),
         (None, Some(text)) => Some(SchemaFile::new(Path::new(name), kind, text.clone())),
         (None, None) => None,
     };
@@ -40,14 +40,10 @@ fn read(name: &str, declared: &DeclaredSubject, directory: &Path) -> Result<Want
     })
 }
 
-/// Reads the schemas of the subjects. Their files are relative to the manifest.
-pub(super) fn wanted(
-    declared: &BTreeMap<String, DeclaredSubject>,
-    manifest_path: &Path,
-) -> Result<BTreeMap<String, Wanted>, CliError> {
-    let directory = manifest_path.parent().unwrap_or(Path::new(""));
+/// Reads the schemas of the subjects.
+pub(super) fn wanted(declared: &BTreeMap<String, DeclaredSubject>) -> Result<BTreeMap<String, Wanted>, CliError> {
     let entry = |(name, subject): (&String, _)| {
-        let wanted = read(name, subject, directory).map_err(|error| error.about(&format!("subject {name}")))?;
+        let wanted = read(name, subject).map_err(|error| error.about(&format!("subject {name}")))?;
         Ok((name.clone(), wanted))
     };
     declared.iter().map(entry).try_to_map()

@@ -1,9 +1,11 @@
 //! Completes, validates and saves a profile, for `create`, `import` and `set`.
 
+use crate::note;
 use crate::client_file;
 use crate::error::CliError;
 use crate::output::print_out;
 use crate::route::RouteOptions;
+use logbus_model::Warning;
 use logbus_client::{ClientConfig, ClientError, Guard, Properties};
 use logbus_client_files::{BOOTSTRAP, Draft, Privileged};
 use logbus_connect::{ConnectClusters, URL_CONFIG};
@@ -115,7 +117,7 @@ impl SaveOptions {
         let dropped =
             Vec::from_iter(old.iter().map(|(key, _)| key).filter(|key| is_own(key) && properties.get(key).is_none()));
         if !dropped.is_empty() {
-            note!("warning: profile {name} no longer has {}", dropped.join(", "));
+            note::warning(&Warning::effect(format!("profile {name} no longer has {}", dropped.join(", "))));
             note!("hint: `logbus profiles set {name}` adds settings, and changes one without losing the others");
         }
         print_out(&format!("saved profile {name}\n"))?;

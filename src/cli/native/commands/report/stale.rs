@@ -15,20 +15,21 @@ use logbus_model::{TimestampMs, plural, shell_quoted};
 use logbus_ops::report::stale::{self, Kind, Stale, StaleReason};
 
 const CAVEAT_PREFIX: &str = "; but ";
+const UNKNOWN_AGE: &str = "its records may have arrived later than their timestamps say, as after a restore";
 
 /// Find topics and groups that appear to be unused
 #[derive(Debug, clap::Args)]
 #[command(
-    after_help = "A topic is stale if it received no records within --older-than and no group member consumes it,
-with or without committing offsets. A group is stale if it has no members and its topics were
-deleted, receive no records, or have records that it has not consumed. If the subscriptions of
-any group are unknown, no topic is reported as stale.
+    after_help = "A topic is stale if it received no records within --older-than and no client consumes it.
+Only logbus brokers report consumers without a group, for the last five minutes. A group is stale
+if it has no members and its topics were deleted, receive no records, or have records that it has
+not consumed. If the subscriptions of any group are unknown, no topic is reported as stale.
 
 A group whose offsets keep moving is in use, even without members. The script comments out what may
 still be in use: compacted topics, topics without records, and groups with offsets and their topics,
-unless the last commit is known to be older than that time. It stops at a topic that is in use again.
-Check before you delete: a cluster does not report consumers that commit nothing, the creation time
-of an empty topic, or when a record arrived. A topic that was just filled with old timestamps looks stale.
+unless the last commit is known to be older than that time. It also comments out a topic that a restore
+could just have filled with old timestamps, which only LogAppendTime or message.timestamp.before.max.ms
+rule out. It stops at a topic that is in use again.
 
 Examples:
   logbus report stale --older-than 90d
@@ -63,8 +64,9 @@ impl Args {
             std::fs::write(path, script(&found, older, &self.connect.script_options()?))
                 .map_err(|e| CliError::file("write", path, &e))?;
             note!("wrote {}: review it before you run it", path.display());
-            if found.iter().any(|item| item.kind == Kind::Topic && caveat(item).is_none()) {
-                note!("warning: a topic also looks stale if it was filled with old timestamps");
+            let disabled = found.iter().filter(|item| caveat(item).is_some() || lacks_age(item)).count();
+            if disabled > 0 {
+                note!("note: it comments out {} of what may still be in use", plural(disabled, "deletion"));
             }
         }
 
@@ -84,6 +86,10 @@ impl Args {
 fn caveat(stale: &Stale) -> Option<&'static str> {
     let compacted = "it is compacted or its configs are hidden, so it may store schemas, connector state or similar";
     stale.doubt.or(stale.compacted.then_some(compacted))
+}
+
+fn lacks_age(stale: &Stale) -> bool {
+    stale.kind == Kind::Topic && !stale.has_known_age
 }
 
 const fn kind(kind: Kind) -> &'static str {
@@ -131,19 +137,20 @@ fn script(found: &[Stale], older_than_ms: i64, cluster: &str) -> String {
     let mut text = if has_topics { recheck(older_than_ms, cluster) } else { String::new() };
     for item in found {
         let name = shell_quoted(&item.name);
-        let comment = if caveat(item).is_some() { "# " } else { "" };
         let arguments = if item.name.starts_with('-') {
             format!("{cluster} --execute -- {name}")
         } else {
             format!(" {name}{cluster} --execute")
         };
-        let is_checked = item.kind == Kind::Topic && caveat(item).is_none();
-        let check = if is_checked { format!("still_stale {name}\n") } else { String::new() };
-        text.push_str(&format!(
-            "# {}\n{check}{comment}logbus {}s delete{arguments}\n",
-            reason(item, Style::Human),
-            kind(item.kind)
-        ));
+
+        let before_command = match (item.kind, caveat(item)) {
+            (_, Some(_)) => "\n# ".to_owned(),
+            (Kind::Group, None) => "\n".to_owned(),
+            (Kind::Topic, None) if lacks_age(item) => format!("{CAVEAT_PREFIX}{UNKNOWN_AGE}\n# still_stale {name} && "),
+            (Kind::Topic, None) => format!("\nstill_stale {name}\n"),
+        };
+        let reason = reason(item, Style::Human);
+        text.push_str(&format!("# {reason}{before_command}logbus {}s delete{arguments}\n", kind(item.kind)));
     }
     // Control characters are quoted as $'\x0a', which not every sh supports.
     let shell = if text.contains("$'\\x") { "bash" } else { "sh" };
@@ -177,6 +184,7 @@ mod tests {
             last_record_ms: None,
             bytes: None,
             compacted: false,
+            has_known_age: false,
             doubt: None,
         };
         let topic = Stale {
@@ -194,6 +202,9 @@ mod tests {
             script(&[group], " -b 'b:9'"),
             "#!/bin/sh\nset -eu\n# no members, no offsets\nlogbus groups delete 'it'\\''s' -b 'b:9' --execute\n"
         );
+        let idle = |has_known_age| script(&[Stale { compacted: false, has_known_age, ..topic.clone() }], "");
+        assert!(idle(true).ends_with("\nstill_stale '_schemas'\nlogbus topics delete '_schemas' --execute\n"));
+        assert!(idle(false).ends_with("\n# still_stale '_schemas' && logbus topics delete '_schemas' --execute\n"));
         assert!(script(&[topic], "").ends_with("\n# logbus topics delete '_schemas' --execute\n"));
     }
 }

@@ -6,9 +6,9 @@ use std::time::Duration;
 use crate::connection::{ConnectionArgs, block_on};
 use crate::display;
 use crate::error::{CliError, Exit};
-use crate::interrupt::interrupted;
 use crate::output::Output;
 use crate::table::Table;
+use logbus_cli_common::interrupt::Interrupt;
 use logbus_model::visible_line;
 use logbus_runbooks::hook::Hook;
 use logbus_runbooks::runbook::{Line, Outcome, Report, Run, Runbook};
@@ -39,7 +39,8 @@ impl Common {
         let mut on_line = |line: &Line| self.print(line.kind.name(), &line.text);
         crate::change::note_run(!self.execute);
         let run = Run::new(context, self.execute, self.step_timeout, &mut on_line);
-        self.finish(block_on(run.follow(runbook, interrupted()))?)
+        let interrupt = Interrupt::listen()?;
+        self.finish(block_on(run.follow(runbook, async { _ = interrupt.wait().await }))?)
     }
 
     fn prints_lines(&self) -> bool {

@@ -2,11 +2,12 @@
 
 use std::time::Duration;
 
+use crate::note;
 use crate::connection::ConnectionArgs;
 use logbus_actions::partitions::throttle::{cleared_line, down_broker_lines};
 use logbus_client::Cluster;
 use logbus_findings::wait::{self, Condition};
-use logbus_model::plural;
+use logbus_model::{plural, Warning};
 use logbus_ops::OpsError;
 use logbus_ops::reassign::progress::Progress;
 use logbus_reassignment::Plans;
@@ -31,7 +32,7 @@ pub(super) async fn check(cluster: &Cluster) -> Result<Result<(), String>, OpsEr
 
     let result = wait::holds(cluster, &Condition::NoMoves).await?;
     if let (Ok(()), Some(warning)) = (&result, plans.hidden()) {
-        note!("warning: {warning}");
+        note::warning(&warning);
     }
     Ok(result)
 }
@@ -45,11 +46,11 @@ pub(super) fn end_finished_plans(connect: &ConnectionArgs, is_quiet: bool) {
     });
     match ended {
         Ok(cleared) => {
-            down_broker_lines(&cleared).iter().for_each(|line| note!("warning: {line}"));
+            down_broker_lines(&cleared).iter().for_each(|line| note::warning(&Warning::observation(line)));
             cleared_line(&cleared).filter(|_| !is_quiet).iter().for_each(|line| note!("{line}"));
         }
-        Err(error) => note!(
-            "warning: a finished plan may still have its throttle, which `logbus brokers throttle` shows: {error}"
-        ),
+        Err(error) => note::warning(&Warning::observation(format!(
+            "a finished plan may still have its throttle, which `logbus brokers throttle` shows: {error}"
+        ))),
     }
 }

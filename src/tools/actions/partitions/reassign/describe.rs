@@ -47,7 +47,7 @@ pub(super) async fn report(cluster: &Cluster, output: &mut Reassignment, activit
         output.lower_rate = limits.brokers.values().min().copied();
         warnings.extend(lower_rate_warning(&limits.brokers));
     }
-    warnings.extend(placement::warnings(cluster, plan).await?.into_iter().chain(plan.warnings.iter().map(Warning::effect)));
+    warnings.extend(placement::warnings(cluster, plan).await?.into_iter().chain(plan.warnings.clone()));
     Ok(Report { warnings, problems, ..Report::new(format!("{activity}{}", summary(plan))) })
 }
 

@@ -10,7 +10,7 @@ use crate::connection::ConnectionArgs;
 use crate::error::{CliError, Exit};
 use crate::output::{Output, print_out};
 use logbus_actions::partitions::{self, BALANCE_TOLERANCE_PERCENT, reassign};
-use logbus_model::{SuggestedCommand, Warning};
+use logbus_model::SuggestedCommand;
 use logbus_ops::reassign::requests::LogDirs;
 use logbus_ops::reassign::{apply, file};
 use logbus_planner::{Goal, Plan, Snapshot};
@@ -74,7 +74,7 @@ impl Args {
             None => self.connect.run(async |cluster| reassign::shrink_warning(&cluster, &plan).await)?,
             Some(_) => None,
         };
-        crate::note::warnings(&Vec::from_iter(shrinking.into_iter().chain(plan.warnings.iter().map(Warning::effect))));
+        crate::note::warnings(&Vec::from_iter(shrinking.into_iter().chain(plan.warnings.clone())));
         let text =
             format!("{}\n", file::format(&plan.changes().map(|m| (m.at(), m.to.clone())).collect(), &LogDirs::new()));
         match self.out.as_deref() {
