@@ -19,7 +19,7 @@ use parking_lot::RwLock;
 use reqwest::header::{ACCEPT, AUTHORIZATION, CONTENT_LENGTH, CONTENT_TYPE, HeaderMap};
 use tokio::time::Instant;
 
-use self::retry::{Backoff, retry_after};
+use self::retry::{Backoff, Pause, is_transient, retry_after};
 
 pub use reqwest::header::HeaderValue;
 pub use reqwest::{Method, StatusCode, Url};
@@ -150,7 +150,7 @@ impl Servers {
     }
 
     /// Sends a request to the servers in turn, until one responds. While the service is overloaded or starting, this
-    /// repeats the request until the deadline.
+    /// repeats the request until the deadline. It repeats a read a few times after an error that may be transient.
     pub async fn send(&self, request: &Request, deadline: Instant) -> Result<Response, Failure> {
         let mut backoff = Backoff::default();
         loop {
@@ -159,7 +159,11 @@ impl Servers {
 
             // A change that got 429 was not made. After 503, that is not certain, and its outcome is unknown.
             let may_repeat = matches!(result, Ok(Response { status: 429, .. }) | Err(Failure::Unreachable(_)));
-            let Some(requested) = requested_pause.filter(|_| may_repeat) else { return result };
+            let requested = match requested_pause {
+                Some(Pause::Requested(pause)) if may_repeat => pause,
+                Some(Pause::AfterError) if request.is_repeatable && backoff.allows_repeat(&result) => Duration::ZERO,
+                _ => return result,
+            };
             match backoff.next(requested, deadline.saturating_duration_since(Instant::now())) {
                 Some(pause) => tokio::time::sleep(pause).await,
                 None => return result,
@@ -167,12 +171,12 @@ impl Servers {
         }
     }
 
-    /// Tries each server once. Sets `requested_pause` if one of them wants the request again later.
+    /// Tries each server once. Sets `requested_pause` if one of them may accept the request later.
     async fn send_to_any(
         &self,
         request: &Request,
         deadline: Instant,
-        requested_pause: &mut Option<Duration>,
+        requested_pause: &mut Option<Pause>,
     ) -> Result<Response, Failure> {
         let servers = self.current();
         let first = self.preferred.load(Ordering::Relaxed);
@@ -223,7 +227,7 @@ async fn exchange(
     server: &Server,
     request: &Request,
     bearer: Option<HeaderValue>,
-    requested_pause: &mut Option<Duration>,
+    requested_pause: &mut Option<Pause>,
 ) -> Result<Response, ServerError> {
     let json = || HeaderValue::from_static("application/json");
     let mut headers = server.headers();
@@ -238,7 +242,10 @@ async fn exchange(
     let response = server.send(request.method.clone(), &request.path, headers, body).await?;
     let status = response.status().as_u16();
     if matches!(status, 429 | 503) {
-        *requested_pause = Some(retry_after(response.headers(), SystemTime::now()).unwrap_or_default());
+        let pause = retry_after(response.headers(), SystemTime::now()).unwrap_or_default();
+        *requested_pause = Some(Pause::Requested(pause));
+    } else if is_transient(status) {
+        requested_pause.get_or_insert(Pause::AfterError);
     }
 
     // These come from a proxy whose server is down, or from a server that is starting.

@@ -8,11 +8,15 @@ use serde_json::{Value, json};
 
 use crate::support::harness::{CommandResult, logbus, run_with_stdin};
 
+const APICURIO_PATH: &str = "/apis/ccompat/v7";
+
 #[derive(Clone, Copy, Default)]
 struct Registry {
     subjects: usize,
     versions: usize,
     can_page: bool,
+    /// The number of artifacts, if it is an Apicurio 2.
+    artifacts: Option<usize>,
     /// The statuses of its first responses.
     refusals: &'static [u16],
     retry_after_seconds: u32,
@@ -22,6 +26,11 @@ impl Registry {
     /// Returns the body for a request. A listing has at most 1,000 subjects or 500 versions.
     fn respond(self, target: &str) -> Option<Value> {
         let (path, query) = target.split_once('?').unwrap_or((target, ""));
+        if path == "/apis/registry/v2/search/artifacts" {
+            return Some(json!({"count": self.artifacts?}));
+        }
+
+        let path = path.strip_prefix(APICURIO_PATH).unwrap_or(path);
         let parameters: HashMap<&str, &str> = query.split('&').filter_map(|pair| pair.split_once('=')).collect();
         let offset = parameters.get("offset").filter(|_| self.can_page).map_or(0, |text| text.parse().unwrap());
         let version = |subject: &str, n| json!({"subject": subject, "version": n, "id": n, "schema": "\"int\""});
@@ -39,7 +48,7 @@ impl Registry {
 
     fn run(self, line: &str) -> CommandResult {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-        let url = format!("http://{}", listener.local_addr().unwrap());
+        let url = format!("http://{}{}", listener.local_addr().unwrap(), self.artifacts.map_or("", |_| APICURIO_PATH));
         std::thread::spawn(move || {
             for (index, mut stream) in listener.incoming().map(Result::unwrap).enumerate() {
                 let lines = BufReader::new(&stream).lines().map_while(Result::ok);
@@ -70,6 +79,22 @@ fn a_listing_pages_through_the_subjects_or_says_that_it_cannot() {
 }
 
 #[test]
+fn the_count_of_an_old_apicurio_shows_whether_its_listing_is_cut() {
+    for (subjects, artifacts, code) in [(999, 1_200, 4), (400, 1_001, 4), (1_000, 1_000, 0)] {
+        let registry = Registry { subjects, versions: 1, artifacts: Some(artifacts), ..Registry::default() };
+        let listed = registry.run("schemas list -o name");
+        assert_eq!((listed.code, listed.out.lines().count()), (code, subjects), "{artifacts}: {}", listed.err);
+    }
+}
+
+#[test]
+fn a_read_is_repeated_after_a_few_transient_errors() {
+    let registry = Registry { subjects: 1, versions: 1, can_page: true, ..Registry::default() };
+    assert_eq!(Registry { refusals: &[502, 408, 500], ..registry }.run("schemas list -o name").out, "s0\n");
+    assert_eq!(Registry { refusals: &[504; 4], ..registry }.run("schemas list").code, 3);
+}
+
+#[test]
 fn the_versions_that_a_registry_does_not_list_are_found() {
     let listed = Registry { subjects: 1, versions: 503, ..Registry::default() }.run("schemas list s0 -o name");
     assert_eq!((listed.code, listed.out.lines().count()), (0, 503), "{}", listed.err);
@@ -77,7 +102,8 @@ fn the_versions_that_a_registry_does_not_list_are_found() {
 
 #[test]
 fn a_busy_registry_gets_the_request_again_until_the_deadline() {
-    let registry = Registry { subjects: 1, versions: 1, can_page: true, refusals: &[429, 503], retry_after_seconds: 1 };
+    let registry = Registry { subjects: 1, versions: 1, can_page: true, ..Registry::default() };
+    let registry = Registry { refusals: &[429, 503], retry_after_seconds: 1, ..registry };
     assert_eq!(registry.run("schemas list -o name").out, "s0\n");
 
     let refused = Registry { retry_after_seconds: 3_600, ..registry }.run("schemas list");
